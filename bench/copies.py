@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from msgspec.structs import replace
-from tests.harness.age import person
+from tests.harness.age import key_pair
 from tests.harness.proxies.http_proxy import FaultyProxy
 
 from bao_backup.adapters.keys.ed25519 import generate_key, read_signing_key
@@ -79,7 +79,7 @@ def _average_requests(stage: Stage, source: Source, name: str, setup: Setup, cou
     folder = stage.folder / name
     folder.mkdir()
     signing, signing_key = _signing(folder) if setup.protected else ({}, None)
-    recipients = (person(folder / "identity").recipient,) if setup.protected else ()
+    recipients = (key_pair(folder / "identity").recipient,) if setup.protected else ()
     with FaultyProxy(stage.target.url, stage.authority) as proxy:
         encryption = {"encryption": {"recipients": recipients}} if recipients else {}
         document = write_document(

@@ -87,7 +87,7 @@ class _Engine:
         os.sync()
         usage = measure([(PROGRAM, "secrets", "restore", file, "pki/", *options)], shell, folder / "log")
         self._check("pki", revoked)
-        if cluster.ask("GET", "pki/config/crl")["data"]["auto_rebuild"]:
+        if cluster.call_api("GET", "pki/config/crl")["data"]["auto_rebuild"]:
             raise ContenderError("secrets restore has left auto_rebuild on")
         return usage
 
@@ -127,11 +127,13 @@ class _Engine:
         """Raise ContenderError unless the engine's CRL is signed by the CA, and has these revocations."""
         authority = x509.load_pem_x509_certificate(self._root["certificate"].encode())
         crl = x509.load_pem_x509_crl(
-            self._cluster.ask("GET", f"{name}/cert/crl")["data"]["certificate"].encode()
+            self._cluster.call_api("GET", f"{name}/cert/crl")["data"]["certificate"].encode()
         )
         listed = {entry.serial_number for entry in crl}
         if not crl.is_signature_valid(authority.public_key()) or listed != revoked.keys():
             raise ContenderError(f"the CRL of {name}/ is not that of the CA with its revocations")
 
     def _put(self, path: str, body: dict[str, object]) -> dict[str, str]:
-        return (self._node.ask("PUT", path, body, token=self._cluster.root_token) or {}).get("data") or {}
+        return (self._node.call_api("PUT", path, body, token=self._cluster.root_token) or {}).get(
+            "data"
+        ) or {}

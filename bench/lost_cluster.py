@@ -100,7 +100,7 @@ def _by_one_command(stage: Stage, cluster: RaftCluster, lost: LostCluster) -> No
 def _by_hand(stage: Stage, cluster: RaftCluster, lost: LostCluster) -> None:
     stage.say("the same by hand")
     first, *others = cluster.nodes
-    throw_away = first.ask("PUT", "sys/init", {"secret_shares": 1, "secret_threshold": 1})
+    throw_away = first.call_api("PUT", "sys/init", {"secret_shares": 1, "secret_threshold": 1})
     cluster.root_token, [cluster.unseal_key] = throw_away["root_token"], throw_away["keys_base64"]
     cluster.unseal(first)
     cluster.wait_for_leader(TIMEOUT)
@@ -112,7 +112,7 @@ def _by_hand(stage: Stage, cluster: RaftCluster, lost: LostCluster) -> None:
     for node in others:
         # It accepts a key once its `retry_join` has reached the leader.
         _wait_until_sealed(node)
-        node.ask("PUT", "sys/unseal", {"key": lost.unseal_key})
+        node.call_api("PUT", "sys/unseal", {"key": lost.unseal_key})
 
 
 def _wait_until_sealed(node: RaftNode) -> None:

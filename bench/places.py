@@ -92,7 +92,7 @@ class Bucket:
         }
 
     def sizes(self) -> dict[str, int]:
-        listing = self.minio.root.ask("GET", f"/{self.bucket}", {"list-type": "2"}).body
+        listing = self.minio.root.call_api("GET", f"/{self.bucket}", {"list-type": "2"}).body
         return {
             each.findtext("s3:Key", "", NAMESPACE): int(each.findtext("s3:Size", "0", NAMESPACE))
             for each in ET.fromstring(listing).findall("s3:Contents", NAMESPACE)
@@ -100,11 +100,11 @@ class Bucket:
 
     def end_of(self, key: str) -> bytes:
         """The last four bytes of an object."""
-        return self.minio.root.ask("GET", f"/{self.bucket}/{key}", headers={"range": "bytes=-4"}).body
+        return self.minio.root.call_api("GET", f"/{self.bucket}/{key}", headers={"range": "bytes=-4"}).body
 
     def empty(self) -> None:
         for key in self.sizes():
-            self.minio.root.ask("DELETE", f"/{self.bucket}/{key}")
+            self.minio.root.call_api("DELETE", f"/{self.bucket}/{key}")
 
 
 @dataclass(frozen=True)
@@ -133,7 +133,7 @@ class GoogleBucket:
         self.gcs.empty_bucket(self.bucket)
 
     def _size(self, key: str) -> int:
-        about = self.gcs.ask("GET", f"/storage/v1/b/{self.bucket}/o/{quote(key, safe='')}").body
+        about = self.gcs.call_api("GET", f"/storage/v1/b/{self.bucket}/o/{quote(key, safe='')}").body
         return int(json.loads(about)["size"])
 
 
@@ -163,10 +163,10 @@ class Container:
 
     def empty(self) -> None:
         for key in self.sizes():
-            self.azurite.root.ask("DELETE", f"/{self.container}/{key}")
+            self.azurite.root.call_api("DELETE", f"/{self.container}/{key}")
 
     def _size(self, key: str) -> int:
-        return int(self.azurite.root.ask("HEAD", f"/{self.container}/{key}").headers["content-length"])
+        return int(self.azurite.root.call_api("HEAD", f"/{self.container}/{key}").headers["content-length"])
 
 
 @dataclass(frozen=True)

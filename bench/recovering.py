@@ -67,7 +67,7 @@ def recovering(folder: Path, plan: Plan, say: Callable[[str], None]) -> Section:
 @contextmanager
 def _empty_engine(cluster: RaftCluster) -> Iterator[None]:
     mount = f"sys/mounts/{ENGINE}"
-    cluster.ask("PUT", mount, {"type": "kv", "options": {"version": "2"}})
+    cluster.call_api("PUT", mount, {"type": "kv", "options": {"version": "2"}})
     # A new engine of version 2 refuses requests until it has upgraded its storage.
     wait_until("the engine", lambda: _serves(cluster), seconds=30)
     yield
@@ -85,6 +85,6 @@ def _check(cluster: RaftCluster, count: int, out: Path) -> None:
     if not out.read_text(encoding="utf-8").endswith(f"\n{count:,} restored\n"):
         raise ContenderError(f"secrets restore did not write {count:,} secrets")
     for number in (0, count // 2, count - 1):
-        data = cluster.ask("GET", f"{ENGINE}/data/{name_of(number)}")["data"]["data"]
+        data = cluster.call_api("GET", f"{ENGINE}/data/{name_of(number)}")["data"]["data"]
         if int(data["password"]) != number:
             raise ContenderError(f"{name_of(number)} has another value than in the backup")

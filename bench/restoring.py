@@ -16,7 +16,7 @@ from bench.plan import Load, Plan, in_turn
 from bench.report import Row, Section, size_in_words
 from bench.stage import KEY, Stage, staged
 from bench.usage.figures import Pair, Usage
-from bench.usage.messages import Told
+from bench.usage.messages import TimedLines
 
 MEANING = """\
 bao-backup verifies a backup in S3, sends it to one node, and
@@ -78,7 +78,7 @@ def _rounds(stage: Stage, load: Load, plan: Plan) -> list[tuple[Restored, Usage]
 
 
 def _ours(stage: Stage, server: RaftCluster, contender: Contender) -> list[Usage]:
-    with Observer(server) as observer, Told(stage.folder / "told", stage.log) as told:
+    with Observer(server) as observer, TimedLines(stage.folder / "told", stage.log) as told:
         usage = stage.run(contender, told.pipe)
     begun = told.when("sending ", " to ")
     moments = told.when("the server accepted"), observer.gone, usage.begun + usage.wall * 1e9

@@ -35,7 +35,7 @@ def revoked(folder: Path, plan: Plan, say: Callable[[str], None]) -> Section:
         accessors = _create_tokens(cluster, plan.tokens)[::SHARE]
         cluster.command("operator", "raft", "snapshot", "save", str(old))
         for accessor in accessors:
-            cluster.ask("PUT", "auth/token/revoke-accessor", {"accessor": accessor})
+            cluster.call_api("PUT", "auth/token/revoke-accessor", {"accessor": accessor})
         cluster.command("operator", "raft", "snapshot", "save", str(new))
     options = ("--revoked", "--unseal-keys", keys, "--output", "json", "--quiet")
     command = ("sh", "-c", 'exec "$@" > "$0"', output, PROGRAM, "secrets", "diff", old, new, *options)
@@ -56,7 +56,7 @@ def _create_tokens(cluster: RaftCluster, count: int) -> list[str]:
 
     def create(number: int) -> str:
         fields = {"policies": ["default"], "ttl": "24h", "display_name": f"app-{number}"}
-        return node.ask("PUT", "auth/token/create", fields, token=cluster.root_token)["auth"]["accessor"]
+        return node.call_api("PUT", "auth/token/create", fields, token=cluster.root_token)["auth"]["accessor"]
 
     with ThreadPoolExecutor(CONCURRENCY) as pool:
         return list(pool.map(create, range(count)))

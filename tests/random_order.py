@@ -45,7 +45,7 @@ def pytest_configure_node(node: Any) -> None:
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Put the fast tests first, shuffled."""
-    chance = random.Random(config.option.seed)
+    rng = random.Random(config.option.seed)
     modules: dict[str, list[pytest.Item]] = defaultdict(list)
     for item in items:
         if item.get_closest_marker("servers") is None:
@@ -53,9 +53,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     slow = [item for item in items if item.get_closest_marker("servers") is not None]
     slow.sort(key=lambda item: not item.nodeid.startswith(_FIRST))
     names = sorted(modules)
-    chance.shuffle(names)
+    rng.shuffle(names)
     for name in names:
-        chance.shuffle(modules[name])
+        rng.shuffle(modules[name])
     items[:] = [item for name in names for item in modules[name]] + slow
 
 

@@ -13,7 +13,7 @@ from bench.report import Section, size_in_words
 from bench.stage import KEY, Stage, staged
 from bench.usage.figures import Usage, processor
 from tests.harness import debian
-from tests.harness.age import person
+from tests.harness.age import key_pair
 
 MEANING = """\
 The backup of {size} into S3, encrypted to two recipients. The peer is `curl | age | rclone rcat`, which
@@ -25,7 +25,7 @@ def encrypted(outer: Stage, plan: Plan) -> Section:
     """After each run, Debian's `age` decrypts what was stored."""
     load, age, key = plan.backups[0], debian.require("age", "age"), f"{KEY}.age"
     with staged(outer.folder / "encrypted", outer.say) as stage, filled(stage, load) as (server, source):
-        people, bucket = [person(stage.folder / name) for name in ("first", "second")], stage.target
+        people, bucket = [key_pair(stage.folder / name) for name in ("first", "second")], stage.target
         recipients, file = tuple(each.recipient for each in people), stage.folder / "decrypted"
         plain = curl_to_rclone(source, token_header(stage, server), bucket, key, stage.rclone)
         encrypt = (age, *(word for each in recipients for word in ("-r", each)))

@@ -36,7 +36,7 @@ MARKER = "written-after-the-backup"
 KEPT = "written-before-the-backup"
 RULES = 'path "sys/storage/raft/snapshot" { capabilities = ["read", "update"] }'
 #: How often the observer looks, in seconds, and how long it waits for the old data.
-LOOKS, PATIENCE = 0.2, 600.0
+LOOKS, TIMEOUT = 0.2, 600.0
 
 
 def product_of(load: Load) -> str:
@@ -115,7 +115,7 @@ class Observer:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        self._thread.join(0 if error else PATIENCE)
+        self._thread.join(0 if error else TIMEOUT)
         self._given_up.set()
         self._thread.join()
         if not error and not self.gone:

@@ -26,7 +26,7 @@ from bao_backup.adapters.kubernetes.api.objects import CLUSTER_LABEL
 START, PEAK, STARTED = 60, 300, 30
 STATUS, JOB, TIME_TO_LIVE = "patch openbaoclusters/status", "create jobs", "patch jobs"
 WATCH = "watch openbaoclusters"
-PATIENCE = 600.0
+TIMEOUT = 600.0
 #: At rest is who uses less than so much of a processor, over so many looks of so many seconds.
 AT_REST, LOOKS, LOOK = 0.1, 8, 0.25
 
@@ -84,7 +84,7 @@ class _Round:
         """From nothing to a right status of each cluster."""
         mark, begun = len(self._requests), datetime.now(UTC)
         self._operator.start(wait=False)
-        self._requests.wait_for(STATUS, self._scale.clusters, mark, PATIENCE)
+        self._requests.wait_for(STATUS, self._scale.clusters, mark, TIMEOUT)
         _until_at_rest(self._operator)
         wait_until(
             "all statuses to be right",
@@ -142,13 +142,13 @@ class _Round:
         slot = _minute_after(datetime.now(UTC) + timedelta(seconds=self._notice))
         self._say(f"{len(due):,} clusters are due at {slot:%H:%M:%S}")
         self._clusters.set_schedule(due, f"{slot.minute} {slot.hour} * * *")
-        self._requests.wait_for(STATUS, len(due), mark, PATIENCE)
+        self._requests.wait_for(STATUS, len(due), mark, TIMEOUT)
         if datetime.now(UTC) >= slot:
             raise ContenderError("this machine was too slow: the slot came before its schedule was seen")
         time.sleep(max((slot - datetime.now(UTC)).total_seconds(), 0))
-        self._requests.wait_for(JOB, len(due), mark, PATIENCE)
-        self._requests.wait_for(TIME_TO_LIVE, len(due), mark, PATIENCE)
-        wait_until("all results to be in status", lambda: self._all_backed_up(due, slot), seconds=PATIENCE)
+        self._requests.wait_for(JOB, len(due), mark, TIMEOUT)
+        self._requests.wait_for(TIME_TO_LIVE, len(due), mark, TIMEOUT)
+        wait_until("all results to be in status", lambda: self._all_backed_up(due, slot), seconds=TIMEOUT)
         started = list(succeeded(self._requests.read(mark), JOB))
         taken = (started[-1].stage_timestamp - slot).total_seconds()
         self.rows.append(Row(f"starting {len(due):,} runs at once", seconds(taken), "", taken, STARTED, " s"))
@@ -202,7 +202,7 @@ def _until_at_rest(manager: Operator) -> float:
         (since, before), (now, used) = looks[0], looks[-1]
         return len(looks) > LOOKS and used - before < AT_REST * (now - since) and manager.is_ready()
 
-    wait_until("the manager to rest", rests, seconds=PATIENCE / 4, every=LOOK, log=manager.log)
+    wait_until("the manager to rest", rests, seconds=TIMEOUT / 4, every=LOOK, log=manager.log)
     return looks[0][0]
 
 

@@ -14,7 +14,7 @@ from bench.usage.figures import ContenderError
 
 
 @dataclass
-class Told:
+class TimedLines:
     """Lines with the nanoseconds of the monotonic clock at which they came; `pipe` is where to write them.
 
     They go on into `log`.

@@ -4,7 +4,7 @@ import ssl
 import subprocess
 
 import pytest
-from tests.adapters.openbao.test_tls import ask, self_made
+from tests.adapters.openbao.test_tls import leader_ip, self_made
 from tests.adapters.scripted import ScriptedServer, reply
 from tests.harness import debian
 
@@ -51,18 +51,18 @@ def test_the_certificate_of_a_package(tmp_path, subject, name):
     """Both cures work: the common name as the server name, and a subjectAltName."""
     context, file = self_signed(tmp_path, subject=subject)
     with pytest.raises(ServerUntrustedError, match="self-signed"):
-        ask(tmp_path, context, "")
+        leader_ip(tmp_path, context, "")
     with pytest.raises(ServerUntrustedError, match=f"no subjectAltName.*common name, {name}"):
-        ask(tmp_path, context, file)
-    assert ask(tmp_path, context, file, name) == "127.0.0.1"
-    assert ask(tmp_path, *self_signed(tmp_path, NAME, subject=subject)) == "127.0.0.1"
+        leader_ip(tmp_path, context, file)
+    assert leader_ip(tmp_path, context, file, name) == "127.0.0.1"
+    assert leader_ip(tmp_path, *self_signed(tmp_path, NAME, subject=subject)) == "127.0.0.1"
 
 
 @pytest.mark.parametrize("subject", ["/CN=127.0.0.1", "/CN=My Vault", "/O=Example"])
 def test_a_common_name_that_is_no_host_name(tmp_path, subject):
     """It is not offered as the server name."""
     with pytest.raises(ServerUntrustedError, match="no subjectAltName") as raised:
-        ask(tmp_path, *self_signed(tmp_path, subject=subject))
+        leader_ip(tmp_path, *self_signed(tmp_path, subject=subject))
     assert "common name" not in raised.value.message
 
 

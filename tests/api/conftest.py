@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.harness.age import Person, person
+from tests.harness.age import KeyPair, key_pair
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 from bao_backup.api import Catalogue, Server, open_catalogue
@@ -41,13 +41,13 @@ def target(tmp_path: Path) -> str:
 
 
 @pytest.fixture(scope="session")
-def owner(tmp_path_factory: pytest.TempPathFactory) -> Person:
+def owner(tmp_path_factory: pytest.TempPathFactory) -> KeyPair:
     """The recipient of encrypted backups."""
-    return person(tmp_path_factory.mktemp("owner") / "identity.txt")
+    return key_pair(tmp_path_factory.mktemp("owner") / "identity.txt")
 
 
 @pytest.fixture(params=["plain", "encrypted"])
-def encryption(request: pytest.FixtureRequest, owner: Person) -> dict[str, list]:
+def encryption(request: pytest.FixtureRequest, owner: KeyPair) -> dict[str, list]:
     """The arguments of `open_catalogue` for each kind of backup."""
     if request.param == "plain":
         return {}

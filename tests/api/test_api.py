@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 import time_machine
-from tests.harness.age import person
+from tests.harness.age import key_pair
 
 from bao_backup import api
 from bao_backup.adapters.devserver import DevelopmentServer
@@ -133,7 +133,7 @@ def test_credentials_may_be_given_as_a_mapping() -> None:
 @pytest.mark.parametrize("form", ["{0},{1}", "{0}\n{1}"])
 def test_every_recipient_is_used(target, server, owner, tmp_path, form):
     """Also in one string, and behind the comment of an SSH key."""
-    text = form.format(person(tmp_path / "ssh", "ed25519").recipient, owner.recipient)
+    text = form.format(key_pair(tmp_path / "ssh", "ed25519").recipient, owner.recipient)
     for encrypt_to in ([text], text):
         open_catalogue(target, "vault", encrypt_to=encrypt_to).back_up(server)
         assert open_catalogue(target, "vault").receipt().recipients[1:] == (owner.recipient,)
@@ -156,7 +156,7 @@ def test_identities_need_not_be_a_list(target, server, owner, tmp_path, form):
 
 def test_a_copy_warns_of_backups_that_the_new_recipient_cannot_open(target, server, owner, tmp_path):
     """Also without a callback, and once."""
-    first, new = open_catalogue(target, "vault", encrypt_to=[owner.recipient]), person(tmp_path / "new")
+    first, new = open_catalogue(target, "vault", encrypt_to=[owner.recipient]), key_pair(tmp_path / "new")
     first.back_up(server)
     (tmp_path / "second").mkdir()
     second = open_catalogue((tmp_path / "second").as_uri(), "vault", encrypt_to=[new.recipient])

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from tests.cli.retries import restores_retrying
-from tests.cli.world import CONFIGURING, NOT_ASKED, Answer, World
+from tests.cli.world import CONFIGURING, NO_METADATA_SERVICES, Answer, World
 from tests.harness.ports import free_ports
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
@@ -26,7 +26,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     for name in list(os.environ):
         if name.startswith(CONFIGURING):
             monkeypatch.delenv(name)
-    for name, value in NOT_ASKED.items():
+    for name, value in NO_METADATA_SERVICES.items():
         monkeypatch.setenv(name, value)
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state-home"))
     monkeypatch.setenv("STATE_DIRECTORY", str(tmp_path / "state"))

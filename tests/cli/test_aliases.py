@@ -110,7 +110,7 @@ def test_keep_last_is_refused_beside_an_age(command, world):
     world.add(1)
     before = world.files()
     refused = command("prune", "--keep-last=2", "--max-age", "1h")
-    assert (refused.code, "--min-keep" in refused.complaint, world.files()) == (1, True, before)
+    assert (refused.code, "--min-keep" in refused.error_line, world.files()) == (1, True, before)
 
 
 @pytest.mark.parametrize("words", [(SECRET,), ("--token-file", "first-word-of-it", "5c7ad90e")])
@@ -134,9 +134,9 @@ def test_a_command_alone_names_the_next_step(command, world, monkeypatch):
     """The document in the working directory is named, and never read: it could send files to any host."""
     monkeypatch.chdir(world.target)
     for word in ("--target", "bao-backup init"):
-        assert word in command("backup", config=None).complaint
-    assert "--target" not in command("policy", config=None).complaint
+        assert word in command("backup", config=None).error_line
+    assert "--target" not in command("policy", config=None).error_line
     monkeypatch.chdir(world.folder)
     refused = command("list", config=None)
     assert refused.code == 1
-    assert refused.complaint.endswith(f"export BAO_BACKUP_CONFIG={world.config}")
+    assert refused.error_line.endswith(f"export BAO_BACKUP_CONFIG={world.config}")

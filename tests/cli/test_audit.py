@@ -86,7 +86,7 @@ def test_what_cannot_be_traced_does_not_happen(command: Command, world: World, t
     trail.mkdir()
     answer = command("prune")
     assert answer.code == 1
-    assert "write the audit trail" in answer.complaint
+    assert "write the audit trail" in answer.error_line
     assert keys <= world.files()
 
 

@@ -46,7 +46,9 @@ def test_silent_prints_a_failure_and_its_end_is_told(command, world, hook):
     remedy = json.loads(hook.accepted[0].body)["data"]["findings"][0]["remedy"]
     assert command(*remedy.rpartition("bao-backup ")[2].split(), "--yes").code == 0
     assert command(*line).code == 0
-    assert hook.told() == [(state, "VerifyFailed", "default/prod") for state in ("firing", "resolved")]
+    assert hook.notifications() == [
+        (state, "VerifyFailed", "default/prod") for state in ("firing", "resolved")
+    ]
 
 
 @pytest.mark.parametrize("word", ["latest", "oldest"])
@@ -58,11 +60,11 @@ def test_passing_a_damaged_backup_over_is_no_all_clear(command, world, hook, wor
     line = ("verify", word, "--notify", hook.address)
     assert [command(*line).code, command(*line).code] == [6, 0]
     assert command("verify", good, "--notify", hook.address).code == 0
-    assert [state for state, _, _ in hook.told()] == ["firing", "firing"]
+    assert [state for state, _, _ in hook.notifications()] == ["firing", "firing"]
     remedy = json.loads(hook.accepted[1].body)["data"]["findings"][0]["remedy"]
     assert command(*remedy.rpartition("bao-backup ")[2].split(), "--yes").code == 0
     assert command(*line).code == 0
-    assert [state for state, _, _ in hook.told()] == ["firing", "firing", "resolved"]
+    assert [state for state, _, _ in hook.notifications()] == ["firing", "firing", "resolved"]
 
 
 @pytest.mark.usefixtures("server")
@@ -76,7 +78,7 @@ def test_a_good_secondary_is_no_all_clear_for_the_primary(command, world, hook):
     flip(world.target / key, -20)
     line = ("verify", "--all", "--notify", hook.address)
     assert [command(*line).code, command(*line, "--since", "24h").code] == [6, 0]
-    assert hook.told() == 2 * [("firing", "VerifyFailed", "default/prod")]
+    assert hook.notifications() == 2 * [("firing", "VerifyFailed", "default/prod")]
 
 
 @pytest.mark.usefixtures("server")
@@ -91,7 +93,7 @@ def test_a_fallbacks_copy_is_no_all_clear_for_the_primary(command, world, hook):
     assert [command(*line).code, command(*line).code] == [6, 5]
     assert command("discard", key, "--yes").code == 0
     assert command(*line).code == 0
-    assert [state for state, _, _ in hook.told()] == ["firing", "firing", "resolved"]
+    assert [state for state, _, _ in hook.notifications()] == ["firing", "firing", "resolved"]
 
 
 @pytest.mark.parametrize("line", ["backup", "verify latest", "scrub", "prune", "drill", "copy"])
@@ -100,7 +102,7 @@ def test_an_invalid_document_is_told_under_its_own_name(command, world, hook, li
     world.configure(world.document("payments", retenton={"maxCount": 3}, notify=["team"]))
     receivers = (f"--notify=team={hook.address}", "--notify=http://127.0.0.1:1/")
     assert command(*line.split(), *receivers).code == 1
-    assert [cluster for _, _, cluster in hook.told()] == ["default/payments"]
+    assert [cluster for _, _, cluster in hook.notifications()] == ["default/payments"]
 
 
 @pytest.mark.usefixtures("server")
@@ -111,7 +113,9 @@ def test_a_new_name_repairs_nothing(command, world, hook):
     assert command(*line).code == 6
     world.configure(world.document("renamed"))
     assert [command("backup").code, command(*line).code] == [0, 0]
-    assert hook.told() == [(state, "VerifyFailed", "default/prod") for state in ("firing", "removed")]
+    assert hook.notifications() == [
+        (state, "VerifyFailed", "default/prod") for state in ("firing", "removed")
+    ]
 
 
 def test_no_name_is_made_up(command, world, hook):
@@ -121,7 +125,7 @@ def test_no_name_is_made_up(command, world, hook):
     command("backup", "--notify", hook.address)
     for folder in (world.folder / "gone", world.target):
         command("verify", "--all", "--target", f"file://{folder}", "--notify", hook.address, config=None)
-    assert [cluster for _, _, cluster in hook.told()] == ["", "", "default/prod"]
+    assert [cluster for _, _, cluster in hook.notifications()] == ["", "", "default/prod"]
     assert json.loads(hook.accepted[0].body)["text"].startswith("Backups of an unknown cluster are failing")
 
 
@@ -146,9 +150,9 @@ def test_receivers_in_the_default_folder_come_with_the_option_for_cron(command, 
 
 def test_notify_test_says_where_receivers_belong(command, hook):
     """With receivers, it shows their kinds."""
-    complaint = command("notify", "test").complaint
-    assert "secrets/bao-backup-notify" in complaint
-    assert "--config" not in complaint
+    error_line = command("notify", "test").error_line
+    assert "secrets/bao-backup-notify" in error_line
+    assert "--config" not in error_line
     given = (f"--notify=hc={hook.url}/ping/{'a' * 32}", f"--notify=ops={hook.address}")
     kinds = {
         each["name"]: each["kind"]

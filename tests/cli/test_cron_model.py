@@ -164,9 +164,9 @@ def crontab(world, command, server):  # noqa: ARG001 - the document names the se
         yield Crontab(world, command, hook, ping)
 
 
-def happen(crontab, chance):
+def happen(crontab, rng):
     """One event. Returns its name."""
-    name, roll = chance.choice(TARGETS), chance.random()
+    name, roll = rng.choice(TARGETS), rng.random()
     if roll < 0.1 or (crontab.denied and roll < 0.6):
         crontab.switch_login()
         return f"the login is {'denied' if crontab.denied else 'right'}"
@@ -180,7 +180,7 @@ def happen(crontab, chance):
     if name not in crontab.unmounted:
         event = crontab.unmount
     else:
-        event = crontab.create if may_create and chance.random() < 0.6 else crontab.mount
+        event = crontab.create if may_create and rng.random() < 0.6 else crontab.mount
     event(name)
     return f"{event.__name__} {name or 'primary'}"
 
@@ -188,11 +188,11 @@ def happen(crontab, chance):
 @pytest.mark.parametrize("seed", SEEDS)
 def test_the_receiver_believes_what_is_true(crontab, seed):
     """In the end all is repaired, and nothing is believed."""
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     for _ in range(NIGHTS):
-        print(happen(crontab, chance))
+        print(happen(crontab, rng))
         crontab.backup()
-        if chance.random() < 0.4:
+        if rng.random() < 0.4:
             crontab.scrub()
     for name in sorted(crontab.unmounted):
         crontab.mount(name)
@@ -337,7 +337,7 @@ def test_another_jobs_receiver_is_not_mistaken_for_ours(crontab):
         crontab.repair()
         crontab.backup()
         assert (crontab.heard, crontab.command(*line).code) == ([], 0)
-        assert [state for state, _, _ in other.told()] == ["firing", "resolved"]
+        assert [state for state, _, _ in other.notifications()] == ["firing", "resolved"]
 
 
 def test_the_backups_copy_ends_the_failure_of_a_copy_job(crontab):

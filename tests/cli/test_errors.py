@@ -54,7 +54,7 @@ def test_a_cause_is_told_with_verbose(
     """By the option or the variable; the line itself stays the same."""
     world.config.write_text("kind: [")
     plain = command(name)
-    assert plain.err.splitlines() == [plain.complaint]
+    assert plain.err.splitlines() == [plain.error_line]
     by_option = command(name, "--verbose")
     monkeypatch.setenv("BAO_BACKUP_VERBOSE", "1")
     by_variable = command(name)
@@ -73,7 +73,7 @@ def test_with_json_an_error_leaves_standard_output_empty(
     world.target.rmdir()
     answer = command(*arguments.split(), "--output", "json")
     assert (answer.code, answer.out) == (5, "")
-    assert "BucketNotFound" in answer.complaint
+    assert "BucketNotFound" in answer.error_line
 
 
 def test_no_hint_installs_the_bare_name() -> None:

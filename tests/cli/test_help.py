@@ -12,7 +12,7 @@ from bao_backup import __version__
 
 def test_a_mistyped_command_is_told_the_right_one(command: Command) -> None:
     """The error suggests the most similar command."""
-    assert command("lsit", config=None).complaint == (
+    assert command("lsit", config=None).error_line == (
         "bao-backup: InvalidConfiguration: cannot run bao-backup: no such command 'lsit'; "
         "did you mean 'list'? See bao-backup --help"
     )
@@ -45,7 +45,7 @@ def test_a_dev_server_without_its_certificate_says_so(command: Command, options:
     """The error is clear, and the server does not start without TLS."""
     answer = command("dev-server", "--port", "0", *options, config=None)
     assert (answer.code, answer.out) == (1, "")
-    assert why in answer.complaint
+    assert why in answer.error_line
 
 
 @pytest.mark.parametrize(
@@ -73,7 +73,7 @@ def test_wrong_usage_is_exit_1_and_one_line(command: Command, arguments: str, wh
     """The error has the problem and a hint, and standard output is empty."""
     answer = command(*arguments.split(), config=None)
     assert (answer.code, answer.out) == (1, "")
-    assert answer.err.splitlines() == [answer.complaint]
-    assert answer.complaint.startswith("bao-backup: InvalidConfiguration: ")
-    assert why.lower() in answer.complaint.lower()
-    assert answer.complaint.endswith(" --help") or "give latest, an ID" in answer.complaint
+    assert answer.err.splitlines() == [answer.error_line]
+    assert answer.error_line.startswith("bao-backup: InvalidConfiguration: ")
+    assert why.lower() in answer.error_line.lower()
+    assert answer.error_line.endswith(" --help") or "give latest, an ID" in answer.error_line

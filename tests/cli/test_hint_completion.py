@@ -171,7 +171,7 @@ def test_every_hint_gets_only_options_that_its_command_has(selection):
 def test_the_hint_of_an_error_works_when_pasted(command, world):
     """Through the whole program, with nothing added."""
     key = world.add(0)
-    refusal = command("show", "0badbad0").complaint
+    refusal = command("show", "0badbad0").error_line
     pasted = re.search(r"bao-backup (list .*) shows the", refusal)[1]
     listing = command(*shlex.split(pasted), config=None)
     assert listing.code == 0
@@ -183,7 +183,7 @@ def test_a_command_with_a_url_names_the_credentials(command, world, tmp_path):
     key, credentials = world.add(0), tmp_path / "keys"
     credentials.mkdir()
     place = ("--target", f"file://{world.target}", "--credentials", str(credentials))
-    refusal = command("discard", key, *place, "--yes", config=None).complaint
+    refusal = command("discard", key, *place, "--yes", config=None).error_line
     pasted = shlex.split(re.search(r"bao-backup (verify .*)", refusal)[1])
     assert pasted[pasted.index("--credentials") + 1] == str(credentials)
     assert command(*pasted, config=None).code == 0

@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 import pytest
-from tests.harness.age import person
+from tests.harness.age import key_pair
 
 import bao_backup
 from bao_backup.cli.ignored_variables import SHARED_VARIABLES
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.usefixtures("server")
 @pytest.fixture(scope="module")
 def recipient(tmp_path_factory):
     """A public key."""
-    return person(tmp_path_factory.mktemp("anna") / "identity").recipient
+    return key_pair(tmp_path_factory.mktemp("anna") / "identity").recipient
 
 
 @pytest.fixture
@@ -43,7 +43,7 @@ def test_the_variable_is_obeyed_with_a_url(by_url, world, recipient, monkeypatch
 def test_a_wrong_variable_stops_a_backup_to_a_url(by_url, world, monkeypatch):
     """The error names it."""
     monkeypatch.setenv("BAO_BACKUP_ENCRYPT_TO", "recipients.txt")
-    assert "recipient 1 of BAO_BACKUP_ENCRYPT_TO" in by_url("backup").complaint
+    assert "recipient 1 of BAO_BACKUP_ENCRYPT_TO" in by_url("backup").error_line
     assert world.files() == set()
 
 
@@ -51,7 +51,7 @@ def test_the_option_replaces_the_variable(by_url, world, recipient, monkeypatch)
     """With a warning, if that leaves a recipient out."""
     monkeypatch.setenv("BAO_BACKUP_ENCRYPT_TO", recipient)
     assert warnings_of(by_url("backup", "--encrypt-to", recipient)) == []
-    (warning,) = warnings_of(by_url("backup", "--encrypt-to", person(world.folder / "ben").recipient))
+    (warning,) = warnings_of(by_url("backup", "--encrypt-to", key_pair(world.folder / "ben").recipient))
     assert "BAO_BACKUP_ENCRYPT_TO is ignored" in warning
 
 

@@ -127,7 +127,7 @@ def test_a_wrong_zone_deletes_nothing(command, world):
     """The error names it."""
     keys = [world.add(day) for day in range(2)]
     answer = command("prune", "--max-count", "1", "--time-zone", "Mars/Olympus")
-    assert (answer.code, "Mars/Olympus" in answer.complaint) == (1, True)
+    assert (answer.code, "Mars/Olympus" in answer.error_line) == (1, True)
     assert world.files() == both(*keys)
 
 
@@ -211,7 +211,7 @@ def test_drill(world):
 def test_a_run_takes_its_server_from_the_document_alone(command, name):
     """So the options are refused, and not ignored."""
     answer = command(name, "--server-name", "other")
-    assert (answer.code, "the document names the servers" in answer.complaint) == (1, True)
+    assert (answer.code, "the document names the servers" in answer.error_line) == (1, True)
 
 
 def test_a_backup_obeys_a_trusted_key(command, world, server):
@@ -247,4 +247,4 @@ def test_a_run_by_url_obeys_a_trusted_key(command, world, server, name):
     answer = command(name, *place, "--trusted-key", "signing.pub", config=None)
     assert (answer.code, "no key in trustedKeys signed" in answer.err) == (0, True), answer.err
     missing = command(name, *place, "--trusted-key", "missing.pub", config=None)
-    assert (missing.code, "missing.pub: no such file" in missing.complaint) == (1, True)
+    assert (missing.code, "missing.pub: no such file" in missing.error_line) == (1, True)

@@ -49,8 +49,8 @@ def test_a_path_below_a_closed_folder(closed: Path, line: str) -> None:
     """Exit 1, and one line that names the path and the cause."""
     answer = run(line)
     assert answer.code == 1, answer.err
-    assert f"{closed.name}/a" in answer.complaint
-    assert "permission denied" in answer.complaint.lower()
+    assert f"{closed.name}/a" in answer.error_line
+    assert "permission denied" in answer.error_line.lower()
 
 
 @pytest.mark.parametrize("target", ["s3://bucket?region=a", "azure://container?account=account"])

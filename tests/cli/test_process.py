@@ -88,7 +88,7 @@ def test_an_answer_that_cannot_be_written_is_told(world: World) -> None:
     with Path("/dev/full").open("w") as full:
         answer = finish(start("list", "--config", str(world.config), stdout=full))
     assert answer.code == 8
-    assert "write to standard output: no space left on device" in answer.complaint
+    assert "write to standard output: no space left on device" in answer.error_line
 
 
 def test_ctrl_c_while_it_waits_for_a_leader(world: World) -> None:
@@ -103,7 +103,7 @@ def test_ctrl_c_while_it_waits_for_a_leader(world: World) -> None:
         process.send_signal(signal.SIGINT)
         answer = finish(process)
     assert (answer.code, answer.out) == (7, "")
-    assert answer.complaint.startswith("bao-backup: Interrupted: cannot finish the run: ended by SIGINT")
+    assert answer.error_line.startswith("bao-backup: Interrupted: cannot finish the run: ended by SIGINT")
     assert world.files() == set()
 
 
@@ -126,7 +126,7 @@ def test_ctrl_c_while_a_store_does_not_answer(world: World, name: str) -> None:
             process.send_signal(signal.SIGINT)
             answer = finish(process)
     assert (answer.code, answer.out) == (7, "")
-    assert answer.complaint.startswith("bao-backup: Interrupted: cannot finish the run: ended by SIGINT; ")
+    assert answer.error_line.startswith("bao-backup: Interrupted: cannot finish the run: ended by SIGINT; ")
 
 
 def on_terminal(columns: int, *arguments: str) -> tuple[int, str]:

@@ -240,14 +240,14 @@ def test_a_secret_that_the_shell_has_split(leaks, world, secret):
 def test_a_secret_after_a_file_that_exists(command, world, form):
     """The second of two keys, without its own option. A word as short as "password" is repeated."""
     answer = command("verify", "latest", "--verbose", "--identity", str(world.config), SECRETS[form])
-    assert (answer.code, WITHHELD in answer.complaint, MARK in answer.err) == (1, True, False)
+    assert (answer.code, WITHHELD in answer.error_line, MARK in answer.err) == (1, True, False)
 
 
 def test_a_dash_is_no_secret(command, world):
     """`age --identity -` reads the standard input."""
     world.add(0)
-    complaint = command("verify", "latest", "--identity", "-").complaint
-    assert ("the identity -:" in complaint, "/dev/stdin" in complaint) == (True, True)
+    error_line = command("verify", "latest", "--identity", "-").error_line
+    assert ("the identity -:" in error_line, "/dev/stdin" in error_line) == (True, True)
 
 
 def variables_in_source():

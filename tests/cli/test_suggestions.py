@@ -53,7 +53,7 @@ def test_a_mistake_gets_the_next_step(command, typed, mistake, hint):
     """It stays an error."""
     answer = command(*shlex.split(typed), config=None)
     assert (answer.code, answer.out) == (1, "")
-    assert hint in answer.complaint.partition(mistake)[2]
+    assert hint in answer.error_line.partition(mistake)[2]
 
 
 def test_the_value_of_an_unknown_option_is_not_repeated(command):
@@ -77,9 +77,9 @@ def test_every_hint_can_be_reached():
 def test_a_missing_folder_is_created_by_the_printed_command(command, world):
     """Its name is quoted for the shell."""
     folder = str(world.folder / "my backups")
-    complaint = command("list", "--target", folder, config=None).complaint
-    subprocess.run(shlex.split(re.search("mkdir .*", complaint)[0]), check=True)
-    assert "has no backups" in command("list", "--target", folder, config=None).complaint
+    error_line = command("list", "--target", folder, config=None).error_line
+    subprocess.run(shlex.split(re.search("mkdir .*", error_line)[0]), check=True)
+    assert "has no backups" in command("list", "--target", folder, config=None).error_line
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 import time_machine
 from tests.cli.commands.test_changed_documents import signing
-from tests.harness.age import person
+from tests.harness.age import key_pair
 from tests.servers.manual.output import commands_in
 
 #: Each target's `maxCount`. `spare` is a fallback.
@@ -66,8 +66,8 @@ class History:
 
     def __init__(self, command, world, cluster, seed, encrypted):
         self.command, self.world, self.cluster = command, world, cluster
-        self.chance = random.Random(seed)
-        self.owner = person(world.folder / "identity.txt")
+        self.rng = random.Random(seed)
+        self.owner = key_pair(world.folder / "identity.txt")
         self.backups, self.down, self.log = {}, set(), []
         self.era, self.accepted_era = 0, 0
         self.deletions = 0
@@ -204,14 +204,14 @@ class History:
         self.pasted += done
 
     def copy(self):
-        self.run("copy", "--into", self.chance.choice(list(KEEPS)))
+        self.run("copy", "--into", self.rng.choice(list(KEEPS)))
 
     def prune(self):
         self.run("prune")
 
     def accept(self):
         if marks := self.marks():
-            name = self.chance.choice(marks).name.partition(".snap")[0]
+            name = self.rng.choice(marks).name.partition(".snap")[0]
             assert self.run("accept", name).code == 0, self.story()
             assert not [mark for mark in self.marks() if name in mark.name], self.story()
             self.accepted_era = max(self.accepted_era, self.backups[f"{name}.snap"].era)
@@ -239,13 +239,13 @@ class History:
             self.cluster.id, self.cluster.index, self.cluster.secrets = self.replaced.pop()
 
     def empty(self):
-        target = self.chance.choice(list(KEEPS))
+        target = self.rng.choice(list(KEEPS))
         self.log.append(f"emptied {target}")
         shutil.rmtree(self.folder(target).parent, ignore_errors=True)
 
     def take_down(self):
         if self.up():
-            target = self.chance.choice(self.up()[:1] + self.up())
+            target = self.rng.choice(self.up()[:1] + self.up())
             (self.world.folder / target).rename(self.world.folder / f"{target}.away")
             self.down.add(target)
 
@@ -262,13 +262,13 @@ class History:
 
     def delete(self):
         if file := self.some_file():
-            for victim in self.chance.choice(([file], [receipt_of(file)], [file, receipt_of(file)])):
+            for victim in self.rng.choice(([file], [receipt_of(file)], [file, receipt_of(file)])):
                 self.log.append(f"deleted {victim.name}")
                 victim.unlink()
 
     def some_file(self):
-        stored = self.stored(self.chance.choice(list(KEEPS)))
-        file = self.chance.choice(sorted(stored.values())) if stored else None
+        stored = self.stored(self.rng.choice(list(KEEPS)))
+        file = self.rng.choice(sorted(stored.values())) if stored else None
         self.log.append(f"the victim is {file}")
         return file
 
@@ -382,7 +382,7 @@ def test_a_history_of_disasters(begin, seed, encrypted):
     history, take = begin(seed, encrypted)
     take(*["back_up"] * 5)
     assert (history.healthy, history.deletions) == (True, 1), "the checks must not pass idly"
-    take(*history.chance.choices(list(WEIGHTS), list(WEIGHTS.values()), k=STEPS), "paste")
+    take(*history.rng.choices(list(WEIGHTS), list(WEIGHTS.values()), k=STEPS), "paste")
 
 
 @pytest.mark.thorough

@@ -139,8 +139,8 @@ def test_the_failure_is_the_same_and_a_mistyped_id_is_named(command, world):
     world.add(0)
     mistyped, secret = command("show", "883f2402"), command("show", UNSEAL_KEY)
     assert mistyped.code == secret.code == 5
-    assert "883f2402" in mistyped.complaint
-    assert REDACTED_NAME in secret.complaint
+    assert "883f2402" in mistyped.error_line
+    assert REDACTED_NAME in secret.error_line
 
 
 def test_a_record_names_the_backup_and_no_url(command, world, trail):  # noqa: F811

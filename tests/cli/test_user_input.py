@@ -153,7 +153,7 @@ def test_a_shape_beyond_a_limit(command, name):
     Path(name).write_text(text)
     answer = command("convert", name, "--file", "new.yaml", config=None)
     assert answer.code == 1
-    assert f"the limit is {limit}" in answer.complaint
+    assert f"the limit is {limit}" in answer.error_line
 
 
 @pytest.mark.thorough

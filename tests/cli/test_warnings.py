@@ -87,7 +87,7 @@ def test_a_warning_reaches_everybody(world, command, task, mode):
     )
     assert task == "verify" or any(warning in line for line in json.loads(result.read_text())["warnings"])
     if tells:
-        assert ("firing", "RunWarning", "default/prod") in hook.told()
+        assert ("firing", "RunWarning", "default/prod") in hook.notifications()
         assert warning in json.loads(hook.accepted[0].body)["text"].replace("\\", "")
         assert warning in ping.accepted[-1].body.decode()
         assert ping.accepted[-1].target.endswith("/fail") == bool(answer.code)
@@ -113,7 +113,7 @@ def test_a_lasting_warning_is_told_once(world, command):
     with Hook() as hook, Hook() as ping:
         for _ in range(2):
             assert command("scrub", *words, "--notify", hook.address, "--ping", ping.address).code == 0
-    assert hook.told() == [("firing", "RunWarning", "default/prod")]
+    assert hook.notifications() == [("firing", "RunWarning", "default/prod")]
     assert b"1 backup not verified in time" in ping.accepted[-1].body
 
 

@@ -29,7 +29,7 @@ RECORDS = ((b"core/lock", b"PRIVATE VALUE"), (b"sys/policy/backup", b"PRIVATE VA
 #: What no variable of the machine may change.
 CONFIGURING = ("BACKUP_", "BAO_BACKUP_", "CLUSTER_", "AWS_")
 #: The machine is not asked for an identity.
-NOT_ASKED = {
+NO_METADATA_SERVICES = {
     "AWS_EC2_METADATA_DISABLED": "true",
     "GCE_METADATA_HOST": "127.0.0.1:9",
     "AZURE_POD_IDENTITY_AUTHORITY_HOST": "http://127.0.0.1:9",
@@ -50,7 +50,7 @@ class Answer:
         return json.loads(self.out)
 
     @property
-    def complaint(self) -> str:
+    def error_line(self) -> str:
         """The error's line, which is the only one on standard error that is ours."""
         assert "Traceback" not in self.err
         (line,) = (line for line in self.err.splitlines() if line.startswith("bao-backup: "))
@@ -149,7 +149,7 @@ def both(*keys: str) -> set[str]:
 def plain_environment(**variables: str) -> dict[str, str]:
     """The machine's environment without our settings, and with `variables`."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith(CONFIGURING)}
-    return {**kept, **NOT_ASKED, **variables}
+    return {**kept, **NO_METADATA_SERVICES, **variables}
 
 
 def start(

@@ -14,7 +14,7 @@ from tests.harness import build, client
 from tests.harness.certificates import Authority
 from tests.harness.errors import HarnessError
 from tests.harness.kubernetes import account_logins, jobs
-from tests.harness.kubernetes.control_plane import PATIENCE, ControlPlane
+from tests.harness.kubernetes.control_plane import TIMEOUT, ControlPlane
 from tests.harness.kubernetes.fixtures import KEYS_AUDIENCE, KEYS_POLICY, minio_openid
 from tests.harness.node import lost_node, network
 from tests.harness.node.node import Node
@@ -149,7 +149,7 @@ def test_an_account_may_do_what_its_roles_say_and_no_more(control_plane: Control
     )
     control_plane.until_allowed(subject, ("", "configmaps", "list"), namespace)
     maps = f"/api/v1/namespaces/{namespace}/configmaps"
-    wait_until("a ConfigMap", lambda: control_plane.request("GET", maps).json()["items"], seconds=PATIENCE)
+    wait_until("a ConfigMap", lambda: control_plane.request("GET", maps).json()["items"], seconds=TIMEOUT)
     mine = control_plane.service_account_kubeconfig("reader", namespace)
     assert control_plane.kubectl("get", "configmaps", "-o", "name", kubeconfig=mine)
     with pytest.raises(HarnessError, match="Forbidden"):

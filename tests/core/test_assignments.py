@@ -17,24 +17,24 @@ def values(line, **options):
     return {each.name: each.value for each in parse_assignments(line, **options)}
 
 
-def a_line(chance):
+def a_line(rng):
     """Two variables, as somebody may write them for sh."""
 
     def word():
-        text = "".join(chance.choices("ab1/+=#;&'\" \\", k=chance.randint(1, 6))) + "z"
+        text = "".join(rng.choices("ab1/+=#;&'\" \\", k=rng.randint(1, 6))) + "z"
         escaped = "".join(each if each.isalnum() else f"\\{each}" for each in text)
         doubled = '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
-        return chance.choice([shlex.quote(text), escaped, doubled, f"x{doubled}y", "a#b"])
+        return rng.choice([shlex.quote(text), escaped, doubled, f"x{doubled}y", "a#b"])
 
-    between = chance.choice([" ", ";", "; ", " ; export ", " && ", "\t", "; export A; "])
-    end = chance.choice(["", ";", " # it's", ";# a", ' # the "one"', "; export B"])
-    return f"{chance.choice(['', 'export '])}A={word()}{between}B={word()}{end}"
+    between = rng.choice([" ", ";", "; ", " ; export ", " && ", "\t", "; export A; "])
+    end = rng.choice(["", ";", " # it's", ";# a", ' # the "one"', "; export B"])
+    return f"{rng.choice(['', 'export '])}A={word()}{between}B={word()}{end}"
 
 
 def test_as_sh_reads_them():
     """The real sh is the judge."""
-    chance = random.Random(1)
-    lines = [a_line(chance) for _ in range(500)]
+    rng = random.Random(1)
+    lines = [a_line(rng) for _ in range(500)]
     script = "".join(f'{line}\nprintf "%s\\n" "$A" "$B"\n' for line in lines)
     printed = subprocess.check_output(["sh"], input=script, text=True).splitlines()
     for line, a, b in zip(lines, printed[::2], printed[1::2], strict=True):

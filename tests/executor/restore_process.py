@@ -69,7 +69,7 @@ class RestoreProcess(Running):
         return self._process.wait(seconds * SLOWER)
 
     @property
-    def said(self) -> str:
+    def stderr(self) -> str:
         """What it told."""
         return self._log.read_text(encoding="utf-8", errors="replace")
 

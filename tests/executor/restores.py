@@ -56,7 +56,7 @@ class RestoreRun:
             ports=RestorePorts(self._open, lambda _settings: self.bao, self.retry, lambda: self.clock),
         )
 
-    def befall(self, *faults: BaoFault) -> None:
+    def inject_faults(self, *faults: BaoFault) -> None:
         """Let this happen to the server."""
         self.bao = MemoryBao(self.site.cluster, faults, stall_seconds=0.05)
 

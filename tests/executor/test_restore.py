@@ -85,7 +85,7 @@ def test_a_failure_is_written_and_answered(
     run: RestoreRun, fault: BaoFault, code: int, reason: str, submitted: int
 ) -> None:
     """With its exit code and reason; the server's data is unchanged, and nothing is sent twice."""
-    run.befall(fault)
+    run.inject_faults(fault)
     if code == 9:
         run.retry = replace(run.retry, settle_wait=0.3)
     ended = run.end()

@@ -114,13 +114,13 @@ def site(tmp_path: Path) -> Iterator[Site]:
 def test_killed(site: Site, where: str) -> None:
     """There is no result; the next restore does everything again, whatever was left."""
     with site.restore(where, "KILL") as restore:
-        assert restore.wait() == -signal.SIGKILL, restore.said
+        assert restore.wait() == -signal.SIGKILL, restore.stderr
         assert restore.result is None
     assert site.data == ("old" if where in AFTER else "new")
     sent = int(where in AFTER or "restore-chunk" in where)  # begun, at least
     wait_until("the server to see its end", lambda: site.cluster.submissions, equals=sent, seconds=30)
     with site.restore("never", "KILL") as again:
-        assert again.wait() == 0, again.said
+        assert again.wait() == 0, again.stderr
     assert (site.data, site.cluster.submissions) == ("old", sent + 1)
 
 
@@ -128,7 +128,7 @@ def test_killed(site: Site, where: str) -> None:
 def test_told_to_end_before_the_server_has_it(site: Site, where: str) -> None:
     """Exit 7, with the safety backup if it exists already; the server's data is unchanged."""
     with site.restore(where, "TERM") as restore:
-        assert restore.wait() == 7, restore.said
+        assert restore.wait() == 7, restore.stderr
         result = restore.result
     assert result is not None
     assert (result.outcome, result.reason, result.exit_code) == (Outcome.FAILED, "Interrupted", 7)
@@ -142,7 +142,7 @@ def test_told_to_end_before_the_server_has_it(site: Site, where: str) -> None:
 def test_told_to_end_when_the_server_has_it(site: Site, where: str) -> None:
     """Exit 9: the run stops watching; the result names the way back and what to do."""
     with site.restore(where, "TERM") as restore:
-        assert restore.wait() == 9, restore.said
+        assert restore.wait() == 9, restore.stderr
         result = restore.result
     assert result is not None
     assert (result.reason, result.exit_code) == ("RestoreUnknown", 9)
@@ -157,9 +157,9 @@ def test_a_run_that_is_started_twice_sends_nothing_again(site: Site) -> None:
     """As after a pod's restart: the second run finds the first one's safety backup, and reports unknown."""
     settings = replace(site.settings, restore="monday", accepted=datetime(2026, 11, 22, 3, tzinfo=UTC))
     with RestoreProcess(site.folder, settings, "after:restore:1", "KILL") as first:
-        assert first.wait() == -signal.SIGKILL, first.said
+        assert first.wait() == -signal.SIGKILL, first.stderr
     with RestoreProcess(site.folder, settings, "never", "KILL") as second:
-        assert second.wait() == 9, second.said
+        assert second.wait() == 9, second.stderr
         result = second.result
     assert result is not None
     assert "another start of this run took the safety backup" in result.message

@@ -40,8 +40,8 @@ PIECE = 512
 @cache
 def snapshot(number: int) -> bytes:
     """A genuine archive of some kilobytes, another one for each number."""
-    chance = random.Random(number)
-    records = [(b"logical/x/%d" % each, chance.randbytes(40)) for each in range(300)]
+    rng = random.Random(number)
+    records = [(b"logical/x/%d" % each, rng.randbytes(40)) for each in range(300)]
     return b"".join(build_archive(records, index=number, term=2, level=1))
 
 

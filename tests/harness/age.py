@@ -8,7 +8,7 @@ from pyrage import x25519
 from tests.harness import debian
 
 
-class Person(NamedTuple):
+class KeyPair(NamedTuple):
     """The file with a private key, and the public key."""
 
     identity: Path
@@ -26,20 +26,20 @@ def age(*arguments, data=b""):
     return subprocess.run(command, input=data, capture_output=True, check=True).stdout
 
 
-def person(file, kind=None, passphrase=""):
+def key_pair(file, kind=None, passphrase=""):
     """A new key. With `kind`, a real program makes it: `age-keygen` for "age", or else `ssh-keygen`."""
     if kind is None:
         identity = x25519.Identity.generate()
         Path(file).touch(0o600, exist_ok=False)
         Path(file).write_text(f"{identity}\n")
-        return Person(file, str(identity.to_public()))
+        return KeyPair(file, str(identity.to_public()))
     if kind == "age":
         program = debian.require("age", "age-keygen")
         subprocess.run([program, "-o", file], capture_output=True, check=True)
-        return Person(file, subprocess.check_output([program, "-y", file], text=True).strip())
+        return KeyPair(file, subprocess.check_output([program, "-y", file], text=True).strip())
     program = debian.require("openssh-client", "ssh-keygen")
     size = ("-b", "2048") if kind == "rsa" else ()
     subprocess.run(
         [program, "-q", "-t", kind, *size, "-N", passphrase, "-C", "me@desk", "-f", file], check=True
     )
-    return Person(file, Path(f"{file}.pub").read_text().strip())
+    return KeyPair(file, Path(f"{file}.pub").read_text().strip())

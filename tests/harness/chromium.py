@@ -18,7 +18,7 @@ from tests.harness.errors import HarnessError
 
 DESKTOP, PHONE = 1200, 375
 #: Seconds until an answer, also on a busy machine.
-PATIENCE = 120
+TIMEOUT = 120
 _FLAGS = (
     *("--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--hide-scrollbars"),
     *("--disable-background-networking", "--disable-component-update", "--disable-sync"),
@@ -107,7 +107,7 @@ class Tab:
     def _read(self) -> dict[str, Any]:
         pipe = self._process.stdout.fileno()
         while b"\0" not in self._received:
-            chunk = os.read(pipe, 1 << 20) if select.select([pipe], [], [], PATIENCE)[0] else b""
+            chunk = os.read(pipe, 1 << 20) if select.select([pipe], [], [], TIMEOUT)[0] else b""
             if not chunk:
                 raise HarnessError(f"Chromium does not answer; its exit code is {self._process.poll()}")
             self._received += chunk

@@ -23,7 +23,7 @@ class Pauser(Running):
         """Each pause lasts `seconds`. The time between two pauses is within `gaps`."""
         self.servers: list[ServerProcess] = []
         self.count = 0
-        self._chance = random.Random(seed)
+        self._rng = random.Random(seed)
         self._seconds, self._gaps = seconds, gaps
         self._ending = threading.Event()
         self._thread = threading.Thread(target=self._run, name="pauses-servers", daemon=True)
@@ -37,10 +37,10 @@ class Pauser(Running):
         self._thread.join()
 
     def _run(self) -> None:
-        while not self._ending.wait(self._chance.uniform(*self._gaps)):
+        while not self._ending.wait(self._rng.uniform(*self._gaps)):
             with ExitStack() as stack:
                 for server in self.servers:
-                    if self._chance.random() < 0.5:
+                    if self._rng.random() < 0.5:
                         self.count += stack.enter_context(server.paused())
                 self._ending.wait(self._seconds)
 

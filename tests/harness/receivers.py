@@ -40,7 +40,7 @@ class Hook(HttpServer):
         self._stopped.set()
         super().stop()
 
-    def told(self):
+    def notifications(self):
         """State, code and cluster of each finding in the accepted messages."""
         found = (each for request in self.accepted for each in json.loads(request.body)["data"]["findings"])
         return [(each["state"], each["code"], each["cluster"]) for each in found]

@@ -82,7 +82,7 @@ def document_of(site, name, situation):
     return document
 
 
-class Person:
+class User:
     """Somebody with a webhook, a dead man's switch, Prometheus, `health` and a browser.
 
     Findings are pairs of a cluster's name and a code. The name is empty for the manager's own.

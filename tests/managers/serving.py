@@ -28,7 +28,7 @@ def command(*arguments: str | Path) -> list[str]:
     return [sys.executable, "-m", "bao_backup", *map(str, arguments)]
 
 
-def ask(site: Site, *arguments: str) -> subprocess.CompletedProcess[str]:
+def run_command(site: Site, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run a command that talks to the manager."""
     name, *rest = arguments
     line = command(name, "--state", site.state, *(PATIENT if name == "health" else ()), *rest)

@@ -122,7 +122,7 @@ class Site:
             process = forks.start([*command, json.dumps(options)], stdout=log, stderr=log)
         return ManagerProcess(process, self)
 
-    def ask(self, name: str = "bao") -> str:
+    def trigger_backup(self, name: str = "bao") -> str:
         """What `bao-backup trigger` writes."""
         with closing(Database(self.state / DATABASE_FILE)) as database:
             return TriggerRequests(database).submit(f"default/{name}")

@@ -83,7 +83,7 @@ def test_request(site: Site, point: str) -> None:
     site.configure(site.document())
     with site.start():
         site.until("the cluster to be known", site.row)
-    request = site.ask()
+    request = site.trigger_backup()
     with site.start(die=point) as first:
         assert first.wait() == -signal.SIGKILL
     with site.start():
@@ -101,7 +101,7 @@ def test_outlived(site: Site, server: DevelopmentServer) -> None:
     with site.start() as first:
         site.until("the stream to begin", site.streams)
         first.kill()
-    request = site.ask()
+    request = site.trigger_backup()
     with site.start():
         site.until("the request to wait", lambda: site.status().waiting)
         waiting = site.status().waiting
@@ -130,7 +130,7 @@ def test_outlived_without_memory(site: Site, server: DevelopmentServer) -> None:
         file.unlink()
     with site.start():
         site.until("the cluster to be known", site.row)
-        request = site.ask()
+        request = site.trigger_backup()
         site.until("the request to wait", lambda: site.status().waiting)
         waiting = site.status().waiting
         assert waiting is not None

@@ -240,7 +240,7 @@ def test_half_written(here: Site) -> None:
 
 
 @pytest.mark.parametrize(
-    ("content", "complaint"),
+    ("content", "error_line"),
     [
         (b"a: [1,", "invalid YAML"),
         (b"a: b: c", "invalid YAML"),
@@ -253,7 +253,7 @@ def test_half_written(here: Site) -> None:
         (b"a: &a [*a, *b]", "invalid YAML"),
     ],
 )
-def test_no_yaml(here: Site, content: bytes, complaint: str) -> None:
+def test_no_yaml(here: Site, content: bytes, error_line: str) -> None:
     """A file that is not YAML is reported once, and the other files are read."""
     here.configure(here.document())
     (here.config / "broken.yaml").write_bytes(content)
@@ -264,7 +264,7 @@ def test_no_yaml(here: Site, content: bytes, complaint: str) -> None:
     assert len(changes.contents) == 1
     files.mark_applied(changes)
     assert len(told) == 1
-    assert complaint in told[0]
+    assert error_line in told[0]
     assert "broken.yaml" in told[0]
     here.configure(here.document(schedule=SECOND))
     files.poll_changes()
@@ -302,7 +302,7 @@ def test_another_holders_lock_in_the_document_blocks(here: Site, runtime: LocalR
     document = here.document()
     lock = {"operation": "Upgrade", "holder": "openbaocluster/upgrade"}
     runtime.apply_documents([document | {"status": {"operationLock": lock}}], [])
-    here.ask()
+    here.trigger_backup()
     asyncio.run(reconcile(runtime, SystemClock(), UID))
     seen = see(runtime)
     assert seen.lock is not None

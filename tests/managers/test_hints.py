@@ -17,7 +17,7 @@ def test_a_failed_backup_offers_no_option(site):
         site.configure(site.document(target=target | {"credentialsSecretRef": {"name": "s3"}}))
         with serving(site):
             site.until("the cluster to be known", site.row)
-            site.ask()
+            site.trigger_backup()
             site.until_event("BackupFailed")
     (message,) = (event.message for event in site.events() if event.reason == "BackupFailed")
     assert ("spec.backup.target" in message, "--target" in message) == (True, False), message

@@ -18,7 +18,7 @@ from bao_backup.managers.leader import DataRestoredError, OperatorLeader
 from bao_backup.managers.logs import LineLog
 
 #: How long anything may take, in seconds.
-PATIENCE = 120
+TIMEOUT = 120
 
 
 class WatchedApi:
@@ -52,7 +52,7 @@ class WatchedApi:
         response = web.StreamResponse()
         await response.prepare(request)
         if plural != CLUSTERS[1]:
-            await asyncio.sleep(PATIENCE)
+            await asyncio.sleep(TIMEOUT)
             return response
         self.watched += 1
         await until(lambda: not self.installed)
@@ -62,7 +62,7 @@ class WatchedApi:
 async def until(what: object) -> None:
     """Wait until `what()` is true."""
     assert callable(what)
-    async with asyncio.timeout(PATIENCE):
+    async with asyncio.timeout(TIMEOUT):
         while not what():  # noqa: ASYNC110 - another task makes it so
             await asyncio.sleep(0.02)
 
@@ -86,7 +86,7 @@ def test_older_data_of_the_api_server_end_it() -> None:
     api.objects.put(CLUSTERS, cluster())
 
     async def whole() -> None:
-        async with served(api.handle) as url, client_of(url, seconds=PATIENCE) as client:
+        async with served(api.handle) as url, client_of(url, seconds=TIMEOUT) as client:
             leader = leader_of(client, io.StringIO(), check_data_every=0.05)
             await leader.begin()
             managing = asyncio.create_task(leader.manage())
@@ -94,7 +94,7 @@ def test_older_data_of_the_api_server_end_it() -> None:
             await asyncio.sleep(0.5)
             assert not managing.done()
             api.objects.restore_data()
-            async with asyncio.timeout(PATIENCE):
+            async with asyncio.timeout(TIMEOUT):
                 with pytest.raises(DataRestoredError):
                     await managing
 
@@ -108,7 +108,7 @@ def test_a_crd_that_is_deleted_is_waited_for() -> None:
     api.objects.put(kind, cluster())
 
     async def whole() -> None:
-        async with served(api.handle) as url, client_of(url, seconds=PATIENCE) as client:
+        async with served(api.handle) as url, client_of(url, seconds=TIMEOUT) as client:
             leader = leader_of(client, log)
             await leader.begin()
             managing = asyncio.create_task(leader.manage())
@@ -137,17 +137,17 @@ def test_a_cluster_that_is_deleted_before_the_watch_begins() -> None:
     api.objects.put(CLUSTERS, cluster())
 
     async def whole() -> None:
-        async with served(api.handle) as url, client_of(url, seconds=PATIENCE) as client:
+        async with served(api.handle) as url, client_of(url, seconds=TIMEOUT) as client:
             leader = leader_of(client, io.StringIO())
             await leader.begin()
             await leader.source.reconcile(api.objects.all(CLUSTERS)[0]["metadata"]["uid"])
             api.objects.remove(CLUSTERS, NAMESPACE, NAME)
             api.expired = True
             assert len(leader.cluster_metrics()) == 1
-            writes = api.objects.asked("PATCH")
+            writes = api.objects.request_summaries("PATCH")
             managing = asyncio.create_task(leader.manage())
             await until(lambda: not leader.cluster_metrics())
-            assert api.objects.asked("PATCH") == writes
+            assert api.objects.request_summaries("PATCH") == writes
             await until(lambda: api.watched == 1)
             managing.cancel()
             await asyncio.gather(managing, return_exceptions=True)
@@ -162,7 +162,7 @@ def test_a_group_that_is_installed_later_is_watched(monkeypatch) -> None:
     api.objects.put(CLUSTERS, cluster())
 
     async def whole() -> None:
-        async with served(api.handle) as url, client_of(url, seconds=PATIENCE) as client:
+        async with served(api.handle) as url, client_of(url, seconds=TIMEOUT) as client:
             leader = leader_of(client, log, check_data_every=0.05)
             await leader.begin()
             managing = asyncio.create_task(leader.manage())

@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 from tests.deploy.test_alerts import expect, promtool  # noqa: F401 - fixtures
-from tests.managers.never_silent import Person, document_of, situations
+from tests.managers.never_silent import User, document_of, situations
 from tests.managers.serving import serving
 
 from bao_backup.adapters.local.clusters import ClusterTable
@@ -29,11 +29,11 @@ def test_every_situation_reaches_a_person(site, expect):  # noqa: F811
             ClusterTable(database).put_document(f"default/{name}", "default", name, "{}")
             assert ClusterTable(database).save(f"default/{name}", 1, situation.status, None)
     expected = {(name, code) for name, each in clusters.items() for code in each.codes}
-    person = Person(expect, "--state", site.state)
-    with person.receiver:
-        with serving(site, *person.options) as manager:
-            site.ask("failing")
-            site.ask("weekly")
+    user = User(expect, "--state", site.state)
+    with user.receiver:
+        with serving(site, *user.options) as manager:
+            site.trigger_backup("failing")
+            site.trigger_backup("weekly")
             assert site.until_settled("weekly").successful_backups
-            person.learns(manager.url, "default", expected | {("", "DocumentsUnreadable")}, site.log)
-        person.learns_of_its_death()
+            user.learns(manager.url, "default", expected | {("", "DocumentsUnreadable")}, site.log)
+        user.learns_of_its_death()

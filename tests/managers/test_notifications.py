@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 from tests.harness.receivers import SECRET, Hook, Mailbox
-from tests.managers.serving import ask, command, serving
+from tests.managers.serving import command, run_command, serving
 
 pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
 
@@ -38,21 +38,27 @@ def test_a_killed_manager_loses_no_message(site):
                 lambda: hook.requests and mailbox.accepted and len(ping.accepted) > 1,
                 seconds=60,
             )
-            site.ask("other")
+            site.trigger_backup("other")
             site.until("a backup", lambda: site.backups("other"), seconds=60)
-            shown = manager.get("/")[1] + manager.get("/metrics")[1] + ask(site, "status").stdout
+            shown = manager.get("/")[1] + manager.get("/metrics")[1] + run_command(site, "status").stdout
         shown += site.log.read_text()
         assert "Suspended of default/bao" in mailbox.accepted[0]["Subject"]
         assert [each.path for each in ping.accepted[:2]] == [f"/{SECRET}/start", f"/{SECRET}"]
         hook.status = 200
         with serving(site):
             site.until(
-                "the repeat", lambda: ("firing", "Suspended", "default/bao") in hook.told(), seconds=60
+                "the repeat",
+                lambda: ("firing", "Suspended", "default/bao") in hook.notifications(),
+                seconds=60,
             )
         assert hook.accepted[0].headers["webhook-id"] == hook.requests[0].headers["webhook-id"]
         site.configure(site.document(), site.document("other"))
         with serving(site):
-            site.until("the end", lambda: ("resolved", "Suspended", "default/bao") in hook.told(), seconds=60)
+            site.until(
+                "the end",
+                lambda: ("resolved", "Suspended", "default/bao") in hook.notifications(),
+                seconds=60,
+            )
     assert SECRET not in shown + (site.state / "notifications.json").read_text()
 
 
@@ -68,7 +74,7 @@ def test_a_backup_from_cron_tells_its_failure_and_the_end_of_it(site):
         done = run(site, "backup", *options, "--ping", ping.address)
     assert (failed.returncode, done.returncode) == (2, 0), done.stderr
     told = [("firing", "BackupFailing"), ("firing", "RunWarning"), ("resolved", "BackupFailing")]
-    assert hook.told() == [(*notice, "default/bao") for notice in told]
+    assert hook.notifications() == [(*notice, "default/bao") for notice in told]
     assert not any(SECRET.encode() in request.body for request in (*hook.accepted, *ping.accepted))
     assert [each.path.removeprefix(f"/{SECRET}") for each in ping.accepted] == [
         "/start",
@@ -87,7 +93,7 @@ def test_the_tasks_tell_their_failures(site, name):
     site.store.rmdir()
     with Hook() as hook, Hook() as ping:
         assert run(site, *name.split(), "--notify", hook.address, "--ping", ping.address).returncode != 0
-    assert hook.told() == [("firing", f"{name.split()[0].title()}Failed", "default/bao")]
+    assert hook.notifications() == [("firing", f"{name.split()[0].title()}Failed", "default/bao")]
     assert ping.accepted[-1].path.endswith("/fail")
 
 

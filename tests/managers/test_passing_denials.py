@@ -8,7 +8,7 @@ from tests.adapters.kubernetes.api.in_memory import client_of, served
 from tests.adapters.kubernetes.runtime.hand_clock import HandClock
 from tests.adapters.kubernetes.runtime.site import NAMESPACE, Site
 from tests.harness.kubernetes.api_rules import failure
-from tests.managers.test_leader import PATIENCE, until
+from tests.managers.test_leader import TIMEOUT, until
 
 from bao_backup.adapters.kubernetes.runtime import write_failures
 from bao_backup.adapters.kubernetes.runtime.leader_election import LeaderElector
@@ -28,7 +28,7 @@ def test_a_standby_that_is_denied_the_lease(monkeypatch):
         manager = operator.KubernetesManager(
             Configuration(), namespaces=(), options=site.options, lease=None, log=LineLog("text", stream=log)
         )
-        async with served(site.server.handle) as url, client_of(url, seconds=PATIENCE) as api:
+        async with served(site.server.handle) as url, client_of(url, seconds=TIMEOUT) as api:
             waiting = asyncio.create_task(
                 manager._acquire_lease(LeaderElector(api, "a", "b", "c", clock, retry_period=0.01))
             )
@@ -63,11 +63,11 @@ def test_a_restart_that_takes_two_minutes(monkeypatch):
             async def fail(_):
                 return code, failure(code, message=message)
 
-            site.server.befall = fail
+            site.server.inject_fault = fail
             await until(lambda: message in log.getvalue())
             return [each.code for each in manager.health.manager_findings()]
 
-        async with served(site.server.handle) as url, client_of(url, seconds=PATIENCE) as api:
+        async with served(site.server.handle) as url, client_of(url, seconds=TIMEOUT) as api:
             waiting = asyncio.create_task(
                 manager._acquire_lease(LeaderElector(api, "a", "b", "c", clock, retry_period=0.01))
             )
@@ -90,7 +90,7 @@ def test_a_leader_that_is_denied_one_namespace():
         return (403, failure(403)) if request.namespace == "other" else None
 
     async def whole():
-        async with served(site.server.handle) as url, client_of(url, seconds=PATIENCE) as api:
+        async with served(site.server.handle) as url, client_of(url, seconds=TIMEOUT) as api:
             log = LineLog("text", stream=io.StringIO())
             leader = OperatorLeader(
                 api, [NAMESPACE, "other"], options=site.options, clock=clock, log=log, max_runs=0
@@ -101,5 +101,5 @@ def test_a_leader_that_is_denied_one_namespace():
             assert leader.source.complete
             assert [each.code for each in leader.source.findings()] == ["DocumentsUnreadable"]
 
-    site.server.befall = deny
+    site.server.inject_fault = deny
     asyncio.run(whole())

@@ -137,307 +137,305 @@ def damage(file):
 
 
 @scenario(Code.NO_DOCUMENTS)
-def no_documents(person):
+def no_documents(user):
     """`init --production` writes where the manager reads. It creates logins, so it gets a real server."""
-    site, folder = person.site, person.fixture("tmp_path")
-    person.serve()
-    person.hear()
-    binary, authority = map(person.fixture, ("server_binary", "authority"))
+    site, folder = user.site, user.fixture("tmp_path")
+    user.serve()
+    user.hear()
+    binary, authority = map(user.fixture, ("server_binary", "authority"))
     with RaftCluster(folder / "server", binary, count=1, authority=authority) as cluster:
         (folder / "admin.token").write_text(cluster.root_token)
         server = ["--address", cluster.addresses[0], "--ca-file", cluster.ca_file]
         login = ["--token-file", folder / "admin.token"]
         places = ["--target", site.store.as_uri(), "--safe", folder / "safe"]
-        person.follow("init", answers=["--non-interactive", *server, *login, *places])
+        user.follow("init", answers=["--non-interactive", *server, *login, *places])
     assert (folder / "safe/identity.txt").exists()
 
 
 @scenario(Code.BACKUP_OVERDUE)
-def overdue(person):
+def overdue(user):
     """The last backup is two days old."""
-    person.site.state.mkdir()
-    with closing(Database(person.site.state / DATABASE_FILE)) as database:
+    user.site.state.mkdir()
+    with closing(Database(user.site.state / DATABASE_FILE)) as database:
         clusters = ClusterTable(database)
         clusters.put_document(UID, "default", "bao", "{}")
         row, old = clusters.get(UID), datetime.now(UTC) - timedelta(days=2)
         clusters.save(UID, row.version, replace(row.status, last_backup_time=old), None)
-    person.configure(objectives={"maxAge": "26h"})
-    person.serve()
-    person.hear()
-    person.follow("trigger")
+    user.configure(objectives={"maxAge": "26h"})
+    user.serve()
+    user.hear()
+    user.follow("trigger")
 
 
 @scenario(Code.BACKUP_FAILING)
-def a_missing_secret(person):
+def a_missing_secret(user):
     """The token's file comes back."""
-    token = person.site.secrets / "token" / "token"
+    token = user.site.secrets / "token" / "token"
     token.unlink()
-    person.configure()
-    person.serve()
-    person.trigger(fails=True)
-    person.hear()
-    token.write_text(person.site.token)
-    person.follow("trigger")
+    user.configure()
+    user.serve()
+    user.trigger(fails=True)
+    user.hear()
+    token.write_text(user.site.token)
+    user.follow("trigger")
 
 
 @scenario(Code.CHECK_FAILED)
-def a_failed_check(person):
+def a_failed_check(user):
     """The target's disk is mounted late."""
-    person.site.store.rmdir()
-    person.configure(checkOnCreate=True)
-    person.serve()
-    person.hear()
-    person.site.store.mkdir()
-    person.follow("trigger")
+    user.site.store.rmdir()
+    user.configure(checkOnCreate=True)
+    user.serve()
+    user.hear()
+    user.site.store.mkdir()
+    user.follow("trigger")
 
 
 @scenario(Code.PRIMARY_TARGET_FAILING)
-def a_fallback(person):
+def a_fallback(user):
     """The same, with a fallback."""
-    person.site.store.rmdir()
-    person.configure(secondaryTargets=[person.secondary(fallback=True)])
-    person.serve()
-    person.trigger()
-    person.hear()
-    person.site.store.mkdir()
-    person.follow("trigger")
+    user.site.store.rmdir()
+    user.configure(secondaryTargets=[user.secondary(fallback=True)])
+    user.serve()
+    user.trigger()
+    user.hear()
+    user.site.store.mkdir()
+    user.follow("trigger")
 
 
 @scenario(Code.CREDENTIAL_EXPIRING)
-def an_expiring_key(person):
+def an_expiring_key(user):
     """Its trust is extended."""
     key = generate_key()
-    (person.site.secrets / "signing").mkdir()
-    (person.site.secrets / "signing" / "signing.key").write_bytes(key.private)
+    (user.site.secrets / "signing").mkdir()
+    (user.site.secrets / "signing" / "signing.key").write_bytes(key.private)
     signing = {"secretRef": {"name": "signing"}}
     trusted = {"publicKey": key.public.decode().splitlines()[1]}
     soon = (datetime.now(UTC) + timedelta(days=4)).isoformat()
-    person.configure(signing=signing, trustedKeys=[trusted | {"notAfter": soon}])
-    person.serve()
-    person.trigger()
-    person.hear()
-    person.configure(signing=signing, trustedKeys=[trusted])
-    person.site.until("the new document", lambda: soon not in person.site.row().document)
-    person.follow("trigger")
+    user.configure(signing=signing, trustedKeys=[trusted | {"notAfter": soon}])
+    user.serve()
+    user.trigger()
+    user.hear()
+    user.configure(signing=signing, trustedKeys=[trusted])
+    user.site.until("the new document", lambda: soon not in user.site.row().document)
+    user.follow("trigger")
 
 
 @scenario(Code.CLUSTER_FORKED)
-def a_fork(person):
+def a_fork(user):
     """The Raft index falls."""
-    person.configure()
-    person.back_up()
-    person.site.server.cluster.index -= 10
-    person.serve()
-    person.trigger()
-    person.hear()
-    person.follow("accept", "trigger")
+    user.configure()
+    user.back_up()
+    user.site.server.cluster.index -= 10
+    user.serve()
+    user.trigger()
+    user.hear()
+    user.follow("accept", "trigger")
 
 
-def lose_an_import(person, undo):
+def lose_an_import(user, undo):
     """A backup before an import, one after it, and the manager's after `undo`."""
-    secrets = person.site.server.cluster.secrets
-    (person.site.secrets / "token" / "token").write_text(person.site.server.cluster.root_token)
-    person.configure()
-    before = person.back_up()
+    secrets = user.site.server.cluster.secrets
+    (user.site.secrets / "token" / "token").write_text(user.site.server.cluster.root_token)
+    user.configure()
+    before = user.back_up()
     secrets.update({f"import/{number}": Secret({"v": "1"}) for number in range(60)})
-    person.back_up()
+    user.back_up()
     undo(before)
-    person.serve()
-    person.trigger()
-    return person.hear()
+    user.serve()
+    user.trigger()
+    return user.hear()
 
 
 @scenario(Code.INVENTORY_DROPPED)
-def a_loss(person):
+def a_loss(user):
     """Somebody deletes the secrets."""
-    finding = lose_an_import(person, lambda _: person.site.server.cluster.secrets.clear())
+    finding = lose_an_import(user, lambda _: user.site.server.cluster.secrets.clear())
     assert "likely cause" not in finding["text"]
     assert (" lost " in finding["text"], "RunWarning" in finding["text"]) == (True, False)
-    person.follow("diff", "accept", "trigger")
+    user.follow("diff", "accept", "trigger")
 
 
 @scenario(Code.INVENTORY_DROPPED)
-def a_loss_by_a_restore(person):
+def a_loss_by_a_restore(user):
     """The notification's first sentence says so."""
-    finding = lose_an_import(
-        person, lambda key: person.run("restore", *person.options, "--key", key, "--yes")
-    )
+    finding = lose_an_import(user, lambda key: user.run("restore", *user.options, "--key", key, "--yes"))
     assert "than the previous one: the likely cause is a restore." in finding["text"]
-    person.follow("diff", "accept", "trigger")
+    user.follow("diff", "accept", "trigger")
 
 
 @scenario(Code.KEYS_NOT_PROVEN)
-def other_keys(person):
+def other_keys(user):
     """Only real servers' backups can be opened."""
-    former, present = (person.fixture("cluster_of")(name, 1) for name in (VAULT, OPENBAO))
+    former, present = (user.fixture("cluster_of")(name, 1) for name in (VAULT, OPENBAO))
 
     def back_up(cluster):
-        document = person.site.document()
+        document = user.site.document()
         trust = {"caFile": str(cluster.ca_file)} if cluster.ca_file else {}
         document["spec"]["connection"] = {"addresses": cluster.addresses, **trust}
-        (person.site.secrets / "token" / "token").write_text(cluster.root_token)
-        person.site.configure(document)
+        (user.site.secrets / "token" / "token").write_text(cluster.root_token)
+        user.site.configure(document)
 
     back_up(former)
-    person.run("prove", person.back_up(), *person.options, "--unseal-keys", "-", typed=former.unseal_key)
+    user.run("prove", user.back_up(), *user.options, "--unseal-keys", "-", typed=former.unseal_key)
     back_up(present)
-    person.serve()
-    person.trigger()
-    person.hear()
-    person.follow("prove", "trigger", typed=present.unseal_key)
+    user.serve()
+    user.trigger()
+    user.hear()
+    user.follow("prove", "trigger", typed=present.unseal_key)
 
 
-def scrub_finds(person, harm, folder="store", *, copies=True):
+def scrub_finds(user, harm, folder="store", *, copies=True):
     """The scheduled scrub finds a backup in this folder after `harm`."""
-    backup = {"secondaryTargets": [person.secondary()]} if copies else {}
-    person.configure(**backup)
-    harm(person.site.store.with_name(folder) / person.back_up())
-    person.fail_once("scrub", {"everyDays": 1}, **backup)
+    backup = {"secondaryTargets": [user.secondary()]} if copies else {}
+    user.configure(**backup)
+    harm(user.site.store.with_name(folder) / user.back_up())
+    user.fail_once("scrub", {"everyDays": 1}, **backup)
 
 
 @scenario(Code.SCRUB_FAILED)
-def damage_in_the_primary_target(person):
+def damage_in_the_primary_target(user):
     """It is repaired from its copy."""
-    scrub_finds(person, damage)
-    person.follow("copy", "discard", "trigger", skip={"discard"})
+    scrub_finds(user, damage)
+    user.follow("copy", "discard", "trigger", skip={"discard"})
 
 
 @scenario(Code.SCRUB_FAILED)
-def a_lost_backup(person):
+def a_lost_backup(user):
     """So is one of which only the receipt is left."""
-    scrub_finds(person, os.unlink)
-    person.follow("copy", "discard", "trigger", skip={"discard"})
+    scrub_finds(user, os.unlink)
+    user.follow("copy", "discard", "trigger", skip={"discard"})
 
 
 @scenario(Code.SCRUB_FAILED)
-def damage_in_a_secondary_target(person):
+def damage_in_a_secondary_target(user):
     """No word of the notification sends anybody to the primary target's backup."""
-    scrub_finds(person, damage, "offsite")
-    assert "A stored backup of default/bao is damaged in the target offsite." in person.finding["text"]
-    assert re.search(r"discard \S+ --target-name offsite ", person.finding["remedy"])
-    assert not re.search("from a secondary target|discard", person.finding["message"])
-    person.follow("copy", "discard", "trigger", skip={"discard"})
+    scrub_finds(user, damage, "offsite")
+    assert "A stored backup of default/bao is damaged in the target offsite." in user.finding["text"]
+    assert re.search(r"discard \S+ --target-name offsite ", user.finding["remedy"])
+    assert not re.search("from a secondary target|discard", user.finding["message"])
+    user.follow("copy", "discard", "trigger", skip={"discard"})
 
 
 @scenario(Code.SCRUB_FAILED)
-def a_bad_copy_of_a_backup_that_only_a_third_target_has(person):
+def a_bad_copy_of_a_backup_that_only_a_third_target_has(user):
     """It is repaired from there, not discarded."""
-    backup = {"secondaryTargets": [person.secondary(), person.secondary("third")]}
-    person.configure(**backup)
-    key = person.back_up()
-    person.back_up()
-    damage(copy := person.site.store.with_name("offsite") / key)
-    for file in person.site.store.glob(f"{key}*"):
+    backup = {"secondaryTargets": [user.secondary(), user.secondary("third")]}
+    user.configure(**backup)
+    key = user.back_up()
+    user.back_up()
+    damage(copy := user.site.store.with_name("offsite") / key)
+    for file in user.site.store.glob(f"{key}*"):
         file.unlink()
-    person.fail_once("scrub", {"everyDays": 1}, **backup)
-    person.follow("copy", "copy", "discard", "trigger", skip={"discard"})
-    assert copy.read_bytes() == (person.site.store.with_name("third") / key).read_bytes()
+    user.fail_once("scrub", {"everyDays": 1}, **backup)
+    user.follow("copy", "copy", "discard", "trigger", skip={"discard"})
+    assert copy.read_bytes() == (user.site.store.with_name("third") / key).read_bytes()
 
 
 @scenario(Code.SCRUB_FAILED)
-def damage_without_a_copy(person):
+def damage_without_a_copy(user):
     """A backup alone does not end it."""
-    scrub_finds(person, damage, copies=False)
-    assert repeated(person, lambda status: status.scrub).outcome == "Failed"
-    person.follow("discard", "trigger", answers=["--yes"])
+    scrub_finds(user, damage, copies=False)
+    assert repeated(user, lambda status: status.scrub).outcome == "Failed"
+    user.follow("discard", "trigger", answers=["--yes"])
 
 
 @scenario(Code.SCRUB_FAILED)
-def damage_on_a_disk_that_is_unmounted(person):
+def damage_on_a_disk_that_is_unmounted(user):
     """A scrub of the backups in the empty mount point does not end it."""
-    scrub_finds(person, damage)
-    assert repeated(person, lambda status: status.scrub).outcome == "Failed"
-    store = person.site.store
+    scrub_finds(user, damage)
+    assert repeated(user, lambda status: status.scrub).outcome == "Failed"
+    store = user.site.store
     disk = store.rename(store.with_name("disk"))
     store.mkdir()
-    assert repeated(person, lambda status: status.scrub).outcome == "Passed"
-    assert person.site.status().condition("BackupsVerified").status == "False"
+    assert repeated(user, lambda status: status.scrub).outcome == "Passed"
+    assert user.site.status().condition("BackupsVerified").status == "False"
     store.rename(store.with_name("mount-point"))
     disk.rename(store)
-    person.follow("copy", "discard", "trigger", skip={"discard"})
+    user.follow("copy", "discard", "trigger", skip={"discard"})
 
 
-def repeated(person, work_in):
+def repeated(user, work_in):
     """Trigger a backup. Returns the run of the failed work that follows it."""
-    failed = work_in(person.site.status()).last.name
-    person.trigger()
-    person.site.until("the repeat", lambda: work_in(person.site.status()).last.name != failed)
-    return work_in(person.site.status()).last
+    failed = work_in(user.site.status()).last.name
+    user.trigger()
+    user.site.until("the repeat", lambda: work_in(user.site.status()).last.name != failed)
+    return work_in(user.site.status()).last
 
 
 @scenario(Code.VERIFY_FAILED)
-def damage_from_cron(person):
+def damage_from_cron(user):
     """No manager runs, and the job's next run ends it."""
-    person.configure()
-    person.back_up()
-    damage(person.site.store / person.back_up())
-    job = ["verify", "--all", *person.options, "--notify", person.hook.address]
-    person.run(*job, fails=True)
-    person.hear()
-    person.follow("verify", "discard", skip={"verify"}, answers=["--yes"])
-    person.run(*job)
+    user.configure()
+    user.back_up()
+    damage(user.site.store / user.back_up())
+    job = ["verify", "--all", *user.options, "--notify", user.hook.address]
+    user.run(*job, fails=True)
+    user.hear()
+    user.follow("verify", "discard", skip={"verify"}, answers=["--yes"])
+    user.run(*job)
 
 
 @scenario(Code.DRILL_FAILED)
-def a_missing_server(person):
+def a_missing_server(user):
     """It is installed."""
-    binary = person.site.store.with_name("bao")
-    person.configure()
-    person.back_up()
-    person.fail_once("restoreTest", {"server": {"binary": str(binary)}})
-    assert "spec.backup.restoreTest.server" in person.finding["remedy"]
+    binary = user.site.store.with_name("bao")
+    user.configure()
+    user.back_up()
+    user.fail_once("restoreTest", {"server": {"binary": str(binary)}})
+    assert "spec.backup.restoreTest.server" in user.finding["remedy"]
     binary.symlink_to(build.binary("bao-2.7.2"))
-    person.follow("trigger")
+    user.follow("trigger")
 
 
 @scenario(Code.COPY_FAILED)
-def a_missing_secondary_target(person):
+def a_missing_secondary_target(user):
     """Its disk is mounted late."""
-    person.configure(secondaryTargets=[person.secondary()])
-    (folder := person.site.store.with_name("offsite")).rmdir()
-    person.serve()
-    person.trigger()
-    assert "could not be copied to the target offsite" in person.hear()["text"]
+    user.configure(secondaryTargets=[user.secondary()])
+    (folder := user.site.store.with_name("offsite")).rmdir()
+    user.serve()
+    user.trigger()
+    assert "could not be copied to the target offsite" in user.hear()["text"]
     folder.mkdir()
-    person.follow("trigger")
+    user.follow("trigger")
 
 
 @scenario(Code.COPY_FAILED)
-def a_damaged_original(person):
+def a_damaged_original(user):
     """The damage is in the primary target, and the secondary one cannot repair it."""
-    person.configure()
-    damage(person.site.store / person.back_up())
-    person.configure(secondaryTargets=[person.secondary()])
-    person.serve()
-    person.trigger()
-    person.hear()
-    assert repeated(person, lambda status: status.secondary_targets[0].copy).outcome == "Passed"
-    assert person.site.status().condition("BackupsCopied-offsite").status == "False"
-    person.follow("discard", "trigger", answers=["--yes"])
+    user.configure()
+    damage(user.site.store / user.back_up())
+    user.configure(secondaryTargets=[user.secondary()])
+    user.serve()
+    user.trigger()
+    user.hear()
+    assert repeated(user, lambda status: status.secondary_targets[0].copy).outcome == "Passed"
+    assert user.site.status().condition("BackupsCopied-offsite").status == "False"
+    user.follow("discard", "trigger", answers=["--yes"])
 
 
 @scenario(Code.PRUNE_FAILED)
-def a_failed_prune(person):
+def a_failed_prune(user):
     """Its Secret is empty."""
-    (secret := person.site.secrets / "pruner").mkdir()
-    person.fail_once("prune", {"credentialsSecretRef": {"name": "pruner"}}, retention={"maxCount": 3})
+    (secret := user.site.secrets / "pruner").mkdir()
+    user.fail_once("prune", {"credentialsSecretRef": {"name": "pruner"}}, retention={"maxCount": 3})
     for name in ("accessKeyId", "secretAccessKey"):
         (secret / name).write_text("a-test-value")
-    person.follow("check", "trigger")
+    user.follow("check", "trigger")
 
 
 @scenario(Code.RECEIVER_FAILING)
-def a_failing_receiver(person):
+def a_failing_receiver(user):
     """The manager's next attempt ends it."""
     with Hook(500) as failing:
-        person.add_receiver("default-pager", failing)
-        person.configure(suspend=True)
-        person.serve()
-        person.hear()
-        assert not person.told("resolved")
+        user.add_receiver("default-pager", failing)
+        user.configure(suspend=True)
+        user.serve()
+        user.hear()
+        assert not user.told("resolved")
         failing.status = 200
-        person.follow("notify")
-        person.site.until("the end", lambda: person.told("resolved"))
+        user.follow("notify")
+        user.site.until("the end", lambda: user.told("resolved"))
 
 
 @pytest.mark.servers
@@ -446,9 +444,9 @@ def a_failing_receiver(person):
 def test_the_remedy_ends_the_finding(code, story, site, request):
     """The commands are pasted as they are, without the manager's folder and variables."""
     with ExitStack() as stack:
-        person = OnCall(code, site, request, stack)
-        story(person)
-        site.until(f"the end of {code}", lambda: person.told("resolved"))
+        user = OnCall(code, site, request, stack)
+        story(user)
+        site.until(f"the end of {code}", lambda: user.told("resolved"))
 
 
 def test_each_finding_that_names_a_command_has_a_scenario():

@@ -11,7 +11,7 @@ from datetime import datetime
 
 import pytest
 from msgspec.structs import replace
-from tests.managers.serving import TIMEOUT, ask, command, serving
+from tests.managers.serving import TIMEOUT, command, run_command, serving
 from tests.managers.site import UID, Site
 
 from bao_backup.adapters.devserver import DevelopmentServer
@@ -60,14 +60,14 @@ def test_metrics(site: Site, server: DevelopmentServer) -> None:
         assert fresh["openbao_backup_next_scheduled_timestamp"] > 1.7e9
         assert "openbao_backup_last_success_timestamp" not in fresh
 
-        assert ask(site, "trigger", "bao").returncode == 0
+        assert run_command(site, "trigger", "bao").returncode == 0
         site.until("the stream", site.streams)
         assert manager.metrics()["openbao_backup_in_progress"] == 1
         assert manager.metrics()["openbao_backup_state"] == 3
 
         server.rate = 0
         site.until_settled()
-        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        assert run_command(site, "trigger", "bao", "--wait").returncode == 0
         done = manager.metrics()
         last = site.status().last_successful_backup
         assert last is not None
@@ -83,7 +83,7 @@ def test_metrics(site: Site, server: DevelopmentServer) -> None:
         assert len(site.backups()) == 1
 
         server.cluster.revoke(site.token)
-        assert ask(site, "trigger", "--wait").returncode in {2, 4}  # the only cluster needs no name
+        assert run_command(site, "trigger", "--wait").returncode in {2, 4}  # the only cluster needs no name
         failed = manager.metrics()
         assert failed["openbao_backup_failure_total"] == 1
         assert failed["openbao_backup_consecutive_failures"] == 1
@@ -121,22 +121,22 @@ def test_trigger(site: Site, server: DevelopmentServer) -> None:
             stdout=subprocess.PIPE,
             text=True,
         )
-        second = ask(site, "trigger", "--wait", "--class", "pre-upgrade", "bao")
+        second = run_command(site, "trigger", "--wait", "--class", "pre-upgrade", "bao")
         keys = (first.communicate(timeout=TIMEOUT)[0].strip(), second.stdout.strip())
         assert (first.returncode, second.returncode) == (0, 0)
         assert ["/pre-upgrade-" in key for key in keys] == [False, True]
         receipts = [json.loads((site.store / f"{key}.json").read_text()) for key in keys]
         assert [receipt["trigger"] for receipt in receipts] == ["Manual", "PreUpgrade"]
         server.cluster.revoke(site.token)
-        refused = ask(site, "trigger", "--wait", "bao")
+        refused = run_command(site, "trigger", "--wait", "bao")
         assert refused.returncode in {2, 4}
         assert "TokenUnknown" in refused.stderr
         assert len([line for line in refused.stderr.splitlines() if " is waiting: " not in line]) == 2
         site.stop_the_schedule()
         server.cluster.seal(server.node)
-        site.ask()
+        site.trigger_backup()
         site.until("the seal", lambda: (waiting := site.status().waiting) and "sealed" in waiting.message)
-        late = ask(site, "trigger", "--wait", "--timeout", "1", "bao")
+        late = run_command(site, "trigger", "--wait", "--timeout", "1", "bao")
         assert late.returncode == 7
         _, told, error = late.stderr.splitlines()
         assert (" is waiting: " in told, "sealed" in told, "sealed" in error) == (True, True, True)
@@ -147,20 +147,20 @@ def test_trigger_needs_a_name_among_several_clusters(site: Site) -> None:
     site.configure(site.document(), site.document("other"))
     with serving(site):
         site.until("both clusters are known", lambda: site.row() and site.row("other"))
-        answer = ask(site, "trigger")
+        answer = run_command(site, "trigger")
     assert (answer.returncode, answer.stdout) == (1, "")
     assert "default/bao, default/other" in answer.stderr
 
 
 def test_trigger_without_a_manager(site: Site) -> None:
     """Without a manager, a state or such a cluster, `trigger` reports it and requests nothing."""
-    nothing = ask(site, "trigger", "bao")
+    nothing = run_command(site, "trigger", "bao")
     assert (nothing.returncode, "the file does not exist" in nothing.stderr) == (1, True)
     site.configure(site.document())
     with serving(site):
-        unknown = ask(site, "trigger", "other")
+        unknown = run_command(site, "trigger", "other")
         assert (unknown.returncode, "choose one of default/bao" in unknown.stderr) == (1, True)
-    alone = ask(site, "trigger", "bao")
+    alone = run_command(site, "trigger", "bao")
     assert (alone.returncode, "no manager is running" in alone.stderr) == (1, True)
     row = site.row()
     assert row is not None
@@ -175,18 +175,18 @@ def test_status(site: Site) -> None:
     with serving(site):
         site.until("both", lambda: site.status("other").conditions and site.status().conditions)
         site.until_event("InvalidDocument", name="other")
-        table = ask(site, "status", "--events", "5")
+        table = run_command(site, "status", "--events", "5")
         assert table.returncode == 0
         lines = table.stdout.splitlines()
         assert re.match(r"default/bao +Suspended +never +- +0 +-", lines[1])
         assert re.match(r"default/other +Failing +never .*spec.backup.schedule", lines[2])
         assert "InvalidDocument" in lines[3]
         assert "broken.yaml" in table.stderr
-        told = json.loads(ask(site, "status", "--output", "json").stdout)
+        told = json.loads(run_command(site, "status", "--output", "json").stdout)
         assert told["managerRuns"]
         assert [cluster["name"] for cluster in told["clusters"]] == ["bao", "other"]
         assert told["clusters"][0]["status"]["backup"]["conditions"][0]["type"] == "Suspended"
-    after = ask(site, "status")
+    after = run_command(site, "status")
     assert after.returncode == 0
     assert "no manager is running" in after.stderr
 
@@ -201,11 +201,11 @@ def test_a_folder_that_loses_its_documents(site: Site) -> None:
         site.until("its removal", lambda: not site.status().next_scheduled_backup)
         assert "NoDocuments" in site.log.read_text()
         assert "default/bao DocumentRemoved: the document was removed" in site.log.read_text()
-        told = ask(site, "status")
+        told = run_command(site, "status")
         assert f"there is no OpenBaoCluster document in {site.config}" in told.stderr
         site.configure(site.document())
         site.until("the cluster", lambda: site.status().next_scheduled_backup)
-        assert "there is no OpenBaoCluster document" not in ask(site, "status").stderr
+        assert "there is no OpenBaoCluster document" not in run_command(site, "status").stderr
 
 
 @pytest.mark.skipif(not hasattr(resource, "prlimit"), reason="no limits of other processes here")
@@ -217,7 +217,7 @@ def test_a_state_on_a_full_disk(site: Site) -> None:
         number, limit = manager.process.pid, resource.RLIMIT_FSIZE
         before = resource.prlimit(number, limit)
         resource.prlimit(number, limit, (0, before[1]))
-        assert ask(site, "trigger", "bao").returncode == 0
+        assert run_command(site, "trigger", "bao").returncode == 0
         site.until("the disk to be full", lambda: manager.get("/readyz")[0] == 503)
         assert "openbao_backup_manager_ready 0.0" in manager.get("/metrics")[1]
         assert site.run_logs() == []
@@ -238,7 +238,7 @@ def test_a_disk_that_is_not_mounted_any_more(site: Site) -> None:
         # Not the status: after a slow run, that shows the slots that were missed meanwhile.
         site.until_event("BackupFailed", "BackupsMissing: ")
         assert site.files() == []
-        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        assert run_command(site, "trigger", "bao", "--wait").returncode == 0
         site.until("the next slot's backup", lambda: len(site.backups()) > 1)
 
 
@@ -252,5 +252,5 @@ def test_status_of_a_run_that_cannot_be_started(site: Site) -> None:
         assert row is not None
         status = replace(row.status, attempt=attempt, waiting=waiting)
         assert ClusterTable(database).save(UID, row.version, status, None)
-    line = ask(site, "status").stdout.splitlines()[1]
+    line = run_command(site, "status").stdout.splitlines()[1]
     assert re.match(r"default/bao +Blocked .*KubernetesFailed: failed calling webhook", line)

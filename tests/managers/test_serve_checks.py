@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from tests.managers.serving import ask, serving
+from tests.managers.serving import run_command, serving
 from tests.managers.site import Site
 
 from bao_backup.core.documents.status import Condition
@@ -32,7 +32,7 @@ def test_a_new_document(site: Site) -> None:
         assert site.files() == []
         metrics = manager.metrics()
         assert metrics["openbao_backup_success_total"] == metrics["openbao_backup_failure_total"] == 0
-        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        assert run_command(site, "trigger", "bao", "--wait").returncode == 0
         assert len(site.run_logs()) == 2
         assert manager.end() == 0
 
@@ -74,5 +74,5 @@ def test_a_mended_login(site):
     with serving(site):
         site.until("the failure", lambda: verdict(site) == "False")
         token.write_text(site.token)
-        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        assert run_command(site, "trigger", "bao", "--wait").returncode == 0
         site.until("the verdict", lambda: verdict(site) == "True")

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from tests.harness.modules import ModuleRecorder
 from tests.harness.process import OBEYS_FILE_MODES
-from tests.managers.serving import TIMEOUT, ask, command, serving
+from tests.managers.serving import TIMEOUT, command, run_command, serving
 from tests.managers.site import Site
 
 from bao_backup.adapters.devserver import DevelopmentServer
@@ -27,11 +27,11 @@ def test_waits_for_runs(site: Site, server: DevelopmentServer) -> None:
     site.configure(site.document(), site.document("other"))
     with serving(site, "--grace", "600") as manager:
         site.until("both", lambda: site.row() and site.row("other"))
-        site.ask()
+        site.trigger_backup()
         site.until("the stream", site.streams)
         manager.process.terminate()
         site.until("it waits", lambda: "waiting up to 600 s for 1 runs" in site.log.read_text())
-        site.ask("other")
+        site.trigger_backup("other")
         site.until("the other to be refused", lambda: site.status("other").waiting)
         assert manager.get("/healthz")[0] == 200
         assert manager.get("/readyz")[0] == 503
@@ -52,7 +52,7 @@ def test_aborts(site: Site, server: DevelopmentServer, hurry: bool) -> None:
     site.configure(site.document())
     with serving(site, "--grace", "600" if hurry else "0.5") as manager:
         site.until("the cluster", site.row)
-        site.ask()
+        site.trigger_backup()
         site.until("the stream", site.streams)
         manager.process.terminate()
         if hurry:
@@ -82,14 +82,17 @@ def test_secrets(site: Site, server: DevelopmentServer, tmp_path: Path) -> None:
         site, "--verbose", "--log-format", "json", variables=recorder.variables, forked=False
     ) as manager:
         site.until("the cluster", site.row)
-        site.ask()
+        site.trigger_backup()
         site.until("the stream", site.streams)
         for pid in (manager.process.pid, *site.run_pids()):
             for name in ("cmdline", "environ"):
                 assert site.token.encode() not in Path(f"/proc/{pid}/{name}").read_bytes()
         server.rate = 0
         site.until_settled()
-        told = ask(site, "status", "--output", "json", "--events", "200").stdout + manager.get("/metrics")[1]
+        told = (
+            run_command(site, "status", "--output", "json", "--events", "200").stdout
+            + manager.get("/metrics")[1]
+        )
         assert manager.end() == 0
     assert recorder.decrypting("serve") == recorder.decrypting("backup") == set()
     assert site.token not in told
@@ -112,7 +115,7 @@ def test_own_environment(site: Site) -> None:
     }
     with serving(site, variables=variables):
         site.until("both", lambda: site.row() and site.row("other"))
-        done = ask(site, "trigger", "--wait", "bao")
+        done = run_command(site, "trigger", "--wait", "bao")
     assert done.returncode == 0, done.stderr
     assert done.stdout.strip() == f"default/bao/{site.backups()[0]}"
 
@@ -128,7 +131,7 @@ def test_where_modules_come_from(site: Site, tmp_path: Path) -> None:
         process = subprocess.Popen(list(map(str, line)), cwd=tmp_path, stdout=log, stderr=log)
     try:
         site.until("the cluster", site.row)
-        site.ask()
+        site.trigger_backup()
         site.until("the backup", site.backups)
     finally:
         process.kill()

@@ -3,7 +3,7 @@
 import subprocess
 
 import pytest
-from tests.managers.serving import ask, command, serving
+from tests.managers.serving import command, run_command, serving
 
 pytestmark = pytest.mark.servers
 
@@ -27,7 +27,7 @@ def test_a_gate_that_has_ended_leaves_no_backup(site, server):
         kill_gate_at(site, "streaming into")
         assert site.until_settled().last_failure_reason == "Interrupted"
         server.cluster.seal(server.node)
-        late = ask(site, "trigger", "--timeout", "1", *GATE)
+        late = run_command(site, "trigger", "--timeout", "1", *GATE)
         assert (late.returncode, "the request was cancelled" in late.stderr) == (7, True)
         site.until("the request's end", lambda: site.status().waiting is None)
         kill_gate_at(site, "sealed")

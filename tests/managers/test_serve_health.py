@@ -10,7 +10,7 @@ from contextlib import closing
 
 import msgspec
 from tests.cli.world import plain_environment
-from tests.managers.serving import TIMEOUT, ask, command, serving
+from tests.managers.serving import TIMEOUT, command, run_command, serving
 
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.managers import embedded
@@ -19,7 +19,7 @@ from bao_backup.managers.logs import LineLog
 
 def health(site, *options):
     """The exit code and the line."""
-    answer = ask(site, "health", *options)
+    answer = run_command(site, "health", *options)
     return answer.returncode, answer.stdout.strip()
 
 
@@ -53,7 +53,7 @@ def test_findings_appear_and_the_death_of_the_manager_is_one(site, tmp_path):
             watch.wait()
     code, line = health(site, "--cluster", "bao")
     assert (code, line.split()[:2]) == (2, ["CRITICAL:", "ManagerDown:"])
-    told = json.loads(ask(site, "status", "--output", "json").stdout)
+    told = json.loads(run_command(site, "status", "--output", "json").stdout)
     assert [each["code"] for each in told["findings"]] == ["ManagerDown"]
     assert [each["findings"][0]["code"] for each in told["clusters"]] == ["Suspended", "InvalidDocument"]
 
@@ -80,6 +80,6 @@ def test_a_server_without_tls_blocks_the_backup_with_the_cure(site):
     site.configure(document)
     with serving(site):
         site.until("the cluster", lambda: site.status().next_scheduled_backup)
-        site.ask()
+        site.trigger_backup()
         event = site.until_event("BackupBlocked", "WrongAddress")
     assert f'replace all of spec.connection with {{addresses: ["{site.server.address}"]}}' in event.message

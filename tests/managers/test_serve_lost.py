@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 from tests.harness.receivers import Hook
-from tests.managers.serving import ask, serving
+from tests.managers.serving import run_command, serving
 
 from bao_backup.adapters.local.locks import is_manager_running
 from bao_backup.core.errors.base import InternalError
@@ -18,19 +18,21 @@ def test_a_deleted_state_is_put_back(site):
     """With its status and its lock. Where that is impossible, the manager says so and is not ready."""
     site.configure(site.document())
     with Hook() as hook, serving(site, "--notify", hook.address) as manager:
-        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        assert run_command(site, "trigger", "bao", "--wait").returncode == 0
         site.state.rename(site.state.with_name("away"))
-        site.until("the loss", lambda: hook.told() == [("firing", "StateLost", "")], seconds=60)
+        site.until("the loss", lambda: hook.notifications() == [("firing", "StateLost", "")], seconds=60)
         assert (is_manager_running(site.state), site.status().successful_backups) == (True, 1)
         assert (site.state.stat().st_mode & 0o777, manager.get("/readyz")[0]) == (0o700, 200)
-        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        assert run_command(site, "trigger", "bao", "--wait").returncode == 0
 
         (site.state / "other").write_text("no database")
         (site.state / "other").replace(site.state / "state.db")
-        site.until("the refusal", lambda: ("firing", "WritesRefused", "") in hook.told(), seconds=60)
+        site.until("the refusal", lambda: ("firing", "WritesRefused", "") in hook.notifications(), seconds=60)
         assert (manager.get("/readyz")[0], (site.state / "state.db").read_text()) == (503, "no database")
         (site.state / "state.db").unlink()
-        site.until("the repair", lambda: ("resolved", "WritesRefused", "") in hook.told(), seconds=60)
+        site.until(
+            "the repair", lambda: ("resolved", "WritesRefused", "") in hook.notifications(), seconds=60
+        )
         assert (manager.get("/readyz")[0], site.status().successful_backups) == (200, 2)
 
 
@@ -41,9 +43,9 @@ def test_a_document_that_vanished_while_the_manager_was_down(site):
         site.until("the roster", (site.state / "notifications.json").exists, seconds=60)
     site.configure(site.document("other"))
     with serving(site):
-        site.until("the finding", lambda: "DocumentRemoved" in ask(site, "health").stdout, seconds=60)
+        site.until("the finding", lambda: "DocumentRemoved" in run_command(site, "health").stdout, seconds=60)
         asked = (["--cluster", "bao"], ["--namespace", "default"], ["--cluster", "other"])
-        assert [ask(site, "health", *each).returncode for each in asked] == [2, 2, 0]
+        assert [run_command(site, "health", *each).returncode for each in asked] == [2, 2, 0]
 
 
 def test_a_document_that_came_while_the_state_was_not_writable(site):

@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 from tests.cli.world import World
 from tests.harness.receivers import Hook
-from tests.managers.serving import ask, serving
+from tests.managers.serving import run_command, serving
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.commands.manager.fleet import read_local_fleet
@@ -16,7 +16,7 @@ from bao_backup.managers import first_listing
 
 def verdict(site):
     """The exit code of `health`, and the code of its worst finding."""
-    answer = ask(site, "health")
+    answer = run_command(site, "health")
     return answer.returncode, answer.stdout.split()[2].rstrip(":")
 
 
@@ -29,15 +29,15 @@ def test_old_backups_are_overdue_from_the_start(site, tmp_path):
     site.configure(site.document("prod", objectives={"maxAge": "26h"}))
     with Hook() as hook, Hook() as ping:
         with serving(site, "--notify", hook.address, "--ping", ping.address) as manager:
-            site.until("the failed listing", hook.told)
+            site.until("the failed listing", hook.notifications)
             assert verdict(site) == (1, "PrimaryTargetFailing")
             world.target.rename(site.store)
-            site.until("the alarm", lambda: len(hook.told()) == 3)
+            site.until("the alarm", lambda: len(hook.notifications()) == 3)
             site.until("the ping", lambda: ping.accepted[-1].path.endswith("/fail"))
             assert verdict(site) == (2, "BackupOverdue")
             assert 'openbao_backup_health{name="prod",namespace="default"} 2.0' in manager.get("/metrics")[1]
             assert "BackupOverdue" in manager.get("/")[1]
-        assert [told[:2] for told in sorted(hook.told())] == [
+        assert [told[:2] for told in sorted(hook.notifications())] == [
             ("firing", "BackupOverdue"),
             ("firing", "PrimaryTargetFailing"),
             ("resolved", "PrimaryTargetFailing"),
@@ -46,8 +46,8 @@ def test_old_backups_are_overdue_from_the_start(site, tmp_path):
     shutil.rmtree(site.store / "default")
     with serving(site):
         assert verdict(site) == (2, "BackupOverdue")
-        assert ask(site, "trigger", "prod", "--wait").returncode == 0
-        site.until("the all-clear", lambda: ask(site, "health").returncode == 0)
+        assert run_command(site, "trigger", "prod", "--wait").returncode == 0
+        site.until("the all-clear", lambda: run_command(site, "health").returncode == 0)
     assert site.status("prod").condition("TargetListed") is None
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from tests.cli.world import finish, plain_environment, start
 from tests.harness.receivers import Hook
-from tests.managers.serving import TIMEOUT, ask, serving
+from tests.managers.serving import TIMEOUT, run_command, serving
 from tests.managers.site import Site
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
@@ -71,7 +71,7 @@ def test_a_backup_waits_for_the_restore_and_not_longer(site: Site) -> None:
     with site.start():
         site.until("the cluster to be known", site.row)
         with locks(site).hold(datetime.now(UTC)):
-            site.ask()
+            site.trigger_backup()
             site.until("the request to wait", lambda: waits_for_the_restore(site))
             assert site.backups() == []
         site.until("the backup", lambda: site.status().successful_backups == 1)
@@ -87,7 +87,7 @@ def test_a_restore_that_is_killed_holds_nothing_up(site: Site) -> None:
         killed = subprocess.run([sys.executable, "-c", KILLED, str(site.state)], check=False, timeout=TIMEOUT)
         assert killed.returncode == -signal.SIGKILL
         site.until("the lock to be given back", lambda: (row := site.row()) and row.lock is None)
-        site.ask()
+        site.trigger_backup()
         site.until("the backup", lambda: site.status().successful_backups == 1)
 
 
@@ -95,16 +95,16 @@ def test_a_restore_refuses_while_a_backup_is_under_way(site: Site) -> None:
     """Exit 1 and the run's name; after its end the same command restores."""
     with site.start():
         site.until("the cluster to be known", site.row)
-        site.ask()
+        site.trigger_backup()
         site.until("the first backup", lambda: site.status().successful_backups == 1)
         site.server.cluster.write("x", {"data": "new"})
         site.server.rate = 1
-        site.ask()
+        site.trigger_backup()
         site.until("the second to stream", lambda: site.streams() == 2)
         answer = finish(restore(site))
         assert answer.code == 1
-        assert "the run backup-bao-" in answer.complaint
-        assert "is in progress; wait for the run to finish (bao-backup status --state " in answer.complaint
+        assert "the run backup-bao-" in answer.error_line
+        assert "is in progress; wait for the run to finish (bao-backup status --state " in answer.error_line
         site.server.rate = 0
         site.until("the second backup", lambda: site.status().successful_backups == 2)
         answer = finish(restore(site))
@@ -121,7 +121,7 @@ def test_the_warnings_of_a_restore_reach_status_events_and_receivers(site: Site)
         (site.secrets / "bao-backup-notify" / "hook").write_text(hook.address)
         with serving(site):
             site.until("the cluster to be known", site.row)
-            site.ask()
+            site.trigger_backup()
             site.until("the backup", lambda: site.status().successful_backups == 1)
             for count in (1, 2):
                 site.server.cluster.id = f"another-{count}"
@@ -131,7 +131,11 @@ def test_the_warnings_of_a_restore_reach_status_events_and_receivers(site: Site)
                 assert run.warnings[0].startswith("the backup is from another cluster")
                 site.until(
                     "the notification",
-                    lambda count=count: [code for _, code, _ in hook.told()].count("RunWarning") == count,
+                    lambda count=count: (
+                        [code for _, code, _ in hook.notifications()].count("RunWarning") == count
+                    ),
                     seconds=90,
                 )
-            assert "the backup is from another cluster" in ask(site, "status", "--events", "20").stdout
+            assert (
+                "the backup is from another cluster" in run_command(site, "status", "--events", "20").stdout
+            )

@@ -6,8 +6,8 @@ import os
 
 import pytest
 from tests.harness import build
-from tests.harness.age import person
-from tests.managers.serving import ask, serving
+from tests.harness.age import key_pair
+from tests.managers.serving import run_command, serving
 from tests.managers.site import Site
 
 pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
@@ -26,7 +26,7 @@ def test_backups_are_read_again(site: Site) -> None:
     """A good one is proven; a damaged one changes the condition and the metric, and causes an event."""
     site.configure(site.document(scrub=SCRUB))
     with serving(site) as manager:
-        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        assert run_command(site, "trigger", "bao", "--wait").returncode == 0
         site.until("a reading", lambda: any(".verified-" in name for name in site.files()))
         site.until("the verdict", lambda: verdict(site) == "True")
         assert manager.metrics()["openbao_backup_scrub_success"] == 1
@@ -46,7 +46,7 @@ def test_backups_are_restored(site: Site) -> None:
     drills = {"everySuccessfulBackups": 1, "server": {"binary": str(build.binary("bao-2.7.2"))}}
     site.configure(site.document(restoreTest=drills))
     with serving(site) as manager:
-        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        assert run_command(site, "trigger", "bao", "--wait").returncode == 0
         site.until("the drill", lambda: verdict(site, "RestoreProven") == "True")
         status = site.status().restore_test
         assert status is not None
@@ -61,13 +61,13 @@ def test_backups_are_restored(site: Site) -> None:
 def test_encrypted_backups_are_restored(site: Site) -> None:
     """The manager names the key with its suffix, and only the drill needs the identity."""
     (site.secrets / "decrypts").mkdir()
-    owner = person(site.secrets / "decrypts" / "identity.txt")
+    owner = key_pair(site.secrets / "decrypts" / "identity.txt")
     drills = {"everySuccessfulBackups": 1, "server": {"binary": str(build.binary("bao-2.7.2"))}}
     document = site.document(restoreTest=drills | {"identitySecretRef": {"name": "decrypts"}})
     document["spec"]["backup"]["target"]["encryption"] = {"recipients": [owner.recipient]}
     site.configure(document)
     with serving(site) as manager:
-        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        assert run_command(site, "trigger", "bao", "--wait").returncode == 0
         site.until("the drill", lambda: verdict(site, "RestoreProven") == "True")
         key = site.status().last_successful_backup.key
         assert key.endswith(".snap.age")
@@ -82,7 +82,7 @@ def test_backups_are_copied(site: Site) -> None:
     target = {"provider": "file", "path": str(second)}
     site.configure(site.document(copy={"schedule": "@every 2s", "target": target}))
     with serving(site) as manager:
-        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        assert run_command(site, "trigger", "bao", "--wait").returncode == 0
         site.until("the copy", lambda: any(second.rglob("*.snap.json")))
         site.until("the verdict", lambda: verdict(site, "BackupsCopied") == "True")
         assert manager.metrics()["openbao_backup_copy_success"] == 1
@@ -91,5 +91,5 @@ def test_backups_are_copied(site: Site) -> None:
         assert site.until_event("CopyFailed", "BucketNotFound: ").warning
         assert verdict(site, "BackupsCopied") == "False"
         assert manager.metrics()["openbao_backup_copy_success"] == 0
-        assert "CopyFailed: the last copy failed; BucketNotFound" in ask(site, "status").stdout
+        assert "CopyFailed: the last copy failed; BucketNotFound" in run_command(site, "status").stdout
         assert manager.end() == 0

@@ -122,7 +122,7 @@ def test_through_an_http_proxy(scheme, proxy_has_tls, tmp_path):
         answers = [client.request("GET", f"{scheme}://host.test:1/a", timeout=60) for _ in range(2)]
         client.close()
     assert [len(each.body) for each in answers] == [100_000] * 2
-    assert proxy.asked == ([("CONNECT", "host.test:1")] if of_host else [("GET", "host.test:1")] * 2)
+    assert proxy.destinations == ([("CONNECT", "host.test:1")] if of_host else [("GET", "host.test:1")] * 2)
     assert host.requests[0].headers["host"] == "host.test:1"
     assert not of_host or "proxy-authorization" not in host.requests[0].headers
 

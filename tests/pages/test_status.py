@@ -13,7 +13,7 @@ from demo.fleet import cluster, clusters, showing
 from msgspec.structs import replace
 from tests.harness import client
 from tests.managers.conftest import server, site  # noqa: F401 - fixtures
-from tests.managers.serving import ask, command, serving
+from tests.managers.serving import command, run_command, serving
 
 from bao_backup.core.documents.status import WaitingSlot
 from bao_backup.core.health.finding import Code, build_finding
@@ -159,7 +159,7 @@ def test_the_page_of_serve(site) -> None:  # noqa: F811
     site.configure(site.document())
     with serving(site, "--no-page") as manager:
         assert "--page" in get(manager.url, 404)
-        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        assert run_command(site, "trigger", "bao", "--wait").returncode == 0
         site.until("the event", lambda: any(each.reason == "BackupCompleted" for each in site.events()))
     with serving(site) as manager:
         site.until("the page", lambda: manager.get(path)[0] == 200)
@@ -185,16 +185,16 @@ def test_each_target_has_a_row(site):  # noqa: F811 - the fixture
     site.configure(site.document(secondaryTargets=[there]))
     site.store.rmdir()
     with serving(site) as manager:
-        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        assert run_command(site, "trigger", "bao", "--wait").returncode == 0
         url = f"{manager.url}/cluster?namespace=default&name=bao"
         site.until("the page has it", lambda: "PrimaryTargetFailing" in get(url))
         table = get(url).partition("<h2>Targets</h2>")[2].partition("</table>")[0]
-        lines = ask(site, "status").stdout.partition("TARGET")[2].splitlines()
+        lines = run_command(site, "status").stdout.partition("TARGET")[2].splitlines()
         assert re.search(
             r"^openbao_backup_primary_target_works\{.*\} 0", get(f"{manager.url}/metrics"), re.MULTILINE
         )
         site.store.mkdir()
-        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        assert run_command(site, "trigger", "bao", "--wait").returncode == 0
         copied = 'openbao_backup_target_success{name="bao",namespace="default",target="spare",task="copy"} 1'
         site.until("the copy is counted", lambda: copied in get(f"{manager.url}/metrics"))
     _, primary, fallback = table.split('<th scope="row" class="wide">')

@@ -10,45 +10,45 @@ from tests.harness.certificates import Authority
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.storage.minio import ROOT, Minio
 from tests.servers.places import BucketPlace, FolderPlace, Place
-from tests.servers.program import FILLED, FILLED_THREE, Site, Witness
+from tests.servers.program import FILLED, FILLED_THREE, LeakChecker, Site
 
 _filled = pytest.StashKey[set[Path]]()
 
 
 @pytest.fixture(scope="module")
-def witness() -> Iterator[Witness]:
+def leak_checker() -> Iterator[LeakChecker]:
     """Records all runs of a module; at the end it checks that none of their output contains a secret."""
-    witness = Witness()
-    witness.secret("MinIO's access key", ROOT.access_key)
-    witness.secret("MinIO's secret key", ROOT.secret_key)
-    yield witness
-    assert witness.places > 0
-    assert witness.leaks() == []
+    leak_checker = LeakChecker()
+    leak_checker.secret("MinIO's access key", ROOT.access_key)
+    leak_checker.secret("MinIO's secret key", ROOT.secret_key)
+    yield leak_checker
+    assert leak_checker.places > 0
+    assert leak_checker.leaks() == []
 
 
 @pytest.fixture
-def site(tmp_path: Path, witness: Witness) -> Iterator[Site]:
+def site(tmp_path: Path, leak_checker: LeakChecker) -> Iterator[Site]:
     """A folder with documents and Secrets, and the program to run with them."""
-    site = Site(tmp_path / "site", witness)
+    site = Site(tmp_path / "site", leak_checker)
     yield site
     site.end()
 
 
 @pytest.fixture
-def in_bucket(minio: Minio, bucket: str, witness: Witness) -> Iterator[BucketPlace]:
+def in_bucket(minio: Minio, bucket: str, leak_checker: LeakChecker) -> Iterator[BucketPlace]:
     """A bucket of MinIO; the witness reads the receipts that are left in it."""
     place = BucketPlace(minio, bucket)
     yield place
-    _show_receipts(place, witness)
+    _show_receipts(place, leak_checker)
 
 
 @pytest.fixture
-def in_folder(tmp_path: Path, witness: Witness) -> Iterator[FolderPlace]:
+def in_folder(tmp_path: Path, leak_checker: LeakChecker) -> Iterator[FolderPlace]:
     """A folder; the witness reads the receipts that are left in it."""
     (tmp_path / "backups").mkdir()
     place = FolderPlace(tmp_path / "backups")
     yield place
-    _show_receipts(place, witness)
+    _show_receipts(place, leak_checker)
 
 
 @pytest.fixture
@@ -87,6 +87,6 @@ def full_cluster(openbao_cluster: RaftCluster, request: pytest.FixtureRequest) -
     return openbao_cluster
 
 
-def _show_receipts(place: Place, witness: Witness) -> None:
+def _show_receipts(place: Place, leak_checker: LeakChecker) -> None:
     for key in (key for key in place.visible() if key.endswith(".json")):
-        witness.saw(key, place.read(key))
+        leak_checker.saw(key, place.read(key))

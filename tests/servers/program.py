@@ -41,7 +41,7 @@ FILLED = 7 << 20
 FILLED_THREE = 14 << 20
 
 
-class Witness:
+class LeakChecker:
     """Knows all secrets of the tests, and everything that the program printed and wrote."""
 
     def __init__(self) -> None:
@@ -100,14 +100,14 @@ class Running:
 
     def __init__(
         self,
-        witness: Witness,
+        leak_checker: LeakChecker,
         command: Sequence[str],
         variables: Mapping[str, str],
         log: Path,
         terminal: int | None = None,
     ) -> None:
         """`terminal`: the descriptor of a terminal that replaces the file as standard error."""
-        self._witness = witness
+        self._leak_checker = leak_checker
         self._log = log
         self._begun = time.monotonic()
         with log.with_suffix(".out").open("wb") as out, log.with_suffix(".err").open("wb") as err:
@@ -115,7 +115,7 @@ class Running:
             self.process = forks.start(
                 command, env=variables, stdout=out, stderr=err if terminal is None else terminal
             )
-        witness.saw(f"command line of {command[3:5]}", "\0".join(map(str, command)))
+        leak_checker.saw(f"command line of {command[3:5]}", "\0".join(map(str, command)))
 
     @property
     def pid(self) -> int:
@@ -123,7 +123,7 @@ class Running:
         return self.process.pid
 
     @property
-    def said(self) -> str:
+    def stderr(self) -> str:
         """The process's standard error so far."""
         return self._log.with_suffix(".err").read_text(encoding="utf-8", errors="replace")
 
@@ -143,8 +143,8 @@ class Running:
         seconds = time.monotonic() - self._begun
         report = self._log.with_suffix(".result")
         result = report.read_text(encoding="utf-8") if report.exists() else "{}"
-        self._witness.saw(f"run of {self._log}", out + self.said + result)
-        return Ended(code, out, self.said, seconds, json.loads(result))
+        self._leak_checker.saw(f"run of {self._log}", out + self.stderr + result)
+        return Ended(code, out, self.stderr, seconds, json.loads(result))
 
     def kill(self) -> None:
         """SIGKILL."""
@@ -156,11 +156,11 @@ class Running:
 class Site:
     """One folder with documents and Secrets, and the program that works with them."""
 
-    def __init__(self, folder: Path, witness: Witness) -> None:
+    def __init__(self, folder: Path, leak_checker: LeakChecker) -> None:
         self.folder = folder
         self.documents = folder / "documents"
         self.secrets = folder / "secrets"
-        self.witness = witness
+        self.leak_checker = leak_checker
         self._runs: list[Running] = []
         self.documents.mkdir(parents=True)
         self.secrets.mkdir()
@@ -174,13 +174,13 @@ class Site:
         for key, value in files.items():
             (folder / key).write_text(value + "\n", encoding="utf-8")
             if key not in ("caCert", "username"):
-                self.witness.secret(f"{name}/{key}", value)
+                self.leak_checker.secret(f"{name}/{key}", value)
         return name
 
     def token(self, cluster: RaftCluster, policies: Sequence[str] = ()) -> dict[str, Any]:
         """A login by a token that may read snapshots, or with one of these policies."""
-        self.witness.secret("the root token", cluster.root_token)
-        self.witness.secret("the unseal key", cluster.unseal_key)
+        self.leak_checker.secret("the root token", cluster.root_token)
+        self.leak_checker.secret("the unseal key", cluster.unseal_key)
         token = create_token(cluster, policies or [allow_snapshots(cluster)])
         return {"method": "token", "secretRef": {"name": self.secret("bao-token", token=token)}}
 
@@ -250,7 +250,7 @@ class Site:
         log = self.folder / f"run-{len(self._runs)}"
         report = {"BACKUP_RESULT_PATH": str(log.with_suffix(".result"))}
         environment = self._environment() | report | dict(variables or {})
-        running = Running(self.witness, command, environment, log, terminal)
+        running = Running(self.leak_checker, command, environment, log, terminal)
         self._runs.append(running)
         return running
 
@@ -283,7 +283,7 @@ class Site:
             running.kill()
         for each in self.folder.iterdir():
             if each.is_dir() and each != self.secrets:
-                self.witness.saw_folder(each)
+                self.leak_checker.saw_folder(each)
 
     def _environment(self) -> dict[str, str]:
         """No variable of a cloud, of Vault or of the tests' own process."""

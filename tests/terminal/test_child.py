@@ -81,12 +81,12 @@ def test_ctrl_c_is_for_the_child():
     """A command such as a pager survives it, and then decides the exit code."""
     script = "import os, signal as s; s.signal(2, lambda *_: os.write(1, b'caught')); os.write(1, b'ready')"
     script += "\nimport select\nwhile not select.select([0], [], [], 0.1)[0]: pass\nraise SystemExit(5)"
-    with Keyboard(parent("command", sys.executable, "-ISc", script), os.environ) as person:
-        person.expect("ready")
-        person.type(CTRL_C)
-        person.expect("caught")
-        person.type("\n")
-        assert person.process.wait(300) == 5
+    with Keyboard(parent("command", sys.executable, "-ISc", script), os.environ) as user:
+        user.expect("ready")
+        user.type(CTRL_C)
+        user.expect("caught")
+        user.type("\n")
+        assert user.process.wait(300) == 5
 
 
 @pytest.mark.system
@@ -94,10 +94,10 @@ def test_a_killed_shell_gives_the_terminal_back():
     """With echo, and to the script that goes on."""
     script = '"$@"; echo "code $?"; read -r line; echo "read $line"; read -r line'
     variables = os.environ | {"PS1": "ready> ", "HISTFILE": "", "TERM": "dumb"}
-    with Keyboard(["sh", "-c", script, "sh", *parent("shell", "bash", "--norc")], variables) as person:
-        person.expect("ready> ")
-        person.type("stty -echo; kill -KILL $$\n")
-        person.expect("code 137")
-        person.type("more\n")
-        person.expect("read more")
-        assert termios.tcgetattr(person.terminal)[3] & termios.ECHO
+    with Keyboard(["sh", "-c", script, "sh", *parent("shell", "bash", "--norc")], variables) as user:
+        user.expect("ready> ")
+        user.type("stty -echo; kill -KILL $$\n")
+        user.expect("code 137")
+        user.type("more\n")
+        user.expect("read more")
+        assert termios.tcgetattr(user.terminal)[3] & termios.ECHO

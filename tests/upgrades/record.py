@@ -18,7 +18,7 @@ from pathlib import Path
 import yaml
 from tests.cli.world import World, plain_environment
 from tests.deploy.rendering import call_helm
-from tests.harness.age import person
+from tests.harness.age import key_pair
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO_BEFORE, program
 from tests.harness.process import wait_until
@@ -190,7 +190,7 @@ class Recording:
             ) as manager,
         ):
             try:
-                wait_until("both findings", lambda: len(hook.told()) >= 2, seconds=120)
+                wait_until("both findings", lambda: len(hook.notifications()) >= 2, seconds=120)
                 findings = (state / "findings.jsonl").read_bytes()
             finally:
                 manager.terminate()
@@ -213,7 +213,7 @@ class Recording:
         primary, spare, offsite = (folder / name for name in ("primary", "spare", "offsite"))
         for target in (primary, spare, offsite):
             target.mkdir(parents=True)
-        encryption = {"recipients": [person(self.out / "identity.txt").recipient]}
+        encryption = {"recipients": [key_pair(self.out / "identity.txt").recipient]}
         self.world.configure(several_targets(self.world, folder, encryption))
 
         def back_up():
@@ -235,7 +235,7 @@ class Recording:
         back_up()
         (folder / "away").rename(primary)
         for number in range(12):
-            server.ask("DELETE", f"secret/later/{number}")
+            server.call_api("DELETE", f"secret/later/{number}")
         back_up()
         shutil.copytree(folder, self.out / "targets")
         for target in (primary, spare, offsite):
@@ -295,7 +295,7 @@ class Recording:
         (self.world.target / damaged).write_bytes(body)
         self.run("verify", damaged, *self.config, code=6)
         for number in range(12):
-            server.ask("DELETE", f"secret/old/{number}")
+            server.call_api("DELETE", f"secret/old/{number}")
         self.back_up()
 
 
@@ -309,10 +309,10 @@ def copy_database(state, folder):
 
 def live_in(server):
     """Secrets with versions and without, a policy and a login."""
-    server.ask("PUT", "sys/mounts/kv", {"type": "kv-v2"})
-    server.ask("PUT", "sys/auth/approle", {"type": "approle"})
+    server.call_api("PUT", "sys/mounts/kv", {"type": "kv-v2"})
+    server.call_api("PUT", "sys/auth/approle", {"type": "approle"})
     server.policy("app", 'path "kv/data/app/*" { capabilities = ["read"] }')
-    server.ask("PUT", "auth/approle/role/app", {"token_policies": ["app"]})
+    server.call_api("PUT", "auth/approle/role/app", {"token_policies": ["app"]})
     for number in range(12):
         server.write_secret(f"old/{number}", {"number": str(number)})
     for version in SECRET_VERSIONS:

@@ -43,7 +43,7 @@ def test_an_open_finding_is_resolved_after_the_upgrade(world, commit):
     options = ("--config", str(world.config), "--state", str(state), "--listen", "127.0.0.1:0")
     with Hook() as hook, start("serve", *options, "--notify", f"ops={hook.address}") as manager:
         try:
-            wait_until("both ends", lambda: expected <= set(hook.told()), seconds=60)
+            wait_until("both ends", lambda: expected <= set(hook.notifications()), seconds=60)
         finally:
             manager.terminate()
             manager.communicate()

@@ -59,7 +59,9 @@ def test_a_safe_recovers_cluster_and_host(commit, empty_server, tmp_path):
             pasted = terminal.paste(block, if_asked=questions)
             assert pasted.failed == "", pasted.printed
 
-    assert empty_server.ask("GET", SECRET.replace("/", "/data/", 1))["data"]["data"] == SECRET_VERSIONS[-1]
+    assert (
+        empty_server.call_api("GET", SECRET.replace("/", "/data/", 1))["data"]["data"] == SECRET_VERSIONS[-1]
+    )
     assert contents(safe) == before
     old, new = (
         yaml.safe_load((each / "clusters.yaml").read_text())["spec"]["backup"] for each in (safe, host)

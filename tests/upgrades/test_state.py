@@ -98,7 +98,7 @@ def test_requests_and_locks_leave_the_schema_and_the_status(command, file, reque
 def test_the_first_layout_takes_no_request(command, file):
     """It has no place for the result."""
     before = file.read_bytes()
-    assert "start serve from this version" in command("trigger", "prod", config=None).complaint
+    assert "start serve from this version" in command("trigger", "prod", config=None).error_line
     assert file.read_bytes() == before
 
 

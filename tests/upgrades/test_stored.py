@@ -157,4 +157,7 @@ def test_backups_are_restored(command, tmp_path):
             server.unseal_key = (recorded / "unseal-keys.txt").read_text().strip()
             server.root_token = (recorded / "root-token.txt").read_text().strip()
             server.heal()
-            assert server.ask("GET", SECRET.replace("/", "/data/", 1))["data"]["data"] == SECRET_VERSIONS[-1]
+            assert (
+                server.call_api("GET", SECRET.replace("/", "/data/", 1))["data"]["data"]
+                == SECRET_VERSIONS[-1]
+            )

@@ -77,12 +77,12 @@ class Year:
         self.world = World(
             **DOCUMENT, retention=retention, trustedKeys=[{"publicKey": public.splitlines()[1]}]
         )
-        self.chance = random.Random(seed)
+        self.rng = random.Random(seed)
         self.snapshots = snapshots
         self.settings = settings_from_document(self.world.document, str(folder))
         self.store = MemoryStore(now=self.now)
         self.server = MemoryCluster(
-            lambda: [at_index(self.chance.choice(self.snapshots), 10_000 + len(self.taken))]
+            lambda: [at_index(self.rng.choice(self.snapshots), 10_000 + len(self.taken))]
         )
         self.server.now = self.now
         self.selected = SelectedBackups(
@@ -162,7 +162,7 @@ class Year:
         return assessed.changes_at
 
     def _run(self, name):
-        self.pass_(self.chance.uniform(1, 60))
+        self.pass_(self.rng.uniform(1, 60))
         task = task_of_run(name)
         if task is Task.DRILL:
             result = self.drill(self.selected.find("latest").key)

@@ -41,7 +41,7 @@ class DrillServers:
     def _load(self, *, fails):
         if fails:
             raise DrillFailedError("load the backup", "the server ended")
-        self.seconds.append(self._year.chance.randrange(5, 500))
+        self.seconds.append(self._year.rng.randrange(5, 500))
         self._year.pass_(self.seconds[-1])
 
 
@@ -171,10 +171,10 @@ def test_a_year_with_faults_raises_exactly_those(begin):
     """Each from the day on which it can be seen, to the day of its repair."""
     year = begin(2, keepDaily=7, keepWeekly=4, keepMonthly=12)
     faults = [outage, rot, failed_drill]
-    year.chance.shuffle(faults)
+    year.rng.shuffle(faults)
     planted = []
     for number, fault in enumerate([*faults, loss]):
-        planted += fault(year, 40 + 80 * number + year.chance.randrange(10))
+        planted += fault(year, 40 + 80 * number + year.rng.randrange(10))
     year.until(365)
     seen = [(code, (start - MIDNIGHT) // DAY, (end - MIDNIGHT) // DAY) for code, start, end in year.episodes]
     assert (sorted(seen), year.findings) == (sorted(planted), {})

@@ -27,7 +27,7 @@ class AzureVault(HttpServer):
         self._key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
         self.denied = False
         self.has_identity = True
-        self.asked: list[str] = []
+        self.requested_paths: list[str] = []
         super().__init__(self._route, context=tls)
 
     def wrap(self, data: bytes) -> bytes:
@@ -36,7 +36,7 @@ class AzureVault(HttpServer):
 
     def answer(self, path: str, body: bytes) -> tuple[int, dict[str, Any]]:
         """Status and content for a request with a token. A path without a version means the newest one."""
-        self.asked.append(path)
+        self.requested_paths.append(path)
         version = f"{KEY}/{VERSION}"
         kid = self.url + version
         if self.denied:

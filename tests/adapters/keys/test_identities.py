@@ -5,7 +5,7 @@ import textwrap
 
 import pytest
 from tests.harness import debian
-from tests.harness.age import age, person
+from tests.harness.age import age, key_pair
 
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.flows.transfer.age import can_decrypt, decrypt, encrypt
@@ -49,7 +49,7 @@ def refusal(file):
 @pytest.mark.parametrize("form", ["RFC4716", "PEM", "PKCS8"])
 def test_each_form_of_an_rsa_key(tmp_path, form):
     """Age reads all three."""
-    owner = person(tmp_path / "key", "rsa")
+    owner = key_pair(tmp_path / "key", "rsa")
     rewrite(owner, form)
     assert age("-d", "-i", owner.identity, data=age("-r", owner.recipient, data=b"x")) == b"x"
     assert opens(owner)
@@ -89,7 +89,7 @@ SAVED = {
 @pytest.mark.parametrize("how", SAVED)
 def test_a_file_as_people_save_it(tmp_path, kind, how):
     """It opens all the same."""
-    owner = person(tmp_path / "key", kind)
+    owner = key_pair(tmp_path / "key", kind)
     owner.identity.write_bytes(SAVED[how](owner.identity.read_text()))
     assert opens(owner)
 
@@ -97,15 +97,15 @@ def test_a_file_as_people_save_it(tmp_path, kind, how):
 @pytest.mark.parametrize("line_end", [" ", "\\n"])
 def test_an_ssh_key_on_one_line(tmp_path, line_end):
     """As `echo $KEY` and some CI systems leave it."""
-    owner = person(tmp_path / "key", "ed25519")
+    owner = key_pair(tmp_path / "key", "ed25519")
     owner.identity.write_text(owner.identity.read_text().strip().replace("\n", line_end))
     assert opens(owner)
 
 
 def test_all_keys_of_a_person_in_one_file(tmp_path):
     """Each that can be used is used."""
-    owners = [person(tmp_path / kind, kind) for kind in ("ed25519", "age", "rsa")]
-    locked = person(tmp_path / "locked", "ed25519", "a passphrase")
+    owners = [key_pair(tmp_path / kind, kind) for kind in ("ed25519", "age", "rsa")]
+    locked = key_pair(tmp_path / "locked", "ed25519", "a passphrase")
     texts = [*OTHERS.values(), *(owner.identity.read_text() for owner in (locked, *owners))]
     (file := tmp_path / "all.txt").write_text("\n".join(texts))
     assert all(opens(owner._replace(identity=file)) for owner in owners)
@@ -114,7 +114,7 @@ def test_all_keys_of_a_person_in_one_file(tmp_path):
 @pytest.mark.parametrize("what", OTHERS)
 def test_a_key_that_is_not_supported(tmp_path, what):
     """It is named where it might have been the right one, and does not get in the way otherwise."""
-    anna, ben = person(tmp_path / "anna", "age"), person(tmp_path / "ben", "age")
+    anna, ben = key_pair(tmp_path / "anna", "age"), key_pair(tmp_path / "ben", "age")
     (file := tmp_path / "other.txt").write_text(f"# a comment\n{OTHERS[what]}\n")
     identities = load_identities([file, anna.identity])
     assert can_decrypt(identities, [anna.recipient])
@@ -128,15 +128,15 @@ def test_a_key_that_is_not_supported(tmp_path, what):
 @pytest.mark.parametrize("armor", [(), ("--armor",)])
 def test_a_file_that_is_encrypted_itself(tmp_path, armor):
     """The hint has the pipe."""
-    anna = person(tmp_path / "anna", "age")
+    anna = key_pair(tmp_path / "anna", "age")
     (file := tmp_path / "anna.age").write_bytes(age("-r", anna.recipient, *armor, anna.identity))
     assert all(words in refusal(file) for words in ("not supported", "<(age --decrypt FILE)"))
 
 
 def test_what_is_no_identity(tmp_path):
     """Each is told by its cause. In a Secret's folder, it is passed over."""
-    owner, other = person(tmp_path / "key", "ed25519"), person(tmp_path / "ecdsa", "ecdsa")
-    (tmp_path / "cut").write_text(person(tmp_path / "age", "age").identity.read_text()[:-5])
+    owner, other = key_pair(tmp_path / "key", "ed25519"), key_pair(tmp_path / "ecdsa", "ecdsa")
+    (tmp_path / "cut").write_text(key_pair(tmp_path / "age", "age").identity.read_text()[:-5])
     (tmp_path / "half").write_text(owner.identity.read_text()[:200])
     (tmp_path / "empty").touch()
     causes = {"key.pub": "a public key", "cut": "truncated", "half": "incomplete", "empty": "no private key"}

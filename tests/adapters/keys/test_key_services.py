@@ -204,8 +204,8 @@ def test_azure_asks_for_the_named_key_only(version: str, tmp_path: Path, azure: 
     """The archive only selects the version of the key, never another key."""
     answer = prove_azure(tmp_path, azure, version=version)
     assert (answer.code, "KeysRefused" in answer.err) == (6, True)
-    assert all(path.startswith(f"{azure_vault.KEY}/{version}") for path in azure.asked)
-    assert bool(azure.asked) == version.isalnum()
+    assert all(path.startswith(f"{azure_vault.KEY}/{version}") for path in azure.requested_paths)
+    assert bool(azure.requested_paths) == version.isalnum()
 
 
 def test_azure_has_its_address_in_the_key(tmp_path: Path, azure: AzureVault) -> None:
@@ -214,7 +214,7 @@ def test_azure_has_its_address_in_the_key(tmp_path: Path, azure: AzureVault) -> 
     assert (answer.code, "remove --kms-endpoint" in answer.err) == (1, True)
     answer = prove_azure(tmp_path, azure, "--kms", AWS_KEY)
     assert (answer.code, "https://VAULT.vault.azure.net/keys/KEY" in answer.err) == (1, True)
-    assert azure.asked == []
+    assert azure.requested_paths == []
 
 
 # OpenBao 2.7 does not have this seal built in.

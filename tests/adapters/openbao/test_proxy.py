@@ -84,7 +84,7 @@ def test_through_an_http_proxy(scheme: str, method: str, tls: bool, monkeypatch,
         address = f"{scheme}://bao.test:8200/below"
         settings = settings_for(address, folder=tmp_path, ca_file=str(authority.ca_file))
         assert HttpBao(settings).find_leader().address == address
-    assert proxy.asked == [(method, "bao.test:8200")]
+    assert proxy.destinations == [(method, "bao.test:8200")]
 
 
 def test_much_data_through_two_layers_of_tls(monkeypatch, tmp_path):
@@ -105,7 +105,7 @@ def test_much_data_through_two_layers_of_tls(monkeypatch, tmp_path):
             link.connect()
             link.request("POST", "/", data)
             assert link.getresponse().read() == data
-    assert len(proxy.asked) == 1
+    assert len(proxy.destinations) == 1
 
 
 def test_a_proxy_that_is_not_trusted(monkeypatch, tmp_path):

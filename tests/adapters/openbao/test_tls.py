@@ -58,7 +58,7 @@ def self_made(folder: Path, *, days: int) -> tuple[ssl.SSLContext, Path]:
     return context, file
 
 
-def ask(folder: Path, context: ssl.SSLContext, ca_file: Path, server_name: str = "") -> str:
+def leader_ip(folder: Path, context: ssl.SSLContext, ca_file: Path, server_name: str = "") -> str:
     """Which IP address leads; raises as `find_leader` does."""
     with ScriptedServer(ACTIVE, context) as server:
         settings = settings_for(server.url, folder=folder, ca_file=str(ca_file), server_name=server_name)
@@ -67,7 +67,7 @@ def ask(folder: Path, context: ssl.SSLContext, ca_file: Path, server_name: str =
 
 def test_the_private_ca(ours: Authority, tmp_path: Path) -> None:
     """A certificate of the configured CA for the address is trusted."""
-    assert ask(tmp_path, ours.server_context("good"), ours.ca_file) == "127.0.0.1"
+    assert leader_ip(tmp_path, ours.server_context("good"), ours.ca_file) == "127.0.0.1"
 
 
 def test_a_folder_of_cas(ours: Authority, tmp_path: Path) -> None:
@@ -75,18 +75,18 @@ def test_a_folder_of_cas(ours: Authority, tmp_path: Path) -> None:
     folder = tmp_path / "authorities"
     folder.mkdir()
     with pytest.raises(ConfigurationError, match="no PEM certificate"):
-        ask(tmp_path, ours.server_context("nobody"), folder)
+        leader_ip(tmp_path, ours.server_context("nobody"), folder)
     (folder / "README").write_text("nothing to trust")
     (folder / "ours.pem").write_bytes(ours.ca_file.read_bytes())
-    assert ask(tmp_path, ours.server_context("of-a-folder"), folder) == "127.0.0.1"
+    assert leader_ip(tmp_path, ours.server_context("of-a-folder"), folder) == "127.0.0.1"
 
 
 def test_the_server_name(ours: Authority, tmp_path: Path) -> None:
     """The certificate must contain the configured server name, not the host of the address."""
     context = ours.server_context("named", ("bao.test",))
-    assert ask(tmp_path, context, ours.ca_file, "bao.test") == "127.0.0.1"
+    assert leader_ip(tmp_path, context, ours.ca_file, "bao.test") == "127.0.0.1"
     with pytest.raises(ServerUntrustedError, match="it is valid for bao\\.test, not for 127\\.0\\.0\\.1"):
-        ask(tmp_path, context, ours.ca_file)
+        leader_ip(tmp_path, context, ours.ca_file)
 
 
 def test_another_name(ours: Authority, tmp_path: Path) -> None:
@@ -94,16 +94,18 @@ def test_another_name(ours: Authority, tmp_path: Path) -> None:
     context = ours.server_context("others", ("a.test", "b.test", "10.0.0.1"))
     said = "it is valid for a\\.test, b\\.test, 10\\.0\\.0\\.1, not for bao\\.test"
     with pytest.raises(ServerUntrustedError, match=said):
-        ask(tmp_path, context, ours.ca_file, "bao.test")
+        leader_ip(tmp_path, context, ours.ca_file, "bao.test")
 
 
 def test_a_wildcard_before_a_single_label(ours: Authority, tmp_path: Path) -> None:
     """It covers nothing, although the servers' own client accepts it. Only that error explains wildcards."""
     context = ours.server_context("of-a-chart", ("*.bao-internal", "*.bao-internal.bao.svc.cluster.local"))
-    assert ask(tmp_path, context, ours.ca_file, "bao-0.bao-internal.bao.svc.cluster.local") == "127.0.0.1"
+    assert (
+        leader_ip(tmp_path, context, ours.ca_file, "bao-0.bao-internal.bao.svc.cluster.local") == "127.0.0.1"
+    )
     for name, is_explained in (("bao-0.bao-internal", True), ("bao-0.elsewhere", False), ("bao", False)):
         with pytest.raises(ServerUntrustedError) as refused:
-            ask(tmp_path, context, ours.ca_file, name)
+            leader_ip(tmp_path, context, ours.ca_file, name)
         assert ("wildcard" in refused.value.why) == is_explained
 
 
@@ -111,7 +113,7 @@ def test_another_ca(ours: Authority, tmp_path: Path) -> None:
     """A certificate of an unknown CA is refused, whatever name it holds."""
     theirs = Authority(tmp_path / "theirs", "somebody else")
     with pytest.raises(ServerUntrustedError, match="not issued by the configured CA"):
-        ask(tmp_path, theirs.server_context("theirs"), ours.ca_file)
+        leader_ip(tmp_path, theirs.server_context("theirs"), ours.ca_file)
 
 
 def test_no_ca(ours: Authority, tmp_path: Path) -> None:
@@ -193,8 +195,8 @@ def test_self_signed(ours: Authority, tmp_path: Path) -> None:
     """A self-signed certificate is only valid if it is the configured CA."""
     context, file = self_made(tmp_path, days=5)
     with pytest.raises(ServerUntrustedError, match="it is self-signed"):
-        ask(tmp_path, context, ours.ca_file, "bao.test")
-    assert ask(tmp_path, context, file, "bao.test") == "127.0.0.1"
+        leader_ip(tmp_path, context, ours.ca_file, "bao.test")
+    assert leader_ip(tmp_path, context, file, "bao.test") == "127.0.0.1"
 
 
 @pytest.mark.parametrize(("days", "said"), [(-1, "it has expired"), (20, "it is not valid yet")])
@@ -202,7 +204,7 @@ def test_time(days: int, said: str, tmp_path: Path) -> None:
     """A certificate is good in its time alone."""
     context, file = self_made(tmp_path, days=days)
     with pytest.raises(ServerUntrustedError, match=said) as caught:
-        ask(tmp_path, context, file, "bao.test")
+        leader_ip(tmp_path, context, file, "bao.test")
     assert not caught.value.transient
 
 
@@ -238,17 +240,17 @@ def test_old_tls(ours: Authority, tmp_path: Path) -> None:
     with pytest.warns(DeprecationWarning, match="TLSv1_1"):
         context.maximum_version = ssl.TLSVersion.TLSv1_1
     with pytest.raises(LeaderError, match="the TLS handshake failed"):
-        ask(tmp_path, context, ours.ca_file)
+        leader_ip(tmp_path, context, ours.ca_file)
 
 
 def test_the_ca_file(ours: Authority, tmp_path: Path) -> None:
     """A CA file that is missing or holds no certificate is a matter of configuration, and is named."""
     context = ours.server_context("unused")
     with pytest.raises(ConfigurationError, match=r"missing\.crt: no such file"):
-        ask(tmp_path, context, tmp_path / "missing.crt")
+        leader_ip(tmp_path, context, tmp_path / "missing.crt")
     (tmp_path / "text.crt").write_text("no certificate\n", encoding="utf-8")
     with pytest.raises(ConfigurationError, match="text\\.crt: the file contains no PEM certificate"):
-        ask(tmp_path, context, tmp_path / "text.crt")
+        leader_ip(tmp_path, context, tmp_path / "text.crt")
 
 
 def test_a_new_ca(ours: Authority, tmp_path: Path) -> None:

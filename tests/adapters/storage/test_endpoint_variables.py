@@ -34,12 +34,12 @@ VARIABLES = [
 
 def requests_at(server, vendor):
     """Read, list and upload, and return the requests that reach the target's server."""
-    earlier = len(server.asked)
+    earlier = len(server.request_lines)
     store = open_vendor(vendor, server.url)
     for act in ("get", "list", "put"):
         with suppress(StorageError):
             ACTS[act][1](store)
-    return [request.partition("?")[0] for request in server.asked[earlier:]]
+    return [request.partition("?")[0] for request in server.request_lines[earlier:]]
 
 
 @pytest.mark.parametrize(("vendor", "name", "value"), VARIABLES)
@@ -50,4 +50,4 @@ def test_a_variable_redirects_nothing(monkeypatch, vendor, name, value):
         assert len(expected) >= 3
         monkeypatch.setenv(name, value.format(other=other.url))
         assert requests_at(named, vendor) == expected
-        assert other.asked == []
+        assert other.request_lines == []

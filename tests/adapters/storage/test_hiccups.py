@@ -214,8 +214,8 @@ def test_lost_answers_still_lock(s3, minio):
     bucket = store.location.removeprefix("s3://")
     for stored in written:
         assert stored.locked_until is not None
-        assert b"GOVERNANCE" in minio.root.ask("GET", f"/{bucket}/{stored.key}", {"retention": ""}).body
-    assert minio.root.ask("GET", f"/{bucket}", {"versions": ""}).body.count(b"<Version>") == 2
+        assert b"GOVERNANCE" in minio.root.call_api("GET", f"/{bucket}/{stored.key}", {"retention": ""}).body
+    assert minio.root.call_api("GET", f"/{bucket}", {"versions": ""}).body.count(b"<Version>") == 2
 
 
 def test_another_object_is_not_taken_for_ours(s3):

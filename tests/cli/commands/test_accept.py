@@ -32,4 +32,4 @@ def test_one_that_is_not_marked(command: Command, world: World) -> None:
     world.add(0)
     answer = command("accept", "latest")
     assert answer.code == 1
-    assert "the backup is not marked" in answer.complaint
+    assert "the backup is not marked" in answer.error_line

@@ -58,7 +58,7 @@ def test_while_somebody_restores_no_backup_begins(
         for more in ([], ["--state", str(state)]):
             answer = command("backup", *more)
             assert answer.code == 1
-            assert f"process {os.getpid()} is restoring the cluster" in answer.complaint
+            assert f"process {os.getpid()} is restoring the cluster" in answer.error_line
         assert world.files() == set()
         assert command("backup", "--state", str(world.folder)).code == 0, "another manager's"
     assert command("backup", "--state", str(state)).code == 0
@@ -101,7 +101,7 @@ def test_a_wrong_address_ends_it_at_once(command: Command, world: World, server:
     world.configure()
     answer = command("backup")
     assert answer.code == 3
-    assert answer.complaint.startswith("bao-backup: WrongAddress:")
+    assert answer.error_line.startswith("bao-backup: WrongAddress:")
     assert "waiting for a leader" not in answer.err
     assert "waiting for a leader" in first_line_of_a_wait(world)
 
@@ -144,7 +144,7 @@ def test_a_wait_that_is_no_duration(command: Command, wait: str) -> None:
     """The text is named, and nothing is tried."""
     answer = command("backup", "--wait", wait)
     assert answer.code == 1
-    assert wait in answer.complaint
+    assert wait in answer.error_line
 
 
 @pytest.mark.usefixtures("server")
@@ -193,7 +193,7 @@ def test_a_failed_run(command: Command, world: World, server: DevelopmentServer,
     world.set_token("s.wrong")
     answer = command("backup", "--output", output, "--result", "result.json")
     assert answer.code == 2
-    assert answer.complaint.startswith(
+    assert answer.error_line.startswith(
         f"bao-backup: TokenUnknown: cannot take a snapshot of {server.address}"
     )
     assert "s.wrong" not in answer.err + answer.out
@@ -220,7 +220,7 @@ def test_a_missing_token_is_a_failed_login(command: Command, world: World, serve
     token.unlink()
     answer = command("backup")
     assert answer.code == 2
-    assert f"read the token from {token}: no such file or directory; create the file" in answer.complaint
+    assert f"read the token from {token}: no such file or directory; create the file" in answer.error_line
     assert server.cluster.active is not None  # it was not the server's fault
 
 
@@ -228,7 +228,7 @@ def test_no_folder_for_the_result(command: Command, world: World, server: Develo
     """Without a place for the result, the run does not start."""
     answer = command("backup", "--result", "nowhere/result.json")
     assert (answer.code, answer.out) == (1, "")
-    assert "write the result nowhere/result.json: the folder does not exist" in answer.complaint
+    assert "write the result nowhere/result.json: the folder does not exist" in answer.error_line
     assert world.files() == set()
     assert server.address not in answer.err
 
@@ -239,8 +239,8 @@ def test_a_result_that_cannot_be_written(command: Command, world: World) -> None
     """The error contains the outcome of the run, and the backup stays."""
     answer = command("backup", "--result", "/dev/full")
     assert answer.code == 8
-    assert "write the result /dev/full: no space left on device" in answer.complaint
-    assert "the run itself ended with BackupSucceeded" in answer.complaint
+    assert "write the result /dev/full: no space left on device" in answer.error_line
+    assert "the run itself ended with BackupSucceeded" in answer.error_line
     assert len(world.files()) == 2
 
 

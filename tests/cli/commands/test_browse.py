@@ -23,7 +23,7 @@ def test_wrong_usage(command, words, why):
     """The words after -- are never ours."""
     answer = command("browse", *map(str, words), config=None)
     assert (answer.code, answer.out) == (1, "")
-    assert why in answer.complaint
+    assert why in answer.error_line
 
 
 def test_piped_keys_and_no_terminal():
@@ -43,4 +43,4 @@ def test_our_commands_do_not_mistake_it_for_production(command, monkeypatch, wor
     """A restore into it would be lost, and nobody has the keys of its backup."""
     for name in ("BAO_ADDR", "BAO_BACKUP_BROWSING"):
         monkeypatch.setenv(name, "unix:///nowhere/api.sock")
-    assert "throwaway server of the browse command" in command(*map(str, words), config=None).complaint
+    assert "throwaway server of the browse command" in command(*map(str, words), config=None).error_line

@@ -266,7 +266,7 @@ def test_a_manager_says_once_that_the_store_changed(locations, events):
             run, result=replace(run.result, location=f"s3://{location}", stored=7)
         )
         manager.settle()
-    told = manager.told("BackupsLeftBehind")
+    told = manager.event_messages("BackupsLeftBehind")
     assert ["7 backups in s3://a/" in each for each in told] == [True] * events
 
 

@@ -126,13 +126,13 @@ def test_options_that_name_nothing(command: Command, arguments: tuple[str, ...],
     """Wrong options are an error, and nothing is tested."""
     answer = command("check", *arguments, config=None)
     assert (answer.code, answer.out) == (1, "")
-    assert why in answer.complaint
+    assert why in answer.error_line
 
 
 def test_of_several_clusters_one_is_named(command: Command, world: World) -> None:
     """As for each command."""
     world.configure(world.document(), world.document("other"))
-    assert "name one with --cluster" in command("check").complaint
+    assert "name one with --cluster" in command("check").error_line
     answer = command("check", "--cluster", "other", "--output", "json")
     assert answer.json["name"] == "other"
 
@@ -205,6 +205,6 @@ def test_kubernetes_or_this_machine(command: Command, monkeypatch: pytest.Monkey
     """Both as options are an error. The variable that other commands read changes no check of a server."""
     both = command("check", "--kubernetes")
     assert (both.code, both.out) == (1, "")
-    assert "--config is for checking the server and the store" in both.complaint
+    assert "--config is for checking the server and the store" in both.error_line
     monkeypatch.setenv("BAO_BACKUP_KUBERNETES", "true")
     assert states(command("check", "--output", "json").json)["snapshot"] == "Passed"

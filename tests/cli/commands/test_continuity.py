@@ -33,7 +33,7 @@ def test_a_loss_that_only_the_secondary_targets_can_see(command, targets):
         assert ("InventoryDropped", "spare") in targets.findings()
         assert command("accept", first, "-o", "json").json["targets"] == ["spare", "offsite"]
         targets.back_up("--notify", hook.address)
-        told = [state for state, code, _ in hook.told() if code == "InventoryDropped"]
+        told = [state for state, code, _ in hook.notifications() if code == "InventoryDropped"]
     assert told == ["firing", "firing", "resolved", "resolved"]
     assert (len(targets.names("offsite")), targets.findings()) == (2, set())
 
@@ -92,7 +92,7 @@ def test_a_fork_holds_every_backup_in_every_target(command, targets):
     targets.cluster.index = 30
     with Hook() as hook:
         forked = targets.back_up("--notify", hook.address)
-        assert hook.told() == [("firing", "ClusterForked", "default/prod")]
+        assert hook.notifications() == [("firing", "ClusterForked", "default/prod")]
     sides = f"{forked} has forked: its Raft index 30 is behind {production} in {max(targets.full)}"
     assert sides in targets.answer.err
     assert sides in command("health", "--max-age", "1h").out

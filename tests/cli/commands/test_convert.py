@@ -60,7 +60,7 @@ def test_nothing_is_overwritten(command: Command, world: World) -> None:
         f'[local_storage]\npath = "{world.target}"\n'
     )
     answer = command("convert", "old.toml", "--file", str(world.config), config=None)
-    assert answer.complaint.endswith(
+    assert answer.error_line.endswith(
         "the file already exists; choose another name, or move the existing file"
     )
     assert command("convert", "old.toml", "--file", NEW, config=None).code == 0
@@ -68,7 +68,7 @@ def test_nothing_is_overwritten(command: Command, world: World) -> None:
     secret.write_text("another\n")
     answer = command("convert", "old.toml", "--file", "newer.yaml", config=None)
     assert (answer.code, secret.read_text()) == (1, "another\n")
-    assert "already exists with different content" in answer.complaint
+    assert "already exists with different content" in answer.error_line
 
 
 def test_each_note_marks_its_line(command: Command, world: World, monkeypatch: pytest.MonkeyPatch) -> None:

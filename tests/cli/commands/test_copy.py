@@ -67,7 +67,7 @@ def test_an_attack_on_the_first_target_is_noticed(command: Command, world: World
         file.unlink()
     answer = command("copy", *into)
     assert answer.code == 5
-    assert f"the folder is empty, but {new} was stored there" in answer.complaint
+    assert f"the folder is empty, but {new} was stored there" in answer.error_line
     assert {file: file.read_bytes() for file in second.rglob("*.snap*")} == copied
 
 
@@ -105,7 +105,7 @@ def test_a_second_target_that_is_none(command: Command, world: World, into: str,
     world.add(0)
     answer = command("copy", "--into", into.format(target=world.target))
     assert answer.code == 1
-    assert why in answer.complaint
+    assert why in answer.error_line
 
 
 def test_the_document_may_name_the_second_target(command: Command, world: World, second: Path) -> None:
@@ -129,7 +129,7 @@ def test_what_there_was_no_time_for(command: Command, world: World, second: Path
     into = ("--into", f"file://{second}")
     answer = command("copy", *into, "--timeout", "1us", "--result", str(file))
     assert answer.code == 5
-    assert "with 2 backups left to copy" in answer.complaint
+    assert "with 2 backups left to copy" in answer.error_line
     assert json.loads(file.read_text())["reason"] == "CopiesMissing"
 
 
@@ -145,7 +145,7 @@ def test_without_a_second_target(command: Command, world: World, options: tuple[
     world.add(0)
     answer = command("copy", *options)
     assert answer.code == 1
-    assert why in answer.complaint
+    assert why in answer.error_line
 
 
 def test_copy_and_list_say_what_they_leave_out(command, world, second):

@@ -17,7 +17,7 @@ from tests.core.barrier.altered import altered, flipped, write_keys
 from tests.core.barrier.test_genuine import KEY, RECORDS
 from tests.core.snapshot.archives import GENUINE
 from tests.fakes.store import Fault, FaultyStore
-from tests.harness.age import person
+from tests.harness.age import key_pair
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.system import SystemClock
@@ -81,7 +81,7 @@ def test_a_bad_backup_goes_and_leaves_a_trace(command, world, bad, state):
     if state != "damaged":
         (world.target / (bad if state == "lost" else receipt_key(bad))).unlink()
     assert command("verify", "--all").code != 0
-    assert "--yes" in command("discard", bad).complaint
+    assert "--yes" in command("discard", bad).error_line
     answer = command("discard", bad[-13:-5], "--yes", "--reason", "bad disk", "-o", "json")
     assert (answer.code, answer.json["key"]) == (0, bad)
     assert answer.json["damage"] == ("ObjectNotFound" if state == "lost" else "ArchiveCorrupt")
@@ -105,7 +105,7 @@ def test_a_mark_alone_deletes_nothing(command, world, reason, said):
     if reason:
         plant(world, key, reason)
     before = world.files()
-    assert said in command("discard", key, "--yes").complaint
+    assert said in command("discard", key, "--yes").error_line
     assert world.files() == before
 
 
@@ -127,7 +127,7 @@ def test_a_prefix_must_be_unique_in_all_targets(command, world, bad):
     other = far / bad.replace(short, short[:7] + ("1" if short[7] == "0" else "0"))
     other.parent.mkdir(parents=True)
     other.write_bytes(b"-")
-    assert "2 backups match" in command("discard", short[:7], "--yes").complaint
+    assert "2 backups match" in command("discard", short[:7], "--yes").error_line
     assert bad in world.files()
 
 
@@ -138,7 +138,7 @@ def test_damage_inside_is_confirmed_with_the_keys(command, world, tmp_path):
     broken = world.add(1, body=altered({POLICY: flipped(RECORDS[POLICY])}))
     assert command("prove", broken, *keys).code == 6
     plant(world, good, "RecordsUnreadable")
-    assert "the backup is good" in command("discard", good, "--yes", *keys).complaint
+    assert "the backup is good" in command("discard", good, "--yes", *keys).error_line
     assert command("discard", broken, "--yes", *keys, "-o", "json").json["damage"] == "RecordsUnreadable"
     assert world.files() == both(good)
 
@@ -146,7 +146,7 @@ def test_damage_inside_is_confirmed_with_the_keys(command, world, tmp_path):
 def test_what_another_program_encrypted_is_not_called_bad(command, world):
     """Nobody has checked it."""
     key = world.add(0, proven=False, body=bytes(range(256)))
-    assert "not checked" in command("discard", key, "--yes").complaint
+    assert "not checked" in command("discard", key, "--yes").error_line
     assert world.files() == {key}
 
 
@@ -164,7 +164,7 @@ def test_a_held_backup_stays(command, world, bad, hold):
     (world.target / name).write_text(json.dumps(content))
     before = world.files()
     for options in ((), ("--good",)):
-        assert hold in command("discard", bad, "--yes", *options).complaint
+        assert hold in command("discard", bad, "--yes", *options).error_line
     assert world.files() == before
 
 
@@ -296,7 +296,7 @@ def test_the_discard_that_a_copy_prints_means_its_destination(command, world, co
     """The target has begun to encrypt, so the repair leaves the damaged plain copy."""
     flip(world.folder / "far" / copied[0], -20)
     assert command("verify", copied[0], "--target-name", "far").code == 6
-    encryption = {"recipients": [person(world.folder / "identity.txt").recipient]}
+    encryption = {"recipients": [key_pair(world.folder / "identity.txt").recipient]}
     target = {"provider": "file", "path": str(world.folder / "far"), "encryption": encryption}
     world.configure(world.document(secondaryTargets=[{"name": "far", "target": target}]))
     printed = re.search("bao-backup (discard .*)", command("copy").err)[1]

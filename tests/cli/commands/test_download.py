@@ -54,7 +54,7 @@ def test_a_wrong_byte_leaves_nothing(
     flip(world.target / world.add(0), place_of_fault)
     answer = command("download", "latest", str(place / "a.snap"))
     assert (answer.code, answer.out) == (6, "")
-    assert "do not restore this backup" in answer.complaint
+    assert "do not restore this backup" in answer.error_line
     assert files_of(place) == set()
 
 
@@ -65,7 +65,7 @@ def test_a_file_that_is_there_stays(command: Command, world: World, place: Path)
     file.write_text("mine")
     answer = command("download", "latest", str(file))
     assert (answer.code, file.read_text()) == (1, "mine")
-    assert "the file already exists; choose another name, or use --overwrite" in answer.complaint
+    assert "the file already exists; choose another name, or use --overwrite" in answer.error_line
     flip(world.target / key, -20)
     assert command("download", "latest", str(file), "--overwrite").code == 6
     assert file.read_text() == "mine"
@@ -98,7 +98,7 @@ def test_no_place_for_a_file(command: Command, world: World, file: str, why: str
     world.add(0)
     answer = command("download", "latest", file)
     assert (answer.code, answer.out) == (1, "")
-    assert why in answer.complaint
+    assert why in answer.error_line
     assert "reading" not in answer.err
 
 
@@ -107,7 +107,7 @@ def test_a_name_that_is_too_long(command: Command, world: World, place: Path) ->
     world.add(0)
     answer = command("download", "latest", str(place / ("a" * 300)))
     assert answer.code == 1
-    assert "file name too long; choose a writable location" in answer.complaint
+    assert "file name too long; choose a writable location" in answer.error_line
     assert files_of(place) == set()
 
 
@@ -132,4 +132,4 @@ def test_a_disk_that_is_read_only(command: Command, world: World, read_only: Pat
     world.add(0)
     answer = command("download", "latest", str(read_only / "a.snap"))
     assert answer.code == 1
-    assert "read-only file system" in answer.complaint or "permission denied" in answer.complaint
+    assert "read-only file system" in answer.error_line or "permission denied" in answer.error_line

@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 from tests.core.snapshot.archives import GENUINE
-from tests.harness.age import age, person
+from tests.harness.age import age, key_pair
 from tests.harness.receivers import Hook
 
 from bao_backup import api
@@ -19,13 +19,13 @@ pytestmark = pytest.mark.usefixtures("server")
 @pytest.fixture
 def anna(world):
     """A recipient."""
-    return person(world.folder / "anna")
+    return key_pair(world.folder / "anna")
 
 
 @pytest.fixture
 def ben(world):
     """Another one."""
-    return person(world.folder / "ben")
+    return key_pair(world.folder / "ben")
 
 
 def place(world, name, *people):
@@ -77,7 +77,7 @@ def sha256(data):
 @pytest.mark.parametrize("kind", ["age", "ed25519", "rsa"])
 def test_age_alone_gives_the_snapshot(command, world, ben, kind):
     """Each recipient opens it. The receipt has both digests, and no comment of a key."""
-    owner = person(world.folder / "owner", kind)
+    owner = key_pair(world.folder / "owner", kind)
     encrypt_to(world, owner, ben, verify="Full")
     result = command("backup", "-o", "json").json
     key = result["key"]
@@ -117,7 +117,7 @@ def test_a_file_of_age_itself_is_read(command, world, anna, ben):
     ):
         assert command(*words, str(file), *anna.option, config=None).code == 0
         wrong = command(*words, str(file), *ben.option, config=None)
-        assert (wrong.code, "not checked" in wrong.complaint) == (1, True)
+        assert (wrong.code, "not checked" in wrong.error_line) == (1, True)
 
 
 def test_upkeep_needs_no_key(command, world, anna):
@@ -175,8 +175,8 @@ def test_without_the_right_identity_nothing_is_known(command, world, anna, ben, 
     for option in ((), ben.option):
         answer = command(*words, *option)
         assert answer.code == 1
-        assert "not checked" in answer.complaint
-        assert anna.recipient in answer.complaint
+        assert "not checked" in answer.error_line
+        assert anna.recipient in answer.error_line
     assert (world.files(), (world.folder / "x").exists()) == (before, False)
 
 
@@ -242,7 +242,7 @@ def test_private_keys_reach_no_message(command, world, anna):
     """Wherever somebody puts one by mistake."""
     private = anna.identity.read_text().split()[-1]
     (world.folder / "cut").write_text(private[:-1])
-    locked = person(world.folder / "locked", "ed25519", "a passphrase")
+    locked = key_pair(world.folder / "locked", "ed25519", "a passphrase")
     take(command)
     answers = [
         command("inspect", "latest", "--identity", each, "-v")
@@ -349,7 +349,7 @@ def test_an_encrypted_copy_stands_in(command, world, anna):
 
 def test_two_encryptions_of_a_backup_are_no_change(command, world, anna, ben):
     """Refilled from one target, the primary's object has another size than that of the next."""
-    people = {"one": [anna], "two": [anna, ben, *(person(world.folder / f"p{n}") for n in range(4))]}
+    people = {"one": [anna], "two": [anna, ben, *(key_pair(world.folder / f"p{n}") for n in range(4))]}
     others = [{"name": name, "target": place(world, name, *each)} for name, each in people.items()]
     world.configure(world.document(secondaryTargets=others))
     key = take(command)
@@ -381,7 +381,7 @@ def test_the_signature_travels_and_binds_what_is_decrypted(command, world, anna)
     file.write_text(json.dumps(receipt | {"encryption": inside}))
     assert (
         "not the one that was signed"
-        in command("restore", "--key", key, "--yes", *there, *anna.option).complaint
+        in command("restore", "--key", key, "--yes", *there, *anna.option).error_line
     )
     file.write_text(json.dumps(receipt))
     answer = command("restore", "--latest", "--yes", "-o", "json", *there, *anna.option)
@@ -424,7 +424,9 @@ def test_a_plain_backup_after_encrypted_ones_is_told(command, world, anna):
         assert (health.code, "EncryptionStopped" in health.out) == (1, True)
         encrypt_to(world, anna)
         command("backup", "--notify", hook.address)
-        assert hook.told() == [(each, "EncryptionStopped", "default/prod") for each in ("firing", "resolved")]
+        assert hook.notifications() == [
+            (each, "EncryptionStopped", "default/prod") for each in ("firing", "resolved")
+        ]
     assert command("health", "--max-age", "1h").code == 0
 
 
@@ -487,7 +489,7 @@ def test_a_restore_by_url_guesses_no_recipients(command, world, server, anna, be
     )
     before = world.files()
     for each in (plain, key):
-        assert "SafetyBackupFailed" in command(*restore, "--key", each, config=None).complaint
+        assert "SafetyBackupFailed" in command(*restore, "--key", each, config=None).error_line
     assert world.files() == before
     assert command(*restore, "--key", plain, "--encrypt-to", anna.recipient, config=None).code == 0
     assert {each.partition(".")[2] for each in world.files() - before} == {"snap.age", "snap.age.json"}
@@ -503,7 +505,7 @@ def test_the_restore_of_an_encrypted_file_leaves_no_plain_safety_backup(command,
     restore = ("restore", "--from", name, "--target", new.as_uri(), "--cluster", "default/prod", "--yes")
     restore += ("--to", server.address, *login, *anna.option)
     refused = command(*restore, config=None)
-    assert (refused.code, "--encrypt-to" in refused.complaint, list(new.rglob("*.snap*"))) == (4, True, [])
+    assert (refused.code, "--encrypt-to" in refused.error_line, list(new.rglob("*.snap*"))) == (4, True, [])
     assert command(*restore, "--encrypt-to", anna.recipient, config=None).code == 0
     assert {file.name.partition(".")[2] for file in new.rglob("*.snap*")} == {"snap.age", "snap.age.json"}
 

@@ -5,7 +5,7 @@ import json
 import pytest
 from tests.cli.commands.test_encryption import encrypt_to, off_site, place, take
 from tests.core.snapshot.archives import GENUINE
-from tests.harness.age import age, person
+from tests.harness.age import age, key_pair
 
 pytestmark = pytest.mark.usefixtures("server")
 
@@ -13,13 +13,13 @@ pytestmark = pytest.mark.usefixtures("server")
 @pytest.fixture
 def anna(world):
     """A recipient."""
-    return person(world.folder / "anna")
+    return key_pair(world.folder / "anna")
 
 
 @pytest.fixture
 def ben(world):
     """Another one."""
-    return person(world.folder / "ben")
+    return key_pair(world.folder / "ben")
 
 
 def opened_by(owner, folder):
@@ -164,7 +164,7 @@ def test_reseal_guesses_no_recipients(command, world, anna, reseal):
     encrypt_to(world, anna)
     take(command)
     before, url = world.files(), ("--target", world.target.as_uri())
-    assert "--encrypt-to" in reseal("target", *url, config=None).complaint
+    assert "--encrypt-to" in reseal("target", *url, config=None).error_line
     assert world.files() == before
     assert reseal("target", *url, "--encrypt-to", anna.recipient, config=None).code == 0
     assert [key for key in world.files() - before if key.endswith(".snap")] == []
@@ -174,7 +174,7 @@ def test_a_backup_is_resealed_once_in_either_form(world, anna, reseal):
     """Two copies of one name would have different unseal keys."""
     place(world, "glass")
     assert reseal("glass").code == 0
-    assert "already been resealed" in reseal("glass", "--encrypt-to", anna.recipient).complaint
+    assert "already been resealed" in reseal("glass", "--encrypt-to", anna.recipient).error_line
 
 
 def test_a_plain_safety_backup_beside_encrypted_ones_is_told(command, world, anna):

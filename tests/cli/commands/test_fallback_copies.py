@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from tests.cli.targets import Targets
-from tests.harness.age import person
+from tests.harness.age import key_pair
 
 TWO = {"retention": {"maxCount": 2}}
 SPARE = TWO | {"fallback": True}
@@ -144,7 +144,7 @@ def test_a_fallback_replaces_no_backup_of_the_primary_target(command, targets):
 
 def test_an_encrypted_fallback_beside_a_plain_primary_target(world, targets):
     """Its backups stay encrypted. That is a warning, and no end of encryption."""
-    encrypted = {"target": {"encryption": {"recipients": [person(world.folder / "key").recipient]}}}
+    encrypted = {"target": {"encryption": {"recipients": [key_pair(world.folder / "key").recipient]}}}
     targets.configure({}, spare=SPARE | encrypted)
     targets.back_up()
     own = targets.back_up("--target-name", "spare")

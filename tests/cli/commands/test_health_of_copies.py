@@ -56,7 +56,7 @@ class Site:
     def copy(self):
         # Retention compares the store's clock with ours, and the disk's does not travel.
         answer = self._dated(lambda: self.command("copy"))
-        assert answer.code == 0 or "clock" in answer.complaint
+        assert answer.code == 0 or "clock" in answer.error_line
 
     def _dated(self, work):
         def files():

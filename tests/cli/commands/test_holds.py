@@ -77,7 +77,7 @@ def test_show_and_report_say_who_and_why(command, keys):
 
 def test_a_release_leaves_a_trace_that_outlives_its_backup(command, world, keys):
     """Until a prune after more than a year."""
-    assert keys[1].rpartition("/")[2] in command("accept", "latest").complaint
+    assert keys[1].rpartition("/")[2] in command("accept", "latest").error_line
     command("accept", keys[1], "--reason", "engine retired")
     shown = command("show", keys[1]).out
     assert f"by {current_user()}, at " in shown

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from tests.cli.commands.test_encryption import encrypt_to, flip, lines_of, place, take
 from tests.core.snapshot.archives import GENUINE
-from tests.harness.age import age, person
+from tests.harness.age import age, key_pair
 from tests.harness.certificates import Authority
 from tests.harness.process import wait_until
 
@@ -26,7 +26,7 @@ pytestmark = pytest.mark.usefixtures("server")
 @pytest.fixture
 def people(world):
     """Three keys."""
-    return [person(world.folder / name) for name in ("anna", "ben", "carl")]
+    return [key_pair(world.folder / name) for name in ("anna", "ben", "carl")]
 
 
 def check(command, *people):
@@ -128,8 +128,8 @@ def test_a_new_backup_cures_a_new_drill_identity(command, world, people):
         encrypt_to(world, safe, recipient, restoreTest=drills)
         code, lines = check(command)
         drill = command("drill")
-        assert (code, drill.code, "IdentityMissing" in drill.complaint) == (1, 1, True)
-        for advice in (lines["drill identity"]["remedy"], " ".join(drill.complaint.split())):
+        assert (code, drill.code, "IdentityMissing" in drill.error_line) == (1, 1, True)
+        for advice in (lines["drill identity"]["remedy"], " ".join(drill.error_line.split())):
             assert ("take a new backup" in advice, "Secret" in advice) == (True, False)
     take(command)
     assert check(command)[1]["drill identity"]["state"] == "Passed"
@@ -159,7 +159,7 @@ def test_an_encrypted_file_asks_for_an_identity(command, world, people, words):
     )
     (world.folder / "a.snap.age").write_bytes(age("-r", people[0].recipient, GENUINE))
     answer = command(*words, "a.snap.age")
-    assert (answer.code, "IdentityMissing" in answer.complaint, "--identity" in answer.complaint) == (
+    assert (answer.code, "IdentityMissing" in answer.error_line, "--identity" in answer.error_line) == (
         1,
         True,
         True,

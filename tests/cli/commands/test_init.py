@@ -78,7 +78,7 @@ def test_an_existing_file_stays(command: Command, world: World) -> None:
 def test_without_a_terminal_nothing_is_asked(command: Command) -> None:
     """The missing option is named."""
     assert (
-        "--target is missing" in command("init", "--file", FILE, "--non-interactive", config=None).complaint
+        "--target is missing" in command("init", "--file", FILE, "--non-interactive", config=None).error_line
     )
 
 
@@ -196,7 +196,7 @@ def test_a_failure_leaves_no_file(command: Command, world: World, wrong: list[st
     right = ["--file", f"new/{FILE}", "--target", f"file://{world.target}", "--non-interactive"]
     answer = command("init", *right, *wrong, config=None)
     assert answer.code != 0
-    assert "InternalError" not in answer.complaint
+    assert "InternalError" not in answer.error_line
     assert sorted(world.folder.rglob("*")) == before
 
 
@@ -209,7 +209,7 @@ def test_another_token_is_not_overwritten(command: Command, world: World) -> Non
     (world.folder / TOKEN).write_text("least rights")
     answer = command("init", "--file", "three.yaml", *options, config=None)
     assert answer.code == 1
-    assert f"write {TOKEN}: the file already exists with different content" in answer.complaint
+    assert f"write {TOKEN}: the file already exists with different content" in answer.error_line
     assert (world.folder / TOKEN).read_text() == "least rights"
 
 

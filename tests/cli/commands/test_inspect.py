@@ -67,9 +67,9 @@ def test_a_file_that_is_no_whole_snapshot(
     (tmp_path / name).write_bytes(body)
     answer = command("inspect", name, config=None)
     assert (answer.code, answer.out) == (code, "")
-    assert why in answer.complaint
-    assert f" {name}: " in answer.complaint
-    assert ("do not restore this file" in answer.complaint) == (name != "text.snap")
+    assert why in answer.error_line
+    assert f" {name}: " in answer.error_line
+    assert ("do not restore this file" in answer.error_line) == (name != "text.snap")
 
 
 @pytest.mark.parametrize(("what", "why"), [("nowhere", "the file does not exist"), (".", "it is a folder")])
@@ -78,7 +78,8 @@ def test_no_file(command: Command, what: str, why: str) -> None:
     answer = command("inspect", what, config=None)
     assert (answer.code, answer.out) == (1, "")
     assert (
-        f"find the snapshot {what}: {why}; give an existing file, or name a stored backup" in answer.complaint
+        f"find the snapshot {what}: {why}; give an existing file, or name a stored backup"
+        in answer.error_line
     )
 
 
@@ -128,5 +129,5 @@ def test_no_room_for_the_keys_is_told() -> None:
         )
     )
     assert answer.code == 8
-    assert "write the snapshot's keys to a temporary file: " in answer.complaint
-    assert "TMPDIR" in answer.complaint
+    assert "write the snapshot's keys to a temporary file: " in answer.error_line
+    assert "TMPDIR" in answer.error_line

@@ -38,7 +38,7 @@ def test_existing_files_stay(command: Command, tmp_path: Path) -> None:
     (tmp_path / "mine.key").write_text("precious")
     answer = command("key", "generate", str(tmp_path / "mine"), config=None)
     assert (answer.code, (tmp_path / "mine.key").read_text()) == (1, "precious")
-    assert "file exists" in answer.complaint
+    assert "file exists" in answer.error_line
 
 
 @pytest.mark.usefixtures("server")
@@ -73,7 +73,7 @@ def test_no_run_makes_backups_that_do_not_count(
     why = "is not among spec.backup.trustedKeys" if replaced else "is not trusted at this time"
     for name in ("backup", "check"):
         answer = command(name)
-        assert (answer.code, why in answer.complaint) == (1, True), answer.err
+        assert (answer.code, why in answer.error_line) == (1, True), answer.err
     assert not [name for name in world.files() if name.endswith(".snap")]
 
 

@@ -155,8 +155,8 @@ def test_a_key_that_is_not_there(command: Command, world: World, arguments: str)
     file = ["copy.snap"] if arguments == "download" else []
     answer = command(arguments, "nonsense", *file)
     assert (answer.code, answer.out) == (5, "")
-    assert f"find the backup nonsense in file://{world.target}/default/prod" in answer.complaint
-    assert f"among 1 backup; bao-backup list --config {world.config} shows" in answer.complaint
+    assert f"find the backup nonsense in file://{world.target}/default/prod" in answer.error_line
+    assert f"among 1 backup; bao-backup list --config {world.config} shows" in answer.error_line
 
 
 def test_latest_is_a_proven_one(command: Command, world: World) -> None:
@@ -164,7 +164,7 @@ def test_latest_is_a_proven_one(command: Command, world: World) -> None:
     world.add(0, proven=False)
     answer = command("show", "latest")
     assert answer.code == 5
-    assert "no good backup among 1 backup" in answer.complaint
+    assert "no good backup among 1 backup" in answer.error_line
 
 
 def test_show_of_an_unproven_one(command: Command, world: World) -> None:
@@ -172,7 +172,7 @@ def test_show_of_an_unproven_one(command: Command, world: World) -> None:
     name = Path(world.add(0, proven=False)).name
     answer = command("show", name)
     assert (answer.code, answer.out) == (5, "")
-    assert f"bao-backup verify {name[-13:-5]} --config {world.config} verifies" in answer.complaint
+    assert f"bao-backup verify {name[-13:-5]} --config {world.config} verifies" in answer.error_line
 
 
 def test_a_receipt_that_is_none(command: Command, world: World) -> None:
@@ -181,7 +181,7 @@ def test_a_receipt_that_is_none(command: Command, world: World) -> None:
     (world.target / receipt_key(key)).write_text("{}")
     answer = command("show", "latest")
     assert (answer.code, answer.out) == (6, "")
-    assert f"read the receipt of {key}: not a receipt" in answer.complaint
+    assert f"read the receipt of {key}: not a receipt" in answer.error_line
 
 
 def test_a_receipt_cannot_play_with_the_terminal(command: Command, world: World) -> None:

@@ -17,7 +17,7 @@ from tests.cli.commands.test_encryption import flip, place
 from tests.cli.world import World
 from tests.core.barrier.altered import altered, write_keys
 from tests.core.barrier.test_genuine import KEY
-from tests.harness.age import person
+from tests.harness.age import key_pair
 
 from bao_backup import api
 from bao_backup.core.documents.target_url import parse_target_url
@@ -64,7 +64,7 @@ def printed(text):
 @pytest.mark.parametrize("encrypted", [False, True])
 def test_latest_is_downloaded_from_a_copy(command, world, fault, encrypted):
     """Nothing has recorded the fault before the call."""
-    people = [person(world.folder / "anna")] if encrypted else []
+    people = [key_pair(world.folder / "anna")] if encrypted else []
     add_target(world, place(world, "far", *people))
     _, key = world.add(0), world.add(1, body=BODY)
     command("copy")
@@ -126,7 +126,7 @@ def test_the_third_copy_follows_the_second(command, world, key):
     for folder in ("target", "far", "last"):
         flip(world.folder / folder / key.replace(key.rpartition("/")[2], older(world)), -6)
     failed = command("inspect", older(world))
-    assert (failed.code, failed.complaint.count("also failed")) == (6, 2)
+    assert (failed.code, failed.error_line.count("also failed")) == (6, 2)
 
 
 def older(world):
@@ -190,7 +190,7 @@ def test_upkeep_of_an_empty_primary_leads_to_the_copies(command, world, key):
     shutil.rmtree(world.target)
     world.target.mkdir()
     assert command(*printed(command("verify", "--all").err)).code == 0
-    refill = command("copy").complaint.rpartition("bao-backup ")[2].split()
+    refill = command("copy").error_line.rpartition("bao-backup ")[2].split()
     assert command(*refill).code == 0
     assert (world.target / key).read_bytes() == BODY
 
@@ -199,7 +199,7 @@ def test_a_drill_never_substitutes(command, world, key):
     """It fails before it needs a server."""
     (world.target / key).unlink()
     failed = command("drill", key)
-    assert (failed.code, "the target far has a copy" in failed.complaint) == (5, True)
+    assert (failed.code, "the target far has a copy" in failed.error_line) == (5, True)
 
 
 @pytest.mark.parametrize("picked", [(), ("--target-name", "primary"), ("--target-name=primary",)])
@@ -210,8 +210,8 @@ def test_an_empty_primary_leads_to_the_copy(command, world, key, words, picked):
     """The printed command keeps the options, and works."""
     shutil.rmtree(world.target / "default")
     failed = command(*words.split(), *picked)
-    assert (failed.code, f"the target far has {key}" in failed.complaint) == (5, True)
-    assert command(*printed(failed.complaint), config=None).code == 0
+    assert (failed.code, f"the target far has {key}" in failed.error_line) == (5, True)
+    assert command(*printed(failed.error_line), config=None).code == 0
     assert command(*words.replace("latest", key).replace("got", "named").split()).code == 0
 
 
@@ -220,7 +220,7 @@ def test_a_printed_command_repeats_no_secret(command, world):
     """A key in place of its file, and the URL of a receiver."""
     shutil.rmtree(world.target / "default")
     failed = command("prove", "latest", "--unseal-keys", "c2VjcmV0IGtleQ==")
-    assert printed(failed.complaint)[:4] == ["prove", "latest", "--unseal-keys", "FILE"]
+    assert printed(failed.error_line)[:4] == ["prove", "latest", "--unseal-keys", "FILE"]
     failed = command("verify", "latest", "--ping", "http://127.0.0.1:9/hidden")
     assert ("--target-name far" in failed.err, "hidden" in failed.err) == (True, False)
 
@@ -373,7 +373,7 @@ def test_a_job_names_the_volume_that_it_does_not_mount(command, world, site, mon
             monkeypatch.setenv(name, value)
         return command("restore", config=None)
 
-    assert "set spec.source.targetName to far" in run(fallback=False).complaint
+    assert "set spec.source.targetName to far" in run(fallback=False).error_line
     assert (run(fallback=True).code, site.data["x"]) == (0, OLD)
 
 
@@ -384,14 +384,14 @@ def test_an_unattended_restore_does_not_choose_a_side_of_a_fork(command, world, 
     site.cluster.index -= 2
     behind = command("backup", "-o", "json").json["key"]
     refused = command("restore", "--latest", "--yes", *picked)
-    assert (refused.code, f"--key {behind}" in refused.complaint, site.safety_keys()) == (6, True, [])
+    assert (refused.code, f"--key {behind}" in refused.error_line, site.safety_keys()) == (6, True, [])
     assert "either side of a fork" in command("inspect", "latest", *picked).err
     server = api.Server(addresses=(site.server.address,), token_file=site.token())
     with pytest.raises(api.BaoBackupError, match="has forked"):
         (api.open_catalogue(world.target.as_uri(), "prod") if picked else catalogue).restore(
             "latest", server, confirm=lambda _: True
         )
-    again = printed(refused.complaint)
+    again = printed(refused.error_line)
     assert (again[-1], command(*again, config=None).code) == (ahead, 0)
 
 

@@ -6,7 +6,7 @@ import pytest
 from tests.cli.commands.restore.world import OLD, RestoreWorld
 from tests.cli.commands.test_changed_documents import paste_discard, signing
 from tests.cli.commands.test_encryption import flip, place, take
-from tests.harness.age import person
+from tests.harness.age import key_pair
 
 pytestmark = pytest.mark.usefixtures("server")
 
@@ -26,7 +26,7 @@ def move(world, key):
 @pytest.mark.parametrize("encrypted", [False, True])
 def test_a_signed_backup_is_read_and_copied_with_its_statements(command, world, encrypted):
     """The copy encrypts, if the original does not. It is moved there, too."""
-    anna = person(world.folder / "anna")
+    anna = key_pair(world.folder / "anna")
     people, signed = [anna] if encrypted else [], signing(world, "key")
     configure(world, "team", people, **signed)
     first = take(command)
@@ -97,4 +97,4 @@ def test_the_key_from_before_the_move_leads_to_the_new_one(command, world, words
     new = move(world, old)
     configure(world)
     answer = command(*words.replace("KEY", old).split())
-    assert (answer.code, answer.complaint.split()[-1]) == (5, new)
+    assert (answer.code, answer.error_line.split()[-1]) == (5, new)

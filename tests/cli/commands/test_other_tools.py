@@ -67,8 +67,8 @@ def advice(answer: Answer) -> tuple[str, str]:
     """The file that an answer tells to use, and the command that makes it."""
     assert (answer.code, answer.out) == (1, "")
     assert "do not" not in answer.err
-    found = re.search(r"SnapshotPacked: .*; unpack it, then use (.*?): (.*)", answer.complaint)
-    assert found, answer.complaint
+    found = re.search(r"SnapshotPacked: .*; unpack it, then use (.*?): (.*)", answer.error_line)
+    assert found, answer.error_line
     return found[1], found[2]
 
 
@@ -137,7 +137,7 @@ def test_every_command_names_them(command: Command, line: str) -> None:
     answer = command(*line.split(), config=None)
     assert answer.code == 1
     assert (
-        "NotASnapshot: cannot read F: this is a Consul snapshot; restore it with consul" in answer.complaint
+        "NotASnapshot: cannot read F: this is a Consul snapshot; restore it with consul" in answer.error_line
     )
 
 

@@ -58,4 +58,4 @@ def test_a_refusal_names_the_switch(command, profile, login, code):
     """Also with --quiet."""
     profile(login)
     with HttpServer(lambda _: HttpResponse(403, f"<Error><Code>{code}</Code></Error>")) as server:
-        assert verify(command, server, "--quiet").complaint.count(SWITCH) == 1
+        assert verify(command, server, "--quiet").error_line.count(SWITCH) == 1

@@ -52,4 +52,4 @@ def test_an_end_is_in_the_future(command: Command, oldest: str, until: str) -> N
 
 def test_what_is_not_pinned(command: Command, oldest: str) -> None:
     """The error helps to notice a mistyped key."""
-    assert "the backup is not pinned" in command("unpin", oldest).complaint
+    assert "the backup is not pinned" in command("unpin", oldest).error_line

@@ -112,7 +112,7 @@ def test_a_cluster_without_backups_is_told(command: Command, world: World) -> No
     write(world, {})
     answer = command("policy")
     assert (answer.code, answer.out) == (1, "")
-    assert "spec.backup: expected this field" in answer.complaint
+    assert "spec.backup: expected this field" in answer.error_line
 
 
 @pytest.mark.parametrize(
@@ -123,7 +123,7 @@ def test_wrong_usage(command: Command, arguments: str, why: str) -> None:
     """Exit 1, with the choices."""
     answer = command("policy", *arguments.split())
     assert answer.code == 1
-    assert why in answer.complaint
+    assert why in answer.error_line
 
 
 TARGETS: list[dict[str, Any]] = [

@@ -5,7 +5,7 @@ import shutil
 import pytest
 from tests.cli.commands.test_encryption import place
 from tests.cli.commands.test_lookup import BODY, add_target, printed
-from tests.harness.age import person
+from tests.harness.age import key_pair
 
 from bao_backup.host.pipes import as_pipe
 
@@ -13,7 +13,7 @@ from bao_backup.host.pipes import as_pipe
 @pytest.mark.parametrize("lost", ["backup", "target"])
 def test_a_pipe_gets_a_placeholder(command, world, lost):
     """In the repair of a backup, and in the command for another target. Both work with a new pipe."""
-    anna = person(world.folder / "anna")
+    anna = key_pair(world.folder / "anna")
     add_target(world, place(world, "far", anna))
     _, key = world.add(0), world.add(1, body=BODY)
     assert command("copy").code == 0

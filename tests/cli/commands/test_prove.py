@@ -97,13 +97,13 @@ def test_keys_that_do_not_open_it(command: Command, keys: Path, content: str, co
 def test_a_static_key_is_for_a_static_seal(command: Command, keys: Path) -> None:
     """The line names both."""
     answer = command("prove", str(GENUINE), "--static-key", str(keys), config=None)
-    assert "the backup's seal is of type shamir, but --static-key is for static" in answer.complaint
-    assert "use --unseal-keys" in answer.complaint
+    assert "the backup's seal is of type shamir, but --static-key is for static" in answer.error_line
+    assert "use --unseal-keys" in answer.error_line
 
 
 def test_one_source_of_keys_is_needed(command: Command, keys: Path) -> None:
     """Not none, and not two."""
-    assert "--unseal-keys" in command("prove", str(GENUINE), config=None).complaint
+    assert "--unseal-keys" in command("prove", str(GENUINE), config=None).error_line
     both = ("--unseal-keys", "-", "--static-key", str(keys))
     assert command("prove", str(GENUINE), *both, config=None).code == 1
 
@@ -117,7 +117,7 @@ def test_a_forgery_whose_checksums_agree(command: Command, tmp_path: Path, keys:
     assert command("inspect", str(forged), config=None).code == 0
     answer = command("prove", str(forged), "--unseal-keys", str(keys), config=None)
     assert (answer.code, answer.out) == (6, "")
-    assert "ArchiveForged" in answer.complaint
+    assert "ArchiveForged" in answer.error_line
 
 
 def test_which_backups_the_proven_keys_open(command: Command, world: World, keys: Path) -> None:

@@ -101,7 +101,7 @@ def test_unknown_records_are_counted(command: Command, world: World, keys: tuple
 def test_a_forgery_is_recorded(command: Command, world: World, keys: tuple[str, str]) -> None:
     """Its plain checksums are right, so `verify` does not take that back."""
     key = world.add(0, body=altered({POLICY: None}, key=os.urandom(32)))
-    assert "ArchiveForged" in command("prove", key, *keys).complaint
+    assert "ArchiveForged" in command("prove", key, *keys).error_line
     command("verify", key)
     assert is_recorded(world)
 
@@ -131,7 +131,7 @@ def test_wrong_keys_are_not_the_backups_fault(command: Command, world: World, tm
     world.add(0, body=GENUINE.read_bytes())
     before = world.files()
     answer = command("prove", "latest", "--unseal-keys", write_keys(tmp_path / "keys", os.urandom(32)))
-    assert "KeysRefused" in answer.complaint
+    assert "KeysRefused" in answer.error_line
     assert world.files() == before
 
 
@@ -143,7 +143,7 @@ def test_checksums_under_a_newer_static_key(command: Command, world: World, tmp_
     former = ("--static-key", write_keys(tmp_path / "old", old))
     answer = command("prove", "latest", *former)
     assert (answer.code, is_recorded(world)) == (1, False)
-    assert "sealed with the key new, which was not provided" in answer.complaint
+    assert "sealed with the key new, which was not provided" in answer.error_line
     assert command("prove", "latest", "--static-key", write_keys(tmp_path / "new", new), *former).code == 0
 
 
@@ -165,4 +165,4 @@ def test_every_key_is_checked(command: Command, keys: tuple[str, str], tmp_path:
     assert (
         "opened, but not with 3 of the given keys" in command("prove", "c", *first, *second, config=None).out
     )
-    assert "share 3 is not 32 or 33 bytes" in command("prove", "c", *first, config=None).complaint
+    assert "share 3 is not 32 or 33 bytes" in command("prove", "c", *first, config=None).error_line

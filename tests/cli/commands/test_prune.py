@@ -43,7 +43,7 @@ def test_credentials_of_its_own(command: Command, world: World, keys: list[str])
     """Manual prunes use the credentials of `spec.backup.prune`, and a manager gets the result."""
     secret = {"credentialsSecretRef": {"name": "may-delete"}}
     world.configure(world.document(retention={"maxCount": 2}, prune={"schedule": "@daily", **secret}))
-    assert command("prune").complaint.endswith("accessKeyId and secretAccessKey")
+    assert command("prune").error_line.endswith("accessKeyId and secretAccessKey")
     pruner = world.folder / "secrets" / "may-delete"
     pruner.mkdir(parents=True)
     (pruner / "accessKeyId").write_text("of the one who may")
@@ -80,7 +80,7 @@ def test_without_a_policy(command: Command, world: World) -> None:
     key = world.add(0)
     answer = command("prune")
     assert (answer.code, answer.out) == (1, "")
-    assert "so all backups are kept; set spec.backup.retention, or give rules" in answer.complaint
+    assert "so all backups are kept; set spec.backup.retention, or give rules" in answer.error_line
     assert world.files() == both(key)
 
 
@@ -123,9 +123,9 @@ def test_without_the_right_to_see_the_stores_clock(command: Command, world: Worl
     answer = prune_refused(command, world, "AccessDenied", maxAge="1h")
     assert answer.code == 5
     assert (
-        "StorageDenied: cannot apply the retention policy: the store's clock is unknown" in answer.complaint
+        "StorageDenied: cannot apply the retention policy: the store's clock is unknown" in answer.error_line
     )
-    assert "write, read and delete default/prod/.bao-backup-check-*" in answer.complaint
+    assert "write, read and delete default/prod/.bao-backup-check-*" in answer.error_line
 
 
 @pytest.mark.parametrize(
@@ -138,8 +138,8 @@ def test_a_refused_deletion_ends_in_the_stores_own_reason(
     oldest, _newest = world.add(0), world.add(1)
     answer = prune_refused(command, world, code, maxCount=1)
     assert answer.code == 5
-    assert answer.complaint.startswith(
+    assert answer.error_line.startswith(
         f"bao-backup: {reason}: cannot prune s3://b/default/prod: 1 not deleted"
     )
-    assert oldest in answer.complaint
-    assert "the next run will retry" in answer.complaint
+    assert oldest in answer.error_line
+    assert "the next run will retry" in answer.error_line

@@ -108,7 +108,7 @@ def test_a_url_of_a_missing_copy_blames_its_target(command, world, targets, down
     assert answer.code == 5
     assert (
         f"{far.target}" if down else "the target far, which its URL names, does not have it"
-    ) in answer.complaint
+    ) in answer.error_line
     assert paste(command, answer).code == 0
 
 
@@ -118,7 +118,7 @@ def test_a_refused_url_names_its_target(command, world, server, targets):
     _, far = targets()
     shutil.copytree(world.target, far.target, dirs_exist_ok=True)
     url = f"file://{far.target}/{site.key}"
-    assert command("restore", url, "--dry-run").complaint.endswith("give --target-name far")
+    assert command("restore", url, "--dry-run").error_line.endswith("give --target-name far")
     assert command("restore", url, "--dry-run", "--target-name", "far").code == 0
     (far.target / site.key).unlink()
     refused = command("discard", url, "--yes")
@@ -267,7 +267,7 @@ def test_a_restore_finds_the_backup_in_the_fallback(command, world, server, targ
     shutil.copytree(world.target, near.target, dirs_exist_ok=True)
     shutil.rmtree(world.target)
     stopped = command("restore", "--latest", "--yes")
-    assert (stopped.code, "--target-name" in stopped.complaint, site.data["x"]) == (5, True, NEW)
+    assert (stopped.code, "--target-name" in stopped.error_line, site.data["x"]) == (5, True, NEW)
     assert (command("restore", "--key", site.key, "--yes").code, site.data["x"]) == (0, OLD)
     assert any("pre-restore" in name for name in near.files())
     world.target.mkdir()

@@ -6,7 +6,7 @@ import pytest
 from tests.cli.commands.test_changed_documents import signing
 from tests.cli.commands.test_encryption import flip, off_site, place, take
 from tests.cli.commands.test_lookup import printed
-from tests.harness.age import person
+from tests.harness.age import key_pair
 
 from bao_backup import api
 
@@ -24,7 +24,7 @@ HARMS = {
 @pytest.fixture
 def anna(world):
     """The recipient of the secondary target."""
-    return person(world.folder / "anna")
+    return key_pair(world.folder / "anna")
 
 
 def assert_sound(command):
@@ -50,7 +50,7 @@ def test_the_repair_needs_an_identity_and_leaves_a_sound_target(command, world, 
     before = world.files()
     refused = command(*REPAIR)
     assert (refused.code, world.files()) == (1, before)
-    again = [str(anna.identity) if word == "FILE" else word for word in printed(refused.complaint)]
+    again = [str(anna.identity) if word == "FILE" else word for word in printed(refused.error_line)]
     repaired = command(*again, config=None)
     assert (repaired.code, "warning" in repaired.err) == (0, False), repaired.err
     assert (world.target / key).read_bytes() == whole
@@ -65,7 +65,7 @@ def test_a_reader_prints_the_repair_with_its_identity(command, world, anna):
     key = take(command)
     flip(world.target / key, -6)
     read = command("inspect", key, *anna.option)
-    assert command(*REPAIR, *person(world.folder / "ben").option).code == 1
+    assert command(*REPAIR, *key_pair(world.folder / "ben").option).code == 1
     assert command(*printed(read.err), config=None).code == 0
     assert_sound(command)
 

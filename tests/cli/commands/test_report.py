@@ -133,7 +133,7 @@ def test_the_beginning_is_in_the_past(command: Command) -> None:
     """A report about the future is a mistake."""
     answer = command("report", "--since", "2999-01-01")
     assert (answer.code, answer.out) == (1, "")
-    assert "expected a time in the past" in answer.complaint
+    assert "expected a time in the past" in answer.error_line
 
 
 @pytest.mark.parametrize(

@@ -62,7 +62,7 @@ def test_a_copy_in_another_target(command: Command, world: World, tmp_path: Path
     assert command("show", "--target", f"file://{other}", "latest", config=None).code == 5
     again = command(*arguments)
     assert (again.code, again.out) == (5, "")
-    assert "already been resealed" in again.complaint
+    assert "already been resealed" in again.error_line
 
 
 @pytest.mark.system
@@ -97,7 +97,7 @@ def test_keys_encrypted_to_people(command: Command, tmp_path: Path, keys: Path, 
     subprocess.run([*gpg, "--quick-generate-key", "other@example", "future-default"], check=True)
     public.write_bytes(subprocess.run([*gpg, "--export"], check=True, capture_output=True).stdout)
     two = command("reseal", str(GENUINE), "--unseal-keys", str(keys), *one, config=None)
-    assert "contains 2 keys" in two.complaint
+    assert "contains 2 keys" in two.error_line
 
 
 @pytest.mark.parametrize(
@@ -127,5 +127,5 @@ def test_what_is_refused(command: Command, keys: Path, options: tuple[str, ...],
     """Before anything is written."""
     answer = command("reseal", str(GENUINE), "--unseal-keys", str(keys), *options, config=None)
     assert (answer.code, answer.out) == (1, "")
-    assert why in answer.complaint
+    assert why in answer.error_line
     assert not Path("x").exists()

@@ -76,10 +76,10 @@ def test_a_fallback_takes_the_backup_and_somebody_is_told(command, world, config
         assert (answer.code, answer.json["target"], backups(world, "offsite")) == (0, "offsite", {key})
         assert "warning: the target primary failed" in answer.err
         assert backups(world, "plain") == {key}
-        assert hook.told() == [("firing", "PrimaryTargetFailing", "default/prod")]
+        assert hook.notifications() == [("firing", "PrimaryTargetFailing", "default/prod")]
         world.target.mkdir()
         again = command("backup", "-o", "json", "--notify", hook.address).json
-        assert hook.told()[1:] == [("resolved", "PrimaryTargetFailing", "default/prod")]
+        assert hook.notifications()[1:] == [("resolved", "PrimaryTargetFailing", "default/prod")]
     assert (again["target"], again["warnings"]) == ("", [])
     assert backups(world) == backups(world, "offsite") == backups(world, "plain") == {key, again["key"]}
 
@@ -91,7 +91,10 @@ def test_a_dead_secondary_costs_nothing_and_catches_up(command, world, configure
     with Hook() as hook:
         answer = command("backup", "-o", "json", "--notify", hook.address)
     assert (answer.code, [each["name"] for each in answer.json["failedTargets"]]) == (0, ["dead"])
-    assert (hook.told(), len(backups(world, "alive"))) == ([("firing", "CopyFailed", "default/prod")], 1)
+    assert (hook.notifications(), len(backups(world, "alive"))) == (
+        [("firing", "CopyFailed", "default/prod")],
+        1,
+    )
     (world.folder / "dead").mkdir()
     assert command("backup").code == 0
     assert backups(world, "dead") == backups(world)
@@ -103,7 +106,7 @@ def test_all_targets_fail(command, world, configure):
     world.target.rmdir()
     (world.folder / "offsite").rmdir()
     answer = command("backup")
-    assert (answer.code, str(world.target) in answer.complaint) == (5, True)
+    assert (answer.code, str(world.target) in answer.error_line) == (5, True)
     assert "the target offsite also failed" in answer.err
 
 
@@ -118,8 +121,8 @@ def test_copy_takes_a_name(command, world, configure):
     """And asks for one if there are several."""
     key = world.add(0)
     configure(one={}, two={})
-    assert "one, two" in command("copy").complaint
-    assert "primary, one, two" in command("copy", "--into", "three").complaint
+    assert "one, two" in command("copy").error_line
+    assert "primary, one, two" in command("copy", "--into", "three").error_line
     assert command("copy", "--into", "two").code == 0
     assert (backups(world, "one"), backups(world, "two")) == (set(), {key})
 

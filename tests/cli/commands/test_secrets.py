@@ -72,7 +72,7 @@ def test_what_is_not_there(secrets: Command, arguments: tuple[str, ...], why: st
     """Each error describes what exists instead."""
     answer = secrets("get", *arguments)
     assert (answer.code, answer.out) == (1, "")
-    assert why in answer.complaint
+    assert why in answer.error_line
 
 
 def test_storage_entries_of_other_engines(secrets: Command) -> None:

@@ -92,7 +92,7 @@ def test_a_damaged_secret_is_not_called_missing_or_unchanged(
 ) -> None:
     """Wherever the damage is on the way to its value."""
     answer = secrets({path: flipped(RECORDS[path])}, name, "secret/app/7")
-    assert (answer.code, "RecordsUnreadable" in answer.complaint) == (6, True)
+    assert (answer.code, "RecordsUnreadable" in answer.error_line) == (6, True)
     assert "removed" not in answer.out
 
 
@@ -118,7 +118,7 @@ def test_an_unreadable_secret_does_not_vanish_from_its_history(
 def test_a_seal_wrapped_secret(secrets: Secrets) -> None:
     """It is neither missing nor damaged."""
     assert (
-        "SealUnsupported" in secrets({VALUE: seal_wrapped(RECORDS[VALUE])}, "get", "secret/app/7").complaint
+        "SealUnsupported" in secrets({VALUE: seal_wrapped(RECORDS[VALUE])}, "get", "secret/app/7").error_line
     )
 
 

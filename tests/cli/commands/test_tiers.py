@@ -106,10 +106,10 @@ def test_download_prints_the_command_that_thaws(world, bucket, command):
     bucket.archive(tiering, storage_class=TIERING)
     thaw = f"aws s3api restore-object --region us-east-1 --endpoint-url {bucket.url} --bucket {BUCKET} --key"
     both = "; ".join(f"{thaw} {each} --restore-request Days=7" for each in (key, f"{key}.json"))
-    assert both in command("download", key, "x.snap").complaint
-    assert f"{thaw} {tiering} --restore-request '{{}}'" in command("download", tiering, "x.snap").complaint
+    assert both in command("download", key, "x.snap").error_line
+    assert f"{thaw} {tiering} --restore-request '{{}}'" in command("download", tiering, "x.snap").error_line
     bucket.thawed = {key: False, f"{key}.json": False}
-    assert "is being restored from the archive tier" in command("download", key, "x.snap").complaint
+    assert "is being restored from the archive tier" in command("download", key, "x.snap").error_line
     bucket.thawed = {key: True}
     answer = command("download", key, "x.snap")
     assert (answer.code, "against its internal checksums only" in answer.err) == (0, True)
@@ -120,9 +120,9 @@ def test_a_thawed_backup_is_restored_without_its_receipt(world, server, command,
     site = RestoreWorld(world, server, command)
     configure(world, bucket)
     bucket.archive(site.key, f"{site.key}.json")
-    assert "restore-object" in command("restore", "--key", site.key, "--yes").complaint
+    assert "restore-object" in command("restore", "--key", site.key, "--yes").error_line
     bucket.thawed = {site.key: True}
-    assert f"--key {site.key} needs no receipt" in command("restore", "--latest", "--yes").complaint
+    assert f"--key {site.key} needs no receipt" in command("restore", "--latest", "--yes").error_line
     answer = command("restore", "--key", site.key, "--yes", "--no-safety-backup")
     assert (answer.code, "backup's receipt is archived" in answer.err) == (0, True), answer.err
     assert "y" not in site.data
@@ -316,4 +316,4 @@ def test_an_error_is_that_of_the_buckets_region(world, command, monkeypatch):
 
     with HttpServer(answer) as server:
         configure(world, server)
-        assert "the secret key does not match the access key" in command("list").complaint
+        assert "the secret key does not match the access key" in command("list").error_line

@@ -31,7 +31,7 @@ def test_a_file_that_describes_no_cluster(command: Command, world: World, text: 
     world.config.write_bytes(text)
     answer = command("list")
     assert (answer.code, answer.out) == (1, "")
-    assert why in answer.complaint
+    assert why in answer.error_line
 
 
 @pytest.mark.parametrize(
@@ -53,8 +53,10 @@ def test_wrong_fields_are_all_told_at_once(
     world.configure(world.document(**change))
     answer = command("list")
     assert answer.code == 1
-    assert answer.complaint.startswith("bao-backup: InvalidDocument: cannot read the document default/prod: ")
-    assert all(why in answer.complaint for why in whys)
+    assert answer.error_line.startswith(
+        "bao-backup: InvalidDocument: cannot read the document default/prod: "
+    )
+    assert all(why in answer.error_line for why in whys)
 
 
 @pytest.mark.parametrize("place", ["nowhere.yaml", "nowhere/clusters.yaml"])
@@ -62,7 +64,7 @@ def test_a_configuration_that_is_not_there(command: Command, place: str) -> None
     """The path as it was given."""
     answer = command("list", config=Path(place))
     assert (answer.code, answer.out) == (1, "")
-    assert f"read {place}: no such file or folder" in answer.complaint
+    assert f"read {place}: no such file or folder" in answer.error_line
 
 
 def test_a_folder_without_documents(command: Command, tmp_path: Path) -> None:
@@ -70,15 +72,15 @@ def test_a_folder_without_documents(command: Command, tmp_path: Path) -> None:
     (tmp_path / "empty").mkdir()
     answer = command("list", config=tmp_path / "empty")
     assert answer.code == 1
-    assert ".yaml, .yml or .json" in answer.complaint
+    assert ".yaml, .yml or .json" in answer.error_line
 
 
 def test_no_configuration_at_all(command: Command) -> None:
     """Without options and variables, the error says what to give."""
     answer = command("list", config=None)
     assert (answer.code, answer.out) == (1, "")
-    assert "give --config ./clusters.yaml, or --target with a folder or a URL" in answer.complaint
-    assert "BACKUP_JWT_AUTH_ROLE" not in answer.complaint
+    assert "give --config ./clusters.yaml, or --target with a folder or a URL" in answer.error_line
+    assert "BACKUP_JWT_AUTH_ROLE" not in answer.error_line
 
 
 def test_a_job_with_missing_variables(command: Command, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -86,8 +88,8 @@ def test_a_job_with_missing_variables(command: Command, monkeypatch: pytest.Monk
     monkeypatch.setenv("CLUSTER_NAME", "prod")
     answer = command("backup", config=None)
     assert answer.code == 1
-    assert "CLUSTER_NAMESPACE is not set" in answer.complaint
-    assert "BACKUP_BUCKET is not set" in answer.complaint
+    assert "CLUSTER_NAMESPACE is not set" in answer.error_line
+    assert "BACKUP_BUCKET is not set" in answer.error_line
 
 
 def test_the_configuration_may_be_a_variable(
@@ -103,7 +105,7 @@ def test_several_clusters_need_a_choice(command: Command, world: World) -> None:
     world.configure(world.document(), world.document("test"))
     answer = command("list")
     assert answer.code == 1
-    assert "it has default/prod, default/test; name one with --cluster" in answer.complaint
+    assert "it has default/prod, default/test; name one with --cluster" in answer.error_line
     assert command("list", "--cluster", "test").code == 0
     assert command("list", "--cluster", "default/prod").code == 0
 
@@ -113,9 +115,9 @@ def test_a_misspelt_cluster(command: Command, name: str, hint: str) -> None:
     """The error lists the clusters, and suggests the most similar one."""
     answer = command("list", "--cluster", name)
     assert answer.code == 1
-    assert f"find the cluster {name} in" in answer.complaint
-    assert "it has only default/prod" in answer.complaint
-    assert hint in answer.complaint
+    assert f"find the cluster {name} in" in answer.error_line
+    assert "it has only default/prod" in answer.error_line
+    assert hint in answer.error_line
 
 
 def test_a_name_that_is_there_twice(command: Command, world: World) -> None:
@@ -126,7 +128,7 @@ def test_a_name_that_is_there_twice(command: Command, world: World) -> None:
         (folder / file).write_text(yaml.safe_dump(world.document()))
     answer = command("list", "--cluster", "prod", config=folder)
     assert answer.code == 1
-    assert f"2 documents have this name, in {folder / 'a.yaml'} and {folder / 'b.yaml'}" in answer.complaint
+    assert f"2 documents have this name, in {folder / 'a.yaml'} and {folder / 'b.yaml'}" in answer.error_line
 
 
 def test_another_wrong_document_does_not_matter(command: Command, world: World) -> None:
@@ -140,7 +142,7 @@ def test_a_cluster_without_a_configuration(command: Command) -> None:
     """--cluster alone is not enough."""
     answer = command("list", "--cluster", "prod", config=None)
     assert answer.code == 1
-    assert "--cluster needs --config" in answer.complaint
+    assert "--cluster needs --config" in answer.error_line
 
 
 def test_a_target_that_is_not_there(command: Command, world: World) -> None:
@@ -148,7 +150,7 @@ def test_a_target_that_is_not_there(command: Command, world: World) -> None:
     world.target.rmdir()
     answer = command("list")
     assert (answer.code, answer.out) == (5, "")
-    assert answer.complaint.startswith(f"bao-backup: BucketNotFound: cannot open file://{world.target}: ")
+    assert answer.error_line.startswith(f"bao-backup: BucketNotFound: cannot open file://{world.target}: ")
     assert not world.target.exists()
 
 
@@ -158,8 +160,8 @@ def test_a_secret_that_is_not_there(command: Command, world: World) -> None:
     world.configure(world.document(target={**s3, "credentialsSecretRef": {"name": "keys"}}))
     answer = command("list")
     assert answer.code == 1
-    assert f"{world.folder / 'secrets' / 'keys'}: no such file or directory" in answer.complaint
-    assert "accessKeyId" in answer.complaint
+    assert f"{world.folder / 'secrets' / 'keys'}: no such file or directory" in answer.error_line
+    assert "accessKeyId" in answer.error_line
 
 
 @pytest.mark.parametrize("line", ["backup", "check", "list --all-clusters", "restore --latest --yes"])
@@ -169,12 +171,12 @@ def test_a_missing_field_has_a_line(command: Command, world: World, line: str) -
     del document["spec"]["backup"]["tokenSecretRef"]
     world.configure(document)
     number = world.config.read_text().splitlines().index("  backup:") + 1
-    assert f"clusters.yaml:{number}: spec.backup.auth: " in command(*line.split()).complaint
+    assert f"clusters.yaml:{number}: spec.backup.auth: " in command(*line.split()).error_line
 
 
 def test_a_manager_reads_no_standard_input(command: Command) -> None:
     """It says why, and does not look for a file of that name."""
-    assert "cannot use standard input" in command("serve", config=Path("-")).complaint
+    assert "cannot use standard input" in command("serve", config=Path("-")).error_line
 
 
 def test_a_named_pipe_is_not_called_missing(command, world):

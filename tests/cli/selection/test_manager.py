@@ -102,7 +102,7 @@ def test_a_kubeconfig_that_is_not_there(command: Command, world: World) -> None:
     """The error names the file and the option."""
     answer = command("status", "--kubeconfig", str(world.folder / "none"), config=None)
     assert (answer.code, answer.out) == (1, "")
-    assert "none: the file does not exist; pass another file with --kubeconfig" in answer.complaint
+    assert "none: the file does not exist; pass another file with --kubeconfig" in answer.error_line
 
 
 @pytest.mark.parametrize(
@@ -121,7 +121,7 @@ def test_a_kubeconfig_that_cannot_be_read(command: Command, world: World, conten
     path.write_text(content)
     answer = command("trigger", "bao", "--kubeconfig", str(path), config=None)
     assert (answer.code, answer.out) == (1, "")
-    assert f"read the kubeconfig {path}: " in answer.complaint
+    assert f"read the kubeconfig {path}: " in answer.error_line
     assert "SECRET" not in answer.err
 
 
@@ -131,8 +131,8 @@ def test_a_context_that_is_not_in_the_kubeconfig(command: Command, world: World)
     path.write_text(KUBECONFIG.format(port=1))
     answer = command("status", "--kubeconfig", str(path), "--context", "other", config=None)
     assert answer.code == 1
-    assert "other" in answer.complaint
-    assert "--context" in answer.complaint
+    assert "other" in answer.error_line
+    assert "--context" in answer.error_line
 
 
 @pytest.mark.parametrize("words", [("status",), ("trigger", "bao"), ("trigger", "a/bao", "--wait")])
@@ -142,7 +142,7 @@ def test_an_api_server_that_is_not_there(command: Command, world: World, words: 
     path.write_text(KUBECONFIG.format(port=free_ports(1)[0]))
     answer = command(*words, "--kubeconfig", str(path), config=None)
     assert (answer.code, answer.out) == (1, "")
-    assert "KubernetesUnreachable" in answer.complaint
+    assert "KubernetesUnreachable" in answer.error_line
     assert "token-of-nobody" not in answer.err
 
 

@@ -99,4 +99,4 @@ def test_a_check_in_one_line(command: Command, shell: str) -> None:
 
 def test_a_server_beside_a_document(command: Command) -> None:
     """The document names its servers."""
-    assert "the document names the servers" in command("backup", "--address", URL).complaint
+    assert "the document names the servers" in command("backup", "--address", URL).error_line

@@ -74,7 +74,7 @@ def test_one_of_several_is_named(command: Command, world: World, target: list[st
     assert command("list", *target, "--cluster", "vault", config=None).code == 0
     answer = command("list", *target, config=None)
     assert (answer.code, answer.out) == (1, "")
-    assert "there are a/x, b/x, default/vault; name one of them with --cluster" in answer.complaint
+    assert "there are a/x, b/x, default/vault; name one of them with --cluster" in answer.error_line
 
 
 @pytest.mark.parametrize(
@@ -101,7 +101,7 @@ def test_a_cluster_that_is_not_there(
         moved(world, folder)
     answer = command("list", *target, *cluster, config=None)
     assert (answer.code, answer.out) == (5, "")
-    assert why.format(f"file://{world.target}") in answer.complaint
+    assert why.format(f"file://{world.target}") in answer.error_line
 
 
 def test_a_configuration_of_the_environment_gives_way(
@@ -134,8 +134,8 @@ def test_options_that_do_not_go_together(command: Command, options: str, why: st
     """The error is one line with a hint, without secrets."""
     answer = command(*options.split(), config=None)
     assert (answer.code, answer.out) == (1, "")
-    assert why in answer.complaint
-    assert "hidden" not in answer.complaint
+    assert why in answer.error_line
+    assert "hidden" not in answer.error_line
 
 
 def test_a_folder_of_credentials_that_holds_none(
@@ -170,7 +170,7 @@ def test_a_secret_with_names_of_another_tool(
     world.configure(world.document(target=target))
     answer = command(line)
     assert answer.code == 1
-    assert "no recognized credentials were found, only cloud" in answer.complaint
+    assert "no recognized credentials were found, only cloud" in answer.error_line
     assert "hidden" not in answer.err
 
 
@@ -212,7 +212,7 @@ def test_all_clusters_of_a_configuration(command: Command, world: World) -> None
     world.configure(world.document("prod"), world.document("test", target=elsewhere))
     answer = command("list", "--all-clusters")
     assert answer.code == 1
-    assert "its clusters have 2 different targets; select one cluster with --cluster" in answer.complaint
+    assert "its clusters have 2 different targets; select one cluster with --cluster" in answer.error_line
     assert command("list", "--all-clusters", "--cluster", "prod").code == 0
 
 
@@ -324,8 +324,8 @@ def test_rights_that_end_at_the_clusters_folder(
         url = f"s3://b/p?endpoint={server.url}&pathStyle=true"
         answer = command("list", "--target", url, *options, config=None)
     assert (answer.code, answer.out) == (5, "")
-    assert reason in answer.complaint
-    assert why in answer.complaint
+    assert reason in answer.error_line
+    assert why in answer.error_line
 
 
 @pytest.mark.parametrize("tried", ["list", "show latest", "verify --all", "check --cluster n/c"])
@@ -346,7 +346,7 @@ def test_a_target_below_is_told_as_it_is_given(command: Command, monkeypatch: py
     key = backup_key("team a/b%41/n/c", FIRST, "00000001")
     with bucket_of([key, receipt_key(key)]) as server:
         url = f"s3://b?endpoint={server.url}&pathStyle=true"
-        told = command("list", "--target", url, config=None).complaint.split('"')[1]
+        told = command("list", "--target", url, config=None).error_line.split('"')[1]
         answer = command("list", "--target", told, "--output", "json", config=None)
     assert [backup["key"] for backup in answer.json["backups"]] == [key]
 

@@ -56,7 +56,7 @@ def test_an_ambiguous_prefix_changes_nothing_in_any_target(command, world):
         (folder / "default/prod" / name).write_bytes(b"-")
     answer = command("pin", "5c")
     assert (answer.code, len(world.files())) == (1, 1)
-    assert "2 backups match: 5c7ad90e (2020-11-22 02:00:00Z), 5cf0090e (2020-11-23" in answer.complaint
+    assert "2 backups match: 5c7ad90e (2020-11-22 02:00:00Z), 5cf0090e (2020-11-23" in answer.error_line
     assert "5cf0090e" in command("download", "5cf", "got.snap", "--unverified", "-o", "json").json["key"]
 
 
@@ -84,7 +84,7 @@ def test_a_url_needs_no_target_and_a_name_no_cluster(command, world):
     (world.target / "default/test" / NAME).write_bytes(b"-")
     assert key in command("verify", f"file://{world.target}/{key}", config=None).out
     assert key in command("show", display_id(key), "--target", str(world.target), config=None).out
-    assert f"is in file://{world.target}/default/test" in command("show", "5c7ad90e").complaint
+    assert f"is in file://{world.target}/default/test" in command("show", "5c7ad90e").error_line
 
 
 def test_a_backup_into_the_printed_location_joins_the_others(command, world, backup):
@@ -95,7 +95,7 @@ def test_a_backup_into_the_printed_location_joins_the_others(command, world, bac
     assert backup(location).out.startswith("team/a/b/")
     assert {str(Path(key).parent) for key in world.files()} == {"team/a/b"}
     for refused in (backup(location, "--cluster", "a/c"), backup(world.target / "team/a")):
-        assert f"give --target '{first}' --cluster a/b" in refused.complaint
+        assert f"give --target '{first}' --cluster a/b" in refused.error_line
 
 
 def test_a_nested_folder_keeps_opening_with_a_warning(command, world, backup):
@@ -115,7 +115,7 @@ def test_a_document_whose_target_is_too_deep(command, world):
     world.add(0)
     world.configure(world.document(target={"provider": "file", "path": str(world.target / "default/prod")}))
     for line in ("show latest", "restore latest --dry-run"):
-        assert "remove NAMESPACE/NAME from the end" in command(*line.split()).complaint
+        assert "remove NAMESPACE/NAME from the end" in command(*line.split()).error_line
     for line in ("check", "backup", "backup"):
         answer = command(line)
         assert (answer.code, "remove default/prod from the end" in answer.err) == (0, True)
@@ -143,7 +143,7 @@ def test_a_file_does_not_pass_for_the_backup_with_its_name(command, world):
     """A restore refuses to guess, and readers say which one they took."""
     short = display_id(world.add(0))
     shutil.copy(world.target / world.add(1), short)
-    assert f"give --key {short} for the stored backup" in command("restore", short, "--yes").complaint
+    assert f"give --key {short} for the stored backup" in command("restore", short, "--yes").error_line
     assert f"reading the file ./{short}" in command("inspect", short).err
 
 
@@ -151,14 +151,14 @@ def test_loose_snapshots_do_not_make_a_folder_a_cluster(command, world):
     """Without a receipt, the error only suggests it: `prune` could delete them."""
     key = world.add(0, proven=False)
     target = ("--target", str(world.target / "default/prod"))
-    assert f"--target file://{world.target} --cluster" in command("list", *target, config=None).complaint
+    assert f"--target file://{world.target} --cluster" in command("list", *target, config=None).error_line
     assert command("inspect", Path(key).name, *target, config=None).code == 0
 
 
 def test_a_target_that_is_too_high_names_the_folder(command, world):
     """As a path prefix, the folder would make the backups look moved."""
     world.add(0)
-    assert f'"file://{world.target}"' in command("list", "--target", ".", config=None).complaint
+    assert f'"file://{world.target}"' in command("list", "--target", ".", config=None).error_line
 
 
 def test_the_api_names_the_folder_with_the_backups(world):
@@ -196,7 +196,7 @@ def test_verify_takes_a_file(command, world):
     assert (command("verify", f"./{name}").code, world.files()) == (6, before)
     assert command("verify", name).code == 0
     assert "warning" not in command("verify", f"{world.target}/{key}").err
-    assert "the file does not exist" in command("verify", "gone.snap", config=None).complaint
+    assert "the file does not exist" in command("verify", "gone.snap", config=None).error_line
 
 
 @pytest.mark.parametrize(

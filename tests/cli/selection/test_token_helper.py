@@ -124,9 +124,9 @@ def test_a_helper_without_a_token(
     program = helper(script)
     answer = command("backup", "--target", f"file://{world.target}", config=None)
     assert answer.code == 2
-    assert f"read the token from {program}" in answer.complaint
-    assert why in answer.complaint
-    assert next_step in answer.complaint
+    assert f"read the token from {program}" in answer.error_line
+    assert why in answer.error_line
+    assert next_step in answer.error_line
     assert "s.secret" not in answer.out + answer.err
 
 
@@ -135,8 +135,8 @@ def test_a_helper_that_cannot_start(command: Command, world: World, helper: Help
     helper("").unlink()
     answer = command("backup", "--target", f"file://{world.target}", config=None)
     assert answer.code == 2
-    assert "no such file" in answer.complaint
-    assert f"in {world.folder}/.bao" in answer.complaint
+    assert "no such file" in answer.error_line
+    assert f"in {world.folder}/.bao" in answer.error_line
 
 
 def test_a_document_has_a_login_of_its_own(

@@ -18,7 +18,7 @@ PROGRAM = {"exec": {"apiVersion": VERSION, "command": "./login", "interactiveMod
 CERTIFICATE = {"client-certificate": "tls.crt", "client-key": "tls.key"}
 
 
-class Desk:
+class RestoreSite:
     """A kubeconfig, and the files that it names."""
 
     def __init__(self, plane, folder):
@@ -78,38 +78,38 @@ async def who(api):
 
 
 @pytest.fixture
-def desk(plane, tmp_path, monkeypatch):
+def restore_site(plane, tmp_path, monkeypatch):
     """Renewals need no pause."""
     monkeypatch.setattr(transport, "MIN_RENEWAL_INTERVAL_SECONDS", 0)
-    return Desk(plane, tmp_path)
+    return RestoreSite(plane, tmp_path)
 
 
 @pytest.mark.parametrize("form", ["token", "tokenFile", "certificate", "program", "program's certificate"])
-def test_credentials_that_are_refused_are_read_again(desk, form):
+def test_credentials_that_are_refused_are_read_again(restore_site, form):
     """The first request after the rotation succeeds."""
 
     async def work(api):
         with pytest.raises(KubernetesDeniedError, match="Unauthorized"):
             await anext(api.watch(JOBS, "default", ""))
-        desk.write(form, "rotated")
-        assert await who(api) == desk.by_kubectl()
+        restore_site.write(form, "rotated")
+        assert await who(api) == restore_site.by_kubectl()
 
-    desk.write(form, "")
-    desk.run(work)
+    restore_site.write(form, "")
+    restore_site.run(work)
 
 
-def test_files_are_read_again_before_they_are_refused(desk, monkeypatch):
+def test_files_are_read_again_before_they_are_refused(restore_site, monkeypatch):
     """While one is missing, the credentials stay."""
 
     async def work(api):
         monkeypatch.setattr(transport, "RELOAD_INTERVAL_SECONDS", 0)
-        (desk.folder / "token").unlink()
+        (restore_site.folder / "token").unlink()
         assert (await who(api))["username"].endswith(":first")
-        desk.write("tokenFile", "second")
+        restore_site.write("tokenFile", "second")
         assert (await who(api))["username"].endswith(":second")
 
-    desk.write("tokenFile", "first")
-    desk.run(work)
+    restore_site.write("tokenFile", "first")
+    restore_site.run(work)
 
 
 @pytest.mark.parametrize(
@@ -125,14 +125,14 @@ def test_files_are_read_again_before_they_are_refused(desk, monkeypatch):
     ],
     ids=["as", "all of as", "certificate and program", "token and file"],
 )
-def test_the_user_is_that_of_kubectl(desk, form, more):
+def test_the_user_is_that_of_kubectl(restore_site, form, more):
     """With impersonation, and where a kubeconfig has several credentials."""
-    desk.write(form, "somebody", **more)
-    assert desk.run(who) == desk.by_kubectl()
+    restore_site.write(form, "somebody", **more)
+    assert restore_site.run(who) == restore_site.by_kubectl()
 
 
-def test_groups_without_a_user_are_refused(desk):
+def test_groups_without_a_user_are_refused(restore_site):
     """To ignore them would give more rights."""
-    desk.write("certificate", "somebody", **{"as-groups": ["readers"]})
+    restore_site.write("certificate", "somebody", **{"as-groups": ["readers"]})
     with pytest.raises(ConfigurationError, match="require a user"):
-        desk.run(who)
+        restore_site.run(who)

@@ -41,7 +41,7 @@ def test_the_first_backup(site: Site, server_binary: Path, tmp_path: Path) -> No
             printed = _paste(terminal, block.text.replace("-n openbao", f"-n {site.namespace}"))
             if ASKS in block.text:
                 site.until("the backup", lambda: site.backup("openbao").get("lastBackupTime"))
-                site.until_told("BackupCompleted", "openbao")
+                site.until_event("BackupCompleted", "openbao")
     assert "BackupCompleted" in printed
 
 

@@ -106,7 +106,7 @@ def test_a_run_that_fails_has_its_exit_code(
     with shared_site.managed():
         answer = trigger(shared_site, "--wait", name=name)
     assert (answer.code, answer.out) == (code, "")
-    assert answer.complaint.startswith(f"bao-backup: {said}")
+    assert answer.error_line.startswith(f"bao-backup: {said}")
 
 
 def test_a_request_that_may_not_start_yet(site: Site) -> None:
@@ -119,7 +119,7 @@ def test_a_request_that_may_not_start_yet(site: Site) -> None:
     assert (answer.code, answer.out) == (7, "")
     assert (
         "timed out after 2 s; OperationLocked: somebody holds the operation lock for Upgrade"
-        in answer.complaint
+        in answer.error_line
     )
     assert answer.err.count(" is waiting: OperationLocked: somebody holds") == 1
     assert site.jobs() == []
@@ -149,7 +149,7 @@ def test_a_request_ends_with_its_gate(site: Site) -> None:
         assert any(" is waiting: OperationLocked" in line for line in killed.stderr)
         killed.kill()
         late = trigger(site, *gate, "--timeout", "2", name="late")
-        assert (late.code, "the request was cancelled" in late.complaint) == (7, True)
+        assert (late.code, "the request was cancelled" in late.error_line) == (7, True)
         # If the gate's withdrawal conflicts with a write of the status, the manager removes the request.
         site.until(
             "the request to be removed",
@@ -159,7 +159,7 @@ def test_a_request_ends_with_its_gate(site: Site) -> None:
             site.set_status({"operationLock": None}, name)
         assert any(" is waiting for the run backup-running-" in line for line in running.stderr)
         running.kill()
-        site.until_told("BackupRequestEnded", "killed")
+        site.until_event("BackupRequestEnded", "killed")
         assert site.until_settled("running")["lastFailureReason"] == "GateEnded"
     assert site.jobs("late") == site.jobs("killed") == []
     assert "waiting" not in site.backup("killed")
@@ -178,7 +178,7 @@ def test_a_request_that_nobody_takes_up(site: Site) -> None:
     site.add()
     answer = trigger(site, "--wait", "--timeout", "2")
     assert (answer.code, answer.out) == (7, "")
-    assert "no manager has started it" in answer.complaint
+    assert "no manager has started it" in answer.error_line
 
 
 def test_a_cluster_that_is_not_there(site: Site) -> None:
@@ -186,8 +186,8 @@ def test_a_cluster_that_is_not_there(site: Site) -> None:
     for named in (f"{site.namespace}/other", "nowhere/bao", "a/b/c", "other"):
         answer = command("trigger", named, "--kubernetes", kubeconfig=site.plane.kubeconfig)
         assert (answer.code, answer.out) == (1, "")
-        assert f"trigger {named}: the cluster does not exist; " in answer.complaint
-        assert "kubectl get baoc -A" in answer.complaint
+        assert f"trigger {named}: the cluster does not exist; " in answer.error_line
+        assert "kubectl get baoc -A" in answer.error_line
 
 
 def test_a_name_alone_is_found_in_the_namespace_of_the_context(site: Site) -> None:
@@ -241,7 +241,7 @@ def test_the_only_cluster_needs_no_name(site: Site) -> None:
     for kubeconfig in (tenant, site.plane.kubeconfig):
         answer = command("trigger", "--kubernetes", kubeconfig=kubeconfig)
         assert (answer.code, answer.out) == (1, "")
-        assert f"{site.namespace}/bao, {site.namespace}/other" in answer.complaint
+        assert f"{site.namespace}/bao, {site.namespace}/other" in answer.error_line
 
 
 def test_who_may_not(site: Site) -> None:
@@ -252,8 +252,8 @@ def test_who_may_not(site: Site) -> None:
     for words in (("trigger", f"{site.namespace}/bao"), ("status",)):
         answer = command(*words, "--kubeconfig", kubeconfig, kubeconfig=None)
         assert (answer.code, answer.out) == (1, "")
-        assert "KubernetesDenied" in answer.complaint
-        assert f"system:serviceaccount:{site.namespace}:nobody" in answer.complaint
+        assert "KubernetesDenied" in answer.error_line
+        assert f"system:serviceaccount:{site.namespace}:nobody" in answer.error_line
 
 
 # --- status ------------------------------------------------------------------------------------
@@ -308,11 +308,11 @@ def test_a_status_for_programs(site: Site) -> None:
 def test_a_status_without_clusters_or_access_names_the_next_step(site: Site, tmp_path: Path) -> None:
     """The manager's account has rights in one namespace only."""
     limited = site.plane.service_account_kubeconfig(ACCOUNT, site.namespace)
-    assert "with --namespace" in command("status", "--kubernetes", kubeconfig=limited).complaint
+    assert "with --namespace" in command("status", "--kubernetes", kubeconfig=limited).error_line
     empty = command("status", "--kubernetes", "--namespace", site.namespace, kubeconfig=limited)
     assert (empty.code, "no clusters found" in empty.err) == (0, True)
     expired = write(tmp_path / "config", site.plane.url, site.plane.ca_file, "expired")
-    assert "log in again" in command("status", "--kubernetes", kubeconfig=expired).complaint
+    assert "log in again" in command("status", "--kubernetes", kubeconfig=expired).error_line
 
 
 def test_events_of_one_second_keep_their_order(site: Site) -> None:

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 from tests.cluster.commands.test_manager import rows, status
-from tests.cluster.restores.site import ask_for_restore, status_of_restore, told_at_restore
+from tests.cluster.restores.site import request_restore, restore_event_reasons, status_of_restore
 
 pytestmark = pytest.mark.servers
 
@@ -22,7 +22,7 @@ def test_a_limit_range_is_named_until_it_is_deleted(site):
     site.add("backed-up")
     site.add("checked", checkOnCreate=True)
     site.add("restored")
-    ask_for_restore(site, "back", "restored")
+    request_restore(site, "back", "restored")
     words = ("trigger", f"{site.namespace}/backed-up", "--wait", "--kubeconfig", site.plane.kubeconfig)
     with (
         site.managed(),
@@ -35,10 +35,10 @@ def test_a_limit_range_is_named_until_it_is_deleted(site):
         try:
             assert any(" is waiting: PodRefused: " in line and WHY in line for line in trigger.stderr)
             for name in ("backed-up", "checked", "restored"):
-                (event,) = site.until_told("PodCannotStart", name)
+                (event,) = site.until_event("PodCannotStart", name)
                 assert WHY in event
             assert site.condition("ConfigurationProven", "checked")["reason"] == "PodRefused"
-            site.until("the restore's event", lambda: "PodCannotStart" in told_at_restore(site, "back"))
+            site.until("the restore's event", lambda: "PodCannotStart" in restore_event_reasons(site, "back"))
             restore = status_of_restore(site, "back")
             assert (restore["phase"], restore["reason"]) == ("Running", "PodRefused")
             assert "another OpenBaoRestore" not in restore["message"]

@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 from tests.cli.world import Answer, plain_environment
-from tests.cluster.commands.test_credentials import Desk
+from tests.cluster.commands.test_credentials import RestoreSite
 from tests.cluster.commands.test_manager import command, status
 from tests.cluster.operator.site import CLUSTERS, RESTORES, Site
-from tests.cluster.restores.site import ask_for_restore, is_under_way, restore_jobs, until_phase
+from tests.cluster.restores.site import is_under_way, request_restore, restore_jobs, until_phase
 from tests.harness.kubernetes import pod_fates
 from tests.harness.kubernetes.api_request import Match
 
@@ -138,15 +138,15 @@ def test_what_is_refused_makes_no_document(site: Site) -> None:
     for options, why in REFUSED.values():
         answer = restore(site, *(word.replace("NAMESPACE", site.namespace) for word in options))
         assert (answer.code, answer.out) == (1, ""), options
-        assert why in answer.complaint
+        assert why in answer.error_line
     answer = restore(site, "--latest", "--yes", name="other")
     assert (answer.code, answer.out) == (1, "")
-    assert "there is no such cluster" in answer.complaint
+    assert "there is no such cluster" in answer.error_line
     site.add("no-role")
     answer = restore(site, "--latest", "--yes", name="no-role")
     assert (answer.code, answer.out) == (1, "")
-    assert "InvalidDocument" in answer.complaint
-    assert "spec.restore.jwtAuthRole of the cluster" in answer.complaint
+    assert "InvalidDocument" in answer.error_line
+    assert "spec.restore.jwtAuthRole of the cluster" in answer.error_line
     assert documents(site) == []
 
 
@@ -196,13 +196,14 @@ def test_a_login_that_expires_leaves_the_outcome_unknown(site: Site, tmp_path: P
 def test_a_login_program_runs_once_for_a_command(site: Site, tmp_path: Path) -> None:
     """It may ask for a code each time."""
     add(site)
-    desk = Desk(site.plane, tmp_path)
-    desk.write("program's certificate", "somebody")
+    restore_site = RestoreSite(site.plane, tmp_path)
+    restore_site.write("program's certificate", "somebody")
     (tmp_path / "login").write_text(f"#!/bin/sh\necho enter the code >&2\ncat {tmp_path}/answer\n")
     restoring = ("restore", "--cluster", f"{site.namespace}/bao", "1a2b", "--dry-run")
     with site.managed():
         answers = [
-            command(*words, "--kubernetes", kubeconfig=desk.config) for words in (["status"], restoring)
+            command(*words, "--kubernetes", kubeconfig=restore_site.config)
+            for words in (["status"], restoring)
         ]
     assert [(answer.code, answer.err.count("enter the code")) for answer in answers] == [(0, 1)] * 2
     assert "the one whose ID starts with 1a2b" in answers[1].err
@@ -212,7 +213,7 @@ def test_what_the_status_shows_of_restores(site: Site) -> None:
     """Waiting restores with their reasons, and those that ended within a week."""
     add(site)
     for name in ("waits", "done", "old"):
-        ask_for_restore(site, name)
+        request_restore(site, name)
     lately, before = (datetime.now(UTC) - timedelta(days=days) for days in (6, 8))
     for name, body in {
         "waits": {"phase": "Validating", "reason": "OperationLocked", "message": "it waits: somebody"},

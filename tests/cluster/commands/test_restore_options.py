@@ -8,7 +8,7 @@ import pytest
 from pyrage import x25519
 from tests.cluster.commands.test_manager import command
 from tests.cluster.commands.test_restore import KEY, SAFETY, add, documents, restore
-from tests.cluster.restores.site import ask_for_restore, told_at_restore, until_phase
+from tests.cluster.restores.site import request_restore, restore_event_reasons, until_phase
 from tests.harness.kubernetes import pod_fates
 from tests.harness.receivers import Hook
 
@@ -91,7 +91,7 @@ def test_all_other_options_are_refused_with_their_reason(site, tmp_path):
         is_folder = isinstance(option.type, click.Path) and not option.type.file_okay
         value = values.get(option.metavar) or str(tmp_path if is_folder else tmp_path / "file")
         answer = restore(site, "--latest", "--yes", name, *(() if option.is_flag else (value,)))
-        assert (answer.code, reasons[name] in answer.complaint) == (1, True), answer.err
+        assert (answer.code, reasons[name] in answer.error_line) == (1, True), answer.err
     assert documents(site) == []
 
 
@@ -127,7 +127,7 @@ def test_a_warning_reaches_status_event_and_receiver(site):
     """`status` shows it, too."""
     site.node.decide(site.namespace, "bao", pod_fates.Succeeds(warnings=("it lacks 88 records",)))
     site.add()
-    ask_for_restore(site, "back")
+    request_restore(site, "back")
     site.plane.create(f"/api/v1/namespaces/{site.namespace}/configmaps", {"metadata": {"name": "told"}})
     site.bind(site.namespace, {("", "configmaps", "get"), ("", "configmaps", "patch")}, ["told"])
     with Hook() as hook:
@@ -135,9 +135,9 @@ def test_a_warning_reaches_status_event_and_receiver(site):
         operator = site.operator("telling", lease=True, options=options)
         operator.start()
         until_phase(site, "back", "Completed")
-        site.until("the event", lambda: "RunWarning" in told_at_restore(site, "back"))
-        site.until("the notification", hook.told)
+        site.until("the event", lambda: "RunWarning" in restore_event_reasons(site, "back"))
+        site.until("the notification", hook.notifications)
         operator.stop()
-    assert hook.told() == [("firing", "RunWarning", f"{site.namespace}/bao")]
+    assert hook.notifications() == [("firing", "RunWarning", f"{site.namespace}/bao")]
     shown = command("status", "--kubernetes", "--namespace", site.namespace, kubeconfig=site.plane.kubeconfig)
     assert "it lacks 88 records" in shown.out

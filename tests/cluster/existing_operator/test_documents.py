@@ -15,9 +15,9 @@ from tests.cluster.operator.program import Operator
 from tests.cluster.operator.site import Site
 from tests.cluster.restores.site import (
     KEY,
-    ask_for_restore,
     is_under_way,
     path_of_restore,
+    request_restore,
     restore_jobs,
     until_phase,
 )
@@ -138,11 +138,11 @@ def test_one_without_backups_is_left_alone(existing_site: Site, operator: Operat
     site = existing_site
     documents = asked(site, "alone")
     (name,) = documents.keys() - set(with_backups(documents))
-    site.until_told("BackupBlocked", name)
+    site.until_event("BackupBlocked", name)
     until_recorded(site, documents)
     site.until_at_rest()
     assert site.jobs(name) == []
-    assert "NotConfigured" in site.told("BackupBlocked", name)[0]
+    assert "NotConfigured" in site.event_messages("BackupBlocked", name)[0]
     assert site.cluster(name)["spec"] == documents[name]["spec"]
     assert operator.running
 
@@ -176,7 +176,7 @@ def test_the_manager_remembers(existing_site: Site, operator: Operator) -> None:
     site.create(document | {"spec": document["spec"] | {"connection": None}})
     site.set_status(THEIRS, name)
     for failures, value in enumerate(("first", "second"), start=1):
-        site.ask(value, name)
+        site.trigger_backup(value, name)
         site.until("the failure", lambda: site.backup(name).get("consecutiveFailures") == failures)  # noqa: B023 - asked at once
         if failures == 1:
             operator.kill()
@@ -185,7 +185,7 @@ def test_the_manager_remembers(existing_site: Site, operator: Operator) -> None:
     assert site.backup(name)["consecutiveFailures"] == len(site.jobs(name)) == 2
     assert site.backup(name)["lastFailureReason"] == "SnapshotFailed"
     site.node.decide(site.namespace, name, pod_fates.Succeeds())
-    site.ask("third", name)
+    site.trigger_backup("third", name)
     site.until("the success", lambda: site.backup(name).get("consecutiveFailures") == 0)
 
 
@@ -205,7 +205,7 @@ def test_a_wrong_document_that_those_crds_take(existing_site: Site, operator: Op
     backup_of(document)[field] = value
     site.create(document)
     site.set_status(THEIRS, name)
-    assert f"spec.backup.{field}" in site.until_told("InvalidDocument", name)[0]
+    assert f"spec.backup.{field}" in site.until_event("InvalidDocument", name)[0]
     site.until_at_rest()
     assert site.jobs(name) == []
     assert "operationLock" not in site.status(name)
@@ -227,7 +227,7 @@ def test_a_restore_whose_document_changes(existing_site: Site) -> None:
     site.node.decide(site.namespace, "restored", pod_fates.Hangs())
     source = {"key": KEY, "target": {"endpoint": "https://s3.example", "bucket": "backups"}}
     for name in ("restored", "waiting"):
-        ask_for_restore(site, f"change-{name}", name, source=source)
+        request_restore(site, f"change-{name}", name, source=source)
     site.until("one to be under way", lambda: is_under_way(site, "change-restored"))
     until_phase(site, "change-restored", "Running")
     until_phase(site, "change-waiting", "Validating")

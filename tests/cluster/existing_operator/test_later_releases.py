@@ -85,8 +85,8 @@ def test_backups_go_on_under_its_policy(site):
         site.until("the policy", lambda: is_refused(site, "bao"), every=0.5)
         with site.managed():
             until_recorded(site, "bao", 1)
-            site.until("the event", lambda: site.told("TriggerNotCleared"))
-        assert REFUSAL in site.told("TriggerNotCleared")[0]
+            site.until("the event", lambda: site.event_messages("TriggerNotCleared"))
+        assert REFUSAL in site.event_messages("TriggerNotCleared")[0]
         assert site.cluster()["metadata"]["annotations"] == {
             STATE_ANNOTATION: earlier,
             TRIGGER_ANNOTATION: "first",
@@ -95,7 +95,9 @@ def test_backups_go_on_under_its_policy(site):
         assert remembered(site, uid)["successfulBackups"] == 8
 
         with site.managed():
-            site.until("the next manager to see it", lambda: len(site.told("TriggerNotCleared")) == 2)
+            site.until(
+                "the next manager to see it", lambda: len(site.event_messages("TriggerNotCleared")) == 2
+            )
             assert len(site.jobs()) == 1
             answer = trigger(site, "--wait")
             assert answer.code == 0, answer.err
@@ -119,7 +121,7 @@ def test_both_groups_are_served_and_one_cluster_is_backed_up_once(site):
                 until_recorded(site, name, 1)
             assert site.jobs("both")[0]["metadata"]["annotations"][CLUSTER_UID] == moved
             assert read(site, OLD, "both")["status"] == {"phase": "Running"}
-            assert OLD in site.told("DocumentInBothGroups", "both")[0]
+            assert OLD in site.event_messages("DocumentInBothGroups", "both")[0]
 
             (job,), new = site.jobs("new"), read(site, NEW, "new")
             assert job["metadata"]["ownerReferences"][0]["apiVersion"] == NEW

@@ -6,7 +6,7 @@ import pytest
 from tests.cluster.install.escalations import JOB
 from tests.cluster.install.test_admission import Guarded
 from tests.cluster.operator.site import ACCOUNT, JOBS
-from tests.cluster.restores.site import ask_for_restore, is_under_way, until_phase
+from tests.cluster.restores.site import is_under_way, request_restore, until_phase
 from tests.deploy.rendering import CHART, call_helm
 from tests.harness.kubernetes.pod_fates import Hangs, Succeeds
 from tests.upgrades.releases import RELEASES
@@ -76,7 +76,7 @@ class Rollout:
             site.node.decide(site.namespace, f"{stage}-{kind}", Hangs())
         site.add(f"{stage}-backup", trigger="now")
         site.add(f"{stage}-restore")
-        ask_for_restore(site, f"{stage}-restore", f"{stage}-restore")
+        request_restore(site, f"{stage}-restore", f"{stage}-restore")
         site.add(f"{stage}-drill", restoreTest={"everySuccessfulBackups": 1, "server": {"image": SERVER}})
         site.set_status({"backup": {"successfulBackups": 1}}, f"{stage}-drill")
         site.until(
@@ -124,7 +124,7 @@ def test_every_revision_begins_work_and_finishes_that_of_others(site, rollout):
         site.until("the first policy", lambda: not rollout.admits(V2))
         assert rollout.begin("first") == {V1}
         rollout.finish("later")
-        assert V1 in site.until_told("EarlierImageUsed", "first-backup")[0]
+        assert V1 in site.until_event("EarlierImageUsed", "first-backup")[0]
 
 
 def test_exact_images_close_the_other_tags_of_the_repository(site, rollout):

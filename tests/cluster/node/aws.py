@@ -78,5 +78,5 @@ class RoleService(TokenService):
         policies = self._cloud.inline[self._role].values()
         statements = [statement for policy in policies for statement in policy["Statement"]]
         merged = json.dumps({"Version": "2012-10-17", "Statement": statements}).encode()
-        self._site.store.root.ask("PUT", f"{ADMIN}/add-canned-policy", {"name": self._role}, merged)
+        self._site.store.root.call_api("PUT", f"{ADMIN}/add-canned-policy", {"name": self._role}, merged)
         return Temporary(self._site.administrator.users[self._role].keys)

@@ -14,17 +14,17 @@ from tests.cluster.operator.program import Operator
 from tests.harness.kubernetes.control_plane import ControlPlane
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.storage.minio import ROOT, Minio
-from tests.servers.program import Witness
+from tests.servers.program import LeakChecker
 
 
 @pytest.fixture(scope="module")
-def run_witness() -> Iterator[Witness]:
+def run_leak_checker() -> Iterator[LeakChecker]:
     """Observes all runs of a module, and checks at the end that no output had a secret."""
-    witness = Witness()
-    witness.secret("MinIO's root key", ROOT.secret_key)
-    yield witness
-    assert witness.places > 0
-    assert witness.leaks() == []
+    leak_checker = LeakChecker()
+    leak_checker.secret("MinIO's root key", ROOT.secret_key)
+    yield leak_checker
+    assert leak_checker.places > 0
+    assert leak_checker.leaks() == []
 
 
 @pytest.fixture(scope="module")
@@ -33,7 +33,7 @@ def node_site(
     operator_image: str,
     pod_openbao: RaftCluster,
     pod_minio: Minio,
-    run_witness: Witness,
+    run_leak_checker: LeakChecker,
     tmp_path_factory: pytest.TempPathFactory,
     request: pytest.FixtureRequest,
 ) -> Iterator[NodeSite]:
@@ -44,7 +44,7 @@ def node_site(
     stem = Path(request.node.nodeid).stem.removeprefix("test_")
     name = re.sub(r"[^a-z0-9]+", "-", f"{stem}-{pod_openbao.binary.name}")
     folder = tmp_path_factory.mktemp(name) / "program"
-    site = NodeSite(control_plane, pod_openbao, pod_minio, name, folder, run_witness)
+    site = NodeSite(control_plane, pod_openbao, pod_minio, name, folder, run_leak_checker)
     yield site
     site.close()
 
@@ -64,5 +64,5 @@ def manager(
     log = tmp_path_factory.mktemp("manager") / "manager.log"
     with release.operator(log, operator_image) as operator:
         yield operator
-        node_site.witness.saw("metrics", operator.metrics())
-    node_site.witness.saw("the manager's log", log.read_text(encoding="utf-8"))
+        node_site.leak_checker.saw("metrics", operator.metrics())
+    node_site.leak_checker.saw("the manager's log", log.read_text(encoding="utf-8"))

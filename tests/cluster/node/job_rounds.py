@@ -16,7 +16,7 @@ from bao_backup.adapters.kubernetes.job_outcome.outcome import START_TIMEOUT, fi
 from bao_backup.adapters.kubernetes.job_outcome.reasons import format_ended_because
 
 #: Half a minute where nothing else runs.
-PATIENCE = 150.0 * SLOWER
+TIMEOUT = 150.0 * SLOWER
 
 
 def play(plane: ControlPlane, cases: Sequence[Case], image: str) -> dict[str, list[Seen]]:
@@ -36,11 +36,11 @@ def play(plane: ControlPlane, cases: Sequence[Case], image: str) -> dict[str, li
 def _watch(plane: ControlPlane, cases: Sequence[Case]) -> dict[str, list[Seen]]:
     seen: dict[str, list[Seen]] = {case.name: [] for case in cases}
     acted, done = set[str](), set[str]()
-    until = time.monotonic() + PATIENCE
+    until = time.monotonic() + TIMEOUT
     while len(done) < len(cases):
         if time.monotonic() > until:
             missing = [case.name for case in cases if case.name not in done]
-            raise HarnessError(f"these Jobs came to nothing in {PATIENCE:.0f} s: {missing}")
+            raise HarnessError(f"these Jobs came to nothing in {TIMEOUT:.0f} s: {missing}")
         for case in (each for each in cases if each.name not in done):
             moment = look(plane, case)
             if case.act is not nothing and case.name not in acted and is_running(moment):

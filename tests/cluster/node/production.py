@@ -6,7 +6,7 @@ import sys
 from contextlib import ExitStack
 
 import yaml
-from tests.cli.world import NOT_ASKED
+from tests.cli.world import NO_METADATA_SERVICES
 from tests.cluster.node import servers
 from tests.cluster.node.servers import CHARTS, PodServers
 from tests.cluster.node.site import RESTRICTED
@@ -100,22 +100,24 @@ class ProductionSite(Running):
             "STATE_DIRECTORY": str(self._folder / "state"),
             "TERM": "dumb",
             "AWS_CA_BUNDLE": str(self._authority.ca_file),
-            **NOT_ASKED,
+            **NO_METADATA_SERVICES,
         }
 
     def initialise(self):
         """Initialise and unseal the first server. Two of its three keys are the threshold."""
         self.first_pod = self.chart.pod(0)
         self.pods.until_answers(self.first_pod, "sys/seal-status")
-        made = self.pods.ask(self.first_pod, "PUT", "sys/init", {"secret_shares": 3, "secret_threshold": 2})
+        made = self.pods.call_api(
+            self.first_pod, "PUT", "sys/init", {"secret_shares": 3, "secret_threshold": 2}
+        )
         self.unseal_keys, self.root_token = made["keys_base64"][:2], made["root_token"]
         for key in self.unseal_keys:
-            self.ask("PUT", "sys/unseal", {"key": key})
+            self.call_api("PUT", "sys/unseal", {"key": key})
         self.pods.until_answers(self.first_pod, "sys/health")
 
-    def ask(self, method, path, body=None):
+    def call_api(self, method, path, body=None):
         """A request to the first server, as its administrator."""
-        return self.pods.ask(self.first_pod, method, path, body, token=self.root_token)
+        return self.pods.call_api(self.first_pod, method, path, body, token=self.root_token)
 
     def status(self):
         """The cluster's `status.backup`."""

@@ -38,11 +38,11 @@ class RestoreSite:
         self._audit = folder / "audit.log"
         # Its device is in each backup: a restore does not end it.
         device = {"type": "file", "options": {"file_path": str(self._audit)}}
-        self.openbao.ask("PUT", "sys/audit/of-restores", device)
+        self.openbao.call_api("PUT", "sys/audit/of-restores", device)
 
     def close(self) -> None:
         """Stop the server's audit log."""
-        self.openbao.ask("DELETE", "sys/audit/of-restores")
+        self.openbao.call_api("DELETE", "sys/audit/of-restores")
 
     # --- who may restore -----------------------------------------------------------------------
 

@@ -119,7 +119,7 @@ class PodServers:
         metadata = {"name": name, "namespace": self._namespace}
         return {"apiVersion": version, "kind": kind, "metadata": metadata, **content}
 
-    def ask(self, pod: str, method: str, path: str, body: Any = None, *, token: str = "") -> Any:
+    def call_api(self, pod: str, method: str, path: str, body: Any = None, *, token: str = "") -> Any:
         """The JSON of one server's response. Raises RequestError if it refuses, or does not run."""
         found = self._plane.request("GET", f"/api/v1/namespaces/{self._namespace}/pods/{pod}")
         address = found.json()["status"].get("podIP") if found.status == 200 else None
@@ -141,7 +141,7 @@ class PodServers:
         responses = []
 
         def answers() -> bool:
-            responses.append(self.ask(pod, "GET", path, token=token))
+            responses.append(self.call_api(pod, "GET", path, token=token))
             return True
 
         wait_until(f"{pod} to answer {path}", answers, seconds=120, every=0.2)

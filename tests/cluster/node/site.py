@@ -12,12 +12,12 @@ from typing import Any
 import yaml
 from tests.cluster.operator.site import CLUSTERS, JOBS, SELDOM, is_settled
 from tests.harness.kubernetes import account_logins
-from tests.harness.kubernetes.control_plane import PATIENCE, ControlPlane
+from tests.harness.kubernetes.control_plane import TIMEOUT, ControlPlane
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import allow_snapshots
 from tests.harness.process import wait_until
 from tests.harness.storage.minio import Minio
-from tests.servers.program import FILLED, PART, Witness
+from tests.servers.program import FILLED, PART, LeakChecker
 from tests.servers.program import Site as Program
 
 from bao_backup.adapters.kubernetes.api.objects import (
@@ -51,14 +51,14 @@ class NodeSite:
         minio: Minio,
         namespace: str,
         folder: Path,
-        witness: Witness,
+        leak_checker: LeakChecker,
     ) -> None:
-        self.plane, self.openbao, self.minio, self.witness = plane, openbao, minio, witness
+        self.plane, self.openbao, self.minio, self.leak_checker = plane, openbao, minio, leak_checker
         self.namespace = self.bucket = plane.create_namespace(namespace, RESTRICTED)
-        self.program = Program(folder, witness)
+        self.program = Program(folder, leak_checker)
         self.ca = (openbao.ca_file or Path()).read_text(encoding="ascii")
-        witness.secret("the root token", openbao.root_token)
-        witness.secret("the unseal key", openbao.unseal_key)
+        leak_checker.secret("the root token", openbao.root_token)
+        leak_checker.secret("the unseal key", openbao.unseal_key)
         openbao.fill(FILLED)
         self.policies = [allow_snapshots(openbao)]
         minio.root.make_bucket(self.bucket)
@@ -78,14 +78,14 @@ class NodeSite:
     def show(self) -> None:
         """Let the witness see every object, the log of every pod, and every receipt."""
         shown = self.plane.kubectl("get", _SHOWN, "-n", self.namespace, "-o", "yaml")
-        self.witness.saw(f"objects of {self.namespace}", shown)
+        self.leak_checker.saw(f"objects of {self.namespace}", shown)
         for pod in self.plane.pods(self.namespace):
             name = pod["metadata"]["name"]
             if any("terminated" in each["state"] for each in pod["status"].get("containerStatuses", ())):
-                self.witness.saw(f"log of {name}", self.plane.log(name, self.namespace))
+                self.leak_checker.saw(f"log of {name}", self.plane.log(name, self.namespace))
         for key in self.minio.root.keys_in(self.bucket):
             if key.endswith(".json"):
-                self.witness.saw(key, self.minio.root.get(self.bucket, key))
+                self.leak_checker.saw(key, self.minio.root.get(self.bucket, key))
 
     # --- what people make ----------------------------------------------------------------------
 
@@ -100,7 +100,7 @@ class NodeSite:
         for key, value in data.items():
             (folder / key).write_text(value, encoding="utf-8")
             if key not in _PUBLIC:
-                self.witness.secret(f"{name}/{key}", value)
+                self.leak_checker.secret(f"{name}/{key}", value)
         return {"name": name}
 
     def account(self, name: str) -> str:
@@ -156,7 +156,7 @@ class NodeSite:
         how = ("--type=merge", "--patch", json.dumps(body))
         self.plane.kubectl("patch", "openbaocluster", name, "-n", self.namespace, *how)
 
-    def ask(self, name: str, value: str = "now") -> None:
+    def trigger_backup(self, name: str, value: str = "now") -> None:
         """Request a run, as documented."""
         annotation = f"{TRIGGER_ANNOTATION}={value}"
         self.plane.kubectl("annotate", "baoc", name, "-n", self.namespace, annotation)
@@ -184,7 +184,7 @@ class NodeSite:
         items: list[Json] = self.plane.request("GET", path).json()["items"]
         return sorted(items, key=lambda each: str(each["metadata"]["creationTimestamp"]))
 
-    def told(self, name: str) -> list[tuple[str, str]]:
+    def event_summaries(self, name: str) -> list[tuple[str, str]]:
         """The reason and message of each event of a cluster, in the order of creation."""
         selector = f"involvedObject.kind=OpenBaoCluster,involvedObject.name={name}"
         path = f"/api/v1/namespaces/{self.namespace}/events?fieldSelector={selector}"
@@ -198,7 +198,7 @@ class NodeSite:
 
     # --- what is waited for, and looked at -----------------------------------------------------
 
-    def until(self, what: str, probe: Callable[[], object], *, seconds: float = PATIENCE) -> None:
+    def until(self, what: str, probe: Callable[[], object], *, seconds: float = TIMEOUT) -> None:
         """Wait until `probe` returns true."""
         wait_until(what, probe, seconds=seconds, every=0.2)
 

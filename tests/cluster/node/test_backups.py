@@ -170,8 +170,8 @@ def test_what_the_program_shows(site: NodeSite, on_request: dict[str, Any]) -> N
 def test_events_and_metrics(site: NodeSite, manager: Operator, on_request: dict[str, Any]) -> None:
     """There is an event for each step, and the metrics are right."""
     expected = ["BackupManualTriggerAccepted", "BackupStarted", "BackupCompleted"]
-    site.until("the events", lambda: [reason for reason, _ in site.told("on-request")] == expected)
-    assert on_request["lastBackupName"] in dict(site.told("on-request"))["BackupCompleted"]
+    site.until("the events", lambda: [reason for reason, _ in site.event_summaries("on-request")] == expected)
+    assert on_request["lastBackupName"] in dict(site.event_summaries("on-request"))["BackupCompleted"]
     told = {}
     for line in manager.metrics().splitlines():
         if f'namespace="{site.namespace}"' in line and 'name="on-request"' in line:
@@ -240,13 +240,13 @@ def test_retention_while_suspended_and_what_goes_with_the_document(site: NodeSit
     first = site.until_over("kept")["lastBackupName"]
     assert site.condition("kept", "Suspended")["status"] == "True"
     assert "nextScheduledBackup" not in site.backup("kept")
-    site.ask("kept", "2")
+    site.trigger_backup("kept", "2")
     second = site.until_over("kept", runs=2)["lastBackupName"]
     assert first != second
     site.proven("kept")
     assert backup_keys(site, "kept") == [second, f"{second}.json"]
     assert site.condition("kept", "RetentionEnforced")["status"] == "True"
-    assert "RetentionApplied" in dict(site.told("kept"))
+    assert "RetentionApplied" in dict(site.event_summaries("kept"))
     site.show()
     site.plane.delete("openbaocluster", "kept", site.namespace)
     owned = "jobs,pods,serviceaccounts,networkpolicies"

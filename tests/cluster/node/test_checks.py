@@ -61,8 +61,8 @@ def test_a_wrong_one(site: NodeSite) -> None:
     assert "login: " in found["message"]
     assert "write: " in found["message"]
     assert "the store denied access" in found["message"]
-    site.until("the event", lambda: "ConfigurationNotProven" in dict(site.told("wrong")))
-    assert dict(site.told("wrong"))["ConfigurationNotProven"] == f"LoginFailed: {found['message']}"
+    site.until("the event", lambda: "ConfigurationNotProven" in dict(site.event_summaries("wrong")))
+    assert dict(site.event_summaries("wrong"))["ConfigurationNotProven"] == f"LoginFailed: {found['message']}"
 
 
 def test_backups_are_copied(site: NodeSite) -> None:
@@ -74,7 +74,7 @@ def test_backups_are_copied(site: NodeSite) -> None:
     site.secret("other-keys", {**keys, "caCert": site.ca})
     elsewhere = site.target(bucket=second, credentialsSecretRef={"name": "other-keys"})
     site.add("copied", copy={"schedule": "@every 15s", "target": elsewhere})
-    site.ask("copied")
+    site.trigger_backup("copied")
     site.until("the backup", lambda: site.backup("copied").get("lastBackupName"), seconds=120)
     stored = site.keys_of("copied")
     site.until("the copy", lambda: minio.root.keys_in(second) == stored, seconds=180)

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 import yaml
-from tests.cli.world import NOT_ASKED
+from tests.cli.world import NO_METADATA_SERVICES
 from tests.cluster.node.aws import RoleService, admitted_subjects, aws_account
 from tests.cluster.node.production import BUCKET, ProductionSite
 from tests.cluster.node.restores import OLD
@@ -58,8 +58,8 @@ def test_from_the_set_up_to_a_restore_and_its_pin(tmp_path, authority, image_arc
         site.paste("\n".join(f"export {name}={url}" for name, url in endpoints.items()))
         site.pods.install(replicas=1)
         site.initialise()
-        site.ask("POST", "sys/mounts/secret", {"type": "kv"})
-        site.ask("PUT", SECRET, OLD)
+        site.call_api("POST", "sys/mounts/secret", {"type": "kv"})
+        site.call_api("PUT", SECRET, OLD)
         log_in(site)
         write_files(site, endpoints)
         (back_up,) = (command for command in commands("5") if "trigger" in command)
@@ -74,7 +74,7 @@ def test_from_the_set_up_to_a_restore_and_its_pin(tmp_path, authority, image_arc
         site.paste(pin)
         assert site.store.root.keys_in(BUCKET, f"{key}.pinned")
         for unseal_key in site.unseal_keys:
-            site.ask("PUT", "sys/unseal", {"key": unseal_key})
+            site.call_api("PUT", "sys/unseal", {"key": unseal_key})
         assert site.pods.until_answers(site.first_pod, SECRET, token=site.root_token)["data"] == OLD
 
 
@@ -93,11 +93,11 @@ def write_files(site, endpoints):
 
 def try_the_restore_job(site):
     """It overwrites nothing, sends an alert, and leaves the cluster healthy."""
-    site.ask("PUT", "secret/newer", OLD)
+    site.call_api("PUT", "secret/newer", OLD)
     done = site.terminal.paste(TRY_JOB.text, [confirmation(site)], seconds=330)
     assert done.failed == "6:bao-backup", done.printed
     assert "expected 0.0.0" in done.printed
-    assert site.ask("GET", "secret/newer")["data"] == OLD
+    assert site.call_api("GET", "secret/newer")["data"] == OLD
     assert TRY_LOGIN.prints in site.paste(TRY_LOGIN.text)
     requests = site.receiver.requests
     wait_until("the alert", lambda: any("RestoreFailed" in each.text for each in requests), seconds=120)
@@ -135,7 +135,7 @@ def test_the_blocks_that_only_change_the_account(tmp_path):
     variables = {"PATH": f"{tmp_path}:{sys.prefix}/bin:{os.environ['PATH']}", "HOME": str(tmp_path)}
     with (
         aws_account(tmp_path / "account", tmp_path) as cloud,
-        Terminal(tmp_path, variables | NOT_ASKED) as terminal,
+        Terminal(tmp_path, variables | NO_METADATA_SERVICES) as terminal,
     ):
 
         def grant(**discovery):

@@ -198,7 +198,7 @@ def restore(reader):
     """Both restores work beside the service, without the safe."""
     cluster = reader.cluster
     reader.paste("Restore")
-    cluster.ask("DELETE", "secret/app/db")
+    cluster.call_api("DELETE", "secret/app/db")
     reader.paste("Restore", 2, [("Unseal key 1", cluster.unseal_key), ("Write it?", "yes")])
     assert cluster.read_secret("app/db") == RIGHT
     cluster.write_secret("app/db", WRONG)

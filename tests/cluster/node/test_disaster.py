@@ -104,7 +104,9 @@ def create_in_cluster_login(site):
 def assert_in_cluster_login_works(site):
     """With a token of the new Kubernetes, and without any change."""
     token = site.plane.token("openbao-backup-serviceaccount", site.namespace, audience=AUDIENCE)
-    login = site.pods.ask(site.first_pod, "PUT", "auth/jwt-operator/login", {"role": "by-jwt", "jwt": token})
+    login = site.pods.call_api(
+        site.first_pod, "PUT", "auth/jwt-operator/login", {"role": "by-jwt", "jwt": token}
+    )
     assert login["auth"]["policies"] == ["bao-backup"]
 
 
@@ -112,8 +114,8 @@ def set_up(site):
     """The numbered steps end with an encrypted, drilled backup, although the issuer's keys are not public."""
     anonymous = client.request("GET", site.plane.issuer + JWKS, context=site.plane.authority.client_context())
     assert anonymous.status == 403
-    site.ask("POST", "sys/mounts/secret", {"type": "kv"})
-    site.ask("PUT", SECRET, OLD)
+    site.call_api("POST", "sys/mounts/secret", {"type": "kv"})
+    site.call_api("PUT", SECRET, OLD)
     site.paste("\n".join(commands("1")))
     site.save_files(SECRETS, VALUES, DOCUMENT)
     site.paste("\n".join((f'PATH="{site.administrator.client()}:$PATH"', *commands("2"))))
@@ -148,23 +150,23 @@ def scrub_and_prune(site):
 
 def bring_one_secret_back(site):
     """From outside the cluster, with the safe's identity."""
-    site.ask("DELETE", SECRET)
+    site.call_api("DELETE", SECRET)
     keys = [(f"Unseal key {number} of", key) for number, key in enumerate(site.unseal_keys, 1)]
     site.paste("\n".join(commands("Reach the backups", "Bring one secret")), [*keys, ("(yes/no)", "yes")])
-    assert site.ask("GET", SECRET)["data"] == OLD
+    assert site.call_api("GET", SECRET)["data"] == OLD
     assert "Unsealed" in site.paste(*commands("Other commands"), keys)
 
 
 def roll_back(site):
     """By a Job, with the role for restores and the cluster's identity."""
-    site.ask("PUT", SECRET, NEW)
+    site.call_api("PUT", SECRET, NEW)
     *pin, step = (step for step in STEPS if step.matches("Roll the cluster back"))
     site.paste("\n".join(command.text for command in pin))
     assert site.store.root.keys_in(BUCKET, f"{site.status()['lastBackupName']}.pinned-")
     shown = site.for_product(step.prints)
     printed = site.paste(step.text, [confirmation(site)], shown)
     assert not_printed(shown, printed) == [], printed
-    assert site.ask("GET", SECRET)["data"] == OLD
+    assert site.call_api("GET", SECRET)["data"] == OLD
 
 
 def assert_quiet(site):

@@ -41,7 +41,7 @@ def site(
     drills[UNPREPARED] = {"server": {"image": SERVER, "seccompProfile": "not-there.json"}}
     for name, drill in drills.items():
         node_site.add(name, restoreTest={"everySuccessfulBackups": 1, "server": {"image": SERVER}, **drill})
-        node_site.ask(name)
+        node_site.trigger_backup(name)
     return node_site
 
 
@@ -64,5 +64,5 @@ def test_the_condition_has_the_result(site: NodeSite, name: str) -> None:
 
 def test_a_node_without_the_profile(site: NodeSite) -> None:
     """The drill does not start, and the event names the missing profile."""
-    site.until("the failure", lambda: "DrillFailed" in dict(site.told(UNPREPARED)), seconds=280)
-    assert "not-there.json" in dict(site.told(UNPREPARED))["DrillFailed"]
+    site.until("the failure", lambda: "DrillFailed" in dict(site.event_summaries(UNPREPARED)), seconds=280)
+    assert "not-there.json" in dict(site.event_summaries(UNPREPARED))["DrillFailed"]

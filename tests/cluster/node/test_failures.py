@@ -92,15 +92,15 @@ def failed(site: NodeSite, name: str, reason: str, seconds: float = 120) -> str:
     assert "lastSuccessfulBackup" not in backup
     ready = site.condition(name, "BackupReady")
     assert (ready["status"], ready["reason"]) == ("False", reason)
-    site.until("the event", lambda: "BackupFailed" in dict(site.told(name)))
-    assert dict(site.told(name))["BackupFailed"] == f"{reason}: {message}"
+    site.until("the event", lambda: "BackupFailed" in dict(site.event_summaries(name)))
+    assert dict(site.event_summaries(name))["BackupFailed"] == f"{reason}: {message}"
     assert site.keys_of(name) == []
     return message
 
 
 def succeeds(site: NodeSite, name: str) -> None:
     """The next request ends in a proven backup."""
-    site.ask(name, "again")
+    site.trigger_backup(name, "again")
     backup = site.until_over(name, runs=2)
     assert backup["consecutiveFailures"] == 0
     assert site.condition(name, "BackupReady")["status"] == "True"
@@ -137,7 +137,7 @@ def test_no_such_image(site: NodeSite) -> None:
     """A pod without its image is ended after two minutes, and the message names the image."""
     message = failed(site, "no-image", "ImageNotFound", GIVEN_UP)
     assert f'"{NO_IMAGE}"' in message
-    assert f'"{NO_IMAGE}"' in dict(site.told("no-image"))["PodCannotStart"]
+    assert f'"{NO_IMAGE}"' in dict(site.event_summaries("no-image"))["PodCannotStart"]
     site.change("no-image", {"spec": {"backup": {"image": None}}})
     succeeds(site, "no-image")
 
@@ -147,7 +147,7 @@ def test_no_such_secret(site: NodeSite) -> None:
     """A pod that waits for a Secret is given up after two minutes, and the Secret is named."""
     message = failed(site, "no-secret", "SecretNotFound", GIVEN_UP)
     assert '"forgotten"' in message
-    assert '"forgotten"' in dict(site.told("no-secret"))["PodCannotStart"]
+    assert '"forgotten"' in dict(site.event_summaries("no-secret"))["PodCannotStart"]
     site.secret("forgotten", {**site.keys, "caCert": site.ca})
     succeeds(site, "no-secret")
 

@@ -68,7 +68,7 @@ def show_logs(site: NodeSite) -> None:
         log = site.plane.kubectl("logs", name, "-n", NAMESPACE)
         assert "Traceback" not in log
         assert '"InternalError"' not in log
-        site.witness.saw(f"log of {name}", log)
+        site.leak_checker.saw(f"log of {name}", log)
 
 
 def test_two_are_ready_and_one_decides(node_site: NodeSite, installed: Release) -> None:

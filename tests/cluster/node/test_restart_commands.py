@@ -14,7 +14,7 @@ from tests.harness.node.node import Node
 from tests.harness.openbao.server_program import OPENBAO, program
 from tests.harness.page import Terminal
 from tests.harness.process import wait_until
-from tests.servers.restore.disaster_pages import KEY_ASKED
+from tests.servers.restore.disaster_pages import KEY_PROMPT
 
 from bao_backup.core.restore.standbys import restart_steps
 from bao_backup.core.server.nodes import StaleStandbys, Standby
@@ -99,7 +99,7 @@ def test_the_new_pod_ends_unsealed(plane: ControlPlane, tmp_path: Path, seal: st
     variables = {"PATH": f"{tmp_path}/bin:{os.environ['PATH']}", "KUBECONFIG": str(plane.kubeconfig)}
     terminal = Terminal(tmp_path / "pasted", variables | {"HOME": str(tmp_path)})
     try:
-        done = terminal.paste(commands, [(KEY_ASKED, key) for key in keys[:3]], seconds=180)
+        done = terminal.paste(commands, [(KEY_PROMPT, key) for key in keys[:3]], seconds=180)
     finally:
         terminal.stop()
     assert done.failed == "", done.printed

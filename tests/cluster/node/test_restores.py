@@ -18,8 +18,8 @@ from tests.cluster.operator.program import Operator
 from tests.cluster.restores.site import (
     is_under_way,
     path_of_restore,
+    restore_event_reasons,
     restore_jobs,
-    told_at_restore,
     until_phase,
     until_recorded,
 )
@@ -93,11 +93,11 @@ def back(site: RestoreSite) -> Restored:
     """Data is written, backed up on request, changed, and restored."""
     site.openbao.write_secret("changed", OLD)
     site.openbao.write_secret("removed", OLD)
-    site.on.ask("bao")
+    site.on.trigger_backup("bao")
     key = site.on.until_over("bao")["lastBackupName"]
     site.openbao.write_secret("changed", NEW)
     site.openbao.write_secret("added", NEW)
-    site.openbao.ask("DELETE", "secret/removed")
+    site.openbao.call_api("DELETE", "secret/removed")
     since = site.version()
     document = site.restore("back", "bao", {"latest": True})
     status = until_phase(site, "back", "Completed", seconds=120)
@@ -134,7 +134,11 @@ def test_its_phases(site: RestoreSite, back: Restored) -> None:
     assert (back.lock["operation"], back.lock["holder"]) == ("Restore", "openbaorestore/back")
     site.until("the lock to be free", lambda: not site.lock("bao"))
     until_recorded(site, "back")
-    assert told_at_restore(site, "back") == ["RestoreValidationStarted", "RestoreStarted", "RestoreCompleted"]
+    assert restore_event_reasons(site, "back") == [
+        "RestoreValidationStarted",
+        "RestoreStarted",
+        "RestoreCompleted",
+    ]
     times = [
         back.document["metadata"]["creationTimestamp"],
         *(back.status[f"{n}Time"] for n in ("start", "completion")),
@@ -151,14 +155,14 @@ def test_it_has_an_account_and_a_role_of_its_own(site: RestoreSite, back: Restor
     (backup,) = [each for each in site.on.jobs("bao") if each["metadata"]["name"] != "restore-back"]
     accounts = [each["spec"]["template"]["spec"]["serviceAccountName"] for each in (job, backup)]
     assert accounts == ["bao-restore-serviceaccount", "bao-backup-serviceaccount"]
-    role = site.openbao.ask("GET", f"auth/jwt-operator/role/{site.namespace}-bao-restore")["data"]
+    role = site.openbao.call_api("GET", f"auth/jwt-operator/role/{site.namespace}-bao-restore")["data"]
     assert role["bound_subject"] == f"system:serviceaccount:{site.namespace}:{accounts[0]}"
     assert back.status["message"]
 
 
 def test_backups_go_on_afterwards(site: RestoreSite, back: Restored) -> None:
     """With the very same role, which is in the backup."""
-    site.on.ask("bao", "after")
+    site.on.trigger_backup("bao", "after")
     key = site.on.until_over("bao", runs=3)["lastBackupName"]
     assert key != back.key
     site.on.proven("bao")

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from tests.cli.world import NOT_ASKED
+from tests.cli.world import NO_METADATA_SERVICES
 from tests.cluster.node.before_upgrade import environment
 from tests.cluster.operator.site import SELDOM
 from tests.harness import age, client
@@ -60,7 +60,7 @@ def volume(beside, tmp_path):
 @pytest.fixture
 def paste(beside, tmp_path):
     """Pastes into the shell of an administrator who has logged in. Returns the output."""
-    shell = environment(tmp_path, beside) | NOT_ASKED
+    shell = environment(tmp_path, beside) | NO_METADATA_SERVICES
     shell |= {
         "PATH": f"{shell['PATH']}:{Path(sys.executable).parent}",
         "STATE_DIRECTORY": str(tmp_path / "state"),
@@ -75,7 +75,7 @@ def paste(beside, tmp_path):
 
         def paste(text, answers=()):
             done = terminal.paste(text, answers, seconds=180)
-            beside.witness.saw(text, done.printed)
+            beside.leak_checker.saw(text, done.printed)
             assert done.failed == "", done.printed
             return done.printed
 
@@ -120,8 +120,8 @@ def get(site, path):
 def test_backup_new_pod_and_restore(beside, volume, paste, operator_image, tmp_path):
     """The operator's folder stays as it was, and no output or argument has a secret."""
     site, theirs = beside, beside.keys_of(CLUSTER)
-    owner = age.person(tmp_path / "identity.txt")
-    site.witness.secret("the identity", owner.identity.read_text().strip())
+    owner = age.key_pair(tmp_path / "identity.txt")
+    site.leak_checker.secret("the identity", owner.identity.read_text().strip())
     target = f"s3://{site.bucket}?endpoint={site.minio.url}"
     values = {"NAMESPACE": site.namespace, "CLUSTER": CLUSTER, "THEIR_TARGET": target}
     paste(with_values(BLOCKS["From the OpenBao operator", 1], values))
@@ -146,7 +146,7 @@ def test_backup_new_pod_and_restore(beside, volume, paste, operator_image, tmp_p
     assert in_pod(site, "cd /etc/bao-backup/secrets/server-ca && echo *").split() == ["ca.crt"]
 
     # A new pod could find the last backup in the bucket, but only the state remembers a failure.
-    site.openbao.ask("DELETE", f"auth/jwt-operator/role/{ROLE}")
+    site.openbao.call_api("DELETE", f"auth/jwt-operator/role/{ROLE}")
     assert in_pod(site, "bao-backup trigger --wait >&2; echo $?").strip() == "2"
     paste(f'kubectl -n "$NAMESPACE" rollout restart deployment/{NAME}')
     paste(f'kubectl -n "$NAMESPACE" rollout status deployment/{NAME}')
@@ -165,5 +165,5 @@ def test_backup_new_pod_and_restore(beside, volume, paste, operator_image, tmp_p
 
     arguments = (tmp_path / "arguments").read_text()
     assert "--token-file" in arguments
-    site.witness.saw("the arguments of kubectl", arguments)
-    site.witness.saw("the log", site.plane.kubectl("-n", site.namespace, "logs", f"deployment/{NAME}"))
+    site.leak_checker.saw("the arguments of kubectl", arguments)
+    site.leak_checker.saw("the log", site.plane.kubectl("-n", site.namespace, "logs", f"deployment/{NAME}"))

@@ -10,7 +10,7 @@ from tests.harness.ports import free_ports
 pytestmark = pytest.mark.servers
 
 #: Two runs of each cluster, all at once, on a busy machine.
-PATIENCE = 300.0
+TIMEOUT = 300.0
 #: No snapshot fits into it.
 TINY = {
     "volumes": [{"name": "backups", "emptyDir": {"medium": "Memory", "sizeLimit": "4Ki"}}],
@@ -50,7 +50,7 @@ def test_each_target_is_checked_and_gets_its_copy(site):
     site.add("healthy", trigger="please", checkOnCreate=True, secondaryTargets=[far])
     for kind in ("ConfigurationProven", "BackupsCopied-far"):
         known = lambda kind=kind: site.condition("healthy", kind).get("status") in {"True", "False"}  # noqa: E731
-        site.until(kind, known, seconds=PATIENCE)
+        site.until(kind, known, seconds=TIMEOUT)
         assert site.condition("healthy", kind)["status"] == "True", site.condition("healthy", kind)
     assert site.backup("healthy")["check"]["target"] == "far"
     assert f"{site.backup('healthy')['lastBackupName']}.json" in site.minio.root.keys_in(bucket)
@@ -68,7 +68,7 @@ def test_each_target_is_checked_and_gets_its_copy(site):
 )
 def test_the_fallback_takes_the_backup(site, name, reason):
     """By a second Job in the same slot, and the status says why."""
-    backup = site.until_over(name, runs=2, seconds=PATIENCE)
+    backup = site.until_over(name, runs=2, seconds=TIMEOUT)
     assert (backup["lastSuccessfulBackup"]["target"], backup["consecutiveFailures"]) == ("spare", 0)
     works = site.condition(name, "PrimaryTargetWorks")
     assert (works["status"], works["reason"]) == ("False", reason), works["message"]

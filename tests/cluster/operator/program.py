@@ -14,7 +14,7 @@ from typing import Any
 from tests.core.admission.lists import ALLOW_EVERYTHING
 from tests.harness import client
 from tests.harness.errors import HarnessError
-from tests.harness.kubernetes.control_plane import PATIENCE
+from tests.harness.kubernetes.control_plane import TIMEOUT
 from tests.harness.ports import free_ports
 from tests.harness.process import ServerProcess, complete_lines, wait_until
 from tests.harness.running import Running
@@ -76,7 +76,7 @@ class Operator(Running):
         """Ask it to end."""
         os.kill(self._process.pid, signal.SIGTERM)
 
-    def wait_ended(self, seconds: float = PATIENCE) -> None:
+    def wait_ended(self, seconds: float = TIMEOUT) -> None:
         """Wait until it has ended, whyever."""
         wait_until(f"{self.name} to end", lambda: not self.running, seconds=seconds, log=self.log)
 
@@ -113,7 +113,7 @@ class Operator(Running):
             return []
         return [json.loads(line) for line in complete_lines(self.log) if line.startswith("{")]
 
-    def said(self, reason: str, cluster: str = "") -> list[str]:
+    def logged(self, reason: str, cluster: str = "") -> list[str]:
         """The logged messages with this reason, optionally about one cluster ("namespace/name")."""
         return [
             line["message"]

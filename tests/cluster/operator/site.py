@@ -16,7 +16,7 @@ from tests.deploy.installs import LEASE, RIGHTS
 from tests.harness import client
 from tests.harness.kubernetes.api_proxy import ApiProxy
 from tests.harness.kubernetes.api_request import Match
-from tests.harness.kubernetes.control_plane import PATIENCE, ControlPlane
+from tests.harness.kubernetes.control_plane import TIMEOUT, ControlPlane
 from tests.harness.kubernetes.stand_in_node import StandInNode
 from tests.harness.process import wait_until
 
@@ -213,7 +213,7 @@ class Site:
         """Write into the status like another manager."""
         self.patch(f"{CLUSTERS.format(self.namespace)}/{name}/status", {"status": status})
 
-    def ask(self, value: str = "now", name: str = "bao") -> None:
+    def trigger_backup(self, value: str = "now", name: str = "bao") -> None:
         """Ask for a manual run."""
         self.change({"metadata": {"annotations": {TRIGGER_ANNOTATION: value}}}, name)
 
@@ -288,14 +288,14 @@ class Site:
         items: list[Json] = self.plane.request("GET", path).json()["items"]
         return sorted(items, key=lambda each: int(each["metadata"]["resourceVersion"]))
 
-    def told(self, reason: str, name: str = "bao") -> list[str]:
+    def event_messages(self, reason: str, name: str = "bao") -> list[str]:
         """The messages of a cluster's events with this reason."""
         return [each["message"] for each in self.events(name) if each["reason"] == reason]
 
     # --- waiting -------------------------------------------------------------------------------
 
     def until(
-        self, what: str, probe: Callable[[], object], *, seconds: float = PATIENCE, every: float = 0.1
+        self, what: str, probe: Callable[[], object], *, seconds: float = TIMEOUT, every: float = 0.1
     ) -> None:
         """Wait until `probe` returns true. The error has the end of the newest manager's log."""
         log = self._operators[-1].log if self._operators else None
@@ -309,10 +309,10 @@ class Site:
         )
         return self.backup(name)
 
-    def until_told(self, reason: str, name: str = "bao") -> list[str]:
+    def until_event(self, reason: str, name: str = "bao") -> list[str]:
         """Wait for an event with this reason: it comes after the status. Returns as `told`."""
-        self.until(f"the event {reason} of {name}", lambda: self.told(reason, name))
-        return self.told(reason, name)
+        self.until(f"the event {reason} of {name}", lambda: self.event_messages(reason, name))
+        return self.event_messages(reason, name)
 
     def until_watching(self) -> None:
         """Wait until a manager of one namespace watches clusters, restores and Jobs. It is ready earlier."""

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from tests.cluster.operator.program import Operator
 from tests.cluster.operator.site import Site
-from tests.harness.kubernetes.control_plane import PATIENCE
+from tests.harness.kubernetes.control_plane import TIMEOUT
 from tests.harness.kubernetes.pod_fates import Fails, Hangs, SaysNothing, Succeeds
 
 from bao_backup.adapters.kubernetes.api.objects import BACKUP_TYPE
@@ -30,7 +30,7 @@ def checks(site: Site, cluster: str) -> list[dict[str, Any]]:
     return [job for job in site.jobs(cluster) if job["metadata"]["labels"][BACKUP_TYPE] == "check"]
 
 
-def until(site: Site, cluster: str, verdict: str, seconds: float = PATIENCE) -> dict[str, Any]:
+def until(site: Site, cluster: str, verdict: str, seconds: float = TIMEOUT) -> dict[str, Any]:
     """Wait for this verdict. Returns the condition."""
     site.until(verdict, lambda: site.condition(CONDITION, cluster).get("status") == verdict, seconds=seconds)
     return site.condition(CONDITION, cluster)
@@ -47,10 +47,10 @@ def test_proven(shared_site: Site, operator: Operator) -> None:
     assert "operationLock" not in site.status(cluster)
     site.node.decide(site.namespace, cluster, Succeeds())
     assert until(site, cluster, "True")["reason"] == CONDITION
-    site.until("the event", lambda: site.told("ConfigurationProven", cluster))
-    assert len(site.told("ConfigurationProven", cluster)) == 1
+    site.until("the event", lambda: site.event_messages("ConfigurationProven", cluster))
+    assert len(site.event_messages("ConfigurationProven", cluster)) == 1
     site.until("its time to live", lambda: checks(site, cluster)[0]["spec"].get("ttlSecondsAfterFinished"))
-    site.ask(name=cluster)
+    site.trigger_backup(name=cluster)
     site.until("the backup", lambda: site.backup(cluster).get("lastBackupName"))
     assert len(checks(site, cluster)) == 1
     assert len(site.jobs(cluster)) == 2
@@ -76,12 +76,12 @@ def test_not_proven(
     assert operator.running
     site.node.decide(site.namespace, cluster, fate)
     site.add(cluster, checkOnCreate=True)
-    site.until("the event", lambda: site.told("ConfigurationNotProven", cluster))
+    site.until("the event", lambda: site.event_messages("ConfigurationNotProven", cluster))
     condition = until(site, cluster, verdict)
     assert condition["reason"] == reason
-    assert site.told("ConfigurationNotProven", cluster) == [f"{reason}: {condition['message']}"]
+    assert site.event_messages("ConfigurationNotProven", cluster) == [f"{reason}: {condition['message']}"]
     site.node.decide(site.namespace, cluster, Succeeds())
-    site.ask(name=cluster)
+    site.trigger_backup(name=cluster)
     site.until("the backup", lambda: site.backup(cluster).get("lastBackupName"))
     assert site.backup(cluster).get("consecutiveFailures") == 0
 

@@ -32,8 +32,8 @@ def new_cluster(site: Site) -> str:
 
 def kill_at(site: Site, operator: Operator, when: str, write: str, cluster: str) -> None:
     """Have the manager die before the server sees the write, or after it answered."""
-    befall = site.proxy.before if when == "before" else site.proxy.after
-    befall(that(write, cluster), lambda _: operator.kill())
+    inject_fault = site.proxy.before if when == "before" else site.proxy.after
+    inject_fault(that(write, cluster), lambda _: operator.kill())
 
 
 def test_the_writes_of_a_run(shared_site: Site, operator: Operator) -> None:
@@ -42,7 +42,7 @@ def test_the_writes_of_a_run(shared_site: Site, operator: Operator) -> None:
     site.until_at_rest()
     site.proxy.clear()
     with runs_go_on(site, cluster):
-        site.ask("please", cluster)
+        site.trigger_backup("please", cluster)
         site.until("the request to be forgotten", lambda: site.proxy.writes(that("forget-request", cluster)))
     site.until_settled(cluster)
     site.until_at_rest()
@@ -57,13 +57,13 @@ def test_request(shared_site: Site, operator: Operator, when: str, write: str) -
     site, cluster = shared_site, new_cluster(shared_site)
     kill_at(site, operator, when, write, cluster)
     with runs_go_on(site, cluster) if write == "forget-request" else nullcontext():
-        site.ask("please", cluster)
+        site.trigger_backup("please", cluster)
         operator.wait_ended()
     operator.start()
     site.until_settled(cluster)
     assert faults_in(site, cluster) == {}
-    assert len(site.told("BackupFailed", cluster)) == 0
-    assert [len(site.until_told(each, cluster)) for each in ("BackupStarted", "BackupCompleted")] == [1, 1]
+    assert len(site.event_messages("BackupFailed", cluster)) == 0
+    assert [len(site.until_event(each, cluster)) for each in ("BackupStarted", "BackupCompleted")] == [1, 1]
 
 
 @pytest.mark.parametrize(("when", "write"), FOR_SLOTS, ids=lambda word: word)
@@ -88,7 +88,7 @@ def test_first_look(shared_site: Site, operator: Operator) -> None:
     site.add(cluster)
     operator.wait_ended()
     operator.start()
-    site.ask("please", cluster)
+    site.trigger_backup("please", cluster)
     site.until_settled(cluster)
     assert faults_in(site, cluster) == {}
 
@@ -97,7 +97,7 @@ def test_outlived(shared_site: Site, operator: Operator) -> None:
     """The next manager finds a running run, holds its lock, and records its end."""
     site, cluster = shared_site, new_cluster(shared_site)
     site.node.decide(site.namespace, cluster, pod_fates.Hangs())
-    site.ask("please", cluster)
+    site.trigger_backup("please", cluster)
     site.until("the request to be cleared", lambda: "attempt" in site.backup(cluster))
     site.until("the run to be under way", lambda: [j for j in site.jobs(cluster) if j["status"].get("ready")])
     operator.kill()
@@ -113,7 +113,7 @@ def test_ended_meanwhile(shared_site: Site, operator: Operator) -> None:
     """A run that ended without a manager is recorded with its own times."""
     site, cluster = shared_site, new_cluster(shared_site)
     site.node.decide(site.namespace, cluster, pod_fates.Hangs())
-    site.ask("please", cluster)
+    site.trigger_backup("please", cluster)
     site.until("the run to be under way", lambda: [j for j in site.jobs(cluster) if j["status"].get("ready")])
     operator.kill()
     failure = pod_fates.Fails(reason="StorageFailed", message="store it: no", exit_code=5)

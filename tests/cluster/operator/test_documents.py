@@ -47,7 +47,7 @@ def test_a_wrong_document(shared_site: Site, operator: Operator, field: str) -> 
         assert (condition["status"], condition["reason"]) == ("False", "InvalidDocument")
         assert f"spec.backup.{field}: " in condition["message"]
         assert words in condition["message"]
-    (event,) = site.until_told("InvalidDocument", cluster)
+    (event,) = site.until_event("InvalidDocument", cluster)
     assert f"spec.backup.{field}: " in event
     site.until_settled(neighbour)
     assert faults_in(site, neighbour) == {}
@@ -71,7 +71,7 @@ def test_it_becomes_wrong_while_a_run_is_under_way(shared_site: Site, operator: 
     backup = site.until_settled(cluster)
     assert faults_in(site, cluster) == {}
     site.until("the condition", lambda: site.condition("DocumentValid", cluster).get("status") == "False")
-    site.ask("another", cluster)
+    site.trigger_backup("another", cluster)
     site.until("the request to wait", lambda: site.backup(cluster).get("waiting"))
     assert site.backup(cluster)["waiting"]["reason"] == "InvalidDocument"
     assert backup["successfulBackups"] == len(site.jobs(cluster)) == 1

@@ -13,7 +13,7 @@ from tests.harness.kubernetes.api_rules import Rule
 
 pytestmark = pytest.mark.servers
 
-Befall = Callable[[Site, str, str], Rule]
+FaultHook = Callable[[Site, str, str], Rule]
 
 
 @pytest.fixture(scope="module")
@@ -34,7 +34,7 @@ def _changed_before(site: Site, write: str, cluster: str) -> Rule:
 
 
 #: What befalls a write, and how often that is.
-FAULTS: dict[str, Befall] = {
+FAULTS: dict[str, FaultHook] = {
     "error": lambda site, write, cluster: site.proxy.answer(that(write, cluster), 500),
     "errors": lambda site, write, cluster: site.proxy.answer(that(write, cluster), 503, times=2),
     "throttled": lambda site, write, cluster: site.proxy.answer(that(write, cluster), 429),
@@ -48,21 +48,23 @@ EVENTS = tuple(write for write in WRITES if write.startswith("tell-"))
 @pytest.mark.parametrize("fault", FAULTS)
 def test_fault_at_each_write(shared_site: Site, operator: Operator, fault: str) -> None:
     """One cluster for each write: all have one Job, a right status, no lock, and no request left."""
-    befall_each(shared_site, operator, fault, FAULTS[fault], WRITES)
+    inject_fault_into_each(shared_site, operator, fault, FAULTS[fault], WRITES)
 
 
 def test_conflict_at_each_patch(shared_site: Site, operator: Operator) -> None:
     """Each patch fails once with a conflict, and the result is the same."""
-    befall_each(shared_site, operator, "conflict", _changed_before, PATCHES)
+    inject_fault_into_each(shared_site, operator, "conflict", _changed_before, PATCHES)
     refused = [each for each in shared_site.proxy.requests() if each.status == 409]
     assert len({each.name for each in refused}) == len(PATCHES) - 1, "Jobs are patched whatever their version"
 
 
-def befall_each(site: Site, operator: Operator, fault: str, befall: Befall, writes: tuple[str, ...]) -> None:
+def inject_fault_into_each(
+    site: Site, operator: Operator, fault: str, inject_fault: FaultHook, writes: tuple[str, ...]
+) -> None:
     """A cluster for each write that the fault affects."""
     site.proxy.clear()
     clusters = {f"{fault}-{write}": write for write in writes}
-    rules = {cluster: befall(site, write, cluster) for cluster, write in clusters.items()}
+    rules = {cluster: inject_fault(site, write, cluster) for cluster, write in clusters.items()}
     forgetting = f"{fault}-forget-request"
     with runs_go_on(site, forgetting):
         for cluster in clusters:

@@ -66,7 +66,7 @@ def test_a_failed_request(
     assert (ready["status"], ready["reason"]) == ("False", reason)
     assert backup["attempt"]["settled"] is True
     assert "operationLock" not in site.status(cluster)
-    assert site.until_told("BackupFailed", cluster) == [f"{reason}: {backup['lastFailureMessage']}"]
+    assert site.until_event("BackupFailed", cluster) == [f"{reason}: {backup['lastFailureMessage']}"]
     site.until_settled(cluster)
     assert operator.running
 
@@ -84,7 +84,7 @@ def test_a_failed_slot(shared_site: Site, operator: Operator) -> None:
     again = datetime.fromisoformat(attempt["retryAt"]) - datetime.fromisoformat(backup["lastFailureTime"])
     assert timedelta(seconds=58) < again < timedelta(seconds=62)
     assert "operationLock" not in site.status(cluster)
-    assert "retrying at" in site.until_told("BackupFailed", cluster)[0]
+    assert "retrying at" in site.until_event("BackupFailed", cluster)[0]
     # Its retries would fail during later tests.
     site.until_settled(cluster)
     site.delete(f"{CLUSTERS.format(site.namespace)}/{cluster}")
@@ -100,7 +100,7 @@ def test_retention(shared_site: Site, operator: Operator) -> None:
     site.until_settled(cluster)
     condition = site.condition("RetentionEnforced", cluster)
     assert (condition["status"], condition["message"]) == ("True", "7 kept, 2 dropped")
-    assert site.told("RetentionApplied", cluster) == ["7 kept, 2 dropped"]
+    assert site.event_messages("RetentionApplied", cluster) == ["7 kept, 2 dropped"]
 
     def counted() -> list[str]:
         dropped = [line for line in operator.metrics().splitlines() if "dropped" in line or "deleted" in line]
@@ -118,7 +118,7 @@ def test_history(shared_site: Site, operator: Operator) -> None:
     site.add(cluster, historyLimit=2)
     names: list[str] = []
     for run in range(1, 5):
-        site.ask(f"run {run}", cluster)
+        site.trigger_backup(f"run {run}", cluster)
         site.until("the success", lambda: site.backup(cluster).get("successfulBackups") == run)  # noqa: B023 - asked at once
         names.append(site.backup(cluster)["attempt"]["name"])
         site.until("the request to be gone", lambda: "acceptedTrigger" not in site.backup(cluster))
@@ -184,7 +184,7 @@ def test_a_quota_refuses_jobs(site: Site) -> None:
         site.until_at_rest()
         assert site.backup()["consecutiveFailures"] == 1
         allow_jobs(site.plane, site.namespace)
-        site.ask("again")
+        site.trigger_backup("again")
         site.until("the success", lambda: site.backup().get("successfulBackups") == 1)
         assert operator.metrics().count("\n") > 0
 
@@ -199,7 +199,7 @@ def test_a_namespace_that_is_terminating(sites: Sites) -> None:
         site.until("both to be known", lambda: ending.backup().get("nextScheduledBackup"))
         ending.delete(f"/api/v1/namespaces/{ending.namespace}")
         site.until("the namespace to end", lambda: "deletionTimestamp" in ending.cluster()["metadata"])
-        ending.ask("please")
+        ending.trigger_backup("please")
         site.until("the failure", lambda: ending.backup().get("consecutiveFailures"))
         assert ending.backup()["lastFailureReason"] == "NamespaceTerminating"
         assert "operationLock" not in ending.status()
@@ -248,21 +248,21 @@ def test_a_named_namespace_that_is_not_there(sites: Sites) -> None:
     with site.managed(namespaces=namespaces) as operator:
         for each in (site, second):
             each.until_settled()
-        said = operator.said("KubernetesDenied")
+        said = operator.logged("KubernetesDenied")
         assert said
         assert all('in the namespace "not-there"' in message for message in said)
         site.delete(rights)
         site.proxy.expire_watches()
         site.until(
             "the watches to be refused",
-            lambda: any(second.namespace in m for m in operator.said("KubernetesDenied")),
+            lambda: any(second.namespace in m for m in operator.logged("KubernetesDenied")),
         )
-        site.ask("again")
+        site.trigger_backup("again")
         site.until_settled(runs=2)
     site.add("other", trigger="please")
     with site.managed(namespaces=namespaces):
         site.until_settled("other")
         assert faults_in(site, "other") == {}
         site.bind(second.namespace, RIGHTS)
-        second.ask("again")
+        second.trigger_backup("again")
         second.until_settled(runs=2)

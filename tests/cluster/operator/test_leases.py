@@ -149,7 +149,7 @@ def test_the_other_takes_over(sites: Sites) -> None:
 
 def leader_of(pair: Pair) -> Operator | None:
     """The present leader, after the first one lost the Lease."""
-    lost = pair.first.said("LeaseLost") or not pair.first.running
+    lost = pair.first.logged("LeaseLost") or not pair.first.running
     return next((each for each in (pair.second, pair.first) if lost and each.leads()), None)
 
 

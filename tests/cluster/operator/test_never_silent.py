@@ -9,7 +9,7 @@ from tests.cluster.operator.site import LEASE_NAME
 from tests.deploy.test_alerts import expect, promtool  # noqa: F401 - fixtures
 from tests.harness.kubernetes.api_request import Match
 from tests.harness.kubernetes.pod_fates import Fails
-from tests.managers.never_silent import Person, document_of, situations
+from tests.managers.never_silent import User, document_of, situations
 
 from bao_backup.adapters.kubernetes.api.status_patch import status_as_json
 
@@ -23,25 +23,25 @@ def test_every_situation_reaches_a_person(site, expect):  # noqa: F811
         site.create(document_of(site, name, situation))
         site.set_status({"backup": status_as_json(situation.status)}, name)
     site.node.decide(site.namespace, "failing", Fails())
-    site.ask(name="failing")
-    site.ask(name="weekly")
+    site.trigger_backup(name="failing")
+    site.trigger_backup(name="weekly")
     expected = {(name, code) for name, each in clusters.items() for code in each.codes}
-    person = Person(expect, "--kubeconfig", site.plane.kubeconfig, "--namespace", site.namespace)
-    with person.receiver, site.managed(lease=True, options=person.options) as operator:
+    user = User(expect, "--kubeconfig", site.plane.kubeconfig, "--namespace", site.namespace)
+    with user.receiver, site.managed(lease=True, options=user.options) as operator:
         assert site.until_settled("weekly")["successfulBackups"]
         site.until_settled("failing")
         site.until_at_rest(quiet=1)  # a write that succeeds later would make it ready again
 
         writes = Match(where=lambda request: request.method != "GET" and request.resource != "leases")
         site.proxy.answer(writes, 403, times=None)
-        site.ask("again", "weekly")
+        site.trigger_backup("again", "weekly")
         site.until("/readyz to fail", lambda: not operator.is_ready())
         url = f"http://127.0.0.1:{operator.port}"
         # The notifier cannot write down what it has sent, and says that, too.
         expected |= {("", "WritesRefused"), ("", "ReceiverFailing")}
-        person.learns(url, site.namespace, expected, operator.log)
+        user.learns(url, site.namespace, expected, operator.log)
         site.proxy.clear()
-        site.ask("once more", "weekly")
+        site.trigger_backup("once more", "weekly")
         site.until("/readyz to recover", operator.is_ready)
 
         operator.kill()
@@ -49,4 +49,4 @@ def test_every_situation_reaches_a_person(site, expect):  # noqa: F811
         renewed = f"{datetime.now(UTC) - timedelta(seconds=30):%Y-%m-%dT%H:%M:%S.%fZ}"
         lease = f"/apis/coordination.k8s.io/v1/namespaces/{site.namespace}/leases/{LEASE_NAME}"
         site.patch(lease, {"spec": {"renewTime": renewed}})
-        person.learns_of_its_death()
+        user.learns_of_its_death()

@@ -32,19 +32,19 @@ def test_the_next_leader_tells_the_end_and_repeats_nothing(site):
         first, second = (site.operator(name, lease=True, options=options) for name in ("first", "second"))
         first.start()
         site.until("the ledger to have both messages", lambda: recorded(site, f"{path}/told") == 2)
-        assert first.said("Notified")
+        assert first.logged("Notified")
         second.start()
         site.until_at_rest(quiet=1.5)
         first.stop()
         site.change({"spec": {"backup": {"suspend": False}}})
-        site.until("the end", lambda: len(hook.told()) > 2)
+        site.until("the end", lambda: len(hook.notifications()) > 2)
     bao, other = f"{site.namespace}/bao", f"{site.namespace}/other"
-    assert hook.told() == [
+    assert hook.notifications() == [
         ("firing", "Suspended", bao),
         ("firing", "Suspended", other),
         ("resolved", "Suspended", bao),
     ]
-    assert default.told() == []
+    assert default.notifications() == []
     assert SECRET not in str((first.lines(), second.lines(), site.clusters()))
 
 
@@ -60,5 +60,8 @@ def test_a_cluster_that_was_deleted_while_no_manager_ran(site):
             site.until("the roster", lambda: "binaryData" in site.plane.request("GET", f"{path}/told").json())
         site.delete(f"/apis/openbao.org/v1alpha1/namespaces/{site.namespace}/openbaoclusters/bao")
         with site.managed(lease=True, options=options):
-            site.until("the message", hook.told)
-    assert (hook.told(), default.told()) == ([("firing", "DocumentRemoved", f"{site.namespace}/bao")], [])
+            site.until("the message", hook.notifications)
+    assert (hook.notifications(), default.notifications()) == (
+        [("firing", "DocumentRemoved", f"{site.namespace}/bao")],
+        [],
+    )

@@ -93,7 +93,7 @@ def test_restarted_while_idle(shared_site: Site, operator: Operator, drops: bool
     site.until("the cluster to be known", lambda: site.backup(cluster).get("nextScheduledBackup"))
     site.plane.kill_api_server()
     site.plane.start_api_server()
-    site.ask("please", cluster)
+    site.trigger_backup("please", cluster)
     site.until_settled(cluster)
     assert faults_in(site, cluster) == {}
     assert operator.running
@@ -130,7 +130,7 @@ def test_expired_watch(shared_site: Site, operator: Operator, kind: str) -> None
     assert faults_in(site, cluster) == {}
     site.until_watching()
     site.until_at_rest(quiet=0.5)
-    site.ask("again", cluster)
+    site.trigger_backup("again", cluster)
     site.until("the restore to block", lambda: site.backup(cluster).get("waiting"))
     assert site.backup(cluster)["waiting"]["reason"] == "RestoreInProgress"
     site.patch(f"{path}/status", {"status": {"phase": "Completed"}})
@@ -161,7 +161,7 @@ def test_lost_request(shared_site: Site, operator: Operator) -> None:
     site.add(cluster)
     site.until("the cluster to be known", lambda: site.backup(cluster).get("nextScheduledBackup"))
     loss = lose_events(site, "openbaoclusters")
-    site.ask("please", cluster)
+    site.trigger_backup("please", cluster)
     site.until("its event", lambda: lost(loss, cluster))
     site.until_at_rest()
     assert site.jobs(cluster) == []
@@ -193,7 +193,7 @@ def test_a_silent_end_of_all_watches(shared_site: Site, operator: Operator) -> N
     site.add(cluster)
     site.until("the cluster to be known", lambda: site.backup(cluster).get("nextScheduledBackup"))
     assert site.proxy.end_watches(cut=True) == len(KINDS)
-    site.ask("please", cluster)
+    site.trigger_backup("please", cluster)
     site.until_settled(cluster)
     assert faults_in(site, cluster) == {}
     assert operator.running
@@ -209,7 +209,7 @@ def test_a_right_that_is_missing_for_a_moment(shared_site: Site, operator: Opera
     assert site.proxy.expire_watches(Match(resource=kind)) == 1
     site.until("the denial", denied.reached.is_set)
     site.node.decide(site.namespace, cluster, pod_fates.Hangs())
-    site.ask("please", cluster)
+    site.trigger_backup("please", cluster)
     site.until("the run to be under way", lambda: under_way(site, cluster))
     site.node.decide(site.namespace, cluster, pod_fates.Succeeds())
     site.until_settled(cluster)

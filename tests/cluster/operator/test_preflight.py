@@ -134,12 +134,14 @@ def test_a_request_waits(shared_site: Site, managed: Operator, name: str) -> Non
     obstacle.make(site, cluster)
     if obstacle.of_another_kind:
         site.until_at_rest(quiet=1)
-    site.ask("please", cluster)
+    site.trigger_backup("please", cluster)
     assert_blocked(site, cluster, obstacle)
     obstacle.remove(site, cluster)
     backup = site.until_settled(cluster)
     assert_made(site, cluster, backup)
-    assert managed.said("BackupBlocked", f"{site.namespace}/{cluster}") == site.told("BackupBlocked", cluster)
+    assert managed.logged("BackupBlocked", f"{site.namespace}/{cluster}") == site.event_messages(
+        "BackupBlocked", cluster
+    )
 
 
 def test_slots_wait(shared_site: Site, managed: Operator) -> None:
@@ -169,7 +171,7 @@ def assert_blocked(site: Site, cluster: str, obstacle: Obstacle) -> None:
     assert (backup["waiting"]["reason"], ready["status"]) == (obstacle.reason, "False")
     assert (ready["reason"], ready["message"]) == (obstacle.reason, backup["waiting"]["message"])
     assert obstacle.words in ready["message"]
-    assert site.until_told("BackupBlocked", cluster) == [f"{obstacle.reason}: {ready['message']}"]
+    assert site.until_event("BackupBlocked", cluster) == [f"{obstacle.reason}: {ready['message']}"]
     assert site.jobs(cluster) == []
     assert "attempt" not in backup
     lock = site.status(cluster).get("operationLock")
@@ -220,7 +222,7 @@ def test_our_own_run_is_exclusive(shared_site: Site, managed: Operator) -> None:
     site.add(cluster, trigger="first")
     site.until("the first Job", lambda: site.jobs(cluster))
     site.until("the request to be cleared", lambda: "acceptedTrigger" not in site.backup(cluster))
-    site.ask("second", cluster)
+    site.trigger_backup("second", cluster)
     site.until("the reason", lambda: site.backup(cluster).get("waiting", {}).get("reason") == "BackupRunning")
     lock = site.status(cluster)["operationLock"]
     assert (lock["operation"], lock["holder"]) == ("Backup", "openbaocluster/backup")

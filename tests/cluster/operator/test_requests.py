@@ -39,7 +39,7 @@ def test_an_empty_value(shared_site: Site, operator: Operator) -> None:
     """Asks for nothing."""
     site = shared_site
     site.add("empty")
-    site.ask("", "empty")
+    site.trigger_backup("", "empty")
     site.until("the cluster to be known", lambda: site.backup("empty"))
     site.until_at_rest()
     assert site.jobs("empty") == []
@@ -73,7 +73,7 @@ def test_the_same_value_twice(shared_site: Site, operator: Operator) -> None:
     site, cluster = shared_site, "twice"
     site.add(cluster)
     for run in (1, 2):
-        site.ask("again", cluster)
+        site.trigger_backup("again", cluster)
         backup = site.until_settled(cluster, runs=run)
         assert backup["successfulBackups"] == run
     first, second = (job["metadata"]["annotations"]["openbao.org/backup-key"] for job in site.jobs(cluster))
@@ -88,7 +88,7 @@ def test_the_same_value_while_it_is_cleared(shared_site: Site, operator: Operato
     hold = site.proxy.hold(that("clear-annotation", cluster), None)
     site.add(cluster, trigger="please")
     site.until("the write", hold.reached.is_set)
-    site.ask("please", cluster)
+    site.trigger_backup("please", cluster)
     hold.remove()
     site.until_settled(cluster)
     site.until_at_rest()
@@ -103,7 +103,7 @@ def test_another_value_while_the_first_is_cleared(shared_site: Site, operator: O
     hold = site.proxy.hold(that("clear-annotation", cluster), None)
     site.add(cluster, trigger="first")
     site.until("the write", hold.reached.is_set)
-    site.ask("second", cluster)
+    site.trigger_backup("second", cluster)
     hold.remove()
     backup = site.until_settled(cluster, runs=2)
     assert (backup["successfulBackups"], backup["lastHandledManualTrigger"]) == (2, "second")
@@ -116,7 +116,7 @@ def test_while_suspended(shared_site: Site, operator: Operator) -> None:
     site, cluster = shared_site, "suspended"
     site.add(cluster, suspend=True, schedule="@every 1s")
     site.until("the condition", lambda: site.condition("Suspended", cluster).get("reason") == "Suspended")
-    site.ask("please", cluster)
+    site.trigger_backup("please", cluster)
     backup = site.until_settled(cluster)
     assert faults_in(site, cluster) == {}
     assert backup["lastSuccessfulBackup"]["trigger"] == "Manual"

@@ -100,7 +100,7 @@ def test_hundreds_at_once(sites: Sites) -> None:
     (slot,) = set(slots)
     tried = {each["status"]["backup"].get("lastAttemptScheduledTime") for each in seen}
     assert tried == {None, f"{slot:%Y-%m-%dT%H:%M:%SZ}"}
-    assert operator.said("BackupFailed") == operator.said("BackupMissed") == []
+    assert operator.logged("BackupFailed") == operator.logged("BackupMissed") == []
 
 
 def succeeded(places: list[Site]) -> int:

@@ -27,10 +27,10 @@ def test_clusters_start_in_the_order_in_which_they_began_to_wait(site: Site) -> 
         site.add(name)
         site.node.decide(site.namespace, name, pod_fates.Hangs())
     with site.managed(options=["--max-runs", "1"]):
-        site.ask(name=ORDER[0])
+        site.trigger_backup(name=ORDER[0])
         site.until("the first run", started)
         for name in ORDER[1:]:
-            site.ask(name=name)
+            site.trigger_backup(name=name)
             site.until(f"{name} to wait", partial(waits, name))
         for count, name in enumerate(ORDER, 1):
             site.until(f"the run of {name}", partial(site.jobs, name))

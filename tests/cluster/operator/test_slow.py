@@ -27,7 +27,7 @@ def test_what_takes_minutes(site: Site) -> None:
     site.node.decide(site.namespace, stuck, pod_fates.NeverStarts())
     site.node.decide(site.namespace, again, pod_fates.Fails())
     with site.managed():
-        site.ask("please", stuck)
+        site.trigger_backup("please", stuck)
         slot = site.let_a_slot_be_due(again)
         site.until("the first failure", lambda: site.backup(again).get("consecutiveFailures"))
         failed = site.backup(again)
@@ -58,6 +58,6 @@ def test_what_takes_minutes(site: Site) -> None:
         assert 119 <= took.total_seconds() < LONGEST
         assert "operationLock" not in site.status(stuck)
         site.node.decide(site.namespace, stuck, pod_fates.Succeeds())
-        site.ask("once more", stuck)
+        site.trigger_backup("once more", stuck)
         site.until("the success", lambda: site.backup(stuck).get("successfulBackups") == 1)
         assert faults_in(site, stuck, jobs=2).keys() <= {"name", "failure"}

@@ -39,7 +39,7 @@ def test_events_that_are_held_back(site, monkeypatch):
             assert (await check(60), errors) == ([], [])
             loss = site.proxy.lose_events(lambda _: True)
             site.add("new")
-            site.ask()
+            site.trigger_backup()
             assert await check(1) == []
             await until(lambda: cache.find_cluster_by_name(site.namespace, "new"))
             assert cache.find_cluster_by_name(site.namespace, "bao").trigger == "now"

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from tests.cluster.operator.program import Operator
 from tests.harness.kubernetes.api_proxy import ApiProxy
 from tests.harness.kubernetes.api_request import Match
-from tests.harness.kubernetes.control_plane import PATIENCE, ControlPlane
+from tests.harness.kubernetes.control_plane import TIMEOUT, ControlPlane
 from tests.harness.process import wait_until
 
 #: Seconds between two looks at a manager.
@@ -33,20 +33,20 @@ def wait_for_rest(
         return looks * STEP > quiet
 
     log = operators[-1].log if operators else None
-    wait_until("the manager to be at rest", rests, seconds=PATIENCE, every=STEP, log=log)
+    wait_until("the manager to be at rest", rests, seconds=TIMEOUT, every=STEP, log=log)
 
 
 def forbid_jobs(plane: ControlPlane, namespace: str) -> None:
     """Create a quota that allows no Job, and wait until it is in force."""
     quota = {"metadata": {"name": "none"}, "spec": {"hard": {"count/jobs.batch": "0"}}}
     plane.create(f"/api/v1/namespaces/{namespace}/resourcequotas", quota)
-    wait_until("the quota", lambda: b"exceeded quota" in _try_a_job(plane, namespace), seconds=PATIENCE)
+    wait_until("the quota", lambda: b"exceeded quota" in _try_a_job(plane, namespace), seconds=TIMEOUT)
 
 
 def allow_jobs(plane: ControlPlane, namespace: str) -> None:
     """Delete that quota, and wait until it is out of force."""
     plane.request("DELETE", f"/api/v1/namespaces/{namespace}/resourcequotas/none")
-    wait_until("the quota to go", lambda: b"quota:" not in _try_a_job(plane, namespace), seconds=PATIENCE)
+    wait_until("the quota to go", lambda: b"quota:" not in _try_a_job(plane, namespace), seconds=TIMEOUT)
 
 
 def _try_a_job(plane: ControlPlane, namespace: str) -> bytes:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any, Protocol
 
 from tests.cluster.operator.site import JOBS, RESTORES, Site
-from tests.harness.kubernetes.control_plane import PATIENCE, ControlPlane
+from tests.harness.kubernetes.control_plane import TIMEOUT, ControlPlane
 
 from bao_backup.adapters.kubernetes.api.objects import COMPONENT, MANAGED_BY, MANAGER_NAME, RESTORE_NAME
 
@@ -20,7 +20,7 @@ class Namespace(Protocol):
     namespace: str
     plane: ControlPlane
 
-    def until(self, what: str, probe: Callable[[], object], *, seconds: float = PATIENCE) -> None:
+    def until(self, what: str, probe: Callable[[], object], *, seconds: float = TIMEOUT) -> None:
         """Wait until `probe` says yes."""
         ...
 
@@ -35,7 +35,7 @@ def restore_document(site: Namespace, name: str, cluster: str = "bao", **spec: A
     }
 
 
-def ask_for_restore(site: Namespace, name: str, cluster: str = "bao", **spec: Any) -> Json:
+def request_restore(site: Namespace, name: str, cluster: str = "bao", **spec: Any) -> Json:
     """Create the document of a restore by key; `spec` are more of its fields."""
     document = restore_document(site, name, cluster, **spec)
     return site.plane.create(RESTORES.format(site.namespace), document)
@@ -65,7 +65,7 @@ def is_under_way(site: Namespace, name: str) -> bool:
     return any(job["status"].get("ready") for job in restore_jobs(site, name))
 
 
-def told_at_restore(site: Namespace, name: str) -> list[str]:
+def restore_event_reasons(site: Namespace, name: str) -> list[str]:
     """Reasons of the restore's events, in the order of creation."""
     selector = f"involvedObject.kind=OpenBaoRestore,involvedObject.name={name}"
     path = f"/api/v1/namespaces/{site.namespace}/events?fieldSelector={selector}"
@@ -75,7 +75,7 @@ def told_at_restore(site: Namespace, name: str) -> list[str]:
     ]
 
 
-def until_phase(site: Namespace, name: str, phase: str, seconds: float = PATIENCE) -> Json:
+def until_phase(site: Namespace, name: str, phase: str, seconds: float = TIMEOUT) -> Json:
     """Wait until the restore is in this phase; gives its status."""
     site.until(
         f"{name} to be {phase}",

@@ -56,8 +56,8 @@ def test_a_crd_that_lacks_the_field(site):
     with site.managed():
         refused = restore(site, "--latest", "--init", "--yes")
         assert (refused.code, documents(site)) == (1, [])
-        assert "spec.initialize" in refused.complaint
-        assert "remove the options" not in refused.complaint
+        assert "spec.initialize" in refused.error_line
+        assert "remove the options" not in refused.error_line
         site.plane.kubectl(
             "apply", "--validate=false", "-f", "-", stdin=json.dumps(initializing(site, "lost"))
         )

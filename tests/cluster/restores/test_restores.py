@@ -11,13 +11,13 @@ from tests.cluster.operator.site import JOBS, Site
 from tests.cluster.operator.waits import forbid_jobs
 from tests.cluster.restores.site import (
     KEY,
-    ask_for_restore,
     is_under_way,
     path_of_restore,
+    request_restore,
     restore_document,
+    restore_event_reasons,
     restore_jobs,
     status_of_restore,
-    told_at_restore,
     until_phase,
     until_recorded,
     until_unlocked,
@@ -39,7 +39,7 @@ def test_a_restore_goes_its_way(site: Site) -> None:
     """One Job; the lock is held while it runs, and free after it; the status is the result's."""
     site.node.decide(site.namespace, "bao", pod_fates.Hangs())
     uid = site.add()["metadata"]["uid"]
-    ask_for_restore(site, "back")
+    request_restore(site, "back")
     with site.managed():
         site.until("the restore to be under way", lambda: is_under_way(site, "back"))
         assert until_phase(site, "back", "Running")["snapshotKey"] == KEY
@@ -56,7 +56,7 @@ def test_a_restore_goes_its_way(site: Site) -> None:
     (job,) = restore_jobs(site)
     assert job["metadata"]["ownerReferences"][0]["uid"] == uid
     assert job["spec"]["ttlSecondsAfterFinished"] > 3600
-    assert told_at_restore(site, "back")[-2:] == ["RestoreStarted", "RestoreCompleted"]
+    assert restore_event_reasons(site, "back")[-2:] == ["RestoreStarted", "RestoreCompleted"]
 
 
 @contextmanager
@@ -77,25 +77,25 @@ def test_stale_standbys_are_told_in_status_event_and_notification(site: Site) ->
     stale = StaleStandbys(nodes=(Standby(name="bao-1", raft_address="bao-1.bao.here.svc:8201"),))
     site.node.decide(site.namespace, "bao", pod_fates.Succeeds(stale_standbys=stale))
     site.add()
-    ask_for_restore(site, "back")
+    request_restore(site, "back")
     with telling(site) as hook:
         status = until_phase(site, "back", "Completed")
         until_recorded(site, "back")
-        site.until("the notification", hook.told)
+        site.until("the notification", hook.notifications)
     (restart,) = [each for each in status["conditions"] if each["type"] == "RestartRequired"]
     assert "kubectl -n here delete pod bao-1" in restart["message"]
-    assert told_at_restore(site, "back")[-2:] == ["RestoreCompleted", "StaleStandbys"]
-    assert hook.told() == [("firing", "StaleStandbys", f"{site.namespace}/bao")]
+    assert restore_event_reasons(site, "back")[-2:] == ["RestoreCompleted", "StaleStandbys"]
+    assert hook.notifications() == [("firing", "StaleStandbys", f"{site.namespace}/bao")]
 
 
 def test_no_backup_during_a_restore(site: Site) -> None:
     """One that is asked for waits, and comes when the restore is over."""
     site.node.decide(site.namespace, "bao", pod_fates.Hangs())
     site.add()
-    ask_for_restore(site, "back")
+    request_restore(site, "back")
     with site.managed():
         site.until("the restore to be under way", lambda: is_under_way(site, "back"))
-        site.ask()
+        site.trigger_backup()
         site.until("the backup to wait", lambda: site.backup().get("waiting"))
         assert site.backup()["waiting"]["reason"] == "RestoreInProgress"
         assert site.jobs() == []
@@ -110,7 +110,7 @@ def test_no_restore_during_a_backup(site: Site) -> None:
     site.add(trigger="please")
     with site.managed():
         site.until("the backup to be under way", lambda: [j for j in site.jobs() if j["status"].get("ready")])
-        ask_for_restore(site, "back", force=True, overrideOperationLock=True)
+        request_restore(site, "back", force=True, overrideOperationLock=True)
         status = until_phase(site, "back", "Validating")
         assert status["reason"] == "BackupRunning"
         time.sleep(A_WHILE)
@@ -125,11 +125,11 @@ def test_a_document_that_is_deleted_in_mid_restore(site: Site) -> None:
     """The Job goes on and keeps the lock; with its end the lock is free, and the Job is let go."""
     site.node.decide(site.namespace, "bao", pod_fates.Hangs())
     site.add()
-    ask_for_restore(site, "back")
+    request_restore(site, "back")
     with site.managed():
         site.until("the restore to be under way", lambda: is_under_way(site, "back"))
         site.delete(path_of_restore(site, "back"))
-        site.ask()
+        site.trigger_backup()
         site.until("the backup to wait", lambda: site.backup().get("waiting"))
         time.sleep(A_WHILE)
         assert is_under_way(site, "back")
@@ -146,9 +146,9 @@ def test_two_restores_at_once(site: Site) -> None:
     """The older one first, and the other when that is over."""
     site.node.decide(site.namespace, "bao", pod_fates.Hangs())
     site.add()
-    ask_for_restore(site, "z-first")
+    request_restore(site, "z-first")
     time.sleep(1.1)  # times of creation are of whole seconds
-    ask_for_restore(site, "a-second")
+    request_restore(site, "a-second")
     with site.managed():
         site.until("the first to be under way", lambda: is_under_way(site, "z-first"))
         assert until_phase(site, "a-second", "Validating")["reason"] == "RestoreInProgress"
@@ -168,13 +168,13 @@ def test_a_lock_is_taken_by_force_only(site: Site) -> None:
     for cluster in ("waits", "takes"):
         site.add(cluster)
         site.set_status({"operationLock": lock}, cluster)
-    ask_for_restore(site, "back-waits", "waits", force=True)
-    ask_for_restore(site, "back-takes", "takes", force=True, overrideOperationLock=True)
+    request_restore(site, "back-waits", "waits", force=True)
+    request_restore(site, "back-takes", "takes", force=True, overrideOperationLock=True)
     with site.managed():
         status = until_phase(site, "back-takes", "Completed")
         until_unlocked(site, "takes")
         assert until_phase(site, "back-waits", "Validating")["reason"] == "OperationLocked"
-        site.until("the event", lambda: "OperationLockBlocked" in told_at_restore(site, "back-waits"))
+        site.until("the event", lambda: "OperationLockBlocked" in restore_event_reasons(site, "back-waits"))
         site.until_at_rest()
         assert site.status("waits")["operationLock"] == lock
         assert restore_jobs(site, "back-waits") == []
@@ -183,8 +183,8 @@ def test_a_lock_is_taken_by_force_only(site: Site) -> None:
     (override,) = [each for each in status["conditions"] if each["type"] == "OperationLockOverride"]
     assert (override["status"], override["reason"]) == ("True", "OperationLockOverridden")
     assert "openbaocluster/upgrade" in override["message"]
-    assert told_at_restore(site, "back-takes").count("OperationLockOverride") == 1
-    assert "OperationLockOverride" not in told_at_restore(site, "back-waits")
+    assert restore_event_reasons(site, "back-takes").count("OperationLockOverride") == 1
+    assert "OperationLockOverride" not in restore_event_reasons(site, "back-waits")
 
 
 @pytest.mark.parametrize("job_is_kept", [True, False], ids=["job-kept", "job-gone"])
@@ -193,7 +193,7 @@ def test_a_finished_restore_never_runs_again(site: Site, well: bool, job_is_kept
     """Whatever manager finds it, and whether its Job is there still."""
     site.node.decide(site.namespace, "bao", WELL if well else pod_fates.Fails("RestoreRefused"))
     site.add()
-    ask_for_restore(site, "back")
+    request_restore(site, "back")
     with site.managed():
         status = until_phase(site, "back", "Completed" if well else "Failed")
         until_unlocked(site)
@@ -202,7 +202,7 @@ def test_a_finished_restore_never_runs_again(site: Site, well: bool, job_is_kept
         site.delete(f"{JOBS.format(site.namespace)}/{job['metadata']['name']}")
         site.until("the Job to be gone", lambda: not restore_jobs(site))
     with site.managed():
-        site.ask("after")  # whatever happens to the cluster
+        site.trigger_backup("after")  # whatever happens to the cluster
         site.until_settled()
         site.until_at_rest()
     assert status_of_restore(site, "back") == status
@@ -215,7 +215,7 @@ def test_a_manager_that_is_killed_in_mid_restore(site: Site) -> None:
     """The next one follows the same Job to its end."""
     site.node.decide(site.namespace, "bao", pod_fates.Hangs())
     site.add()
-    ask_for_restore(site, "back")
+    request_restore(site, "back")
     with site.managed() as operator:
         site.until("the restore to be under way", lambda: is_under_way(site, "back"))
         operator.kill()
@@ -232,14 +232,14 @@ def test_a_run_that_ends_without_a_word(site: Site) -> None:
     """Nobody knows what the server took: so it is told, and the restore is not tried again."""
     site.node.decide(site.namespace, "bao", pod_fates.SaysNothing())
     site.add()
-    ask_for_restore(site, "back")
+    request_restore(site, "back")
     with telling(site) as hook:
         status = until_phase(site, "back", "Failed")
         until_unlocked(site)
-        site.until("the notification", hook.told)
+        site.until("the notification", hook.notifications)
     (complete,) = [each for each in status["conditions"] if each["type"] == "RestoreComplete"]
     assert (complete["status"], complete["reason"]) == ("Unknown", "RestoreUnknown")
-    assert hook.told() == [("firing", "RestoreFailed", f"{site.namespace}/bao")]
+    assert hook.notifications() == [("firing", "RestoreFailed", f"{site.namespace}/bao")]
     assert len(restore_jobs(site)) == 1
 
 
@@ -247,7 +247,7 @@ def test_a_job_that_is_refused(site: Site) -> None:
     """A quota lets none be made: that is how the restore ends, and the lock is free."""
     forbid_jobs(site.plane, site.namespace)
     site.add()
-    ask_for_restore(site, "back")
+    request_restore(site, "back")
     with site.managed():
         status = until_phase(site, "back", "Failed")
         until_unlocked(site)
@@ -260,12 +260,12 @@ def test_the_same_name_again(site: Site) -> None:
     """A document that is deleted and made again is another restore, and gets another Job."""
     site.node.decide(site.namespace, "bao", WELL)
     site.add()
-    ask_for_restore(site, "back")
+    request_restore(site, "back")
     with site.managed():
         until_phase(site, "back", "Completed")
         (before,) = restore_jobs(site)
         site.delete(path_of_restore(site, "back"))
-        ask_for_restore(site, "back")
+        request_restore(site, "back")
         site.until("another Job", lambda: restore_jobs(site) and restore_jobs(site) != [before])
         until_phase(site, "back", "Completed")
         until_unlocked(site)

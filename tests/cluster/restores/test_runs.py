@@ -10,11 +10,11 @@ import pytest
 from tests.cluster.operator.program import Operator
 from tests.cluster.operator.site import JOBS, Site, of
 from tests.cluster.restores.site import (
-    ask_for_restore,
     path_of_restore,
+    request_restore,
+    restore_event_reasons,
     restore_jobs,
     status_of_restore,
-    told_at_restore,
     until_recorded,
     until_unlocked,
 )
@@ -83,7 +83,7 @@ def test_the_writes_that_begin_a_restore(shared_site: Site, operator: Operator) 
     site, name = shared_site, new_cluster(shared_site)
     site.until_at_rest()
     site.proxy.clear()
-    ask_for_restore(site, name, name)
+    request_restore(site, name, name)
     until_over(site, name)
     until_recorded(site, name)
     begun = []
@@ -95,7 +95,11 @@ def test_the_writes_that_begin_a_restore(shared_site: Site, operator: Operator) 
             break
     assert begun == list(WRITES)
     assert pods_made(site, name) == 1
-    assert told_at_restore(site, name) == ["RestoreValidationStarted", "RestoreStarted", "RestoreCompleted"]
+    assert restore_event_reasons(site, name) == [
+        "RestoreValidationStarted",
+        "RestoreStarted",
+        "RestoreCompleted",
+    ]
     told = operator.metrics().splitlines()
     for metric, value in (("total", 1), ("success_total", 1), ("failure_total", 0), ("unknown_total", 0)):
         assert f'openbao_restore_{metric}{{name="{name}",namespace="{site.namespace}"}} {value:.1f}' in told
@@ -119,7 +123,7 @@ def test_somebody_deletes_the_job(
         site.proxy.before(that(site, write), delete, forward=not killed)
     else:
         site.proxy.after(that(site, write), delete)
-    ask_for_restore(site, name, name)
+    request_restore(site, name, name)
     if killed:
         operator.wait_ended()
         operator.start()
@@ -138,12 +142,12 @@ def test_a_document_that_goes_before_its_job_is_released(shared_site: Site, oper
     """Nobody would ever release it: it is removed, and backups wait for it no more."""
     site, name = shared_site, new_cluster(shared_site)
     site.proxy.before(that(site, "running"), lambda _: site.delete(path_of_restore(site, name)), forward=True)
-    ask_for_restore(site, name, name)
+    request_restore(site, name, name)
     path = path_of_restore(site, name)
     site.until("the document to be gone", lambda: site.plane.request("GET", path).status == 404)
     until_unlocked(site, name)
     site.until("the Job to be gone", lambda: restore_jobs(site, name) == [])
     assert pods_made(site, name) == 0
-    site.ask("please", name)
+    site.trigger_backup("please", name)
     assert site.until_settled(name)["successfulBackups"] == 1
     assert operator.running

@@ -111,7 +111,7 @@ def test_a_webhook_is_signed_as_standard_webhooks():
         == "v1," + b64encode(hmac.digest(key, signed, hashlib.sha256)).decode()
     )
     assert request.target == f"/{SECRET}?a=1"
-    assert hook.told() == [("firing", "BackupFailing", HOSTILE)]
+    assert hook.notifications() == [("firing", "BackupFailing", HOSTILE)]
 
 
 @pytest.mark.parametrize(

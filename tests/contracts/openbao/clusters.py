@@ -344,7 +344,7 @@ class InOpenBao(OverHttp):
         match method:
             case AuthMethod.TOKEN if rights is Rights.BARE:
                 asked = {"policies": ["none"], "no_default_policy": True}
-                answer = self.cluster.ask("PUT", "auth/token/create", asked)
+                answer = self.cluster.call_api("PUT", "auth/token/create", asked)
                 return {"token": answer["auth"]["client_token"]}
             case AuthMethod.TOKEN:
                 return {"token": create_token(self.cluster, policies) if good else "hvs.wrong"}
@@ -366,7 +366,7 @@ class InOpenBao(OverHttp):
         return bao
 
     def tokens(self) -> int:
-        return len(self.cluster.ask("LIST", "auth/token/accessors")["data"]["keys"])
+        return len(self.cluster.call_api("LIST", "auth/token/accessors")["data"]["keys"])
 
     def write(self, value: str) -> None:
         self.cluster.write_secret("value", {"value": value})

@@ -55,7 +55,7 @@ class _Stage(ABC):
         self.changed: list[str] = []
         self.gone: list[str] = []
         self.again()
-        self.uid = self.ask()
+        self.uid = self.request_restore()
 
     @abstractmethod
     async def _connect(self, things: AsyncExitStack) -> KubernetesApi: ...
@@ -106,7 +106,7 @@ class _Stage(ABC):
     def _see(self) -> None:
         self.do(self.clusters.cache.relist(self._api, [self.namespace]))
 
-    def ask(self, name: str = NAME, **spec: object) -> str:
+    def request_restore(self, name: str = NAME, **spec: object) -> str:
         source = {"target": {"bucket": "backups"}, "latest": True}
         body = {
             "apiVersion": "openbao.org/v1alpha1",
@@ -142,7 +142,7 @@ class _Stage(ABC):
         self._end_run(well=well)
         self._see()
 
-    def told(self, uid: str) -> list[RecordEvent]:
+    def recorded_events(self, uid: str) -> list[RecordEvent]:
         events = [each for each in self._items(EVENTS_PATH) if each["involvedObject"].get("uid") == uid]
         return [
             RecordEvent(reason=each["reason"], message=each["message"], warning=each["type"] == "Warning")

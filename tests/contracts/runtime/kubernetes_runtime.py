@@ -58,7 +58,7 @@ def document(namespace: str) -> Json:
 class OnKubernetes:
     """A namespace with one cluster; changes are delivered to the runtime as a watch would."""
 
-    asks_health = False
+    probes_health = False
 
     def __init__(self, plane: ControlPlane, node: StandInNode, namespace: str) -> None:
         self._plane, self._node = plane, node
@@ -102,7 +102,7 @@ class OnKubernetes:
     def change_document(self) -> None:
         self._change({"spec": {"backup": {"schedule": "0 3 * * *"}}})
 
-    def ask(self) -> str:
+    def trigger_backup(self) -> str:
         self._change({"metadata": {"annotations": {TRIGGER_ANNOTATION: "please"}}})
         return "please"
 
@@ -130,7 +130,7 @@ class OnKubernetes:
         conditions = job["status"].get("conditions", ())
         return any(each["type"] in ("Complete", "Failed") for each in conditions)
 
-    def told(self) -> list[RecordEvent]:
+    def recorded_events(self) -> list[RecordEvent]:
         events = [each for each in self._items(EVENTS) if each["involvedObject"].get("uid") == self.uid]
         return [
             RecordEvent(reason=each["reason"], message=each["message"], warning=each["type"] == "Warning")

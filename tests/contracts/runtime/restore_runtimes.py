@@ -52,7 +52,7 @@ class RestoreStage(Protocol):
     def do(self, call: Coroutine[Any, Any, T]) -> T:
         """Call a method of a port."""
 
-    def ask(self, name: str = NAME, **spec: object) -> str:
+    def request_restore(self, name: str = NAME, **spec: object) -> str:
         """Request a restore, or another one, with these fields in `spec`; return its uid."""
 
     def remove_document(self, uid: str) -> None:
@@ -70,7 +70,7 @@ class RestoreStage(Protocol):
     def remove_run(self) -> None:
         """Remove the run `restore-back`, in any state."""
 
-    def told(self, uid: str) -> list[RecordEvent]:
+    def recorded_events(self, uid: str) -> list[RecordEvent]:
         """The events at the restore."""
 
     def again(self) -> None:
@@ -88,12 +88,12 @@ class InMemory:
         self.clusters = MemoryRuntime(clock)
         self.runtime = MemoryRestores(self.clusters, clock)
         self.clusters.put_document(parse_cluster(document({"metadata.name": CLUSTER}), strict=True))
-        self.uid = self.ask()
+        self.uid = self.request_restore()
 
     def do(self, call: Coroutine[Any, Any, T]) -> T:
         return asyncio.run(call)
 
-    def ask(self, name: str = NAME, **spec: object) -> str:
+    def request_restore(self, name: str = NAME, **spec: object) -> str:
         self._asked += 1
         changes = {"metadata.name": name, "metadata.uid": f"u-{self._asked}", "spec.cluster": CLUSTER}
         given = {f"spec.{field}": value for field, value in spec.items()}
@@ -126,7 +126,7 @@ class InMemory:
     def remove_run(self) -> None:
         del self.clusters.restore_runs(self.namespace, CLUSTER)[RUN]
 
-    def told(self, uid: str) -> list[RecordEvent]:
+    def recorded_events(self, uid: str) -> list[RecordEvent]:
         return self.runtime.events(uid)
 
     def again(self) -> None:

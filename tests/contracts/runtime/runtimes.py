@@ -51,7 +51,7 @@ class Stage(Protocol):
         """The cluster's uid in the runtime."""
 
     @property
-    def asks_health(self) -> bool:
+    def probes_health(self) -> bool:
         """Whether the manager asks the server itself."""
 
     def do(self, call: Coroutine[Any, Any, T]) -> T:
@@ -60,7 +60,7 @@ class Stage(Protocol):
     def change_document(self) -> None:
         """Edit the document."""
 
-    def ask(self) -> str:
+    def trigger_backup(self) -> str:
         """Request a manual run; return the request's value."""
 
     def begun(self) -> int:
@@ -72,7 +72,7 @@ class Stage(Protocol):
     def end_task(self, name: str) -> None:
         """The task of this name ends, with its executor's own result."""
 
-    def told(self) -> list[RecordEvent]:
+    def recorded_events(self) -> list[RecordEvent]:
         """What people were told."""
 
     def again(self) -> None:
@@ -82,7 +82,7 @@ class Stage(Protocol):
 class InMemory:
     """The shipped runtime in memory."""
 
-    namespace, uid, asks_health = "default", UID, True
+    namespace, uid, probes_health = "default", UID, True
 
     def __init__(self, site: Site) -> None:
         self._document = parse_cluster(site.document(), strict=True)
@@ -98,8 +98,8 @@ class InMemory:
         spec = replace(self._document.spec, backup=replace(backup, schedule="0 3 * * *"))
         self.runtime.put_document(replace(self._document, spec=spec))
 
-    def ask(self) -> str:
-        self.runtime.ask(UID, "please")
+    def trigger_backup(self) -> str:
+        self.runtime.trigger_backup(UID, "please")
         return "please"
 
     def begun(self) -> int:
@@ -121,7 +121,7 @@ class InMemory:
     def end_task(self, name: str) -> None:
         self.runtime.end(UID, name, proven(datetime.now(UTC)))
 
-    def told(self) -> list[RecordEvent]:
+    def recorded_events(self) -> list[RecordEvent]:
         return self.runtime.events(UID)
 
     def again(self) -> None:
@@ -131,7 +131,7 @@ class InMemory:
 class OnThisMachine:
     """The embedded manager's runtime: runs are processes, which their server holds until a test ends them."""
 
-    namespace, uid, asks_health = "default", UID, True
+    namespace, uid, probes_health = "default", UID, True
 
     def __init__(self, site: Site) -> None:
         self._site = site
@@ -161,8 +161,8 @@ class OnThisMachine:
     def change_document(self) -> None:
         self.runtime.apply_documents([self._site.document(schedule="0 3 * * *")], [])
 
-    def ask(self) -> str:
-        return self._site.ask()
+    def trigger_backup(self) -> str:
+        return self._site.trigger_backup()
 
     def begun(self) -> int:
         wait_until(
@@ -185,7 +185,7 @@ class OnThisMachine:
         self._site.server.rate = 0  # a check reads the beginning of a snapshot
         wait_until("the check's end", lambda: UID in self.runtime.poll(), seconds=20)
 
-    def told(self) -> list[RecordEvent]:
+    def recorded_events(self) -> list[RecordEvent]:
         return self._describe
 
     def again(self) -> None:

@@ -114,7 +114,7 @@ def test_a_wrong_document(stage: RestoreStage) -> None:
     """It is observed with its faults, and still counts as an unfinished restore of its cluster."""
     # An API server refuses most of them, but knows no port from another number.
     source = {"latest": True, "target": {"bucket": "backups", "endpoint": "https://s3.example:99999"}}
-    uid = stage.ask("wrong", source=source)
+    uid = stage.request_restore("wrong", source=source)
     observed = see(stage, uid)
     assert observed.document is None
     assert [problem.path for problem in observed.problems] == ["spec.source.target.endpoint"]
@@ -332,7 +332,7 @@ def test_a_held_run_is_removed(stage: RestoreStage) -> None:
     until_gone(stage, lambda: stage.clusters.delete_run(stage.cluster_uid, DeleteRun(name=RUN)))
     stage.do(stage.runtime.start(stage.uid, START))
     stage.remove_document(stage.uid)
-    uid = stage.ask()
+    uid = stage.request_restore()
     namesake = see(stage, uid).conflicting_run
     assert namesake is not None
     assert (namesake.held, namesake.is_managed) == (True, True)
@@ -373,7 +373,7 @@ def test_the_same_name_again(stage: RestoreStage, *, forgotten: bool) -> None:
     """An earlier document's run is not the new one's; after its end it is removed for the new one."""
     begin(stage)
     stage.remove_document(stage.uid)
-    uid = stage.ask()
+    uid = stage.request_restore()
     assert uid != stage.uid
     observed = see(stage, uid)
     assert observed.run is None
@@ -420,4 +420,4 @@ def test_emit(stage: RestoreStage) -> None:
     second = RecordEvent(reason="RestoreFailed", message="it is over", warning=True)
     for event in (first, second):
         stage.do(stage.runtime.record_event(stage.uid, event))
-    assert stage.told(stage.uid) == [first, second]
+    assert stage.recorded_events(stage.uid) == [first, second]

@@ -89,8 +89,8 @@ def test_unknown(stage: Stage) -> None:
 def test_health(stage: Stage) -> None:
     """If the manager can reach the server, it gets the answer; otherwise asking is a defect."""
     assert see(stage).health is None
-    assert see(stage).can_probe_health is stage.asks_health
-    if stage.asks_health:
+    assert see(stage).can_probe_health is stage.probes_health
+    if stage.probes_health:
         assert stage.do(stage.runtime.probe_health(stage.uid)).ready
     else:
         with pytest.raises(InternalError):
@@ -212,7 +212,7 @@ def test_a_check_beside_a_backup(stage: Stage) -> None:
 
 def test_clear(stage: Stage) -> None:
     """A request is observed until it is cleared; twice is not an error, and another value clears nothing."""
-    value = stage.ask()
+    value = stage.trigger_backup()
     assert see(stage).trigger == value
     stage.do(stage.runtime.clear_trigger(stage.uid, ClearTrigger(value="another")))
     assert see(stage).trigger == value
@@ -227,4 +227,4 @@ def test_emit(stage: Stage) -> None:
     """People are told."""
     event = RecordEvent(reason="BackupStarted", message="it began")
     stage.do(stage.runtime.record_event(stage.uid, event))
-    assert stage.told() == [event]
+    assert stage.recorded_events() == [event]

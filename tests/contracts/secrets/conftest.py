@@ -65,7 +65,7 @@ def servers(request, tmp_path_factory, authority):
             mounts = {kind: [*fill(site, services)] for kind, fill in SCENARIOS.items() if kind in kinds}
             site.back_up()
             for mount in (mount for of_kind in mounts.values() for mount in of_kind):
-                site.ask("DELETE", mount.call)
+                site.call_api("DELETE", mount.call)
             backup = open_snapshot(site.snapshot, Keys(unseal_keys=site.keys))
             throwaways[cluster.binary] = stack.enter_context(backup.browse(server_binary=cluster.binary))
             filled[name] = Filled(

@@ -30,7 +30,7 @@ def fill(site, services):
 
     def creates_users(site):
         asked = time.monotonic()
-        lease = site.ask("GET", f"{ENGINE}creds/app")
+        lease = site.call_api("GET", f"{ENGINE}creds/app")
         # The server reports what is left of the lease once it has stored it, rounded to seconds.
         assert round(3600 - (time.monotonic() - asked)) <= lease["lease_duration"] <= 3600
         assert postgres.admits(lease["data"]["username"], lease["data"]["password"])
@@ -38,7 +38,7 @@ def fill(site, services):
         assert site.status("GET", f"{ENGINE}creds/forbidden") >= 400
 
     def knows_password(site):
-        assert postgres.admits(fixed, site.ask("GET", f"{ENGINE}static-creds/fixed")["data"]["password"])
+        assert postgres.admits(fixed, site.call_api("GET", f"{ENGINE}static-creds/fixed")["data"]["password"])
 
     parts = [
         Part("config/pg", creates_users),

@@ -8,7 +8,7 @@ VALUE = {"password": "hunter2", "port": 5432, "replicas": ["a", "b"]}
 def fill(site, _services):
     """One secret in each."""
     site.enable("kv-1", 1)
-    site.ask("PUT", "kv-1/app/db", VALUE)
+    site.call_api("PUT", "kv-1/app/db", VALUE)
     site.enable("kv-2", 2)
     site.put("app/db", VALUE, {"cas_required": True}, engine="kv-2/")
 
@@ -16,8 +16,10 @@ def fill(site, _services):
         assert site.read("kv-1/app/db") == VALUE
 
     def versioned(site):
-        assert site.ask("GET", "kv-2/data/app/db")["data"]["data"] == VALUE
+        assert site.call_api("GET", "kv-2/data/app/db")["data"]["data"] == VALUE
         assert site.refuses("kv-2/data/app/db", data={"password": "without check-and-set"})
 
     yield Mount("kv-1/", [Part("app/db", unversioned)])
-    yield Mount("kv-2/", [Part("app/db", versioned, lambda site: site.ask("DELETE", "kv-2/metadata/app/db"))])
+    yield Mount(
+        "kv-2/", [Part("app/db", versioned, lambda site: site.call_api("DELETE", "kv-2/metadata/app/db"))]
+    )

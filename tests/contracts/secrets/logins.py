@@ -129,7 +129,7 @@ def fill_cert(site, _services):
     site.put_data(
         f"{method}certs/staff", **TOKEN, certificate=root["certificate"], allowed_common_names="good,stolen"
     )
-    site.ask("DELETE", "sys/mounts/clients")
+    site.call_api("DELETE", "sys/mounts/clients")
 
     def use(site):
         assert [name for name, context in contexts.items() if _logs_in(site, f"{method}login", context)] == [

@@ -69,12 +69,12 @@ def _authority(site, kind, bits):
     def lose_key(site):
         """A server deletes no key that an issuer has."""
         for path in ("issuer/main", "key/key"):
-            site.ask("DELETE", engine + path)
+            site.call_api("DELETE", engine + path)
         site.put_data(f"{engine}issuers/import/cert", pem_bundle=pem)
 
     def set_up_by_hand(site):
         """No API deletes a revocation. With `auto_rebuild`, a new one does not reach the CRL by itself."""
-        site.ask("DELETE", f"sys/mounts/{engine}")
+        site.call_api("DELETE", f"sys/mounts/{engine}")
         enable(site, engine, "pki")
         site.put_data(f"{engine}issuers/import/bundle", pem_bundle=f"{key}\n{pem}")
         site.put_data(f"{engine}config/crl", auto_rebuild=True)
@@ -148,7 +148,7 @@ def _settings(site, engine):
         assert site.read(f"{engine}key/default")["key_name"] == "second-key"
 
     def acme_asks_for_binding(site):
-        directory = site.cluster.leader().ask("GET", f"{engine}acme/directory")
+        directory = site.cluster.leader().call_api("GET", f"{engine}acme/directory")
         assert directory["meta"]["externalAccountRequired"]
 
     urls = {"crl_distribution_points": "{{cluster_path}}/crl", "enable_templating": True}
@@ -202,7 +202,7 @@ def _issue(site, path):
 
 
 def _crl(site, engine, issuer, root):
-    crl = x509.load_pem_x509_crl(site.ask("GET", f"{engine}issuer/{issuer}/crl")["data"]["crl"].encode())
+    crl = x509.load_pem_x509_crl(site.call_api("GET", f"{engine}issuer/{issuer}/crl")["data"]["crl"].encode())
     assert crl.issuer == root.subject
     assert crl.is_signature_valid(root.public_key())
     return crl

@@ -6,15 +6,15 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from tests.servers.secrets.accident import Accident
+from tests.servers.secrets.accident import SecretsSite
 
 
-class Site(Accident):
+class Site(SecretsSite):
     """A server that scenarios fill, or that their backup is restored into."""
 
     def put_data(self, path: str, **body: Any) -> Any:
         """Write as root. Returns the response's data."""
-        return (self.ask("PUT", path, body) or {}).get("data")
+        return (self.call_api("PUT", path, body) or {}).get("data")
 
     def refuses(self, path: str, **body: Any) -> bool:
         """Whether a write as root fails."""
@@ -22,7 +22,7 @@ class Site(Accident):
 
     def offered(self, path: str, field: str) -> dict[str, Any]:
         """The server's own help for a field of a write: its `description`, and perhaps an `enum`."""
-        reply = self.cluster.leader().ask("GET", f"{path}?help=1", token=self.cluster.root_token)
+        reply = self.cluster.leader().call_api("GET", f"{path}?help=1", token=self.cluster.root_token)
         schemas = reply["openapi"]["components"]["schemas"]
         requests = (schema for name, schema in schemas.items() if name.endswith("Request"))
         return next(schema["properties"][field] for schema in requests if field in schema["properties"])
@@ -74,11 +74,11 @@ def setting(
     site: Site, mount: str, path: str, fields: dict[str, Any], other: dict[str, Any], use=None
 ) -> Part:
     """Write a configuration. It is lost by writing `other`. Without a `use`, it can only be read back."""
-    site.ask("PUT", mount + path, fields)
+    site.call_api("PUT", mount + path, fields)
     before = {name: value for name, value in site.read(mount + path).items() if name in other}
     assert before
 
     def read_back(site: Site) -> None:
         assert site.read(mount + path).items() >= before.items()
 
-    return Part(path, use or read_back, lambda site: site.ask("PUT", mount + path, fields | other))
+    return Part(path, use or read_back, lambda site: site.call_api("PUT", mount + path, fields | other))

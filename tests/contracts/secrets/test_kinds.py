@@ -68,7 +68,7 @@ def test_mounts_come_back_whole_and_part_by_part(servers, kind, source, target):
                     with naming(f"{mount.path}{part.path} alone"):
                         route.alone(mount, part)
         finally:
-            route.site.ask("DELETE", mount.call)
+            route.site.call_api("DELETE", mount.call)
 
 
 class Route:
@@ -102,7 +102,7 @@ class Route:
         if part.lose:
             part.lose(self.site)
         else:
-            self.site.ask("DELETE", mount.path + part.path)
+            self.site.call_api("DELETE", mount.path + part.path)
         with pytest.raises((AssertionError, HarnessError)):
             part.use(self.site)
         self._restore(mount.path + part.path, overwrite=part.overwrite)

@@ -75,7 +75,7 @@ def _key(site, name, **context):
 
     def lose(site):
         site.put_data(f"{path}/config", deletion_allowed=True)
-        site.ask("DELETE", path)
+        site.call_api("DELETE", path)
 
     return Part(f"keys/{name}", use, lose)
 
@@ -108,5 +108,5 @@ def _no_upsert(site):
     name = "mistyped"
     if not (refused := site.refuses(f"{ENGINE}encrypt/{name}", plaintext=TEXT)):
         site.put_data(f"{ENGINE}keys/{name}/config", deletion_allowed=True)
-        site.ask("DELETE", f"{ENGINE}keys/{name}")
+        site.call_api("DELETE", f"{ENGINE}keys/{name}")
     assert refused

@@ -109,7 +109,7 @@ def test_all_of_s3(locking: Minio) -> None:
     locking.root.make_lockable(bucket)
     for what, body in (("object-lock", LOCK), ("lifecycle", RULES), ("encryption", ENCRYPTION)):
         digest = base64.b64encode(hashlib.md5(body.encode(), usedforsecurity=False).digest()).decode()
-        locking.root.ask("PUT", f"/{bucket}", {what: ""}, body.encode(), {"content-md5": digest})
+        locking.root.call_api("PUT", f"/{bucket}", {what: ""}, body.encode(), {"content-md5": digest})
     facts = opened(locking, bucket).describe()
     assert facts.versioning is True
     assert facts.lock is True
@@ -229,7 +229,7 @@ def test_google() -> None:
     with Answering() as server:
         server.reply = HttpResponse(200, json.dumps(BUCKET))
         facts = open_vendor("gs", server.url).describe()
-        assert len(server.asked) == 1
+        assert len(server.request_lines) == 1
     assert facts == StoreFacts(
         versioning=True,
         soft_deletes_by_default=True,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from tests.core.documents.samples import document
 from tests.core.reconcile.backup.world import MIDNIGHT
-from tests.harness.age import person
+from tests.harness.age import key_pair
 
 from bao_backup.core.admission.allowlist import Allowlist
 from bao_backup.core.check.installation import evaluate_document
@@ -90,7 +90,7 @@ def test_the_lines_of_a_valid_document(changes, status, expected) -> None:
 
 def test_drills_of_encrypted_backups_need_an_identity(tmp_path) -> None:
     """The manager reads no Secret, so naming one is all that can be checked."""
-    encrypted = READY | {f"{B}.target.encryption": {"recipients": [person(tmp_path / "key").recipient]}}
+    encrypted = READY | {f"{B}.target.encryption": {"recipients": [key_pair(tmp_path / "key").recipient]}}
     drills = {"schedule": "@daily", "server": {"image": "openbao/openbao:2.7.2"}}
     for more, failures in (({}, 1), ({"identitySecretRef": {"name": "identity"}}, 0)):
         cluster = parse_cluster(document(encrypted | {f"{B}.restoreTest": drills | more}), strict=False)

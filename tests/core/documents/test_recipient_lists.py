@@ -5,7 +5,7 @@ from copy import deepcopy
 import pyrage
 import pytest
 from tests.cli.world import World
-from tests.harness.age import person
+from tests.harness.age import key_pair
 
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.encryption import parse_recipients
@@ -17,7 +17,7 @@ def keys(tmp_path_factory):
     """Public keys as their programs print them, a private one, and one of a type that age does not take."""
     folder = tmp_path_factory.mktemp("keys")
     kinds = {"age": "age", "age2": "age", "ssh": "ed25519", "rsa": "rsa", "ecdsa": "ecdsa"}
-    found = {name: person(folder / name, kind).recipient for name, kind in kinds.items()}
+    found = {name: key_pair(folder / name, kind).recipient for name, kind in kinds.items()}
     return found | {"private": (folder / "age").read_text().split()[-1], "cut": found["age2"][:-1]}
 
 

@@ -38,7 +38,7 @@ def cluster(target: dict[str, Any], **backup: Any) -> dict[str, Any]:
     }
 
 
-def asked(document: dict[str, Any], purpose: Purpose = Purpose.BACKUP, **more: Any) -> PolicyRequest:
+def policy_request(document: dict[str, Any], purpose: Purpose = Purpose.BACKUP, **more: Any) -> PolicyRequest:
     """The rights that the document requires. For copies, its target is the second one."""
     if purpose is Purpose.COPY:
         document = _as_second(document)
@@ -65,13 +65,13 @@ PRUNE = {
     "prune": {"schedule": "@daily", "credentialsSecretRef": {"name": "may-delete"}},
 }
 CASES: dict[str, PolicyRequest] = {
-    "aws-role": asked(AWS, issuer=ISSUER),
-    "aws-role-restore": asked(AWS, Purpose.RESTORE, issuer=ISSUER),
-    "aws-role-verify": asked(AWS, Purpose.VERIFY),
-    "aws-pod-identity": asked(
+    "aws-role": policy_request(AWS, issuer=ISSUER),
+    "aws-role-restore": policy_request(AWS, Purpose.RESTORE, issuer=ISSUER),
+    "aws-role-verify": policy_request(AWS, Purpose.VERIFY),
+    "aws-pod-identity": policy_request(
         cluster({"bucket": "backups", "region": "cn-north-1"}, auth={"method": "kubernetes", "role": "r"})
     ),
-    "aws-keys": asked(
+    "aws-keys": policy_request(
         cluster(
             {
                 "bucket": "backups",
@@ -83,14 +83,14 @@ CASES: dict[str, PolicyRequest] = {
             retention={"maxAge": "25h", "maxCount": 7, "minKeep": 3},
         )
     ),
-    "minio-keys": asked(cluster(MINIO | KEYS, auth=secret("userpass"), retention={"keepDaily": 7})),
-    "minio-role": asked(
+    "minio-keys": policy_request(cluster(MINIO | KEYS, auth=secret("userpass"), retention={"keepDaily": 7})),
+    "minio-role": policy_request(
         cluster(
             MINIO | {"roleArn": "arn:minio:iam:::role/abc"},
             retention={"maxAge": "720h", "preUpgrade": {"maxAge": "2160h"}},
         )
     ),
-    "gcs": asked(
+    "gcs": policy_request(
         cluster(
             {
                 "provider": "gcs",
@@ -104,37 +104,41 @@ CASES: dict[str, PolicyRequest] = {
             retention={"maxAge": "720h"},
         )
     ),
-    "azure": asked(
+    "azure": policy_request(
         cluster(
             {"provider": "azure", "bucket": "backups", "azure": {"storageAccount": "acme"}},
             retention={"maxAge": "720h"},
         ),
         issuer=ISSUER,
     ),
-    "aws-prune": asked(AWS, Purpose.PRUNE),
-    "gcs-prune": asked(cluster({"provider": "gcs", "bucket": "backups"}, **PRUNE), Purpose.PRUNE),
-    "azure-prune": asked(
+    "aws-prune": policy_request(AWS, Purpose.PRUNE),
+    "gcs-prune": policy_request(cluster({"provider": "gcs", "bucket": "backups"}, **PRUNE), Purpose.PRUNE),
+    "azure-prune": policy_request(
         cluster(
             {"provider": "azure", "bucket": "backups", "azure": {"storageAccount": "acme"}},
             **PRUNE,
         ),
         Purpose.PRUNE,
     ),
-    "gcs-verify": asked(cluster({"provider": "gcs", "bucket": "backups"}), Purpose.VERIFY),
-    "azure-verify": asked(
+    "gcs-verify": policy_request(cluster({"provider": "gcs", "bucket": "backups"}), Purpose.VERIFY),
+    "azure-verify": policy_request(
         cluster({"provider": "azure", "bucket": "backups", "azure": {"storageAccount": "acme"}}),
         Purpose.VERIFY,
     ),
-    "aws-irsa": asked(
+    "aws-irsa": policy_request(
         cluster(
             {"bucket": "backups", "workloadIdentity": {"serviceAccountAnnotations": {IRSA_ANNOTATION: ROLE}}}
         ),
         issuer=ISSUER,
     ),
-    "aws-locked-prune": asked(cluster({"bucket": "backups", "s3": {"objectLock": True}}), Purpose.PRUNE),
-    "aws-copy": asked(cluster({"bucket": "elsewhere", "pathPrefix": "raft", **KEYS}), Purpose.COPY),
-    "gcs-copy": asked(cluster({"provider": "gcs", "bucket": "elsewhere"}), Purpose.COPY),
-    "folder": asked(cluster({"provider": "file", "path": "/srv/backups"}, tokenSecretRef={"name": "token"})),
+    "aws-locked-prune": policy_request(
+        cluster({"bucket": "backups", "s3": {"objectLock": True}}), Purpose.PRUNE
+    ),
+    "aws-copy": policy_request(cluster({"bucket": "elsewhere", "pathPrefix": "raft", **KEYS}), Purpose.COPY),
+    "gcs-copy": policy_request(cluster({"provider": "gcs", "bucket": "elsewhere"}), Purpose.COPY),
+    "folder": policy_request(
+        cluster({"provider": "file", "path": "/srv/backups"}, tokenSecretRef={"name": "token"})
+    ),
 }
 
 

@@ -17,8 +17,8 @@ from tests.core.policies.cases import (
     FOLDER,
     KEYS,
     MINIO,
-    asked,
     cluster,
+    policy_request,
     script,
     secret,
     sheets,
@@ -61,7 +61,7 @@ def test_a_sheet_is_as_it_was_looked_at() -> None:
 
 def test_users_of_a_directory_get_the_policy() -> None:
     """The directory has their passwords, so none is made."""
-    printed = script(asked(cluster(MINIO | KEYS, auth=secret("ldap"))))
+    printed = script(policy_request(cluster(MINIO | KEYS, auth=secret("ldap"))))
     assert "bao write auth/ldap/config 'url=<LDAP_URL>' 'userdn=<USER_DN>'" in printed
     assert "bao write auth/ldap/users/bao-backup policies=bao-backup" in printed
     assert "urandom" not in printed
@@ -71,7 +71,7 @@ def test_a_restore_has_another_role_for_its_certificate() -> None:
     """Else the commands for restores would give the role of backups the right to restore."""
     auth = {**secret("cert"), "role": "backups"}
     for purpose, granted in ((Purpose.BACKUP, "backups"), (Purpose.RESTORE, "bao-restore")):
-        printed = script(asked(cluster(MINIO | KEYS, auth=auth), purpose))
+        printed = script(policy_request(cluster(MINIO | KEYS, auth=auth), purpose))
         assert f"bao write auth/cert/certs/{granted} 'certificate=@<CA_FILE>'" in printed
 
 
@@ -88,7 +88,7 @@ def test_the_role_for_restores_is_the_one_that_their_jobs_use(login) -> None:
     """Whichever login the backups use."""
     document = cluster(MINIO | KEYS, **login)
     document["spec"]["restore"] = {"jwtAuthRole": "restores"}
-    printed = to_script([openbao.server_bundle(asked(document, Purpose.RESTORE))])
+    printed = to_script([openbao.server_bundle(policy_request(document, Purpose.RESTORE))])
     assert "bao write auth/jwt-operator/role/restores role_type=jwt" in printed
     assert "bound_subject=system:serviceaccount:openbao:prod-restore-serviceaccount" in printed
     assert "Secret" not in printed
@@ -99,7 +99,7 @@ def test_the_role_for_restores_with_the_method_kubernetes(login) -> None:
     """On its own mount, whichever login the backups use."""
     document = cluster(MINIO | KEYS, **login)
     document["spec"]["restore"] = {"kubernetesAuth": {"role": "restores", "mountPath": "ours"}}
-    printed = to_script([openbao.server_bundle(asked(document, Purpose.RESTORE))])
+    printed = to_script([openbao.server_bundle(policy_request(document, Purpose.RESTORE))])
     assert "bao auth enable -path=ours kubernetes" in printed
     assert "bao write auth/ours/role/restores audience=openbao-internal" in printed
     assert "bound_service_account_names=prod-restore-serviceaccount" in printed
@@ -108,7 +108,7 @@ def test_the_role_for_restores_with_the_method_kubernetes(login) -> None:
 @pytest.mark.parametrize("login", LOGINS[:5])
 def test_the_credentials_of_a_restore_stay_out_of_the_secret_of_backups(login) -> None:
     """They can overwrite the cluster."""
-    bundle = openbao.server_bundle(asked(cluster(MINIO | KEYS, **login), Purpose.RESTORE))
+    bundle = openbao.server_bundle(policy_request(cluster(MINIO | KEYS, **login), Purpose.RESTORE))
     advice = " ".join(step.why for step in bundle.steps)
     assert re.search("a separate Secret", advice)
     assert "the run's Secret" not in advice
@@ -152,7 +152,7 @@ def test_copies_may_write_in_the_second_target_and_delete_nothing() -> None:
 )
 def test_what_is_done_with_objects(purpose: Purpose, backup: dict[str, Any], expected: list[str]) -> None:
     """Only pruning deletes; a restore writes its safety backup; verification reads."""
-    found = s3_policy.aws_policy(asked(cluster({"bucket": "b", **KEYS}, **backup), purpose))
+    found = s3_policy.aws_policy(policy_request(cluster({"bucket": "b", **KEYS}, **backup), purpose))
     backups = statements(found)["Backups"]
     assert backups["Action"] == expected
     assert backups["Resource"] == "arn:aws:s3:::b/openbao/prod/*"
@@ -169,7 +169,7 @@ def test_what_is_done_with_objects(purpose: Purpose, backup: dict[str, Any], exp
 )
 def test_beside_a_prune_secret_backups_cannot_delete(target) -> None:
     """The retention is still known, to the notes and to the lifecycle rules."""
-    request = asked(cluster(target, retention={"maxAge": "720h"}, prune=PRUNE))
+    request = policy_request(cluster(target, retention={"maxAge": "720h"}, prune=PRUNE))
     printed = script(request)
     assert not re.search(r"DeleteObject|objects\.delete|blobs/delete|racwdl|Contributor", printed)
     assert "no retention policy" not in printed
@@ -179,7 +179,7 @@ def test_beside_a_prune_secret_backups_cannot_delete(target) -> None:
 def test_beside_a_prune_secret_copies_at_google_delete_only_marks() -> None:
     """Replacing an object would need the permission to delete any."""
     target = {"provider": "gcs", "bucket": "backups"}
-    request = replace(asked(cluster(target, **DROPS, prune=PRUNE)), purpose=Purpose.COPY)
+    request = replace(policy_request(cluster(target, **DROPS, prune=PRUNE)), purpose=Purpose.COPY)
     deleting = [grant for grant in gcs.build_grants(request) if "storage.objects.delete" in grant.permissions]
     assert [(grant.suffix, ".pinned-" in grant.expression) for grant in deleting] == [("delete", True)]
 
@@ -227,7 +227,7 @@ def test_copies_delete_backups_only_if_they_apply_the_retention(more, deletes, f
 
 def test_who_verifies_writes_receipts_and_results_alone() -> None:
     """Never a body, a pin or a mark. It deletes only records of damage."""
-    found = statements(s3_policy.aws_policy(asked(AWS, Purpose.VERIFY)))
+    found = statements(s3_policy.aws_policy(policy_request(AWS, Purpose.VERIFY)))
     assert list(found) == ["Backups", "Receipts", "Holds", "List"]
     snap = "arn:aws:s3:::backups/openbao/prod/*"
     results = [f"{snap}.{kind}-*.json" for kind in ("verified", "damaged", "opened", "drilled")]
@@ -238,7 +238,7 @@ def test_who_verifies_writes_receipts_and_results_alone() -> None:
 
 def test_who_prunes_writes_no_backup() -> None:
     """Only receipts and the probe for the store's clock. The credentials are keys, whatever the role is."""
-    request = asked(AWS, Purpose.PRUNE)
+    request = policy_request(AWS, Purpose.PRUNE)
     found = statements(s3_policy.aws_policy(request))
     assert list(found) == ["Backups", "Receipts", "List"]
     assert found["Receipts"]["Action"] == ["s3:PutObject"]
@@ -254,7 +254,7 @@ def test_who_prunes_writes_no_backup() -> None:
 @pytest.mark.parametrize("purpose", Purpose)
 def test_tags_need_a_right_wherever_something_is_written(purpose: Purpose) -> None:
     """`pin` reads them, too."""
-    tagged = asked(cluster({"bucket": "b", "s3": {"tags": {"a": "b"}}}), purpose)
+    tagged = policy_request(cluster({"bucket": "b", "s3": {"tags": {"a": "b"}}}), purpose)
     actions = [
         action for each in statements(s3_policy.aws_policy(tagged)).values() for action in each["Action"]
     ]
@@ -275,7 +275,7 @@ def test_tags_need_a_right_wherever_something_is_written(purpose: Purpose) -> No
 def test_a_key_of_ones_own(key: str, resource: str, aliases: str | None) -> None:
     """To make data keys and to read parts, through S3 alone; an alias is a condition, as KMS has it."""
     document = cluster({"bucket": "b", "region": "eu-west-1", "s3": {"sse": "aws:kms", "kmsKeyId": key}})
-    found = statements(s3_policy.aws_policy(asked(document)))["Encryption"]
+    found = statements(s3_policy.aws_policy(policy_request(document)))["Encryption"]
     assert found["Action"] == ["kms:GenerateDataKey", "kms:Decrypt"]
     assert found["Resource"] == resource
     assert found["Condition"]["StringLike"] == {"kms:ViaService": "s3.eu-west-1.amazonaws.com"}
@@ -287,7 +287,7 @@ def test_a_key_of_ones_own(key: str, resource: str, aliases: str | None) -> None
 def test_the_service_of_a_key(region, named):
     """Its name ends alike in China. The default region may give way to that of the credentials."""
     document = cluster({"bucket": "b", "region": region, "s3": {"sse": "aws:kms", "kmsKeyId": "1"}})
-    found = statements(s3_policy.aws_policy(asked(document)))["Encryption"]
+    found = statements(s3_policy.aws_policy(policy_request(document)))["Encryption"]
     assert found["Condition"]["StringLike"] == {"kms:ViaService": f"s3.{named}.amazonaws.com"}
 
 
@@ -298,7 +298,7 @@ LOCK = {"objectLock": {"mode": "GOVERNANCE", "days": 3}}
 @pytest.mark.parametrize("purpose", Purpose)
 def test_locks_need_rights_wherever_something_is_written(endpoint: str, purpose: Purpose) -> None:
     """To set locks, and to read the bucket's default; never to bypass them."""
-    locked = asked(cluster({"bucket": "b", "endpoint": endpoint, **LOCK}), purpose)
+    locked = policy_request(cluster({"bucket": "b", "endpoint": endpoint, **LOCK}), purpose)
     found = s3_policy.aws_policy(locked) if not endpoint else s3_policy.minio_policy(locked)
     actions = [each for statement in found["Statement"] for each in statement["Action"]]
     assert {each for each in actions if "Retention" in each} == {
@@ -311,7 +311,7 @@ def test_locks_need_rights_wherever_something_is_written(endpoint: str, purpose:
 def test_a_lock_on_azure_needs_an_action() -> None:
     """That of immutable storage."""
     target = {"provider": "azure", "bucket": "b", "azure": {"storageAccount": "acme"}}
-    assert role_definition(asked(cluster(target | LOCK)))["DataActions"][-1].endswith(
+    assert role_definition(policy_request(cluster(target | LOCK)))["DataActions"][-1].endswith(
         "/immutableStorage/runAsSuperUser/action"
     )
 
@@ -320,7 +320,7 @@ def test_a_lock_on_google_cloud_needs_a_permission() -> None:
     """Also for restores, because of the safety backup; a prune has it for receipts alone."""
     document = cluster({"provider": "gcs", "bucket": "b", **LOCK})
     for purpose in Purpose:
-        request = asked(document, purpose)
+        request = policy_request(document, purpose)
         allowed = gcs.object_permissions(request)
         if purpose in {Purpose.PRUNE, Purpose.VERIFY}:
             assert "storage.objects.setRetention" not in allowed
@@ -330,7 +330,7 @@ def test_a_lock_on_google_cloud_needs_a_permission() -> None:
 
 def test_who_prunes_on_google_cloud_writes_no_backup() -> None:
     """A role of its own allows to create receipts and the probe for the store's clock, by their names."""
-    request = asked(cluster({"provider": "gcs", "bucket": "b"}, **DROPS), Purpose.PRUNE)
+    request = policy_request(cluster({"provider": "gcs", "bucket": "b"}, **DROPS), Purpose.PRUNE)
     _, written = gcs.build_grants(request)
     assert written.permissions == ["storage.objects.create"]
     folder = 'resource.name.startsWith("projects/_/buckets/b/objects/openbao/prod/'
@@ -340,13 +340,13 @@ def test_who_prunes_on_google_cloud_writes_no_backup() -> None:
     )
     files = to_json_value(gcs.gcs_bundle(request))["files"]
     assert files["store-write-condition.json"]["expression"] == written.expression
-    assert len(gcs.build_grants(asked(cluster({"provider": "gcs", "bucket": "b"})))) == 1
+    assert len(gcs.build_grants(policy_request(cluster({"provider": "gcs", "bucket": "b"})))) == 1
 
 
 def test_who_prunes_on_azure_writes_no_backup() -> None:
     """A condition of the assignment limits what is written by its name, however the prefix is written."""
     target = {"provider": "azure", "bucket": "b", "pathPrefix": "it's", "azure": {"storageAccount": "acme"}}
-    request = asked(cluster(target, **DROPS), Purpose.PRUNE)
+    request = policy_request(cluster(target, **DROPS), Purpose.PRUNE)
     blobs = "Microsoft.Storage/storageAccounts/blobServices/containers/blobs"
     assert assignment_condition(request) == (
         f"((!(ActionMatches{{'{blobs}/write'}}) AND !(ActionMatches{{'{blobs}/add/action'}})) OR "
@@ -357,12 +357,14 @@ def test_who_prunes_on_azure_writes_no_backup() -> None:
     sheet = to_json_value(azure_bundle(request))
     assert sheet["files"]["store-condition.txt"] == assignment_condition(request)
     assert "--condition @store-condition.txt" in " ".join(words_of(sheet["commands"][1]))
-    assert "--condition" not in " ".join(to_json_value(azure_bundle(asked(cluster(target))))["commands"])
+    assert "--condition" not in " ".join(
+        to_json_value(azure_bundle(policy_request(cluster(target))))["commands"]
+    )
 
 
 def test_amazons_own_key_needs_no_right() -> None:
     """With sse aws:kms and no kmsKeyId."""
-    found = s3_policy.aws_policy(asked(cluster({"bucket": "b", "s3": {"sse": "aws:kms"}})))
+    found = s3_policy.aws_policy(policy_request(cluster({"bucket": "b", "s3": {"sse": "aws:kms"}})))
     assert "kms" not in json.dumps(found)
 
 
@@ -385,14 +387,14 @@ def test_amazons_own_key_needs_no_right() -> None:
 )
 def test_whose_store_it_is(target: dict[str, str], amazon: bool, partition: str) -> None:
     """Amazon's in each of its partitions, or another that speaks S3."""
-    found = asked(cluster({"bucket": "b", **target}))
+    found = policy_request(cluster({"bucket": "b", **target}))
     assert (s3_policy.is_amazon(found), s3_policy.arn_partition(found)) == (amazon, partition)
 
 
 def test_who_may_take_on_the_role() -> None:
     """The tokens of one ServiceAccount, one issuer and one audience; a restore's comes in addition."""
     issuer = "https://issuer.example/id/1"
-    (trusted,) = s3.web_identity_trust(asked(AWS, issuer=issuer))["Statement"]
+    (trusted,) = s3.web_identity_trust(policy_request(AWS, issuer=issuer))["Statement"]
     assert trusted["Principal"] == {
         "Federated": "arn:aws:iam::123456789012:oidc-provider/issuer.example/id/1"
     }
@@ -400,7 +402,7 @@ def test_who_may_take_on_the_role() -> None:
         "issuer.example/id/1:aud": "sts.amazonaws.com",
         "issuer.example/id/1:sub": "system:serviceaccount:openbao:prod-backup-serviceaccount",
     }
-    (other,) = s3.web_identity_trust(asked(AWS, Purpose.RESTORE, issuer=issuer))["Statement"]
+    (other,) = s3.web_identity_trust(policy_request(AWS, Purpose.RESTORE, issuer=issuer))["Statement"]
     assert other["Condition"]["StringEquals"]["issuer.example/id/1:sub"] == [
         "system:serviceaccount:openbao:prod-backup-serviceaccount",
         "system:serviceaccount:openbao:prod-restore-serviceaccount",
@@ -409,19 +411,19 @@ def test_who_may_take_on_the_role() -> None:
 
 def test_a_role_of_minio_is_for_one_account() -> None:
     """Each statement is; with keys none needs to be."""
-    role = asked(cluster(MINIO | {"roleArn": "arn:minio:iam:::role/abc"}))
+    role = policy_request(cluster(MINIO | {"roleArn": "arn:minio:iam:::role/abc"}))
     subject = {"jwt:sub": "system:serviceaccount:openbao:prod-backup-serviceaccount"}
     found = s3_policy.minio_policy(role)["Statement"]
     assert [each["Condition"]["StringEquals"] for each in found] == [subject] * 4
-    assert "jwt" not in json.dumps(s3_policy.minio_policy(asked(cluster(MINIO | KEYS))))
+    assert "jwt" not in json.dumps(s3_policy.minio_policy(policy_request(cluster(MINIO | KEYS))))
 
 
 def test_the_run_of_another_account_is_named() -> None:
     """By jobTemplate.serviceAccountName; a restore does not have it."""
     document = cluster({"bucket": "b"}, jobTemplate={"serviceAccountName": "mine"})
-    assert asked(document).token_subject == "system:serviceaccount:openbao:mine"
-    assert asked(document, Purpose.RESTORE).account == "prod-restore-serviceaccount"
-    assert asked(document, subject="somebody").token_subject == "somebody"
+    assert policy_request(document).token_subject == "system:serviceaccount:openbao:mine"
+    assert policy_request(document, Purpose.RESTORE).account == "prod-restore-serviceaccount"
+    assert policy_request(document, subject="somebody").token_subject == "somebody"
 
 
 @pytest.mark.parametrize(
@@ -436,7 +438,9 @@ def test_the_run_of_another_account_is_named() -> None:
 def test_what_is_done_on_google_cloud(purpose: Purpose, verbs: list[str]) -> None:
     """For objects; listing is a separate role, because no condition on a name applies to it."""
     document = cluster({"provider": "gcs", "bucket": "b"}, **DROPS)
-    assert gcs.object_permissions(asked(document, purpose)) == [f"storage.objects.{verb}" for verb in verbs]
+    assert gcs.object_permissions(policy_request(document, purpose)) == [
+        f"storage.objects.{verb}" for verb in verbs
+    ]
 
 
 @pytest.mark.parametrize(
@@ -452,7 +456,7 @@ def test_what_is_done_on_google_cloud(purpose: Purpose, verbs: list[str]) -> Non
 def test_what_is_done_on_azure(purpose: Purpose, backup: dict[str, Any], verbs: list[str]) -> None:
     """Rights for blobs, and none for the account."""
     target = {"provider": "azure", "bucket": "b", "azure": {"storageAccount": "acme"}}
-    found = role_definition(asked(cluster(target, **backup), purpose))
+    found = role_definition(policy_request(cluster(target, **backup), purpose))
     assert [each.rpartition("/")[2] for each in found["DataActions"]] == verbs
     assert found["Actions"] == ["Microsoft.Storage/storageAccounts/blobServices/containers/read"]
 
@@ -493,13 +497,13 @@ def test_what_the_server_has_to_allow(
     purpose: Purpose, backup: dict[str, Any], force: bool, expected: dict[str, tuple[str, ...]]
 ) -> None:
     """A backup reads, and only a restore updates; a configured token is not revoked."""
-    found = asked(cluster({"bucket": "b"}, **backup), purpose, force=force)
+    found = policy_request(cluster({"bucket": "b"}, **backup), purpose, force=force)
     assert openbao.acl_rules(found) == expected
 
 
 def test_who_reads_needs_nothing_of_the_server() -> None:
     """The output says so."""
-    sheet = openbao.server_bundle(asked(AWS, Purpose.VERIFY))
+    sheet = openbao.server_bundle(policy_request(AWS, Purpose.VERIFY))
     assert (sheet.steps, len(sheet.notes)) == ((), 1)
 
 
@@ -526,7 +530,7 @@ def test_what_a_rule_can_say_of_the_retention(
 ) -> None:
     """Age, never below the retention, and only for its own class; the rest is explained."""
     backup = {} if retention is None else {"retention": retention}
-    expiries, words = lifecycle.plan_expiries(asked(cluster({"bucket": "b"}, **backup)))
+    expiries, words = lifecycle.plan_expiries(policy_request(cluster({"bucket": "b"}, **backup)))
     assert {each.prefix.removeprefix("openbao/prod/"): each.days for each in expiries} == rules
     assert len(words) == len(unsaid)
     assert all(part in whole for part, whole in zip(unsaid, words, strict=True))
@@ -551,7 +555,7 @@ def test_a_document_without_backups_is_told() -> None:
     document = cluster({"bucket": "b"})
     document["spec"] = {}
     with pytest.raises(DocumentError, match=r"spec\.backup"):
-        asked(document)
+        policy_request(document)
 
 
 def prefixes(text: str) -> bool:
@@ -578,7 +582,7 @@ def literal(pattern: str) -> re.Pattern[str]:
 @given(path_prefixes, st.sampled_from(Purpose))
 def test_a_policy_holds_the_prefix_and_nothing_beside_it(path_prefix: str, purpose: Purpose) -> None:
     """Whatever characters the prefix has, wildcards among them."""
-    found = asked(cluster({"bucket": "b", "pathPrefix": path_prefix}), purpose)
+    found = policy_request(cluster({"bucket": "b", "pathPrefix": path_prefix}), purpose)
     for each in s3_policy.aws_policy(found)["Statement"]:
         if each["Sid"] in {"Backups", "Receipts"}:
             receipts, *probes = [each["Resource"]] if isinstance(each["Resource"], str) else each["Resource"]

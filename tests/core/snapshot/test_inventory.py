@@ -363,20 +363,20 @@ def test_pieces(state: bytes, sizes: list[int]) -> None:
 @pytest.mark.parametrize("seed", range(20))
 def test_records_that_are_alike(seed: int) -> None:
     """The cache of layouts changes no result, also of damaged records. With `on_key`, it is not used."""
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     records = [
-        (prefix + b"k" * chance.choice((1, 2, 90)), encrypted(term, chance.choice((2, 2, 3)), size))
+        (prefix + b"k" * rng.choice((1, 2, 90)), encrypted(term, rng.choice((2, 2, 3)), size))
         for prefix in (MOUNT, b"sys/policy/", b"core/", MOUNT)
-        for term in (1, 1, chance.randrange(2, 9))
-        for size in chance.choices((0, 28, 200), k=12)
+        for term in (1, 1, rng.randrange(2, 9))
+        for size in rng.choices((0, 28, 200), k=12)
     ]
     whole = state_of(records)
     for _ in range(15):
-        state = bytearray(whole[: chance.choice((len(whole), chance.randrange(1, len(whole))))])
-        state[chance.randrange(len(state))] ^= chance.choice((0, 1, 2, 128))
+        state = bytearray(whole[: rng.choice((len(whole), rng.randrange(1, len(whole))))])
+        state[rng.randrange(len(state))] ^= rng.choice((0, 1, 2, 128))
         parsing = InventoryReader(on_key=lambda _key, _size: None)
         parsing.feed(bytes(state))
-        assert read(bytes(state), *chance.choices(range(900), k=20)) == parsing.finish()
+        assert read(bytes(state), *rng.choices(range(900), k=20)) == parsing.finish()
 
 
 def test_more_layouts_than_are_cached() -> None:

@@ -42,9 +42,9 @@ def zlib_accepts(data):
 
 def compare(streams):
     """Read each stream whole, and with small pieces at its beginning and its end. Returns the verdicts."""
-    chance, verdicts = random.Random(1), set()
+    rng, verdicts = random.Random(1), set()
     for number, data in enumerate(streams):
-        small = [chance.randrange(8) for _ in range(12)]
+        small = [rng.randrange(8) for _ in range(12)]
         for sizes in ((), [*small[:6], max(len(data) - sum(small), 0), *small[6:]]):
             try:
                 accepted = bool(prove(data, sizes=sizes))

@@ -128,8 +128,8 @@ def test_only_the_barriers_form_is_encrypted() -> None:
 
 def test_a_value_longer_than_a_piece() -> None:
     """It is digested in pieces, and the next record begins at its end."""
-    chance = random.Random(1).randbytes(3 * MIB)
-    records = {b"a": chance, b"b": b"next"}
+    rng = random.Random(1).randbytes(3 * MIB)
+    records = {b"a": rng, b"b": b"next"}
     expected = [record(key, value) for key, value in records.items()]
     assert list(read_records([archive(records)])) == expected
     assert parse(state_of(records.items()), [1000] * 3000) == expected

@@ -100,7 +100,7 @@ class MemoryRuntime:
         """Remove the document of a cluster."""
         del self._clusters[uid]
 
-    def ask(self, uid: str, value: str) -> None:
+    def trigger_backup(self, uid: str, value: str) -> None:
         """Request a manual run."""
         self._cluster(uid).trigger = value
 

@@ -48,11 +48,11 @@ class Faulty(MemoryRuntime):
         self.unclearable = False
         self.conflicts = 0
         self.saves = 0
-        self.asked: list[str] = []
+        self.requested_uids: list[str] = []
         self.slow: dict[str, asyncio.Event] = {}
 
     async def observe(self, uid: str) -> tuple[Observed, str]:
-        self.asked.append(uid)
+        self.requested_uids.append(uid)
         if uid in self.unobservable:
             raise self.unobservable[uid]
         return await super().observe(uid)
@@ -81,7 +81,7 @@ class Stage:
     def __init__(self, folder: Path) -> None:
         self.clock = SetClock()
         self.runtime = Faulty(self.clock, lambda _: Health(ready=True))
-        self.complaints: list[tuple[str, BaoBackupError]] = []
+        self.reported_errors: list[tuple[str, BaoBackupError]] = []
         self._site = Site(folder, DevelopmentServer(DevelopmentCluster()))
 
     def put(self, name: str, schedule: str = SELDOM) -> str:
@@ -97,7 +97,7 @@ class Stage:
             manager = Manager(
                 partial(reconcile, self.runtime, self.clock),
                 self.clock,
-                lambda uid, error: self.complaints.append((uid, error)),
+                lambda uid, error: self.reported_errors.append((uid, error)),
                 max_sleep=rest,
             )
             manager.set_tracked(uids)

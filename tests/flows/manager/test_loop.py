@@ -26,16 +26,16 @@ def test_others_go_on(stage: Stage) -> None:
     """A cluster that cannot be observed is reported repeatedly, and the others are backed up."""
     bad, good = stage.put("bad"), stage.put("good")
     stage.runtime.unobservable = {bad: InternalError("read", "it is broken")}
-    stage.runtime.ask(good, "please")
+    stage.runtime.trigger_backup(good, "please")
 
     async def play(_: Manager) -> None:
         await until(lambda: stage.runtime.started)
-        await until(lambda: len(stage.complaints) == 1)
+        await until(lambda: len(stage.reported_errors) == 1)
         stage.clock.time += timedelta(seconds=1)
-        await until(lambda: len(stage.complaints) == 2)
+        await until(lambda: len(stage.reported_errors) == 2)
 
     stage.run(play, bad, good)
-    assert {uid for uid, _ in stage.complaints} == {bad}
+    assert {uid for uid, _ in stage.reported_errors} == {bad}
     assert [uid for uid, _ in stage.runtime.started] == [good]
 
 
@@ -45,10 +45,10 @@ def test_surprise(stage: Stage) -> None:
     stage.runtime.unobservable = {uid: RuntimeError("s3cret")}
 
     async def play(_: Manager) -> None:
-        await until(lambda: stage.complaints)
+        await until(lambda: stage.reported_errors)
 
     stage.run(play, uid)
-    _, error = stage.complaints[0]
+    _, error = stage.reported_errors[0]
     assert error.exit_code == 8
     assert "RuntimeError" in error.message
     assert "s3cret" not in error.message
@@ -57,15 +57,15 @@ def test_surprise(stage: Stage) -> None:
 def test_what_cannot_be_tidied_up(stage: Stage) -> None:
     """A request that cannot be cleared does not prevent its run; the failure is reported."""
     uid = stage.put("one")
-    stage.runtime.ask(uid, "now")
+    stage.runtime.trigger_backup(uid, "now")
     stage.runtime.unclearable = True
 
     async def play(_: Manager) -> None:
-        await until(lambda: stage.runtime.started and stage.complaints)
+        await until(lambda: stage.runtime.started and stage.reported_errors)
 
     stage.run(play, uid)
     assert [started for started, _ in stage.runtime.started] == [uid]
-    assert stage.complaints[0][1].reason == "KubernetesDenied"
+    assert stage.reported_errors[0][1].reason == "KubernetesDenied"
 
 
 def test_longer_pauses(stage: Stage) -> None:
@@ -75,16 +75,16 @@ def test_longer_pauses(stage: Stage) -> None:
     pauses = [1, 2, 4, 8, 16, 32, 60, 60]
 
     async def play(manager: Manager) -> None:
-        await until(lambda: len(stage.complaints) == 1)
+        await until(lambda: len(stage.reported_errors) == 1)
         for pause in pauses:
-            before = len(stage.complaints)
+            before = len(stage.reported_errors)
             stage.clock.time += timedelta(seconds=pause - 0.5)
             rounds = manager.iterations + 2
             await until(partial(went_round, manager, rounds))
-            assert len(stage.complaints) == before
+            assert len(stage.reported_errors) == before
             stage.clock.time += timedelta(seconds=0.5)
             await until(partial(went_round, manager, rounds + 3))
-            assert len(stage.complaints) == before + 1
+            assert len(stage.reported_errors) == before + 1
         stage.runtime.unobservable.clear()
         stage.clock.time += timedelta(seconds=60)
         await until(lambda: stage.runtime.status(uid).next_scheduled_backup)
@@ -97,7 +97,7 @@ def test_slow_server(stage: Stage) -> None:
     slow, quick = stage.put("slow"), stage.put("quick")
     stage.runtime.slow = {slow: asyncio.Event()}
     for uid in (slow, quick):
-        stage.runtime.ask(uid, "please")
+        stage.runtime.trigger_backup(uid, "please")
 
     async def play(manager: Manager) -> None:
         await until(lambda: stage.runtime.started)
@@ -116,7 +116,7 @@ def test_conflict(stage: Stage) -> None:
     """If another program wrote the status, nothing is done, and the manager decides again at once."""
     uid = stage.put("bao")
     stage.runtime.conflicts = 3
-    stage.runtime.ask(uid, "please")
+    stage.runtime.trigger_backup(uid, "please")
 
     async def play(_: Manager) -> None:
         while not stage.runtime.started:
@@ -125,7 +125,7 @@ def test_conflict(stage: Stage) -> None:
         assert stage.runtime.saves == 4
 
     stage.run(play, uid)
-    assert stage.complaints == []
+    assert stage.reported_errors == []
 
 
 def test_idle(stage: Stage) -> None:
@@ -135,10 +135,10 @@ def test_idle(stage: Stage) -> None:
     async def play(manager: Manager) -> None:
         await until(lambda: all(stage.runtime.status(uid).next_scheduled_backup for uid in uids))
         await asyncio.sleep(0.1)
-        rounds, saves, asked = manager.iterations, stage.runtime.saves, len(stage.runtime.asked)
+        rounds, saves, asked = manager.iterations, stage.runtime.saves, len(stage.runtime.requested_uids)
         await asyncio.sleep(1.5)
         assert manager.iterations - rounds <= 3
-        assert (stage.runtime.saves, len(stage.runtime.asked)) == (saves, asked)
+        assert (stage.runtime.saves, len(stage.runtime.requested_uids)) == (saves, asked)
 
     stage.run(play, *uids, rest=1.0)
 
@@ -149,9 +149,9 @@ def test_every_five_minutes(stage: Stage) -> None:
 
     async def play(_: Manager) -> None:
         await until(lambda: stage.runtime.status(uid).next_scheduled_backup)
-        asked, saves = len(stage.runtime.asked), stage.runtime.saves
+        asked, saves = len(stage.runtime.requested_uids), stage.runtime.saves
         stage.clock.time += timedelta(minutes=5)
-        await until(lambda: len(stage.runtime.asked) > asked)
+        await until(lambda: len(stage.runtime.requested_uids) > asked)
         assert stage.runtime.saves == saves
 
     stage.run(play, uid)
@@ -190,7 +190,7 @@ def test_removed(stage: Stage) -> None:
         await asyncio.sleep(0.05)
 
     stage.run(play, uid)
-    assert stage.complaints == []
+    assert stage.reported_errors == []
 
 
 def test_ends_while_a_server_is_slow(stage: Stage) -> None:
@@ -198,10 +198,10 @@ def test_ends_while_a_server_is_slow(stage: Stage) -> None:
     before = set(threading.enumerate())  # of other tests
     uid = stage.put("bao")
     stage.runtime.slow = {uid: asyncio.Event()}
-    stage.runtime.ask(uid, "please")
+    stage.runtime.trigger_backup(uid, "please")
 
     async def play(_: Manager) -> None:
-        await until(lambda: stage.runtime.asked)
+        await until(lambda: stage.runtime.requested_uids)
 
     stage.run(play, uid)
     assert stage.runtime.started == []

@@ -25,17 +25,17 @@ def test_looks_are_spread(stage: Stage) -> None:
     bursts = []
 
     async def play(manager: Manager) -> None:
-        await until(lambda: set(stage.runtime.asked) == set(uids))
+        await until(lambda: set(stage.runtime.requested_uids) == set(uids))
         await until(partial(went_round, manager, manager.iterations + 3))
-        stage.runtime.asked.clear()
+        stage.runtime.requested_uids.clear()
         for _ in range(20):
-            seen = len(stage.runtime.asked)
+            seen = len(stage.runtime.requested_uids)
             stage.clock.time += timedelta(seconds=15)
             await until(partial(went_round, manager, manager.iterations + 3))
-            bursts.append(len(stage.runtime.asked) - seen)
+            bursts.append(len(stage.runtime.requested_uids) - seen)
 
     stage.run(play, *uids, rest=0.005)
-    assert set(stage.runtime.asked) == set(uids)
+    assert set(stage.runtime.requested_uids) == set(uids)
     assert max(bursts) <= len(uids) / 4
 
 
@@ -45,7 +45,7 @@ def test_caught_up_when_all_were_looked_at(stage: Stage) -> None:
 
     async def play(manager: Manager) -> None:
         await manager.wait_until_idle(0.05)
-        assert set(stage.runtime.asked) == set(uids)
+        assert set(stage.runtime.requested_uids) == set(uids)
         assert all(stage.runtime.status(uid).next_scheduled_backup for uid in uids)
 
     stage.run(play, *uids)
@@ -55,11 +55,11 @@ def test_caught_up_though_one_hangs(stage: Stage) -> None:
     """An observation that does not end, for example of a hanging server, does not delay the others."""
     uids = [stage.put(f"bao-{number:02}") for number in range(4)]
     stage.runtime.slow = {uids[0]: asyncio.Event()}
-    stage.runtime.ask(uids[0], "please")
+    stage.runtime.trigger_backup(uids[0], "please")
 
     async def play(manager: Manager) -> None:
         await manager.wait_until_idle(0.05)
-        assert set(stage.runtime.asked) == set(uids)
+        assert set(stage.runtime.requested_uids) == set(uids)
         assert not stage.runtime.started
         stage.runtime.slow[uids[0]].set()
         await until(lambda: stage.runtime.started)

@@ -19,18 +19,18 @@ STEPS = 50
 PAUSES = [(SECOND, SECOND), (80 * SECOND, 20 * SECOND), (4 * MINUTE,), *[(WITHIN + MINUTE,)] * 3]
 
 
-def happen(scene, chance):
+def happen(scene, rng):
     """One event. Returns its name. Repairs are likelier than faults, or nothing would ever work."""
-    cluster, roll = chance.choice(scene.clusters), chance.random()
+    cluster, roll = rng.choice(scene.clusters), rng.random()
     broken = [name for name, each in scene.receivers.items() if each.fault]
-    if chance.random() < (0.35 if broken else 0.1):
-        receiver = scene.receivers[name := chance.choice(broken or list(scene.receivers))]
-        receiver.fault = "" if broken else chance.choice(("dead", "mute"))
+    if rng.random() < (0.35 if broken else 0.1):
+        receiver = scene.receivers[name := rng.choice(broken or list(scene.receivers))]
+        receiver.fault = "" if broken else rng.choice(("dead", "mute"))
         receiver.changed = scene.now
         return f"{name} is {receiver.fault or 'back'}"
     if roll < 0.7:
-        repair = cluster.faults and chance.random() < 0.5
-        cluster.switch(fault := chance.choice(sorted(cluster.faults) if repair else FAULTS))
+        repair = cluster.faults and rng.random() < 0.5
+        cluster.switch(fault := rng.choice(sorted(cluster.faults) if repair else FAULTS))
         return f"{cluster.name}: {fault} is {fault in cluster.faults}"
     if roll < 0.76:
         cluster.world.trigger = str(scene.moment)
@@ -38,12 +38,12 @@ def happen(scene, chance):
     if roll < 0.82:
         cluster.lose_status()
         return f"{cluster.name}: the status is lost"
-    return befall_the_manager(scene, chance)
+    return befall_the_manager(scene, rng)
 
 
-def befall_the_manager(scene, chance):
+def befall_the_manager(scene, rng):
     """A crash may lose what an unwritable ledger could not keep, so the two never meet."""
-    fault = min(scene.faults, default="") or chance.choice(("down", "state", "ledger", "before", "after"))
+    fault = min(scene.faults, default="") or rng.choice(("down", "state", "ledger", "before", "after"))
     if fault in {"before", "after"}:
         scene.crash = fault
         return f"a crash {fault} the next write"
@@ -65,12 +65,12 @@ def wait(scene, length, step=MINUTE):
 @pytest.mark.parametrize("seed", SEEDS)
 def test_receivers_believe_what_is_true(seed):
     """The scene checks both rules at every tick. In the end all is repaired, and nothing is believed."""
-    chance, scene = random.Random(seed), Scene()
+    rng, scene = random.Random(seed), Scene()
     for _ in range(STEPS):
-        print(f"{scene.now:%H:%M:%S} {happen(scene, chance)}")
-        wait(scene, *chance.choice(PAUSES))
-        if scene.faults and chance.random() < 0.5:
-            print(f"{scene.now:%H:%M:%S} {befall_the_manager(scene, chance)}")
+        print(f"{scene.now:%H:%M:%S} {happen(scene, rng)}")
+        wait(scene, *rng.choice(PAUSES))
+        if scene.faults and rng.random() < 0.5:
+            print(f"{scene.now:%H:%M:%S} {befall_the_manager(scene, rng)}")
     scene.faults, scene.crash = set(), ""
     for cluster in scene.clusters:
         for fault in sorted(cluster.faults):

@@ -50,10 +50,10 @@ def snapshot(
     keys: int = 1,
 ) -> bytes:
     """A real archive of some kilobytes, another one for each number; `keys` says which keys decrypt it."""
-    chance = random.Random(number)
+    rng = random.Random(number)
 
     def sealed() -> bytes:
-        return b"\0\0\0\1\2" + chance.randbytes(40)
+        return b"\0\0\0\1\2" + rng.randbytes(40)
 
     config = {"type": "shamir", "secret_shares": shares, "secret_threshold": 1}
     records = [(b"logical/x/%d" % each, sealed()) for each in range(padding)]

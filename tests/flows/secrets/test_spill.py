@@ -33,8 +33,8 @@ def unnamed_files() -> set[Path]:
 )
 def test_the_order(held: int) -> None:
     """Equal keys stay in order, also after more were added. Two iterations do not disturb each other."""
-    chance, sorter, spill = random.Random(held), Sorter(AES, held), Spill(AES, held)
-    pairs = [(b"%d" % chance.randrange(300), b"%d" % number) for number in range(1100)]
+    rng, sorter, spill = random.Random(held), Sorter(AES, held), Spill(AES, held)
+    pairs = [(b"%d" % rng.randrange(300), b"%d" % number) for number in range(1100)]
     for number, (key, value) in enumerate(pairs):
         sorter.add(key, value)
         spill.add(value)

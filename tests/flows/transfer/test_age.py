@@ -5,7 +5,7 @@ import threading
 from itertools import repeat
 
 import pytest
-from tests.harness.age import age, person
+from tests.harness.age import age, key_pair
 
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.storage import StorageError
@@ -19,7 +19,7 @@ BLOCK = 64 << 10
 @pytest.fixture(scope="module")
 def anna(tmp_path_factory):
     """One person's keys."""
-    return person(tmp_path_factory.mktemp("age") / "anna", "age")
+    return key_pair(tmp_path_factory.mktemp("age") / "anna", "age")
 
 
 def pieces(data, size):

@@ -6,7 +6,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicNumbers
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from tests.adapters.keys.test_identities import run
-from tests.harness.age import age, person
+from tests.harness.age import age, key_pair
 
 from bao_backup.core.documents.encryption import MAX_RECIPIENTS, parse_recipient
 from bao_backup.core.errors.verification import ArchiveError
@@ -21,7 +21,7 @@ END = b"--- " + b"A" * 43 + b"\n"
 @pytest.fixture
 def anna(tmp_path):
     """A recipient."""
-    return person(tmp_path / "anna", "age")
+    return key_pair(tmp_path / "anna", "age")
 
 
 def rsa_recipient(bits, number=0):

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from tests.cli.world import World
-from tests.harness.age import person
+from tests.harness.age import key_pair
 
 import bao_backup
 from bao_backup.core.catalog.names import Task
@@ -50,7 +50,7 @@ def test_no_snapshot_bypasses_the_writer():
 def people(tmp_path_factory):
     """Two public keys."""
     folder = tmp_path_factory.mktemp("people")
-    return [(person(folder / name).recipient,) for name in ("anna", "ben")]
+    return [(key_pair(folder / name).recipient,) for name in ("anna", "ben")]
 
 
 @pytest.mark.parametrize("task", [None, *Task])

@@ -32,7 +32,7 @@ def trust_issuer(
         "oidc_discovery_ca_pem": ca,
         "bound_issuer": control_plane.issuer,
     }
-    cluster.ask("PUT", f"auth/{mount}/config", trusted)
+    cluster.call_api("PUT", f"auth/{mount}/config", trusted)
     settings = {
         "role_type": "jwt",
         "user_claim": "sub",
@@ -41,7 +41,7 @@ def trust_issuer(
         "token_policies": list(policies),
         "token_ttl": "10m",
     }
-    cluster.ask("PUT", f"auth/{mount}/role/{role}", settings)
+    cluster.call_api("PUT", f"auth/{mount}/role/{role}", settings)
 
 
 def review_tokens(
@@ -65,7 +65,7 @@ def review_tokens(
         "kubernetes_ca_cert": control_plane.ca_file.read_text(encoding="ascii"),
         "token_reviewer_jwt": _reviewer(control_plane),
     }
-    cluster.ask("PUT", f"auth/{mount}/config", config)
+    cluster.call_api("PUT", f"auth/{mount}/config", config)
     settings = {
         "bound_service_account_names": [account],
         "bound_service_account_namespaces": [namespace],
@@ -73,7 +73,7 @@ def review_tokens(
         "token_policies": list(policies),
         "token_ttl": "10m",
     }
-    cluster.ask("PUT", f"auth/{mount}/role/{role}", settings)
+    cluster.call_api("PUT", f"auth/{mount}/role/{role}", settings)
 
 
 def _reviewer(control_plane: ControlPlane) -> str:

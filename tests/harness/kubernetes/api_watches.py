@@ -15,7 +15,7 @@ from tests.harness.kubernetes.api_rules import failure
 
 Event = dict[str, Any]
 #: Seconds after which a silent watch is looked at: has its client gone?
-PATIENCE = 0.1
+POLL_INTERVAL = 0.1
 
 
 @dataclass(eq=False)
@@ -127,7 +127,7 @@ class Watches:
         try:
             while not gone():
                 waiting: set[asyncio.Future[Any]] = {reading, watch.ending}
-                await asyncio.wait(waiting, timeout=PATIENCE, return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.wait(waiting, timeout=POLL_INTERVAL, return_when=asyncio.FIRST_COMPLETED)
                 if watch.ending.done():
                     break
                 if not reading.done():

@@ -37,7 +37,7 @@ class Part(StrEnum):
 
 #: The longest time, in seconds, that tests wait for what Kubernetes does. If its API server was away several
 #: times, its controllers wait 30 s and more before they ask it again.
-PATIENCE = 90.0
+TIMEOUT = 90.0
 #: The names that pods know the API server by, and the first address of its Services.
 SERVICE_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "10.96.0.1")
 

@@ -61,9 +61,9 @@ def _work(cluster: RaftCluster) -> Busy:
 
     teams = [_Team(cluster, "")]
     if cluster.program.is_openbao:
-        cluster.ask("PUT", "sys/namespaces/team", {})
+        cluster.call_api("PUT", "sys/namespaces/team", {})
         teams.append(_Team(cluster, "team/"))
-    cluster.ask("PUT", "sys/mounts/kv", {"type": "kv", "options": {"version": "2"}})
+    cluster.call_api("PUT", "sys/mounts/kv", {"type": "kv", "options": {"version": "2"}})
     for number in range(COUNT):
         wait_for(cluster, "PUT", f"kv/data/app/{number}", {"data": {"password": "p"}})
     for team in teams:
@@ -76,7 +76,7 @@ def _work(cluster: RaftCluster) -> Busy:
     for team in teams:
         team.expire()
     expired = snapshot("expired.snap")
-    cluster.ask("DELETE", "sys/mounts/kv")
+    cluster.call_api("DELETE", "sys/mounts/kv")
     (cluster.folder / "keys").write_text(cluster.unseal_key)
     return Busy(quiet, busy, expired, snapshot("lost.snap"), cluster.folder / "keys")
 
@@ -90,7 +90,7 @@ class _Team:
 
     def put(self, path: str, body: object = None):
         """Write a path of the namespace."""
-        return self._cluster.ask("PUT", self._namespace + path, body or {})
+        return self._cluster.call_api("PUT", self._namespace + path, body or {})
 
     def keys(self, path: str) -> list[str]:
         """List a path of the namespace."""
@@ -135,7 +135,7 @@ class _Team:
         self.put("auth/approle/role/app/secret-id")
         self.put("identity/oidc/key/app/rotate")
         self._tokens.append(self.put("auth/token/create", {"policies": ["default"]})["auth"]["client_token"])
-        self._cluster.ask("PUT", f"{self._namespace}cubbyhole/note", {"a": "b"}, token=self._tokens[-1])
+        self._cluster.call_api("PUT", f"{self._namespace}cubbyhole/note", {"a": "b"}, token=self._tokens[-1])
         wrapped = self._send(
             "sys/wrapping/wrap", {"a": "b"}, {"X-Vault-Token": root, "X-Vault-Wrap-TTL": "1h"}
         )
@@ -164,7 +164,7 @@ class _Team:
             return len(self.keys("pki/certs")) == 1 and not self.keys("pki/certs/revoked")
 
         wait_until("PKI to tidy", is_tidied, seconds=60, every=1)
-        self._cluster.ask("GET", f"{self._namespace}pki/crl/rotate")
+        self._cluster.call_api("GET", f"{self._namespace}pki/crl/rotate")
 
     def _open_acme_account(self) -> None:
         """RFC 8555, section 7.3."""

@@ -120,18 +120,20 @@ class RaftCluster(Running):
         wait_until("the first node", first.health, equals=NOT_INITIALISED, seconds=30, log=first.process.log)
         of = "recovery" if self.unseals_itself else "secret"
         shares = {f"{of}_shares": 1, f"{of}_threshold": 1}
-        keys = first.ask("PUT", "sys/init", shares)
+        keys = first.call_api("PUT", "sys/init", shares)
         self.root_token = keys["root_token"]
         [self.unseal_key] = keys["recovery_keys_base64" if self.unseals_itself else "keys_base64"]
         self.unseal(first)
         self.wait_for_leader()
-        self.ask("PUT", "sys/mounts/secret", {"type": "kv"})
+        self.call_api("PUT", "sys/mounts/secret", {"type": "kv"})
         if rest:
             self._join(rest)
 
     def _join(self, followers: list[RaftNode]) -> None:
         # A follower may vote once it was stable for so long; the default is 10 s.
-        self.ask("PUT", "sys/storage/raft/autopilot/configuration", {"server_stabilization_time": "100ms"})
+        self.call_api(
+            "PUT", "sys/storage/raft/autopilot/configuration", {"server_stabilization_time": "100ms"}
+        )
         # They join now, so that their first try finds a leader: the next try is 2 s later.
         for node in followers:
             node.start()
@@ -247,7 +249,7 @@ class RaftCluster(Running):
 
     def voters(self) -> int:
         """How many nodes vote."""
-        servers = self.ask("GET", "sys/storage/raft/configuration")["data"]["config"]["servers"]
+        servers = self.call_api("GET", "sys/storage/raft/configuration")["data"]["config"]["servers"]
         return sum(server["voter"] for server in servers)
 
     # --- what befalls a node -------------------------------------------------------------------
@@ -267,7 +269,7 @@ class RaftCluster(Running):
         A leader needs its quorum for that: see `seal_all`.
         """
         if node.health() == ACTIVE:
-            node.ask("PUT", "sys/seal", token=self.root_token)
+            node.call_api("PUT", "sys/seal", token=self.root_token)
         else:
             self._restart([node])
 
@@ -312,21 +314,21 @@ class RaftCluster(Running):
 
     def step_down(self) -> None:
         """Make the leader give up."""
-        self.ask("PUT", "sys/step-down")
+        self.call_api("PUT", "sys/step-down")
 
     # --- content -------------------------------------------------------------------------------
 
-    def ask(self, method: str, path: str, body: Any = None, *, token: str | None = None) -> Any:
+    def call_api(self, method: str, path: str, body: Any = None, *, token: str | None = None) -> Any:
         """Send one request to the leader, by default as root; return the answer's JSON.
 
         Raises HarnessError if it fails.
         """
         token = self.root_token if token is None else token
-        return self.leader().ask(method, path, body, token=token)
+        return self.leader().call_api(method, path, body, token=token)
 
     def write_secret(self, name: str, data: dict[str, str]) -> None:
         """Write a secret (engine kv version 1, mounted at `secret/`)."""
-        self.ask("PUT", f"secret/{name}", data)
+        self.call_api("PUT", f"secret/{name}", data)
 
     def read_secret(self, name: str) -> dict[str, str] | None:
         """Read a secret; None if there is none."""
@@ -345,7 +347,7 @@ class RaftCluster(Running):
 
     def policy(self, name: str, rules: str) -> None:
         """Write a policy."""
-        self.ask("PUT", f"sys/policies/acl/{name}", {"policy": rules})
+        self.call_api("PUT", f"sys/policies/acl/{name}", {"policy": rules})
 
     # --- its own command line ------------------------------------------------------------------
 

@@ -36,7 +36,7 @@ SECRETS: Mapping[str, Mapping[str, Any]] = {
 def write_all(cluster: RaftCluster, requests: Mapping[str, Any]) -> None:
     """PUT each body at its path."""
     for path, body in requests.items():
-        cluster.ask("PUT", path, body)
+        cluster.call_api("PUT", path, body)
 
 
 def wait_for(cluster: RaftCluster, method: str, path: str, body: Any = None) -> None:
@@ -72,8 +72,8 @@ def add_kv(cluster: RaftCluster) -> None:
     )
     wait_for(cluster, "PUT", "kv/data/app/db", {"data": SECRETS["kv/app/db"]})
     for name in ("deleted", "destroyed"):
-        cluster.ask("PUT", f"kv/data/{name}", {"data": {"was": name}})
-    cluster.ask("DELETE", "kv/data/deleted")
+        cluster.call_api("PUT", f"kv/data/{name}", {"data": {"was": name}})
+    cluster.call_api("DELETE", "kv/data/deleted")
     write_all(
         cluster,
         {
@@ -113,8 +113,8 @@ def add_engines(cluster: RaftCluster) -> None:
             "rabbitmq/roles/app": {"tags": "management"},
         },
     )
-    issued = cluster.ask("PUT", "pki/issue/web", {"common_name": "revoked.example.test", "ttl": "1h"})
-    cluster.ask("PUT", "pki/revoke", {"serial_number": issued["data"]["serial_number"]})
+    issued = cluster.call_api("PUT", "pki/issue/web", {"common_name": "revoked.example.test", "ttl": "1h"})
+    cluster.call_api("PUT", "pki/revoke", {"serial_number": issued["data"]["serial_number"]})
 
 
 def add_logins(cluster: RaftCluster) -> None:
@@ -149,9 +149,9 @@ def add_logins(cluster: RaftCluster) -> None:
 
 def add_identity(cluster: RaftCluster) -> None:
     """Entities, groups, the OpenID provider, and a second factor."""
-    entity = cluster.ask("PUT", "identity/entity", {"name": "grace"})["data"]["id"]
-    accessor = cluster.ask("GET", "sys/auth")["data"]["userpass/"]["accessor"]
-    method = cluster.ask("PUT", "identity/mfa/method/totp", {"issuer": "example"})["data"]["method_id"]
+    entity = cluster.call_api("PUT", "identity/entity", {"name": "grace"})["data"]["id"]
+    accessor = cluster.call_api("GET", "sys/auth")["data"]["userpass/"]["accessor"]
+    method = cluster.call_api("PUT", "identity/mfa/method/totp", {"issuer": "example"})["data"]["method_id"]
     write_all(
         cluster,
         {
@@ -190,7 +190,9 @@ def add_system(cluster: RaftCluster) -> None:
         },
     )
     if cluster.program.is_openbao:  # Vault's single nodes run without autopilot: see `autopilot_can_hang`
-        cluster.ask("PUT", "sys/storage/raft/autopilot/configuration", {"server_stabilization_time": "5s"})
+        cluster.call_api(
+            "PUT", "sys/storage/raft/autopilot/configuration", {"server_stabilization_time": "5s"}
+        )
 
 
 def add_vault_features(cluster: RaftCluster) -> None:

@@ -22,7 +22,7 @@ _SEAL = 'seal "shamir" {\n  shares = 3\n  threshold = 2\n}'
 
 
 @dataclass(frozen=True)
-class LivedIn:
+class PopulatedSnapshot:
     """A snapshot, and what opens it. Its server is stopped."""
 
     #: As `program` takes it.
@@ -40,11 +40,11 @@ class LivedIn:
 
 
 @pytest.fixture(scope="session")
-def lived_in_of(servers_folder: Path, authority: Authority) -> Callable[[str], LivedIn]:
+def populated_snapshot_of(servers_folder: Path, authority: Authority) -> Callable[[str], PopulatedSnapshot]:
     """Returns the lived-in snapshot of a program by its name. Each is made once."""
-    made: dict[str, LivedIn] = {}
+    made: dict[str, PopulatedSnapshot] = {}
 
-    def give(name: str) -> LivedIn:
+    def give(name: str) -> PopulatedSnapshot:
         if name not in made:
             folder = servers_folder / f"lived-in-{name.replace(' ', '-')}"
             with RaftCluster(folder, program(name), authority=authority, without_token=True) as cluster:
@@ -55,12 +55,14 @@ def lived_in_of(servers_folder: Path, authority: Authority) -> Callable[[str], L
 
 
 @pytest.fixture(params=[OPENBAO, VAULT])
-def lived_in(request: pytest.FixtureRequest, lived_in_of: Callable[[str], LivedIn]) -> LivedIn:
+def populated_snapshot(
+    request: pytest.FixtureRequest, populated_snapshot_of: Callable[[str], PopulatedSnapshot]
+) -> PopulatedSnapshot:
     """The lived-in snapshot of OpenBao, and that of Vault."""
-    return lived_in_of(request.param)
+    return populated_snapshot_of(request.param)
 
 
-def _live_in(cluster: RaftCluster) -> LivedIn:
+def _live_in(cluster: RaftCluster) -> PopulatedSnapshot:
     features.add_kv(cluster)
     features.add_engines(cluster)
     features.add_logins(cluster)
@@ -76,20 +78,22 @@ def _live_in(cluster: RaftCluster) -> LivedIn:
     file.write_text("\n".join(keys))
     cluster.command("operator", "raft", "snapshot", "save", str(snapshot))
     options = ("--unseal-keys", str(file))
-    return LivedIn(cluster.program.name, snapshot, keys, cluster.root_token, options, namespace_options)
+    return PopulatedSnapshot(
+        cluster.program.name, snapshot, keys, cluster.root_token, options, namespace_options
+    )
 
 
 def _add_namespaces(cluster: RaftCluster) -> tuple[str, ...]:
     """An ordinary namespace with a child, and one with its own seal. Returns the options with its keys."""
-    cluster.ask("PUT", "sys/namespaces/team", {})
-    cluster.ask("PUT", "team/sys/namespaces/sub", {})
-    shares = cluster.ask("PUT", "sys/namespaces/tenant", {"seal": _SEAL})["data"]["key_shares"]
+    cluster.call_api("PUT", "sys/namespaces/team", {})
+    cluster.call_api("PUT", "team/sys/namespaces/sub", {})
+    shares = cluster.call_api("PUT", "sys/namespaces/tenant", {"seal": _SEAL})["data"]["key_shares"]
     for share in shares[:2]:
-        cluster.ask("PUT", "sys/namespaces/tenant/unseal", {"key": share})
+        cluster.call_api("PUT", "sys/namespaces/tenant/unseal", {"key": share})
     for name in ("team", "tenant"):
-        cluster.ask("PUT", f"{name}/sys/mounts/secret", {"type": "kv"})
-        cluster.ask("PUT", f"{name}/secret/app", {"namespace": name})
-        cluster.ask("PUT", f"{name}/sys/auth/userpass", {"type": "userpass"})
+        cluster.call_api("PUT", f"{name}/sys/mounts/secret", {"type": "kv"})
+        cluster.call_api("PUT", f"{name}/secret/app", {"namespace": name})
+        cluster.call_api("PUT", f"{name}/sys/auth/userpass", {"type": "userpass"})
     file = cluster.folder / "tenant-keys"
     file.write_text("\n".join(shares))
     return ("--namespace-keys", f"tenant={file}")
@@ -101,8 +105,10 @@ def _rekey_with_backup(cluster: RaftCluster) -> list[str]:
         gpg("--quick-generate-key", "holder@example.test", "rsa2048", "sign,cert,encr", "never")
         public = b64encode(gpg("--export")).decode()
         wanted = {"secret_shares": SHARES, "secret_threshold": THRESHOLD, "pgp_keys": [public] * SHARES}
-        begun = cluster.ask("PUT", "sys/rekey/init", {**wanted, "backup": True})
-        done = cluster.ask("PUT", "sys/rekey/update", {"key": cluster.unseal_key, "nonce": begun["nonce"]})
+        begun = cluster.call_api("PUT", "sys/rekey/init", {**wanted, "backup": True})
+        done = cluster.call_api(
+            "PUT", "sys/rekey/update", {"key": cluster.unseal_key, "nonce": begun["nonce"]}
+        )
         in_hex = [gpg("--decrypt", given=b64decode(key)).decode() for key in done["keys_base64"]]
     return [b64encode(bytes.fromhex(key)).decode() for key in in_hex]
 

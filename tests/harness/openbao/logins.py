@@ -99,8 +99,8 @@ def allow_snapshots(cluster: RaftCluster, policy: str = "snapshot") -> str:
 
 def enable(cluster: RaftCluster, kind: str, mount: str) -> None:
     """Mount an auth method, if nothing is mounted at this path."""
-    if f"{mount}/" not in cluster.ask("GET", "sys/auth")["data"]:
-        cluster.ask("PUT", f"sys/auth/{mount}", {"type": kind})
+    if f"{mount}/" not in cluster.call_api("GET", "sys/auth")["data"]:
+        cluster.call_api("PUT", f"sys/auth/{mount}", {"type": kind})
 
 
 def enable_approle(
@@ -108,11 +108,11 @@ def enable_approle(
 ) -> AppRole:
     """A role of the AppRole method, and a fresh secret id of it."""
     enable(cluster, "approle", mount)
-    cluster.ask(
+    cluster.call_api(
         "PUT", f"auth/{mount}/role/{role}", {"token_policies": list(policies), "token_ttl": TOKEN_TTL}
     )
-    role_id = cluster.ask("GET", f"auth/{mount}/role/{role}/role-id")["data"]["role_id"]
-    secret_id = cluster.ask("PUT", f"auth/{mount}/role/{role}/secret-id")["data"]["secret_id"]
+    role_id = cluster.call_api("GET", f"auth/{mount}/role/{role}/role-id")["data"]["role_id"]
+    secret_id = cluster.call_api("PUT", f"auth/{mount}/role/{role}/secret-id")["data"]["secret_id"]
     return AppRole(role_id, secret_id)
 
 
@@ -133,7 +133,7 @@ def enable_userpass(
         "token_ttl": TOKEN_TTL,
         "token_type": token_type,
     }
-    cluster.ask("PUT", f"auth/{mount}/users/{name}", settings)
+    cluster.call_api("PUT", f"auth/{mount}/users/{name}", settings)
 
 
 def enable_jwt(
@@ -153,7 +153,7 @@ def enable_jwt(
     """
     enable(cluster, "jwt", mount)
     trusted = {"jwt_validation_pubkeys": [issuer.public_key], "bound_issuer": issuer.issuer}
-    cluster.ask("PUT", f"auth/{mount}/config", trusted)
+    cluster.call_api("PUT", f"auth/{mount}/config", trusted)
     settings = {
         "role_type": "jwt",
         "user_claim": "sub",
@@ -162,7 +162,7 @@ def enable_jwt(
         "token_policies": list(policies),
         "token_ttl": TOKEN_TTL,
     }
-    cluster.ask("PUT", f"auth/{mount}/role/{role}", settings)
+    cluster.call_api("PUT", f"auth/{mount}/role/{role}", settings)
 
 
 def create_token(
@@ -170,7 +170,7 @@ def create_token(
 ) -> str:
     """A token with these policies; with `period` it can be renewed for ever."""
     lives = {"period": period} if period else {"ttl": ttl}
-    answer = cluster.ask("PUT", "auth/token/create", {"policies": list(policies), **lives})
+    answer = cluster.call_api("PUT", "auth/token/create", {"policies": list(policies), **lives})
     token: str = answer["auth"]["client_token"]
     return token
 

@@ -168,7 +168,7 @@ class RaftNode:
         answer = self.request("GET", path, token=token)
         return answer.status == 200 and answer.json()["data"] == data
 
-    def ask(self, method: str, path: str, body: Any = None, *, token: str = "") -> Any:
+    def call_api(self, method: str, path: str, body: Any = None, *, token: str = "") -> Any:
         """One request that must succeed; see `content`."""
         return self.content(self.request(method, path, body, token=token), f"{method} {path}")
 

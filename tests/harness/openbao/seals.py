@@ -22,9 +22,9 @@ def static_seal(folder: Path, key_id: str) -> str:
 
 def transit_seal(keeper: RaftCluster, token: str = "") -> str:
     """A seal whose key is in the transit engine of another cluster; `token` is by default root's."""
-    if "transit/" not in keeper.ask("GET", "sys/mounts")["data"]:
-        keeper.ask("PUT", "sys/mounts/transit", {"type": "transit"})
-        keeper.ask("PUT", f"transit/keys/{TRANSIT_KEY}")
+    if "transit/" not in keeper.call_api("GET", "sys/mounts")["data"]:
+        keeper.call_api("PUT", "sys/mounts/transit", {"type": "transit"})
+        keeper.call_api("PUT", f"transit/keys/{TRANSIT_KEY}")
     return _stanza(
         "transit",
         address=keeper.leader().url,

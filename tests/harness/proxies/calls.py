@@ -84,7 +84,7 @@ class CallFault:
     #: Only calls whose path ends so count.
     suffix: str = ""
 
-    def befalls(self, index: int) -> bool:
+    def applies_to(self, index: int) -> bool:
         """Whether it applies to the index-th such call."""
         return index >= self.nth and (self.times is None or index < self.nth + self.times)
 

@@ -31,7 +31,7 @@ class ForwardProxy(Running):
         #: Whether it changes a bit of each large body on its way to the server.
         self.spoils = False
         #: What it was asked for: method, and host with port.
-        self.asked: list[tuple[str, str]] = []
+        self.destinations: list[tuple[str, str]] = []
         site = self
 
         class Handler(BaseHTTPRequestHandler):
@@ -53,7 +53,7 @@ class ForwardProxy(Running):
                 self._forward()
 
             def do_CONNECT(self) -> None:
-                site.asked.append(("CONNECT", self.path))
+                site.destinations.append(("CONNECT", self.path))
                 with socket.create_connection(site._server_address) as beyond:
                     self.send_response(200)
                     self.end_headers()
@@ -62,7 +62,7 @@ class ForwardProxy(Running):
 
             def _forward(self) -> None:
                 parts = urlsplit(self.path)
-                site.asked.append((self.command, parts.netloc))
+                site.destinations.append((self.command, parts.netloc))
                 body = self.rfile.read(int(self.headers.get("Content-Length", "0")))
                 if site.spoils and len(body) > LARGE:
                     body = body[:LARGE] + bytes([body[LARGE] ^ 1]) + body[LARGE + 1 :]

@@ -56,7 +56,7 @@ class Round:
             for fault in self._counts:
                 if fault.call in (None, call) and path.partition("?")[0].endswith(fault.suffix):
                     self._counts[fault] += 1
-                    if befallen is None and fault.befalls(self._counts[fault]):
+                    if befallen is None and fault.applies_to(self._counts[fault]):
                         befallen = fault
             return befallen
 

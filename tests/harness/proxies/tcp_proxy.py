@@ -23,7 +23,7 @@ from tests.harness.running import Running
 #: are in the kernel's buffers, out of reach of whatever befalls the server.
 BUFFER = 64 << 10
 #: Seconds after which a thread that waits looks whether its connection has ended.
-PATIENCE = 0.1
+POLL_INTERVAL = 0.1
 
 
 class Way(StrEnum):
@@ -198,8 +198,8 @@ class TcpProxy(Running):
         pair = _Pair(client, server)
         try:
             server.connect(next(self._targets))
-            client.settimeout(PATIENCE)
-            server.settimeout(PATIENCE)
+            client.settimeout(POLL_INTERVAL)
+            server.settimeout(POLL_INTERVAL)
         except OSError:
             pair.end(reset=True)
             pair.close()
@@ -232,7 +232,7 @@ class TcpProxy(Running):
     def _pass(self, pair: _Pair, sink: socket.socket, way: Way, passed: int, piece: bytes) -> int:
         view = memoryview(piece)
         while view:
-            while not self._flowing.wait(PATIENCE):
+            while not self._flowing.wait(POLL_INTERVAL):
                 pair.check()
             fault = self._due(way, passed)
             if fault and not self._cause(pair, fault):
@@ -275,7 +275,7 @@ class TcpProxy(Running):
                 pair.discarded.add(fault.way)
                 return True
             case ByteFaultKind.STALL:
-                while not released.wait(PATIENCE):
+                while not released.wait(POLL_INTERVAL):
                     pair.check()
                 return True
             case _:

@@ -124,7 +124,7 @@ class Machine(Service):
             return refused("invalid_request", "Bad request.")
         if query.get("client_id", "") != self._client:
             return refused("invalid_request", "Identity not found")
-        seconds = self._lives[min(len(self.asked), len(self._lives)) - 1]
+        seconds = self._lives[min(len(self.requests), len(self._lives)) - 1]
         ends = str(int(time.time()) + seconds)
         given = {"access_token": self._issue(seconds), "expires_on": ends, "resource": self._resource}
         return json_response(200, given if self._header else {**given, "expires_in": str(seconds)})

@@ -59,7 +59,7 @@ class Blobs:
         url += f"?{urlencode(query)}" if query else ""
         return client.request(method, url, body=body, headers=sent, context=self.context)
 
-    def ask(
+    def call_api(
         self,
         method: str,
         path: str,
@@ -75,15 +75,15 @@ class Blobs:
 
     def make_container(self, container: str) -> None:
         """Create a container."""
-        self.ask("PUT", f"/{container}", {"restype": "container"})
+        self.call_api("PUT", f"/{container}", {"restype": "container"})
 
     def remove_container(self, container: str) -> None:
         """Remove a container and all that is in it."""
-        self.ask("DELETE", f"/{container}", {"restype": "container"})
+        self.call_api("DELETE", f"/{container}", {"restype": "container"})
 
     def put(self, container: str, key: str, body: bytes) -> None:
         """Write a blob."""
-        self.ask("PUT", f"/{container}/{key}", body=body, headers={"x-ms-blob-type": "BlockBlob"})
+        self.call_api("PUT", f"/{container}/{key}", body=body, headers={"x-ms-blob-type": "BlockBlob"})
 
     def put_empty(self, container: str, keys: Sequence[str]) -> None:
         """Write many empty blobs, over few persistent connections."""
@@ -106,7 +106,7 @@ class Blobs:
 
     def get(self, container: str, key: str) -> bytes:
         """Read a blob."""
-        return self.ask("GET", f"/{container}/{key}").body
+        return self.call_api("GET", f"/{container}/{key}").body
 
     def keys_in(self, container: str, *, unfinished: bool = False) -> list[str]:
         """The names of all blobs; with `unfinished` also of those that only have uncommitted blocks."""
@@ -115,7 +115,7 @@ class Blobs:
         if unfinished:
             query["include"] = "uncommittedblobs"
         while True:
-            page = ET.fromstring(self.ask("GET", f"/{container}", query).body)
+            page = ET.fromstring(self.call_api("GET", f"/{container}", query).body)
             found += [each.findtext("Name", "") for each in page.iter("Blob")]
             query["marker"] = page.findtext("NextMarker", "")
             if not query["marker"]:

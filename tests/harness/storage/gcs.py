@@ -45,7 +45,7 @@ class FakeGcs(Running):
         except HarnessError:
             return False
 
-    def ask(self, method: str, path: str, body: bytes = b"") -> client.Answer:
+    def call_api(self, method: str, path: str, body: bytes = b"") -> client.Answer:
         """One request; raises HarnessError unless it succeeds."""
         headers = {"Content-Type": "application/json"}
         answer = client.request(method, self.url + path, body=body, headers=headers)
@@ -55,33 +55,33 @@ class FakeGcs(Running):
 
     def make_bucket(self, bucket: str) -> None:
         """Create a bucket."""
-        self.ask("POST", "/storage/v1/b?project=test", json.dumps({"name": bucket}).encode())
+        self.call_api("POST", "/storage/v1/b?project=test", json.dumps({"name": bucket}).encode())
 
     def remove_bucket(self, bucket: str) -> None:
         """Remove a bucket and all that is in it."""
         self.empty_bucket(bucket)
-        self.ask("DELETE", f"/storage/v1/b/{bucket}")
+        self.call_api("DELETE", f"/storage/v1/b/{bucket}")
 
     def empty_bucket(self, bucket: str) -> None:
         """Remove all that is in a bucket."""
         for key in self.keys_in(bucket):
-            self.ask("DELETE", f"/storage/v1/b/{bucket}/o/{quote(key, safe='')}")
+            self.call_api("DELETE", f"/storage/v1/b/{bucket}/o/{quote(key, safe='')}")
 
     def put(self, bucket: str, key: str, body: bytes) -> None:
         """Write an object."""
         query = urlencode({"uploadType": "media", "name": key})
-        self.ask("POST", f"/upload/storage/v1/b/{bucket}/o?{query}", body)
+        self.call_api("POST", f"/upload/storage/v1/b/{bucket}/o?{query}", body)
 
     def get(self, bucket: str, key: str) -> bytes:
         """Read an object."""
-        return self.ask("GET", f"/storage/v1/b/{bucket}/o/{quote(key, safe='')}?alt=media").body
+        return self.call_api("GET", f"/storage/v1/b/{bucket}/o/{quote(key, safe='')}?alt=media").body
 
     def keys_in(self, bucket: str) -> list[str]:
         """The names of all objects."""
         found: list[str] = []
         query: dict[str, str] = {}
         while True:
-            page: dict[str, Any] = self.ask("GET", f"/storage/v1/b/{bucket}/o?{urlencode(query)}").json()
+            page: dict[str, Any] = self.call_api("GET", f"/storage/v1/b/{bucket}/o?{urlencode(query)}").json()
             found += [each["name"] for each in page.get("items", [])]
             if not page.get("nextPageToken"):
                 return found

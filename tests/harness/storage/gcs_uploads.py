@@ -22,7 +22,7 @@ QUANTUM = 256 * 1024
 _EXTENT = re.compile(r"bytes (?:(\d+)-(\d+)|\*)/(\d+|\*)")
 
 
-class Befalls(StrEnum):
+class UploadFault(StrEnum):
     """What happens to a request with bytes of an object."""
 
     NOTHING = "nothing"
@@ -56,13 +56,13 @@ class Upload:
 class ResumableService(HttpServer):
     """The service; it only supports uploads, and `head` of an object by the XML API."""
 
-    def __init__(self, *befalls: Befalls, context: ssl.SSLContext | None = None) -> None:
+    def __init__(self, *befalls: UploadFault, context: ssl.SSLContext | None = None) -> None:
         """`befalls`: one fault for each request with bytes, in order; then there are no more."""
-        self.befalls = list(befalls)
+        self.faults = list(befalls)
         self.uploads: dict[str, Upload] = {}
         self.objects: dict[str, bytes] = {}
         #: What was said of each object, and the query of its upload.
-        self.said: dict[str, dict[str, Any]] = {}
+        self.object_metadata: dict[str, dict[str, Any]] = {}
         self.queries: dict[str, dict[str, list[str]]] = {}
         #: What it keeps of what is said of an object: all, or nothing.
         self.heeds = True
@@ -72,7 +72,7 @@ class ResumableService(HttpServer):
         self.there = "7"
         self.aborted: list[str] = []
         self.deleted: list[str] = []
-        self.asked: list[str] = []
+        self.request_summaries: list[str] = []
         #: The values of the header Authorization.
         self.shown: set[str] = set()
         #: The types of the bytes of parts.
@@ -82,7 +82,7 @@ class ResumableService(HttpServer):
     def _reply(self, request: HttpRequest) -> HttpResponse:
         extent = request.headers.get("content-range", "")
         self.shown.add(request.headers.get("authorization", ""))
-        self.asked.append(f"{request.method} {extent}".strip())
+        self.request_summaries.append(f"{request.method} {extent}".strip())
         if request.method == "PUT":
             self.types.add(request.headers.get("content-type", ""))
         answer = {"POST": self.begin, "PUT": self.put, "DELETE": self.abort, "HEAD": self.head}[
@@ -146,18 +146,18 @@ class ResumableService(HttpServer):
         return 200, headers, ""
 
     def _take(self, path: str, upload: Upload, body: bytes, total: str) -> tuple[int, dict[str, str], str]:
-        befalls = self.befalls.pop(0) if self.befalls else Befalls.NOTHING
+        befalls = self.faults.pop(0) if self.faults else UploadFault.NOTHING
         match befalls:
-            case Befalls.BUSY:
+            case UploadFault.BUSY:
                 return 503, {}, '{"error": {"errors": [{"reason": "backendError"}]}}'
-            case Befalls.FORGETS:
+            case UploadFault.FORGETS:
                 del self.uploads[_session(path)]
                 return 410, {}, ""
-            case Befalls.STANDS_STILL:
+            case UploadFault.STANDS_STILL:
                 return self._progress_of(upload)
-            case Befalls.TAKES_LITTLE:
+            case UploadFault.TAKES_LITTLE:
                 body = body[:QUANTUM]
-            case Befalls.CUTS:
+            case UploadFault.CUTS:
                 body = body[: 2 * QUANTUM]
         upload.kept += body
         if total != "*" and len(upload.kept) == int(total):
@@ -165,7 +165,7 @@ class ResumableService(HttpServer):
             if self.spoils:
                 upload.kept[0] ^= 1
             self._keep(upload)
-        if befalls in (Befalls.LOSES_ANSWER, Befalls.CUTS):
+        if befalls in (UploadFault.LOSES_ANSWER, UploadFault.CUTS):
             raise ConnectionAbortedError
         return self._progress_of(upload)
 
@@ -188,7 +188,7 @@ class ResumableService(HttpServer):
 
     def _keep(self, upload: Upload) -> None:
         self.objects[upload.name] = bytes(upload.kept)
-        self.said[upload.name] = upload.about
+        self.object_metadata[upload.name] = upload.about
         self.queries[upload.name] = upload.query
 
     def _described(self, upload: Upload) -> str:

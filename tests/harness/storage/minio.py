@@ -160,15 +160,15 @@ class Minio(Running):
         resources = [f"arn:aws:s3:::{bucket}{rest}" for bucket in buckets for rest in ("", "/*")]
         statement = {"Effect": "Allow", "Action": list(actions), "Resource": resources}
         policy = json.dumps({"Version": "2012-10-17", "Statement": [statement]}).encode()
-        self.root.ask("PUT", f"{ADMIN}/add-canned-policy", {"name": name}, policy)
+        self.root.call_api("PUT", f"{ADMIN}/add-canned-policy", {"name": name}, policy)
 
     def add_user(self, name: str, secret: str, actions: Sequence[str], buckets: Sequence[str]) -> S3:
         """A user with a policy of the same name: see `add_policy`."""
         self.add_policy(name, actions, buckets)
         user = json.dumps({"secretKey": secret, "status": "enabled"}).encode()
-        self.root.ask("PUT", f"{ADMIN}/add-user", {"accessKey": name}, _sealed(ROOT.secret_key, user))
+        self.root.call_api("PUT", f"{ADMIN}/add-user", {"accessKey": name}, _sealed(ROOT.secret_key, user))
         query = {"policyName": name, "userOrGroup": name, "isGroup": "false"}
-        self.root.ask("PUT", f"{ADMIN}/set-user-or-group-policy", query)
+        self.root.call_api("PUT", f"{ADMIN}/set-user-or-group-policy", query)
         return S3(self.url, Keys(name, secret), self._context)
 
     def copy_on_disk(self, bucket: str, key: str, keys: Iterable[str]) -> None:
@@ -189,7 +189,7 @@ class Minio(Running):
 
     def remove_user(self, name: str) -> None:
         """Its keys are invalid from now on."""
-        self.root.ask("DELETE", f"{ADMIN}/remove-user", {"accessKey": name})
+        self.root.call_api("DELETE", f"{ADMIN}/remove-user", {"accessKey": name})
 
 
 def _place(authority: Authority, folder: Path, hosts: tuple[str, ...]) -> None:

@@ -68,7 +68,7 @@ class S3:
         url = self.url + target + (f"?{arguments}" if arguments else "")
         return client.request(method, url, body=body, headers=signed, context=self.context)
 
-    def ask(
+    def call_api(
         self,
         method: str,
         path: str,
@@ -86,31 +86,31 @@ class S3:
 
     def make_bucket(self, bucket: str) -> None:
         """Create a bucket."""
-        self.ask("PUT", f"/{bucket}")
+        self.call_api("PUT", f"/{bucket}")
 
     def make_lockable(self, bucket: str) -> None:
         """Create a bucket whose objects may be locked; it also keeps old versions."""
-        self.ask("PUT", f"/{bucket}", headers={"x-amz-bucket-object-lock-enabled": "true"})
+        self.call_api("PUT", f"/{bucket}", headers={"x-amz-bucket-object-lock-enabled": "true"})
 
     def make_versioned(self, bucket: str) -> None:
         """Keep old versions of the bucket's objects from now on."""
         body = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
-        self.ask("PUT", f"/{bucket}", {"versioning": ""}, body.encode())
+        self.call_api("PUT", f"/{bucket}", {"versioning": ""}, body.encode())
 
     def put(self, bucket: str, key: str, body: bytes) -> None:
         """Write an object."""
-        self.ask("PUT", f"/{bucket}/{key}", body=body)
+        self.call_api("PUT", f"/{bucket}/{key}", body=body)
 
     def get(self, bucket: str, key: str) -> bytes:
         """Read an object."""
-        return self.ask("GET", f"/{bucket}/{key}").body
+        return self.call_api("GET", f"/{bucket}/{key}").body
 
     def keys_in(self, bucket: str, prefix: str = "") -> list[str]:
         """The keys of all objects with this `prefix`."""
         found: list[str] = []
         query = {"list-type": "2", "prefix": prefix}
         while True:
-            page = _xml(self.ask("GET", f"/{bucket}", query))
+            page = _xml(self.call_api("GET", f"/{bucket}", query))
             found += [each.text or "" for each in page.findall("s3:Contents/s3:Key", NAMESPACE)]
             token = page.findtext("s3:NextContinuationToken", None, NAMESPACE)
             if token is None:
@@ -119,7 +119,7 @@ class S3:
 
     def uploads(self, bucket: str, prefix: str = "") -> list[Upload]:
         """Unfinished uploads. MinIO lists them only for the prefix "" and for an exact key."""
-        page = _xml(self.ask("GET", f"/{bucket}", {"uploads": "", "prefix": prefix}))
+        page = _xml(self.call_api("GET", f"/{bucket}", {"uploads": "", "prefix": prefix}))
         return [
             Upload(each.findtext("s3:Key", "", NAMESPACE), each.findtext("s3:UploadId", "", NAMESPACE))
             for each in page.findall("s3:Upload", NAMESPACE)
@@ -127,24 +127,24 @@ class S3:
 
     def begin_upload(self, bucket: str, key: str) -> Upload:
         """Begin a multipart upload and leave it, as a killed program does."""
-        page = _xml(self.ask("POST", f"/{bucket}/{key}", {"uploads": ""}))
+        page = _xml(self.call_api("POST", f"/{bucket}/{key}", {"uploads": ""}))
         return Upload(key, page.findtext("s3:UploadId", "", NAMESPACE))
 
     def empty(self, bucket: str) -> None:
         """Remove every object, version and unfinished upload of a bucket."""
         for upload in self.uploads(bucket):
-            self.ask("DELETE", f"/{bucket}/{upload.key}", {"uploadId": upload.upload_id})
+            self.call_api("DELETE", f"/{bucket}/{upload.key}", {"uploadId": upload.upload_id})
         while versions := self._versions(bucket):
             for key, version in versions:
-                self.ask("DELETE", f"/{bucket}/{key}", {"versionId": version})
+                self.call_api("DELETE", f"/{bucket}/{key}", {"versionId": version})
 
     def remove_bucket(self, bucket: str) -> None:
         """Remove a bucket and all that is in it."""
         self.empty(bucket)
-        self.ask("DELETE", f"/{bucket}")
+        self.call_api("DELETE", f"/{bucket}")
 
     def _versions(self, bucket: str) -> list[tuple[str, str]]:
-        page = _xml(self.ask("GET", f"/{bucket}", {"versions": ""}))
+        page = _xml(self.call_api("GET", f"/{bucket}", {"versions": ""}))
         every = page.findall("s3:Version", NAMESPACE) + page.findall("s3:DeleteMarker", NAMESPACE)
         return [
             (each.findtext("s3:Key", "", NAMESPACE), each.findtext("s3:VersionId", "", NAMESPACE))

@@ -15,7 +15,7 @@ from tests.harness.storage.azurite import ACCOUNT, KEY, Azurite
 from tests.harness.storage.gcs import FakeGcs
 from tests.harness.storage.gcs_identities import AccountKey
 from tests.servers.places import Place, assert_backup, assert_failed, assert_untouched
-from tests.servers.program import PART, Site, Witness
+from tests.servers.program import PART, LeakChecker, Site
 
 pytestmark = pytest.mark.servers
 
@@ -106,12 +106,12 @@ Cloud = AzurePlace | GooglePlace
 
 
 @pytest.fixture(params=["azure", "gcs"])
-def cloud(request: pytest.FixtureRequest, witness: Witness) -> Iterator[Cloud]:
+def cloud(request: pytest.FixtureRequest, leak_checker: LeakChecker) -> Iterator[Cloud]:
     """Each cloud in turn; the witness reads the receipts that are left in it."""
     place: Cloud = request.getfixturevalue(request.param)
     yield place
     for key in (key for key in place.visible() if key.endswith(".json")):
-        witness.saw(key, place.read(key))
+        leak_checker.saw(key, place.read(key))
 
 
 def backed_up(site: Site, place: Place) -> str:

@@ -3,14 +3,14 @@
 import shutil
 
 import pytest
-from tests.harness.age import person
+from tests.harness.age import key_pair
 
 pytestmark = [pytest.mark.servers, pytest.mark.smoke]
 
 
 def test_a_secret_comes_back_from_the_encrypted_copy(openbao, site, in_folder, in_bucket, tmp_path):
     """Without the identity, the same command is refused and writes nothing."""
-    owner = person(tmp_path / "identity.txt")
+    owner = key_pair(tmp_path / "identity.txt")
     offsite = in_bucket.target(site, encryption={"recipients": [owner.recipient]})
     secondaries = [{"name": "offsite", "target": offsite}]
     site.describe("prod", openbao, in_folder.target(site), secondaryTargets=secondaries)
@@ -22,7 +22,7 @@ def test_a_secret_comes_back_from_the_encrypted_copy(openbao, site, in_folder, i
     assert in_bucket.read(copy).startswith(b"age-encryption.org/v1\n")
 
     shutil.rmtree(in_folder.path / "default")
-    openbao.ask("DELETE", "secret/copied")
+    openbao.call_api("DELETE", "secret/copied")
     keys, token = tmp_path / "keys", tmp_path / "token"
     keys.write_text(openbao.unseal_key)
     token.write_text(openbao.root_token)

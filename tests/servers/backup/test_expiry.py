@@ -39,7 +39,7 @@ def warned(ended):
 
 def by_token(site, cluster, in_bucket, schedule="@daily", path="auth/token/create", **asked):
     """Describe a cluster with a token of these properties."""
-    created = cluster.ask("PUT", path, {"policies": [allow_snapshots(cluster)], **asked})
+    created = cluster.call_api("PUT", path, {"policies": [allow_snapshots(cluster)], **asked})
     secret = site.secret("short", token=created["auth"]["client_token"])
     auth = {"method": "token", "secretRef": {"name": secret}}
     site.describe("prod", cluster, in_bucket.target(site), auth=auth, schedule=schedule)
@@ -78,7 +78,7 @@ def test_the_end_of_a_token(site, openbao, in_bucket, asked, hours, warns):
 def test_a_token_of_a_token_role(site, openbao, in_bucket, role, periodic):
     """A lookup does not show the role's period. A token without one is never extended."""
     name = uuid4().hex
-    openbao.ask("POST", f"auth/token/roles/{name}", {"orphan": True, **role})
+    openbao.call_api("POST", f"auth/token/roles/{name}", {"orphan": True, **role})
     token = by_token(site, openbao, in_bucket, path=f"auth/token/create/{name}", ttl="72h")
 
     def end():
@@ -94,18 +94,18 @@ def test_a_token_of_a_token_role(site, openbao, in_bucket, role, periodic):
 
 def look_up(cluster, token):
     """What the server knows of a token."""
-    return cluster.ask("POST", "auth/token/lookup", {"token": token})["data"]
+    return cluster.call_api("POST", "auth/token/lookup", {"token": token})["data"]
 
 
 def test_a_long_token_survives_a_lowered_max_lease_ttl(site, openbao, in_bucket):
     """A renewal would cut it to the new limit."""
     name = uuid4().hex
-    openbao.ask("POST", f"auth/token/roles/{name}", {"orphan": True})
-    openbao.ask("POST", "sys/auth/token/tune", {"max_lease_ttl": "8760h"})
+    openbao.call_api("POST", f"auth/token/roles/{name}", {"orphan": True})
+    openbao.call_api("POST", "sys/auth/token/tune", {"max_lease_ttl": "8760h"})
     try:
         token = by_token(site, openbao, in_bucket, path=f"auth/token/create/{name}", ttl="8000h")
     finally:
-        openbao.ask("POST", "sys/auth/token/tune", {"max_lease_ttl": "system"})
+        openbao.call_api("POST", "sys/auth/token/tune", {"max_lease_ttl": "system"})
     site.backup("prod")
     assert look_up(openbao, token)["ttl"] > 7999 * HOUR
 
@@ -113,7 +113,7 @@ def test_a_long_token_survives_a_lowered_max_lease_ttl(site, openbao, in_bucket)
 def test_finding_a_period_spends_no_use_of_a_token(site, openbao, in_bucket):
     """The snapshot takes one use, and the lookup another."""
     name = uuid4().hex
-    openbao.ask("POST", f"auth/token/roles/{name}", {"token_num_uses": 10})
+    openbao.call_api("POST", f"auth/token/roles/{name}", {"token_num_uses": 10})
     token = by_token(site, openbao, in_bucket, path=f"auth/token/create/{name}", ttl="72h")
     site.backup("prod")
     assert look_up(openbao, token)["num_uses"] == 8
@@ -122,9 +122,9 @@ def test_finding_a_period_spends_no_use_of_a_token(site, openbao, in_bucket):
 def test_a_token_is_still_renewed_after_its_roles_period_was_lowered(site, openbao, in_bucket):
     """The first renewal shortens it, so it depends on the next ones."""
     name = uuid4().hex
-    openbao.ask("POST", f"auth/token/roles/{name}", {"token_period": "720h"})
+    openbao.call_api("POST", f"auth/token/roles/{name}", {"token_period": "720h"})
     token = by_token(site, openbao, in_bucket, path=f"auth/token/create/{name}")
-    openbao.ask("POST", f"auth/token/roles/{name}", {"token_period": "72h"})
+    openbao.call_api("POST", f"auth/token/roles/{name}", {"token_period": "72h"})
     ends = []
     for _ in range(2):
         site.backup("prod")
@@ -140,8 +140,8 @@ def test_a_runs_own_renewal_does_not_hide_a_tokens_limit(site, openbao, in_bucke
         "token_period": "72h",
         "token_explicit_max_ttl": "200h",
     }
-    openbao.ask("POST", f"sys/auth/{name}", {"type": "userpass"})
-    openbao.ask("POST", f"auth/{name}/users/me", {"password": name, **user})
+    openbao.call_api("POST", f"sys/auth/{name}", {"type": "userpass"})
+    openbao.call_api("POST", f"auth/{name}/users/me", {"password": name, **user})
     by_token(site, openbao, in_bucket, path=f"auth/{name}/login/me", password=name)
     site.backup("prod")
     reported = msgspec.convert(site.backup("prod").result["expiries"], list[Expiry])
@@ -154,13 +154,15 @@ def test_a_runs_own_renewal_does_not_hide_a_tokens_limit(site, openbao, in_bucke
 @every_server
 def test_the_server_decides_how_long_a_periodic_token_lasts(site, openbao, in_bucket):
     """`max_lease_ttl` caps the period, so the token ends before the next slot, whatever its own limit."""
-    openbao.ask("POST", "sys/auth/token/tune", {"default_lease_ttl": "1h", "max_lease_ttl": "1h"})
+    openbao.call_api("POST", "sys/auth/token/tune", {"default_lease_ttl": "1h", "max_lease_ttl": "1h"})
     try:
         by_token(site, openbao, in_bucket, schedule="0 0 29 2 *", period="768h", explicit_max_ttl="99999h")
         ended = site.backup("prod")
         checked = site.run("check", "prod", "--output", "json")
     finally:
-        openbao.ask("POST", "sys/auth/token/tune", {"default_lease_ttl": "system", "max_lease_ttl": "system"})
+        openbao.call_api(
+            "POST", "sys/auth/token/tune", {"default_lease_ttl": "system", "max_lease_ttl": "system"}
+        )
     granted = ended.result["expiries"][0]
     lifetime = datetime.fromisoformat(granted["time"]) - datetime.fromisoformat(granted["renewed"])
     assert (granted["subject"], lifetime) == ("Token", timedelta(hours=1))
@@ -174,7 +176,7 @@ def test_a_refused_renewal_has_its_own_cause(site, openbao, in_bucket, cause):
     """Only a denial is blamed on the policy. The token ends when the lookup said."""
     denied = cause == "permission denied"
     rule = 'path "auth/token/renew-self" { capabilities = ["deny"] }'
-    openbao.ask("PUT", "sys/policies/acl/no-renewal", {"policy": rule})
+    openbao.call_api("PUT", "sys/policies/acl/no-renewal", {"policy": rule})
     asked = {"policies": [allow_snapshots(openbao), "no-renewal"]} if denied else {"renewable": False}
     by_token(site, openbao, in_bucket, period="72h", **asked)
     ended = site.backup("prod")

@@ -10,7 +10,7 @@ from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.storage.identities import InstanceMetadata, OpenIdIssuer, Temporary
 from tests.harness.storage.minio import Minio
 from tests.servers.places import BucketPlace, assert_backup, assert_failed, assert_untouched
-from tests.servers.program import PART, Site, Witness
+from tests.servers.program import PART, LeakChecker, Site
 
 pytestmark = pytest.mark.servers
 
@@ -22,14 +22,14 @@ RIGHTS = [
 
 
 @pytest.fixture
-def by_role(minio_roles: Minio, witness: Witness) -> Iterator[BucketPlace]:
+def by_role(minio_roles: Minio, leak_checker: LeakChecker) -> Iterator[BucketPlace]:
     """A bucket in which the role has the rights of a run."""
     minio_roles.root.make_bucket(BUCKET)
     minio_roles.add_policy("of-the-role", RIGHTS, [BUCKET])
     place = BucketPlace(minio_roles, BUCKET)
     yield place
     for key in place.visible():
-        witness.saw(key, place.read(key) if key.endswith(".json") else b"")
+        leak_checker.saw(key, place.read(key) if key.endswith(".json") else b"")
     minio_roles.root.remove_bucket(BUCKET)
 
 
@@ -92,16 +92,16 @@ def test_role_with_an_old_token(
 
 
 def test_keys_of_the_machine(
-    full_openbao: RaftCluster, in_bucket: BucketPlace, site: Site, witness: Witness
+    full_openbao: RaftCluster, in_bucket: BucketPlace, site: Site, leak_checker: LeakChecker
 ) -> None:
     """Neither keys nor a role: the machine's own, from its metadata service."""
     user = in_bucket.minio.add_user("machine", "secret-of-machine", RIGHTS, [in_bucket.bucket])
-    witness.secret("the machine's secret key", user.keys.secret_key)
+    leak_checker.secret("the machine's secret key", user.keys.secret_key)
     site.describe("machine", full_openbao, target(in_bucket))
     with InstanceMetadata(lambda: Temporary(user.keys)) as metadata:
         variables = {"AWS_EC2_METADATA_SERVICE_ENDPOINT": metadata.url}
         assert_backup(in_bucket, site.begin_job(site.job("machine") | variables).wait())
-        assert len(metadata.asked) == 3
+        assert len(metadata.requests) == 3
 
 
 def test_no_identity(full_openbao: RaftCluster, in_bucket: BucketPlace, site: Site) -> None:

@@ -69,19 +69,19 @@ def in_mid_stream(
     return run
 
 
-@pytest.mark.parametrize("befall", [kill, seal, step_down])
+@pytest.mark.parametrize("disrupt", [kill, seal, step_down])
 def test_leader_lost_in_mid_stream(
     full_cluster: RaftCluster,
     proxies: dict[str, TcpProxy],
     in_mid_stream: Running,
     in_bucket: BucketPlace,
-    befall: Callable[[RaftCluster, RaftNode], None],
+    disrupt: Callable[[RaftCluster, RaftNode], None],
 ) -> None:
     """The upload is aborted, the new leader is found, and the second try succeeds through it."""
     old = full_cluster.leader()
     # A server seals or steps down only when it has written the whole snapshot. The run must not get it.
     proxies[old.name].set(ByteFault(ByteFaultKind.DISCARD, IN_MID_STREAM + 1))
-    befall(full_cluster, old)
+    disrupt(full_cluster, old)
     # A node that only ceases to lead may go on with the stream; here it is cut off, as by a Service.
     proxies[old.name].reset_all()
     ended = in_mid_stream.wait(90)
@@ -92,18 +92,18 @@ def test_leader_lost_in_mid_stream(
     assert_backup(in_bucket, ended, tries=2)
 
 
-@pytest.mark.parametrize("befall", [seal, step_down])
+@pytest.mark.parametrize("disrupt", [seal, step_down])
 def test_leader_that_ceases_to_lead_may_end_its_stream(
     full_cluster: RaftCluster,
     proxies: dict[str, TcpProxy],
     in_mid_stream: Running,
     in_bucket: BucketPlace,
-    befall: Callable[[RaftCluster, RaftNode], None],
+    disrupt: Callable[[RaftCluster, RaftNode], None],
 ) -> None:
     """Servers complete a snapshot that they have begun; it counts, or the second attempt does."""
     old = full_cluster.leader()
     proxies[old.name].release()
-    befall(full_cluster, old)
+    disrupt(full_cluster, old)
     ended = in_mid_stream.wait(90)
     assert ended.result["tries"] in (1, 2), ended.err
     assert_backup(in_bucket, ended, tries=ended.result["tries"])
@@ -118,7 +118,7 @@ def test_waits_for_an_election(full_cluster: RaftCluster, site: Site, in_bucket:
     full_cluster.seal(standby)
     full_cluster.kill(old)
     run = site.begin_job(site.job("election"))
-    wait_until("it waits", lambda: "waiting for a leader: " in run.said, seconds=20)
+    wait_until("it waits", lambda: "waiting for a leader: " in run.stderr, seconds=20)
     full_cluster.unseal(standby)
     assert_backup(in_bucket, run.wait())
 
@@ -160,7 +160,7 @@ def test_all_nodes_are_sealed(full_openbao: RaftCluster, site: Site, in_bucket: 
     ended = site.run("backup", "sealed", "--wait", "0s")
     assert f"{node.url}: sealed" in assert_failed(ended, 3, "NoLeader")
     run = site.begin_job(site.job("sealed"))
-    wait_until("it waits", lambda: "sealed" in run.said, seconds=20)
+    wait_until("it waits", lambda: "sealed" in run.stderr, seconds=20)
     full_openbao.unseal(node)
     assert_backup(in_bucket, run.wait())
 

@@ -61,7 +61,7 @@ EACH = [jwt, kubernetes, approle, userpass, at_another_mount]
 
 def accessors(cluster: RaftCluster) -> set[str]:
     """The accessors of the server's tokens."""
-    return set(cluster.ask("LIST", "auth/token/accessors")["data"]["keys"])
+    return set(cluster.call_api("LIST", "auth/token/accessors")["data"]["keys"])
 
 
 @pytest.mark.parametrize("login", EACH, ids=lambda login: str(login.__name__))
@@ -103,7 +103,7 @@ def test_token_that_was_configured_stays(
     assert_backup(in_bucket, site.begin_job(site.job("token")).wait())
     assert accessors(full_openbao) == before
     token = (site.secrets / "bao-token" / "token").read_text(encoding="utf-8").strip()
-    assert full_openbao.ask("GET", "auth/token/lookup-self", token=token)["data"]["ttl"] > 0
+    assert full_openbao.call_api("GET", "auth/token/lookup-self", token=token)["data"]["ttl"] > 0
 
 
 def test_configured_token_without_the_policy(

@@ -32,17 +32,17 @@ def test_destroyed_values_are_a_loss(cluster_of, name, namespace, tmp_path):
         return prove((tmp_path / "now.snap").read_bytes()).inventory
 
     if namespace:
-        cluster.ask("PUT", "sys/namespaces/losing", {})
-    cluster.ask("PUT", f"{namespace}sys/mounts/lost", {"type": "kv", "options": {"version": "2"}})
+        cluster.call_api("PUT", "sys/namespaces/losing", {})
+    cluster.call_api("PUT", f"{namespace}sys/mounts/lost", {"type": "kv", "options": {"version": "2"}})
     try:
         for number in range(SECRETS):
             wait_for(cluster, "PUT", f"{namespace}lost/data/app/{number}", {"data": {"password": "p"}})
         before = inventory()
         for number in range(SECRETS):
-            cluster.ask("PUT", f"{namespace}lost/destroy/app/{number}", {"versions": [1]})
+            cluster.call_api("PUT", f"{namespace}lost/destroy/app/{number}", {"versions": [1]})
         lost = [each for each in lost_areas(before, inventory(), 50) if each.name.endswith("/values")]
     finally:
-        cluster.ask("DELETE", "sys/namespaces/losing" if namespace else "sys/mounts/lost")
+        cluster.call_api("DELETE", "sys/namespaces/losing" if namespace else "sys/mounts/lost")
     assert [(each.name.partition("/")[0], each.entries_before, each.entries_after) for each in lost] == [
         ("namespaces" if namespace else "logical", SECRETS, 0)
     ]

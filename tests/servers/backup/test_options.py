@@ -53,7 +53,7 @@ def test_a_run_with_many_options(full_openbao: RaftCluster, site: Site, locking:
 
     assert place.visible() == sorted(name for key in keys for name in (key, f"{key}.json"))
     for name in place.visible():
-        said = locking.root.ask("HEAD", f"/lockable/{name}").headers
+        said = locking.root.call_api("HEAD", f"/lockable/{name}").headers
         assert said["x-amz-server-side-encryption-aws-kms-key-id"] == f"arn:aws:kms:{KMS_KEY}"
         assert said["x-amz-meta-cluster"] == "stored"
         assert said["x-amz-object-lock-mode"] == "GOVERNANCE"

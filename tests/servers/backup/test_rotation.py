@@ -37,7 +37,7 @@ def test_nothing_is_restarted(openbao: RaftCluster, site: Site, in_bucket: Bucke
     wait_until("the new keys are used", lambda: len(proven(in_bucket)) > len(before), seconds=30)
 
     token = (site.secrets / "bao-token" / "token").read_text()
-    openbao.ask("PUT", "auth/token/revoke", {"token": token.strip()})
+    openbao.call_api("PUT", "auth/token/revoke", {"token": token.strip()})
     wait_until("the old token fails", lambda: manager.has_failed("TokenUnknown"), seconds=30)
     before = proven(in_bucket)
     site.token(openbao)  # writes the Secret again

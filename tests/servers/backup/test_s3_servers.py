@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.storage.s3_servers import S3_PROGRAMS, S3Server
-from tests.servers.program import PART, Site, Witness
+from tests.servers.program import PART, LeakChecker, Site
 
 pytestmark = pytest.mark.servers
 
@@ -20,7 +20,7 @@ def test_the_life_of_backups(
     s3_server: Callable[[str], S3Server],
     full_openbao: RaftCluster,
     site: Site,
-    witness: Witness,
+    leak_checker: LeakChecker,
     tmp_path: Path,
 ) -> None:
     """A backup in several parts is proven, downloaded byte for byte, and dropped after a newer one."""
@@ -57,4 +57,4 @@ def test_the_life_of_backups(
     assert [(each["key"], each["proven"]) for each in left] == [(second.result["key"], True)]
     assert server.uploads("life") == []
     for key in (key for key in server.root.keys_in("life") if key.endswith(".json")):
-        witness.saw(key, server.root.get("life", key))
+        leak_checker.saw(key, server.root.get("life", key))

@@ -44,14 +44,14 @@ class Manager:
 
     def has_failed(self, reason: str) -> bool:
         """Whether a run failed for this reason. After a slow run, the status shows missed slots."""
-        lines = map(json.loads, self.running.said.split("\n")[:-1])
+        lines = map(json.loads, self.running.stderr.split("\n")[:-1])
         failures = (line["message"] for line in lines if line.get("reason") == "BackupFailed")
         return any(message.startswith(f"{reason}: ") for message in failures)
 
     def metrics(self) -> str:
         """The metrics for Prometheus."""
         text = client.request("GET", f"http://127.0.0.1:{self._port}/metrics").body.decode()
-        self._site.witness.saw("the metrics", text)
+        self._site.leak_checker.saw("the metrics", text)
         return text
 
     def watch_runs(self) -> int:
@@ -63,7 +63,7 @@ class Manager:
             except OSError:  # it has just ended
                 continue
             found += b"backup" in line
-            self._site.witness.saw("command line of a run", line)
+            self._site.leak_checker.saw("command line of a run", line)
         return found
 
 

@@ -58,7 +58,7 @@ class Serve:
     def __init__(self, site):
         self.site, self.manager = site, Manager(site)
         self.state = ("--state", str(site.folder / "state"))
-        wait_until("it manages", lambda: "managing" in self.manager.running.said, seconds=60)
+        wait_until("it manages", lambda: "managing" in self.manager.running.stderr, seconds=60)
 
     def slot(self):
         """As `Cron.slot`."""
@@ -73,7 +73,7 @@ class Serve:
         return last["key"], last.get("target", ""), {each.get("subject") or "primary" for each in of_targets}
 
     def _copies(self):
-        lines = map(json.loads, self.manager.running.said.split("\n")[:-1])
+        lines = map(json.loads, self.manager.running.stderr.split("\n")[:-1])
         return sum(line.get("reason") in {"CopyCompleted", "CopyFailed"} for line in lines)
 
 

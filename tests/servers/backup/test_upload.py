@@ -25,7 +25,7 @@ def test_part_size(full_cluster: RaftCluster, site: Site, in_bucket: BucketPlace
     assert_backup(in_bucket, ended)
     parts = -(-ended.result["size"] // part_size)
     assert parts > 2
-    listing = in_bucket.minio.root.ask("GET", f"/{in_bucket.bucket}", {"list-type": "2"}).body.decode()
+    listing = in_bucket.minio.root.call_api("GET", f"/{in_bucket.bucket}", {"list-type": "2"}).body.decode()
     etags = re.findall(r"\.snap</Key>.*?<ETag>&#34;(.*?)&#34;</ETag>", listing)
     assert [etag.partition("-")[2] for etag in etags] == [str(parts)]
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from tests.cli.world import CONFIGURING, NOT_ASKED
+from tests.cli.world import CONFIGURING, NO_METADATA_SERVICES
 from tests.harness.openbao.cluster import RaftCluster
 from tests.servers.balancers.shell import Shell
 
@@ -20,6 +20,6 @@ def shell_of(
     for name in list(os.environ):
         if name.startswith(CONFIGURING):
             monkeypatch.delenv(name)
-    for name, value in (NOT_ASKED | {"XDG_STATE_HOME": str(tmp_path / "state")}).items():
+    for name, value in (NO_METADATA_SERVICES | {"XDG_STATE_HOME": str(tmp_path / "state")}).items():
         monkeypatch.setenv(name, value)
     return lambda cluster: Shell(cluster, tmp_path, capsys)

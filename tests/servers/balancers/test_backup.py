@@ -40,7 +40,9 @@ def test_nodes_with_old_data(name: str, shell_of, authority, tmp_path: Path) -> 
         shell = shell_of(cluster)
         cluster.policy("printed", to_hcl({SNAPSHOT_PATH: ("read",), CAPABILITIES_PATH: ("update",)}))
         asked = {"policies": ["printed"], "no_default_policy": True}
-        shell.token_file.write_text(cluster.ask("PUT", "auth/token/create", asked)["auth"]["client_token"])
+        shell.token_file.write_text(
+            cluster.call_api("PUT", "auth/token/create", asked)["auth"]["client_token"]
+        )
         old = cluster.leader()
         sites = {"only_old": elsewhere(f"https://{ROUND_ROBIN}", SNAPSHOT_PATH, f"proxy_pass {old.url}")}
         with Nginx(tmp_path / "nginx", authority, cluster.addresses, sites) as nginx:
@@ -55,7 +57,7 @@ def test_nodes_with_old_data(name: str, shell_of, authority, tmp_path: Path) -> 
             cluster.settle()
             back_up_through_each()
 
-            cluster.ask("PUT", "sys/storage/raft/remove-peer", {"server_id": old.name})
+            cluster.call_api("PUT", "sys/storage/raft/remove-peer", {"server_id": old.name})
 
             def is_left_behind() -> bool:
                 shell.write()

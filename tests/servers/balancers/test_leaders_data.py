@@ -10,7 +10,7 @@ import pytest
 from tests.harness.openbao.server_program import OPENBAO, PROGRAMS, VAULT
 from tests.harness.proxies.nginx import BALANCERS, PASSTHROUGH, ROUND_ROBIN, Nginx
 from tests.servers.balancers.test_backup import cut_off
-from tests.servers.secrets.accident import Accident
+from tests.servers.secrets.accident import SecretsSite
 
 from bao_backup.cli.main import main
 from bao_backup.cli.program import program
@@ -72,11 +72,11 @@ def test_each_command_asks_for_the_leaders_data(openbao, shell_of, authority, tm
 def test_a_standby_with_old_data(name: str, cluster_of, authority, tmp_path, capfd) -> None:
     """It still has the secrets that the leader has lost. OpenBao 2.6 cannot be told to forward."""
     cluster = cluster_of(name, 3)
-    node, accident = cluster.standbys()[0], Accident(cluster, tmp_path, capfd)
+    node, secrets_site = cluster.standbys()[0], SecretsSite(cluster, tmp_path, capfd)
     configuration, names = (node.folder / "server.hcl").read_text(), [f"old/{each}" for each in range(9)]
     for each in names:
         cluster.write_secret(each, {"v": each})
-    accident.back_up()
+    secrets_site.back_up()
     cluster.settle()
     sites = {"deaf": f'location / {{ proxy_set_header X-Vault-Index ""; proxy_pass https://{ROUND_ROBIN}; }}'}
     working = {OPENBAO: BALANCERS, VAULT: (*BALANCERS, "deaf")}.get(name, (PASSTHROUGH,))
@@ -85,12 +85,12 @@ def test_a_standby_with_old_data(name: str, cluster_of, authority, tmp_path, cap
         with Nginx(tmp_path / "nginx", authority, cluster.addresses, sites) as nginx:
             for site, url in nginx.urls.items():
                 for each in names:
-                    cluster.ask("DELETE", f"secret/{each}")
-                done = accident.restore("secret/old/", "-r", to=url)
+                    cluster.call_api("DELETE", f"secret/{each}")
+                done = secrets_site.restore("secret/old/", "-r", to=url)
                 if site not in working:
                     assert (done.code, cluster.leader().url in done.err) == (4, True), done.err
                     assert not any(map(cluster.read_secret, names))
-                    done = accident.restore("secret/old/", "-r", "--to", cluster.leader().url, to=url)
+                    done = secrets_site.restore("secret/old/", "-r", "--to", cluster.leader().url, to=url)
                 assert done.code == 0, f"{site}: {done.err}"
                 assert [cluster.read_secret(each) for each in names] == [{"v": each} for each in names], site
         assert node.applied_index() < cluster.leader().applied_index()

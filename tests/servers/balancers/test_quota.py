@@ -15,7 +15,7 @@ def test_a_quota(name: str, cluster_of, shell_of) -> None:
     """A backup needs more requests than the quota allows at once."""
     cluster = cluster_of(name, 1)
     shell, leader = shell_of(cluster), cluster.leader()
-    cluster.ask("PUT", QUOTA, {"rate": 1, "interval": "2s"})
+    cluster.call_api("PUT", QUOTA, {"rate": 1, "interval": "2s"})
     try:
         ended = shell.run("backup", leader.url)
     finally:

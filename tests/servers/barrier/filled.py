@@ -40,19 +40,19 @@ class Filled:
 
 def fill(cluster: RaftCluster, filled: Filled) -> None:
     """Write secrets in all states, and namespaces if the server has them; rotate the key twice."""
-    cluster.ask("PUT", "sys/mounts/kv", {"type": "kv", "options": {"version": "2"}})
+    cluster.call_api("PUT", "sys/mounts/kv", {"type": "kv", "options": {"version": "2"}})
     wait_for_kv(cluster, "kv/data/first", {})
     for number, name in enumerate(NAMES):
         place = quote(name)
-        cluster.ask("PUT", f"secret/{place}", {**DATA, "number": number})
+        cluster.call_api("PUT", f"secret/{place}", {**DATA, "number": number})
         for version in range(3):
-            cluster.ask("PUT", f"kv/data/{place}", {"data": {**DATA, "version": version}})
+            cluster.call_api("PUT", f"kv/data/{place}", {"data": {**DATA, "version": version}})
         if number == 0:
-            cluster.ask("PUT", "sys/rotate")
-    cluster.ask("PUT", f"kv/metadata/{quote(NAMES[0])}", {"custom_metadata": {"owner": "team"}})
-    cluster.ask("PUT", "kv/destroy/app/db", {"versions": [1]})
-    cluster.ask("DELETE", f"kv/data/{quote(NAMES[2])}")
-    cluster.ask("PUT", "sys/rotate")
+            cluster.call_api("PUT", "sys/rotate")
+    cluster.call_api("PUT", f"kv/metadata/{quote(NAMES[0])}", {"custom_metadata": {"owner": "team"}})
+    cluster.call_api("PUT", "kv/destroy/app/db", {"versions": [1]})
+    cluster.call_api("DELETE", f"kv/data/{quote(NAMES[2])}")
+    cluster.call_api("PUT", "sys/rotate")
     for name in NAMES:
         _expect(cluster, filled, "", f"secret/{name}", 0)
         for version in (1, 2, 3):
@@ -60,14 +60,14 @@ def fill(cluster: RaftCluster, filled: Filled) -> None:
     if cluster.program.is_openbao:
         for path in ("team", "team/sub"):
             parent, _, name = path.rpartition("/")
-            ask_in(cluster, parent, "PUT", f"sys/namespaces/{name}", {})
-            ask_in(cluster, path, "PUT", "sys/mounts/secret", {"type": "kv"})
-            ask_in(cluster, path, "PUT", "secret/app", {"namespace": path})
+            call_api_in(cluster, parent, "PUT", f"sys/namespaces/{name}", {})
+            call_api_in(cluster, path, "PUT", "sys/mounts/secret", {"type": "kv"})
+            call_api_in(cluster, path, "PUT", "secret/app", {"namespace": path})
             _expect(cluster, filled, path, "secret/app", 0)
         _add_sealed_namespace(cluster, filled)
 
 
-def ask_in(cluster: RaftCluster, namespace: str, method: str, path: str, body: Any = None) -> Any:
+def call_api_in(cluster: RaftCluster, namespace: str, method: str, path: str, body: Any = None) -> Any:
     """One request as root in a namespace; HarnessError unless it succeeds."""
     leader = cluster.leader()
     headers = {"X-Vault-Token": cluster.root_token, "X-Vault-Namespace": namespace}
@@ -82,15 +82,15 @@ def ask_in(cluster: RaftCluster, namespace: str, method: str, path: str, body: A
 def _add_sealed_namespace(cluster: RaftCluster, filled: Filled) -> None:
     """A namespace with its own keys, with a child: it is sealed when the snapshot is taken."""
     seal = 'seal "shamir" {\n  shares = 3\n  threshold = 2\n}'
-    shares = ask_in(cluster, "", "PUT", "sys/namespaces/tenant", {"seal": seal})["data"]["key_shares"]
+    shares = call_api_in(cluster, "", "PUT", "sys/namespaces/tenant", {"seal": seal})["data"]["key_shares"]
     filled.keys += shares
     for share in shares[:2]:
-        ask_in(cluster, "", "PUT", "sys/namespaces/tenant/unseal", {"key": share})
-    ask_in(cluster, "tenant", "PUT", "sys/mounts/secret", {"type": "kv"})
-    ask_in(cluster, "tenant", "PUT", "secret/own", {"only": "ours"})
-    ask_in(cluster, "tenant", "PUT", "sys/namespaces/child", {})
+        call_api_in(cluster, "", "PUT", "sys/namespaces/tenant/unseal", {"key": share})
+    call_api_in(cluster, "tenant", "PUT", "sys/mounts/secret", {"type": "kv"})
+    call_api_in(cluster, "tenant", "PUT", "secret/own", {"only": "ours"})
+    call_api_in(cluster, "tenant", "PUT", "sys/namespaces/child", {})
     _expect(cluster, filled, "tenant", "secret/own", 0)
-    ask_in(cluster, "", "PUT", "sys/namespaces/tenant/seal")
+    call_api_in(cluster, "", "PUT", "sys/namespaces/tenant/seal")
     file = filled.snapshot.with_name("tenant-keys")
     file.write_text("\n".join(shares[1:]))
     filled.namespace_options = ("--namespace-keys", f"tenant={file}")
@@ -109,9 +109,11 @@ def _expect(cluster: RaftCluster, filled: Filled, namespace: str, path: str, ver
 
 def rekey(cluster: RaftCluster, shares: int, threshold: int) -> list[str]:
     """Create new unseal keys in base64; the old one only decrypts earlier snapshots."""
-    begun = cluster.ask("PUT", "sys/rekey/init", {"secret_shares": shares, "secret_threshold": threshold})
+    begun = cluster.call_api(
+        "PUT", "sys/rekey/init", {"secret_shares": shares, "secret_threshold": threshold}
+    )
     body = {"key": cluster.unseal_key, "nonce": begun["nonce"]}
-    keys: list[str] = cluster.ask("PUT", "sys/rekey/update", body)["keys_base64"]
+    keys: list[str] = cluster.call_api("PUT", "sys/rekey/update", body)["keys_base64"]
     return keys
 
 

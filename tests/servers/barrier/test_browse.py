@@ -54,46 +54,46 @@ def files_in(home):
     return {file: file.read_bytes() for file in home.rglob("*") if file.is_file()}
 
 
-def test_a_shell(lived_in, production, tmp_path):
+def test_a_shell(populated_snapshot, production, tmp_path):
     """Keys from a pipe, or typed. It survives Ctrl-C, changes no file of the user, and leaves nothing."""
-    server, home, temporary = program(lived_in.server), tmp_path / "home", tmp_path / ("long " * 20)
+    server, home, temporary = program(populated_snapshot.server), tmp_path / "home", tmp_path / ("long " * 20)
     temporary.mkdir()
     variables = settle_in(home, production, helper=server.is_openbao) | {"TMPDIR": str(temporary)}
     before = files_in(home)
-    words = [*BROWSE, lived_in.snapshot, "--unseal-keys", "-", "--server-binary", server.binary]
+    words = [*BROWSE, populated_snapshot.snapshot, "--unseal-keys", "-", "--server-binary", server.binary]
     if server.is_openbao:
-        words = ["sh", "-c", 'cat "$0" | "$@"', lived_in.options[1], *words]
-    with Keyboard(words, variables | {"B": str(server.binary)}) as person:
+        words = ["sh", "-c", 'cat "$0" | "$@"', populated_snapshot.options[1], *words]
+    with Keyboard(words, variables | {"B": str(server.binary)}) as user:
 
         def run(line):
-            person.type(f"{line}\n")
-            return person.expect(PROMPT).splitlines()[1:]
+            user.type(f"{line}\n")
+            return user.expect(PROMPT).splitlines()[1:]
 
-        for number, key in enumerate([] if server.is_openbao else lived_in.keys[:3], 1):
-            person.expect(f"Unseal key {number} of 3")
-            person.type(f"{key}\n")
-        greeting = person.expect(PROMPT)
+        for number, key in enumerate([] if server.is_openbao else populated_snapshot.keys[:3], 1):
+            user.expect(f"Unseal key {number} of 3")
+            user.type(f"{key}\n")
+        greeting = user.expect(PROMPT)
         assert "not loaded into this server: 2 audit devices" in greeting
         assert ("the sealed namespace tenant/" in greeting) == server.is_openbao
-        person.type("cat ~/.vault-token -\n")
-        person.expect("mine")
-        person.type(CTRL_C)
-        person.expect(PROMPT)
+        user.type("cat ~/.vault-token -\n")
+        user.expect("mine")
+        user.type(CTRL_C)
+        user.expect(PROMPT)
         assert run('"$B" kv get -field=password kv/app/db | cat; echo') == ["of version 2"]
         assert (
             run('"$B" login -method=userpass username=ada password="a password" >&2 2>&-; echo $?')[-1] == "0"
         )
         assert run("env | grep -c -e =mine -e _ADDR=http") == ["0"]
-        person.type("exit 3\n")
-        assert person.process.wait(300) == 3
-    assert not [key for key in lived_in.keys if key in person.screen]
+        user.type("exit 3\n")
+        assert user.process.wait(300) == 3
+    assert not [key for key in populated_snapshot.keys if key in user.screen]
     assert files_in(home) == before
     assert is_over(temporary)
 
 
-def test_a_command_whose_parent_is_killed(lived_in_of, production, tmp_path):
+def test_a_command_whose_parent_is_killed(populated_snapshot_of, production, tmp_path):
     """Only the command's own output is on standard output. Then server, folder and command are gone."""
-    backup, binary = lived_in_of(OPENBAO), program(OPENBAO).binary
+    backup, binary = populated_snapshot_of(OPENBAO), program(OPENBAO).binary
     variables = settle_in(tmp_path / "home", production, helper=False)
     temporary = tmp_path / "tmp"
     temporary.mkdir()
@@ -120,10 +120,10 @@ def test_the_api_decrypts_with_a_key_of_that_day(cluster_of, tmp_path, capfd):
     """The key is deleted in the cluster. Nothing is printed, and the server ends with its block."""
     cluster, snapshot, keys = cluster_of(OPENBAO, 1), tmp_path / "backup.snap", tmp_path / "keys"
     keys.write_text(cluster.unseal_key)
-    cluster.ask("PUT", "sys/mounts/lost", {"type": "transit"})
-    encrypted = cluster.ask("PUT", "lost/encrypt/app", {"plaintext": "aGVsbG8="})["data"]["ciphertext"]
+    cluster.call_api("PUT", "sys/mounts/lost", {"type": "transit"})
+    encrypted = cluster.call_api("PUT", "lost/encrypt/app", {"plaintext": "aGVsbG8="})["data"]["ciphertext"]
     cluster.command("operator", "raft", "snapshot", "save", str(snapshot))
-    cluster.ask("DELETE", "sys/mounts/lost")
+    cluster.call_api("DELETE", "sys/mounts/lost")
     with open_snapshot(snapshot, Keys(unseal_keys=keys)).browse(server_binary=cluster.binary) as server:
         words = [cluster.binary, "write", "-field=plaintext", "lost/decrypt/app", f"ciphertext={encrypted}"]
         assert subprocess.check_output(words, env=server.environment()) == b"aGVsbG8="

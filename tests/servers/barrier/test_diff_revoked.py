@@ -8,7 +8,7 @@ import pytest
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.harness.process import wait_until
-from tests.servers.secrets.accident import Accident, Answer
+from tests.servers.secrets.accident import Answer, SecretsSite
 
 from bao_backup.cli.main import main
 from bao_backup.core.catalog.names import display_id
@@ -16,7 +16,7 @@ from bao_backup.core.catalog.names import display_id
 pytestmark = pytest.mark.servers
 
 
-class Server(Accident):
+class Server(SecretsSite):
     """Issues logins, and remembers their values and the paths that list them."""
 
     def __init__(self, *arguments):
@@ -25,18 +25,18 @@ class Server(Accident):
         self.lists = {"auth/token/accessors"}
 
     def new_token(self, path="auth/token/create", parent=None, **fields):
-        auth = self.cluster.ask("PUT", path, fields, token=parent and parent["client_token"])["auth"]
+        auth = self.cluster.call_api("PUT", path, fields, token=parent and parent["client_token"])["auth"]
         self.values.append(auth["client_token"])
         return auth
 
     def new_secret_id(self, role, **fields):
-        data = self.ask("PUT", f"{role}/secret-id", fields)["data"]
+        data = self.call_api("PUT", f"{role}/secret-id", fields)["data"]
         self.values.append(data["secret_id"])
         self.lists.add(f"{role}/secret-id")
         return data
 
     def new_role(self, mount, name, **fields):
-        self.ask("PUT", f"{mount}/role/{name}", {"token_policies": "parent", "role_id": name, **fields})
+        self.call_api("PUT", f"{mount}/role/{name}", {"token_policies": "parent", "role_id": name, **fields})
         return f"{mount}/role/{name}"
 
     def accessors(self):
@@ -74,7 +74,7 @@ def test_the_rows_revoke_what_a_restore_revived_and_nothing_else(server):
     """Every namespace and role also has a bystander."""
     changes = plan_revocations(server, "")
     if server.cluster.program.is_openbao:
-        server.ask("PUT", "sys/namespaces/team", {})
+        server.call_api("PUT", "sys/namespaces/team", {})
         changes += plan_revocations(server, "team/")
     side_effects, causes = plan_side_effects(server)
     used_up = server.new_token(num_uses=1)
@@ -83,8 +83,8 @@ def test_the_rows_revoke_what_a_restore_revived_and_nothing_else(server):
     old = server.save("old.snap")
 
     for change in (*changes, *side_effects):
-        server.ask(*change)
-    server.cluster.ask("GET", "auth/token/lookup-self", token=used_up["client_token"])
+        server.call_api(*change)
+    server.cluster.call_api("GET", "auth/token/lookup-self", token=used_up["client_token"])
     ending = {expiring, used_up["accessor"], *causes}
     wait_until("the logins to end", lambda: ending.isdisjoint(server.accessors()), seconds=60, every=0.2)
     wait_until("the move", lambda: "elsewhere/" in server.read("sys/auth"), seconds=60)
@@ -109,7 +109,7 @@ def test_the_rows_revoke_what_a_restore_revived_and_nothing_else(server):
     roll_back(server, old, used_up["accessor"])
     for row in rows.values():
         if row["action"] == "revoke":
-            server.ask("PUT", row["path"], {row["field"]: row["accessor"]})
+            server.call_api("PUT", row["path"], {row["field"]: row["accessor"]})
     assert server.accessors() - {expiring} == kept | causes.keys()
 
 
@@ -129,7 +129,7 @@ def test_after_two_restores_the_last_safety_backup_leads_to_the_first(server, tm
 
     leaked = server.new_token()["accessor"]
     monday, tuesday = (run("backup", "--address", address)["key"] for _ in range(2))
-    server.ask("PUT", "auth/token/revoke-accessor", {"accessor": leaked})
+    server.call_api("PUT", "auth/token/revoke-accessor", {"accessor": leaked})
     first, last = (run("restore", key, "--to", address, "--yes")["safetyKey"] for key in (tuesday, monday))
 
     wrong = server.revoked(monday, last, *target)
@@ -147,7 +147,7 @@ def plan_revocations(server, namespace):
     )
     requests = [("PUT", f"{namespace}auth/token/revoke-accessor", {"accessor": leaked["accessor"]})]
     for mount in ("approle", "ci/approle"):
-        server.ask("PUT", f"{namespace}sys/auth/{mount}", {"type": "approle"})
+        server.call_api("PUT", f"{namespace}sys/auth/{mount}", {"type": "approle"})
         for name, fields in {"web": {"secret_id_ttl": "1h"}, "jobs": {"local_secret_ids": True}}.items():
             role = server.new_role(f"{namespace}auth/{mount}", name, **fields)
             leaked, _ = server.new_secret_id(role), server.new_secret_id(role)
@@ -162,7 +162,7 @@ def plan_side_effects(server):
     role = server.new_role("auth/approle", "recreated")
     causes = {parent["accessor"]: "descendant", server.new_secret_id(role)["secret_id_accessor"]: "role"}
     for mount in ("disabled", "moved"):
-        server.ask("PUT", f"sys/auth/{mount}", {"type": "approle"})
+        server.call_api("PUT", f"sys/auth/{mount}", {"type": "approle"})
         server.new_role(f"auth/{mount}", "app", bind_secret_id=False, token_bound_cidrs="127.0.0.0/8")
         token = server.new_token(f"auth/{mount}/login", role_id="app")
         for each in (token, server.new_token(parent=token)):
@@ -194,16 +194,18 @@ def roll_back(server, snapshot, revived):
 def test_a_sealed_namespace_fails_the_command_after_the_other_rows(server, tmp_path):
     """With the namespace's keys, the list is complete."""
     seal = 'seal "shamir" {\n  shares = 1\n  threshold = 1\n}'
-    (share,) = server.ask("PUT", "sys/namespaces/tenant", {"seal": seal})["data"]["key_shares"]
-    server.ask("PUT", "sys/namespaces/tenant/unseal", {"key": share})
+    (share,) = server.call_api("PUT", "sys/namespaces/tenant", {"seal": seal})["data"]["key_shares"]
+    server.call_api("PUT", "sys/namespaces/tenant/unseal", {"key": share})
     (tmp_path / "share").write_text(share)
-    server.ask("PUT", "tenant/sys/policies/acl/parent", {"policy": 'path "*" { capabilities = ["update"] }'})
+    server.call_api(
+        "PUT", "tenant/sys/policies/acl/parent", {"policy": 'path "*" { capabilities = ["update"] }'}
+    )
     outside = server.new_token()
     inside = server.new_token("tenant/auth/token/create", policies=["parent"])
     server.new_token("tenant/auth/token/create", parent=inside)
     old = server.save("old.snap")
-    server.ask("PUT", "auth/token/revoke", {"token": outside["client_token"]})
-    server.ask("PUT", "tenant/auth/token/revoke-orphan", {"token": inside["client_token"]})
+    server.call_api("PUT", "auth/token/revoke", {"token": outside["client_token"]})
+    server.call_api("PUT", "tenant/auth/token/revoke-orphan", {"token": inside["client_token"]})
     new = server.save("new.snap")
 
     assert list(server.rows(old, new, code=1)) == [outside["accessor"]]

@@ -19,17 +19,17 @@ def test_a_deleted_secret_is_called_deleted(
     openbao: RaftCluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     """Its version stays the same, so that alone shows nothing to somebody who looks for a lost secret."""
-    openbao.ask("PUT", "sys/mounts/compared", {"type": "kv", "options": {"version": "2"}})
+    openbao.call_api("PUT", "sys/mounts/compared", {"type": "kv", "options": {"version": "2"}})
     wait_for_kv(openbao, "compared/data/deleted", {"a": 1})
     for name in ("destroyed", "written"):
-        openbao.ask("PUT", f"compared/data/{name}", {"data": {"a": 1}})
+        openbao.call_api("PUT", f"compared/data/{name}", {"data": {"a": 1}})
     old, new, keys = tmp_path / "old.snap", tmp_path / "new.snap", tmp_path / "keys"
     openbao.command("operator", "raft", "snapshot", "save", str(old))
     openbao.command("kv", "delete", "compared/deleted")
     openbao.command("kv", "destroy", "-versions=1", "compared/destroyed")
-    openbao.ask("PUT", "compared/data/written", {"data": {"a": 2}})
+    openbao.call_api("PUT", "compared/data/written", {"data": {"a": 2}})
     openbao.command("operator", "raft", "snapshot", "save", str(new))
-    openbao.ask("DELETE", "sys/mounts/compared")
+    openbao.call_api("DELETE", "sys/mounts/compared")
     keys.write_text(openbao.unseal_key)
     capfd.readouterr()
     assert main(["secrets", "diff", str(old), str(new), "--unseal-keys", str(keys), "--output", "json"]) == 0
@@ -40,20 +40,20 @@ def test_a_deleted_secret_is_called_deleted(
 
 def test_a_moved_engine(openbao: RaftCluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     """Its records stay where they are, but every path changes. Either path finds them."""
-    openbao.ask("PUT", "sys/mounts/here/kv", {"type": "kv"})
-    openbao.ask("PUT", "sys/mounts/here/totp", {"type": "totp"})
+    openbao.call_api("PUT", "sys/mounts/here/kv", {"type": "kv"})
+    openbao.call_api("PUT", "sys/mounts/here/totp", {"type": "totp"})
     for name in ("same", "written"):
-        openbao.ask("PUT", f"here/kv/{name}", {"a": 1})
+        openbao.call_api("PUT", f"here/kv/{name}", {"a": 1})
     old, new, keys = tmp_path / "old.snap", tmp_path / "new.snap", tmp_path / "keys"
     openbao.command("operator", "raft", "snapshot", "save", str(old))
     for name in ("kv", "totp"):
-        openbao.ask("PUT", "sys/remount", {"from": f"here/{name}", "to": f"there/{name}"})
+        openbao.call_api("PUT", "sys/remount", {"from": f"here/{name}", "to": f"there/{name}"})
         wait_for(openbao, "GET", f"sys/mounts/there/{name}")
     wait_for(openbao, "GET", "there/kv/same")
-    openbao.ask("PUT", "there/kv/written", {"a": 2})
+    openbao.call_api("PUT", "there/kv/written", {"a": 2})
     openbao.command("operator", "raft", "snapshot", "save", str(new))
     for name in ("kv", "totp"):
-        openbao.ask("DELETE", f"sys/mounts/there/{name}")
+        openbao.call_api("DELETE", f"sys/mounts/there/{name}")
     keys.write_text(openbao.unseal_key)
     for path in ("", "here", "there"):
         capfd.readouterr()

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO, VAULT, program
-from tests.servers.secrets.accident import Accident
+from tests.servers.secrets.accident import SecretsSite
 
 from bao_backup.api import Keys, open_snapshot
 from bao_backup.cli.main import main
@@ -33,7 +33,7 @@ SETTINGS = {
 }
 
 
-class Server(Accident):
+class Server(SecretsSite):
     """Compares backups of itself."""
 
     def save(self, name: str) -> Path:
@@ -61,10 +61,10 @@ def server(request, cluster_of, tmp_path, capfd):
     mounts = [(f"sys/mounts/used-{kind}", kind) for kind in ENGINES]
     mounts += [(f"sys/auth/used-{kind}", kind) for kind in METHODS]
     for path, kind in mounts:
-        server.ask("PUT", path, {"type": kind})
+        server.call_api("PUT", path, {"type": kind})
     for path, (content, _) in SETTINGS.items():
-        server.ask("PUT", path, content)
-    server.ask("PUT", "auth/used-userpass/users/bob", PASSWORD)
+        server.call_api("PUT", path, content)
+    server.call_api("PUT", "auth/used-userpass/users/bob", PASSWORD)
     yield server
     for path in (*SETTINGS, *dict(mounts), "sys/auth/used-local"):
         server.status("DELETE", path)
@@ -72,41 +72,43 @@ def server(request, cluster_of, tmp_path, capfd):
 
 def test_use_is_no_change(server):
     """Logins make entities and tokens, engines issue and rebuild, and a new key encrypts what is written."""
-    server.ask("PUT", "used-pki/root/generate/internal", {"common_name": "ca", "key_type": "ec", "ttl": "9h"})
-    server.ask("PUT", "used-pki/roles/r", {"allow_any_name": True, "key_type": "ec", "ttl": "1h"})
-    server.ask("PUT", "used-transit/keys/k", {})
-    server.ask(
+    server.call_api(
+        "PUT", "used-pki/root/generate/internal", {"common_name": "ca", "key_type": "ec", "ttl": "9h"}
+    )
+    server.call_api("PUT", "used-pki/roles/r", {"allow_any_name": True, "key_type": "ec", "ttl": "1h"})
+    server.call_api("PUT", "used-transit/keys/k", {})
+    server.call_api(
         "PUT", "used-ssh/roles/r", {"key_type": "otp", "default_user": "u", "cidr_list": "127.0.0.0/8"}
     )
-    server.ask("PUT", "auth/used-approle/role/r", {"secret_id_num_uses": 5})
+    server.call_api("PUT", "auth/used-approle/role/r", {"secret_id_num_uses": 5})
     login = {"role_id": server.read("auth/used-approle/role/r/role-id")["role_id"]}
 
     def log_in(origin):
         body = {"metadata": json.dumps({"origin": origin})}  # it ends up in the alias
-        secret_id = server.ask("PUT", "auth/used-approle/role/r/secret-id", body)["data"]["secret_id"]
-        server.ask("PUT", "auth/used-approle/login", login | {"secret_id": secret_id})
+        secret_id = server.call_api("PUT", "auth/used-approle/role/r/secret-id", body)["data"]["secret_id"]
+        server.call_api("PUT", "auth/used-approle/login", login | {"secret_id": secret_id})
 
     log_in("before")
-    server.ask("PUT", "sys/auth/used-local", {"type": "userpass", "local": True})
-    server.ask("PUT", "auth/used-local/users/bob", PASSWORD)
+    server.call_api("PUT", "sys/auth/used-local", {"type": "userpass", "local": True})
+    server.call_api("PUT", "auth/used-local/users/bob", PASSWORD)
     old = server.save("old.snap")
-    server.ask("PUT", "sys/rotate")
-    local = server.ask("PUT", "auth/used-local/login/bob", PASSWORD)["auth"]["entity_id"]
+    server.call_api("PUT", "sys/rotate")
+    local = server.call_api("PUT", "auth/used-local/login/bob", PASSWORD)["auth"]["entity_id"]
     log_in("after")
-    server.ask("PUT", "auth/used-userpass/login/bob", PASSWORD)
-    server.ask("PUT", "auth/token/create/used", {"policies": ["default"]})
-    server.ask("PUT", "cubbyhole/used", {"a": 1})
-    server.ask("PUT", "used-pki/issue/r", {"common_name": "leaf"})
-    server.ask("GET", "used-pki/crl/rotate")
-    server.ask("PUT", "used-transit/encrypt/k", {"plaintext": "YQ=="})
-    server.ask("PUT", "used-ssh/creds/r", {"ip": "127.0.0.1"})
-    server.ask("PUT", "identity/oidc/key/used/rotate")
-    server.ask("PUT", "auth/token/roles/used", SETTINGS["auth/token/roles/used"][0])
+    server.call_api("PUT", "auth/used-userpass/login/bob", PASSWORD)
+    server.call_api("PUT", "auth/token/create/used", {"policies": ["default"]})
+    server.call_api("PUT", "cubbyhole/used", {"a": 1})
+    server.call_api("PUT", "used-pki/issue/r", {"common_name": "leaf"})
+    server.call_api("GET", "used-pki/crl/rotate")
+    server.call_api("PUT", "used-transit/encrypt/k", {"plaintext": "YQ=="})
+    server.call_api("PUT", "used-ssh/creds/r", {"ip": "127.0.0.1"})
+    server.call_api("PUT", "identity/oidc/key/used/rotate")
+    server.call_api("PUT", "auth/token/roles/used", SETTINGS["auth/token/roles/used"][0])
     new = server.save("new.snap")
     assert server.changes(old, new) == {}
 
     [alias] = server.read(f"identity/entity/id/{local}")["aliases"]
-    server.ask("DELETE", f"identity/entity-alias/id/{alias['id']}")
+    server.call_api("DELETE", f"identity/entity-alias/id/{alias['id']}")
     lost = server.changes(new, server.save("later.snap"))
     assert lost == {"identity/entity-alias/": ("changed", "area")}
 
@@ -116,29 +118,29 @@ def test_vaults_first_auth_method_changes_no_other(tmp_path, authority, capfd):
     with RaftCluster(tmp_path / "new", program(VAULT), authority=authority) as cluster:
         server = Server(cluster, tmp_path, capfd)
         old = server.save("old.snap")
-        server.ask("PUT", "sys/auth/first", {"type": "userpass"})
+        server.call_api("PUT", "sys/auth/first", {"type": "userpass"})
         assert server.changes(old, server.save("new.snap")) == {"auth/first/": ("added", "auth method")}
 
 
 def test_every_loss_is_named(server):
     """In the table, in JSON and by the API; a path selects among them."""
-    entity = server.ask("PUT", "auth/used-userpass/login/bob", PASSWORD)["auth"]["entity_id"]
-    method = server.ask("PUT", "identity/mfa/method/totp", {"issuer": "used"})["data"]["method_id"]
+    entity = server.call_api("PUT", "auth/used-userpass/login/bob", PASSWORD)["auth"]["entity_id"]
+    method = server.call_api("PUT", "identity/mfa/method/totp", {"issuer": "used"})["data"]["method_id"]
     if server.product == VAULT:  # OpenBao takes audit devices only from its configuration
-        server.ask("PUT", "sys/audit/used", {"type": "file", "options": {"file_path": "discard"}})
+        server.call_api("PUT", "sys/audit/used", {"type": "file", "options": {"file_path": "discard"}})
         extra, expected = "sys/audit/used", {"sys/audit/used/": ("removed", "audit device")}
     else:
         extra, expected = "sys/namespaces/used", {"used/": ("added", "namespace")}
         expected["used/sys/policies/acl/default"] = ("added", "item")
     old = server.save("old.snap")
     for path in (*SETTINGS, f"identity/entity/id/{entity}", f"identity/mfa/method/totp/{method}"):
-        server.ask("DELETE", path)
-    server.ask("DELETE" if server.product == VAULT else "PUT", extra)
-    server.ask("DELETE", "sys/auth/used-approle")
-    server.ask("DELETE", "sys/mounts/used-ssh")
-    server.ask("PUT", "sys/mounts/used-pki/tune", {"max_lease_ttl": "1h"})
+        server.call_api("DELETE", path)
+    server.call_api("DELETE" if server.product == VAULT else "PUT", extra)
+    server.call_api("DELETE", "sys/auth/used-approle")
+    server.call_api("DELETE", "sys/mounts/used-ssh")
+    server.call_api("PUT", "sys/mounts/used-pki/tune", {"max_lease_ttl": "1h"})
     new = server.save("new.snap")
-    server.ask("DELETE", extra)
+    server.call_api("DELETE", extra)
 
     areas = [area for _, area in SETTINGS.values()] + ["identity/entity/", "identity/mfa/"]
     expected |= dict.fromkeys(areas, ("changed", "area")) | {

@@ -144,7 +144,7 @@ def test_a_restored_server_calls_nobody(
         words = ["drill", str(snapshot), "--unseal-keys", str(keys)]
         assert main([*words, "--server-binary", str(program(OPENBAO).binary)]) == 0
         assert len(broker.requests) == called
-    cluster.ask("DELETE", "sys/mounts/broker")
+    cluster.call_api("DELETE", "sys/mounts/broker")
     assert "Unsealed" in capfd.readouterr().out
 
 
@@ -156,22 +156,24 @@ def test_what_has_expired_is_not_missing(
     cluster = cluster_of(server, 1)
     snapshot, keys = tmp_path / "backup.snap", tmp_path / "keys"
     keys.write_text(cluster.unseal_key)
-    cluster.ask("PUT", "sys/mounts/ssh", {"type": "ssh", "config": {"default_lease_ttl": "5s"}})
-    cluster.ask("PUT", "ssh/roles/x", {"key_type": "otp", "default_user": "x", "cidr_list": "10.0.0.0/8"})
+    cluster.call_api("PUT", "sys/mounts/ssh", {"type": "ssh", "config": {"default_lease_ttl": "5s"}})
+    cluster.call_api(
+        "PUT", "ssh/roles/x", {"key_type": "otp", "default_user": "x", "cidr_list": "10.0.0.0/8"}
+    )
     for _ in range(20):
-        cluster.ask("PUT", "ssh/creds/x", {"ip": "10.0.0.1"})
+        cluster.call_api("PUT", "ssh/creds/x", {"ip": "10.0.0.1"})
         cluster.command("read", "-wrap-ttl=5s", "auth/token/lookup-self")
     cluster.command("operator", "raft", "snapshot", "save", str(snapshot))
-    cluster.ask("DELETE", "sys/mounts/ssh")
+    cluster.call_api("DELETE", "sys/mounts/ssh")
     words = ["drill", str(snapshot), "--unseal-keys", str(keys)]
     assert main([*words, "--server-binary", str(program(server).binary)]) == 0
 
 
 def lease_user(cluster: RaftCluster, url: str) -> None:
     """A user of a message broker, for three seconds. https://openbao.org/api-docs/secret/rabbitmq/ ."""
-    cluster.ask("PUT", "sys/mounts/broker", {"type": "rabbitmq"})
+    cluster.call_api("PUT", "sys/mounts/broker", {"type": "rabbitmq"})
     connection = {"connection_uri": url, "username": "x", "password": "x", "verify_connection": False}
-    cluster.ask("PUT", "broker/config/connection", connection)
-    cluster.ask("PUT", "broker/config/lease", {"ttl": 3, "max_ttl": 3})
-    cluster.ask("PUT", "broker/roles/app", {"tags": "monitoring"})
-    cluster.ask("GET", "broker/creds/app")
+    cluster.call_api("PUT", "broker/config/connection", connection)
+    cluster.call_api("PUT", "broker/config/lease", {"ttl": 3, "max_ttl": 3})
+    cluster.call_api("PUT", "broker/roles/app", {"tags": "monitoring"})
+    cluster.call_api("GET", "broker/creds/app")

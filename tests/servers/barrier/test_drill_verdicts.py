@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 from tests.flows.drill.backups import stored_backup
-from tests.harness.openbao.lived_in import THRESHOLD, LivedIn
+from tests.harness.openbao.lived_in import THRESHOLD, PopulatedSnapshot
 from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 
 from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
@@ -62,7 +62,7 @@ def target(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> Target:
 
 
 def test_a_lived_in_cluster_passes(
-    lived_in: LivedIn, target: Target, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    populated_snapshot: PopulatedSnapshot, target: Target, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Launchers of both products are on the PATH. Vault is dynamically linked. Every key is used."""
     launchers = tmp_path / "bin"
@@ -76,14 +76,21 @@ def test_a_lived_in_cluster_passes(
         launcher.chmod(0o755)
     monkeypatch.setenv("PATH", f"{launchers}:{os.environ['PATH']}")
     monkeypatch.setenv("WHERE_BAO_IS", str(program(OPENBAO).binary))
-    target.store(lived_in.snapshot.read_bytes())
-    canaries = [*lived_in.secrets, *(["team/secret/app", "tenant/secret/app"] * (lived_in.server == OPENBAO))]
+    target.store(populated_snapshot.snapshot.read_bytes())
+    canaries = [
+        *populated_snapshot.secrets,
+        *(["team/secret/app", "tenant/secret/app"] * (populated_snapshot.server == OPENBAO)),
+    ]
     wanted = [f"--canary={path}" for path in canaries]
     (tmp_path / "wrong").write_text(os.urandom(33).hex())
-    keys = (*lived_in.options, f"--unseal-keys={tmp_path / 'wrong'}", *lived_in.namespace_options)
+    keys = (
+        *populated_snapshot.options,
+        f"--unseal-keys={tmp_path / 'wrong'}",
+        *populated_snapshot.namespace_options,
+    )
     code, result, messages = target.run("drill", *keys, *wanted)
     assert code == 0, messages
-    product = "OpenBao" if lived_in.server == OPENBAO else "Vault"
+    product = "OpenBao" if populated_snapshot.server == OPENBAO else "Vault"
     assert (result["level"], result["product"], result["backupProduct"]) == ("Answered", product, product)
     assert result["mounts"] == result["mountsAnswered"] > 10
     assert any("quota" in each for each in result["notChecked"])
@@ -93,14 +100,18 @@ def test_a_lived_in_cluster_passes(
     assert (good, said["passed"], said["canaries"]) == (True, True, canaries)
     same = ("product", "records", "recordsHeld", "mounts", "mountsAnswered", "notChecked")
     assert {name: said[name] for name in same} == {name: result[name] for name in same}
-    assert not [key for key in (*lived_in.keys, lived_in.root_token) if key in f"{result}{messages}"]
+    assert not [
+        key
+        for key in (*populated_snapshot.keys, populated_snapshot.root_token)
+        if key in f"{result}{messages}"
+    ]
 
 
 def test_the_other_product_names_what_it_cannot_serve(
-    lived_in_of: Callable[[str], LivedIn], target: Target
+    populated_snapshot_of: Callable[[str], PopulatedSnapshot], target: Target
 ) -> None:
     """The check before a migration says nothing against the backup."""
-    vault = lived_in_of(VAULT)
+    vault = populated_snapshot_of(VAULT)
     target.store(vault.snapshot.read_bytes())
     keys = Keys(unseal_keys=Path(vault.options[1]))
     with pytest.raises(BaoBackupError) as raised:
@@ -112,10 +123,10 @@ def test_the_other_product_names_what_it_cannot_serve(
 
 
 def test_a_backup_that_no_server_can_start_with(
-    lived_in_of: Callable[[str], LivedIn], target: Target, tmp_path: Path
+    populated_snapshot_of: Callable[[str], PopulatedSnapshot], target: Target, tmp_path: Path
 ) -> None:
     """Each checksum and tag is right, but an entry of the mount table is no JSON. That is remembered."""
-    cluster, aes, seal = lived_in_of(OPENBAO), load_aes_gcm(), generate_seal()
+    cluster, aes, seal = populated_snapshot_of(OPENBAO), load_aes_gcm(), generate_seal()
     source = stored_backup(cluster.snapshot.read_bytes())
     key = combine([b64decode(share) for share in cluster.keys[:THRESHOLD]])
     opened = unseal(source, lambda _barrier: LocalSealKey([key], aes), aes)

@@ -18,7 +18,7 @@ from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.features import wait_for
 from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.harness.page import Terminal
-from tests.servers.barrier.filled import ask_in, rekey, wait_for_kv
+from tests.servers.barrier.filled import call_api_in, rekey, wait_for_kv
 
 from bao_backup.api import BaoBackupError, Keys, Server, open_catalogue
 from bao_backup.cli.main import main
@@ -40,7 +40,7 @@ class Past:
 
 def days(cluster: RaftCluster, folder: Path) -> Iterator[None]:
     """Change the cluster, and yield when a backup is due."""
-    ask = cluster.ask
+    ask = cluster.call_api
     for engine in ("kv", "here", "again"):
         ask("PUT", f"sys/mounts/{engine}", KV2)
         wait_for_kv(cluster, f"{engine}/data/app/db", {"password": "first-value"})
@@ -50,10 +50,10 @@ def days(cluster: RaftCluster, folder: Path) -> Iterator[None]:
     ask("PUT", "secret/plain", {"a": 1.5})
     cluster.policy("web", RULES % "read")
     if cluster.program.is_openbao:
-        ask_in(cluster, "", "PUT", "sys/namespaces/team", {})
-        ask_in(cluster, "team", "PUT", "sys/namespaces/sub", {})
-        ask_in(cluster, "team/sub", "PUT", "sys/mounts/secret", {"type": "kv"})
-        ask_in(cluster, "team/sub", "PUT", "secret/app", {"a": 1})
+        call_api_in(cluster, "", "PUT", "sys/namespaces/team", {})
+        call_api_in(cluster, "team", "PUT", "sys/namespaces/sub", {})
+        call_api_in(cluster, "team/sub", "PUT", "sys/mounts/secret", {"type": "kv"})
+        call_api_in(cluster, "team/sub", "PUT", "secret/app", {"a": 1})
     ask("PUT", "sys/mounts/late", KV2)
     for name in ("deleted", "destroyed"):
         wait_for_kv(cluster, f"late/data/{name}", {"password": "superseded"})
@@ -83,8 +83,8 @@ def days(cluster: RaftCluster, folder: Path) -> Iterator[None]:
     ask("PUT", "sys/mounts/again", KV2)
     wait_for_kv(cluster, "again/data/app/db", {"password": "third-value"})
     if cluster.program.is_openbao:
-        ask_in(cluster, "team/sub", "DELETE", "secret/app")
-        ask_in(
+        call_api_in(cluster, "team/sub", "DELETE", "secret/app")
+        call_api_in(
             cluster,
             "",
             "PUT",

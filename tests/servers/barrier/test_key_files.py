@@ -45,7 +45,7 @@ def fresh(request, tmp_path):
 
 def unseals(cluster, shares):
     """Whether the last of three shares unseals the server."""
-    answers = [cluster.nodes[0].ask("PUT", "sys/unseal", {"key": share.hex()}) for share in shares]
+    answers = [cluster.nodes[0].call_api("PUT", "sys/unseal", {"key": share.hex()}) for share in shares]
     return [answer["sealed"] for answer in answers] == [True, True, False]
 
 

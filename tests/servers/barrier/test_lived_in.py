@@ -13,7 +13,7 @@ from tests.core.barrier.altered import seal_blob, seal_wrapped
 from tests.core.snapshot.archives import records_of
 from tests.harness.certificates import Authority
 from tests.harness.openbao.cluster import RaftCluster
-from tests.harness.openbao.lived_in import THRESHOLD, LivedIn
+from tests.harness.openbao.lived_in import THRESHOLD, PopulatedSnapshot
 from tests.harness.openbao.server_program import OPENBAO, program
 from tests.servers.barrier.test_reseal import restore
 
@@ -37,13 +37,18 @@ def run(capfd: pytest.CaptureFixture[str]) -> Run:
     return run
 
 
-def test_every_record_is_known(lived_in: LivedIn, run: Run) -> None:
+def test_every_record_is_known(populated_snapshot: PopulatedSnapshot, run: Run) -> None:
     """Each is decrypted, or plain by design: also the keys' backup and the header of the web UI."""
     assert {b"core/unseal-keys-backup", b"sys/uiconfig_plaintext"} <= set(
-        records_of(lived_in.snapshot.read_bytes())
+        records_of(populated_snapshot.snapshot.read_bytes())
     )
     answer = run(
-        "prove", lived_in.snapshot, *lived_in.options, *lived_in.namespace_options, "--output", "json"
+        "prove",
+        populated_snapshot.snapshot,
+        *populated_snapshot.options,
+        *populated_snapshot.namespace_options,
+        "--output",
+        "json",
     )
     assert (answer.code, answer.err) == (0, "")
     records = answer.json["records"]
@@ -51,50 +56,68 @@ def test_every_record_is_known(lived_in: LivedIn, run: Run) -> None:
     assert answer.json["keys"][0]["right"] == [1, 2, 3, 4, 5]
 
 
-def test_every_secret_is_found(lived_in: LivedIn, run: Run) -> None:
+def test_every_secret_is_found(populated_snapshot: PopulatedSnapshot, run: Run) -> None:
     """In local, moved and upgraded engines. Metadata alone is no secret."""
-    for path, fields in lived_in.secrets.items():
-        answer = run("secrets", "get", lived_in.snapshot, path, *lived_in.options, "--field", "password")
+    for path, fields in populated_snapshot.secrets.items():
+        answer = run(
+            "secrets",
+            "get",
+            populated_snapshot.snapshot,
+            path,
+            *populated_snapshot.options,
+            "--field",
+            "password",
+        )
         assert answer.out == fields["password"]
-    listed = run("secrets", "list", lived_in.snapshot, "kv", *lived_in.options, "--output", "json").json
+    listed = run(
+        "secrets", "list", populated_snapshot.snapshot, "kv", *populated_snapshot.options, "--output", "json"
+    ).json
     assert [row["state"] for row in listed] == ["there", "deleted", "destroyed", "no value"]
 
 
-def test_a_sealed_namespace_is_named(lived_in_of: Callable[[str], LivedIn], run: Run) -> None:
+def test_a_sealed_namespace_is_named(
+    populated_snapshot_of: Callable[[str], PopulatedSnapshot], run: Run
+) -> None:
     """By every command that leaves it out. A path may begin with its namespace."""
-    lived_in = lived_in_of(OPENBAO)
-    file = lived_in.snapshot
+    populated_snapshot = populated_snapshot_of(OPENBAO)
+    file = populated_snapshot.snapshot
     for arguments in (("list", file), ("diff", file, file), ("get", file, "tenant/secret/app")):
-        answer = run("secrets", *arguments, *lived_in.options)
+        answer = run("secrets", *arguments, *populated_snapshot.options)
         assert answer.code == (arguments[0] == "get")
         assert "--namespace-keys tenant=FILE" in answer.err
-    every_key = (*lived_in.options, *lived_in.namespace_options)
+    every_key = (*populated_snapshot.options, *populated_snapshot.namespace_options)
     assert (
         run("secrets", "get", file, "tenant/secret/app", *every_key, "--field", "namespace").out == "tenant"
     )
     assert "tenant" not in run("secrets", "diff", file, file, *every_key).err
-    assert run("prove", file, *lived_in.options, "--namespace-keys", "tennant=-").code == 1
+    assert run("prove", file, *populated_snapshot.options, "--namespace-keys", "tennant=-").code == 1
 
 
 def test_a_fresh_server_takes_the_resealed_copy(
-    lived_in: LivedIn, run: Run, tmp_path: Path, authority: Authority
+    populated_snapshot: PopulatedSnapshot, run: Run, tmp_path: Path, authority: Authority
 ) -> None:
     """The seal had five PGP keys, and has three shares now. Vault's has seal wraps that are not encrypted."""
-    server, original, copy = program(lived_in.server), lived_in.snapshot, tmp_path / "copy.snap"
+    server, original, copy = (
+        program(populated_snapshot.server),
+        populated_snapshot.snapshot,
+        tmp_path / "copy.snap",
+    )
     if not server.is_openbao:
-        original = with_seal_wraps(lived_in, tmp_path / "wrapped.snap")
-    answer = run("reseal", original, *lived_in.options, "--shares", 3, "--threshold", 2, "--file", copy)
+        original = with_seal_wraps(populated_snapshot, tmp_path / "wrapped.snap")
+    answer = run(
+        "reseal", original, *populated_snapshot.options, "--shares", 3, "--threshold", 2, "--file", copy
+    )
     assert answer.code == 0, answer.err
     assert ("keep their own keys" in answer.err) == server.is_openbao
     assert b"core/unseal-keys-backup" not in records_of(copy.read_bytes())
     with RaftCluster(tmp_path / "fresh", server, authority=authority) as cluster:
         restore(cluster, copy, re.findall(r"Unseal Key \d: (\S+)", answer.out)[1:])
-        cluster.root_token = lived_in.root_token
-        assert cluster.read_secret("app/db") == lived_in.secrets["secret/app/db"]
-        assert cluster.ask("GET", "transit/keys/app")["data"]["latest_version"] == 2
+        cluster.root_token = populated_snapshot.root_token
+        assert cluster.read_secret("app/db") == populated_snapshot.secrets["secret/app/db"]
+        assert cluster.call_api("GET", "transit/keys/app")["data"]["latest_version"] == 2
 
 
-def with_seal_wraps(lived_in: LivedIn, file: Path) -> Path:
+def with_seal_wraps(populated_snapshot: PopulatedSnapshot, file: Path) -> Path:
     """The snapshot with its keyring and its engines' records in seal wraps, which every Vault reads."""
     records = [
         (
@@ -103,8 +126,8 @@ def with_seal_wraps(lived_in: LivedIn, file: Path) -> Path:
             if path.startswith((b"core/keyring", b"logical/"))
             else value,
         )
-        for path, value in records_of(lived_in.snapshot.read_bytes()).items()
+        for path, value in records_of(populated_snapshot.snapshot.read_bytes()).items()
     ]
-    key = combine([b64decode(share) for share in lived_in.keys[:THRESHOLD]])
+    key = combine([b64decode(share) for share in populated_snapshot.keys[:THRESHOLD]])
     file.write_bytes(b"".join(build_archive(records, index=10_000, sealed=lambda sums: seal_blob(sums, key))))
     return file

@@ -24,14 +24,14 @@ EXACT = {
 
 def test_as_kv_get_does(openbao: RaftCluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     """The whole text, one field alone, and the data of the JSON; of both versions; and a policy."""
-    openbao.ask("PUT", "sys/mounts/printed", {"type": "kv", "options": {"version": "2"}})
+    openbao.call_api("PUT", "sys/mounts/printed", {"type": "kv", "options": {"version": "2"}})
     wait_for_kv(openbao, "printed/data/app", DATA)
-    openbao.ask("PUT", "printed/metadata/app", {"custom_metadata": {"owner": "team"}})
-    openbao.ask("PUT", "secret/printed", DATA)
-    openbao.ask("PUT", "printed/data/exact", {"data": EXACT})
-    openbao.ask("PUT", "secret/exact", EXACT)
-    openbao.ask("PUT", "secret/escape", {"a": "\x1b[31m"})
-    openbao.ask(
+    openbao.call_api("PUT", "printed/metadata/app", {"custom_metadata": {"owner": "team"}})
+    openbao.call_api("PUT", "secret/printed", DATA)
+    openbao.call_api("PUT", "printed/data/exact", {"data": EXACT})
+    openbao.call_api("PUT", "secret/exact", EXACT)
+    openbao.call_api("PUT", "secret/escape", {"a": "\x1b[31m"})
+    openbao.call_api(
         "PUT", "sys/policies/acl/printed", {"policy": '# rules\npath "a" {\n\tcapabilities = ["read"]\n}\n'}
     )
     snapshot, keys = tmp_path / "backup.snap", tmp_path / "keys"
@@ -52,5 +52,5 @@ def test_as_kv_get_does(openbao: RaftCluster, tmp_path: Path, capfd: pytest.Capt
         assert printed(path, "--field", field) == openbao.command("kv", "get", f"-field={field}", path)
     assert printed("secret/escape", "--field", "a") == "\x1b[31m"  # `kv get` would drop this part of a value
     assert printed("sys/policies/acl/Printed") == openbao.command("policy", "read", "printed")
-    openbao.ask("DELETE", "sys/policies/acl/printed")
-    openbao.ask("DELETE", "sys/mounts/printed")
+    openbao.call_api("DELETE", "sys/policies/acl/printed")
+    openbao.call_api("DELETE", "sys/mounts/printed")

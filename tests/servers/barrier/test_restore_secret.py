@@ -19,7 +19,7 @@ def test_the_secret_gets_its_own_name_in_every_engine(
     openbao: RaftCluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     """The new engine may have the other version. An engine that is not KV gets nothing."""
-    openbao.ask("PUT", "sys/mounts/lost", {"type": "kv", "options": {"version": "2"}})
+    openbao.call_api("PUT", "sys/mounts/lost", {"type": "kv", "options": {"version": "2"}})
     wait_for_kv(openbao, "lost/data/app", {"password": "old"})
     snapshot, keys, token = tmp_path / "backup.snap", tmp_path / "keys", tmp_path / "token"
     openbao.command("operator", "raft", "snapshot", "save", str(snapshot))
@@ -31,24 +31,24 @@ def test_the_secret_gets_its_own_name_in_every_engine(
         what = ("secrets", "restore", str(snapshot), "lost/app", "--unseal-keys", str(keys))
         return main([*what, *server, "--yes", "--quiet", "--output", "json"])
 
-    openbao.ask("DELETE", "lost/data/app")
+    openbao.call_api("DELETE", "lost/data/app")
     for preview in ("version 1, which is deleted", "version 2, which will be kept"):
         assert restore() == 0
         assert f"on the server: {preview}" in capfd.readouterr().err
 
-    openbao.ask("DELETE", "sys/mounts/lost")
-    openbao.ask("PUT", "sys/mounts/lost", {"type": "kv"})
+    openbao.call_api("DELETE", "sys/mounts/lost")
+    openbao.call_api("PUT", "sys/mounts/lost", {"type": "kv"})
     capfd.readouterr()
     assert restore() == 0
     result = json.loads(capfd.readouterr().out)
     assert "must use lost/PATH instead of lost/data/PATH" in result.pop("note")
     assert result == {"path": "lost/app", "server": openbao.leader().url, "existed": False}
-    assert openbao.ask("LIST", "lost/")["data"]["keys"] == ["app"]
-    assert openbao.ask("GET", "lost/app")["data"] == {"password": "old"}
+    assert openbao.call_api("LIST", "lost/")["data"]["keys"] == ["app"]
+    assert openbao.call_api("GET", "lost/app")["data"] == {"password": "old"}
 
-    openbao.ask("DELETE", "sys/mounts/lost")
-    openbao.ask("PUT", "sys/mounts/lost", {"type": "transit"})
+    openbao.call_api("DELETE", "sys/mounts/lost")
+    openbao.call_api("PUT", "sys/mounts/lost", {"type": "transit"})
     capfd.readouterr()
     assert restore() == 1
     assert "there is no KV engine at lost/" in capfd.readouterr().err
-    openbao.ask("DELETE", "sys/mounts/lost")
+    openbao.call_api("DELETE", "sys/mounts/lost")

@@ -16,7 +16,7 @@ from tests.harness.storage.gcs import FakeGcs
 from tests.harness.storage.gcs_identities import AccountKey
 from tests.harness.storage.minio import ROOT, Minio
 from tests.harness.storage.s3 import Keys
-from tests.servers.program import Witness
+from tests.servers.program import LeakChecker
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.core.catalog.names import backup_key, receipt_key
@@ -39,11 +39,11 @@ def backup_of(key: str, taken: datetime) -> dict[str, bytes]:
 class Bucket:
     """A bucket with three backups of each of two clusters, below a path prefix, and no document."""
 
-    def __init__(self, minio: Minio, name: str, folder: Path, witness: Witness) -> None:
+    def __init__(self, minio: Minio, name: str, folder: Path, leak_checker: LeakChecker) -> None:
         self.minio = minio
         self.name = name
         self.folder = folder
-        self.witness = witness
+        self.leak_checker = leak_checker
         self.keys = {
             cluster: [
                 backup_key(f"team a/{cluster}", FIRST + timedelta(hours=number), f"{number:08x}")
@@ -65,7 +65,7 @@ class Bucket:
         url = f"s3://{self.name}/team%20a?endpoint={quote(self.minio.url, safe='')}&pathStyle=true"
         options = ("--target", url, "--credentials", str(credentials))
         answer = finish(start(*words, *options, environment=plain_environment()))
-        self.witness.saw(" ".join(words), answer.out + answer.err)
+        self.leak_checker.saw(" ".join(words), answer.out + answer.err)
         return answer
 
     def visible(self) -> set[str]:
@@ -74,9 +74,9 @@ class Bucket:
 
 
 @pytest.fixture
-def filled(minio: Minio, bucket: str, tmp_path: Path, witness: Witness) -> Bucket:
+def filled(minio: Minio, bucket: str, tmp_path: Path, leak_checker: LeakChecker) -> Bucket:
     """The bucket."""
-    return Bucket(minio, bucket, tmp_path, witness)
+    return Bucket(minio, bucket, tmp_path, leak_checker)
 
 
 def test_all_clusters_are_listed(filled: Bucket) -> None:
@@ -111,13 +111,13 @@ def test_what_may_not_be_deleted_stays_good(filled: Bucket, allowed: str) -> Non
         ]
         statements.append({"Effect": "Allow", "Action": ["s3:DeleteObject"], "Resource": [resource]})
         policy = json.dumps({"Version": "2012-10-17", "Statement": statements}).encode()
-        filled.minio.root.ask("PUT", "/minio/admin/v3/add-canned-policy", {"name": user}, policy)
+        filled.minio.root.call_api("PUT", "/minio/admin/v3/add-canned-policy", {"name": user}, policy)
     before = {key: filled.minio.root.get(filled.name, key) for key in filled.visible()}
     words = ("prune", "--cluster", "a/x", "--max-count", "1")
     answer = filled.run(*words, keys=Keys(user, "secret-of-the-pruner"))
     assert answer.code == 5
-    assert answer.complaint.startswith("bao-backup: StorageDenied: cannot prune ")
-    assert f"2 not deleted, starting with {filled.keys['a/x'][0]}: " in answer.complaint
+    assert answer.error_line.startswith("bao-backup: StorageDenied: cannot prune ")
+    assert f"2 not deleted, starting with {filled.keys['a/x'][0]}: " in answer.error_line
     # The object that asks the store for its time stays too: a later `check` removes it.
     left = {key for key in filled.visible() if ".bao-backup-check-" not in key}
     assert {key: filled.minio.root.get(filled.name, key) for key in left} == before

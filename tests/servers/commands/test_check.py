@@ -97,7 +97,7 @@ def test_a_bucket_with_rules(world: World) -> None:
     owner, bucket = world.place.minio.root, world.place.bucket
     owner.make_versioned(bucket)
     digest = base64.b64encode(hashlib.md5(RULE.encode(), usedforsecurity=False).digest()).decode()
-    owner.ask("PUT", f"/{bucket}", {"lifecycle": ""}, RULE.encode(), {"content-md5": digest})
+    owner.call_api("PUT", f"/{bucket}", {"lifecycle": ""}, RULE.encode(), {"content-md5": digest})
     ended = check(world, retention={"keepDaily": 7})
     assert ended.code == 0
     versions, rule = lines(ended)["versioning"], lines(ended)["lifecycle"]
@@ -124,11 +124,11 @@ def test_a_target_that_locks(site: Site, openbao: RaftCluster, locking: Minio) -
     assert ended.code == 0, ended.out
     assert "each backup is locked for 30 days" in lines(ended)["lock"]["words"]
     assert world.place.visible() == []
-    told = locking.root.ask("GET", "/lockable", {"versions": ""}).body.decode()
+    told = locking.root.call_api("GET", "/lockable", {"versions": ""}).body.decode()
     versions = re.findall(r"<Version>.*?<Key>([^<]+)</Key>.*?<VersionId>([^<]+)</VersionId>", told, re.DOTALL)
     assert len(versions) >= 2
     for key, version in versions:
-        locking.root.ask("DELETE", f"/lockable/{key}", {"versionId": version})
+        locking.root.call_api("DELETE", f"/lockable/{key}", {"versionId": version})
 
 
 def test_the_printed_policies_are_enough(world: World, tmp_path: Path) -> None:
@@ -139,7 +139,7 @@ def test_the_printed_policies_are_enough(world: World, tmp_path: Path) -> None:
     world.site.describe("checked", world.openbao, target, auth=role, retention={"maxCount": 1})
     printed = world.site.run("policy", "checked", "--output", "json").json
     policy = json.dumps(printed["store"]["files"]["store-policy.json"]).encode()
-    world.place.minio.root.ask("PUT", f"{ADMIN}/add-canned-policy", {"name": "check-printed"}, policy)
+    world.place.minio.root.call_api("PUT", f"{ADMIN}/add-canned-policy", {"name": "check-printed"}, policy)
     paste(world.openbao, world.site.run("policy", "checked", "server").out, tmp_path / "pasted")
     names = ("role_id", "secret_id")
     found = {name: (tmp_path / "pasted" / name).read_text().strip() for name in names}

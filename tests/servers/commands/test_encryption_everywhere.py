@@ -14,7 +14,7 @@ from types import SimpleNamespace
 import click
 import pytest
 from tests.cli.world import World
-from tests.harness.age import age, person
+from tests.harness.age import age, key_pair
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.empty_servers import empty_servers
 from tests.harness.openbao.server_program import OPENBAO, program
@@ -37,11 +37,11 @@ def past(tmp_path_factory):
     folder = tmp_path_factory.mktemp("encrypted")
     (folder / "target").mkdir()
     with RaftCluster(folder / "cluster", program(OPENBAO)) as cluster:
-        cluster.ask("PUT", "sys/mounts/kv", {"type": "kv"})
-        cluster.ask("PUT", SECRET, {"password": "hunter2"})
+        cluster.call_api("PUT", "sys/mounts/kv", {"type": "kv"})
+        cluster.call_api("PUT", SECRET, {"password": "hunter2"})
         (folder / "token").write_text(cluster.root_token)
         (folder / "keys").write_text(cluster.unseal_key)
-        owner = person(folder / "identity")
+        owner = key_pair(folder / "identity")
         server = api.Server(tuple(cluster.addresses), folder / "token", cluster.ca_file)
         plain, _, newest = (
             api.open_catalogue((folder / "target").as_uri(), "prod", encrypt_to=to).back_up(server).key

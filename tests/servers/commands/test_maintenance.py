@@ -45,7 +45,7 @@ class Kept:
 
     def remove(self, key: str) -> None:
         """Delete an object."""
-        self.place.minio.root.ask("DELETE", f"/{self.place.bucket}/{key}")
+        self.place.minio.root.call_api("DELETE", f"/{self.place.bucket}/{key}")
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ import shlex
 import pytest
 from pyrage import x25519
 from tests.cli.conftest import command, world
-from tests.cli.world import NOT_ASKED
+from tests.cli.world import NO_METADATA_SERVICES
 from tests.harness.storage.minio import ROOT
 
 __all__ = ["command", "world"]
@@ -23,7 +23,7 @@ def test_a_copy_in_a_pod_prints_a_discard_that_works_with_keys(
     minio_roles.add_policy(minio_roles.openid.policy, ["s3:*"], [BUCKET])
     store.make_bucket(BUCKET)
     token.write_text(issuer.tokens.issue(audience=minio_roles.openid.audience, seconds=3600))
-    for name, value in {**NOT_ASKED, "AWS_CA_BUNDLE": str(minio_roles.ca_file)}.items():
+    for name, value in {**NO_METADATA_SERVICES, "AWS_CA_BUNDLE": str(minio_roles.ca_file)}.items():
         monkeypatch.setenv(name, value)
     target = {"endpoint": minio_roles.url, "bucket": BUCKET, "roleArn": minio_roles.openid.role}
 

@@ -82,27 +82,27 @@ def test_restores(shell: Shell, cluster: RaftCluster) -> None:
 
 def test_the_namespace_of_a_secret(shell: Shell, cluster: RaftCluster) -> None:
     """BAO_NAMESPACE selects the secret as it does for `bao`, and does not disturb a backup."""
-    cluster.ask("PUT", "sys/namespaces/team")
-    cluster.ask("PUT", "team/sys/mounts/secret", {"type": "kv"})
-    cluster.ask("PUT", "team/secret/app", {"of": "team"})
+    cluster.call_api("PUT", "sys/namespaces/team")
+    cluster.call_api("PUT", "team/sys/mounts/secret", {"type": "kv"})
+    cluster.call_api("PUT", "team/secret/app", {"of": "team"})
     cluster.write_secret("app", {"of": "root"})
     shell.variables["BAO_NAMESPACE"] = "team"
     shell.run("backup --target $T")
     secret = "latest secret/app --target $T --unseal-keys keys -q"
     assert shell.run(f"secrets get {secret} --field of").stdout.strip() == "team"
     assert shell.run(f"secrets get {secret} --field of --namespace /").stdout.strip() == "root"
-    cluster.ask("DELETE", "team/secret/app")
+    cluster.call_api("DELETE", "team/secret/app")
     restored = shell.run(f"secrets restore {secret} --yes")
     assert "your shell selects the namespace team/" in restored.stderr
     assert restored.stdout == "team/secret/app is restored\n"
-    assert cluster.ask("GET", "team/secret/app")["data"] == {"of": "team"}
+    assert cluster.call_api("GET", "team/secret/app")["data"] == {"of": "team"}
 
 
 def test_root_token(shell: Shell, cluster: RaftCluster) -> None:
     """It needs no login."""
     (shell.folder / ".vault-token").unlink()
     token = json.loads(shell.run("root-token --output json").stdout)["token"]
-    assert cluster.ask("GET", "auth/token/lookup-self", token=token)["data"]["policies"] == ["root"]
+    assert cluster.call_api("GET", "auth/token/lookup-self", token=token)["data"]["policies"] == ["root"]
 
 
 @pytest.mark.parametrize("line", ["root-token", "secrets restore a.snap secret/app --unseal-keys keys --yes"])
@@ -131,9 +131,9 @@ def test_init_tries_the_rights_of_a_login(shell: Shell, cluster: RaftCluster, al
     secret.mkdir(parents=True)
     (secret / "role_id").write_text(role.role_id)
     (secret / "secret_id").write_text(role.secret_id)
-    tokens = cluster.ask("LIST", "auth/token/accessors")["data"]["keys"]
+    tokens = cluster.call_api("LIST", "auth/token/accessors")["data"]["keys"]
     assert ("it needs the policy" in shell.run("init --target $T --login approle").stderr) != allowed
-    assert set(cluster.ask("LIST", "auth/token/accessors")["data"]["keys"]) <= set(tokens)
+    assert set(cluster.call_api("LIST", "auth/token/accessors")["data"]["keys"]) <= set(tokens)
     shell.run("backup --config clusters.yaml", 0 if allowed else SnapshotDeniedError.exit_code)
 
 

@@ -34,7 +34,7 @@ def test_one_login_for_both(openbao: RaftCluster, site: Site, tmp_path: Path) ->
     keeper.chmod(0o700)
     for name in (".bao", ".vault"):
         (home / name).write_text(f'token_helper = "{keeper}"\n', encoding="utf-8")
-    token = site.witness.secret("the person's token", create_token(openbao, [allow_snapshots(openbao)]))
+    token = site.leak_checker.secret("the person's token", create_token(openbao, [allow_snapshots(openbao)]))
     paste(
         openbao, f"unset BAO_TOKEN VAULT_TOKEN; HOME={home} bao login -no-print {token}", tmp_path / "pasted"
     )

@@ -34,7 +34,7 @@ SNAPSHOT = "sys/storage/raft/snapshot"
 
 def log_in(cluster: RaftCluster, path: str, body: dict[str, str]) -> str:
     """Log in by a method; return the token."""
-    token: str = cluster.ask("PUT", f"auth/{path}", body, token="")["auth"]["client_token"]
+    token: str = cluster.call_api("PUT", f"auth/{path}", body, token="")["auth"]["client_token"]
     return token
 
 

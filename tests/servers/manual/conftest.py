@@ -23,7 +23,7 @@ def programs(request):
 
 
 @pytest.fixture
-def reader(tmp_path, server_binary, authority, witness, node_count, programs):
+def reader(tmp_path, server_binary, authority, leak_checker, node_count, programs):
     """A reader in an empty folder, before a new OpenBao and a new MinIO."""
     with (
         RaftCluster(
@@ -32,6 +32,6 @@ def reader(tmp_path, server_binary, authority, witness, node_count, programs):
         Minio(tmp_path / "minio", build.binary("minio"), authority) as minio,
         Hook() as hook,
         Hook() as pings,
-        Reader(ManualSite(tmp_path, cluster, minio, hook, pings, programs), witness) as reader,
+        Reader(ManualSite(tmp_path, cluster, minio, hook, pings, programs), leak_checker) as reader,
     ):
         yield reader

@@ -11,7 +11,7 @@ from tests.servers.manual.actions import paste_command
 from tests.servers.manual.document import with_fragment
 
 #: Seconds for the manager to read a new schedule before its slot, and until a missed slot is replaced.
-_NOTICE, _PATIENCE = 4, 60
+_NOTICE, _TIMEOUT = 4, 60
 
 
 def await_scheduled_backup(reader):
@@ -27,13 +27,13 @@ def await_scheduled_backup(reader):
         nonlocal slot
         if (newest := site.backups()[-1]) not in before:
             return "CopyCompleted" in log.read_text().partition(f"BackupCompleted: {newest}")[2]
-        if time.time() > slot + _PATIENCE:
+        if time.time() > slot + _TIMEOUT:
             slot = int(time.time()) + _NOTICE
             interval = min(range(7200, 86400), key=lambda seconds: -slot % seconds)  # counts from the epoch
             grants.install(reader, with_fragment(site.read_document(), {"schedule": f"@every {interval}s"}))
         return False
 
-    wait_until("a scheduled backup and its copy", is_filled, seconds=3 * _PATIENCE, every=0.2, log=log)
+    wait_until("a scheduled backup and its copy", is_filled, seconds=3 * _TIMEOUT, every=0.2, log=log)
 
 
 def lose_the_servers(site):

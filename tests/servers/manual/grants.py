@@ -56,7 +56,7 @@ def restore_token(reader, options=""):
     """A token of the printed AppRole for restores."""
     script = print_policy(reader, f"server --for restore --config {reader.site.document} {options}")
     login = reader.site.administrator.paste(script)
-    return reader.site.cluster.ask("PUT", "auth/approle/login", login)["auth"]["client_token"]
+    return reader.site.cluster.call_api("PUT", "auth/approle/login", login)["auth"]["client_token"]
 
 
 def use_keys(reader, user, *policies):

@@ -13,8 +13,8 @@ from tests.servers.program import NOWHERE
 class Reader(Running):
     """Goes on after a fault, so that one run finds them all. The transcript goes to standard output."""
 
-    def __init__(self, site, witness):
-        self.site, self._witness = site, witness
+    def __init__(self, site, leak_checker):
+        self.site, self._leak_checker = site, leak_checker
         self._terminal = Terminal(site.folder, site.variables())
         self._logs = {}
         self._place = "before the first page"
@@ -47,7 +47,7 @@ class Reader(Running):
 
     def read_notifications(self):
         """Every finding that reaches the webhook is a fault."""
-        news = self.site.hook.told()[self._notified :]
+        news = self.site.hook.notifications()[self._notified :]
         self._notified += len(news)
         self.note(*(f"notification: {' '.join(each)}" for each in news))
 
@@ -61,7 +61,7 @@ class Reader(Running):
         """Run a command, and return its output. It must succeed, with no alarm that is not `shown`."""
         done = self._terminal.paste(command, seconds=60, if_asked=list(self.answers.items()))
         print(f"$ {command}\n{done.printed}")
-        self._witness.saw(self._place, done.printed)
+        self._leak_checker.saw(self._place, done.printed)
         if done.failed:
             self.note(f"failed with {done.failed}: {command}")
         self.note(*alarms(done.printed, shown))

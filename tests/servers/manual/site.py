@@ -55,8 +55,8 @@ class ManualSite:
         }
         for bucket in (BUCKET, SECOND_BUCKET):
             minio.root.make_bucket(bucket)
-        cluster.ask("DELETE", "sys/mounts/secret")
-        cluster.ask("PUT", "sys/mounts/secret", {"type": "kv", "options": {"version": "2"}})
+        cluster.call_api("DELETE", "sys/mounts/secret")
+        cluster.call_api("PUT", "sys/mounts/secret", {"type": "kv", "options": {"version": "2"}})
         for name in ("db", "smtp"):
             self.set_password(name, PASSWORD)
         (home / "bin").mkdir()
@@ -130,4 +130,4 @@ class ManualSite:
 
     def password(self, name):
         """Read one of the application's secrets."""
-        return self.cluster.ask("GET", f"secret/data/app/{name}")["data"]["data"]["password"]
+        return self.cluster.call_api("GET", f"secret/data/app/{name}")["data"]["data"]["password"]

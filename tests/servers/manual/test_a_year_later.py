@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 from tests.harness import forks
-from tests.harness.age import person
+from tests.harness.age import key_pair
 from tests.harness.certificates import Authority
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, program
@@ -101,7 +101,7 @@ class Moved(RaftCluster):
         """Start and unseal it."""
         self.nodes[0].start()
         for key in self.keys:
-            self.nodes[0].ask("PUT", "sys/unseal", {"key": key})
+            self.nodes[0].call_api("PUT", "sys/unseal", {"key": key})
         self.wait_for_leader()
 
 
@@ -116,15 +116,15 @@ def replace_credentials(reader):
     role = "auth/approle/role/bao-backup"
     former = (site.folder / "secrets/login/secret_id").read_text().strip()
     site.write(
-        "secrets/login/secret_id", site.cluster.ask("POST", f"{role}/secret-id", {})["data"]["secret_id"]
+        "secrets/login/secret_id", site.cluster.call_api("POST", f"{role}/secret-id", {})["data"]["secret_id"]
     )
-    site.cluster.ask("POST", f"{role}/secret-id/destroy", {"secret_id": former})
-    site.cluster.ask("DELETE", "auth/approle/role/bao-restore")
+    site.cluster.call_api("POST", f"{role}/secret-id/destroy", {"secret_id": former})
+    site.cluster.call_api("DELETE", "auth/approle/role/bao-restore")
 
 
 def replace_the_identity(site):
     """The new key comes first."""
-    new, file = person(site.home / "new-identity", "age"), site.safe / "identity.txt"
+    new, file = key_pair(site.home / "new-identity", "age"), site.safe / "identity.txt"
     file.write_text(new.identity.read_text() + file.read_text())
     site.document.write_text(re.sub(r"age1\w+", new.recipient, site.document.read_text(), count=1))
 
@@ -132,9 +132,9 @@ def replace_the_identity(site):
 def rekey(reader):
     """The key holders get new keys."""
     site = reader.site
-    begun = site.cluster.ask("PUT", "sys/rekey/init", {"secret_shares": 3, "secret_threshold": 2})
+    begun = site.cluster.call_api("PUT", "sys/rekey/init", {"secret_shares": 3, "secret_threshold": 2})
     for key in site.unseal_keys:
-        done = site.cluster.ask("PUT", "sys/rekey/update", {"key": key, "nonce": begun["nonce"]})
+        done = site.cluster.call_api("PUT", "sys/rekey/update", {"key": key, "nonce": begun["nonce"]})
     site.unseal_keys = done["keys_base64"][:2]
     type_keys(reader, site.unseal_keys)
 

@@ -15,11 +15,11 @@ pytestmark = pytest.mark.servers
 
 
 @pytest.mark.timeout(1800)  # some 20 restores and drills, on a machine that may be busy
-def test_the_manual_is_quiet(reader, witness):
+def test_the_manual_is_quiet(reader, leak_checker):
     """Every step succeeds and prints what its page shows, and the site ends healthy and still protected."""
     site = reader.site
     for key in site.unseal_keys:
-        witness.secret("an unseal key", key)
+        leak_checker.secret("an unseal key", key)
 
     walk(reader, [step for step in steps_in_order() if not is_left_out(step)])
     report = look_at_the_end(reader)

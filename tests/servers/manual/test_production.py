@@ -33,12 +33,12 @@ def test_production_takes_six_commands():
 @pytest.mark.servers
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("node_count", [3])
-def test_the_safe_recovers_cluster_and_host(reader, witness):
+def test_the_safe_recovers_cluster_and_host(reader, leak_checker):
     """The safe serves the new host as it served the first."""
     site = reader.site
     walk(reader, production_steps())
     for key in (*site.unseal_keys, (site.safe / "identity.txt").read_text().split()[-1]):
-        witness.secret("a key", key)
+        leak_checker.secret("a key", key)
     compare_the_example(site)
     change_the_leader(site.cluster)
     for command in ("trigger vault --wait", "health"):
@@ -131,7 +131,7 @@ def revoke_the_root_token(reader, page):
     site = reader.site
     reader.run('(umask 077; printf %s "$BAO_TOKEN" > ~/made)')
     made = (site.home / "made").read_text()
-    application = site.cluster.ask("POST", "auth/token/create", {}, token=made)["auth"]["client_token"]
+    application = site.cluster.call_api("POST", "auth/token/create", {}, token=made)["auth"]["client_token"]
     reader.export(BAO_TOKEN=site.cluster.root_token)
     page.paste("Afterwards")
     reader.run("unset BAO_TOKEN")
@@ -157,7 +157,7 @@ def restart_the_standbys(site):
         node.start()
         wait_until("a sealed node", lambda node=node: node.health() == SEALED, seconds=30)
         for key in site.unseal_keys:
-            node.ask("PUT", "sys/unseal", {"key": key})
+            node.call_api("PUT", "sys/unseal", {"key": key})
         site.cluster.settle()
 
 

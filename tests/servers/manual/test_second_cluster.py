@@ -36,7 +36,7 @@ def test_two_clusters_and_their_neighbours(reader, staging):
     (site.home / "crontab").write_text(their_crontab)
     site.minio.root.put(BUCKET, THEIR_OBJECT, b"dump")
     their_keys = site.minio.add_user("database", "a-password", ["s3:GetObject"], [BUCKET])
-    their_token = site.cluster.ask("POST", "auth/token/create", {})["auth"]["client_token"]
+    their_token = site.cluster.call_api("POST", "auth/token/create", {})["auth"]["client_token"]
 
     walk(reader, production_steps())
     with Hook() as pings:
@@ -56,7 +56,7 @@ def test_two_clusters_and_their_neighbours(reader, staging):
     for name, safe in (("vault", site.safe), ("staging", site.home / "safe-staging")):
         roll_back(reader, name, safe)
     assert (site.password("db"), staging.read_secret("app/db")["password"]) == (PASSWORD, PASSWORD)
-    site.cluster.ask("GET", "auth/token/lookup-self", token=their_token)
+    site.cluster.call_api("GET", "auth/token/lookup-self", token=their_token)
     assert their_keys.get(BUCKET, THEIR_OBJECT) == b"dump"
     reader.read_notifications()
     assert not reader.faults, "\n".join(reader.faults)

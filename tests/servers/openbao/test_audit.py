@@ -22,7 +22,7 @@ def test_an_audit_device_that_cannot_write(tmp_path: Path, site: Site, in_folder
         with socket.create_server(("127.0.0.1", 0)) as collector:
             port = collector.getsockname()[1]
             options = {"address": f"127.0.0.1:{port}", "socket_type": "tcp"}
-            cluster.ask("PUT", "sys/audit/collector", {"type": "socket", "options": options})
+            cluster.call_api("PUT", "sys/audit/collector", {"type": "socket", "options": options})
             connection, _ = collector.accept()
         connection.close()
         wait_until("the server to fail", lambda: fails(cluster), seconds=30)

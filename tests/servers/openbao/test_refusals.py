@@ -94,14 +94,14 @@ def expired(cluster: RaftCluster) -> str:
 def revoked(cluster: RaftCluster) -> str:
     """Somebody ended it."""
     token = make(cluster)
-    cluster.ask("POST", "auth/token/revoke", {"token": token})
+    cluster.call_api("POST", "auth/token/revoke", {"token": token})
     return token
 
 
 def used_up(cluster: RaftCluster) -> str:
     """Its last use was a lookup of itself."""
     asked = {"policies": [allow_snapshots(cluster)], "num_uses": 1}
-    token: str = cluster.ask("PUT", "auth/token/create", asked)["auth"]["client_token"]
+    token: str = cluster.call_api("PUT", "auth/token/create", asked)["auth"]["client_token"]
     cluster.leader().request("GET", "auth/token/lookup-self", token=token)
     return token
 
@@ -109,10 +109,10 @@ def used_up(cluster: RaftCluster) -> str:
 def of_another_address(cluster: RaftCluster) -> str:
     """It is only valid for another address."""
     policies = [allow_snapshots(cluster)]
-    cluster.ask(
+    cluster.call_api(
         "POST", "auth/token/roles/far", {"bound_cidrs": ["10.9.9.9/32"], "allowed_policies": policies}
     )
-    answer = cluster.ask("POST", "auth/token/create/far", {"policies": policies})
+    answer = cluster.call_api("POST", "auth/token/create/far", {"policies": policies})
     token: str = answer["auth"]["client_token"]
     return token
 
@@ -142,7 +142,7 @@ def test_a_token_without_the_right(client: Client) -> None:
 def test_tokens_that_do(client: Client, parameters: dict[str, Any]) -> None:
     """A token with one use is enough for a backup; so are batch and periodic ones."""
     asked = {"policies": [allow_snapshots(client.cluster)], "ttl": "1h"} | parameters
-    token = client.cluster.ask("PUT", "auth/token/create", asked)["auth"]["client_token"]
+    token = client.cluster.call_api("PUT", "auth/token/create", asked)["auth"]["client_token"]
     assert client.read(client.open(token=token)) > 1000
 
 
@@ -166,11 +166,11 @@ def test_a_token_of_a_child_namespace(client: Client) -> None:
     cluster = client.cluster
     leader = cluster.leader()
     if leader.request("GET", "sys/namespaces/child", token=cluster.root_token).status != 200:
-        cluster.ask("PUT", "sys/namespaces/child", {})
-    cluster.ask(
+        cluster.call_api("PUT", "sys/namespaces/child", {})
+    cluster.call_api(
         "PUT", "child/sys/policies/acl/all", {"policy": 'path "*" { capabilities = ["read", "sudo"] }'}
     )
-    token = cluster.ask("PUT", "child/auth/token/create", {"policies": ["all"]})["auth"]["client_token"]
+    token = cluster.call_api("PUT", "child/auth/token/create", {"policies": ["all"]})["auth"]["client_token"]
     error = client.refusal(client.open(token=token))
     assert type(error) is SnapshotDeniedError
     assert "root namespace" in error.hint
@@ -180,8 +180,8 @@ def test_secret_ids(client: Client) -> None:
     """Used up, expired and mistyped ones get the same answer; a wrapped one is recognized by its form."""
     cluster = client.cluster
     role = enable_approle(cluster, [allow_snapshots(cluster)], role="ids")
-    cluster.ask("POST", "auth/approle/role/ids", {"secret_id_num_uses": 1})
-    once = cluster.ask("PUT", "auth/approle/role/ids/secret-id")["data"]["secret_id"]
+    cluster.call_api("POST", "auth/approle/role/ids", {"secret_id_num_uses": 1})
+    once = cluster.call_api("PUT", "auth/approle/role/ids/secret-id")["data"]["secret_id"]
     bao = client.open(AuthMethod.APPROLE, role_id=role.role_id, secret_id=once)
     assert client.read(bao) > 1000
     error = client.refusal(bao)
@@ -202,8 +202,8 @@ def test_an_approle_that_is_locked_out(client: Client) -> None:
     error = client.refusal(bao)
     assert isinstance(error, LoginError)
     path = re.search(r"bao write -f (\S+)", error.hint)[1]
-    accessor = cluster.ask("GET", "sys/auth")["data"]["approle/"]["accessor"]
-    listed = json.dumps(cluster.ask("GET", "sys/locked-users"))
+    accessor = cluster.call_api("GET", "sys/auth")["data"]["approle/"]["accessor"]
+    listed = json.dumps(cluster.call_api("GET", "sys/locked-users"))
     assert accessor in listed
     assert role.role_id in listed
     cluster.command("write", "-f", path.replace("MOUNT_ACCESSOR", accessor).replace("ROLE_ID", role.role_id))

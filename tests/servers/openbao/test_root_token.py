@@ -51,7 +51,7 @@ def make(cluster: RaftCluster, ask_share: Callable[[int, int], bytes], *, cancel
 
 def attempt(cluster: RaftCluster, method: str = "GET") -> dict[str, object]:
     """The server's attempt to make a root token."""
-    found: dict[str, object] = cluster.ask(method, "sys/generate-root/attempt")
+    found: dict[str, object] = cluster.call_api(method, "sys/generate-root/attempt")
     return found
 
 
@@ -60,7 +60,7 @@ def test_the_key_makes_a_token(cluster: RaftCluster) -> None:
     key = decode_key_text(cluster.unseal_key)
     assert key is not None
     token = make(cluster, lambda _number, _required: key)
-    assert cluster.ask("GET", "auth/token/lookup-self", token=token)["data"]["policies"] == ["root"]
+    assert cluster.call_api("GET", "auth/token/lookup-self", token=token)["data"]["policies"] == ["root"]
     assert attempt(cluster)["started"] is False
 
 

@@ -34,8 +34,8 @@ def test_a_static_key_and_namespaces(tmp_path: Path, name: str) -> None:
     """Without any key the output shows the key's id, and how many namespaces have their own seal."""
     with RaftCluster(tmp_path, program(name), seal=static_seal(tmp_path / "keys", "staticA")) as cluster:
         shamir = 'seal "shamir" {\n  shares = 3\n  threshold = 2\n}'
-        cluster.ask("PUT", "sys/namespaces/own", {"seal": shamir})
-        cluster.ask("PUT", "sys/namespaces/plain", {})
+        cluster.call_api("PUT", "sys/namespaces/own", {"seal": shamir})
+        cluster.call_api("PUT", "sys/namespaces/plain", {})
         inventory = inventory_of(cluster)
     assert inventory.seal_in_words == "static, key staticA"
     assert inventory.sealed_namespaces == 1

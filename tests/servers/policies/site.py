@@ -56,7 +56,7 @@ def by_secret(method: str, mount: str) -> dict[str, Any]:
 
 def tokens(cluster: RaftCluster) -> set[str]:
     """The accessors of the server's tokens."""
-    return set(cluster.ask("LIST", "auth/token/accessors")["data"]["keys"])
+    return set(cluster.call_api("LIST", "auth/token/accessors")["data"]["keys"])
 
 
 def paste(

@@ -129,9 +129,9 @@ def test_the_identity_of_aws(
         " auth_type=iam", " auth_type=iam resolve_aws_unique_ids=false"
     )
     printed.paste(script, tmp_path / "pasted")
-    vault.ask("POST", "auth/aws/config/client", {"sts_endpoint": aws.url, "sts_region": "us-east-1"})
+    vault.call_api("POST", "auth/aws/config/client", {"sts_endpoint": aws.url, "sts_region": "us-east-1"})
     keys = create_user(aws)
-    site.witness.secret("the user's key", keys["AWS_SECRET_ACCESS_KEY"])
+    site.leak_checker.secret("the user's key", keys["AWS_SECRET_ACCESS_KEY"])
     before = tokens(vault)
     ended = site.begin_job({**site.job(CLUSTER), **keys}).wait()
     assert (ended.code, ended.result.get("warnings", [])) == (0, []), ended.err
@@ -140,7 +140,7 @@ def test_the_identity_of_aws(
     assert tokens(vault) == before
     ended = site.begin_job({**site.job(CLUSTER), **keys, "AWS_SECRET_ACCESS_KEY": "wrong"}).wait()
     assert (ended.code, ended.result["reason"]) == (2, "LoginFailed")
-    vault.ask("POST", "auth/aws/config/client", {"iam_server_id_header_value": "another.example"})
+    vault.call_api("POST", "auth/aws/config/client", {"iam_server_id_header_value": "another.example"})
     ended = site.begin_job({**site.job(CLUSTER), **keys}).wait()
     assert (ended.code, ended.result["reason"]) == (2, "LoginFailed")
     assert 'expected "another.example"' in ended.err
@@ -155,7 +155,7 @@ def test_a_service_account_of_google_cloud(
     script = printed.script()
     assert "<SERVICE_ACCOUNT>" in script
     printed.paste(script.replace("<SERVICE_ACCOUNT>", EMAIL), tmp_path / "pasted")
-    vault.ask("POST", "auth/gcp/config", {"credentials": AccountKey().file})
+    vault.call_api("POST", "auth/gcp/config", {"credentials": AccountKey().file})
     for subject, code in ((EMAIL, 0), ("another@project.iam.gserviceaccount.com", 2)):
         with GoogleMetadata(identify=partial(clouds.issuer.issue, subject, seconds=3600)) as metadata:
             ended = site.begin_job({**site.job(CLUSTER), "GCE_METADATA_HOST": metadata.host}).wait()
@@ -195,11 +195,11 @@ def test_a_managed_identity_of_azure(
 def test_an_enabled_method_gets_its_configuration(vault, site, in_folder, tmp_path, auth, endpoint, field):
     """Only once. Without one, ldap reports its defaults."""
     printed = Printed(site, in_folder, vault, f"bare-{auth['method']}")
-    vault.ask("POST", f"sys/auth/{printed.mount}", {"type": auth["method"]})
+    vault.call_api("POST", f"sys/auth/{printed.mount}", {"type": auth["method"]})
     printed.describe(auth | {"mountPath": printed.mount})
     script = printed.script().replace(" auth_type=iam", " auth_type=iam resolve_aws_unique_ids=false")
     for name, value in {"LDAP_URL": "ldap://127.0.0.1", "USER_DN": "ours", "ROLE_ARN": USER}.items():
         script = script.replace(f"<{name}>", value)
     assert "warning:" not in printed.paste(script, tmp_path / "pasted")
     assert printed.paste(script.replace("ours", "theirs"), tmp_path / "pasted").count("warning:") == 1
-    assert vault.ask("GET", f"auth/{printed.mount}/{endpoint}")["data"][field] == "ours"
+    assert vault.call_api("GET", f"auth/{printed.mount}/{endpoint}")["data"][field] == "ours"

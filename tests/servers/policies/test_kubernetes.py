@@ -73,7 +73,7 @@ def test_the_commands_for_tokens_of_accounts(
         site.secret("pod", token=plane_of_file.token(ACCOUNT, audience=AUDIENCE))
         path = f"auth/{mount}/config"
         unbound = {"token_reviewer_jwt": plane_of_file.token("stranger")}
-        trusting_openbao.ask("PUT", path, trusting_openbao.ask("GET", path)["data"] | unbound)
+        trusting_openbao.call_api("PUT", path, trusting_openbao.call_api("GET", path)["data"] | unbound)
         ended = printed.back_up()
         assert (ended.code, ended.result["reason"]) == (2, "LoginFailed")
         assert "system:auth-delegator" in ended.err

@@ -108,5 +108,5 @@ def test_serve_tells_of_it_although_only_prunes_apply_the_retention(aging, site)
     with Hook() as hook:
         site.begin("serve", *site.source(NAME)[:4], *state, "--notify", hook.address)
         wait_until("the warning", lambda: any(b"30 days" in each.body for each in hook.accepted), seconds=60)
-        assert ("firing", "RunWarning", f"default/{NAME}") in hook.told()
+        assert ("firing", "RunWarning", f"default/{NAME}") in hook.notifications()
     assert before <= set(aging.place.visible())

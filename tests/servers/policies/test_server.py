@@ -82,7 +82,9 @@ def test_a_failed_read_of_the_auth_method_is_shown(printed, tmp_path):
     printed.describe(by_secret("approle", printed.mount))
     printed.paste(printed.script(), tmp_path)
     printed.openbao.policy("writer", 'path "*" { capabilities = ["create", "update", "sudo"] }')
-    token = printed.openbao.ask("POST", "auth/token/create", {"policies": ["writer"]})["auth"]["client_token"]
+    token = printed.openbao.call_api("POST", "auth/token/create", {"policies": ["writer"]})["auth"][
+        "client_token"
+    ]
     assert "permission denied" in printed.paste(printed.script(), tmp_path, token=token, fails=True)
 
 
@@ -93,7 +95,7 @@ def test_each_backup_renews_the_printed_token(printed: Printed, tmp_path: Path) 
     printed.give(tmp_path / "pasted", "token")
     assert printed.back_up().code == 0
     token = (tmp_path / "pasted" / "token").read_text().strip()
-    found = printed.openbao.ask("POST", "auth/token/lookup", {"token": token})["data"]
+    found = printed.openbao.call_api("POST", "auth/token/lookup", {"token": token})["data"]
     assert (found["period"], found["explicit_max_ttl"]) == (32 * 24 * 3600, 0)
     assert found["last_renewal_time"] >= found["creation_time"]
 
@@ -143,18 +145,18 @@ def test_a_method_is_configured_once(printed, tmp_path, issuer, authority):
         assert "discovery URL" in printed.paste(without_ca, folder, fails=True)
     script = printed.script("--issuer", issuer.url, "--issuer-ca", str(authority.ca_file))
     printed.paste(script, folder)
-    configured = openbao.ask("GET", path)["data"]
+    configured = openbao.call_api("GET", path)["data"]
     assert configured["bound_issuer"] == issuer.url
 
     kept = {name: configured[name] for name in ("oidc_discovery_url", "oidc_discovery_ca_pem")}
-    openbao.ask("POST", path, kept | {"bound_issuer": "lost"})
+    openbao.call_api("POST", path, kept | {"bound_issuer": "lost"})
     assert "does not have provider_config" in printed.paste(printed.script("--in-cluster"), folder)
     assert "does not have bound_issuer" in printed.paste(script, folder)
     rules = 'path "*" { capabilities = ["create", "read", "update", "sudo"] }\n'
     openbao.policy("blind", rules + f'path "{path}" {{ capabilities = ["create", "update"] }}')
-    token = openbao.ask("POST", "auth/token/create", {"policies": ["blind"]})["auth"]["client_token"]
+    token = openbao.call_api("POST", "auth/token/create", {"policies": ["blind"]})["auth"]["client_token"]
     assert "may not read" in printed.paste(script, folder, token=token)
-    assert openbao.ask("GET", path)["data"]["bound_issuer"] == "lost"
+    assert openbao.call_api("GET", path)["data"]["bound_issuer"] == "lost"
 
     page = (ROOT / "docs/how-to/disaster-on-kubernetes.md").read_text(encoding="utf-8")
     (step,) = (block.text for block in blocks_of(page) if "bound_issuer" in block.text)
@@ -199,7 +201,7 @@ def test_a_login_has_no_other_policy(printed: Printed, tmp_path: Path) -> None:
     printed.describe(by_secret("approle", printed.mount))
     printed.paste(printed.script(), tmp_path / "pasted")
     credentials = {name: (tmp_path / "pasted" / name).read_text() for name in ("role_id", "secret_id")}
-    login = printed.openbao.ask("PUT", f"auth/{printed.mount}/login", credentials)["auth"]
+    login = printed.openbao.call_api("PUT", f"auth/{printed.mount}/login", credentials)["auth"]
     assert login["policies"] == ["bao-backup"]
     node = printed.openbao.leader()
     for path in ("auth/token/lookup-self", "sys/mounts", "sys/storage/raft/configuration", "secret/x"):
@@ -222,7 +224,9 @@ class Rights:
         policy = f"{self.mount}-policy"
         self.openbao.policy(policy, to_hcl(rules) or "# nothing")
         role = enable_approle(self.openbao, [policy], mount=self.mount)
-        self.openbao.ask("POST", f"auth/{self.mount}/role/backup", {"token_no_default_policy": not default})
+        self.openbao.call_api(
+            "POST", f"auth/{self.mount}/role/backup", {"token_no_default_policy": not default}
+        )
         self.folder.mkdir(exist_ok=True)
         (self.folder / "role_id").write_text(role.role_id)
         (self.folder / "secret_id").write_text(role.secret_id)

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 from tests.harness import build
-from tests.harness.age import age, person
+from tests.harness.age import age, key_pair
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.proxies.strict_s3 import StrictS3
 from tests.harness.receivers import Hook
@@ -64,7 +64,7 @@ class Least:
     def allow(self, policy: Policy) -> None:
         """From now on the user has exactly these rights."""
         name = self.user.keys.access_key
-        self.place.minio.root.ask(
+        self.place.minio.root.call_api(
             "PUT", f"{ADMIN}/add-canned-policy", {"name": name}, json.dumps(policy).encode()
         )
 
@@ -281,7 +281,7 @@ def test_each_row_of_the_table(least):
 def adopted(least: Least) -> Ended:
     """Verify a backup whose receipt is missing: it gets a new one."""
     receipt = next(key for key in least.place.visible() if key.startswith(PREFIX) and key.endswith(".json"))
-    least.place.minio.root.ask("DELETE", f"/{least.place.bucket}/{receipt}")
+    least.place.minio.root.call_api("DELETE", f"/{least.place.bucket}/{receipt}")
     return least.site.run("verify", CLUSTER, "--all")
 
 
@@ -323,7 +323,7 @@ def test_nothing_of_who_verifies_is_too_much(least: Least, action: str) -> None:
 
 def test_the_policies_are_enough_for_encrypted_backups(least: Least, tmp_path) -> None:
     """No right depends on the key's suffix. The document's drill gets its identity from a Secret."""
-    owner = person(tmp_path / "identity")
+    owner = key_pair(tmp_path / "identity")
     encryption = {"recipients": [owner.recipient]}
     least.describe(retention={"maxCount": 2}, encryption=encryption)
     old, new = (least.as_owner(least.printed()).result["key"] for _ in range(2))
@@ -333,7 +333,7 @@ def test_the_policies_are_enough_for_encrypted_backups(least: Least, tmp_path) -
     pruned = least.site.run("prune", CLUSTER, "--output", "json")
     assert pruned.json["outcome"]["dropped"] == [old], pruned.out
     least.allow(least.printed("verify"))
-    least.place.minio.root.ask("DELETE", f"/{least.place.bucket}/{new}.json")
+    least.place.minio.root.call_api("DELETE", f"/{least.place.bucket}/{new}.json")
     assert least.site.run("verify", CLUSTER, "--all", *owner.option).code == 0
     (least.site.secrets / "decrypts").mkdir()
     owner.identity.rename(least.site.secrets / "decrypts" / "identity.txt")
@@ -514,7 +514,9 @@ def test_a_role_is_for_this_account_alone(
     site.describe(CLUSTER, openbao, target, retention={"maxCount": 1})
     printed = site.run("policy", CLUSTER, "store", "--output", "json").json["store"]
     policy = json.dumps(printed["files"]["store-policy.json"]).encode()
-    minio_roles.root.ask("PUT", f"{ADMIN}/add-canned-policy", {"name": minio_roles.openid.policy}, policy)
+    minio_roles.root.call_api(
+        "PUT", f"{ADMIN}/add-canned-policy", {"name": minio_roles.openid.policy}, policy
+    )
 
     def run(account: str) -> Ended:
         subject = f"system:serviceaccount:default:{account}"
@@ -546,7 +548,7 @@ def test_a_pin_changes_the_expiry_tag(least: Least) -> None:
     least.allow(policy)
     ended = least.site.run("pin", CLUSTER, key)
     assert ("warning" in ended.err, "pinned forever" in ended.out) == (False, True), ended.err
-    tagging = least.place.minio.root.ask("GET", f"/{least.place.bucket}/{key}", {"tagging": ""})
+    tagging = least.place.minio.root.call_api("GET", f"/{least.place.bucket}/{key}", {"tagging": ""})
     assert b"<Value>blue</Value>" in tagging.body
     assert b"<Value>pinned</Value>" in tagging.body
 
@@ -582,7 +584,7 @@ def test_who_locks_sets_locks_and_reads_longer_ones(
     bucket = f"locks-{taken[3:6].lower()}-{len(default)}"
     locking.root.make_lockable(bucket)
     if default:
-        locking.root.ask("PUT", f"/{bucket}", {"object-lock": ""}, default.encode())
+        locking.root.call_api("PUT", f"/{bucket}", {"object-lock": ""}, default.encode())
     user = locking.add_user(USER, "the-secret-key-of-lesser-rights", ["s3:GetObject"], ["no-such-bucket"])
     least = Least(site, BucketPlace(locking, bucket), openbao, user)
     least.describe(objectLock={"mode": "COMPLIANCE", "days": 1})
@@ -595,7 +597,7 @@ def test_who_locks_sets_locks_and_reads_longer_ones(
 def test_retention_keeps_a_backup_whose_lock_is_unknown(openbao, site, locking):
     """No delete marker hides it: without the right to read locks, and with it, whatever the receipt says."""
     locking.root.make_lockable("by-default")
-    locking.root.ask("PUT", "/by-default", {"object-lock": ""}, LONGER.encode())
+    locking.root.call_api("PUT", "/by-default", {"object-lock": ""}, LONGER.encode())
     user = locking.add_user(USER, "the-secret-key-of-lesser-rights", ["s3:GetObject"], ["no-such-bucket"])
     least = Least(site, BucketPlace(locking, "by-default"), openbao, user)
     least.describe(s3={"objectLock": True})
@@ -611,7 +613,7 @@ def test_retention_keeps_a_backup_whose_lock_is_unknown(openbao, site, locking):
 def locking_by_default(openbao, site, locking, bucket, front=None) -> Least:
     """A bucket with a default retention, of which the document says nothing."""
     locking.root.make_lockable(bucket)
-    locking.root.ask("PUT", f"/{bucket}", {"object-lock": ""}, LONGER.encode())
+    locking.root.call_api("PUT", f"/{bucket}", {"object-lock": ""}, LONGER.encode())
     user = locking.add_user(USER, "the-secret-key-of-lesser-rights", ["s3:GetObject"], ["no-such-bucket"])
     least = Least(site, BucketPlace(locking, bucket), openbao, user)
     least.describe(**({"endpoint": front.url} if front else {}))
@@ -668,7 +670,7 @@ def test_a_legal_hold_keeps_a_backup(openbao, site, locking):
     held = least.as_owner(least.printed()).result["key"]
     hold = b"<LegalHold><Status>ON</Status></LegalHold>"
     digest = base64.b64encode(hashlib.md5(hold, usedforsecurity=False).digest()).decode()
-    locking.root.ask("PUT", f"/held/{held}", {"legal-hold": ""}, hold, {"content-md5": digest})
+    locking.root.call_api("PUT", f"/held/{held}", {"legal-hold": ""}, hold, {"content-md5": digest})
     second, third = least.back_up().result, least.back_up().result
     assert third["retention"]["dropped"] == [second["key"]]
     assert proven(least) == {held, third["key"]}
@@ -681,12 +683,12 @@ def test_who_prunes_may_discard_what_no_legal_hold_keeps(openbao, site, locking)
     least = Least(site, BucketPlace(locking, "bad"), openbao, user)
     least.describe()
     bad = least.as_owner(least.printed()).result["key"]
-    locking.root.ask("PUT", f"/bad/{bad}", {}, b"overwritten", {})
+    locking.root.call_api("PUT", f"/bad/{bad}", {}, b"overwritten", {})
     least.allow(least.printed("prune"))
     for status, code, left in (("ON", 5, {bad}), ("OFF", 0, set())):
         hold = f"<LegalHold><Status>{status}</Status></LegalHold>".encode()
         digest = base64.b64encode(hashlib.md5(hold, usedforsecurity=False).digest()).decode()
-        locking.root.ask("PUT", f"/bad/{bad}", {"legal-hold": ""}, hold, {"content-md5": digest})
+        locking.root.call_api("PUT", f"/bad/{bad}", {"legal-hold": ""}, hold, {"content-md5": digest})
         ended = site.run("discard", CLUSTER, bad, "--yes")
         assert (ended.code, "ObjectLocked" in ended.err, proven(least)) == (code, bool(code), left), ended.err
 
@@ -701,8 +703,8 @@ def test_the_rules_are_taken(least: Least, tags) -> None:
     owner, path = least.place.minio.root, f"/{least.place.bucket}"
     rules = printed["files"]["lifecycle.xml"].encode()
     digest = base64.b64encode(hashlib.md5(rules, usedforsecurity=False).digest()).decode()
-    owner.ask("PUT", path, {"lifecycle": ""}, rules, {"content-md5": digest})
-    kept = owner.ask("GET", path, {"lifecycle": ""}).body.decode()
+    owner.call_api("PUT", path, {"lifecycle": ""}, rules, {"content-md5": digest})
+    kept = owner.call_api("GET", path, {"lifecycle": ""}).body.decode()
     for prefix, days in (("20", 30), ("pre-upgrade-", 90)):
         assert f"<Prefix>backups &amp; more/default/{CLUSTER}/{prefix}</Prefix>" in kept
         assert f"<Days>{days}</Days>" in kept

@@ -17,19 +17,19 @@ def clients(cluster, namespaces):
         number = next(rounds)
         for namespace in namespaces:
             for hot in range(3):
-                cluster.ask("POST", f"{namespace}busy/data/hot{hot}", {"data": {"n": number}})
-            cluster.ask("POST", f"{namespace}busy/data/job{number}", {"data": {"n": number}})
-            cluster.ask("DELETE", f"{namespace}busy/metadata/job{number - 2}")
+                cluster.call_api("POST", f"{namespace}busy/data/hot{hot}", {"data": {"n": number}})
+            cluster.call_api("POST", f"{namespace}busy/data/job{number}", {"data": {"n": number}})
+            cluster.call_api("DELETE", f"{namespace}busy/metadata/job{number - 2}")
 
     def keep_writing():
         while not ended.wait(0.3):
             quietly(write)
 
     for namespace in namespaces:
-        cluster.ask("POST", f"{namespace}sys/mounts/busy", {"type": "kv-v2"})
+        cluster.call_api("POST", f"{namespace}sys/mounts/busy", {"type": "kv-v2"})
         wait_until(
             "the engine",
-            lambda at=f"{namespace}busy/config": quietly(lambda: cluster.ask("GET", at)),
+            lambda at=f"{namespace}busy/config": quietly(lambda: cluster.call_api("GET", at)),
             seconds=60,
         )
     write()

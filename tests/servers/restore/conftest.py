@@ -5,13 +5,13 @@ from contextlib import ExitStack
 import pytest
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import program
-from tests.servers.restore.desk import Desk
+from tests.servers.restore.desk import RestoreSite
 
 
 @pytest.fixture
-def desk_of(tmp_path, _restorable):
+def restore_site_of(tmp_path, _restorable):
     """A desk at a cluster of that program with this many healthy nodes."""
-    return lambda name, count: Desk(tmp_path, _restorable(name, count))
+    return lambda name, count: RestoreSite(tmp_path, _restorable(name, count))
 
 
 @pytest.fixture(scope="module")

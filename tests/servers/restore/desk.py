@@ -42,7 +42,7 @@ PLACE = BackupLocation(target=Target(bucket="bucket"), prefix=PREFIX)
 RETRY = RestoreRetryPolicy(pause=0.4, settle_wait=400)
 
 
-class Desk:
+class RestoreSite:
     """A cluster, its backup of the value "old", and restores of it while the value is "new"."""
 
     def __init__(self, folder: Path, cluster: RaftCluster) -> None:
@@ -77,7 +77,7 @@ class Desk:
         self.cluster.policy("restore", RULES)
         role = enable_approle(self.cluster, ["restore"], role="restore")
         usual = {"token_ttl": 0, "token_num_uses": 0, "token_type": "default"}
-        self.cluster.ask("POST", "auth/approle/role/restore", usual | parameters)
+        self.cluster.call_api("POST", "auth/approle/role/restore", usual | parameters)
         return self._role_files(role)
 
     def short_approle(self) -> Auth:
@@ -92,7 +92,7 @@ class Desk:
         """Revoke all tokens of the AppRole, as soon as there is a leader."""
 
         def revoke() -> None:
-            self.cluster.ask("PUT", "sys/leases/revoke-prefix/auth/approle/login")
+            self.cluster.call_api("PUT", "sys/leases/revoke-prefix/auth/approle/login")
 
         wait_until("the revocation", lambda: quietly(revoke), seconds=60, every=0.2)
 
@@ -110,11 +110,11 @@ class Desk:
 
     # --- what is done --------------------------------------------------------------------------
 
-    def prepare(self, login: Callable[[Desk], Auth], *, login_first: bool = True) -> Auth:
+    def prepare(self, login: Callable[[RestoreSite], Auth], *, login_first: bool = True) -> Auth:
         """A backup of "old"; then the value is "new"."""
         auth = login(self) if login_first else self.root()
         self.cluster.write_secret("value", {"value": "old"})
-        self.cluster.ask("DELETE", "secret/since")
+        self.cluster.call_api("DELETE", "secret/since")
         self.back_up(auth)
         self.cluster.write_secret("value", {"value": "new"})
         self.cluster.write_secret("since", {"value": "new"})
@@ -227,15 +227,15 @@ class Desk:
 class _Watched(HttpBao):
     """A client that notifies the desk when the server has accepted the snapshot."""
 
-    def __init__(self, desk: Desk, settings: ServerAccess) -> None:
+    def __init__(self, restore_site: RestoreSite, settings: ServerAccess) -> None:
         super().__init__(settings)
-        self._desk = desk
+        self._restore_site = restore_site
 
     def restore(self, *arguments: Any, **more: Any) -> None:
         super().restore(*arguments, **more)
-        self._desk.accepted()
-        if self._desk.ends_tokens:
-            self._desk.end_tokens()
+        self._restore_site.accepted()
+        if self._restore_site.ends_tokens:
+            self._restore_site.end_tokens()
 
 
 def quietly(act: Callable[[], object]) -> bool:

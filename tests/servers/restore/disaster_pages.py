@@ -24,8 +24,8 @@ FILL_IN = "1. Fill this in"
 PIN_LAST_BACKUP = "Pin the last backup"
 SURVIVOR = "With systemd"
 COMPARE_SURVIVOR = "Compare the survivor with the backup"
-TOKEN_ASKED = "Token (will be hidden): "
-KEY_ASKED = "Key (will be hidden): "
+TOKEN_PROMPT = "Token (will be hidden): "
+KEY_PROMPT = "Key (will be hidden): "
 
 
 def blocks_below(heading: str) -> list[Block]:

@@ -21,7 +21,7 @@ CONFIRMATION = ("anything else cancels):", CLUSTER)
 Answer = tuple[str, str]
 
 
-class Person:
+class User:
     """Has a shell in which only the old cluster's product is installed, and knows its keys."""
 
     def __init__(self, folder: Path, old: OldCluster, cluster: RaftCluster) -> None:
@@ -42,7 +42,7 @@ class Person:
     def run(self, text: str, answers: Sequence[Answer] = (), *, failed: str = "") -> str:
         """Run commands and return their output. `failed` is as in `Pasted`."""
         done = self.console.terminal.paste(text, answers, seconds=180)
-        self.old.site.witness.saw(f"the terminal at {text}", done.printed)
+        self.old.site.leak_checker.saw(f"the terminal at {text}", done.printed)
         assert done.failed == failed, done.printed
         return done.printed
 

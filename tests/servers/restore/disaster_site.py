@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 import yaml
-from tests.harness.age import person
+from tests.harness.age import key_pair
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.node import RaftNode
 from tests.harness.process import wait_until
@@ -41,7 +41,7 @@ def audited(cluster: RaftCluster, folder: Path) -> Iterator[str]:
     configure(cluster, block)
     with cluster:
         if not block:
-            cluster.ask("PUT", "sys/audit/main", {"type": "file", "options": {"file_path": str(log)}})
+            cluster.call_api("PUT", "sys/audit/main", {"type": "file", "options": {"file_path": str(log)}})
         yield block
 
 
@@ -63,7 +63,7 @@ class OldCluster:
         fill: Callable[[RaftCluster], None] = lambda _: None,
         off_site: bool = False,
     ) -> None:
-        self.owner = person(folder / "identity.txt") if off_site else None
+        self.owner = key_pair(folder / "identity.txt") if off_site else None
         self.site, self.place, self.binary = site, place, binary
         self.document = site.documents / f"{NAME}.yaml"
         self.audit_folder = folder / "audit"
@@ -111,9 +111,9 @@ def _rekey(cluster: RaftCluster) -> list[str]:
     """Give the cluster several keys, like a real one; return them."""
     shares = {"secret_shares": SHARES, "secret_threshold": THRESHOLD}
     path = "sys/rotate/root" if cluster.program.is_openbao else "sys/rekey"
-    begun = cluster.ask("PUT", f"{path}/init", shares)
+    begun = cluster.call_api("PUT", f"{path}/init", shares)
     nonce = begun.get("nonce") or begun["data"]["nonce"]
-    done = cluster.ask("PUT", f"{path}/update", {"key": cluster.unseal_key, "nonce": nonce})
+    done = cluster.call_api("PUT", f"{path}/update", {"key": cluster.unseal_key, "nonce": nonce})
     keys: list[str] = done.get("keys_base64") or done["data"]["keys_base64"]
     return keys
 

@@ -11,7 +11,7 @@ from tests.harness import forks, trust
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.node import RaftNode
 from tests.harness.page import Terminal
-from tests.servers.restore.disaster_pages import KEY_ASKED
+from tests.servers.restore.disaster_pages import KEY_PROMPT
 
 _SYSTEMCTL = """#!/bin/sh
 echo "$1 $BAO_ADDR" > "{folder}/orders" && read -r answer < "{folder}/answers" && [ "$answer" = done ]
@@ -47,7 +47,7 @@ class Console:
         for name, commands in steps:
             node = next(node for node in self._cluster.nodes if node.name == name)
             self.go_to(node)
-            keys = [(KEY_ASKED, self._cluster.unseal_key)] if "unseal" in commands else []
+            keys = [(KEY_PROMPT, self._cluster.unseal_key)] if "unseal" in commands else []
             # The node's machine does not have the variables of the shell that ran the restore.
             done = self.terminal.paste(f"(\nunset BAO_CACERT VAULT_CACERT\n{commands})", keys)
             assert done.failed == "", done.printed

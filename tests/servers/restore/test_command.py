@@ -19,7 +19,7 @@ from tests.harness.process import wait_until
 from tests.harness.proxies.calls import Call, CallFault, CallFaultKind
 from tests.harness.proxies.http_proxy import FaultyProxy
 from tests.servers.places import BucketPlace, FolderPlace, Place
-from tests.servers.program import Ended, Site, Witness
+from tests.servers.program import Ended, LeakChecker, Site
 
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.restore import RestoreChoice, build_restore_settings
@@ -38,7 +38,7 @@ FILLED = 7 << 20
 RETRY = {"pause": 0.2, "leader_wait": 60.0, "settle_wait": 200.0}
 
 
-class Desk:
+class RestoreSite:
     """A cluster with new data, a place with the backup of its old data, and the login to restore."""
 
     def __init__(self, site: Site, cluster: RaftCluster, place: Place, **target: Any) -> None:
@@ -46,13 +46,13 @@ class Desk:
         cluster.policy("restore", RULES)
         role = enable_approle(cluster, ["restore"], role="restore")
         site.secret("login", role_id=role.role_id, secret_id=role.secret_id)
-        site.witness.secret("the root token", cluster.root_token)
-        site.witness.secret("the unseal key", cluster.unseal_key)
+        site.leak_checker.secret("the root token", cluster.root_token)
+        site.leak_checker.secret("the unseal key", cluster.unseal_key)
         auth = {"method": "approle", "secretRef": {"name": "login"}}
         site.describe("prod", cluster, place.target(site) | target, auth=auth)
         cluster.write_secret("x", OLD)
         if cluster.read_secret("y") is not None:
-            cluster.ask("DELETE", "secret/y")
+            cluster.call_api("DELETE", "secret/y")
         backup = site.backup("prod")
         assert backup.code == 0, backup.err
         self.key: str = backup.json["key"]
@@ -104,10 +104,10 @@ def own(
 
 
 @pytest.fixture
-def desk(own: RaftCluster, site: Site, in_folder: FolderPlace) -> Desk:
+def restore_site(own: RaftCluster, site: Site, in_folder: FolderPlace) -> RestoreSite:
     """Old data in a folder, new data in the cluster, which is whole."""
     own.settle()
-    return Desk(site, own, in_folder)
+    return RestoreSite(site, own, in_folder)
 
 
 @pytest.mark.smoke
@@ -116,16 +116,16 @@ def test_the_old_data_is_back_and_by_the_way_back_the_new(
 ) -> None:
     """Through a bucket; the command that is printed at the end is used unchanged."""
     own.settle()
-    desk = Desk(site, own, in_bucket)
-    ended = desk.restore("--latest")
+    restore_site = RestoreSite(site, own, in_bucket)
+    ended = restore_site.restore("--latest")
     assert ended.code == 0, ended.err
-    assert desk.data == "old"
-    assert f"{desk.key} is restored" in ended.out
+    assert restore_site.data == "old"
+    assert f"{restore_site.key} is restored" in ended.out
     back = shlex.split(ended.out.splitlines()[-2].removeprefix("To undo this restore, run: "))
     assert back[:2] == ["bao-backup", "restore"]
     again = site.begin(*back[1:], "--yes").wait(120)
     assert again.code == 0, again.err
-    assert desk.data == "new"
+    assert restore_site.data == "new"
 
 
 @pytest.mark.smoke
@@ -134,18 +134,18 @@ def test_a_bad_object_is_refused_before_the_server_hears_of_it(
     openbao: RaftCluster, site: Site, in_folder: FolderPlace, how: str
 ) -> None:
     """Exit 6, without a single request."""
-    desk = Desk(site, openbao, in_folder)
-    file = in_folder.path / desk.key
+    restore_site = RestoreSite(site, openbao, in_folder)
+    file = in_folder.path / restore_site.key
     body = bytearray(file.read_bytes())
     if how == "corrupt":
         body[len(body) // 2] ^= 1
     spoiled = {"corrupt": bytes(body), "truncated": bytes(body[:-20]), "foreign": b"no snapshot " * 1000}
     file.write_bytes(spoiled[how])
     with FaultyProxy(openbao.addresses[0], openbao.authority) as proxy:
-        ended = desk.restore("--latest", "--to", proxy.url, "--output", "json")
+        ended = restore_site.restore("--latest", "--to", proxy.url, "--output", "json")
         assert (ended.code, ended.json["exitCode"]) == (6, 6), ended.err
         assert proxy.seen == []
-    assert desk.data == "new"
+    assert restore_site.data == "new"
 
 
 def test_into_a_fresh_cluster_without_any_document(
@@ -155,14 +155,14 @@ def test_into_a_fresh_cluster_without_any_document(
     tmp_path: Path,
     server_binary: Path,
     authority: Authority,
-    witness: Witness,
+    leak_checker: LeakChecker,
 ) -> None:
     """Refused without force, in the server's words; done with it, sealed, and unsealed with the old keys."""
-    desk = Desk(site, openbao, in_folder)
+    restore_site = RestoreSite(site, openbao, in_folder)
     (site.documents / "prod.yaml").unlink()
     with RaftCluster(tmp_path / "fresh", server_binary, authority=authority) as fresh:
         token = tmp_path / "token"
-        token.write_text(witness.secret("the fresh root token", fresh.root_token))
+        token.write_text(leak_checker.secret("the fresh root token", fresh.root_token))
         options = ["--target", f"file://{in_folder.path}", "--latest", "--to", fresh.addresses[0]]
         options += ["--ca-file", str(authority.ca_file), "--token-file", str(token), "--yes"]
         refused = site.begin("restore", *options, "--no-safety-backup").wait()
@@ -179,57 +179,57 @@ def test_into_a_fresh_cluster_without_any_document(
         fresh.wait_for_leader(60)
         assert fresh.read_secret("x") == OLD
         assert fresh.read_secret("y") is None
-    assert desk.data == "new", "the cluster of the backup is as it was"
+    assert restore_site.data == "new", "the cluster of the backup is as it was"
 
 
 # --- the leader is lost --------------------------------------------------------------------------
 
 
-def test_the_leader_is_lost_before_the_submission(desk: Desk) -> None:
+def test_the_leader_is_lost_before_the_submission(restore_site: RestoreSite) -> None:
     """The next one is found and observed first, and gets the snapshot."""
-    with desk.befallen("after:put:1", "HOLD") as restore:
+    with restore_site.befallen("after:put:1", "HOLD") as restore:
         restore.until_held()
-        desk.cluster.kill(desk.cluster.leader())
+        restore_site.cluster.kill(restore_site.cluster.leader())
         restore.go_on()
         code = restore.wait(120)
-    assert code == 0, restore.said
-    assert desk.settled() == "old"
+    assert code == 0, restore.stderr
+    assert restore_site.settled() == "old"
 
 
-def test_the_leader_is_lost_while_it_is_sent(desk: Desk) -> None:
+def test_the_leader_is_lost_while_it_is_sent(restore_site: RestoreSite) -> None:
     """Cut off: nothing was applied, nothing is sent again, and the message says so."""
-    with desk.befallen(IN_MID_STREAM, "HOLD") as restore:
+    with restore_site.befallen(IN_MID_STREAM, "HOLD") as restore:
         restore.until_held()
-        desk.cluster.kill(desk.cluster.leader())
+        restore_site.cluster.kill(restore_site.cluster.leader())
         restore.go_on()
         code = restore.wait(120)
-    assert code == 4, restore.said
+    assert code == 4, restore.stderr
     result = restore.result
     assert result is not None
     assert (result.reason, result.tries) == ("RestoreCutOff", 1)
     assert result.safety_key
-    assert restore.said.count("sending ") == 1
-    assert desk.settled() == "new"
+    assert restore.stderr.count("sending ") == 1
+    assert restore_site.settled() == "new"
 
 
-def test_the_leader_is_lost_when_it_has_it(desk: Desk) -> None:
+def test_the_leader_is_lost_when_it_has_it(restore_site: RestoreSite) -> None:
     """It is killed with its answer: the exit code matches the next leader's data."""
-    leader = desk.cluster.leader()  # it says nothing any more once it applies the snapshot
-    with desk.befallen("after:restore:1", "HOLD", settle_wait=10.0) as restore:
+    leader = restore_site.cluster.leader()  # it says nothing any more once it applies the snapshot
+    with restore_site.befallen("after:restore:1", "HOLD", settle_wait=10.0) as restore:
         restore.until_held()
-        desk.cluster.kill(leader)
+        restore_site.cluster.kill(leader)
         restore.go_on()
         code = restore.wait(120)
     result = restore.result
     assert result is not None
-    assert code in {0, 4, 9}, restore.said
-    assert restore.said.count("sending ") == 1
+    assert code in {0, 4, 9}, restore.stderr
+    assert restore.stderr.count("sending ") == 1
     assert result.safety_key
     if code == 9:
         assert "restore --find-out" in result.message
     if code == 4:
         assert result.reason == "RestoreNotApplied"
-    data = desk.settled()
+    data = restore_site.settled()
     assert data == {0: "old", 4: "new"}.get(code, data)
 
 
@@ -250,39 +250,39 @@ BEFORE = [
 ]
 
 
-def test_killed_at_each_step_before_it_is_sent(desk: Desk) -> None:
+def test_killed_at_each_step_before_it_is_sent(restore_site: RestoreSite) -> None:
     """The three servers' data is unchanged, and the next restore succeeds."""
     for where in BEFORE:
-        with desk.befallen(where, "KILL") as restore:
+        with restore_site.befallen(where, "KILL") as restore:
             code = restore.wait(120)
-        assert code == -signal.SIGKILL, f"{where}: {restore.said}"
+        assert code == -signal.SIGKILL, f"{where}: {restore.stderr}"
         assert restore.result is None
-        assert desk.data == "new", where
-    with desk.befallen("never", "KILL") as restore:
-        assert restore.wait(120) == 0, restore.said
-    assert desk.settled() == "old"
+        assert restore_site.data == "new", where
+    with restore_site.befallen("never", "KILL") as restore:
+        assert restore.wait(120) == 0, restore.stderr
+    assert restore_site.settled() == "old"
 
 
 @pytest.mark.parametrize("what", ["KILL", "TERM"])
-def test_ended_while_it_is_sent(desk: Desk, what: str) -> None:
+def test_ended_while_it_is_sent(restore_site: RestoreSite, what: str) -> None:
     """The server's data is unchanged, and the interrupted run reports it."""
-    with desk.befallen(IN_MID_STREAM, what) as restore:
+    with restore_site.befallen(IN_MID_STREAM, what) as restore:
         code = restore.wait(120)
-    assert code == (-signal.SIGKILL if what == "KILL" else 7), restore.said
+    assert code == (-signal.SIGKILL if what == "KILL" else 7), restore.stderr
     result = restore.result
     assert (result is None) == (what == "KILL")
     if result is not None:
         assert (result.reason, result.tries) == ("Interrupted", 1)
         assert result.safety_key
-    assert desk.settled() == "new"
+    assert restore_site.settled() == "new"
 
 
 def test_told_to_end_while_the_store_hangs(own: RaftCluster, site: Site, in_bucket: BucketPlace) -> None:
     """Within seconds, although the object stalls in the middle; the server's data is unchanged."""
     own.settle()
     with FaultyProxy(in_bucket.minio.url) as proxy:
-        desk = Desk(site, own, in_bucket, endpoint=proxy.url)
-        with desk.befallen("before:restore:1", "HOLD") as restore:
+        restore_site = RestoreSite(site, own, in_bucket, endpoint=proxy.url)
+        with restore_site.befallen("before:restore:1", "HOLD") as restore:
             restore.until_held()
             proxy.set(CallFault(CallFaultKind.STALL, Call.GET, times=None))
             restore.go_on()
@@ -292,22 +292,22 @@ def test_told_to_end_while_the_store_hangs(own: RaftCluster, site: Site, in_buck
         proxy.release()
     result = restore.result
     assert result is not None
-    assert (code, result.reason) == (7, "Interrupted"), restore.said
-    assert desk.settled() == "new"
+    assert (code, result.reason) == (7, "Interrupted"), restore.stderr
+    assert restore_site.settled() == "new"
 
 
 @pytest.mark.parametrize("what", ["KILL", "TERM"])
-def test_ended_when_the_server_has_it(desk: Desk, what: str) -> None:
+def test_ended_when_the_server_has_it(restore_site: RestoreSite, what: str) -> None:
     """The server still applies it; the interrupted run reports an unknown result, and what to do."""
-    with desk.befallen("after:restore:1", what) as restore:
+    with restore_site.befallen("after:restore:1", what) as restore:
         code = restore.wait(120)
-    assert code == (-signal.SIGKILL if what == "KILL" else 9), restore.said
+    assert code == (-signal.SIGKILL if what == "KILL" else 9), restore.stderr
     result = restore.result
     if result is not None:
         assert "the outcome is still unknown" in result.message
         assert result.safety_key
-    wait_until("the old data", partial(_has_old, desk), seconds=60, every=0.5)
+    wait_until("the old data", partial(_has_old, restore_site), seconds=60, every=0.5)
 
 
-def _has_old(desk: Desk) -> bool:
-    return desk.settled() == "old"
+def _has_old(restore_site: RestoreSite) -> bool:
+    return restore_site.settled() == "old"

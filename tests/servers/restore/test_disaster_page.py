@@ -29,16 +29,16 @@ from tests.servers.restore.disaster_pages import (
     COMPARE_SURVIVOR,
     FILL_IN,
     FOR_MACHINES,
-    KEY_ASKED,
+    KEY_PROMPT,
     PIN_LAST_BACKUP,
     REDO_BLOCKS,
     ROLL_BACK_PAGE,
     SURVIVOR,
     SURVIVOR_PAGE,
-    TOKEN_ASKED,
+    TOKEN_PROMPT,
     blocks_below,
 )
-from tests.servers.restore.disaster_person import CLUSTER, CONFIRMATION, Person, next_steps
+from tests.servers.restore.disaster_person import CLUSTER, CONFIRMATION, User, next_steps
 from tests.servers.restore.disaster_site import (
     BAD,
     KNOWN,
@@ -66,7 +66,7 @@ ROLL_BACK_CHOOSE, ROLL_BACK = "Choose the backup", "Restore"
 WITH_KEYS = " --unseal-keys -"
 OWN_SEAL = 'seal "shamir" {\n  shares = 3\n  threshold = 2\n}'
 
-Disaster = Callable[..., Person]
+Disaster = Callable[..., User]
 
 
 @pytest.fixture
@@ -74,13 +74,13 @@ def disaster(tmp_path: Path, site: Site, in_bucket: BucketPlace) -> Iterator[Dis
     """Destroys a cluster, starts three empty servers, and returns a person who has filled in step 1."""
     with ExitStack() as stack:
 
-        def strike(server: str, *, seal: str = "", new_seal: str = "", **options) -> Person:
+        def strike(server: str, *, seal: str = "", new_seal: str = "", **options) -> User:
             old = OldCluster(tmp_path, program(server).binary, site, in_bucket, seal=seal, **options)
             cluster = stack.enter_context(empty_servers(tmp_path / "new", old, new_seal or seal))
-            person = Person(tmp_path / "person", old, cluster)
-            stack.callback(person.console.stop)
-            person.fill_in()
-            return person
+            user = User(tmp_path / "person", old, cluster)
+            stack.callback(user.console.stop)
+            user.fill_in()
+            return user
 
         yield strike
 
@@ -96,39 +96,39 @@ def keeper(tmp_path: Path) -> Iterator[RaftCluster]:
 @pytest.mark.parametrize("server", [OPENBAO, VAULT])
 def test_one_command_with_unseal_keys(disaster: Disaster, server: str) -> None:
     """Nothing is left to do after step 3. With OpenBao, only an encrypted off-site target has survived."""
-    person = disaster(server, off_site=server == OPENBAO)
-    assert person.old.key in person.paste(CHOOSE)
-    printed = person.paste(RESTORE, 1, [*person.keys, CONFIRMATION])
+    user = disaster(server, off_site=server == OPENBAO)
+    assert user.old.key in user.paste(CHOOSE)
+    printed = user.paste(RESTORE, 1, [*user.keys, CONFIRMATION])
     assert next_steps(printed) == []
-    make_root_token(person)
-    finish(person)
-    restart_a_standby(person)
-    roll_back(person)
-    adopt_unproven(person)
-    change_keys(person, "rekey" if server == VAULT else "rotate-keys")
+    make_root_token(user)
+    finish(user)
+    restart_a_standby(user)
+    roll_back(user)
+    adopt_unproven(user)
+    change_keys(user, "rekey" if server == VAULT else "rotate-keys")
 
 
 @pytest.mark.servers
 def test_key_holders_follow_the_printed_steps(disaster: Disaster) -> None:
     """The audit log's folder is missing, too. The page's table says what to do about that."""
-    person = disaster(VAULT)
-    first, audit_folder = person.cluster.nodes[0], person.old.audit_folder
+    user = disaster(VAULT)
+    first, audit_folder = user.cluster.nodes[0], user.old.audit_folder
     shutil.rmtree(audit_folder)
     audit_folder.touch()  # even root cannot create the folder now
-    printed = restore_without_keys(person)
+    printed = restore_without_keys(user)
     assert "waits for its unseal keys" in printed
     unseal_first, *unseal_others = (step for step in next_steps(printed) if "operator unseal" in step)
-    unseal_as_told(person, unseal_first)
+    unseal_as_told(user, unseal_first)
 
     wait_until("the error", lambda: str(audit_folder) in first.process.log.read_text(), seconds=60)
-    assert person.cluster.find_leader() is None
+    assert user.cluster.find_leader() is None
     audit_folder.unlink()
     audit_folder.mkdir()
-    person.cluster.wait_for_leader(60)
+    user.cluster.wait_for_leader(60)
 
     for step in unseal_others:
-        unseal_as_told(person, step)
-    finish(person)
+        unseal_as_told(user, step)
+    finish(user)
 
 
 @pytest.mark.servers
@@ -137,110 +137,112 @@ def test_a_static_seal(disaster: Disaster, tmp_path: Path) -> None:
     shares: list[str] = []
 
     def add_tenant(cluster: RaftCluster) -> None:
-        shares.extend(cluster.ask("PUT", "sys/namespaces/tenant", {"seal": OWN_SEAL})["data"]["key_shares"])
+        shares.extend(
+            cluster.call_api("PUT", "sys/namespaces/tenant", {"seal": OWN_SEAL})["data"]["key_shares"]
+        )
 
-    person = disaster(OPENBAO, seal=static_seal(tmp_path / "keys", "prod-2026"), fill=add_tenant)
-    shown = person.run(blocks_below(CHOOSE)[0].text)
+    user = disaster(OPENBAO, seal=static_seal(tmp_path / "keys", "prod-2026"), fill=add_tenant)
+    shown = user.run(blocks_below(CHOOSE)[0].text)
     assert not_printed("own seals 1", shown) == [], shown
-    restart_as_told(person, restore_without_keys(person))
-    person.console.go_to(person.cluster.wait_for_leader(60))  # any voter may win the election
-    make_root_token(person)
-    finish(person)
-    restart_a_standby(person)
+    restart_as_told(user, restore_without_keys(user))
+    user.console.go_to(user.cluster.wait_for_leader(60))  # any voter may win the election
+    make_root_token(user)
+    finish(user)
+    restart_a_standby(user)
     for share in shares[:2]:
-        printed = person.run("bao namespace unseal tenant", [(KEY_ASKED, share)])
+        printed = user.run("bao namespace unseal tenant", [(KEY_PROMPT, share)])
     assert not_printed("Sealed false", printed) == [], printed
 
 
 @pytest.mark.servers
 def test_a_transit_seal(disaster: Disaster, keeper: RaftCluster) -> None:
     """After the advised restarts, no node is left with the Raft key of the throw-away cluster."""
-    person = disaster(VAULT, seal=transit_seal(keeper))
-    restart_as_told(person, restore_without_keys(person))
-    finish(person)
-    restart_a_standby(person)
+    user = disaster(VAULT, seal=transit_seal(keeper))
+    restart_as_told(user, restore_without_keys(user))
+    finish(user)
+    restart_a_standby(user)
 
 
 @pytest.mark.servers
 def test_a_transit_seal_with_the_wrong_key(disaster: Disaster, keeper: RaftCluster) -> None:
     """The key is corrected and the servers are restarted, without another restore."""
     seal = transit_seal(keeper)
-    keeper.ask("PUT", "transit/keys/wrong")
+    keeper.call_api("PUT", "transit/keys/wrong")
     wrong = seal.replace(f'"{TRANSIT_KEY}"', '"wrong"')
-    person = disaster(OPENBAO, seal=seal, new_seal=wrong)
-    printed = restore_without_keys(person, failed="4:bao-backup")
+    user = disaster(OPENBAO, seal=seal, new_seal=wrong)
+    printed = restore_without_keys(user, failed="4:bao-backup")
     assert "RestoreSealed" in printed
     assert "lacks the backup's key" in " ".join(printed.split())
-    for node in person.cluster.nodes:
+    for node in user.cluster.nodes:
         configuration = node.folder / "server.hcl"
         configuration.write_text(configuration.read_text().replace(wrong, seal))
-        person.console.go_to(node)
-        person.paste(AUTOMATIC)
-    finish(person)
+        user.console.go_to(node)
+        user.paste(AUTOMATIC)
+    finish(user)
 
 
 @pytest.mark.servers
 @pytest.mark.parametrize("server", [OPENBAO, VAULT])
 def test_a_file_into_a_server_of_the_pages_configuration(disaster: Disaster, server: str) -> None:
     """The configuration, the certificate and every login are lost, and the bucket is out of reach."""
-    person = disaster(server)
-    person.cluster.rest()
+    user = disaster(server)
+    user.cluster.rest()
     port, cluster_port = map(str, free_ports(2))
     place = {"HOST": "127.0.0.1", "LISTEN": "127.0.0.1", "PORT": port, "CLUSTER_PORT": cluster_port}
-    person.paste(NO_CONFIGURATION, 1, NAMES="IP:127.0.0.1", DATA=str(person.folder / "data"), **place)
+    user.paste(NO_CONFIGURATION, 1, NAMES="IP:127.0.0.1", DATA=str(user.folder / "data"), **place)
     # One server needs no autopilot, and the harness cannot watch this one for the deadlock.
-    person.run("export VAULT_RAFT_AUTOPILOT_DISABLE=true")
+    user.run("export VAULT_RAFT_AUTOPILOT_DISABLE=true")
     for number in (2, 3, 4):
-        person.paste(NO_CONFIGURATION, number)
-    person.fill_in(FIRST=f"https://127.0.0.1:{port}", CA=str(person.folder / "tls.crt"))
-    person.run("until bao status; [ $? != 1 ]; do sleep 0.2; done")
-    person.paste(NO_BUCKET, 1)
-    person.run("unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY")
+        user.paste(NO_CONFIGURATION, number)
+    user.fill_in(FIRST=f"https://127.0.0.1:{port}", CA=str(user.folder / "tls.crt"))
+    user.run("until bao status; [ $? != 1 ]; do sleep 0.2; done")
+    user.paste(NO_BUCKET, 1)
+    user.run("unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY")
     to_one_server = blocks_below(NO_BUCKET)[1].text.removesuffix(' --to "$SECOND" --to "$THIRD"')
-    assert " is restored: " in person.run(to_one_server, [*person.keys, CONFIRMATION])
-    make_root_token(person)
+    assert " is restored: " in user.run(to_one_server, [*user.keys, CONFIRMATION])
+    make_root_token(user)
 
 
 @pytest.mark.servers
 def test_without_bao_backup(disaster: Disaster) -> None:
     """An encrypted backup, with age and the server's own program."""
-    person = disaster(OPENBAO, off_site=True)
-    old, nodes = person.old, person.cluster.nodes
+    user = disaster(OPENBAO, off_site=True)
+    old, nodes = user.old, user.cluster.nodes
     decrypt = 'age --decrypt --identity "$BAO_BACKUP_IDENTITY" --output vault.snap FILE'
     assert f"`{decrypt}`" in FOR_MACHINES
-    (person.folder / "FILE").write_bytes(old.place.read(old.key))
-    person.run(decrypt)
+    (user.folder / "FILE").write_bytes(old.place.read(old.key))
+    user.run(decrypt)
     for number in (1, 2, 3):
-        person.paste(BY_HAND, number)
+        user.paste(BY_HAND, number)
     for node in nodes:
-        person.console.go_to(node)
-        person.paste(BY_HAND, 4)
+        user.console.go_to(node)
+        user.paste(BY_HAND, 4)
     for node in nodes:
-        person.console.go_to(node)
+        user.console.go_to(node)
         wait_until("a node that takes keys", node.health, equals=SEALED, seconds=60)
         for key in old.keys:
-            person.paste(BY_HAND, 5, [(KEY_ASKED, key)])
-        person.cluster.wait_for_leader(60)
-    finish(person)
+            user.paste(BY_HAND, 5, [(KEY_PROMPT, key)])
+        user.cluster.wait_for_leader(60)
+    finish(user)
 
 
-def restore_without_keys(person: Person, failed: str = "") -> str:
+def restore_without_keys(user: User, failed: str = "") -> str:
     """Step 3, changed as the page says."""
     command = blocks_below(RESTORE)[0].text
     assert WITH_KEYS in command
-    return person.run(command.replace(WITH_KEYS, ""), [CONFIRMATION], failed=failed)
+    return user.run(command.replace(WITH_KEYS, ""), [CONFIRMATION], failed=failed)
 
 
-def unseal_as_told(person: Person, step: str) -> None:
+def unseal_as_told(user: User, step: str) -> None:
     """Run the printed unseal command with each key, once the node's `retry_join` lets it take keys."""
     [command] = re.findall(r"`(\w+ operator unseal [^`]*)`", step)
-    [node] = person.nodes_in(command)
+    [node] = user.nodes_in(command)
     wait_until("a node that takes keys", node.health, equals=SEALED, seconds=60)
-    for key in person.old.keys:
-        person.run(command, [(KEY_ASKED, key)])
+    for key in user.old.keys:
+        user.run(command, [(KEY_PROMPT, key)])
 
 
-def restart_as_told(person: Person, printed: str) -> None:
+def restart_as_told(user: User, printed: str) -> None:
     """Restart the servers that the advice names, and no others, with the page's block."""
     restart, *others = next_steps(printed)
     assert restart.startswith("restart every unsealed server once"), printed
@@ -248,32 +250,32 @@ def restart_as_told(person: Person, printed: str) -> None:
     named = [step for step in others if "is one of the servers to restart" in step]
     unnamed = [step for step in others if step not in named]
     assert [step for step in unnamed if not step.startswith("leave ") and "namespace" not in step] == []
-    [last] = person.nodes_in(restart)
-    failing = person.nodes_in("\n".join(named))
-    due = [node for node in person.cluster.nodes if (node.unsealed or node in failing) and node is not last]
+    [last] = user.nodes_in(restart)
+    failing = user.nodes_in("\n".join(named))
+    due = [node for node in user.cluster.nodes if (node.unsealed or node in failing) and node is not last]
     for node in (*due, last):
-        person.console.go_to(node)
-        person.paste(AUTOMATIC)
+        user.console.go_to(node)
+        user.paste(AUTOMATIC)
 
 
-def make_root_token(person: Person) -> None:
+def make_root_token(user: User) -> None:
     """The keys make a token that reads the old secret."""
-    person.run("until bao status | grep 'HA Mode *active'; do sleep 0.2; done")
-    person.paste(NO_LOGIN, 1, person.keys)
-    person.paste(NO_LOGIN, 2)
-    assert OLD["whose"] in person.run('bao kv get "$KNOWN" && child=$(bao token create -field=token)')
-    person.paste(NO_LOGIN, 3)
-    person.run('! bao token lookup && printf %s "$child" | bao login -no-print -')
+    user.run("until bao status | grep 'HA Mode *active'; do sleep 0.2; done")
+    user.paste(NO_LOGIN, 1, user.keys)
+    user.paste(NO_LOGIN, 2)
+    assert OLD["whose"] in user.run('bao kv get "$KNOWN" && child=$(bao token create -field=token)')
+    user.paste(NO_LOGIN, 3)
+    user.run('! bao token lookup && printf %s "$child" | bao login -no-print -')
 
 
-def finish(person: Person) -> None:
+def finish(user: User) -> None:
     """Every node serves the old data. Steps 4 and 5 show that it is audited, and make a new backup."""
-    old, cluster = person.old, person.cluster
+    old, cluster = user.old, user.cluster
     wait_for_old_data(cluster)
-    person.fill_in()
-    person.paste(LOOK, 1, [(TOKEN_ASKED, old.token)])
+    user.fill_in()
+    user.paste(LOOK, 1, [(TOKEN_PROMPT, old.token)])
     logged = (old.audit_folder / "audit.log").stat().st_size
-    printed = person.paste(LOOK, 2)
+    printed = user.paste(LOOK, 2)
     assert not_printed(f"whose {OLD['whose']}\nmain/ file", printed) == [], printed
     members = re.findall(r"^node\d +(\S+)", printed, re.MULTILINE)
     assert {f"https://{member}" for member in members} == {node.place.cluster_url for node in cluster.nodes}
@@ -281,54 +283,54 @@ def finish(person: Person) -> None:
 
     old.correct_document(cluster)
     assert len(old.backups()) == 1
-    assert "share this folder" not in person.paste(BACK_UP)
+    assert "share this folder" not in user.paste(BACK_UP)
     assert len(old.backups()) == 2
-    listed = person.run('bao-backup list --target "$TARGET" --cluster "$CLUSTER"')
+    listed = user.run('bao-backup list --target "$TARGET" --cluster "$CLUSTER"')
     assert listed.count(" stored ") == 2, listed
 
 
-def restart_a_standby(person: Person) -> None:
+def restart_a_standby(user: User) -> None:
     """It is cut off if the leader still uses the Raft key from before the restore."""
-    cluster = person.cluster
+    cluster = user.cluster
     standby = cluster.standbys()[0]
     cluster.kill(standby)
     standby.start()
     if not cluster.unseals_itself:
-        for key in person.old.keys:
-            standby.ask("PUT", "sys/unseal", {"key": key})
+        for key in user.old.keys:
+            standby.call_api("PUT", "sys/unseal", {"key": key})
     wait_for_old_data(cluster)
 
 
-def roll_back(person: Person) -> None:
+def roll_back(user: User) -> None:
     """One bad change is undone. `test_standbys` follows the advice about standbys."""
-    cluster = person.cluster
-    values = {"DOCUMENT": str(person.old.document), "CLUSTER": CLUSTER, "BEFORE": a_second_later()}
-    cluster.ask("PUT", KNOWN, BAD)
-    identity = str(person.old.owner.identity) if person.old.owner else ""
-    person.paste(ROLL_BACK_CHOOSE, IDENTITY=identity, **values)
-    person.paste(ROLL_BACK, 1, [(TOKEN_ASKED, person.old.token)])
-    pinned = re.search(r"(\S+)\npinned until", person.paste(ROLL_BACK, 2))[1]
-    printed = person.paste(ROLL_BACK, 3, [CONFIRMATION])
+    cluster = user.cluster
+    values = {"DOCUMENT": str(user.old.document), "CLUSTER": CLUSTER, "BEFORE": a_second_later()}
+    cluster.call_api("PUT", KNOWN, BAD)
+    identity = str(user.old.owner.identity) if user.old.owner else ""
+    user.paste(ROLL_BACK_CHOOSE, IDENTITY=identity, **values)
+    user.paste(ROLL_BACK, 1, [(TOKEN_PROMPT, user.old.token)])
+    pinned = re.search(r"(\S+)\npinned until", user.paste(ROLL_BACK, 2))[1]
+    printed = user.paste(ROLL_BACK, 3, [CONFIRMATION])
     assert f"{pinned} is restored" in printed, printed
     assert (", then restart the standbys " in printed) == cluster.program.is_openbao, printed
-    assert cluster.ask("GET", KNOWN)["data"] == OLD
+    assert cluster.call_api("GET", KNOWN)["data"] == OLD
 
 
-def adopt_unproven(person: Person) -> None:
+def adopt_unproven(user: User) -> None:
     """Its receipt is written."""
-    key = person.old.add_unproven()
-    assert key in person.paste(UNPROVEN, KEY=key)
-    assert f"{key}.json" in person.old.place.visible()
+    key = user.old.add_unproven()
+    assert key in user.paste(UNPROVEN, KEY=key)
+    assert f"{key}.json" in user.old.place.visible()
 
 
-def change_keys(person: Person, command: str) -> None:
+def change_keys(user: User, command: str) -> None:
     """As the page tells those whose keys were seen."""
     rotate = f"bao operator {command}"
     assert "`bao operator rotate-keys -init -key-shares=3" in FOR_MACHINES
     assert f"`{rotate}`" in FOR_MACHINES
-    person.run(f"{rotate} -init -key-shares=3 -key-threshold=2")
-    for key in person.old.keys:
-        printed = person.run(rotate, [(KEY_ASKED, key)])
+    user.run(f"{rotate} -init -key-shares=3 -key-threshold=2")
+    for key in user.old.keys:
+        printed = user.run(rotate, [(KEY_PROMPT, key)])
     assert "\nKey 3: " in printed, "no new keys"
 
 

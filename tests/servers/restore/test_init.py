@@ -18,7 +18,7 @@ from tests.harness.openbao.seals import static_seal, transit_seal
 from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, VAULT
 from tests.harness.process import SLOWER, wait_until
 from tests.harness.proxies.tcp_proxy import TcpProxy
-from tests.servers.program import Site, Witness
+from tests.servers.program import LeakChecker, Site
 from tests.servers.restore.full_disk import without_room_for_snapshots
 from tests.terminal.keyboard import Keyboard
 
@@ -38,18 +38,18 @@ def lose_cluster(folder, name, authority, seal=""):
     with empty_servers(folder / "old", name, authority, seal=seal) as old:
         (node,) = old.nodes
         of = "recovery" if seal else "secret"
-        made = node.ask("PUT", "sys/init", {f"{of}_shares": 5, f"{of}_threshold": 3})
+        made = node.call_api("PUT", "sys/init", {f"{of}_shares": 5, f"{of}_threshold": 3})
         old.root_token, keys = made["root_token"], made.get("keys_base64") or []
         for key in keys[:3]:
-            node.ask("PUT", "sys/unseal", {"key": key})
+            node.call_api("PUT", "sys/unseal", {"key": key})
         old.wait_for_leader()
-        old.ask("PUT", "sys/mounts/secret", {"type": "kv"})
+        old.call_api("PUT", "sys/mounts/secret", {"type": "kv"})
         old.write_secret("app", KEPT)
         (folder / "backups").mkdir()
         (folder / "keys").write_text("\n".join(keys))
         target = f"file://{folder / 'backups'}"
         shell = {"BAO_ADDR": node.url, "BAO_TOKEN": old.root_token, "BAO_CACERT": str(old.ca_file)}
-        site = Site(folder / "site", Witness())
+        site = Site(folder / "site", LeakChecker())
         taken = site.begin("backup", "--target", target, "-o", "json", variables=shell).wait()
         assert taken.code == 0, taken.err
     return SimpleNamespace(
@@ -77,11 +77,11 @@ def _lost(tmp_path_factory, authority):
 
 
 @pytest.fixture
-def lost(_lost, server_name, witness):
+def lost(_lost, server_name, leak_checker):
     """The backup and the keys of a cluster that is gone."""
     lost = _lost(server_name)
     for key in lost.keys:
-        witness.secret("an unseal key", key)
+        leak_checker.secret("an unseal key", key)
     return lost
 
 
@@ -157,7 +157,7 @@ def test_new_nodes_that_advertise_production_join_each_other(site, new, openbao)
     assert f"reaches another cluster at {balancer.url}" in ended.err
     copy.root_token = openbao.root_token
     for cluster in (openbao, copy):
-        members = cluster.ask("GET", "sys/storage/raft/configuration")["data"]["config"]["servers"]
+        members = cluster.call_api("GET", "sys/storage/raft/configuration")["data"]["config"]["servers"]
         assert {f"https://{member['address']}" for member in members} == {
             node.place.cluster_url for node in cluster.nodes
         }
@@ -232,7 +232,7 @@ def test_without_keys_the_server_waits_for_them_and_needs_no_restart(site, lost,
     again = begin(site, lost, cluster).wait()
     assert (again.code, again.result["reason"]) == (4, "AlreadyInitialized")
     for key in lost.keys[2:]:
-        node.ask("PUT", "sys/unseal", {"key": key})
+        node.call_api("PUT", "sys/unseal", {"key": key})
     assert_serves(cluster, lost)
 
 
@@ -272,12 +272,12 @@ def test_a_key_that_is_typed_twice_is_asked_for_again(lost, new, tmp_path):
     words = ["restore", "--target", lost.target, "--latest", "--init", "--unseal-keys", "-"]
     words += ["--to", cluster.nodes[0].url, "--ca-file", str(cluster.ca_file)]
     variables = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "STATE_DIRECTORY": str(tmp_path)}
-    with Keyboard([sys.executable, "-m", "bao_backup", *words], variables) as person:
+    with Keyboard([sys.executable, "-m", "bao_backup", *words], variables) as user:
         for number, key in ((1, 0), (2, 0), (2, 1), (3, 2)):
-            person.expect(f"Unseal key {number} of 3")
-            person.type(f"{lost.keys[key]}\n")
-        person.expect("the given keys open the backup")
-    assert "That key was already entered" in person.screen
+            user.expect(f"Unseal key {number} of 3")
+            user.type(f"{lost.keys[key]}\n")
+        user.expect("the given keys open the backup")
+    assert "That key was already entered" in user.screen
 
 
 def test_without_a_login_a_plain_restore_points_to_init(site, lost):
@@ -291,7 +291,7 @@ def test_a_signal_during_the_initialisation_says_how_to_start_over(site, lost, n
     """The signal may also arrive just before the request."""
     cluster = new()
     running = begin(site, lost, cluster, "--unseal-keys", lost.keys_file)
-    wait_until("the initialisation", lambda: "with throwaway keys" in running.said, seconds=60, every=0.01)
+    wait_until("the initialisation", lambda: "with throwaway keys" in running.stderr, seconds=60, every=0.01)
     running.signal(signal.SIGTERM)
     ended = running.wait()
     assert (ended.code, ended.result["reason"]) == (7, "Interrupted"), ended.err
@@ -362,4 +362,4 @@ def test_a_server_that_cannot_store_the_backup_is_not_said_to_have_it(authority,
         cluster.kill(node)
         node.start()
         wait_until("the server to lead", node.health, equals=ACTIVE, seconds=60)
-        assert node.ask("GET", "sys/health")["cluster_id"] != lost.cluster_id
+        assert node.call_api("GET", "sys/health")["cluster_id"] != lost.cluster_id

@@ -70,7 +70,7 @@ def test_a_backup_of_a_newer_series(tmp_path: Path, site: Site, in_folder: Folde
 def restore(site: Site, place: FolderPlace, cluster: RaftCluster, *options: str) -> Ended:
     """The newest backup into that cluster, without a document."""
     token = site.folder / "root-token"
-    token.write_text(site.witness.secret("the root token", cluster.root_token))
+    token.write_text(site.leak_checker.secret("the root token", cluster.root_token))
     words = ["--target", f"file://{place.path}", "--cluster", "default/old", "--latest", "--yes"]
     words += ["--to", cluster.leader().url, "--ca-file", str(cluster.ca_file), "--token-file", str(token)]
     ended = site.begin("restore", *words, "--no-safety-backup", *options).wait(120)

@@ -3,7 +3,7 @@
 import pytest
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OLDEST_VAULT, of_binary, program
-from tests.servers.restore.test_command import NEW, OLD, Desk
+from tests.servers.restore.test_command import NEW, OLD, RestoreSite
 
 pytestmark = [pytest.mark.servers, pytest.mark.repeat]
 
@@ -13,7 +13,7 @@ def test_a_backup_restores_one_secret_and_then_the_cluster(tmp_path, authority, 
     server = program(OLDEST_VAULT)
     assert of_binary(server.binary).name == OLDEST_VAULT
     with RaftCluster(tmp_path / "vault", server, authority=authority) as vault:
-        desk = Desk(site, vault, in_folder)
+        restore_site = RestoreSite(site, vault, in_folder)
         keys, token = tmp_path / "keys", tmp_path / "token"
         keys.write_text(vault.unseal_key)
         token.write_text(vault.root_token)
@@ -24,6 +24,6 @@ def test_a_backup_restores_one_secret_and_then_the_cluster(tmp_path, authority, 
         assert ended.code == 0, ended.err
         assert (vault.read_secret("x"), vault.read_secret("y")) == (OLD, NEW)
 
-        ended = desk.restore("--latest")
+        ended = restore_site.restore("--latest")
         assert ended.code == 0, ended.err
-        assert desk.settled() == "old"
+        assert restore_site.settled() == "old"

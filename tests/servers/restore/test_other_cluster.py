@@ -120,7 +120,7 @@ def test_a_wrong_transit_key_is_no_case_for_force(tmp_path: Path, server: Server
     with RaftCluster(tmp_path / "keeper", server) as keeper:
         seal = transit_seal(keeper)
         _, target = lost_cluster(tmp_path, server, seal)
-        keeper.ask("PUT", "transit/keys/wrong")
+        keeper.call_api("PUT", "transit/keys/wrong")
         wrong = RaftCluster(tmp_path / "new", server, seal=seal.replace('"unseal"', '"wrong"'))
         with wrong as cluster, console_of(cluster) as console:
             done = console.terminal.paste(f"bao-backup restore {target} --latest --yes")

@@ -9,7 +9,7 @@ from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.harness.page import with_values
 from tests.harness.postgres import Postgres
-from tests.servers.restore.disaster_pages import AUDIT_SEARCH, REDO_BLOCKS, TOKEN_ASKED, blocks_below
+from tests.servers.restore.disaster_pages import AUDIT_SEARCH, REDO_BLOCKS, TOKEN_PROMPT, blocks_below
 from tests.servers.restore.disaster_site import a_second_later
 from tests.servers.restore.services import Console
 
@@ -45,7 +45,7 @@ class Administrator:
         """Run commands, answer their questions, and return their output."""
         answers = [
             *[("Unseal key 1", self.cluster.unseal_key)] * 2,
-            (TOKEN_ASKED, self.cluster.root_token),
+            (TOKEN_PROMPT, self.cluster.root_token),
             ("anything else cancels):", "default/vault"),
             ("(yes/no)", "yes"),
             ("New password: ", "reset"),
@@ -62,7 +62,7 @@ class Administrator:
 
     def write(self, path, **fields):
         """Write to the server, and return the data or the login in its response."""
-        response = self.cluster.ask("PUT", path, fields) or {}
+        response = self.cluster.call_api("PUT", path, fields) or {}
         return response.get("auth") or response.get("data")
 
     def read(self, path, method="GET"):
@@ -106,7 +106,7 @@ def test_the_section_redoes_all_but_the_bad_change(admin, postgres, site, in_fol
     tokens = [admin.write("auth/token/create", policies=["default"]) for _ in range(4)]
     secret_ids = {role: [admin.write(f"{role}/secret-id") for _ in range(3)] for role in admin.approles}
     own, parent = admin.write("auth/token/create"), admin.write("auth/token/create")
-    admin.cluster.ask("PUT", "auth/token/create", token=parent["client_token"])
+    admin.cluster.call_api("PUT", "auth/token/create", token=parent["client_token"])
     certificate = admin.write("pki/issue/web", common_name="web.example", ttl="1h")
     variables = write_document(site, admin.cluster, in_folder)
     restored = re.search(r"(\w{8})\.snap\.age", site.backup("vault").out)[1]
@@ -178,7 +178,7 @@ def enable_engines(admin, postgres):
 
 def write_document(site, cluster, place):
     """Configure encrypted backups, and return the page's variables for them."""
-    owner = age.person(site.folder / "identity.txt")
+    owner = age.key_pair(site.folder / "identity.txt")
     site.describe("vault", cluster, place.target(site) | {"encryption": {"recipients": [owner.recipient]}})
     (site.documents / "secrets").symlink_to(site.secrets)
     return {"DOCUMENT": str(site.documents / "vault.yaml"), "IDENTITY": str(owner.identity)}
@@ -187,10 +187,10 @@ def write_document(site, cluster, place):
 def revoke_all_but_the_last(admin, tokens, secret_ids):
     """Use each way to revoke, because each leaves another entry in the audit log."""
     # Vault logs the hash of a token's public form only when the token is used.
-    admin.cluster.ask("GET", "auth/token/lookup-self", token=tokens[0]["client_token"])
+    admin.cluster.call_api("GET", "auth/token/lookup-self", token=tokens[0]["client_token"])
     admin.write("auth/token/revoke", token=tokens[0]["client_token"])
     admin.write("auth/token/revoke-accessor", accessor=tokens[1]["accessor"])
-    admin.cluster.ask("PUT", "auth/token/revoke-self", token=tokens[2]["client_token"])
+    admin.cluster.call_api("PUT", "auth/token/revoke-self", token=tokens[2]["client_token"])
     for role, (first, second, _) in secret_ids.items():
         admin.write(f"{role}/secret-id/destroy", secret_id=first["secret_id"])
         admin.write(f"{role}/secret-id-accessor/destroy", secret_id_accessor=second["secret_id_accessor"])

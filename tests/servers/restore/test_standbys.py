@@ -19,7 +19,7 @@ from tests.harness.process import wait_until
 from tests.servers.restore.clients import clients
 from tests.servers.restore.disaster_pages import (
     COMPARE_SURVIVOR,
-    KEY_ASKED,
+    KEY_PROMPT,
     PIN_LAST_BACKUP,
     SURVIVOR,
     SURVIVOR_PAGE,
@@ -76,8 +76,8 @@ def test_every_node_denies_the_secret_after_what_the_restore_prints(
     """OpenBao's standbys are named, found stale, and cured by the printed commands. Vault's need nothing."""
     openbao, standbys = cluster.program.is_openbao, cluster.standbys()
     cluster.write_secret("payroll", {"p": "x"})
-    cluster.ask("PUT", "sys/mounts/team", {"type": "kv"})
-    cluster.ask("PUT", "team/db", {"p": "x"})
+    cluster.call_api("PUT", "sys/mounts/team", {"type": "kv"})
+    cluster.call_api("PUT", "team/db", {"p": "x"})
     cluster.policy("app", NARROW)
     app = create_token(cluster, ["app", "later"])
     if openbao:
@@ -85,7 +85,7 @@ def test_every_node_denies_the_secret_after_what_the_restore_prints(
     target = f"--target file://{tmp_path}/backups"
     run(console, f"mkdir {tmp_path}/backups && bao-backup backup {target}")
     cluster.policy("app", WIDE)
-    cluster.ask("DELETE", "sys/mounts/team")
+    cluster.call_api("DELETE", "sys/mounts/team")
     if openbao:
         change_memory(cluster)
     for node in cluster.nodes:
@@ -125,22 +125,22 @@ def test_every_node_denies_the_secret_after_what_the_restore_prints(
 
 def fill_memory(cluster: RaftCluster) -> None:
     """Other things that a standby keeps in memory."""
-    cluster.ask("PUT", "identity/entity/name/bob", {"policies": ["few"]})
-    cluster.ask("PUT", "sys/mounts/transit", {"type": "transit"})
-    cluster.ask("PUT", "transit/keys/k")
-    cluster.ask("PUT", "sys/namespaces/tenant")
-    cluster.ask("PUT", "tenant/sys/policies/acl/own", {"policy": NARROW})
+    cluster.call_api("PUT", "identity/entity/name/bob", {"policies": ["few"]})
+    cluster.call_api("PUT", "sys/mounts/transit", {"type": "transit"})
+    cluster.call_api("PUT", "transit/keys/k")
+    cluster.call_api("PUT", "sys/namespaces/tenant")
+    cluster.call_api("PUT", "tenant/sys/policies/acl/own", {"policy": NARROW})
 
 
 def change_memory(cluster: RaftCluster) -> None:
     """Change each of them, and let the standbys load it."""
     cluster.policy("later", WIDE)
-    cluster.ask("PUT", "identity/entity/name/bob", {"policies": ["many"]})
-    cluster.ask("PUT", "transit/keys/k/rotate")
-    cluster.ask("PUT", "tenant/sys/policies/acl/own", {"policy": WIDE})
+    cluster.call_api("PUT", "identity/entity/name/bob", {"policies": ["many"]})
+    cluster.call_api("PUT", "transit/keys/k/rotate")
+    cluster.call_api("PUT", "tenant/sys/policies/acl/own", {"policy": WIDE})
     cluster.settle()
     for path in ("sys/policies/acl/later", "transit/keys/k", "tenant/sys/policies/acl/own"):
-        wanted = cluster.ask("GET", path)["data"]
+        wanted = cluster.call_api("GET", path)["data"]
         for node in cluster.standbys():
             wait_until(path, partial(node.serves, path, wanted, token=cluster.root_token), seconds=30)
 
@@ -158,9 +158,13 @@ def find_each_difference(cluster: RaftCluster, console: Console, command: str) -
     cures = {
         "sys/policies/acl/app": lambda: cluster.policy("app", NARROW),
         "sys/policies/acl/later": lambda: cluster.policy("later", NARROW),
-        "sys/mounts": lambda: cluster.ask("PUT", "sys/mounts/team/tune", {"description": "again"}),
-        "identity/entity/id/": lambda: cluster.ask("PUT", "identity/entity/name/bob", {"policies": ["few"]}),
-        "transit/keys/k": lambda: cluster.ask("PUT", "transit/keys/k/config", {"deletion_allowed": True}),
+        "sys/mounts": lambda: cluster.call_api("PUT", "sys/mounts/team/tune", {"description": "again"}),
+        "identity/entity/id/": lambda: cluster.call_api(
+            "PUT", "identity/entity/name/bob", {"policies": ["few"]}
+        ),
+        "transit/keys/k": lambda: cluster.call_api(
+            "PUT", "transit/keys/k/config", {"deletion_allowed": True}
+        ),
         "tenant/sys/policies/acl/own": lambda: None,
     }
     for path, cure in cures.items():
@@ -338,7 +342,7 @@ def recover_and_compare(survivor, cluster, console, folder):
     raft = survivor.place.cluster_url.removeprefix("https://")
     paste(fill_in, DATA=str(survivor.folder / "data"), NODE=survivor.name, RAFT=raft, COPY=f"{folder}/copy")
     for block in blocks:
-        key = [(KEY_ASKED, cluster.unseal_key)] if block.text == "bao operator unseal" else []
+        key = [(KEY_PROMPT, cluster.unseal_key)] if block.text == "bao operator unseal" else []
         paste(block, *key)
     back_up = re.search(r"`(bao-backup backup .*)`", SURVIVOR_PAGE)[1]
     new = BACKUP_ID.search(run(console, f"{back_up} 2> /dev/null"))[1]

@@ -25,13 +25,13 @@ def namespaces_of(cluster, name):
     """The root namespace, and a new one where the product has them; each as the prefix of a path."""
     if not cluster.program.is_openbao:
         return [""]
-    cluster.ask("POST", f"sys/namespaces/{name}", {})
+    cluster.call_api("POST", f"sys/namespaces/{name}", {})
     return ["", f"{name}/"]
 
 
 def issue_what_expires(cluster, namespace):
     """Ten tokens, a cubbyhole, a lease and a wrapped response, which all live for three seconds."""
-    ask, leader = cluster.ask, cluster.leader()
+    ask, leader = cluster.call_api, cluster.leader()
     ask("POST", f"{namespace}sys/mounts/ssh", {"type": "ssh", "config": {"default_lease_ttl": "3s"}})
     role = {"key_type": "otp", "default_user": "u", "cidr_list": "127.0.0.0/8"}
     ask("POST", f"{namespace}ssh/roles/otp", role)
@@ -47,15 +47,15 @@ def issue_what_expires(cluster, namespace):
 
 
 @each_product
-def test_an_old_backup(desk_of, name):
+def test_an_old_backup(restore_site_of, name):
     """Most of what only the backup has expires while it is restored. That leaves no doubt."""
-    desk = desk_of(name, 1)
-    cluster, auth = desk.cluster, desk.root()
+    restore_site = restore_site_of(name, 1)
+    cluster, auth = restore_site.cluster, restore_site.root()
     cluster.write_secret("value", {"value": "old"})
     namespaces = namespaces_of(cluster, "old")
     for namespace in namespaces:
         issue_what_expires(cluster, namespace)
-    desk.back_up(auth)
+    restore_site.back_up(auth)
     cluster.write_secret("value", {"value": "new"})
 
     def expired():
@@ -65,83 +65,83 @@ def test_an_old_backup(desk_of, name):
         )
 
     wait_until("the tokens to expire", expired, seconds=60, every=0.2)
-    assert desk.restore(auth).warnings == ()
-    assert desk.data() == "old"
+    assert restore_site.restore(auth).warnings == ()
+    assert restore_site.data() == "old"
     wait_until("the restored tokens to expire", expired, seconds=60, every=0.2)
-    assert desk.find_out(auth) == "old"
-    desk.safety_key = ""
-    assert desk.find_out(auth) == "old", "all other records are equal, so no safety backup is needed"
+    assert restore_site.find_out(auth) == "old"
+    restore_site.safety_key = ""
+    assert restore_site.find_out(auth) == "old", "all other records are equal, so no safety backup is needed"
 
 
 @each_product
-def test_clients_write_all_the_time(desk_of, name):
+def test_clients_write_all_the_time(restore_site_of, name):
     """Between backups, during the restore and after it; a backup that was taken since is no neighbour."""
-    desk = desk_of(name, 1)
-    with clients(desk.cluster, namespaces_of(desk.cluster, "team")) as write:
-        auth = desk.prepare(lambda desk: desk.root())
-        key = desk.key
-        desk.back_up_next()
-        desk.key = key
-        desk.restore(auth)
-        assert desk.data() == "old"
+    restore_site = restore_site_of(name, 1)
+    with clients(restore_site.cluster, namespaces_of(restore_site.cluster, "team")) as write:
+        auth = restore_site.prepare(lambda restore_site: restore_site.root())
+        key = restore_site.key
+        restore_site.back_up_next()
+        restore_site.key = key
+        restore_site.restore(auth)
+        assert restore_site.data() == "old"
         write()
-        desk.back_up_next()
-        desk.key = key
-        assert desk.find_out(auth) == "old"
+        restore_site.back_up_next()
+        restore_site.key = key
+        assert restore_site.find_out(auth) == "old"
 
 
-def test_clients_write_and_the_leader_dies(desk_of):
+def test_clients_write_and_the_leader_dies(restore_site_of):
     """Their writes make neither the old data look restored, nor the backup's look old."""
-    desk = desk_of(OPENBAO, 3)
-    leader = desk.cluster.leader()
-    with clients(desk.cluster, [""]):
-        auth = desk.prepare(lambda desk: desk.root())
-        desk.accepted = lambda: desk.cluster.kill(leader)
+    restore_site = restore_site_of(OPENBAO, 3)
+    leader = restore_site.cluster.leader()
+    with clients(restore_site.cluster, [""]):
+        auth = restore_site.prepare(lambda restore_site: restore_site.root())
+        restore_site.accepted = lambda: restore_site.cluster.kill(leader)
         try:
-            desk.restore(auth)
+            restore_site.restore(auth)
         except RestoreNotAppliedError:
             said = "new"
         else:
             said = "old"
-        assert said == desk.data()
-        assert desk.find_out(auth) == desk.data()
+        assert said == restore_site.data()
+        assert restore_site.find_out(auth) == restore_site.data()
 
 
 @each_product
-def test_neighbouring_backups(desk_of, name):
+def test_neighbouring_backups(restore_site_of, name):
     """They differ by one secret that was deleted, created or updated, and the server has lost them all."""
-    desk = desk_of(name, 1)
-    cluster, auth = desk.cluster, desk.root()
-    cluster.ask("POST", "sys/mounts/near", {"type": "kv"})
+    restore_site = restore_site_of(name, 1)
+    cluster, auth = restore_site.cluster, restore_site.root()
+    cluster.call_api("POST", "sys/mounts/near", {"type": "kv"})
     for number in range(30):
-        cluster.ask("POST", f"near/{number}", {"a": "b"})
-    keys = [desk.back_up_next()]
+        cluster.call_api("POST", f"near/{number}", {"a": "b"})
+    keys = [restore_site.back_up_next()]
     for method, path in (("POST", "0"), ("DELETE", "1"), ("POST", "new"), ("POST", "2"), ("DELETE", "3")):
-        cluster.ask(method, f"near/{path}", {"a": "c"})
-        keys.append(desk.back_up_next())
-    cluster.ask("DELETE", "sys/mounts/near")
-    desk.key = restored = keys.pop(2)
-    assert desk.restore(auth).warnings == ()
-    assert desk.find_out(auth) == "old"
-    for desk.key in keys:
+        cluster.call_api(method, f"near/{path}", {"a": "c"})
+        keys.append(restore_site.back_up_next())
+    cluster.call_api("DELETE", "sys/mounts/near")
+    restore_site.key = restored = keys.pop(2)
+    assert restore_site.restore(auth).warnings == ()
+    assert restore_site.find_out(auth) == "old"
+    for restore_site.key in keys:
         with pytest.raises(RestoreUnknownError) as caught:
-            desk.find_out(auth)
+            restore_site.find_out(auth)
         assert "run this again with --key" in caught.value.hint
 
-    desk.key = restored
+    restore_site.key = restored
     for number in range(30):
-        cluster.ask("POST", f"near/{number}", {"a": "d"})
+        cluster.call_api("POST", f"near/{number}", {"a": "d"})
     with pytest.raises(
         RestoreUnknownError, match="so much differs that the data may come from another backup"
     ):
-        desk.find_out(auth)
+        restore_site.find_out(auth)
 
 
-def test_another_product_is_named_before_anything_is_sent(desk_of):
+def test_another_product_is_named_before_anything_is_sent(restore_site_of):
     """Both have versions 2.x."""
-    openbao, vault = desk_of(OPENBAO, 1), desk_of(VAULT, 1)
-    for desk in (openbao, vault):
-        desk.back_up(desk.root())
+    openbao, vault = restore_site_of(OPENBAO, 1), restore_site_of(VAULT, 1)
+    for restore_site in (openbao, vault):
+        restore_site.back_up(restore_site.root())
     assert not [warning for warning in vault.propose(vault.root()).warnings if "is from" in warning]
     openbao.store, vault.store = vault.store, openbao.store
     warnings = openbao.propose(openbao.root()).warnings

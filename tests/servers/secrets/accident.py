@@ -54,7 +54,7 @@ def printed_command(answer: Answer) -> list[str]:
     return shlex.split(line)[1:]
 
 
-class Accident:
+class SecretsSite:
     """`two/` is an engine of version 2, and `one/` of version 1."""
 
     def __init__(self, cluster: RaftCluster, folder: Path, capfd) -> None:
@@ -65,9 +65,9 @@ class Accident:
         self.keys.write_text(cluster.unseal_key)
         self.token.write_text(cluster.root_token)
 
-    def ask(self, method: str, path: str, body=None):
+    def call_api(self, method: str, path: str, body=None):
         """One request as root."""
-        return self._node.ask(method, quote(path), body, token=self.cluster.root_token)
+        return self._node.call_api(method, quote(path), body, token=self.cluster.root_token)
 
     def read(self, path: str):
         """The data at a path, or None."""
@@ -76,7 +76,9 @@ class Accident:
 
     def enable(self, name: str, version: int, namespace: str = "") -> None:
         """Enable a KV engine, and wait until it serves."""
-        self.ask("PUT", f"{namespace}sys/mounts/{name}", {"type": "kv", "options": {"version": str(version)}})
+        self.call_api(
+            "PUT", f"{namespace}sys/mounts/{name}", {"type": "kv", "options": {"version": str(version)}}
+        )
         path, token = f"{namespace}{name}/metadata/none", self.cluster.root_token
         wait_until(
             "the engine", lambda: self._node.request("GET", path, token=token).status, equals=404, seconds=30
@@ -85,14 +87,14 @@ class Accident:
     def put(self, name: str, data: dict, settings: dict | None = None, engine: str = "two/") -> None:
         """Write a version, and then metadata."""
         version = (self.read(f"{engine}metadata/{name}") or {}).get("current_version", 0)
-        self.ask("PUT", f"{engine}data/{name}", {"data": data, "options": {"cas": version}})
+        self.call_api("PUT", f"{engine}data/{name}", {"data": data, "options": {"cas": version}})
         if settings:
-            self.ask("PUT", f"{engine}metadata/{name}", settings)
+            self.call_api("PUT", f"{engine}metadata/{name}", settings)
 
     def lose(self, *names: str) -> None:
         """Delete secrets with all their versions."""
         for name in names:
-            self.ask("DELETE", f"two/metadata/{name}")
+            self.call_api("DELETE", f"two/metadata/{name}")
 
     def secret(self, name: str, engine: str = "two/"):
         """Value, settings and version, as the API returns them. None if there is no metadata."""
@@ -111,7 +113,7 @@ class Accident:
         rules = {path: {"capabilities": capabilities} for path, capabilities in rights.items()}
         self.cluster.policy("roles", json.dumps({"path": rules}))
         self.token.write_text(
-            self.ask("PUT", "auth/token/create", {"policies": "roles"})["auth"]["client_token"]
+            self.call_api("PUT", "auth/token/create", {"policies": "roles"})["auth"]["client_token"]
         )
 
     def back_up(self) -> None:
@@ -131,7 +133,7 @@ class Accident:
         code = main(arguments)
         return Answer(code, *self._capfd.readouterr())
 
-    def front(self, around: Callable[[HttpRequest, Callable[[], HttpResponse]], HttpResponse]) -> HttpServer:
+    def proxy(self, around: Callable[[HttpRequest, Callable[[], HttpResponse]], HttpResponse]) -> HttpServer:
         """A proxy. `around` gets each write of a secret or policy, and the function that passes it on."""
 
         def answer(request: HttpRequest) -> HttpResponse:

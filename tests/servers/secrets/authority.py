@@ -12,7 +12,7 @@ WEB = {"allowed_domains": "web.test", "allow_subdomains": True, "key_type": "ec"
 
 def put(site, path, body=None):
     """A write to the engine."""
-    return (site.ask("PUT", f"ca/{path}", body or {}) or {}).get("data")
+    return (site.call_api("PUT", f"ca/{path}", body or {}) or {}).get("data")
 
 
 def root(site, name, key_type="ec"):

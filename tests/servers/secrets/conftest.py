@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 from tests.harness.openbao.server_program import OPENBAO, VAULT
-from tests.servers.secrets.accident import Accident
+from tests.servers.secrets.accident import SecretsSite
 
 from bao_backup.adapters.openbao import route
 
@@ -21,25 +21,25 @@ def _one_probe_for_a_balancer(monkeypatch):
 
 
 @pytest.fixture
-def accident(openbao, tmp_path, capfd) -> Iterator[Accident]:
+def secrets_site(openbao, tmp_path, capfd) -> Iterator[SecretsSite]:
     """Empty engines. They are removed afterwards, with the policies that the test wrote."""
-    made = Accident(openbao, tmp_path, capfd)
-    before = set(made.ask("LIST", "sys/policies/acl")["data"]["keys"])
+    made = SecretsSite(openbao, tmp_path, capfd)
+    before = set(made.call_api("LIST", "sys/policies/acl")["data"]["keys"])
     made.enable("two", 2)
     made.enable("one", 1)
     yield made
     for name in ("one", "two"):
-        made.ask("DELETE", f"sys/mounts/{name}")
-    for name in set(made.ask("LIST", "sys/policies/acl")["data"]["keys"]) - before:
-        made.ask("DELETE", f"sys/policies/acl/{name}")
+        made.call_api("DELETE", f"sys/mounts/{name}")
+    for name in set(made.call_api("LIST", "sys/policies/acl")["data"]["keys"]) - before:
+        made.call_api("DELETE", f"sys/policies/acl/{name}")
 
 
 @pytest.fixture(params=[OPENBAO, VAULT])
-def site(request, cluster_of, tmp_path, capfd) -> Iterator[Accident]:
+def site(request, cluster_of, tmp_path, capfd) -> Iterator[SecretsSite]:
     """A shared server of each product. The engines and auth methods of the test are removed afterwards."""
-    made = Accident(cluster_of(request.param, 1), tmp_path, capfd)
+    made = SecretsSite(cluster_of(request.param, 1), tmp_path, capfd)
     before = {table: set(made.read(table)) for table in ("sys/auth", "sys/mounts")}
     yield made
     for table, paths in before.items():
         for path in set(made.read(table)) - paths:
-            made.ask("DELETE", f"{table}/{path}")
+            made.call_api("DELETE", f"{table}/{path}")

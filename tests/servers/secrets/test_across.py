@@ -5,7 +5,7 @@ import json
 import pytest
 from tests.harness.openbao.logins import TokenIssuer
 from tests.harness.openbao.server_program import OPENBAO, VAULT
-from tests.servers.secrets.accident import Accident
+from tests.servers.secrets.accident import SecretsSite
 from tests.servers.secrets.test_ssh import ROLE, signer
 
 pytestmark = pytest.mark.servers
@@ -19,13 +19,13 @@ def other(site, cluster_of, tmp_path, capfd):
     """A server of the other product, which restores the backups of `site`."""
     (tmp_path / "other").mkdir()
     product = VAULT if site.cluster.program.is_openbao else OPENBAO
-    made = Accident(cluster_of(product, 1), tmp_path / "other", capfd)
+    made = SecretsSite(cluster_of(product, 1), tmp_path / "other", capfd)
     made.snapshot, made.keys = site.snapshot, site.keys
     before = {table: set(made.read(table)) for table in ("sys/auth", "sys/mounts")}
     yield made
     for table, paths in before.items():
         for path in set(made.read(table)) - paths:
-            made.ask("DELETE", f"{table}/{path}")
+            made.call_api("DELETE", f"{table}/{path}")
 
 
 def migrate(site, other, path):
@@ -39,13 +39,13 @@ def test_no_role_is_written_without_a_field_that_is_set(site, other):
     """The role beside it has only defaults for what the other product lacks, and logs in."""
     is_openbao = site.cluster.program.is_openbao
     field, value = ("token_strictly_bind_ip", True) if is_openbao else ("alias_metadata", {"team": "a"})
-    site.ask("PUT", "sys/auth/people", {"type": "jwt"})
-    site.ask("PUT", "auth/people/config", {"jwt_validation_pubkeys": [ISSUER.public_key]})
-    site.ask("PUT", "auth/people/role/plain", JWT_ROLE)
-    site.ask("PUT", "auth/people/role/strict", JWT_ROLE | {field: value})
+    site.call_api("PUT", "sys/auth/people", {"type": "jwt"})
+    site.call_api("PUT", "auth/people/config", {"jwt_validation_pubkeys": [ISSUER.public_key]})
+    site.call_api("PUT", "auth/people/role/plain", JWT_ROLE)
+    site.call_api("PUT", "auth/people/role/strict", JWT_ROLE | {field: value})
     expected = {"auth/people/role/strict": f"does not support {field}"}
     if is_openbao:
-        site.ask("PUT", "auth/people/cel/role/own", {"cel_program": {"expression": "false"}})
+        site.call_api("PUT", "auth/people/cel/role/own", {"cel_program": {"expression": "false"}})
         expected["auth/people/cel/role/own"] = "this server has no cel/role/"
     site.back_up()
 
@@ -65,8 +65,8 @@ def test_settings_whose_own_fields_are_unset(site, other):
     cluster = {"kubernetes_host": "https://127.0.0.1:9", "kubernetes_ca_cert": ISSUER.certificate}
     configs = {"cert": {"disable_binding": True, "role_cache_size": 200}, "kubernetes": cluster}
     for kind, config in configs.items():
-        site.ask("PUT", f"sys/auth/by-{kind}", {"type": kind})
-        site.ask("PUT", f"auth/by-{kind}/config", config)
+        site.call_api("PUT", f"sys/auth/by-{kind}", {"type": kind})
+        site.call_api("PUT", f"auth/by-{kind}/config", config)
     site.back_up()
 
     for kind in configs:
@@ -80,9 +80,9 @@ def test_a_mount_is_filled_without_tuning_that_the_server_lacks(site, other):
     """What is missing is named, also by the next run."""
     tuning = {"max_lease_ttl": "1h", "trim_request_trailing_slashes": True}
     site.enable("apps", 2)
-    site.ask("PUT", "sys/mounts/apps/tune", tuning)
+    site.call_api("PUT", "sys/mounts/apps/tune", tuning)
     site.put("db", {"v": 1}, engine="apps/")
-    site.ask("PUT", "apps/config", {"max_versions": 3, "metadata_cas_required": True})
+    site.call_api("PUT", "apps/config", {"max_versions": 3, "metadata_cas_required": True})
     site.back_up()
     is_openbao = site.cluster.program.is_openbao
     path, field = (
@@ -101,15 +101,15 @@ def test_a_mount_is_filled_without_tuning_that_the_server_lacks(site, other):
 
 def test_an_ssh_ca_signs_in_the_other_product(site, other):
     """Vault gets OpenBao's default issuer, and no role of another one."""
-    site.ask("PUT", "sys/mounts/hosts", {"type": "ssh"})
-    made = site.ask("PUT", "hosts/config/ca", {"key_type": "ed25519"})["data"]
+    site.call_api("PUT", "sys/mounts/hosts", {"type": "ssh"})
+    made = site.call_api("PUT", "hosts/config/ca", {"key_type": "ed25519"})["data"]
     roles, lost = {"staff": ROLE}, set()
     if site.cluster.program.is_openbao:
-        site.ask("PUT", "hosts/issuers/import/next", {"key_type": "ed25519"})
-        site.ask("PUT", "hosts/roles/next", ROLE | {"issuer_ref": "next"})
+        site.call_api("PUT", "hosts/issuers/import/next", {"key_type": "ed25519"})
+        site.call_api("PUT", "hosts/roles/next", ROLE | {"issuer_ref": "next"})
         roles["by-id"], lost = ROLE | {"issuer_ref": made["issuer_id"]}, {"hosts/roles/next"}
     for name, role in roles.items():
-        site.ask("PUT", f"hosts/roles/{name}", role)
+        site.call_api("PUT", f"hosts/roles/{name}", role)
     site.back_up()
 
     done, refused = migrate(site, other, "hosts/")
@@ -125,8 +125,8 @@ def test_an_ssh_ca_signs_in_the_other_product(site, other):
 def test_a_limit_that_only_vault_has(site, other):
     """It answers 500."""
     site.enable("one", 1)
-    site.ask("PUT", "one/long", {"list": [1] * 20_000})
-    site.ask("PUT", "one/short", {"list": [1]})
+    site.call_api("PUT", "one/long", {"list": [1] * 20_000})
+    site.call_api("PUT", "one/short", {"list": [1]})
     site.back_up()
 
     done, refused = migrate(site, other, "one/")

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from tests.harness.age import person
-from tests.servers.secrets.accident import SETTINGS, Accident
+from tests.harness.age import key_pair
+from tests.servers.secrets.accident import SETTINGS, SecretsSite
 
 from bao_backup.api import (
     BaoBackupError,
@@ -22,27 +22,29 @@ pytestmark = pytest.mark.servers
 POLICY = "sys/policies/acl/app"
 
 
-def access(accident: Accident) -> tuple[Server, Keys]:
+def access(secrets_site: SecretsSite) -> tuple[Server, Keys]:
     """The server with the root token, and its unseal key."""
-    cluster = accident.cluster
-    return Server(tuple(cluster.addresses), accident.token, cluster.ca_file), Keys(unseal_keys=accident.keys)
+    cluster = secrets_site.cluster
+    return Server(tuple(cluster.addresses), secrets_site.token, cluster.ca_file), Keys(
+        unseal_keys=secrets_site.keys
+    )
 
 
 @pytest.mark.parametrize("encrypted", [False, True])
-def test_a_folder_is_found_read_and_restored(accident: Accident, tmp_path, capfd, encrypted) -> None:
+def test_a_folder_is_found_read_and_restored(secrets_site: SecretsSite, tmp_path, capfd, encrypted) -> None:
     """Nothing is written without a confirmation, and nothing is printed."""
-    server, keys = access(accident)
-    owner = person(tmp_path / "identity")
+    server, keys = access(secrets_site)
+    owner = key_pair(tmp_path / "identity")
     encryption = {"encrypt_to": [owner.recipient], "identities": [owner.identity]} if encrypted else {}
     catalogue = open_catalogue(tmp_path.as_uri(), "default/vault", **encryption)
-    accident.put("app/db", {"password": "hunter2", "rate": 0.5}, SETTINGS)
-    before = accident.secret("app/db")
+    secrets_site.put("app/db", {"password": "hunter2", "rate": 0.5}, SETTINGS)
+    before = secrets_site.secret("app/db")
     old = catalogue.open_backup(catalogue.back_up(server).key, keys)
-    accident.lose("app/db")
-    accident.back_up()
+    secrets_site.lose("app/db")
+    secrets_site.back_up()
 
     assert list(old.secrets("two/app")) == [SecretEntry("two/app/db", 1, "there")]
-    assert list(old.diff(open_snapshot(accident.snapshot, keys), "two")) == [
+    assert list(old.diff(open_snapshot(secrets_site.snapshot, keys), "two")) == [
         SecretDifference("removed", "two/app/db")
     ]
     secret = old.get("two/app/db")
@@ -52,26 +54,26 @@ def test_a_folder_is_found_read_and_restored(accident: Accident, tmp_path, capfd
     assert "hunter2" not in repr((secret, plan, *plan.steps))
     with pytest.raises(BaoBackupError, match="confirm did not return True"):
         old.restore("two/app/", server, recursive=True, confirm=lambda _: False)
-    assert accident.secret("app/db") is None
+    assert secrets_site.secret("app/db") is None
 
     done = old.restore("two/app/", server, recursive=True, confirm=lambda _: True)
     old.restore("two/app/db", server, into="two/beside", confirm=lambda _: True)
     assert done.counts[RestoreAction.CREATE] == 1
-    assert accident.secret("app/db") == accident.secret("beside") == before
+    assert secrets_site.secret("app/db") == secrets_site.secret("beside") == before
     assert (capfd.readouterr(), old.warnings) == (("", ""), [])
 
 
-def test_a_change_after_the_plan_stays(accident: Accident) -> None:
+def test_a_change_after_the_plan_stays(secrets_site: SecretsSite) -> None:
     """Also where check-and-set would not notice it: in KV version 1, in a policy, in metadata."""
-    server, keys = access(accident)
-    accident.ask("PUT", "one/db", {"v": "old"})
-    accident.cluster.policy("app", "# old")
-    accident.put("db", {"v": "old"})
-    accident.back_up()
-    accident.ask("DELETE", "one/db")
-    accident.cluster.policy("app", "# wrong")
-    accident.ask("PUT", "two/metadata/db", {"max_versions": 5})
-    backup = open_snapshot(accident.snapshot, keys)
+    server, keys = access(secrets_site)
+    secrets_site.call_api("PUT", "one/db", {"v": "old"})
+    secrets_site.cluster.policy("app", "# old")
+    secrets_site.put("db", {"v": "old"})
+    secrets_site.back_up()
+    secrets_site.call_api("DELETE", "one/db")
+    secrets_site.cluster.policy("app", "# wrong")
+    secrets_site.call_api("PUT", "two/metadata/db", {"max_versions": 5})
+    backup = open_snapshot(secrets_site.snapshot, keys)
     assert backup.get(POLICY).data == {"policy": "# old"}
     for path, recursive, written, theirs in (
         ("one/", True, "one/db", {"v": "theirs"}),
@@ -80,9 +82,9 @@ def test_a_change_after_the_plan_stays(accident: Accident) -> None:
     ):
 
         def meanwhile(_plan, written=written, theirs=theirs) -> bool:
-            accident.ask("PUT", written, theirs)
+            secrets_site.call_api("PUT", written, theirs)
             return True
 
         with pytest.raises(BaoBackupError, match="another client wrote to it during the restore"):
             backup.restore(path, server, recursive=recursive, overwrite=True, confirm=meanwhile)
-        assert accident.read(written).items() >= theirs.items()
+        assert secrets_site.read(written).items() >= theirs.items()

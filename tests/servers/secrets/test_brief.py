@@ -11,20 +11,20 @@ LOGINS = 20
 
 def test_a_plan_is_brief(site):
     """A method with many logins is lost, and a PKI engine."""
-    site.ask("PUT", "sys/auth/people", {"type": "userpass"})
+    site.call_api("PUT", "sys/auth/people", {"type": "userpass"})
     accessor = site.read("sys/auth")["people/"]["accessor"]
     aliases = [
-        site.ask("PUT", "identity/entity-alias", {"name": f"user-{number}", "mount_accessor": accessor})
+        site.call_api("PUT", "identity/entity-alias", {"name": f"user-{number}", "mount_accessor": accessor})
         for number in range(LOGINS)
     ]
     site.cluster.policy(
         "brief", f'path "a/{{{{identity.entity.aliases.{accessor}.name}}}}" {{ policy = "read" }}'
     )
-    site.ask("PUT", "sys/mounts/ca", {"type": "pki"})
-    site.ask("PUT", "ca/root/generate/internal", {"common_name": "a", "key_type": "ec"})
+    site.call_api("PUT", "sys/mounts/ca", {"type": "pki"})
+    site.call_api("PUT", "ca/root/generate/internal", {"common_name": "a", "key_type": "ec"})
     site.back_up()
-    site.ask("DELETE", "sys/auth/people")
-    site.ask("DELETE", "sys/mounts/ca")
+    site.call_api("DELETE", "sys/auth/people")
+    site.call_api("DELETE", "sys/mounts/ca")
 
     def plans(path):
         arguments = (path, "-r", "--enable", "--dry-run")
@@ -41,6 +41,6 @@ def test_a_plan_is_brief(site):
     assert (brief.err.count("warning: "), verbose.err.count("warning: ")) == (1, 2)
     assert len(json.loads(whole.out)["warnings"]) == 2
 
-    site.ask("DELETE", "sys/policies/acl/brief")
+    site.call_api("DELETE", "sys/policies/acl/brief")
     for alias in aliases:
-        site.ask("DELETE", f"identity/entity/id/{alias['data']['canonical_id']}")
+        site.call_api("DELETE", f"identity/entity/id/{alias['data']['canonical_id']}")

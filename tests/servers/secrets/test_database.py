@@ -42,28 +42,28 @@ def new_user(postgres):
 def connect(site, name, **fields):
     """Write a connection."""
     plugin = {"plugin_name": "postgresql-database-plugin", "allowed_roles": "app,fixed"}
-    site.ask("PUT", f"db/config/{name}", plugin | fields)
+    site.call_api("PUT", f"db/config/{name}", plugin | fields)
 
 
 def logs_in(site, postgres, path):
     """Whether the credentials at a path work. Their lease is revoked."""
-    answer = site.ask("GET", f"db/{path}")
+    answer = site.call_api("GET", f"db/{path}")
     works = postgres.admits(answer["data"]["username"], answer["data"]["password"])
     if answer["lease_id"]:
-        site.ask("PUT", "sys/leases/revoke", {"lease_id": answer["lease_id"], "sync": True})
+        site.call_api("PUT", "sys/leases/revoke", {"lease_id": answer["lease_id"], "sync": True})
     return works
 
 
 @pytest.fixture
 def db(site, postgres):
     """An engine with the connection `pg`, whose password only the server knows, and two of its roles."""
-    site.ask("PUT", "sys/mounts/db", {"type": "database"})
+    site.call_api("PUT", "sys/mounts/db", {"type": "database"})
     login = {"username": new_user(postgres), "password": PASSWORD}
     connect(site, "pg", connection_url=postgres.url(), max_open_connections=3, **login)
-    site.ask("PUT", "db/rotate-root/pg")
-    site.ask("PUT", "db/roles/app", ROLE)
+    site.call_api("PUT", "db/rotate-root/pg")
+    site.call_api("PUT", "db/roles/app", ROLE)
     fixed = {"db_name": "pg", "username": new_user(postgres), "rotation_period": "24h"}
-    site.ask("PUT", "db/static-roles/fixed", fixed)
+    site.call_api("PUT", "db/static-roles/fixed", fixed)
     return site
 
 
@@ -71,11 +71,11 @@ def test_a_disabled_engine_comes_back(db, postgres):
     """Only the rotation that the plan names happens, and only after the plan."""
     inline = new_user(postgres)
     connect(db, "inline", connection_url=postgres.url(f"{inline}:{PASSWORD}"))
-    db.ask("PUT", "db/roles/forbidden", ROLE)
+    db.call_api("PUT", "db/roles/forbidden", ROLE)
     paths = ("db/config/pg", "db/config/inline", "db/roles/app", "db/static-roles/fixed")
     before, fixed = [db.read(path) for path in paths], db.read("db/static-creds/fixed")
     db.back_up()
-    db.ask("DELETE", "sys/mounts/db")
+    db.call_api("DELETE", "sys/mounts/db")
 
     planned = db.restore("db/", "--recursive", "--enable", "--dry-run", *JSON)
     assert f"rotates the password of {fixed['username']}" in planned.notes["db/static-roles/fixed"]
@@ -99,13 +99,13 @@ def test_a_disabled_engine_comes_back(db, postgres):
 
 def test_a_connection_brings_its_missing_roles(db, postgres):
     """Users and leases stay as they are, and the roles of other connections stay lost."""
-    db.ask("PUT", "db/roles/other", ROLE | {"db_name": "other"})
-    db.ask("PUT", "db/roles/edited", ROLE)
+    db.call_api("PUT", "db/roles/other", ROLE | {"db_name": "other"})
+    db.call_api("PUT", "db/roles/edited", ROLE)
     leased, fixed = db.read("db/creds/app"), db.read("db/static-creds/fixed")
     db.back_up()
-    db.ask("PUT", "db/roles/edited", {"default_ttl": "5m"})
+    db.call_api("PUT", "db/roles/edited", {"default_ttl": "5m"})
     for path in ("config/pg", "roles/app", "roles/other"):
-        db.ask("DELETE", f"db/{path}")
+        db.call_api("DELETE", f"db/{path}")
     db.use_token(RIGHTS | {"db/roles/*": ["read", "list"]})
     refused = db.restore("db/config/pg", *JSON)
     assert "create on db/roles/app" in refused.err
@@ -128,16 +128,16 @@ def test_a_connection_brings_its_missing_roles(db, postgres):
 def test_a_stale_password_replaces_no_valid_one(db, postgres):
     """The password was rotated after the backup, so the server has the only copy."""
     db.back_up()
-    db.ask("PUT", "db/rotate-root/pg")
+    db.call_api("PUT", "db/rotate-root/pg")
     connect(db, "pg", allowed_roles="app")
-    db.ask("DELETE", "db/static-roles/fixed")
+    db.call_api("DELETE", "db/static-roles/fixed")
 
     refused = db.restore("db/config/pg", *JSON)
 
     assert refused.code != 0
     assert "rotated after the backup" in refused.err
     assert db.read("db/static-roles/fixed") is None
-    db.ask("PUT", "db/reset/pg")
+    db.call_api("PUT", "db/reset/pg")
     assert logs_in(db, postgres, "creds/app")
 
 
@@ -172,10 +172,10 @@ def test_a_refusal_stops_only_what_depends_on_it(db, postgres):
     connect(db, "pg", allowed_roles="*")
     for name, connection in {"dropped": "pg", "unlisted": "pg", "stale": "old", "strong": "weak"}.items():
         role = {"db_name": connection, "username": users[name], "rotation_period": "24h"}
-        db.ask("PUT", f"db/static-roles/{name}", role)
+        db.call_api("PUT", f"db/static-roles/{name}", role)
     connect(db, "pg", allowed_roles="app,fixed,dropped")
     db.back_up()
-    db.ask("DELETE", "sys/mounts/db")
+    db.call_api("DELETE", "sys/mounts/db")
     postgres.execute(
         f"DROP ROLE {users['dropped']}; ALTER ROLE {users['root']} PASSWORD 'newer'; "
         f"ALTER ROLE {users['weak']} NOSUPERUSER"
@@ -195,7 +195,7 @@ def test_a_refusal_stops_only_what_depends_on_it(db, postgres):
     assert all(cause in refused[path] for path, cause in causes.items()), refused
     assert [step["path"] for step in result["heldBack"]] == ["db/static-roles/stale"]
     assert "SQLSTATE" not in done.out + done.err
-    assert db.ask("LIST", "db/static-roles")["data"]["keys"] == ["fixed"]
+    assert db.call_api("LIST", "db/static-roles")["data"]["keys"] == ["fixed"]
     assert logs_in(db, postgres, "creds/app")
     assert logs_in(db, postgres, "static-creds/fixed")
 
@@ -206,7 +206,7 @@ def test_password_policies_come_along(db):
 
     def put_policy(name, length):
         rules = f'length = {length}\nrule "charset" {{ charset = "abcdefgh" }}'
-        db.ask("PUT", folder + name, {"policy": rules})
+        db.call_api("PUT", folder + name, {"policy": rules})
 
     def generated():
         return [len(db.read(f"db/{path}")["password"]) for path in ("static-creds/fixed", "creds/app")]
@@ -214,17 +214,17 @@ def test_password_policies_come_along(db):
     for name, length in lengths.items():
         put_policy(name, length)
     connect(db, "pg", password_policy="of-connection")
-    db.ask("PUT", "db/roles/app", {"credential_config": {"password_policy": "of-role"}})
+    db.call_api("PUT", "db/roles/app", {"credential_config": {"password_policy": "of-role"}})
     db.back_up()
     for path in ("sys/mounts/db", *(folder + name for name in lengths)):
-        db.ask("DELETE", path)
+        db.call_api("DELETE", path)
 
     done = db.restore("db/", "-r", "--enable", *JSON)
     assert (done.code, [done.plan[folder + name] for name in lengths]) == (0, ["create"] * 2), done.err
     assert generated() == [31, 33]
 
     for path in ("db/static-roles/fixed", f"{folder}of-connection"):
-        db.ask("DELETE", path)
+        db.call_api("DELETE", path)
     put_policy("of-role", 40)
     assert db.restore("db/static-roles/fixed").code == 0
     assert db.restore("db/", "-r", "--overwrite", *JSON).plan[f"{folder}of-role"] == "changed"
@@ -236,22 +236,22 @@ def test_password_policies_come_along(db):
     limited = db.restore("db/", "-r", *JSON)
     assert (limited.code, limited.plan[f"{folder}of-role"]) == (0, "not compared"), limited.err
     for name in lengths:
-        db.ask("DELETE", folder + name)
+        db.call_api("DELETE", folder + name)
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
 def test_a_password_policy_follows_its_engine_into_a_namespace(site, postgres):
     """The printed command has the path in the backup, and the one at the server."""
     rules = 'length = 35\nrule "charset" { charset = "abcdefgh" }'
-    site.ask("PUT", "sys/policies/password/long", {"policy": rules})
-    site.ask("PUT", "sys/mounts/db", {"type": "database"})
+    site.call_api("PUT", "sys/policies/password/long", {"policy": rules})
+    site.call_api("PUT", "sys/mounts/db", {"type": "database"})
     login = {"username": new_user(postgres), "password": PASSWORD}
     connect(site, "pg", connection_url=postgres.url(), password_policy="long", **login)
-    site.ask("PUT", "db/roles/app", ROLE)
+    site.call_api("PUT", "db/roles/app", ROLE)
     site.back_up()
-    site.ask("DELETE", "sys/policies/password/long")
-    site.ask("PUT", "sys/namespaces/data", {})
-    site.ask("PUT", "data/sys/mounts/eu/db", {"type": "database"})
+    site.call_api("DELETE", "sys/policies/password/long")
+    site.call_api("PUT", "sys/namespaces/data", {})
+    site.call_api("PUT", "data/sys/mounts/eu/db", {"type": "database"})
 
     done = site.restore("db/", "-r", "--into", "data/eu/db/", *JSON)
 
@@ -259,4 +259,4 @@ def test_a_password_policy_follows_its_engine_into_a_namespace(site, postgres):
     assert len(site.read("data/eu/db/creds/app")["password"]) == 35
     alone = site.run(printed_command(site.restore("db/", "-r", "--into", "data/eu/db", *JSON)))
     assert (alone.code, alone.plan["data/eu/db/config/pg"]) == (0, "overwrite"), alone.err
-    site.ask("DELETE", "sys/namespaces/data")
+    site.call_api("DELETE", "sys/namespaces/data")

@@ -34,19 +34,21 @@ def delete_namespace(site, path):
 def test_a_kv_engine_comes_back_as_it_was(site):
     """With version, tuning and limits. After a failure in between, the same command goes on."""
     site.enable("apps", 2)
-    site.ask("PUT", "sys/mounts/apps/tune", TUNING)
-    site.ask("PUT", "apps/config", {"max_versions": 3, "cas_required": True, "delete_version_after": "800h"})
+    site.call_api("PUT", "sys/mounts/apps/tune", TUNING)
+    site.call_api(
+        "PUT", "apps/config", {"max_versions": 3, "cas_required": True, "delete_version_after": "800h"}
+    )
     for name in ("config", "db"):
         site.put(name, {"password": name}, engine="apps/")
     before = entry(site, "sys/mounts", "apps/"), site.read("apps/config")
     site.back_up()
-    site.ask("DELETE", "sys/mounts/apps")
+    site.call_api("DELETE", "sys/mounts/apps")
 
     dry = site.restore("apps/", *WHOLE, "--dry-run")
     assert "is deleted 2880000 s after the write" in dry.notes["apps/db"]
     assert "apps/" not in site.read("sys/mounts")
     refusal = json_response(400, {"errors": []})
-    with site.front(lambda ask, forward: refusal if ask.path == "/v1/apps/config" else forward()) as front:
+    with site.proxy(lambda ask, forward: refusal if ask.path == "/v1/apps/config" else forward()) as front:
         assert site.restore("apps/", *WHOLE, to=front.url).code == 1
     assert site.secret("db", "apps/") is None
     done = site.restore("apps/", *WHOLE)
@@ -57,19 +59,19 @@ def test_a_kv_engine_comes_back_as_it_was(site):
         {"password": "db"},
     ]
 
-    site.ask("DELETE", "sys/mounts/apps")
+    site.call_api("DELETE", "sys/mounts/apps")
     assert site.restore("apps/db", "--enable").code == 0
-    assert (site.ask("LIST", "apps/metadata/")["data"]["keys"], site.read("apps/config")) == (
+    assert (site.call_api("LIST", "apps/metadata/")["data"]["keys"], site.read("apps/config")) == (
         ["db"],
         before[1],
     )
-    site.ask("PUT", "apps/config", {"max_versions": 7})
+    site.call_api("PUT", "apps/config", {"max_versions": 7})
     one = site.restore("apps/db", "--enable", "-o", "json")
     assert one.plan == {"apps/config": "changed", "apps/db": "overwrite"}
     assert (one.code, site.read("apps/config")["max_versions"]) == (0, 7)
     assert "the auth method is of type token" in site.restore("auth/token/", *WHOLE).err
-    site.ask("DELETE", "sys/mounts/apps")
-    site.ask("PUT", "sys/mounts/apps", {"type": "transit"})
+    site.call_api("DELETE", "sys/mounts/apps")
+    site.call_api("PUT", "sys/mounts/apps", {"type": "transit"})
     assert "a mount of type transit at this path" in site.restore("apps/", *WHOLE).err
 
 
@@ -84,14 +86,14 @@ def test_auth_methods_come_back_with_their_configuration(site):
         "userpass": None,
     }
     for kind, config in configs.items():
-        site.ask("PUT", f"sys/auth/by-{kind}", {"type": kind})
-        site.ask("PUT", f"sys/auth/by-{kind}/tune", TUNING | {"token_type": "batch"})
+        site.call_api("PUT", f"sys/auth/by-{kind}", {"type": kind})
+        site.call_api("PUT", f"sys/auth/by-{kind}/tune", TUNING | {"token_type": "batch"})
         if config:
-            site.ask("PUT", f"auth/by-{kind}/config", config)
+            site.call_api("PUT", f"auth/by-{kind}/config", config)
     lockout = {"lockout_threshold": "2", "lockout_duration": "1h"}
-    site.ask("PUT", "sys/auth/by-userpass/tune", {"user_lockout_config": lockout})
-    site.ask("PUT", "auth/by-userpass/users/ada", {"password": "hunter2"})
-    site.ask(
+    site.call_api("PUT", "sys/auth/by-userpass/tune", {"user_lockout_config": lockout})
+    site.call_api("PUT", "auth/by-userpass/users/ada", {"password": "hunter2"})
+    site.call_api(
         "PUT", "auth/by-jwt/role/web", {"role_type": "jwt", "user_claim": "sub", "bound_audiences": "web"}
     )
 
@@ -108,7 +110,7 @@ def test_auth_methods_come_back_with_their_configuration(site):
     before = state()
     site.back_up()
     for kind in configs:
-        site.ask("DELETE", f"sys/auth/by-{kind}")
+        site.call_api("DELETE", f"sys/auth/by-{kind}")
     assert "--enable" in site.restore("auth/by-jwt/", "-r").err
     site.use_token(
         {
@@ -143,14 +145,14 @@ def test_a_mount_that_cannot_be_restored_fails_only_while_it_lacks_something(
         answer = site.restore(path, *WHOLE)
         return answer.code, answer.plan[path]
 
-    site.ask("PUT", call, {"type": kind})
-    site.ask("PUT", path + item, body)
+    site.call_api("PUT", call, {"type": kind})
+    site.call_api("PUT", path + item, body)
     site.back_up()
     assert outcome() == (0, "not compared")
     for lost in (path + item, call):
-        site.ask("DELETE", lost)
+        site.call_api("DELETE", lost)
         assert outcome() == (1, "left out")
-        site.ask("PUT", path + item, body)
+        site.call_api("PUT", path + item, body)
         assert outcome() == (0, "not compared")
 
 
@@ -159,12 +161,12 @@ def test_a_mount_that_cannot_be_restored_fails_only_while_it_lacks_something(
 )
 def test_a_mount_that_was_enabled_by_hand_has_other_lifetimes(site, path, call, kind):
     """It keeps its tuning, so the same roles issue what lives for 32 days."""
-    site.ask("PUT", call, {"type": kind, "config": {"max_lease_ttl": "1h"}})
+    site.call_api("PUT", call, {"type": kind, "config": {"max_lease_ttl": "1h"}})
     site.back_up()
     assert "max_lease_ttl" not in site.restore(path, *WHOLE).err
-    site.ask("DELETE", call)
+    site.call_api("DELETE", call)
     assert "max_lease_ttl" not in site.restore(path, *WHOLE, "--dry-run").err
-    site.ask("PUT", call, {"type": kind})
+    site.call_api("PUT", call, {"type": kind})
     done = site.restore(path, *WHOLE, "--dry-run")
     assert f"{path} lacks the backup's tuning max_lease_ttl=3600s" in done.err
     assert "default_lease_ttl" not in done.err
@@ -174,21 +176,21 @@ def test_a_mount_that_was_enabled_by_hand_has_other_lifetimes(site, path, call, 
 def test_a_namespace_comes_back_with_all_in_it(site):
     """Also with the namespaces below it, and with a default policy that allows less than a new one."""
     rules = 'path "kv/data/db" { capabilities = ["read"] }'
-    site.ask("PUT", "sys/namespaces/shop", {"custom_metadata": {"owner": "ada"}})
-    site.ask("PUT", "shop/sys/namespaces/eu", {})
-    site.ask("PUT", "shop/sys/policies/acl/default", {"policy": rules})
+    site.call_api("PUT", "sys/namespaces/shop", {"custom_metadata": {"owner": "ada"}})
+    site.call_api("PUT", "shop/sys/namespaces/eu", {})
+    site.call_api("PUT", "shop/sys/policies/acl/default", {"policy": rules})
     site.enable("kv", 2, "shop/")
     site.enable("empty", 1, "shop/eu/")
     site.put("db", {"password": "old"}, engine="shop/kv/")
-    site.ask("PUT", "shop/eu/sys/mounts/cards", {"type": "transit"})
-    ciphertext = site.ask("PUT", "shop/eu/cards/encrypt/a", {"plaintext": "YQ=="})["data"]["ciphertext"]
-    site.ask("PUT", "shop/sys/auth/apps", {"type": "approle"})
-    site.ask(
+    site.call_api("PUT", "shop/eu/sys/mounts/cards", {"type": "transit"})
+    ciphertext = site.call_api("PUT", "shop/eu/cards/encrypt/a", {"plaintext": "YQ=="})["data"]["ciphertext"]
+    site.call_api("PUT", "shop/sys/auth/apps", {"type": "approle"})
+    site.call_api(
         "PUT",
         "shop/auth/apps/role/web",
         {"role_id": "web", "bind_secret_id": False, "token_bound_cidrs": "127.0.0.1"},
     )
-    site.ask("PUT", "shop/identity/group", {"name": "staff"})
+    site.call_api("PUT", "shop/identity/group", {"name": "staff"})
     site.back_up()
 
     delete_namespace(site, "shop/sys/namespaces/eu")
@@ -208,10 +210,11 @@ def test_a_namespace_comes_back_with_all_in_it(site):
     assert site.read("shop/sys/policies/acl/default")["policy"] == rules
     assert "empty/" in site.read("shop/eu/sys/mounts")
     assert (
-        site.ask("PUT", "shop/eu/cards/decrypt/a", {"ciphertext": ciphertext})["data"]["plaintext"] == "YQ=="
+        site.call_api("PUT", "shop/eu/cards/decrypt/a", {"ciphertext": ciphertext})["data"]["plaintext"]
+        == "YQ=="
     )
-    token = site.ask("PUT", "shop/auth/apps/login", {"role_id": "web"})["auth"]["client_token"]
-    assert site.cluster.leader().ask("GET", "shop/kv/data/db", token=token)["data"]["data"] == {
+    token = site.call_api("PUT", "shop/auth/apps/login", {"role_id": "web"})["auth"]["client_token"]
+    assert site.cluster.leader().call_api("GET", "shop/kv/data/db", token=token)["data"]["data"] == {
         "password": "old"
     }
     again = site.restore("shop/eu/", *WHOLE)
@@ -224,7 +227,7 @@ def test_a_namespace_comes_back_with_all_in_it(site):
 def test_a_namespace_does_not_come_back_without_its_seal(site, tmp_path):
     """It would be open to whoever unseals the cluster."""
     seal = {"seal": 'seal "shamir" {\n shares = 1\n threshold = 1\n}'}
-    shares = site.ask("PUT", "sys/namespaces/bank", seal)["data"]["key_shares"]
+    shares = site.call_api("PUT", "sys/namespaces/bank", seal)["data"]["key_shares"]
     key = (shares if isinstance(shares, list) else next(iter(shares.values())))[0]
     (tmp_path / "bank").write_text(key)
     site.status("PUT", "sys/namespaces/bank/unseal", {"key": key})

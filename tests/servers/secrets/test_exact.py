@@ -12,7 +12,7 @@ from tests.core.snapshot.archives import prove
 from tests.harness.fixtures import every_server
 from tests.harness.openbao.server_program import VAULT
 from tests.harness.process import wait_until
-from tests.servers.secrets.accident import NO_SETTINGS, SETTINGS, Accident
+from tests.servers.secrets.accident import NO_SETTINGS, SETTINGS, SecretsSite
 
 pytestmark = pytest.mark.servers
 
@@ -23,24 +23,26 @@ POLICIES = "sys/policies/acl/"
 
 
 @every_server
-def test_a_folder_comes_back_and_newer_work_stays(accident: Accident) -> None:
+def test_a_folder_comes_back_and_newer_work_stays(secrets_site: SecretsSite) -> None:
     """First the plan alone, then what is missing, then with --overwrite what was changed."""
     for name in (*ODD, "app/soft", "app/changed", "app/same", "app/dead", "app/gone", "apple", "app"):
-        accident.put(name, VALUE | {"name": name})
+        secrets_site.put(name, VALUE | {"name": name})
     for name in ("app/set", "app/relabelled"):
-        accident.put(name, {"v": 1})
-        accident.put(name, {"v": 2}, SETTINGS)
-    accident.put("app/empty", {})
-    accident.ask("DELETE", "two/data/app/dead")
-    accident.ask("PUT", "two/destroy/app/gone", {"versions": [1]})
+        secrets_site.put(name, {"v": 1})
+        secrets_site.put(name, {"v": 2}, SETTINGS)
+    secrets_site.put("app/empty", {})
+    secrets_site.call_api("DELETE", "two/data/app/dead")
+    secrets_site.call_api("PUT", "two/destroy/app/gone", {"versions": [1]})
     lost = (*ODD, "app/set", "app/empty")
-    before = {name: accident.secret(name) for name in (*lost, "app/soft", "app/changed", "app/relabelled")}
-    accident.back_up()
-    accident.lose(*lost, "app/dead", "app/gone", "apple", "app")
-    accident.ask("DELETE", "two/data/app/soft")
-    accident.put("app/changed", VALUE | {"name": "app/changed", "on": 1}, {"max_versions": 7})
-    accident.ask("PUT", "two/metadata/app/relabelled", {"custom_metadata": {"a": "b"}})
-    accident.put("app/newer", {"v": 1})
+    before = {
+        name: secrets_site.secret(name) for name in (*lost, "app/soft", "app/changed", "app/relabelled")
+    }
+    secrets_site.back_up()
+    secrets_site.lose(*lost, "app/dead", "app/gone", "apple", "app")
+    secrets_site.call_api("DELETE", "two/data/app/soft")
+    secrets_site.put("app/changed", VALUE | {"name": "app/changed", "on": 1}, {"max_versions": 7})
+    secrets_site.call_api("PUT", "two/metadata/app/relabelled", {"custom_metadata": {"a": "b"}})
+    secrets_site.put("app/newer", {"v": 1})
 
     plan = dict.fromkeys((*lost, "app/soft"), "create") | {
         "app/same": "unchanged",
@@ -52,11 +54,11 @@ def test_a_folder_comes_back_and_newer_work_stays(accident: Accident) -> None:
         "app/dead": "not alive",
         "app/gone": "not alive",
     }
-    dry = accident.restore("two/app/", "-r", "--dry-run", "-o", "json")
+    dry = secrets_site.restore("two/app/", "-r", "--dry-run", "-o", "json")
     assert (dry.code, dry.plan) == (0, {f"two/{name}": action for name, action in plan.items()})
-    assert accident.secret("app/set") is None
+    assert secrets_site.secret("app/set") is None
 
-    done = accident.restore("two/app", "-r")
+    done = secrets_site.restore("two/app", "-r")
     assert (done.code, done.out.splitlines()[-1]) == (
         0,
         "9 restored; 2 changed on the server and not overwritten",
@@ -64,178 +66,182 @@ def test_a_folder_comes_back_and_newer_work_stays(accident: Accident) -> None:
     assert "two/app itself is not in the folder" in done.err
     assert ("other version" in dry.out, "other version" in done.out) == (True, False)
     assert "grün" not in done.out + done.err + dry.out
-    assert {name: accident.secret(name) for name in lost} == {name: (*before[name][:2], 1) for name in lost}
-    assert accident.read("two/data/app/set")["metadata"]["deletion_time"]
-    assert accident.secret("app/soft") == (*before["app/soft"][:2], 2)
-    assert accident.secret("app/changed")[0]["on"] is not True
-    assert [accident.secret(name) for name in ("app/dead", "app/gone", "apple", "app")] == [None] * 4
+    assert {name: secrets_site.secret(name) for name in lost} == {
+        name: (*before[name][:2], 1) for name in lost
+    }
+    assert secrets_site.read("two/data/app/set")["metadata"]["deletion_time"]
+    assert secrets_site.secret("app/soft") == (*before["app/soft"][:2], 2)
+    assert secrets_site.secret("app/changed")[0]["on"] is not True
+    assert [secrets_site.secret(name) for name in ("app/dead", "app/gone", "apple", "app")] == [None] * 4
 
-    assert accident.restore("two/app/", "-r", "--overwrite").out.splitlines()[-1] == "2 restored"
-    assert accident.secret("app/changed") == (*before["app/changed"][:2], 3)
-    assert accident.secret("app/relabelled") == before["app/relabelled"]
-    assert accident.secret("app/newer") == ({"v": 1}, NO_SETTINGS, 1)
-    assert accident.restore("two/app/", "-r", "--overwrite").out.splitlines()[-1] == "nothing to restore"
+    assert secrets_site.restore("two/app/", "-r", "--overwrite").out.splitlines()[-1] == "2 restored"
+    assert secrets_site.secret("app/changed") == (*before["app/changed"][:2], 3)
+    assert secrets_site.secret("app/relabelled") == before["app/relabelled"]
+    assert secrets_site.secret("app/newer") == ({"v": 1}, NO_SETTINGS, 1)
+    assert secrets_site.restore("two/app/", "-r", "--overwrite").out.splitlines()[-1] == "nothing to restore"
 
 
-def test_a_deleted_engine_comes_back(accident: Accident) -> None:
+def test_a_deleted_engine_comes_back(secrets_site: SecretsSite) -> None:
     """Once it is enabled again, also if that was a moment ago. Its own settings are named."""
-    accident.put("app/db", VALUE, SETTINGS)
-    accident.ask(
+    secrets_site.put("app/db", VALUE, SETTINGS)
+    secrets_site.call_api(
         "PUT", "two/config", {"max_versions": 5, "cas_required": True, "delete_version_after": "800h"}
     )
-    before = accident.secret("app/db")
-    accident.back_up()
-    accident.ask("DELETE", "sys/mounts/two")
-    said = accident.restore("two/", "-r").err
+    before = secrets_site.secret("app/db")
+    secrets_site.back_up()
+    secrets_site.call_api("DELETE", "sys/mounts/two")
+    said = secrets_site.restore("two/", "-r").err
     assert "if it has moved, use --into" in said
     assert "by accident, use --enable" in said
-    accident.ask("PUT", "sys/mounts/two", {"type": "kv", "options": {"version": "2"}})
-    said = accident.restore("two/", "-r").err
+    secrets_site.call_api("PUT", "sys/mounts/two", {"type": "kv", "options": {"version": "2"}})
+    said = secrets_site.restore("two/", "-r").err
     assert "two/config had max_versions=5 cas_required=true delete_version_after=800h0m0s" in said
-    assert accident.secret("app/db") == before
+    assert secrets_site.secret("app/db") == before
 
 
 @pytest.mark.parametrize("server_name", [VAULT], indirect=True)
-def test_a_backup_of_an_engine_that_is_being_disabled(accident: Accident) -> None:
+def test_a_backup_of_an_engine_that_is_being_disabled(secrets_site: SecretsSite) -> None:
     """It has a part of the secrets. They are restored, and that is no success."""
     count = 150
 
     def entries() -> dict[str, int]:
-        accident.back_up()
-        return {area.name: area.entries for area in prove(accident.snapshot.read_bytes()).inventory.areas}
+        secrets_site.back_up()
+        return {area.name: area.entries for area in prove(secrets_site.snapshot.read_bytes()).inventory.areas}
 
     def is_caught_halfway() -> bool:
         for number in range(count):
-            accident.ask("PUT", f"one/{number}", {"v": 1})
-        area = f"logical/{accident.read('sys/mounts/one')['uuid']}"
+            secrets_site.call_api("PUT", f"one/{number}", {"v": 1})
+        area = f"logical/{secrets_site.read('sys/mounts/one')['uuid']}"
         with ThreadPoolExecutor(1) as pool:
-            disabling, left = pool.submit(accident.ask, "DELETE", "sys/mounts/one"), count
+            disabling, left = pool.submit(secrets_site.call_api, "DELETE", "sys/mounts/one"), count
             while left == count and not disabling.done():
                 left = entries().get(area, 0)
-        accident.enable("one", 1)
+        secrets_site.enable("one", 1)
         return 0 < left < count
 
     wait_until("a backup in the middle", is_caught_halfway, seconds=300)
-    done = accident.restore("one/", "-r")
+    done = secrets_site.restore("one/", "-r")
     assert (done.code, done.err.count("the mount was being removed or moved")) == (1, 2), done.err
-    assert 0 < len(accident.ask("LIST", "one/")["data"]["keys"]) < count
+    assert 0 < len(secrets_site.call_api("LIST", "one/")["data"]["keys"]) < count
 
 
-def test_a_secret_with_a_lower_limit_than_its_engine_gets_no_promise(accident):
+def test_a_secret_with_a_lower_limit_than_its_engine_gets_no_promise(secrets_site):
     """Whether the current version survives depends on the server's version."""
-    accident.ask("PUT", "two/config", {"max_versions": 20})
-    accident.put("db", {"v": 1}, {"max_versions": 1})
-    accident.back_up()
-    accident.put("db", {"v": 2})
-    plan = accident.restore("two/db", "--dry-run").err
+    secrets_site.call_api("PUT", "two/config", {"max_versions": 20})
+    secrets_site.put("db", {"v": 1}, {"max_versions": 1})
+    secrets_site.back_up()
+    secrets_site.put("db", {"v": 2})
+    plan = secrets_site.restore("two/db", "--dry-run").err
     assert "on the server: version 2, which the write may destroy\n" in plan
-    folder = accident.restore("two/", "-r", "--overwrite", "--dry-run", "-o", "json")
+    folder = secrets_site.restore("two/", "-r", "--overwrite", "--dry-run", "-o", "json")
     for text in (plan, folder.notes["two/db"]):
         assert "may destroy versions 1 to 2 (max_versions)" in text
 
 
-def test_a_lower_limit_of_versions_destroys_none(accident: Accident) -> None:
+def test_a_lower_limit_of_versions_destroys_none(secrets_site: SecretsSite) -> None:
     """The restore never deletes, not even by way of `max_versions`."""
-    accident.put("db", {"v": 0}, {"max_versions": 1})
-    accident.back_up()
-    accident.ask("PUT", "two/metadata/db", {"max_versions": 10})
+    secrets_site.put("db", {"v": 0}, {"max_versions": 1})
+    secrets_site.back_up()
+    secrets_site.call_api("PUT", "two/metadata/db", {"max_versions": 10})
     for number in (1, 2):
-        accident.put("db", {"v": number})
-    assert accident.restore("two", "-r", "--overwrite").code == 0
-    metadata = accident.read("two/metadata/db")
+        secrets_site.put("db", {"v": number})
+    assert secrets_site.restore("two", "-r", "--overwrite").code == 0
+    metadata = secrets_site.read("two/metadata/db")
     assert (sorted(metadata["versions"]), metadata["max_versions"]) == (["1", "2", "3", "4"], 1)
 
 
 @pytest.mark.parametrize("setting", ["two/metadata/brief", "two/config"])
-def test_what_has_expired_since_the_backup_comes_back_only_by_name(accident: Accident, setting: str) -> None:
+def test_what_has_expired_since_the_backup_comes_back_only_by_name(
+    secrets_site: SecretsSite, setting: str
+) -> None:
     """Until then it is restored with its folder, and the plan says that its lifetime begins anew."""
-    accident.put("lasting", {"v": 1})
-    accident.ask("PUT", setting, {"delete_version_after": "1h"})
-    accident.put("brief", {"v": 1})
-    accident.back_up()
-    accident.lose("brief", "lasting")
-    early = accident.restore("two/", "-r", "-o", "json", "--dry-run")
+    secrets_site.put("lasting", {"v": 1})
+    secrets_site.call_api("PUT", setting, {"delete_version_after": "1h"})
+    secrets_site.put("brief", {"v": 1})
+    secrets_site.back_up()
+    secrets_site.lose("brief", "lasting")
+    early = secrets_site.restore("two/", "-r", "-o", "json", "--dry-run")
     assert (early.plan["two/brief"], "its lifetime starts over" in early.out) == ("create", True)
     with time_machine.travel(datetime.now(UTC) + timedelta(days=1)):
         for options in ((), ("--overwrite",), ("--enable",)):
-            done = accident.restore("two/", "-r", "-o", "json", *options)
+            done = secrets_site.restore("two/", "-r", "-o", "json", *options)
             assert (done.code, done.plan["two/brief"]) == (0, "not alive"), done.err
             assert "expired at" in done.notes["two/brief"]
             assert any("give its own path" in warning for warning in json.loads(done.out)["warnings"])
-        assert (accident.secret("brief"), accident.secret("lasting")[0]) == (None, {"v": 1})
+        assert (secrets_site.secret("brief"), secrets_site.secret("lasting")[0]) == (None, {"v": 1})
         for options in (("--enable", "--dry-run"), ()):
-            assert "this version expired" in accident.restore("two/brief", "-o", "json", *options).out
-    assert accident.secret("brief")[0] == {"v": 1}
+            assert "this version expired" in secrets_site.restore("two/brief", "-o", "json", *options).out
+    assert secrets_site.secret("brief")[0] == {"v": 1}
 
 
 @every_server
-def test_one_secret_gets_its_metadata(accident: Accident) -> None:
+def test_one_secret_gets_its_metadata(secrets_site: SecretsSite) -> None:
     """Metadata that the server has stays, with a warning. A deleted version is called so."""
-    accident.put("db", {"v": 1}, SETTINGS)
-    accident.ask("DELETE", "two/data/db")
-    accident.back_up()
-    accident.lose("db")
-    assert "this version was deleted at 2" in accident.restore("two/db", "--dry-run").err
-    assert accident.secret("db") is None
-    assert accident.restore("two/db").code == 0
-    assert accident.secret("db") == ({"v": 1}, SETTINGS, 1)
+    secrets_site.put("db", {"v": 1}, SETTINGS)
+    secrets_site.call_api("DELETE", "two/data/db")
+    secrets_site.back_up()
+    secrets_site.lose("db")
+    assert "this version was deleted at 2" in secrets_site.restore("two/db", "--dry-run").err
+    assert secrets_site.secret("db") is None
+    assert secrets_site.restore("two/db").code == 0
+    assert secrets_site.secret("db") == ({"v": 1}, SETTINGS, 1)
 
-    accident.ask("PUT", "two/metadata/db", {"max_versions": 9})
-    assert "keeps its own metadata max_versions" in accident.restore("two/db").err
-    assert accident.secret("db") == ({"v": 1}, SETTINGS | {"max_versions": 9}, 2)
-    assert accident.restore("two/db", "--overwrite").code == 0
-    assert accident.secret("db") == ({"v": 1}, SETTINGS, 3)
+    secrets_site.call_api("PUT", "two/metadata/db", {"max_versions": 9})
+    assert "keeps its own metadata max_versions" in secrets_site.restore("two/db").err
+    assert secrets_site.secret("db") == ({"v": 1}, SETTINGS | {"max_versions": 9}, 2)
+    assert secrets_site.restore("two/db", "--overwrite").code == 0
+    assert secrets_site.secret("db") == ({"v": 1}, SETTINGS, 3)
 
 
 @every_server
-def test_version_1_and_other_places(accident: Accident) -> None:
+def test_version_1_and_other_places(secrets_site: SecretsSite) -> None:
     """Beside the original, and into an engine of the other version."""
-    accident.put("app/db", VALUE, SETTINGS)
+    secrets_site.put("app/db", VALUE, SETTINGS)
     for name in (*ODD, "app/changed"):
-        accident.ask("PUT", f"one/{name}", VALUE | {"name": name})
-    accident.back_up()
+        secrets_site.call_api("PUT", f"one/{name}", VALUE | {"name": name})
+    secrets_site.back_up()
     for name in ODD:
-        accident.ask("DELETE", f"one/{name}")
-    accident.ask("PUT", "one/app/changed", VALUE | {"name": "app/changed", "big": VALUE["big"] + 1})
-    assert accident.restore("one", "-r", "-o", "json").plan == {
+        secrets_site.call_api("DELETE", f"one/{name}")
+    secrets_site.call_api("PUT", "one/app/changed", VALUE | {"name": "app/changed", "big": VALUE["big"] + 1})
+    assert secrets_site.restore("one", "-r", "-o", "json").plan == {
         **{f"one/{name}": "create" for name in ODD},
         "one/app/changed": "changed",
     }
-    assert [accident.read(f"one/{name}") for name in ODD] == [VALUE | {"name": name} for name in ODD]
+    assert [secrets_site.read(f"one/{name}") for name in ODD] == [VALUE | {"name": name} for name in ODD]
 
-    assert accident.restore("two/app/", "-r", "--into", "two/copy").code == 0
-    assert accident.restore("two/app/db", "--into", "two/single/").code == 0
-    assert accident.secret("copy/db") == accident.secret("single/db") == accident.secret("app/db")
-    assert accident.restore("one/app/deep/", "-r", "--into", "two/").code == 0
-    assert accident.secret("er/x")[0]["name"] == "app/deep/er/x"
-    done = accident.restore("two/app/", "-r", "--into", "one/copy/")
+    assert secrets_site.restore("two/app/", "-r", "--into", "two/copy").code == 0
+    assert secrets_site.restore("two/app/db", "--into", "two/single/").code == 0
+    assert secrets_site.secret("copy/db") == secrets_site.secret("single/db") == secrets_site.secret("app/db")
+    assert secrets_site.restore("one/app/deep/", "-r", "--into", "two/").code == 0
+    assert secrets_site.secret("er/x")[0]["name"] == "app/deep/er/x"
+    done = secrets_site.restore("two/app/", "-r", "--into", "one/copy/")
     assert "the metadata is not restored" in done.out
     assert ("one/ is KV version 1" in done.err, "instead of one/data/PATH" in done.err) == (True, True)
-    assert accident.read("one/copy/db") == VALUE
+    assert secrets_site.read("one/copy/db") == VALUE
     consequence = "applications and policies must use one/PATH instead of one/data/PATH"
     assert consequence in done.out
-    again = accident.restore("two/app/", "-r", "--into", "one/copy/", "-o", "json")
+    again = secrets_site.restore("two/app/", "-r", "--into", "one/copy/", "-o", "json")
     assert (again.plan["one/copy/db"], consequence in again.notes["one/copy/db"]) == ("unchanged", True)
-    single = accident.restore("one/app/changed", "--into", "two/other", "--dry-run", "-o", "json")
+    single = secrets_site.restore("one/app/changed", "--into", "two/other", "--dry-run", "-o", "json")
     assert "must use two/data/PATH instead of two/PATH" in json.loads(single.out)["note"]
 
 
-def test_namespaces_and_another_cluster(accident: Accident, cluster_of) -> None:
+def test_namespaces_and_another_cluster(secrets_site: SecretsSite, cluster_of) -> None:
     """A path may begin with its namespace. What OpenBao has stored goes into Vault, too."""
     for name in ("team-a", "team-b"):
-        accident.ask("PUT", f"sys/namespaces/{name}", {})
-        accident.enable("kv", 2, f"{name}/")
+        secrets_site.call_api("PUT", f"sys/namespaces/{name}", {})
+        secrets_site.enable("kv", 2, f"{name}/")
     vault = cluster_of(VAULT, 1)
-    vault.ask("PUT", "sys/mounts/moved", {"type": "kv", "options": {"version": "2"}})
+    vault.call_api("PUT", "sys/mounts/moved", {"type": "kv", "options": {"version": "2"}})
     try:
-        accident.put(
+        secrets_site.put(
             "app/db", VALUE, SETTINGS | {"metadata_cas_required": True, "metadata_cas": 0}, "team-a/kv/"
         )
-        accident.ask("PUT", f"team-a/{POLICIES}app", {"policy": RULES})
-        before = accident.secret("app/db", "team-a/kv/")
-        accident.back_up()
-        accident.ask("DELETE", "team-a/kv/metadata/app/db")
-        accident.ask("DELETE", f"team-a/{POLICIES}app")
+        secrets_site.call_api("PUT", f"team-a/{POLICIES}app", {"policy": RULES})
+        before = secrets_site.secret("app/db", "team-a/kv/")
+        secrets_site.back_up()
+        secrets_site.call_api("DELETE", "team-a/kv/metadata/app/db")
+        secrets_site.call_api("DELETE", f"team-a/{POLICIES}app")
         for arguments in (
             ("kv/", "--namespace", "team-a"),
             ("team-a/kv/", "--into", "team-b/kv/"),
@@ -244,71 +250,71 @@ def test_namespaces_and_another_cluster(accident: Accident, cluster_of) -> None:
             (POLICIES, "--namespace", "team-a"),
             (f"team-a/{POLICIES}", "--into", f"team-b/{POLICIES}"),
         ):
-            assert accident.restore(*arguments, "-r").code == 0
+            assert secrets_site.restore(*arguments, "-r").code == 0
         for engine, name in (
             ("team-a/kv/", "app"),
             ("team-b/kv/", "app"),
             ("team-a/kv/", "copy"),
             ("two/", "app"),
         ):
-            assert accident.secret(f"{name}/db", engine) == before
-            assert accident.read(f"{engine}metadata/{name}/db")["metadata_cas_required"]
-        assert [accident.read(f"team-{each}/{POLICIES}app")["policy"] for each in "ab"] == [RULES] * 2
+            assert secrets_site.secret(f"{name}/db", engine) == before
+            assert secrets_site.read(f"{engine}metadata/{name}/db")["metadata_cas_required"]
+        assert [secrets_site.read(f"team-{each}/{POLICIES}app")["policy"] for each in "ab"] == [RULES] * 2
 
-        accident.token.write_text(vault.root_token)
+        secrets_site.token.write_text(vault.root_token)
         for action in ("create", "unchanged"):
-            moved = accident.restore(
+            moved = secrets_site.restore(
                 "team-a/kv/", "-r", "--into", "moved", "-o", "json", to=vault.leader().url
             )
             assert (moved.code, moved.plan) == (0, {"moved/app/db": action})
-        assert vault.ask("GET", "moved/data/app/db")["data"]["data"] == before[0]
-        assert vault.ask("GET", "moved/metadata/app/db")["data"].items() >= SETTINGS.items()
+        assert vault.call_api("GET", "moved/data/app/db")["data"]["data"] == before[0]
+        assert vault.call_api("GET", "moved/metadata/app/db")["data"].items() >= SETTINGS.items()
     finally:
-        vault.ask("DELETE", "sys/mounts/moved")
+        vault.call_api("DELETE", "sys/mounts/moved")
         for name in ("team-a", "team-b"):
-            accident.ask("DELETE", f"sys/namespaces/{name}")
+            secrets_site.call_api("DELETE", f"sys/namespaces/{name}")
         names = {"team-a/", "team-b/"}
-        wait_until("the namespaces to go", lambda: not names & _namespaces(accident), seconds=30)
+        wait_until("the namespaces to go", lambda: not names & _namespaces(secrets_site), seconds=30)
 
 
-def test_into_a_namespace_below_the_selected_one(accident: Accident) -> None:
+def test_into_a_namespace_below_the_selected_one(secrets_site: SecretsSite) -> None:
     """The server names such an engine by its whole path. Once the namespace is gone, the error says so."""
     for above, name in (("", "outer"), ("outer/", "inner")):
-        accident.ask("PUT", f"{above}sys/namespaces/{name}", {})
+        secrets_site.call_api("PUT", f"{above}sys/namespaces/{name}", {})
     try:
         for namespace in ("outer/", "outer/inner/"):
-            accident.enable("kv", 2, namespace)
-        accident.put("app/db", VALUE, SETTINGS, "outer/kv/")
-        before = accident.secret("app/db", "outer/kv/")
-        accident.back_up()
-        said = accident.restore("kv/", "-r", "--namespace", "outer", "--into", "inner/kv/")
+            secrets_site.enable("kv", 2, namespace)
+        secrets_site.put("app/db", VALUE, SETTINGS, "outer/kv/")
+        before = secrets_site.secret("app/db", "outer/kv/")
+        secrets_site.back_up()
+        said = secrets_site.restore("kv/", "-r", "--namespace", "outer", "--into", "inner/kv/")
         assert said.code == 0, said.err
-        assert accident.secret("app/db", "outer/inner/kv/") == before
+        assert secrets_site.secret("app/db", "outer/inner/kv/") == before
     finally:
-        accident.ask("DELETE", "outer/sys/namespaces/inner")
-        wait_until("inner to go", lambda: not _namespaces(accident, "outer/"), seconds=30)
-        accident.ask("DELETE", "sys/namespaces/outer")
-        wait_until("outer to go", lambda: "outer/" not in _namespaces(accident), seconds=30)
-    assert "no such engine or namespace" in accident.restore("outer/kv/", "-r").err
+        secrets_site.call_api("DELETE", "outer/sys/namespaces/inner")
+        wait_until("inner to go", lambda: not _namespaces(secrets_site, "outer/"), seconds=30)
+        secrets_site.call_api("DELETE", "sys/namespaces/outer")
+        wait_until("outer to go", lambda: "outer/" not in _namespaces(secrets_site), seconds=30)
+    assert "no such engine or namespace" in secrets_site.restore("outer/kv/", "-r").err
 
 
-def _namespaces(accident: Accident, above: str = "") -> set[str]:
-    token = accident.cluster.root_token
-    answer = accident.cluster.leader().request("LIST", f"{above}sys/namespaces", token=token)
+def _namespaces(secrets_site: SecretsSite, above: str = "") -> set[str]:
+    token = secrets_site.cluster.root_token
+    answer = secrets_site.cluster.leader().request("LIST", f"{above}sys/namespaces", token=token)
     return set(answer.json().get("data", {}).get("keys", ()))
 
 
 @every_server
-def test_policies(accident: Accident) -> None:
+def test_policies(secrets_site: SecretsSite) -> None:
     """A lost one, an overwritten one and a newer one. The server's own are left alone."""
     for name in ("lost", "changed", "team/lost"):
-        accident.cluster.policy(name, f"# {name}\n{RULES}")
-    accident.back_up()
+        secrets_site.cluster.policy(name, f"# {name}\n{RULES}")
+    secrets_site.back_up()
     for name in ("lost", "team/lost"):
-        accident.ask("DELETE", POLICIES + name)
-    accident.cluster.policy("changed", "# nothing")
-    accident.cluster.policy("newer", RULES)
-    done = accident.restore(POLICIES, "-r", "-o", "json")
+        secrets_site.call_api("DELETE", POLICIES + name)
+    secrets_site.cluster.policy("changed", "# nothing")
+    secrets_site.cluster.policy("newer", RULES)
+    done = secrets_site.restore(POLICIES, "-r", "-o", "json")
     assert (done.code, json.loads(done.out)["written"]) == (0, 2)
     assert {
         path.removeprefix(POLICIES): action for path, action in done.plan.items() if action != "unchanged"
@@ -318,29 +324,31 @@ def test_policies(accident: Accident) -> None:
         "changed": "changed",
         "newer": "only on server",
     }
-    assert accident.restore(f"{POLICIES}changed", "--into", f"{POLICIES}Beside").code == 0
-    assert accident.read(f"{POLICIES}changed")["policy"] == "# nothing"
-    assert accident.restore(f"{POLICIES}changed").code == 0
+    assert secrets_site.restore(f"{POLICIES}changed", "--into", f"{POLICIES}Beside").code == 0
+    assert secrets_site.read(f"{POLICIES}changed")["policy"] == "# nothing"
+    assert secrets_site.restore(f"{POLICIES}changed").code == 0
     for name, original in (("lost",) * 2, ("team/lost",) * 2, ("changed",) * 2, ("beside", "changed")):
-        assert accident.read(POLICIES + name)["policy"] == f"# {original}\n{RULES}"
+        assert secrets_site.read(POLICIES + name)["policy"] == f"# {original}\n{RULES}"
 
 
-def test_a_policy_keeps_its_end(accident: Accident) -> None:
+def test_a_policy_keeps_its_end(secrets_site: SecretsSite) -> None:
     """Rights that were given for a time do not come back for ever."""
-    accident.ask("PUT", f"{POLICIES}brief", {"policy": RULES, "ttl": "5h", "cas_required": True, "cas": -1})
-    before = accident.read(f"{POLICIES}brief")
-    accident.back_up()
-    accident.ask("DELETE", f"{POLICIES}brief")
+    secrets_site.call_api(
+        "PUT", f"{POLICIES}brief", {"policy": RULES, "ttl": "5h", "cas_required": True, "cas": -1}
+    )
+    before = secrets_site.read(f"{POLICIES}brief")
+    secrets_site.back_up()
+    secrets_site.call_api("DELETE", f"{POLICIES}brief")
     with time_machine.travel(datetime.now(UTC) + timedelta(days=1)):
-        assert "expired at" in accident.restore(f"{POLICIES}brief").err
-    assert accident.restore(POLICIES, "-r").code == 0
-    assert accident.read(f"{POLICIES}brief") | {"modified": ""} == before | {"modified": ""}
+        assert "expired at" in secrets_site.restore(f"{POLICIES}brief").err
+    assert secrets_site.restore(POLICIES, "-r").code == 0
+    assert secrets_site.read(f"{POLICIES}brief") | {"modified": ""} == before | {"modified": ""}
 
 
-def test_wrong_paths_are_explained(accident: Accident) -> None:
+def test_wrong_paths_are_explained(secrets_site: SecretsSite) -> None:
     """Nothing is written."""
-    accident.put("app/db", {"v": 1})
-    accident.back_up()
+    secrets_site.put("app/db", {"v": 1})
+    secrets_site.back_up()
     for arguments, said in (
         ("two/app/", "the path is a folder; use --recursive"),
         ("two/app/db -r", "the path is not a folder"),
@@ -354,6 +362,6 @@ def test_wrong_paths_are_explained(accident: Accident) -> None:
         ("sys/policies/acl/default --into two/default", "only be restored under sys/policies/acl/"),
         ("sys/policy/default", "policies are under sys/policies/acl/"),
     ):
-        answer = accident.restore(*arguments.split())
+        answer = secrets_site.restore(*arguments.split())
         assert (answer.code, said in answer.err) == (1, True), answer.err
-    assert accident.ask("LIST", "two/metadata")["data"]["keys"] == ["app/"]
+    assert secrets_site.call_api("LIST", "two/metadata")["data"]["keys"] == ["app/"]

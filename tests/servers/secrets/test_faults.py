@@ -9,7 +9,7 @@ import pytest
 from tests.harness.fixtures import every_server
 from tests.harness.http_server import HANG_UP, json_response
 from tests.harness.openbao.logins import create_token
-from tests.servers.secrets.accident import NO_SETTINGS, SETTINGS, Accident
+from tests.servers.secrets.accident import NO_SETTINGS, SETTINGS, SecretsSite
 
 pytestmark = pytest.mark.servers
 
@@ -24,21 +24,23 @@ RIGHTS = {
 }
 
 
-def grant(accident: Accident, rights: dict[str, list[str]]) -> None:
+def grant(secrets_site: SecretsSite, rights: dict[str, list[str]]) -> None:
     """Let the restores use a token with only these rights."""
     rules = {"path": {path: {"capabilities": each} for path, each in rights.items()}}
-    accident.cluster.policy("restorer", json.dumps(rules))
-    token = accident.ask("PUT", "auth/token/create", {"policies": ["restorer"], "no_default_policy": True})
-    accident.token.write_text(token["auth"]["client_token"])
+    secrets_site.cluster.policy("restorer", json.dumps(rules))
+    token = secrets_site.call_api(
+        "PUT", "auth/token/create", {"policies": ["restorer"], "no_default_policy": True}
+    )
+    secrets_site.token.write_text(token["auth"]["client_token"])
 
 
 @every_server
-def test_it_goes_on_after_each_write(accident: Accident) -> None:
+def test_it_goes_on_after_each_write(secrets_site: SecretsSite) -> None:
     """The server takes a write, and its answer is lost. It is read back, and the next run sends the rest."""
-    accident.put("db", {"v": 1}, SETTINGS)
-    accident.back_up()
+    secrets_site.put("db", {"v": 1}, SETTINGS)
+    secrets_site.back_up()
     for last in (1, 2, 3):
-        accident.lose("db")
+        secrets_site.lose("db")
         sent = []
 
         def cut(request, forward, sent=sent, last=last):
@@ -46,107 +48,107 @@ def test_it_goes_on_after_each_write(accident: Accident) -> None:
             answer = forward()
             return HANG_UP if len(sent) == last else answer
 
-        with accident.front(cut) as front:
-            first = accident.restore("two/", "-r", to=front.url)
+        with secrets_site.proxy(cut) as front:
+            first = secrets_site.restore("two/", "-r", to=front.url)
             assert (first.code, "reading it back confirms" in first.err) == ((0, False), (1, True))[last < 3]
-            assert accident.restore("two/", "-r", to=front.url).code == 0
+            assert secrets_site.restore("two/", "-r", to=front.url).code == 0
         assert len(sent) == len(set(sent)) == 3
-        assert accident.secret("db") == ({"v": 1}, SETTINGS, 1)
+        assert secrets_site.secret("db") == ({"v": 1}, SETTINGS, 1)
 
 
 @every_server
-def test_check_and_set_keeps_another_write(accident: Accident) -> None:
+def test_check_and_set_keeps_another_write(secrets_site: SecretsSite) -> None:
     """Somebody writes at the last moment. That secret keeps value and metadata, and the others come back."""
     for name in ("a", "b", "c"):
-        accident.put(name, {"v": "old"}, {"max_versions": 3})
-    accident.back_up()
-    accident.lose("a", "b", "c")
+        secrets_site.put(name, {"v": "old"}, {"max_versions": 3})
+    secrets_site.back_up()
+    secrets_site.lose("a", "b", "c")
 
     def overtake(request, forward):
         if request.path.endswith("/data/b"):
-            accident.put("b", {"v": "theirs"})
+            secrets_site.put("b", {"v": "theirs"})
         return forward()
 
-    with accident.front(overtake) as front:
-        answer = accident.restore("two/", "-r", "--overwrite", "-o", "json", to=front.url)
+    with secrets_site.proxy(overtake) as front:
+        answer = secrets_site.restore("two/", "-r", "--overwrite", "-o", "json", to=front.url)
     result = json.loads(answer.out)
     assert (answer.code, result["written"], [each["path"] for each in result["refused"]]) == (1, 2, ["two/b"])
     assert "two/b: another client wrote to it during the restore; 2 of 3 were written" in answer.err
-    assert accident.secret("b") == ({"v": "theirs"}, NO_SETTINGS, 1)
-    assert accident.secret("c") == ({"v": "old"}, NO_SETTINGS | {"max_versions": 3}, 1)
+    assert secrets_site.secret("b") == ({"v": "theirs"}, NO_SETTINGS, 1)
+    assert secrets_site.secret("c") == ({"v": "old"}, NO_SETTINGS | {"max_versions": 3}, 1)
 
 
 @every_server
-def test_rights(accident: Accident) -> None:
+def test_rights(secrets_site: SecretsSite) -> None:
     """Those of the help are enough. Without one of them nothing is written, and the error names it."""
-    accident.put("a", {"v": 1})
-    accident.put("b", {"v": 1}, SETTINGS)
-    accident.put("c", {"v": 1})
-    accident.ask("PUT", "one/a", {"v": 1})
-    accident.cluster.policy("lost", "# lost")
-    accident.back_up()
-    accident.lose("a", "b")
-    accident.ask("DELETE", "one/a")
-    accident.ask("DELETE", "sys/policies/acl/lost")
+    secrets_site.put("a", {"v": 1})
+    secrets_site.put("b", {"v": 1}, SETTINGS)
+    secrets_site.put("c", {"v": 1})
+    secrets_site.call_api("PUT", "one/a", {"v": 1})
+    secrets_site.cluster.policy("lost", "# lost")
+    secrets_site.back_up()
+    secrets_site.lose("a", "b")
+    secrets_site.call_api("DELETE", "one/a")
+    secrets_site.call_api("DELETE", "sys/policies/acl/lost")
     for path in ("two/data/*", "two/metadata/*", "sys/capabilities-self"):
         for capability in RIGHTS[path]:
-            grant(accident, RIGHTS | {path: [each for each in RIGHTS[path] if each != capability]})
-            answer = accident.restore("two/", "-r")
+            grant(secrets_site, RIGHTS | {path: [each for each in RIGHTS[path] if each != capability]})
+            answer = secrets_site.restore("two/", "-r")
             assert (answer.code, f"{capability} on {path.rstrip('*')}" in answer.err) == (1, True), answer.err
-            assert accident.ask("LIST", "two/metadata")["data"]["keys"] == ["c"]
-    dry = accident.restore("two/", "-r", "--dry-run")
+            assert secrets_site.call_api("LIST", "two/metadata")["data"]["keys"] == ["c"]
+    dry = secrets_site.restore("two/", "-r", "--dry-run")
     assert (dry.code, "the restore would fail" in dry.err) == (0, True)
-    grant(accident, RIGHTS)
+    grant(secrets_site, RIGHTS)
     for path in ("two/", "one/", "sys/policies/acl/"):
-        answer = accident.restore(path, "-r")
+        answer = secrets_site.restore(path, "-r")
         assert (answer.code, answer.out.endswith(" restored\n")) == (0, True), answer.err
 
 
-def test_one_secret_needs_no_right_on_its_metadata(accident: Accident) -> None:
+def test_one_secret_needs_no_right_on_its_metadata(secrets_site: SecretsSite) -> None:
     """A token that may only write the value restores it, and is told what it leaves out."""
-    accident.put("db", {"v": 1}, SETTINGS)
-    accident.back_up()
-    accident.lose("db")
-    accident.cluster.policy(
+    secrets_site.put("db", {"v": 1}, SETTINGS)
+    secrets_site.back_up()
+    secrets_site.lose("db")
+    secrets_site.cluster.policy(
         "restorer",
         'path "two/data/*" { capabilities = ["create"] }\npath "two/metadata/*" { capabilities = ["read"] }',
     )
-    accident.token.write_text(create_token(accident.cluster, ["restorer"]))
-    answer = accident.restore("two/db")
+    secrets_site.token.write_text(create_token(secrets_site.cluster, ["restorer"]))
+    answer = secrets_site.restore("two/db")
     assert (answer.code, "is not restored: the token lacks create on two/metadata/db" in answer.err) == (
         0,
         True,
     )
-    assert accident.secret("db") == ({"v": 1}, NO_SETTINGS, 1)
+    assert secrets_site.secret("db") == ({"v": 1}, NO_SETTINGS, 1)
 
 
-def test_without_the_engine_s_limit_the_backup_s_is_used(accident: Accident) -> None:
+def test_without_the_engine_s_limit_the_backup_s_is_used(secrets_site: SecretsSite) -> None:
     """The right on `config` is optional."""
-    accident.ask("PUT", "two/config", {"max_versions": 2})
-    accident.put("db", {"v": 1})
-    accident.back_up()
-    accident.put("db", {"v": 2})
-    grant(accident, RIGHTS)
-    accident.ask("PUT", "two/config", {"max_versions": 3})
-    said = accident.restore("two/db", "--dry-run").err
+    secrets_site.call_api("PUT", "two/config", {"max_versions": 2})
+    secrets_site.put("db", {"v": 1})
+    secrets_site.back_up()
+    secrets_site.put("db", {"v": 2})
+    grant(secrets_site, RIGHTS)
+    secrets_site.call_api("PUT", "two/config", {"max_versions": 3})
+    said = secrets_site.restore("two/db", "--dry-run").err
     assert ("destroys version 1 " in said, "will be kept" in said) == (True, True), said
-    folder = accident.restore("two/", "-r", "--overwrite", "--dry-run", "-o", "json")
+    folder = secrets_site.restore("two/", "-r", "--overwrite", "--dry-run", "-o", "json")
     assert "destroys version 1 " in folder.notes["two/db"]
-    grant(accident, RIGHTS | {"two/config": ["read"]})
-    said = accident.restore("two/db", "--dry-run").err
+    grant(secrets_site, RIGHTS | {"two/config": ["read"]})
+    said = secrets_site.restore("two/db", "--dry-run").err
     assert ("destroy" in said, "will be kept" in said) == (False, True), said
 
 
-def test_a_rate_limit_only_slows_it_down(accident: Accident) -> None:
+def test_a_rate_limit_only_slows_it_down(secrets_site: SecretsSite) -> None:
     """Each third write is refused, as a quota does it. No secret is written twice."""
     names = [f"s{number}" for number in range(6)]
     for name in names:
-        accident.put(name, {"v": name})
-    accident.back_up()
-    accident.lose(*names)
+        secrets_site.put(name, {"v": name})
+    secrets_site.back_up()
+    secrets_site.lose(*names)
     numbers = itertools.count()
     refusal = json_response(429, {"errors": ['request path "two/": rate limit quota exceeded']})
-    with accident.front(lambda _, forward: forward() if next(numbers) % 3 else refusal) as front:
-        answer = accident.restore("two/", "-r", to=front.url)
+    with secrets_site.proxy(lambda _, forward: forward() if next(numbers) % 3 else refusal) as front:
+        answer = secrets_site.restore("two/", "-r", to=front.url)
     assert (answer.code, answer.err.count("a rate limit rejected")) == (0, 1)
-    assert [accident.secret(name) for name in names] == [({"v": name}, NO_SETTINGS, 1) for name in names]
+    assert [secrets_site.secret(name) for name in names] == [({"v": name}, NO_SETTINGS, 1) for name in names]

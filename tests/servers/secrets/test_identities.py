@@ -8,7 +8,7 @@ import pytest
 from tests.harness.http_server import json_response
 from tests.harness.openbao.logins import TokenIssuer
 from tests.harness.openbao.server_program import OPENBAO, VAULT
-from tests.servers.secrets.accident import Accident
+from tests.servers.secrets.accident import SecretsSite
 from tests.servers.secrets.test_enable import delete_namespace
 
 from bao_backup.api import Keys, RestoreAction, Server, open_snapshot
@@ -36,20 +36,20 @@ IDENTITY_RIGHTS = {
 }
 
 
-class Company:
+class SsoSite:
     """A JWT method at `auth/sso/`, whose role `staff` reads `vaulted/prod`."""
 
     def __init__(self, site, namespace=""):
         self.site, self.namespace = site, namespace
 
-    def ask(self, method, path, body=None):
+    def call_api(self, method, path, body=None):
         """One request as root. Returns its data."""
-        return (self.site.ask(method, self.namespace + path, body) or {}).get("data")
+        return (self.site.call_api(method, self.namespace + path, body) or {}).get("data")
 
     def found(self, **options):
         """Set up the secret, the policies and the method."""
-        self.ask("PUT", "sys/mounts/vaulted", {"type": "kv"})
-        self.ask("PUT", "vaulted/prod", {"v": "1"})
+        self.call_api("PUT", "sys/mounts/vaulted", {"type": "kv"})
+        self.call_api("PUT", "vaulted/prod", {"v": "1"})
         self.policy("sso-staff", 'path "vaulted/*" { capabilities = ["read"] }')
         self.policy("sso-no-prod", 'path "vaulted/prod" { capabilities = ["deny"] }')
         self.enable(**options)
@@ -58,34 +58,34 @@ class Company:
 
     def policy(self, name, rules):
         """Write a policy."""
-        self.ask("PUT", f"sys/policies/acl/{name}", {"policy": rules})
+        self.call_api("PUT", f"sys/policies/acl/{name}", {"policy": rules})
 
     def enable(self, path="sso", issuer=ISSUER, **options):
         """Enable a method by hand."""
-        self.ask("PUT", f"sys/auth/{path}", {"type": "jwt", **options})
+        self.call_api("PUT", f"sys/auth/{path}", {"type": "jwt", **options})
         if issuer:
-            self.ask("PUT", f"auth/{path}/config", {"jwt_validation_pubkeys": [issuer.public_key]})
+            self.call_api("PUT", f"auth/{path}/config", {"jwt_validation_pubkeys": [issuer.public_key]})
 
     def role(self, path="sso"):
         """Write the role by hand."""
         role = {"role_type": "jwt", "user_claim": "sub", "groups_claim": "groups", "bound_audiences": "bao"}
-        self.ask("PUT", f"auth/{path}/role/staff", role | {"token_policies": "sso-staff"})
+        self.call_api("PUT", f"auth/{path}/role/staff", role | {"token_policies": "sso-staff"})
 
     def accessor(self, path="sso"):
         """The method's accessor."""
-        return self.ask("GET", "sys/auth")[f"{path}/"]["accessor"]
+        return self.call_api("GET", "sys/auth")[f"{path}/"]["accessor"]
 
     def entity(self, name, **fields):
         """An entity with an alias. Returns its id."""
-        entity = self.ask("PUT", "identity/entity", {"name": f"sso-{uuid.uuid4()}", **fields})["id"]
+        entity = self.call_api("PUT", "identity/entity", {"name": f"sso-{uuid.uuid4()}", **fields})["id"]
         alias = {"name": name, "canonical_id": entity, "mount_accessor": self.accessor()}
-        self.ask("PUT", "identity/entity-alias", alias | {"custom_metadata": {"desk": "7"}})
+        self.call_api("PUT", "identity/entity-alias", alias | {"custom_metadata": {"desk": "7"}})
         return entity
 
     def require_mfa(self, name, **whom):
         """A login enforcement with a TOTP method."""
-        method = self.ask("PUT", "identity/mfa/method/totp", {"issuer": "test"})["method_id"]
-        self.ask("PUT", f"identity/mfa/login-enforcement/{name}", {"mfa_method_ids": [method], **whom})
+        method = self.call_api("PUT", "identity/mfa/method/totp", {"issuer": "test"})["method_id"]
+        self.call_api("PUT", f"identity/mfa/login-enforcement/{name}", {"mfa_method_ids": [method], **whom})
 
     def hire(self, *, external=True):
         """Restrict people in each way that goes through an alias. Returns the ids of their entities."""
@@ -94,17 +94,17 @@ class Company:
             "mallory": self.entity("mallory", disabled=True),
             "dan": self.entity("dan", policies="sso-no-prod"),
         }
-        admins = self.ask("PUT", "identity/group", {"name": "sso-admins", "member_entity_ids": ids["root"]})[
-            "id"
-        ]
-        parent = self.ask("PUT", "identity/group", {"name": "sso-all-admins", "member_group_ids": admins})[
-            "id"
-        ]
+        admins = self.call_api(
+            "PUT", "identity/group", {"name": "sso-admins", "member_entity_ids": ids["root"]}
+        )["id"]
+        parent = self.call_api(
+            "PUT", "identity/group", {"name": "sso-all-admins", "member_group_ids": admins}
+        )["id"]
         self.require_mfa("sso-admins", identity_group_ids=parent)
         if external:
             group = {"name": "sso-temps", "type": "external", "policies": "sso-no-prod"}
-            alias = {"name": "temps", "canonical_id": self.ask("PUT", "identity/group", group)["id"]}
-            self.ask("PUT", "identity/group-alias", alias | {"mount_accessor": self.accessor()})
+            alias = {"name": "temps", "canonical_id": self.call_api("PUT", "identity/group", group)["id"]}
+            self.call_api("PUT", "identity/group-alias", alias | {"mount_accessor": self.accessor()})
         return ids
 
     def login(self, name, path="sso"):
@@ -128,7 +128,7 @@ class Company:
         """Take the backup, and disable methods."""
         self.site.back_up()
         for path in paths or ("sso",):
-            self.ask("DELETE", f"sys/auth/{path}")
+            self.call_api("DELETE", f"sys/auth/{path}")
 
     def has_role(self, path="sso"):
         """Whether the role is at the server."""
@@ -151,9 +151,9 @@ def tidy(site):
     )
     for folder in (*folders, "identity/oidc/scope"):
         if site.status("LIST", folder) == 200:
-            for name in site.ask("LIST", folder)["data"]["keys"]:
+            for name in site.call_api("LIST", folder)["data"]["keys"]:
                 if name.startswith("sso-"):
-                    site.ask("DELETE", f"{folder}/{name}")
+                    site.call_api("DELETE", f"{folder}/{name}")
 
 
 @pytest.fixture(autouse=True)
@@ -173,21 +173,21 @@ def one_throwaway_server(site, monkeypatch):
 
 
 @pytest.fixture
-def company(site):
+def sso_site(site):
     """In the root namespace of each product."""
-    yield Company(site).found()
+    yield SsoSite(site).found()
     tidy(site)
 
 
 only_openbao = pytest.mark.parametrize("site", [OPENBAO], indirect=True)
 
 
-def test_restrictions_are_back_before_the_role(company):
+def test_restrictions_are_back_before_the_role(sso_site):
     """With the permissions in the help. If a binding fails, nobody gets in, and the next run goes on."""
-    ids = company.hire()
-    assert company.logins() == RESTRICTED
-    company.lose()
-    company.site.use_token(METHOD_RIGHTS | IDENTITY_RIGHTS)
+    ids = sso_site.hire()
+    assert sso_site.logins() == RESTRICTED
+    sso_site.lose()
+    sso_site.site.use_token(METHOD_RIGHTS | IDENTITY_RIGHTS)
 
     failure = json_response(400, {"errors": ["refused by the test"]})
     for failing in ("/v1/identity/entity-alias", "/v1/identity/group-alias"):
@@ -195,41 +195,43 @@ def test_restrictions_are_back_before_the_role(company):
         def fail(request, forward, failing=failing):
             return failure if request.path == failing else forward()
 
-        with company.site.front(fail) as front:
-            failed = company.restore(*WHOLE, to=front.url)
-        assert (failed.code, company.has_role()) == (1, False), failed.err
+        with sso_site.site.proxy(fail) as front:
+            failed = sso_site.restore(*WHOLE, to=front.url)
+        assert (failed.code, sso_site.has_role()) == (1, False), failed.err
         if failing.endswith("entity-alias"):
             assert "rebinds the login mallory of auth/sso/ to its entity" in failed.notes.values()
-            company.ask("DELETE", "sys/auth/sso")  # the group's alias is now at a second disabled method
-    done = company.restore(*WHOLE)
+            sso_site.call_api(
+                "DELETE", "sys/auth/sso"
+            )  # the group's alias is now at a second disabled method
+    done = sso_site.restore(*WHOLE)
     assert (done.code, json.loads(done.out)["warnings"]) == (0, []), done.err
-    assert company.logins() == RESTRICTED
-    aliases = company.ask("GET", f"identity/entity/id/{ids['alice']}")["aliases"]
+    assert sso_site.logins() == RESTRICTED
+    aliases = sso_site.call_api("GET", f"identity/entity/id/{ids['alice']}")["aliases"]
     assert [alias["custom_metadata"] for alias in aliases] == [{"desk": "7"}] * 2
 
 
 def test_one_role_of_a_local_method_that_was_enabled_by_hand(site):
     """Also for an entity that was disabled after the backup."""
-    company = Company(site).found(local=True)
+    sso_site = SsoSite(site).found(local=True)
     try:
-        ids = company.hire(external=False)
-        company.lose()
-        company.ask("PUT", f"identity/entity/id/{ids['alice']}", {"disabled": True})
-        company.enable(local=True)
-        done = company.restore("auth/sso/role/staff")
+        ids = sso_site.hire(external=False)
+        sso_site.lose()
+        sso_site.call_api("PUT", f"identity/entity/id/{ids['alice']}", {"disabled": True})
+        sso_site.enable(local=True)
+        done = sso_site.restore("auth/sso/role/staff")
         assert done.code == 0, done.err
-        assert company.logins() == RESTRICTED | {"alice": "refused", "carol": "reads"}
+        assert sso_site.logins() == RESTRICTED | {"alice": "refused", "carol": "reads"}
     finally:
         tidy(site)
 
 
 @pytest.mark.parametrize(("site", "product"), [(OPENBAO, OPENBAO), (VAULT, VAULT)], indirect=["site"])
-def test_mfa_rules_and_quotas_of_methods_and_engines_come_back(company, product):
+def test_mfa_rules_and_quotas_of_methods_and_engines_come_back(sso_site, product):
     """A server refuses a rule that names a disabled method, so the first restore drops the second one."""
-    company.enable("other")
-    company.role("other")
-    company.require_mfa(
-        "sso-everybody", auth_method_accessors=[company.accessor(), company.accessor("other")]
+    sso_site.enable("other")
+    sso_site.role("other")
+    sso_site.require_mfa(
+        "sso-everybody", auth_method_accessors=[sso_site.accessor(), sso_site.accessor("other")]
     )
     logins = {"path": "auth/sso", "role": "staff"}
     if product == OPENBAO:  # it drops the connection over a quota for a JWT role
@@ -239,193 +241,195 @@ def test_mfa_rules_and_quotas_of_methods_and_engines_come_back(company, product)
         "sso-engine": {"path": "vaulted", "rate": 1.5, "interval": "1h", "block_interval": "1m"},
     }
     for name, quota in quotas.items():
-        company.ask("PUT", f"sys/quotas/rate-limit/{name}", quota)
-    before = [company.site.read(f"sys/quotas/rate-limit/{name}") for name in quotas]
-    company.lose("sso", "other")
-    company.ask("DELETE", "sys/mounts/vaulted")
+        sso_site.call_api("PUT", f"sys/quotas/rate-limit/{name}", quota)
+    before = [sso_site.site.read(f"sys/quotas/rate-limit/{name}") for name in quotas]
+    sso_site.lose("sso", "other")
+    sso_site.call_api("DELETE", "sys/mounts/vaulted")
 
     for path in ("auth/sso/", "auth/other/"):
-        done = company.restore(path, "-r", "--enable")
+        done = sso_site.restore(path, "-r", "--enable")
         assert (done.code, done.plan["identity/mfa/login-enforcement/sso-everybody"]) == (0, "create"), (
             done.err
         )
-    assert [company.login("alice", path) for path in ("other", "sso", "sso")] == ["MFA", "MFA", "limited"]
-    company.ask("PUT", "sys/mounts/vaulted", {"type": "kv"})
-    assert "sso-engine) is not restored: --enable" in company.restore("vaulted/", "-r", "--dry-run").err
-    assert company.restore("vaulted/", "-r", "--enable").code == 0
-    assert [company.site.read(f"sys/quotas/rate-limit/{name}") for name in quotas] == before
+    assert [sso_site.login("alice", path) for path in ("other", "sso", "sso")] == ["MFA", "MFA", "limited"]
+    sso_site.call_api("PUT", "sys/mounts/vaulted", {"type": "kv"})
+    assert "sso-engine) is not restored: --enable" in sso_site.restore("vaulted/", "-r", "--dry-run").err
+    assert sso_site.restore("vaulted/", "-r", "--enable").code == 0
+    assert [sso_site.site.read(f"sys/quotas/rate-limit/{name}") for name in quotas] == before
 
 
 @only_openbao
-def test_a_token_without_identity_permissions(company):
+def test_a_token_without_identity_permissions(sso_site):
     """It suffices while entities only record logins. Otherwise the plan says who would get in."""
-    assert company.login("alice") == "reads"
-    company.ask("PUT", "sys/quotas/rate-limit/sso-all", {"path": "auth/sso", "rate": 900})
-    company.lose()
-    company.site.use_token(METHOD_RIGHTS)
-    done = company.restore(*WHOLE)
-    assert (done.code, company.login("alice")) == (0, "reads"), done.err
+    assert sso_site.login("alice") == "reads"
+    sso_site.call_api("PUT", "sys/quotas/rate-limit/sso-all", {"path": "auth/sso", "rate": 900})
+    sso_site.lose()
+    sso_site.site.use_token(METHOD_RIGHTS)
+    done = sso_site.restore(*WHOLE)
+    assert (done.code, sso_site.login("alice")) == (0, "reads"), done.err
     assert "sso-all) is not restored: permission denied" in done.err
 
-    company.ask("DELETE", "sys/auth/sso")
-    company.enable()
-    company.role()
-    company.hire()
-    company.lose()
-    refused = company.restore(*WHOLE)
-    assert (refused.code, refused.plan["auth/sso/role/staff"], company.has_role()) == (1, "left out", False)
+    sso_site.call_api("DELETE", "sys/auth/sso")
+    sso_site.enable()
+    sso_site.role()
+    sso_site.hire()
+    sso_site.lose()
+    refused = sso_site.restore(*WHOLE)
+    assert (refused.code, refused.plan["auth/sso/role/staff"], sso_site.has_role()) == (1, "left out", False)
     losses = [text for text in json.loads(refused.out)["warnings"] if "could log in" in text]
     assert sorted(text.split()[1] for text in losses) == ["dan", "mallory", "root", "the"]
     assert all("the token needs list on identity/entity-alias/id" in text for text in losses)
     assert ALLOW in refused.err.splitlines()[-1]
 
-    site = company.site
+    site = sso_site.site
     server = Server(tuple(site.cluster.addresses), site.token, site.cluster.ca_file)
     backup = open_snapshot(site.snapshot, Keys(unseal_keys=site.keys))
     options = {"server_binary": site.cluster.binary, "allow_lost_restrictions": True}
     plan = backup.restore("auth/sso/role/staff", server, confirm=lambda _: True, **options)
-    assert (plan.counts[RestoreAction.CREATE], company.login("mallory")) == (1, "reads")
+    assert (plan.counts[RestoreAction.CREATE], sso_site.login("mallory")) == (1, "reads")
     assert any("mallory" in text for text in plan.warnings)
 
 
-def test_roles_wait_for_a_token_that_can_bring_back_the_groups(company):
+def test_roles_wait_for_a_token_that_can_bring_back_the_groups(sso_site):
     """A login before that would get a new entity for good. Afterwards, either token confirms the repair."""
-    site = company.site
-    company.ask("PUT", "auth/sso/role/staff", {"role_type": "jwt", "token_policies": "default"})
+    site = sso_site.site
+    sso_site.call_api("PUT", "auth/sso/role/staff", {"role_type": "jwt", "token_policies": "default"})
     group = {"name": "sso-temps", "type": "external", "policies": "sso-staff"}
-    alias = {"name": "temps", "canonical_id": company.ask("PUT", "identity/group", group)["id"]}
-    company.ask("PUT", "identity/group-alias", alias | {"mount_accessor": company.accessor()})
-    company.lose()
+    alias = {"name": "temps", "canonical_id": sso_site.call_api("PUT", "identity/group", group)["id"]}
+    sso_site.call_api("PUT", "identity/group-alias", alias | {"mount_accessor": sso_site.accessor()})
+    sso_site.lose()
     site.use_token(METHOD_RIGHTS)
     limited = site.token.read_text()
 
-    refused = company.restore(*WHOLE)
-    assert (refused.code, refused.plan["auth/sso/role/staff"], company.has_role()) == (1, "left out", False)
+    refused = sso_site.restore(*WHOLE)
+    assert (refused.code, refused.plan["auth/sso/role/staff"], sso_site.has_role()) == (1, "left out", False)
     assert "identity/" in refused.notes["auth/sso/role/staff"]
-    assert company.restore(*WHOLE, ALLOW, "--dry-run").plan["auth/sso/role/staff"] == "create"
+    assert sso_site.restore(*WHOLE, ALLOW, "--dry-run").plan["auth/sso/role/staff"] == "create"
     for token in (site.cluster.root_token, limited):
         site.token.write_text(token)
-        done = company.restore(*WHOLE)
-        assert (done.code, company.login("carol"), company.login("alice")) == (0, "reads", "denied"), done.err
+        done = sso_site.restore(*WHOLE)
+        assert (done.code, sso_site.login("carol"), sso_site.login("alice")) == (0, "reads", "denied"), (
+            done.err
+        )
 
 
 @pytest.mark.parametrize("site", [VAULT], indirect=True)
 def test_an_ldap_method_is_bound_by_a_second_run(site):
     """Until it is configured, it returns its defaults. Nobody logs in, so the address is never called."""
     config = {"url": "ldap://127.0.0.1:9", "userdn": "ou=people"}
-    site.ask("PUT", "sys/auth/sso", {"type": "ldap"})
-    site.ask("PUT", "auth/sso/config", config)
-    company = Company(site)
+    site.call_api("PUT", "sys/auth/sso", {"type": "ldap"})
+    site.call_api("PUT", "auth/sso/config", config)
+    sso_site = SsoSite(site)
     try:
-        entity = company.entity("ada", policies="sso-staff")
-        company.lose()
+        entity = sso_site.entity("ada", policies="sso-staff")
+        sso_site.lose()
         site.use_token(METHOD_RIGHTS)
-        refused = company.restore(*WHOLE)
+        refused = sso_site.restore(*WHOLE)
         assert (refused.code, "identity/" in refused.err.splitlines()[-1]) == (1, True), refused.err
         site.token.write_text(site.cluster.root_token)
-        bound = company.restore(*WHOLE)
+        bound = sso_site.restore(*WHOLE)
         assert (bound.code, bound.plan["auth/sso/"]) == (1, "left out"), bound.err
-        aliases = company.ask("GET", f"identity/entity/id/{entity}")["aliases"]
-        assert company.accessor() in [alias["mount_accessor"] for alias in aliases]
-        site.ask("PUT", "auth/sso/config", config)
-        done = company.restore(*WHOLE)
+        aliases = sso_site.call_api("GET", f"identity/entity/id/{entity}")["aliases"]
+        assert sso_site.accessor() in [alias["mount_accessor"] for alias in aliases]
+        site.call_api("PUT", "auth/sso/config", config)
+        done = sso_site.restore(*WHOLE)
         assert (done.code, done.plan) == (0, {"auth/sso/": "not compared"}), done.err
     finally:
         tidy(site)
 
 
 @only_openbao
-def test_entities_are_never_merged(company):
+def test_entities_are_never_merged(sso_site):
     """Two people have logged in since. One matters, until the new entity is disabled, too."""
-    ids = company.hire()
-    company.lose()
-    company.enable()
-    company.role()
-    assert [company.login(name) for name in ("alice", "mallory")] == ["reads", "reads"]
-    company.ask("DELETE", "auth/sso/role/staff")
+    ids = sso_site.hire()
+    sso_site.lose()
+    sso_site.enable()
+    sso_site.role()
+    assert [sso_site.login(name) for name in ("alice", "mallory")] == ["reads", "reads"]
+    sso_site.call_api("DELETE", "auth/sso/role/staff")
 
-    refused = company.restore(*WHOLE)
-    assert (refused.code, company.has_role()) == (1, False)
+    refused = sso_site.restore(*WHOLE)
+    assert (refused.code, sso_site.has_role()) == (1, False)
     assert "without being disabled: another entity already has this name" in refused.err
-    lookup = {"alias_name": "mallory", "alias_mount_accessor": company.accessor()}
-    new = company.ask("PUT", "identity/lookup/entity", lookup)["id"]
+    lookup = {"alias_name": "mallory", "alias_mount_accessor": sso_site.accessor()}
+    new = sso_site.call_api("PUT", "identity/lookup/entity", lookup)["id"]
     assert new != ids["mallory"]
-    company.ask("PUT", f"identity/entity/id/{new}", {"name": "sso-mallory", "disabled": True})
-    done = company.restore(*WHOLE)
-    assert (done.code, company.logins()) == (0, RESTRICTED), done.err
+    sso_site.call_api("PUT", f"identity/entity/id/{new}", {"name": "sso-mallory", "disabled": True})
+    done = sso_site.restore(*WHOLE)
+    assert (done.code, sso_site.logins()) == (0, RESTRICTED), done.err
     assert "2 aliases are not rebound" in done.err
 
 
-def test_a_method_that_is_disabled_twice(company):
+def test_a_method_that_is_disabled_twice(sso_site):
     """Its second accessor is in no backup. Once the role is there, the restore still fails."""
-    company.lose()
-    company.enable()
-    company.entity("mallory", disabled=True)
-    company.require_mfa("sso-later", auth_method_accessors=company.accessor())
-    second = company.accessor()
-    company.ask("DELETE", "sys/auth/sso")
-    company.enable()
-    company.role()
+    sso_site.lose()
+    sso_site.enable()
+    sso_site.entity("mallory", disabled=True)
+    sso_site.require_mfa("sso-later", auth_method_accessors=sso_site.accessor())
+    second = sso_site.accessor()
+    sso_site.call_api("DELETE", "sys/auth/sso")
+    sso_site.enable()
+    sso_site.role()
 
-    failed = company.restore(*WHOLE)
+    failed = sso_site.restore(*WHOLE)
     assert (failed.code, {*failed.plan.values()}) == (1, {"unchanged"}), failed.err
     for lost in ("being disabled", "the MFA rule sso-later"):
         assert f"could log in without {lost}: it refers to {second}" in failed.err
     assert ALLOW in failed.err.splitlines()[-1]
-    assert company.restore(*WHOLE, ALLOW).code == 0
+    assert sso_site.restore(*WHOLE, ALLOW).code == 0
 
 
-def test_groups_rules_and_policies_that_were_deleted_with_the_method(company):
+def test_groups_rules_and_policies_that_were_deleted_with_the_method(sso_site):
     """The entities are left, so their aliases can be bound, but that restricts nobody."""
-    ids = company.hire(external=False)
-    company.ask("PUT", "identity/group", {"name": "sso-temps", "policies": "sso-no-prod"})
-    company.ask("PUT", "identity/group/name/sso-temps", {"member_entity_ids": ids["alice"]})
-    company.lose()
+    ids = sso_site.hire(external=False)
+    sso_site.call_api("PUT", "identity/group", {"name": "sso-temps", "policies": "sso-no-prod"})
+    sso_site.call_api("PUT", "identity/group/name/sso-temps", {"member_entity_ids": ids["alice"]})
+    sso_site.lose()
     for path in ("identity/group/name/sso-temps", "identity/group/name/sso-all-admins"):
-        company.ask("DELETE", path)
-    company.ask("DELETE", "sys/policies/acl/sso-no-prod")
+        sso_site.call_api("DELETE", path)
+    sso_site.call_api("DELETE", "sys/policies/acl/sso-no-prod")
 
-    refused = company.restore(*WHOLE)
-    assert (refused.code, company.has_role()) == (1, False), refused.err
+    refused = sso_site.restore(*WHOLE)
+    assert (refused.code, sso_site.has_role()) == (1, False), refused.err
     losses = [text for text in json.loads(refused.out)["warnings"] if "could log in" in text]
     assert sorted(text.split()[1] for text in losses) == ["alice", "dan", "root"]
 
 
 @only_openbao
-def test_a_role_waits_for_its_deleted_deny(company):
+def test_a_role_waits_for_its_deleted_deny(sso_site):
     """Also in a method that has kept its accessor."""
     both = {"role_type": "jwt", "token_policies": "sso-staff,sso-no-prod"}
-    company.ask("PUT", "auth/sso/role/staff", both)
-    company.site.back_up()
+    sso_site.call_api("PUT", "auth/sso/role/staff", both)
+    sso_site.site.back_up()
     for path in ("auth/sso/role/staff", "sys/policies/acl/sso-no-prod"):
-        company.ask("DELETE", path)
+        sso_site.call_api("DELETE", path)
 
-    refused = company.restore("auth/sso/role/staff")
-    assert (refused.code, company.has_role()) == (1, False), refused.err
+    refused = sso_site.restore("auth/sso/role/staff")
+    assert (refused.code, sso_site.has_role()) == (1, False), refused.err
     assert "sys/policies/acl/sso-no-prod" in refused.notes["auth/sso/role/staff"]
-    assert company.restore("sys/policies/acl/sso-no-prod").code == 0
-    assert (company.restore("auth/sso/role/staff").code, company.login("alice")) == (0, "denied")
+    assert sso_site.restore("sys/policies/acl/sso-no-prod").code == 0
+    assert (sso_site.restore("auth/sso/role/staff").code, sso_site.login("alice")) == (0, "denied")
 
 
 @only_openbao
-def test_into_binds_only_a_method_that_trusts_the_same_issuer(company):
+def test_into_binds_only_a_method_that_trusts_the_same_issuer(sso_site):
     """Another issuer's users would get these entities. A group stays with a method that exists."""
-    company.hire()
-    company.ask("PUT", "sys/quotas/rate-limit/sso-all", {"path": "auth/sso", "rate": 900})
-    company.site.back_up()
-    company.enable("other", TokenIssuer())
+    sso_site.hire()
+    sso_site.call_api("PUT", "sys/quotas/rate-limit/sso-all", {"path": "auth/sso", "rate": 900})
+    sso_site.site.back_up()
+    sso_site.enable("other", TokenIssuer())
     into = ("auth/sso/role/staff", "--into", "auth/other/role/staff")
-    foreign = company.restore(*into)
+    foreign = sso_site.restore(*into)
     assert (foreign.code, foreign.plan) == (1, {"auth/other/role/staff": "left out"})
     assert "a different configuration (different jwt_validation_pubkeys" in foreign.err
     assert "sso-all) does not apply to auth/other/" in foreign.err
 
-    company.ask("PUT", "auth/other/config", {"jwt_validation_pubkeys": [ISSUER.public_key]})
-    beside = company.restore(*into)
-    assert (beside.code, company.has_role("other"), company.logins()) == (1, False, RESTRICTED)
+    sso_site.call_api("PUT", "auth/other/config", {"jwt_validation_pubkeys": [ISSUER.public_key]})
+    beside = sso_site.restore(*into)
+    assert (beside.code, sso_site.has_role("other"), sso_site.logins()) == (1, False, RESTRICTED)
     assert "the members of temps (group sso-temps) could log in without the policy sso-no-prod" in beside.err
-    assert company.restore(*into, ALLOW).code == 0
-    assert [company.login(name, "other") for name in ("alice", "mallory", "root")] == [
+    assert sso_site.restore(*into, ALLOW).code == 0
+    assert [sso_site.login(name, "other") for name in ("alice", "mallory", "root")] == [
         "reads",
         "refused",
         "MFA",
@@ -433,51 +437,51 @@ def test_into_binds_only_a_method_that_trusts_the_same_issuer(company):
 
 
 @only_openbao
-def test_templates_with_the_old_accessor_are_named(company):
+def test_templates_with_the_old_accessor_are_named(sso_site):
     """One that denies holds back the role, until it has the new accessor."""
     rules = """
         path "vaulted/*" { capabilities = ["read"] }
         path "vaulted/{{identity.entity.aliases.%s.name}}" { capabilities = ["deny"] }
     """
-    old = company.accessor()
-    company.policy("sso-staff", rules % old)
+    old = sso_site.accessor()
+    sso_site.policy("sso-staff", rules % old)
     template = f'{{"login": {{{{identity.entity.aliases.{old}.name}}}}}}'
-    company.ask("PUT", "identity/oidc/scope/sso-login", {"template": template})
-    company.ask("PUT", "sys/mounts/hosts", {"type": "ssh"})
+    sso_site.call_api("PUT", "identity/oidc/scope/sso-login", {"template": template})
+    sso_site.call_api("PUT", "sys/mounts/hosts", {"type": "ssh"})
     users = {"allowed_users": f"{{{{identity.entity.aliases.{old}.name}}}}", "allowed_users_template": True}
-    company.ask("PUT", "hosts/roles/own", {"key_type": "ca", "allow_user_certificates": True, **users})
-    company.lose()
+    sso_site.call_api("PUT", "hosts/roles/own", {"key_type": "ca", "allow_user_certificates": True, **users})
+    sso_site.lose()
 
-    refused = company.restore(*WHOLE)
-    assert (refused.code, company.has_role()) == (1, False), refused.err
+    refused = sso_site.restore(*WHOLE)
+    assert (refused.code, sso_site.has_role()) == (1, False), refused.err
     for named in ("sys/policies/acl/sso-staff", "identity/oidc/scope/sso-login", "hosts/roles/own"):
         assert named in refused.err
-    company.policy("sso-staff", rules % company.accessor())
-    done = company.restore(*WHOLE)
+    sso_site.policy("sso-staff", rules % sso_site.accessor())
+    done = sso_site.restore(*WHOLE)
     assert (done.code, "acl/sso-staff" in done.err, "hosts/roles/own" in done.err) == (0, False, True)
-    assert (company.login("alice"), company.login("prod")) == ("reads", "denied")
+    assert (sso_site.login("alice"), sso_site.login("prod")) == ("reads", "denied")
 
 
 @only_openbao
 def test_in_a_namespace(site):
     """Its entities outlive a method, but not the namespace."""
-    site.ask("PUT", "sys/namespaces/firm", {})
+    site.call_api("PUT", "sys/namespaces/firm", {})
     try:
-        company = Company(site, "firm/").found()
-        company.hire()
-        company.enable("other")
-        company.role("other")
-        company.require_mfa("sso-other", auth_method_accessors=company.accessor("other"))
-        site.ask("PUT", "sys/quotas/rate-limit/sso-firm", {"path": "firm/", "rate": 900})
-        company.lose("sso", "other")
-        done = company.restore("firm/", "-r", "--enable")
-        assert (done.code, company.logins(), company.login("alice", "other")) == (0, RESTRICTED, "MFA"), (
+        sso_site = SsoSite(site, "firm/").found()
+        sso_site.hire()
+        sso_site.enable("other")
+        sso_site.role("other")
+        sso_site.require_mfa("sso-other", auth_method_accessors=sso_site.accessor("other"))
+        site.call_api("PUT", "sys/quotas/rate-limit/sso-firm", {"path": "firm/", "rate": 900})
+        sso_site.lose("sso", "other")
+        done = sso_site.restore("firm/", "-r", "--enable")
+        assert (done.code, sso_site.logins(), sso_site.login("alice", "other")) == (0, RESTRICTED, "MFA"), (
             done.err
         )
 
         delete_namespace(site, "sys/namespaces/firm")
-        refused = company.restore("firm/", "-r", "--enable")
-        assert (refused.code, company.has_role(), company.has_role("other")) == (1, False, False)
+        refused = sso_site.restore("firm/", "-r", "--enable")
+        assert (refused.code, sso_site.has_role(), sso_site.has_role("other")) == (1, False, False)
         assert "all users could log in without the MFA rule sso-other" in refused.err
         assert site.read("sys/quotas/rate-limit/sso-firm")["path"] == "firm/"
     finally:
@@ -485,44 +489,46 @@ def test_in_a_namespace(site):
 
 
 @only_openbao
-def test_an_approle_and_a_userpass_method(company):
+def test_an_approle_and_a_userpass_method(sso_site):
     """A role id is not shown. Users do not come back, but one who is created again is still disabled."""
-    site = company.site
+    site = sso_site.site
     for kind, name in (("approle", "the-role-id"), ("userpass", "ada")):
-        site.ask("PUT", f"sys/auth/{kind}-2", {"type": kind})
-        entity = site.ask("PUT", "identity/entity", {"name": f"sso-{name}", "disabled": True})["data"]["id"]
+        site.call_api("PUT", f"sys/auth/{kind}-2", {"type": kind})
+        entity = site.call_api("PUT", "identity/entity", {"name": f"sso-{name}", "disabled": True})["data"][
+            "id"
+        ]
         accessor = site.read("sys/auth")[f"{kind}-2/"]["accessor"]
-        site.ask(
+        site.call_api(
             "PUT", "identity/entity-alias", {"name": name, "canonical_id": entity, "mount_accessor": accessor}
         )
     for name in ("the-role-id", "another"):
         role = {"role_id": name, "bind_secret_id": False, "token_bound_cidrs": "127.0.0.1"}
-        site.ask("PUT", f"auth/approle-2/role/{name[:3]}", role)
-    site.ask("PUT", "auth/userpass-2/users/ada", {"password": "old"})
-    company.lose("approle-2", "userpass-2")
+        site.call_api("PUT", f"auth/approle-2/role/{name[:3]}", role)
+    site.call_api("PUT", "auth/userpass-2/users/ada", {"password": "old"})
+    sso_site.lose("approle-2", "userpass-2")
 
-    done = company.restore("auth/approle-2/", "-r", "--enable")
+    done = sso_site.restore("auth/approle-2/", "-r", "--enable")
     assert (done.code, "the-role-id" in done.out + done.err) == (0, False), done.err
     logins = [
         site.status("PUT", "auth/approle-2/login", {"role_id": name}) for name in ("the-role-id", "another")
     ]
     assert logins == [403, 200]
-    company.restore("auth/userpass-2/", "-r", "--enable")
-    site.ask("PUT", "auth/userpass-2/users/ada", {"password": "new"})
+    sso_site.restore("auth/userpass-2/", "-r", "--enable")
+    site.call_api("PUT", "auth/userpass-2/users/ada", {"password": "new"})
     assert site.status("PUT", "auth/userpass-2/login/ada", {"password": "new"}) == 403
 
 
 @pytest.mark.parametrize("site", [VAULT], indirect=True)
-def test_a_backup_of_vault_in_a_new_openbao(company, cluster_of, tmp_path, capfd):
+def test_a_backup_of_vault_in_a_new_openbao(sso_site, cluster_of, tmp_path, capfd):
     """The entities are not there. Once somebody has made equal ones, the role is written."""
-    company.hire()
-    company.site.back_up()
-    target = Company(Accident(cluster_of(OPENBAO, 1), tmp_path, capfd))
-    target.site.keys.write_text(company.site.cluster.unseal_key)
-    arguments = (*WHOLE, "--server-binary", str(company.site.cluster.binary))
+    sso_site.hire()
+    sso_site.site.back_up()
+    target = SsoSite(SecretsSite(cluster_of(OPENBAO, 1), tmp_path, capfd))
+    target.site.keys.write_text(sso_site.site.cluster.unseal_key)
+    arguments = (*WHOLE, "--server-binary", str(sso_site.site.cluster.binary))
     try:
         target.found()
-        target.ask("DELETE", "sys/auth/sso")
+        target.call_api("DELETE", "sys/auth/sso")
         refused = target.site.restore(*arguments)
         assert (refused.code, target.has_role()) == (1, False)
         assert refused.err.count("could log in without") == 4
@@ -532,4 +538,4 @@ def test_a_backup_of_vault_in_a_new_openbao(company, cluster_of, tmp_path, capfd
     finally:
         tidy(target.site)
         for path in ("sys/auth/sso", "sys/mounts/vaulted"):
-            target.ask("DELETE", path)
+            target.call_api("DELETE", path)

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 
 import pytest
 from tests.harness.openbao.server_program import PROGRAMS
-from tests.servers.secrets.accident import Accident
+from tests.servers.secrets.accident import SecretsSite
 
 pytestmark = pytest.mark.servers
 
@@ -35,40 +35,40 @@ class Secret:
         return self.values.get(len(self.values))
 
 
-def live(accident: Accident, secret: Secret, dice: random.Random, count: int) -> None:
+def live(secrets_site: SecretsSite, secret: Secret, dice: random.Random, count: int) -> None:
     """Let random events happen at the server and in the model."""
     name = secret.name
     for event in dice.choices(list(EVENTS), list(EVENTS.values()), k=count):
         some = {"versions": [max(1, len(secret.values) - dice.randrange(2))]}
         if event == "put":
             secret.values[len(secret.values) + 1] = value = f"{dice.getrandbits(48):x}"
-            accident.ask("PUT", f"two/data/{name}", {"data": {"v": value}})
+            secrets_site.call_api("PUT", f"two/data/{name}", {"data": {"v": value}})
         elif event == "delete":
-            accident.ask("DELETE", f"two/data/{name}")
+            secrets_site.call_api("DELETE", f"two/data/{name}")
         elif event == "limit":
-            accident.ask("PUT", f"two/metadata/{name}", {"max_versions": dice.randrange(4)})
+            secrets_site.call_api("PUT", f"two/metadata/{name}", {"max_versions": dice.randrange(4)})
         elif event == "lifetime":
             lifetime = dice.choice(("1s", "1h"))
             secret.brief |= lifetime == "1s"
-            accident.ask("PUT", f"two/metadata/{name}", {"delete_version_after": lifetime})
+            secrets_site.call_api("PUT", f"two/metadata/{name}", {"delete_version_after": lifetime})
         elif event == "lose":
-            accident.lose(name)
+            secrets_site.lose(name)
             secret.values.clear()
         else:
-            accident.ask("PUT", f"two/{event}/{name}", some)
+            secrets_site.call_api("PUT", f"two/{event}/{name}", some)
 
 
-def versions(accident: Accident, secret: Secret) -> dict[int, bool]:
+def versions(secrets_site: SecretsSite, secret: Secret) -> dict[int, bool]:
     """The versions that the server lists, and whether each can be recovered."""
-    listed = (accident.read(f"two/metadata/{secret.name}") or {}).get("versions") or {}
+    listed = (secrets_site.read(f"two/metadata/{secret.name}") or {}).get("versions") or {}
     return {int(number): not state["destroyed"] for number, state in listed.items()}
 
 
 def check(
-    accident: Accident, secret: Secret, before: dict[int, bool], plan: str, restored: str | None
+    secrets_site: SecretsSite, secret: Secret, before: dict[int, bool], plan: str, restored: str | None
 ) -> bool:
     """Assert that the plan named what is gone, and no more. Returns whether a value was written."""
-    after = versions(accident, secret)
+    after = versions(secrets_site, secret)
     gone = [number for number, recoverable in sorted(before.items()) if recoverable and not after.get(number)]
     named = LOSS.search(plan)
     assert (named and (int(named[1]), int(named[2] or named[1]))) == (
@@ -80,64 +80,66 @@ def check(
     return written
 
 
-def recover(accident: Accident, secret: Secret) -> None:
+def recover(secrets_site: SecretsSite, secret: Secret) -> None:
     """Assert that each version which the server lists as recoverable has its value after `kv undelete`."""
-    kept = [number for number, recoverable in versions(accident, secret).items() if recoverable]
+    kept = [number for number, recoverable in versions(secrets_site, secret).items() if recoverable]
     if kept and not secret.brief:
-        accident.ask("PUT", f"two/undelete/{secret.name}", {"versions": kept})
+        secrets_site.call_api("PUT", f"two/undelete/{secret.name}", {"versions": kept})
         for number in kept:
-            answer = accident.cluster.ask("GET", f"two/data/{secret.name}?version={number}")
+            answer = secrets_site.cluster.call_api("GET", f"two/data/{secret.name}?version={number}")
             assert answer["data"]["data"] == {"v": secret.values[number]}
 
 
 @pytest.mark.parametrize(("server_name", "seed"), [(name, seed) for seed, name in enumerate(PROGRAMS)])
-def test_nothing_is_lost_unless_the_plan_names_it(accident: Accident, seed: int) -> None:
+def test_nothing_is_lost_unless_the_plan_names_it(secrets_site: SecretsSite, seed: int) -> None:
     """A folder, then single secrets, then the folder with --overwrite."""
     dice = random.Random(seed)
     secrets = [Secret(f"s{number}") for number in range(SECRETS)]
-    accident.ask("PUT", "two/config", {"max_versions": (0, 3, 2)[seed % 3]})
+    secrets_site.call_api("PUT", "two/config", {"max_versions": (0, 3, 2)[seed % 3]})
     for secret in secrets:
-        live(accident, secret, dice, dice.randrange(2, 7))
+        live(secrets_site, secret, dice, dice.randrange(2, 7))
     backup = {secret.name: secret.newest for secret in secrets}
-    alive = {each.name for each in secrets if not each.brief and accident.read(f"two/data/{each.name}")}
-    accident.back_up()
+    alive = {each.name for each in secrets if not each.brief and secrets_site.read(f"two/data/{each.name}")}
+    secrets_site.back_up()
     for secret in secrets:
-        live(accident, secret, dice, dice.randrange(1, 5))
-    accident.ask("PUT", "two/config", {"max_versions": (1, 0, 2)[seed % 3]})
+        live(secrets_site, secret, dice, dice.randrange(1, 5))
+    secrets_site.call_api("PUT", "two/config", {"max_versions": (1, 0, 2)[seed % 3]})
 
     seen = set()
 
     def restore_folder(*options: str) -> None:
         # Brief versions expire, restored ones too. An expiry between plan and write counts as a conflict.
         time.sleep(1)
-        before = {secret.name: versions(accident, secret) for secret in secrets}
-        done = accident.restore("two/", "-r", "-o", "json", *options)
+        before = {secret.name: versions(secrets_site, secret) for secret in secrets}
+        done = secrets_site.restore("two/", "-r", "-o", "json", *options)
         assert done.code == 0, done.err
         steps = {step["path"]: step for step in json.loads(done.out)["plan"]}
         for secret in secrets:
             name, newest = secret.name, secret.newest
             step = steps.get(f"two/{name}", {"action": "", "note": ""})
-            written = check(accident, secret, before[name], step["note"], backup[name])
+            written = check(secrets_site, secret, before[name], step["note"], backup[name])
             assert step["action"] in ("create", "overwrite") or not written
             if newest not in (None, backup[name]) and not options:
                 assert not written, f"{name}: {step}"
                 if name in alive and not secret.brief:
-                    undo = before[name][len(secret.values)] and not accident.read(f"two/data/{name}")
+                    undo = before[name][len(secret.values)] and not secrets_site.read(f"two/data/{name}")
                     assert (step["action"], "kv undelete" in step["note"]) == ("changed", undo), step
                     seen.add("newer and deleted" if undo else "newer")
             elif name in alive and not secret.brief:
-                assert accident.read(f"two/data/{name}")["data"] == {"v": backup[name]}, step
+                assert secrets_site.read(f"two/data/{name}")["data"] == {"v": backup[name]}, step
             if LOSS.search(step["note"]):
                 assert "writes that destroy data" in done.err
                 seen.add("loss")
 
     restore_folder()
     for secret in dice.sample([each for each in secrets if each.name in alive], 3):
-        before, current = versions(accident, secret), len(secret.values)
-        done = accident.restore(f"two/{secret.name}")
-        assert check(accident, secret, before, done.err, backup[secret.name]), done.err
-        assert "will be kept as an older version" not in done.err or versions(accident, secret).get(current)
+        before, current = versions(secrets_site, secret), len(secret.values)
+        done = secrets_site.restore(f"two/{secret.name}")
+        assert check(secrets_site, secret, before, done.err, backup[secret.name]), done.err
+        assert "will be kept as an older version" not in done.err or versions(secrets_site, secret).get(
+            current
+        )
     restore_folder("--overwrite")
     assert seen == {"newer", "newer and deleted", "loss"}, "this seed shows too little"
     for secret in secrets:
-        recover(accident, secret)
+        recover(secrets_site, secret)

@@ -42,9 +42,9 @@ def test_list_history_and_diff(site, tmp_path, capfd):
         return json.loads(out)
 
     for path, (kind, writes) in MOUNTS.items():
-        site.ask("PUT", f"sys/{path}" if "/" in path else f"sys/mounts/{path}", {"type": kind})
+        site.call_api("PUT", f"sys/{path}" if "/" in path else f"sys/mounts/{path}", {"type": kind})
         for name, body in writes.items():
-            site.ask("PUT", f"{path}/{name}", body)
+            site.call_api("PUT", f"{path}/{name}", body)
     site.read("cards/wrapping_key")
     names = set()
     site.back_up()
@@ -56,10 +56,10 @@ def test_list_history_and_diff(site, tmp_path, capfd):
     assert run("secrets", "list", str(site.snapshot), "ca/issuer", keys) == [{"path": "ca/issuer/main"}]
 
     first = run("backup", target, *server, f"--token-file={site.token}")["key"]
-    site.ask("PUT", "cards/keys/a/config", {"deletion_allowed": True})
-    site.ask("DELETE", "cards/keys/a")
-    site.ask("PUT", "cards/keys/b/rotate")
-    site.ask("DELETE", "auth/apps/role/a")
+    site.call_api("PUT", "cards/keys/a/config", {"deletion_allowed": True})
+    site.call_api("DELETE", "cards/keys/a")
+    site.call_api("PUT", "cards/keys/b/rotate")
+    site.call_api("DELETE", "auth/apps/role/a")
     second = run("backup", target, *server, f"--token-file={site.token}")["key"]
     for path, expected in {
         "cards": [("vanished", "cards/keys/a", first), ("changed", "cards/keys/b", second)],
@@ -83,7 +83,7 @@ def test_list_history_and_diff(site, tmp_path, capfd):
     assert diff(first, second) == lost | {"cards/keys/b": "changed"}
     assert diff(second, first, "auth/apps") == {"auth/apps/role/a": "added"}
     for path in MOUNTS:
-        site.ask("DELETE", f"sys/{path}" if "/" in path else f"sys/mounts/{path}")
+        site.call_api("DELETE", f"sys/{path}" if "/" in path else f"sys/mounts/{path}")
     site.back_up()
     assert diff(first, str(site.snapshot)) == dict.fromkeys(
         [*names, *(f"{path}/" for path in MOUNTS)], "removed"

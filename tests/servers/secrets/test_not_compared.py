@@ -32,13 +32,13 @@ def test_a_reviewer_token_that_was_replaced_or_wiped(site):
     with HttpServer(review) as cluster:
         config = {"kubernetes_host": cluster.url, "kubernetes_ca_cert": issuer.certificate}
         config |= {"disable_local_ca_jwt": True}
-        site.ask("PUT", "sys/auth/pods", {"type": "kubernetes"})
-        site.ask("PUT", "auth/pods/config", config | {"token_reviewer_jwt": "e30.e30.b2xk"})
+        site.call_api("PUT", "sys/auth/pods", {"type": "kubernetes"})
+        site.call_api("PUT", "auth/pods/config", config | {"token_reviewer_jwt": "e30.e30.b2xk"})
         site.snapshot = site.snapshot.with_name("my backup")  # the printed command must quote it
         site.back_up()
         role = {"bound_service_account_names": "web", "bound_service_account_namespaces": "apps"}
-        site.ask("PUT", "auth/pods/role/web", role)
-        site.ask("PUT", "auth/pods/config", config | {"token_reviewer_jwt": "e30.e30.bmV3"})
+        site.call_api("PUT", "auth/pods/role/web", role)
+        site.call_api("PUT", "auth/pods/config", config | {"token_reviewer_jwt": "e30.e30.bmV3"})
 
         kept = site.restore("auth/pods/", *WHOLE, "--overwrite")
         assert (kept.code, kept.plan["auth/pods/config"], reviewer()) == (0, "not compared", "e30.e30.bmV3")
@@ -47,7 +47,7 @@ def test_a_reviewer_token_that_was_replaced_or_wiped(site):
         assert (alone.code, "replaces token_reviewer_jwt on the server" in alone.out) == (0, True), alone.err
         assert reviewer() == "e30.e30.b2xk"
 
-        site.ask("PUT", "auth/pods/config", config)
+        site.call_api("PUT", "auth/pods/config", config)
         wiped = site.restore("auth/pods/", *WHOLE)
         assert wiped.notes["auth/pods/config"] == "different token_reviewer_jwt on the server"
         assert site.restore("auth/pods/config", "--enable").code == 0
@@ -70,22 +70,22 @@ def test_the_secret_of_an_oidc_client(site):
 
     def secret():
         body = {"role": "web", "redirect_uri": "http://localhost/a"}
-        url = site.ask("PUT", "auth/people/oidc/auth_url", body)["data"]["auth_url"]
+        url = site.call_api("PUT", "auth/people/oidc/auth_url", body)["data"]["auth_url"]
         state = parse_qs(urlsplit(url).query)["state"][0]
         site.cluster.leader().request("GET", f"auth/people/oidc/callback?state={state}&code=a")
         return secrets.pop()
 
     with HttpServer(provide) as provider:
         config = {"oidc_discovery_url": provider.url, "oidc_client_id": "bao"}
-        site.ask("PUT", "sys/auth/people", {"type": "oidc"})
-        site.ask("PUT", "auth/people/config", config | {"oidc_client_secret": "the-old-one"})
+        site.call_api("PUT", "sys/auth/people", {"type": "oidc"})
+        site.call_api("PUT", "auth/people/config", config | {"oidc_client_secret": "the-old-one"})
         site.back_up()
-        site.ask(
+        site.call_api(
             "PUT",
             "auth/people/role/web",
             {"user_claim": "sub", "allowed_redirect_uris": "http://localhost/a"},
         )
-        site.ask("PUT", "auth/people/config", config | {"oidc_client_secret": "the-new-one"})
+        site.call_api("PUT", "auth/people/config", config | {"oidc_client_secret": "the-new-one"})
 
         kept = site.restore("auth/people/config")
         assert (kept.out.splitlines()[-1], secret()) == ("nothing was written; 1 not compared", "the-new-one")

@@ -17,12 +17,12 @@ def test_a_plan_is_the_same_with_pages_of_one(site):
     site.enable("two", 2)
     site.enable("one", 1)
     for path, kind in {"ca": "pki", "hosts": "ssh", "cards": "transit", "db": "database"}.items():
-        site.ask("PUT", f"sys/mounts/{path}", {"type": kind})
+        site.call_api("PUT", f"sys/mounts/{path}", {"type": kind})
     for kind in ("approle", "jwt", "cert", "kubernetes"):
-        site.ask("PUT", f"sys/auth/by-{kind}", {"type": kind})
+        site.call_api("PUT", f"sys/auth/by-{kind}", {"type": kind})
     for name in NAMES:
         root(site, name)
-        site.ask("PUT", f"hosts/issuers/import/{name}", {"key_type": "ed25519"})
+        site.call_api("PUT", f"hosts/issuers/import/{name}", {"key_type": "ed25519"})
     site.back_up()
     certificate, crl = site.read("ca/issuer/a")["certificate"], site.read("ca/issuer/a/crl")["crl"]
     bodies = {
@@ -48,7 +48,7 @@ def test_a_plan_is_the_same_with_pages_of_one(site):
     for name in NAMES:
         put(site, f"roles/{name}", WEB)
         for folder, body in bodies.items():
-            site.ask("PUT", folder + name, body)
+            site.call_api("PUT", folder + name, body)
     engines = ("one/", "two/", "ca/", "hosts/", "cards/", "db/", "sys/policies/acl/")
     paths = (*engines, *(f"auth/by-{kind}/" for kind in ("approle", "jwt", "kubernetes", "cert")))
 
@@ -59,10 +59,10 @@ def test_a_plan_is_the_same_with_pages_of_one(site):
     site.cluster.policy("paged", json.dumps({"path": {"*": rules}}))
     whole = plans()
     site.token.write_text(create_token(site.cluster, ["paged"]))
-    cut = site.cluster.leader().ask("LIST", "cards/keys", token=site.token.read_text())
+    cut = site.cluster.leader().call_api("LIST", "cards/keys", token=site.token.read_text())
 
     assert cut["data"]["keys"] == ["a"]
     assert all([*plan.values()].count("only on server") >= len(NAMES) for plan in whole)
     assert plans() == whole
     for name in ("paged", *(f"paged-{name}" for name in NAMES)):
-        site.ask("DELETE", f"sys/policies/acl/{name}")
+        site.call_api("DELETE", f"sys/policies/acl/{name}")

@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from tests.harness.http_server import HANG_UP, json_response
 from tests.harness.openbao.server_program import OPENBAO, VAULT
 from tests.harness.process import SLOWER
-from tests.servers.secrets.accident import Accident
+from tests.servers.secrets.accident import SecretsSite
 from tests.servers.secrets.authority import (
     WEB,
     WHOLE,
@@ -66,10 +66,10 @@ def everything(site):
     """What the API returns, with certificates and public keys in place of ids."""
     found, ids = {}, {}
     for folder, mark in (("issuer", "certificate"), ("key", "subject_key_id")):
-        for each in site.ask("LIST", f"ca/{folder}s")["data"]["keys"]:
+        for each in site.call_api("LIST", f"ca/{folder}s")["data"]["keys"]:
             found[each] = site.read(f"ca/{folder}/{each}")
             ids[each] = json.dumps(found[each][mark])
-    paths = [f"roles/{name}" for name in site.ask("LIST", "ca/roles")["data"]["keys"]]
+    paths = [f"roles/{name}" for name in site.call_api("LIST", "ca/roles")["data"]["keys"]]
     paths += [f"config/{name}" for name in (*CONFIG, "issuers", "keys")]
     text = json.dumps(found | {path: site.read(f"ca/{path}") for path in paths})
     for each, mark in ids.items():
@@ -83,7 +83,7 @@ def everything(site):
 @pytest.fixture
 def ca(site):
     """An engine with the root `main` and the role `web`."""
-    site.ask("PUT", "sys/mounts/ca", {"type": "pki"})
+    site.call_api("PUT", "sys/mounts/ca", {"type": "pki"})
     root(site, "main")
     put(site, "roles/web", WEB)
     return site
@@ -117,7 +117,7 @@ def test_a_disabled_engine_comes_back(ca):
     main, edwards, middle, gone = (certificate_of(ca, each) for each in ("main", "edwards", unnamed, lost))
     before = everything(ca)
     ca.back_up()
-    ca.ask("DELETE", "sys/mounts/ca")
+    ca.call_api("DELETE", "sys/mounts/ca")
 
     done = restore(ca, *WHOLE, "--enable", "--verbose")
 
@@ -147,10 +147,10 @@ def test_a_disabled_engine_comes_back(ca):
     again = restore(ca, *WHOLE)
     assert (again.code, {*again.plan.values()}) == (0, {"unchanged"}), again.err
 
-    ca.ask("DELETE", "sys/mounts/ca")
+    ca.call_api("DELETE", "sys/mounts/ca")
     alone = restore(ca, "ca/issuer/main", "--enable")
     assert alone.code == 0, alone.err
-    assert len(ca.ask("LIST", "ca/issuers")["data"]["keys"]) == 1
+    assert len(ca.call_api("LIST", "ca/issuers")["data"]["keys"]) == 1
     assert listed(ca, "main", main) == {gone.serial_number}
     assert ca.read("ca/config/urls")["crl_distribution_points"] == ["{{cluster_path}}/crl"]
 
@@ -169,7 +169,7 @@ def test_one_issuer_brings_what_it_needs_and_changes_nothing_else(ca):
     for lost in (["issuer/second"], ["issuer/second", "key/second-key"]):
         put(ca, "roles/by-id", WEB | {"issuer_ref": second})
         for path in ("roles/web", *lost):
-            ca.ask("DELETE", f"ca/{path}")
+            ca.call_api("DELETE", f"ca/{path}")
 
         done = restore(ca, "ca/issuer/second")
 
@@ -187,8 +187,8 @@ def test_a_restore_that_stops_allows_nothing_and_the_next_one_finishes(ca):
     serials = {issue(ca, "web", revoked=True).serial_number for _ in range(3)}
     authority, before = certificate_of(ca, "main"), everything(ca)
     ca.back_up()
-    ca.ask("DELETE", "sys/mounts/ca")
-    ca.ask("PUT", "sys/mounts/ca", {"type": "pki"})
+    ca.call_api("DELETE", "sys/mounts/ca")
+    ca.call_api("PUT", "sys/mounts/ca", {"type": "pki"})
     ca.use_token({path: rights for path, rights in RIGHTS.items() if path != "ca/keys/import"})
     refused = restore(ca, *WHOLE)
     assert refused.code != 0
@@ -201,7 +201,7 @@ def test_a_restore_that_stops_allows_nothing_and_the_next_one_finishes(ca):
         def around(request, forward, failing=failing):
             return json_response(502, {}) if failing in request.path else forward()
 
-        with ca.front(around) as proxy:
+        with ca.proxy(around) as proxy:
             assert restore(ca, *WHOLE, to=proxy.url).code != 0
         assert (ca.status("LIST", "ca/issuers"), ca.status("LIST", "ca/keys")) == (200, 404)
     done = restore(ca, *WHOLE)
@@ -216,7 +216,7 @@ def test_a_new_ca_of_the_same_name_is_kept(ca):
     """Also with --overwrite. --into restores the backup's beside it."""
     old = certificate_of(ca, "main")
     ca.back_up()
-    ca.ask("DELETE", "ca/root")
+    ca.call_api("DELETE", "ca/root")
     new = certificate_of(ca, root(ca, "main"))
 
     refused, whole = restore(ca, "ca/issuer/main"), restore(ca, *WHOLE)
@@ -237,12 +237,12 @@ def test_the_default_issuer_is_found_as_the_api_names_it(ca):
     put(ca, "config/issuers", {"default": unnamed})
     authority, revoked = certificate_of(ca, "default"), issue(ca, "web", revoked=True)
     ca.back_up()
-    ca.ask("DELETE", "ca/root")
+    ca.call_api("DELETE", "ca/root")
 
     done = restore(ca, "ca/issuer/default")
 
     assert done.code == 0, done.err
-    assert len(ca.ask("LIST", "ca/issuers")["data"]["keys"]) == 1
+    assert len(ca.call_api("LIST", "ca/issuers")["data"]["keys"]) == 1
     issue(ca, "web").verify_directly_issued_by(authority)
     assert listed(ca, "default", authority) == {revoked.serial_number}
 
@@ -261,7 +261,7 @@ def rotate(site, name, key=""):
 def disable(site):
     """Take a backup, and lose the engine."""
     site.back_up()
-    site.ask("DELETE", "sys/mounts/ca")
+    site.call_api("DELETE", "sys/mounts/ca")
 
 
 def test_revocations_go_to_the_issuer_that_signed_them(ca):
@@ -275,7 +275,7 @@ def test_revocations_go_to_the_issuer_that_signed_them(ca):
     put(ca, f"issuer/{child}/revoke")
     child = certificate_of(ca, child)
     third, of_third = rotate(ca, "third"), issue(ca, "web", revoked=True)
-    ca.ask("DELETE", "ca/issuer/main")
+    ca.call_api("DELETE", "ca/issuer/main")
     disable(ca)
 
     done = restore(ca, *WHOLE, "--enable")
@@ -301,7 +301,7 @@ def test_a_retired_form_of_a_reissued_root_hides_no_revocation(ca):
     """Servers file a revocation under either form, and leave those of the retired one off the CRL."""
     authority = rotate(ca, "reissued", "main-key")
     retired = certificate_of(ca, "main").public_bytes(Encoding.PEM).decode()
-    ca.ask("DELETE", "ca/issuer/main")
+    ca.call_api("DELETE", "ca/issuer/main")
     revoked = [issue(ca, "web", revoked=True) for _ in range(20)]
     [imported] = put(ca, "issuers/import/cert", {"pem_bundle": retired})["imported_issuers"]
     put(ca, f"issuer/{imported}", {"issuer_name": "main", "usage": "read-only"})
@@ -328,7 +328,7 @@ def test_a_cross_signed_root_shares_its_key_and_revocations(ca):
     ca.back_up()
 
     for arguments in (("ca/issuer/crossed",), ("ca/issuer/new",), WHOLE):
-        ca.ask("DELETE", "sys/mounts/ca")
+        ca.call_api("DELETE", "sys/mounts/ca")
         done = restore(ca, *arguments, "--enable")
         assert done.code == 0, done.err
         assert listed(ca, "crossed" if "crossed" in arguments[0] else "new", new) == serials
@@ -362,9 +362,9 @@ def test_the_plan_warns_of_later_revocations(ca):
     """Whenever a CA comes back, and not for a role. The command that it prints revokes them again."""
     later, authority = issue(ca, "web"), certificate_of(ca, "main")
     ca.back_up()
-    ca.ask("DELETE", "ca/roles/web")
+    ca.call_api("DELETE", "ca/roles/web")
     assert "valid again" not in restore(ca, *WHOLE).err
-    ca.ask("DELETE", "sys/mounts/ca")
+    ca.call_api("DELETE", "sys/mounts/ca")
 
     for arguments in (WHOLE, ("ca/issuer/main",), ("ca/key/main-key",)):
         planned = restore(ca, *arguments, "--enable", "--dry-run")
@@ -393,7 +393,7 @@ def test_a_refusal_keeps_only_its_own_ca_from_signing(ca, refused):
             return json_response(500, {"errors": ["certificate with same serial but unequal value"]})
         return forward()
 
-    with ca.front(around) as proxy:
+    with ca.proxy(around) as proxy:
         done = restore(ca, *WHOLE, "--enable", to=proxy.url)
 
     assert done.code != 0
@@ -426,7 +426,7 @@ def test_revocations_do_not_rebuild_the_crl_one_by_one(ca, config):
             running[0].kill()
         return HANG_UP
 
-    with ca.front(kill_after_a_revocation) as proxy:
+    with ca.proxy(kill_after_a_revocation) as proxy:
         files = ("--token-file", ca.token, "--unseal-keys", ca.keys, "--to", proxy.url, "--enable", "--yes")
         command = [sys.executable, "-m", "bao_backup", "secrets", "restore", ca.snapshot, *WHOLE, *files]
         running.append(subprocess.Popen(command, stdin=subprocess.DEVNULL))
@@ -447,10 +447,10 @@ def other(ca, cluster_of, tmp_path, capfd):
     """A server of the other product, which restores the backups of `ca`."""
     (tmp_path / "other").mkdir()
     product = VAULT if ca.cluster.program.is_openbao else OPENBAO
-    made = Accident(cluster_of(product, 1), tmp_path / "other", capfd)
+    made = SecretsSite(cluster_of(product, 1), tmp_path / "other", capfd)
     made.snapshot, made.keys = ca.snapshot, ca.keys
     yield made
-    made.ask("DELETE", "sys/mounts/ca")
+    made.call_api("DELETE", "sys/mounts/ca")
 
 
 def test_a_value_that_the_other_product_does_not_know_is_named(ca, other):

@@ -24,20 +24,20 @@ def test_a_write_that_is_accepted_and_not_stored(site):
     site.enable("one", 1)
     site.put("value", {"v": 1})
     site.put("limits", {"v": 1}, SETTINGS)
-    site.ask("PUT", "one/plain", {"v": 1})
+    site.call_api("PUT", "one/plain", {"v": 1})
     site.cluster.policy("dropped", "# dropped")
-    site.ask("PUT", "sys/mounts/hosts", {"type": "ssh"})
-    site.ask("PUT", "hosts/config/ca", {"key_type": "ed25519"})
-    site.ask("PUT", "sys/mounts/empty", {"type": "kv"})
+    site.call_api("PUT", "sys/mounts/hosts", {"type": "ssh"})
+    site.call_api("PUT", "hosts/config/ca", {"key_type": "ed25519"})
+    site.call_api("PUT", "sys/mounts/empty", {"type": "kv"})
     site.back_up()
     site.lose("value", "limits")
     for path in ("one/plain", "sys/policies/acl/dropped", "hosts/config/ca", "sys/mounts/empty"):
-        site.ask("DELETE", path)
+        site.call_api("DELETE", path)
 
     def drop(request, forward):
         return forward() if request.path.endswith("/data/limits") else HttpResponse(204, b"")
 
-    with site.front(drop) as front:
+    with site.proxy(drop) as front:
         for arguments in (
             ("two/value",),
             ("two/limits",),
@@ -54,15 +54,15 @@ def test_a_write_that_is_accepted_and_not_stored(site):
 def test_a_mount_is_filled_after_a_lost_response(site):
     """The server has enabled it, as reading it back shows."""
     site.enable("one", 1)
-    site.ask("PUT", "one/a", {"v": 1})
+    site.call_api("PUT", "one/a", {"v": 1})
     site.back_up()
-    site.ask("DELETE", "sys/mounts/one")
+    site.call_api("DELETE", "sys/mounts/one")
 
     def cut(request, forward):
         answer = forward()
         return HANG_UP if "/sys/mounts/" in request.path else answer
 
-    with site.front(cut) as front:
+    with site.proxy(cut) as front:
         done = site.restore("one/", "-r", "--enable", to=front.url)
 
     assert (done.code, site.read("one/a")) == (0, {"v": 1}), done.err
@@ -73,9 +73,9 @@ def test_a_policy_that_denies_one_write(site):
     site.enable("one", 1)
     names = [f"s{number:02}" for number in range(40)]
     for name in names:
-        site.ask("PUT", f"one/{name}", {"admin" if name == "s00" else "v": 1})
+        site.call_api("PUT", f"one/{name}", {"admin" if name == "s00" else "v": 1})
     site.back_up()
-    site.ask("DELETE", "sys/mounts/one")
+    site.call_api("DELETE", "sys/mounts/one")
     site.enable("one", 1)
     site.use_token({})
     rules = {"capabilities": ["create", "read", "list"], "denied_parameters": {"admin": []}}
@@ -84,21 +84,23 @@ def test_a_policy_that_denies_one_write(site):
     done = site.restore("one/", "-r", *JSON)
 
     assert (done.code, [*refusals(done)]) == (1, ["one/s00"]), done.err
-    assert site.ask("LIST", "one/")["data"]["keys"] == names[1:]
+    assert site.call_api("LIST", "one/")["data"]["keys"] == names[1:]
 
 
-def test_a_refused_policy_holds_back_only_the_roles_that_may_get_it(accident):
+def test_a_refused_policy_holds_back_only_the_roles_that_may_get_it(secrets_site):
     """By their own list, by a program, or through a group."""
-    site, logins = accident, {"bind_secret_id": False, "token_bound_cidrs": "127.0.0.1"}
-    site.ask("PUT", "sys/namespaces/refusing", {})
-    site.ask("PUT", "refusing/sys/auth/apps", {"type": "approle"})
-    site.ask("PUT", "refusing/sys/auth/sso", {"type": "jwt"})
-    site.ask("PUT", "refusing/auth/sso/cel/role/any", {"cel_program": {"expression": "false"}})
+    site, logins = secrets_site, {"bind_secret_id": False, "token_bound_cidrs": "127.0.0.1"}
+    site.call_api("PUT", "sys/namespaces/refusing", {})
+    site.call_api("PUT", "refusing/sys/auth/apps", {"type": "approle"})
+    site.call_api("PUT", "refusing/sys/auth/sso", {"type": "jwt"})
+    site.call_api("PUT", "refusing/auth/sso/cel/role/any", {"cel_program": {"expression": "false"}})
     for name in ("web", "batch", "staff"):
-        site.ask("PUT", f"refusing/sys/policies/acl/{name}", {"policy": f"# {name}"})
+        site.call_api("PUT", f"refusing/sys/policies/acl/{name}", {"policy": f"# {name}"})
     for name in ("web", "batch"):
-        site.ask("PUT", f"refusing/auth/apps/role/{name}", logins | {"role_id": name, "token_policies": name})
-    site.ask("PUT", "refusing/identity/group", {"name": "staff", "policies": "staff"})
+        site.call_api(
+            "PUT", f"refusing/auth/apps/role/{name}", logins | {"role_id": name, "token_policies": name}
+        )
+    site.call_api("PUT", "refusing/identity/group", {"name": "staff", "policies": "staff"})
     site.back_up()
     roles = ["auth/apps/role/batch", "auth/apps/role/web", "auth/sso/cel/role/any"]
     whole = ("refusing/", "-r", "--server-binary", str(site.cluster.binary), *JSON)
@@ -106,30 +108,30 @@ def test_a_refused_policy_holds_back_only_the_roles_that_may_get_it(accident):
     for policy, held_back in (("staff", roles), ("batch", roles[::2])):
         path = f"refusing/sys/policies/acl/{policy}"
         for lost in (path, *(f"refusing/{role}" for role in roles)):
-            site.ask("DELETE", lost)
+            site.call_api("DELETE", lost)
 
         def refuse(request, forward, path=path):
             return HttpResponse(400, b'{"errors":["no"]}') if request.path.endswith(path) else forward()
 
-        with site.front(refuse) as front:
+        with site.proxy(refuse) as front:
             done = site.restore(*whole, to=front.url)
 
         assert (done.code, [*refusals(done)]) == (1, [path]), done.err
         assert [role for role in roles if site.read(f"refusing/{role}") is None] == held_back
-    assert site.ask("PUT", "refusing/auth/apps/login", {"role_id": "web"})["auth"]["client_token"]
-    site.ask("DELETE", "sys/namespaces/refusing")
+    assert site.call_api("PUT", "refusing/auth/apps/login", {"role_id": "web"})["auth"]["client_token"]
+    site.call_api("DELETE", "sys/namespaces/refusing")
 
 
 @pytest.mark.parametrize("site", [VAULT], indirect=True)
 def test_more_revocations_than_the_crl_may_have(site):
     """Vault answers 500, although it has stored each revocation."""
-    site.ask("PUT", "sys/mounts/ca", {"type": "pki"})
+    site.call_api("PUT", "sys/mounts/ca", {"type": "pki"})
     root(site, "main")
     put(site, "roles/web", WEB)
     authority, revoked = certificate_of(site, "main"), [issue(site, "web", revoked=True) for _ in range(3)]
     put(site, "config/crl", {"max_crl_entries": 2})
     site.back_up()
-    site.ask("DELETE", "sys/mounts/ca")
+    site.call_api("DELETE", "sys/mounts/ca")
 
     done = restore(site, *WHOLE, "--enable")
 

@@ -12,24 +12,24 @@ from bao_backup.core.catalog.names import attestation_key
 pytestmark = pytest.mark.servers
 
 
-def test_only_a_mark_that_waits_is_named(accident, tmp_path, capfd):
+def test_only_a_mark_that_waits_is_named(secrets_site, tmp_path, capfd):
     """After one secret, one policy or a folder, but not after a dry run."""
-    folder, url = tmp_path / "target", accident.cluster.leader().url
+    folder, url = tmp_path / "target", secrets_site.cluster.leader().url
     folder.mkdir()
     access = (
         f"--target=file://{folder}",
-        f"--ca-file={accident.cluster.ca_file}",
-        f"--token-file={accident.token}",
+        f"--ca-file={secrets_site.cluster.ca_file}",
+        f"--token-file={secrets_site.token}",
     )
-    accident.put("app/db", {"a": 1})
-    accident.cluster.policy("reminded", 'path "a" { capabilities = ["read"] }')
+    secrets_site.put("app/db", {"a": 1})
+    secrets_site.cluster.policy("reminded", 'path "a" { capabilities = ["read"] }')
     capfd.readouterr()
     assert main(["backup", *access, f"--address={url}", "-o", "json"]) == 0
     key = json.loads(capfd.readouterr().out)["key"]
 
     def restore(*arguments):
-        accident.lose("app/db")
-        options = (*access, f"--to={url}", f"--unseal-keys={accident.keys}", "--yes")
+        secrets_site.lose("app/db")
+        options = (*access, f"--to={url}", f"--unseal-keys={secrets_site.keys}", "--yes")
         code, err = main(["secrets", "restore", key, *arguments, *options]), capfd.readouterr().err
         assert code == 0, err
         return "".join(line for line in err.splitlines() if "bao-backup accept" in line)

@@ -71,15 +71,15 @@ def filled(fields):
 def test_every_field_comes_back(site, method):
     """In a new role and in a changed one, which also loses what was added. With the rights that it names."""
     folder, few, more = ROLES[method]
-    site.ask("PUT", "sys/auth/lost", {"type": method})
+    site.call_api("PUT", "sys/auth/lost", {"type": method})
     path, kind = f"auth/lost/{folder}/web", canonical_auth_type(method)
     with closing(Session(build_server_access(server_of(site)))) as session:
         roles = RoleFolder(session, "auth/lost/", kind)
         saved = []
         for fields in (few, few | more | TOKENS):
-            site.ask("PUT", path, fields)
+            site.call_api("PUT", path, fields)
             saved.append((Item("web", roles.read("web")), site.read(path)))
-            site.ask("DELETE", path)
+            site.call_api("DELETE", path)
         for (item, before), presence in zip(
             (*saved[::-1], saved[1]), (Presence.MISSING, Presence.DIFFERENT, Presence.DIFFERENT), strict=True
         ):
@@ -95,8 +95,8 @@ def test_every_field_comes_back(site, method):
 
 def test_refusals(site):
     """A role id in use, a field that the server ignores, and one that it rejects: none is a success."""
-    site.ask("PUT", "sys/auth/lost", {"type": "approle"})
-    site.ask("PUT", "auth/lost/role/renamed", {"role_id": "the-id"})
+    site.call_api("PUT", "sys/auth/lost", {"type": "approle"})
+    site.call_api("PUT", "auth/lost/role/renamed", {"role_id": "the-id"})
     with closing(Session(build_server_access(server_of(site)))) as session:
         roles = RoleFolder(session, "auth/lost/", "approle")
         fields = roles.read("renamed")
@@ -114,16 +114,16 @@ def test_refusals(site):
 
 def test_approles_come_back_and_log_in(site):
     """With their role ids, and the rights that the help names. Changed and newer roles stay."""
-    site.ask("PUT", "sys/auth/apps", {"type": "approle"})
+    site.call_api("PUT", "sys/auth/apps", {"type": "approle"})
     for name in ("web", "changed", "same"):
-        site.ask(
+        site.call_api(
             "PUT", f"auth/apps/role/{name}", {"token_policies": "app", "local_secret_ids": name == "same"}
         )
     before, role_id = site.read("auth/apps/role/web"), site.read("auth/apps/role/web/role-id")["role_id"]
     site.back_up()
-    site.ask("DELETE", "auth/apps/role/web")
+    site.call_api("DELETE", "auth/apps/role/web")
     for name in ("changed", "newer"):
-        site.ask("PUT", f"auth/apps/role/{name}", {"token_policies": "other"})
+        site.call_api("PUT", f"auth/apps/role/{name}", {"token_policies": "other"})
     site.use_token({"auth/apps/role/*": ["create", "read", "update", "list"]})
 
     done = site.restore("auth/apps/", "-r", "-o", "json", "--server-binary", str(site.cluster.binary))
@@ -134,15 +134,15 @@ def test_approles_come_back_and_log_in(site):
     assert role_id not in done.out + done.err
     assert site.read("auth/apps/role/web") == before
     assert site.read("auth/apps/role/changed")["token_policies"] == ["other"]
-    secret_id = site.ask("PUT", "auth/apps/role/web/secret-id")["data"]["secret_id"]
-    login = site.ask("PUT", "auth/apps/login", {"role_id": role_id, "secret_id": secret_id})
+    secret_id = site.call_api("PUT", "auth/apps/role/web/secret-id")["data"]["secret_id"]
+    login = site.call_api("PUT", "auth/apps/login", {"role_id": role_id, "secret_id": secret_id})
     assert login["auth"]["policies"] == ["app", "default"]
 
 
 def test_a_destination_that_does_not_fit(site):
     """It is refused before a throwaway server starts."""
-    site.ask("PUT", "sys/auth/apps", {"type": "approle"})
-    site.ask("PUT", "sys/auth/people", {"type": "jwt"})
+    site.call_api("PUT", "sys/auth/apps", {"type": "approle"})
+    site.call_api("PUT", "sys/auth/people", {"type": "jwt"})
     site.back_up()
     for into, why in {
         "auth/people/role/web": "auth/people/ is of type jwt",
@@ -157,14 +157,14 @@ def test_a_destination_that_does_not_fit(site):
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
 def test_one_role_beside_its_original_in_a_namespace(site):
     """By the API. One named role replaces what is there, but a copy cannot have the same role id."""
-    site.ask("PUT", "sys/namespaces/roles", {})
-    site.ask("PUT", "roles/sys/auth/apps", {"type": "approle"})
+    site.call_api("PUT", "sys/namespaces/roles", {})
+    site.call_api("PUT", "roles/sys/auth/apps", {"type": "approle"})
     path = "roles/auth/apps/role/web"
-    site.ask("PUT", path, {"token_policies": "app"})
+    site.call_api("PUT", path, {"token_policies": "app"})
     before = site.read(path)
     site.back_up()
     for each in (path, f"{path}-old"):
-        site.ask("PUT", each, {"token_policies": "other"})
+        site.call_api("PUT", each, {"token_policies": "other"})
     plan = open_snapshot(site.snapshot, Keys(unseal_keys=site.keys)).restore(
         path, server_of(site), confirm=lambda _: True, into=f"{path}-old", server_binary=site.cluster.binary
     )
@@ -172,50 +172,50 @@ def test_one_role_beside_its_original_in_a_namespace(site):
     assert (step.action, step.path) == (RestoreAction.OVERWRITE, f"{path}-old")
     assert "its role id is not restored" in step.note
     assert (site.read(f"{path}-old"), site.read(path)["token_policies"]) == (before, ["other"])
-    site.ask("DELETE", "sys/namespaces/roles")
+    site.call_api("DELETE", "sys/namespaces/roles")
 
 
 def test_a_revoked_client_stays_out(site, tmp_path):
     """The revocation lists come first. If the server refuses one, no certificate is trusted."""
     node, binary = site.cluster.leader(), ("--server-binary", str(site.cluster.binary))
-    site.ask("PUT", "sys/mounts/clients", {"type": "pki"})
-    root = site.ask(
+    site.call_api("PUT", "sys/mounts/clients", {"type": "pki"})
+    root = site.call_api(
         "PUT", "clients/root/generate/internal", {"common_name": "ca", "key_type": "ec", "ttl": "9h"}
     )
-    site.ask("PUT", "clients/roles/any", {"allow_any_name": True, "key_type": "ec", "ttl": "1h"})
+    site.call_api("PUT", "clients/roles/any", {"allow_any_name": True, "key_type": "ec", "ttl": "1h"})
     lists, logins = {}, {}
     for name in ("empty", "stolen", "good"):
         lists[name] = node.request("GET", "clients/crl/pem").body.decode()
-        issued = site.ask("PUT", "clients/issue/any", {"common_name": name})["data"]
+        issued = site.call_api("PUT", "clients/issue/any", {"common_name": name})["data"]
         (tmp_path / name).write_text(f"{issued['certificate']}\n{issued['private_key']}")
         logins[name] = ssl.create_default_context(cafile=site.cluster.ca_file)
         logins[name].load_cert_chain(tmp_path / name)
         if name == "stolen":
-            site.ask("PUT", "clients/revoke", {"serial_number": issued["serial_number"]})
-    site.ask("DELETE", "sys/mounts/clients")
+            site.call_api("PUT", "clients/revoke", {"serial_number": issued["serial_number"]})
+    site.call_api("DELETE", "sys/mounts/clients")
 
     def logs_in(name):
         return client.request("POST", f"{node.url}/v1/auth/staff/login", context=logins[name]).status == 200
 
     with HttpServer(lambda _: HttpResponse(200, lists["empty"])) as publisher:
-        site.ask("PUT", "sys/auth/staff", {"type": "cert"})
-        site.ask("PUT", "auth/staff/certs/all", {"certificate": root["data"]["certificate"]})
+        site.call_api("PUT", "sys/auth/staff", {"type": "cert"})
+        site.call_api("PUT", "auth/staff/certs/all", {"certificate": root["data"]["certificate"]})
         bodies = {
             "empty": {"crl": lists["empty"]},
             "fetched": {"url": publisher.url},
             "old": {"crl": lists["good"]},
         }
         for name, body in bodies.items():
-            site.ask("PUT", f"auth/staff/crls/{name}", body)
+            site.call_api("PUT", f"auth/staff/crls/{name}", body)
         assert (logs_in("good"), logs_in("stolen")) == (True, False)
         site.back_up()
-        site.ask("DELETE", "sys/auth/staff")
-        site.ask("PUT", "sys/auth/staff", {"type": "cert"})
-        site.ask("PUT", "auth/staff/crls/old", bodies["empty"])
+        site.call_api("DELETE", "sys/auth/staff")
+        site.call_api("PUT", "sys/auth/staff", {"type": "cert"})
+        site.call_api("PUT", "auth/staff/crls/old", bodies["empty"])
         site.use_token({f"auth/staff/{each}/*": ["read", "update", "list"] for each in ("certs", "crls")})
 
         refusal = json_response(400, {"errors": []})
-        with site.front(lambda request, forward: refusal if "/old" in request.path else forward()) as front:
+        with site.proxy(lambda request, forward: refusal if "/old" in request.path else forward()) as front:
             refused = site.restore("auth/staff/certs/all", *binary, to=front.url)
         assert (refused.code, site.read("auth/staff/certs/all")) == (1, None), refused.err
         done = site.restore("auth/staff/", "-r", "-o", "json", *binary)
@@ -236,15 +236,15 @@ def test_a_revoked_client_stays_out(site, tmp_path):
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
 def test_cel_roles_come_back_with_their_method(site):
     """Also if it has no other role."""
-    site.ask("PUT", "sys/auth/people", {"type": "jwt"})
+    site.call_api("PUT", "sys/auth/people", {"type": "jwt"})
     path, program = (
         "auth/people/cel/role/web",
         {"variables": [{"name": "a", "expression": "1"}], "expression": "false"},
     )
-    site.ask("PUT", path, {"cel_program": program, "bound_audiences": "web", "clock_skew_leeway": 0})
+    site.call_api("PUT", path, {"cel_program": program, "bound_audiences": "web", "clock_skew_leeway": 0})
     before = site.read(path)
     site.back_up()
-    site.ask("DELETE", path)
+    site.call_api("DELETE", path)
     site.use_token({"auth/people/role/*": ["list"], "auth/people/cel/role/*": ["read", "update", "list"]})
     done = site.restore("auth/people/", "-r", "-o", "json", "--server-binary", str(site.cluster.binary))
     assert (done.code, done.plan, site.read(path)) == (0, {path: "create"}, before), done.err

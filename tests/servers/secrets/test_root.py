@@ -6,7 +6,7 @@ import pytest
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.harness.process import wait_until
-from tests.servers.secrets.accident import Accident
+from tests.servers.secrets.accident import SecretsSite
 
 pytestmark = pytest.mark.servers
 
@@ -25,7 +25,7 @@ def new_site(tmp_path, authority, capfd, request):
         cluster = RaftCluster(tmp_path / name.split()[0], program(name), authority=authority)
         request.addfinalizer(cluster.stop)
         cluster.start()
-        return Accident(cluster, cluster.folder, capfd)
+        return SecretsSite(cluster, cluster.folder, capfd)
 
     return start
 
@@ -35,25 +35,27 @@ def deploy(site, namespace=""):
     site.enable("kv", 2, namespace)
     site.put("db", {"password": f"of {namespace}"}, engine=f"{namespace}kv/")
     site.put("other", {"password": "not for the application"}, engine=f"{namespace}kv/")
-    site.ask("PUT", f"{namespace}sys/mounts/cards", {"type": "transit"})
-    site.ask("PUT", f"{namespace}sys/policies/acl/app", {"policy": APP})
-    site.ask("PUT", f"{namespace}sys/auth/apps", {"type": "approle"})
-    site.ask("PUT", f"{namespace}auth/apps/role/web", ROLE)
-    return site.ask("PUT", f"{namespace}cards/encrypt/a", {"plaintext": "YQ=="})["data"]["ciphertext"]
+    site.call_api("PUT", f"{namespace}sys/mounts/cards", {"type": "transit"})
+    site.call_api("PUT", f"{namespace}sys/policies/acl/app", {"policy": APP})
+    site.call_api("PUT", f"{namespace}sys/auth/apps", {"type": "approle"})
+    site.call_api("PUT", f"{namespace}auth/apps/role/web", ROLE)
+    return site.call_api("PUT", f"{namespace}cards/encrypt/a", {"plaintext": "YQ=="})["data"]["ciphertext"]
 
 
 def destroy(site):
     """Remove what `deploy` has made in the root namespace."""
     for path in ("auth/apps", "policies/acl/app", "mounts/kv", "mounts/cards", "mounts/secret"):
-        site.ask("DELETE", f"sys/{path}")
+        site.call_api("DELETE", f"sys/{path}")
 
 
 def assert_application_works(site, ciphertext, namespace=""):
     """It logs in, reads and decrypts, and gets no more than its policy allows."""
     node = site.cluster.leader()
-    token = node.ask("PUT", f"{namespace}auth/apps/login", {"role_id": "web"})["auth"]["client_token"]
-    secret = node.ask("GET", f"{namespace}kv/data/db", token=token)["data"]["data"]
-    plain = node.ask("PUT", f"{namespace}cards/decrypt/a", {"ciphertext": ciphertext}, token=token)["data"]
+    token = node.call_api("PUT", f"{namespace}auth/apps/login", {"role_id": "web"})["auth"]["client_token"]
+    secret = node.call_api("GET", f"{namespace}kv/data/db", token=token)["data"]["data"]
+    plain = node.call_api("PUT", f"{namespace}cards/decrypt/a", {"ciphertext": ciphertext}, token=token)[
+        "data"
+    ]
     assert (secret, plain["plaintext"]) == ({"password": f"of {namespace}"}, "YQ==")
     assert node.request("GET", f"{namespace}kv/data/other", token=token).status == 403
 
@@ -65,19 +67,21 @@ def test_vault_comes_back_after_everything_was_destroyed(new_site):
     assert "not restored" not in site.restore(*WHOLE).err
     ciphertext = deploy(site)
     site.cluster.policy("admin", 'path "kv/*" { capabilities = ["read"] }')
-    site.ask("PUT", "auth/token/roles/ci", {"allowed_policies": "app"})
-    site.ask("PUT", "sys/auth/token/tune", {"max_lease_ttl": "8h"})
-    site.ask("PUT", "sys/audit/file", {"type": "file", "options": {"file_path": "discard"}})
-    site.ask("PUT", "sys/policies/password/pin", {"policy": PIN})
-    site.ask("PUT", "sys/quotas/rate-limit/kv", {"path": "kv", "rate": 900})  # restored, so in no warning
+    site.call_api("PUT", "auth/token/roles/ci", {"allowed_policies": "app"})
+    site.call_api("PUT", "sys/auth/token/tune", {"max_lease_ttl": "8h"})
+    site.call_api("PUT", "sys/audit/file", {"type": "file", "options": {"file_path": "discard"}})
+    site.call_api("PUT", "sys/policies/password/pin", {"policy": PIN})
+    site.call_api(
+        "PUT", "sys/quotas/rate-limit/kv", {"path": "kv", "rate": 900}
+    )  # restored, so in no warning
     site.back_up()
     destroy(site)
-    site.ask("DELETE", "sys/policies/password/pin")
+    site.call_api("DELETE", "sys/policies/password/pin")
     site.cluster.policy("admin", ADMIN)
     site.cluster.policy("default", site.read("sys/policies/acl/default")["policy"] + "\n# newer")
-    site.ask("PUT", "sys/auth/rescue", {"type": "userpass"})
-    site.ask("PUT", "auth/rescue/users/ada", {"password": "hunter2", "token_policies": "admin"})
-    login = site.ask("PUT", "auth/rescue/login/ada", {"password": "hunter2"})
+    site.call_api("PUT", "sys/auth/rescue", {"type": "userpass"})
+    site.call_api("PUT", "auth/rescue/users/ada", {"password": "hunter2", "token_policies": "admin"})
+    login = site.call_api("PUT", "auth/rescue/login/ada", {"password": "hunter2"})
     site.token.write_text(login["auth"]["client_token"])
 
     assert "restore /: the path is a namespace" in site.restore("/").err
@@ -108,11 +112,11 @@ def test_openbao_comes_back_with_its_namespaces(new_site):
     binary = ("--server-binary", str(site.cluster.binary))
     assert "not restored" not in site.restore(*WHOLE).err
     for path in ("sys/namespaces/shop", "shop/sys/namespaces/eu"):
-        site.ask("PUT", path, {})
+        site.call_api("PUT", path, {})
     ciphertexts = {namespace: deploy(site, namespace) for namespace in ("", "shop/", "shop/eu/")}
     site.back_up()
     destroy(site)
-    site.ask("DELETE", "shop/sys/mounts/cards")
+    site.call_api("DELETE", "shop/sys/mounts/cards")
     child = "shop/sys/namespaces/eu"
     wait_until("the deletion", lambda: site.status("DELETE", child) and site.read(child) is None, seconds=60)
 
@@ -121,8 +125,8 @@ def test_openbao_comes_back_with_its_namespaces(new_site):
     assert done.code == 0, done.err
     for namespace, ciphertext in ciphertexts.items():
         assert_application_works(site, ciphertext, namespace)
-    site.ask("PUT", "shop/sys/policies/acl/app", {"policy": ADMIN})
-    admin = site.ask("PUT", "shop/auth/token/create", {"policies": "app"})["auth"]["client_token"]
+    site.call_api("PUT", "shop/sys/policies/acl/app", {"policy": ADMIN})
+    admin = site.call_api("PUT", "shop/auth/token/create", {"policies": "app"})["auth"]["client_token"]
     site.token.write_text(admin)
     risky = site.restore("shop/sys/policies/acl/app")
     assert "this restore's token has the policy shop/sys/policies/acl/app" in risky.out + risky.err

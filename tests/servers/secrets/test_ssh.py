@@ -31,7 +31,7 @@ RIGHTS = {
 
 def signer(site, role):
     """The public key of the CA that signs for a role."""
-    signed = site.ask("PUT", f"hosts/sign/{role}", {"public_key": USER, "valid_principals": "ada"})
+    signed = site.call_api("PUT", f"hosts/sign/{role}", {"public_key": USER, "valid_principals": "ada"})
     certificate = serialization.load_ssh_public_identity(signed["data"]["signed_key"].strip().encode())
     certificate.verify_cert_signature()
     return certificate.signature_key().public_bytes(*OPENSSH)
@@ -39,21 +39,22 @@ def signer(site, role):
 
 def test_a_disabled_engine_signs_again(site):
     """By the rights that the help names. OpenBao's roles keep their issuers, which get new ids."""
-    site.ask("PUT", "sys/mounts/hosts", {"type": "ssh"})
-    site.ask("PUT", "hosts/config/ca", {"key_type": "ed25519"})
+    site.call_api("PUT", "sys/mounts/hosts", {"type": "ssh"})
+    site.call_api("PUT", "hosts/config/ca", {"key_type": "ed25519"})
     roles = {"staff": ROLE}
     if "issuer_id" in site.read("hosts/config/ca"):
         made = [
-            site.ask("PUT", f"hosts/issuers/import{n}", {"key_type": "ec"})["data"] for n in ("", "/next")
+            site.call_api("PUT", f"hosts/issuers/import{n}", {"key_type": "ec"})["data"]
+            for n in ("", "/next")
         ]
         roles |= {
             "by-id": ROLE | {"issuer_ref": made[0]["issuer_id"]},
             "by-name": ROLE | {"issuer_ref": "next"},
         }
     for name, role in (roles | {"otp": {"key_type": "otp", "default_user": "ada", "port": 2222}}).items():
-        site.ask("PUT", f"hosts/roles/{name}", role)
-    site.ask("PUT", "hosts/config/zeroaddress", {"roles": "otp"})
-    site.ask("PUT", "hosts/creds/otp", {"ip": "10.0.0.1"})
+        site.call_api("PUT", f"hosts/roles/{name}", role)
+    site.call_api("PUT", "hosts/config/zeroaddress", {"roles": "otp"})
+    site.call_api("PUT", "hosts/creds/otp", {"ip": "10.0.0.1"})
 
     def state():
         return (
@@ -68,7 +69,7 @@ def test_a_disabled_engine_signs_again(site):
     whole = ("hosts/", "-r", "--enable", "-o", "json", "--server-binary", str(site.cluster.binary))
     untouched = site.restore(*whole)
     assert (untouched.code, "warning" in untouched.err) == (0, False), untouched.err
-    site.ask("DELETE", "sys/mounts/hosts")
+    site.call_api("DELETE", "sys/mounts/hosts")
     site.use_token(RIGHTS)
     done = site.restore(*whole)
     assert (done.code, set(done.plan.values())) == (0, {"create"}), done.err
@@ -76,14 +77,14 @@ def test_a_disabled_engine_signs_again(site):
     assert "PRIVATE" not in done.out + done.err
     assert state() == before
     assert site.status("PUT", "hosts/sign/staff", {"public_key": USER, "valid_principals": "root"}) == 400
-    assert site.ask("PUT", "hosts/creds/otp", {"ip": "10.0.0.1"})["data"]["port"] == 2222
+    assert site.call_api("PUT", "hosts/creds/otp", {"ip": "10.0.0.1"})["data"]["port"] == 2222
 
     assert "nothing to restore" in site.restore("hosts/config/ca").out
-    site.ask("DELETE", "hosts/config/ca")
+    site.call_api("DELETE", "hosts/config/ca")
     assert site.restore("hosts/config/ca").code == 0
     assert signer(site, "staff") == before[0]["staff"]
-    site.ask("DELETE", "hosts/config/ca")
-    site.ask("PUT", "hosts/config/ca", {"key_type": "ed25519"})
+    site.call_api("DELETE", "hosts/config/ca")
+    site.call_api("PUT", "hosts/config/ca", {"key_type": "ed25519"})
     newer = signer(site, "staff")
     refused = site.restore("hosts/config/ca", "--overwrite")
     assert (refused.code, "a different CA" in refused.err, signer(site, "staff")) == (1, True, newer)
@@ -92,12 +93,12 @@ def test_a_disabled_engine_signs_again(site):
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
 def test_an_issuer_comes_back_beside_a_newer_one(site):
     """The server keeps its default, and the issuer that has taken the name."""
-    site.ask("PUT", "sys/mounts/hosts", {"type": "ssh"})
+    site.call_api("PUT", "sys/mounts/hosts", {"type": "ssh"})
     body = {"key_type": "ed25519", "set_default": True}
-    old = site.ask("PUT", "hosts/issuers/import/main", body)["data"]["public_key"]
+    old = site.call_api("PUT", "hosts/issuers/import/main", body)["data"]["public_key"]
     site.back_up()
-    site.ask("DELETE", "hosts/issuer/main")
-    new = site.ask("PUT", "hosts/issuers/import/main", body)["data"]["public_key"]
+    site.call_api("DELETE", "hosts/issuer/main")
+    new = site.call_api("PUT", "hosts/issuers/import/main", body)["data"]["public_key"]
     assert "a different issuer with this name" in site.restore("hosts/issuer/main").err
     done = site.restore("hosts/issuer/main", "--into", "hosts/issuer/old")
     assert (done.code, "the server keeps its current default" in done.out) == (0, True), done.err
@@ -108,10 +109,10 @@ def test_an_issuer_comes_back_beside_a_newer_one(site):
         "hosts/issuer/main": "changed",
         "hosts/issuer/old": "only on server",
     }
-    site.ask("PUT", "hosts/issuer/main", {"issuer_name": "newer"})
+    site.call_api("PUT", "hosts/issuer/main", {"issuer_name": "newer"})
     assert site.restore("hosts/issuer/main").code == 0
     assert site.read("hosts/issuer/main")["public_key"] == old
-    site.ask("DELETE", "hosts/issuer/main")
+    site.call_api("DELETE", "hosts/issuer/main")
     assert site.restore("hosts/issuer/default", "--into", "hosts/issuer/former").code == 0
     assert site.read("hosts/issuer/former")["public_key"] == old
 
@@ -119,13 +120,13 @@ def test_an_issuer_comes_back_beside_a_newer_one(site):
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
 def test_a_recreated_ca_does_not_sign_unnoticed(site):
     """The backup's CA comes back beside it, and signs again when that is asked for."""
-    site.ask("PUT", "sys/mounts/hosts", {"type": "ssh"})
-    site.ask("PUT", "hosts/config/ca", {"key_type": "ed25519"})
+    site.call_api("PUT", "sys/mounts/hosts", {"type": "ssh"})
+    site.call_api("PUT", "hosts/config/ca", {"key_type": "ed25519"})
     site.back_up()
-    site.ask("PUT", "hosts/roles/staff", ROLE)
+    site.call_api("PUT", "hosts/roles/staff", ROLE)
     old = signer(site, "staff")
-    site.ask("DELETE", "hosts/config/ca")
-    site.ask("PUT", "hosts/config/ca", {"key_type": "ed25519"})
+    site.call_api("DELETE", "hosts/config/ca")
+    site.call_api("PUT", "hosts/config/ca", {"key_type": "ed25519"})
 
     for arguments in (("hosts/", "-r"), ("hosts/", "-r"), ("hosts/issuer/default",)):
         done = site.restore(*arguments)
@@ -135,5 +136,5 @@ def test_a_recreated_ca_does_not_sign_unnoticed(site):
 
     assert site.restore("hosts/config/issuers").code == 0
     assert signer(site, "staff") == old
-    assert len(site.ask("LIST", "hosts/issuers")["data"]["keys"]) == 2
+    assert len(site.call_api("LIST", "hosts/issuers")["data"]["keys"]) == 2
     assert site.restore("hosts/", "-r").out.endswith("nothing to restore\n")

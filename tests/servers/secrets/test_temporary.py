@@ -19,10 +19,10 @@ WHOLE = ("cards/", "-r", "--enable")
 
 def fill(site, config=None, engine="cards"):
     """Back up two keys. Returns their ciphertexts."""
-    site.ask("PUT", f"sys/mounts/{engine}", {"type": "transit"})
+    site.call_api("PUT", f"sys/mounts/{engine}", {"type": "transit"})
     old = {name: encrypt(site, name) for name in ("a", "b")}
     if config is not None:
-        site.ask("PUT", f"{engine}/config/keys", {"disable_upsert": config})
+        site.call_api("PUT", f"{engine}/config/keys", {"disable_upsert": config})
     site.back_up()
     return old
 
@@ -51,8 +51,8 @@ def test_an_application_gets_no_new_key(site, config):
             statuses.append(site.status("PUT", path, {"plaintext": TEXT}))
         return forward()
 
-    with site.front(application) as front:
-        site.ask("DELETE", "sys/mounts/cards")
+    with site.proxy(application) as front:
+        site.call_api("DELETE", "sys/mounts/cards")
         plan = site.restore(*WHOLE, "--dry-run", *JSON)
         assert "briefly open to clients" in json.loads(plan.out)["warnings"][0]
         assert site.status("LIST", "cubbyhole/bao-backup") == 404
@@ -81,9 +81,9 @@ def test_a_second_run_puts_it_back_after_a_kill_at_each_write(site):
         return response
 
     for last, sign in [*((last, signal.SIGKILL) for last in (1, 2, 3, 5, 6)), (3, signal.SIGINT)]:
-        site.ask("DELETE", "sys/mounts/cards")
+        site.call_api("DELETE", "sys/mounts/cards")
         running = []
-        with site.front(partial(stop, last, sign, [], running)) as front:
+        with site.proxy(partial(stop, last, sign, [], running)) as front:
             running.append(subprocess.Popen([*command, "--to", front.url, "--yes"], stderr=subprocess.PIPE))
             said = running[0].communicate(timeout=100 * SLOWER)[1].decode()
         assert running[0].returncode != 0, said
@@ -99,7 +99,7 @@ def test_a_second_run_puts_it_back_after_a_kill_at_each_write(site):
 def test_it_stays_on_while_a_key_is_missing(site):
     """Neither one key alone nor another token ends that. A lost response to the flag is read back."""
     old = fill(site)
-    site.ask("DELETE", "sys/mounts/cards")
+    site.call_api("DELETE", "sys/mounts/cards")
 
     def fail(request, forward):
         if request.path.endswith("/restore/b"):
@@ -107,7 +107,7 @@ def test_it_stays_on_while_a_key_is_missing(site):
         response = forward()
         return HANG_UP if request.path.endswith("/config/keys") else response
 
-    with site.front(fail) as front:
+    with site.proxy(fail) as front:
         failed = site.restore(*WHOLE, to=front.url)
     assert (failed.code, "disable_upsert is still enabled" in failed.err) == (1, True), failed.err
     assert site.restore("cards/keys/a").code == 0
@@ -139,10 +139,10 @@ def test_a_token_without_the_permission_is_warned(site):
 
     def application(request, forward):
         if request.path.endswith("/restore/b"):
-            site.ask("PUT", "cards/keys/b", {"type": "aes128-gcm96"})
+            site.call_api("PUT", "cards/keys/b", {"type": "aes128-gcm96"})
         return forward()
 
-    with site.front(application) as front:
+    with site.proxy(application) as front:
         first = site.restore("cards/", "-r", to=front.url)
     assert "the token lacks read on cards/config/keys, update on cards/config/keys" in first.err
     assert decrypts(site, "a", old["a"])

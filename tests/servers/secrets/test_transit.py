@@ -22,45 +22,50 @@ RIGHTS = {
 
 def encrypt(site, name, **more):
     """The ciphertext."""
-    return site.ask("PUT", f"cards/encrypt/{name}", {"plaintext": TEXT, **more})["data"]["ciphertext"]
+    return site.call_api("PUT", f"cards/encrypt/{name}", {"plaintext": TEXT, **more})["data"]["ciphertext"]
 
 
 def decrypts(site, name, ciphertext, **more):
     """Whether the key returns the text."""
     body = {"ciphertext": ciphertext, **more}
     path = f"cards/decrypt/{name}"
-    return site.status("PUT", path, body) == 200 and site.ask("PUT", path, body)["data"]["plaintext"] == TEXT
+    return (
+        site.status("PUT", path, body) == 200
+        and site.call_api("PUT", path, body)["data"]["plaintext"] == TEXT
+    )
 
 
 def delete(site, name):
     """As by accident."""
-    site.ask("PUT", f"cards/keys/{name}/config", {"deletion_allowed": True})
-    site.ask("DELETE", f"cards/keys/{name}")
+    site.call_api("PUT", f"cards/keys/{name}/config", {"deletion_allowed": True})
+    site.call_api("DELETE", f"cards/keys/{name}")
 
 
 def test_a_disabled_engine_comes_back(site):
     """With the old versions and the flags of its keys, by the rights that the help names."""
-    site.ask("PUT", "sys/mounts/cards", {"type": "transit"})
+    site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
     keys = {
         "aes": {"auto_rotate_period": "720h"},
         "trimmed": {"type": "chacha20-poly1305"},
         "ed": {"type": "ed25519", "exportable": True},
     }
     for name, body in keys.items():
-        site.ask("PUT", f"cards/keys/{name}", body)
+        site.call_api("PUT", f"cards/keys/{name}", body)
     old = {"aes": encrypt(site, "aes")}
     for name in ("aes", "trimmed", "trimmed"):
-        site.ask("PUT", f"cards/keys/{name}/rotate")
-    site.ask("PUT", "cards/keys/aes/config", {"min_decryption_version": 2})
-    site.ask("PUT", "cards/keys/trimmed/config", {"min_decryption_version": 2, "min_encryption_version": 2})
-    site.ask("PUT", "cards/keys/trimmed/trim", {"min_available_version": 2})
+        site.call_api("PUT", f"cards/keys/{name}/rotate")
+    site.call_api("PUT", "cards/keys/aes/config", {"min_decryption_version": 2})
+    site.call_api(
+        "PUT", "cards/keys/trimmed/config", {"min_decryption_version": 2, "min_encryption_version": 2}
+    )
+    site.call_api("PUT", "cards/keys/trimmed/trim", {"min_available_version": 2})
     old["trimmed"] = encrypt(site, "trimmed", key_version=2)
-    site.ask("PUT", "cards/config/keys", {"disable_upsert": True})
-    site.ask("PUT", "cards/cache-config", {"size": 50})
+    site.call_api("PUT", "cards/config/keys", {"disable_upsert": True})
+    site.call_api("PUT", "cards/cache-config", {"size": 50})
     site.read("cards/wrapping_key")
     before = {name: site.read(f"cards/keys/{name}") for name in keys}
     site.back_up()
-    site.ask("DELETE", "sys/mounts/cards")
+    site.call_api("DELETE", "sys/mounts/cards")
 
     refused = site.restore("cards/", "-r")
     assert (refused.code, "--enable" in refused.err) == (1, True), refused.err
@@ -91,43 +96,43 @@ def test_a_disabled_engine_comes_back(site):
     assert site.status("PUT", "cards/encrypt/unknown", {"plaintext": TEXT}) != 200
     again = site.restore("cards/", "-r", "--enable", *JSON)
     assert (again.code, set(again.plan.values())) == (0, {"unchanged"}), again.err
-    site.ask("PUT", "cards/keys/aes/config", {"min_decryption_version": 1})
+    site.call_api("PUT", "cards/keys/aes/config", {"min_decryption_version": 1})
     assert decrypts(site, "aes", old["aes"])
 
 
 def test_a_key_that_refuses_old_data_is_not_unchanged(site):
     """The plan's command makes it decrypt again."""
-    site.ask("PUT", "sys/mounts/cards", {"type": "transit"})
+    site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
     old = encrypt(site, "aes")
     site.back_up()
-    site.ask("PUT", "cards/keys/aes/rotate")
-    site.ask("PUT", "cards/keys/aes/config", {"min_decryption_version": 2})
+    site.call_api("PUT", "cards/keys/aes/rotate")
+    site.call_api("PUT", "cards/keys/aes/config", {"min_decryption_version": 2})
 
     done = site.restore("cards/keys/aes", *JSON)
 
     assert (done.code, done.plan["cards/keys/aes"], decrypts(site, "aes", old)) == (1, "changed", False)
     path, setting = done.notes["cards/keys/aes"].partition(" write ")[2].split()
-    site.ask("PUT", path, dict([setting.split("=")]))
+    site.call_api("PUT", path, dict([setting.split("=")]))
     assert decrypts(site, "aes", old)
     assert site.restore("cards/keys/aes", *JSON).plan["cards/keys/aes"] == "unchanged"
 
 
 def test_another_key_of_the_same_second(site):
     """The server's HMAC tells them apart. Without the right to ask, the plan says that it is not known."""
-    site.ask("PUT", "sys/mounts/cards", {"type": "transit"})
+    site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
     for name in ("anew", "other"):
-        site.ask("PUT", f"cards/keys/{name}", {"exportable": True, "allow_plaintext_backup": True})
+        site.call_api("PUT", f"cards/keys/{name}", {"exportable": True, "allow_plaintext_backup": True})
     same = {"aes": {"derived": True}, "ed": {"type": "ed25519"}, "mac": {"type": "hmac", "key_size": 32}}
     for name, body in same.items():
-        site.ask("PUT", f"cards/keys/{name}", body)
-    site.ask("PUT", "cards/keys/aes/rotate")
+        site.call_api("PUT", f"cards/keys/{name}", body)
+    site.call_api("PUT", "cards/keys/aes/rotate")
     site.back_up()
-    site.ask("PUT", "cards/keys/aes/rotate")
-    site.ask("PUT", "cards/keys/aes/config", {"min_encryption_version": 3})
+    site.call_api("PUT", "cards/keys/aes/rotate")
+    site.call_api("PUT", "cards/keys/aes/config", {"min_encryption_version": 3})
     other = json.loads(b64decode(site.read("cards/backup/other")["backup"]))
     other["policy"]["keys"]["1"]["creation_time"] = site.read("cards/keys/anew")["keys"]["1"]
     delete(site, "anew")
-    site.ask("PUT", "cards/restore/anew", {"backup": b64encode(json.dumps(other).encode()).decode()})
+    site.call_api("PUT", "cards/restore/anew", {"backup": b64encode(json.dumps(other).encode()).decode()})
 
     site.use_token(RIGHTS | {"cards/verify/*": ["update"]})
     plan = site.restore("cards/keys/", "-r", "--dry-run", *JSON)
@@ -144,7 +149,7 @@ def test_another_key_of_the_same_second(site):
 
 def test_a_key_is_never_replaced(site):
     """An application makes a deleted key anew with its next call. Data of both keys stays readable."""
-    site.ask("PUT", "sys/mounts/cards", {"type": "transit"})
+    site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
     old = {name: encrypt(site, name) for name in ("lost", "anew", "rotated")}
     site.back_up()
     delete(site, "lost")
@@ -152,7 +157,7 @@ def test_a_key_is_never_replaced(site):
     created = site.read("cards/keys/rotated")["keys"]["1"]
     time.sleep(max(0, created + 1 - time.time()))  # this token can compare only their seconds
     new = encrypt(site, "anew")
-    site.ask("PUT", "cards/keys/rotated/rotate")
+    site.call_api("PUT", "cards/keys/rotated/rotate")
     site.use_token(RIGHTS)
 
     assert site.restore("cards/keys/lost").code == 0
@@ -184,14 +189,14 @@ def test_a_key_is_never_replaced(site):
 
 def test_unknown_numbers_are_named(site):
     """Servers store any number. The other keys come back."""
-    site.ask("PUT", "sys/mounts/cards", {"type": "transit"})
-    site.ask("PUT", "cards/keys/known", {"exportable": True, "allow_plaintext_backup": True})
+    site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
+    site.call_api("PUT", "cards/keys/known", {"exportable": True, "allow_plaintext_backup": True})
     record = json.loads(b64decode(site.read("cards/backup/known")["backup"]))
     for name, fields in {"type": {"type": 99}, "kdf": {"derived": True, "kdf": 7}}.items():
         future = json.dumps(record | {"policy": record["policy"] | fields})
-        site.ask("PUT", f"cards/restore/{name}", {"backup": b64encode(future.encode()).decode()})
+        site.call_api("PUT", f"cards/restore/{name}", {"backup": b64encode(future.encode()).decode()})
     site.back_up()
-    site.ask("DELETE", "sys/mounts/cards")
+    site.call_api("DELETE", "sys/mounts/cards")
 
     done = site.restore("cards/", "-r", "--enable", *JSON)
 
@@ -199,18 +204,18 @@ def test_unknown_numbers_are_named(site):
     assert "is unknown; upgrade bao-backup" in done.err.splitlines()[-1]
     assert "key type 99 is unknown; upgrade bao-backup" in done.notes["cards/keys/type"]
     assert "key derivation function 7 is unknown; upgrade bao-backup" in done.notes["cards/keys/kdf"]
-    assert site.ask("LIST", "cards/keys")["data"]["keys"] == ["known"]
+    assert site.call_api("LIST", "cards/keys")["data"]["keys"] == ["known"]
 
 
 @pytest.mark.parametrize("site", [VAULT], indirect=True)
-def test_vault_gets_no_soft_deleted_key(site, accident):
+def test_vault_gets_no_soft_deleted_key(site, secrets_site):
     """It does not know the flag, so clients could use the key again."""
-    accident.ask("PUT", "sys/mounts/cards", {"type": "transit"})
-    encrypt(accident, "gone")
-    accident.ask("DELETE", "cards/keys/gone/soft-delete")
-    accident.back_up()
-    accident.ask("DELETE", "sys/mounts/cards")
-    site.keys.write_text(accident.cluster.unseal_key)
+    secrets_site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
+    encrypt(secrets_site, "gone")
+    secrets_site.call_api("DELETE", "cards/keys/gone/soft-delete")
+    secrets_site.back_up()
+    secrets_site.call_api("DELETE", "sys/mounts/cards")
+    site.keys.write_text(secrets_site.cluster.unseal_key)
     site.token.write_text(site.cluster.root_token)
 
     done = site.restore("cards/", "-r", "--enable", *JSON)
@@ -222,8 +227,8 @@ def test_vault_gets_no_soft_deleted_key(site, accident):
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
 def test_an_ml_dsa_key_needs_an_empty_cache(site):
     """A token that may not empty it is told how to, and that advice works."""
-    site.ask("PUT", "sys/mounts/cards", {"type": "transit"})
-    site.ask("PUT", "cards/keys/quantum", {"type": "mldsa-44"})
+    site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
+    site.call_api("PUT", "cards/keys/quantum", {"type": "mldsa-44"})
     site.back_up()
     delete(site, "quantum")
     site.use_token({path: RIGHTS[path] for path in ("cards/keys/*", "cards/restore/*")})
@@ -231,5 +236,5 @@ def test_an_ml_dsa_key_needs_an_empty_cache(site):
     done = site.restore("cards/keys/quantum")
 
     assert (done.code, "cards/cache-config: write the current size" in done.err) == (0, True), done.err
-    site.ask("PUT", "cards/cache-config", site.read("cards/cache-config"))
+    site.call_api("PUT", "cards/cache-config", site.read("cards/cache-config"))
     assert site.status("PUT", "cards/sign/quantum", {"input": TEXT}) == 200

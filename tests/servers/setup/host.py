@@ -63,9 +63,9 @@ class Host:
 
     def secret_ids(self):
         """The accessors of the backups' role."""
-        return self.cluster.ask("LIST", f"{self.role}/secret-id")["data"]["keys"]
+        return self.cluster.call_api("LIST", f"{self.role}/secret-id")["data"]["keys"]
 
     def policies(self):
         """This folder's policies on the server."""
-        names = self.cluster.ask("LIST", "sys/policies/acl")["data"]["keys"]
+        names = self.cluster.call_api("LIST", "sys/policies/acl")["data"]["keys"]
         return [name for name in names if name.startswith(self.prefix)]

@@ -123,10 +123,10 @@ def test_a_copy_of_the_safe_is_locked_out(site, shell):
     lock_out, revoke = section(KEEP_IT_WORKING, "A copy of the safe in other hands")
     lock_out = lock_out.replace("/etc/bao-backup", str(site.folder))
     for role in ("bao-backup", "bao-restore"):
-        site.cluster.ask("PUT", f"auth/approle/role/{role}", {"token_policies": role})
+        site.cluster.call_api("PUT", f"auth/approle/role/{role}", {"token_policies": role})
     paste(shell, revoke, failed="1:false")
     paste(shell, lock_out)
-    assert site.cluster.ask("GET", "auth/approle/role/bao-restore"), "a neighbour's role stays"
+    assert site.cluster.call_api("GET", "auth/approle/role/bao-restore"), "a neighbour's role stays"
     paste(shell, with_values(lock_out, {"PREFIX": site.prefix}))
     assert site.cluster.leader().request("GET", "sys/storage/raft/snapshot", token=tokens[0]).status == 403
     paste(shell, revoke)

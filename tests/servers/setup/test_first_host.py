@@ -84,7 +84,7 @@ def test_an_administrator_who_may_not_list_the_nodes_keeps_the_given_address(hos
     """The plan says so. A login without an administrator's rights is refused."""
     paths = ("sys/auth", "sys/auth/approle", "sys/policies/acl/*", "auth/approle/*")
     rules = (f'path "{path}" {{ capabilities = ["create", "read", "update", "sudo"] }}' for path in paths)
-    created = host.cluster.ask("POST", "auth/token/create", {"policies": [host.prefix]})
+    created = host.cluster.call_api("POST", "auth/token/create", {"policies": [host.prefix]})
     host.variables["BAO_TOKEN"] = created["auth"]["client_token"]
     host.init(code=2)
     host.cluster.policy(host.prefix, "\n".join(rules))
@@ -113,17 +113,17 @@ def test_a_policy_that_differs_stops_it_before_any_change(host, tmp_path):
     assert "--role-prefix" in host.init(code=1).stderr
     assert (list(tmp_path.iterdir()), host.policies()) == ([], [f"{host.prefix}-restore"])
     host.init("--role-prefix", f"{host.prefix}-2")
-    assert host.cluster.ask("GET", f"sys/policies/acl/{host.prefix}-restore")["data"]["policy"] == rules
+    assert host.cluster.call_api("GET", f"sys/policies/acl/{host.prefix}-restore")["data"]["policy"] == rules
 
 
 @pytest.mark.parametrize("setting", [{"secret_id_ttl": 3600}, {"token_policies": ["admin"]}])
 def test_a_role_that_differs_is_neither_used_nor_changed(host, setting):
     """One would stop the backups in an hour, and the other grants too much."""
     host.init()
-    host.cluster.ask("POST", host.role, setting)
+    host.cluster.call_api("POST", host.role, setting)
     shutil.rmtree(host.folder)
     assert next(iter(setting)) in host.init(code=1).stderr
-    assert setting.items() <= host.cluster.ask("GET", host.role)["data"].items()
+    assert setting.items() <= host.cluster.call_api("GET", host.role)["data"].items()
 
 
 @pytest.mark.parametrize("safe", ["target/safe", "link/safe", "host/secrets/safe", "host", "."])

@@ -3,7 +3,7 @@
 import shlex
 
 import pytest
-from tests.core.policies.cases import asked, cluster
+from tests.core.policies.cases import cluster, policy_request
 from tests.fakes.cloud_tools import SHELLS
 from tests.servers.setup.neighbours import NEIGHBOUR, SERVICE, needs_root
 
@@ -20,7 +20,7 @@ WRITE = f"mkdir -p {OWN} && touch {OWN}/backup"
 def script(machine):
     """The folder's script."""
     target = {"provider": "file", "path": str(machine.folder / "target"), "pathPrefix": PREFIX}
-    return to_script((store_bundle(asked(cluster(target))),))
+    return to_script((store_bundle(policy_request(cluster(target))),))
 
 
 def grant(machine):

@@ -7,7 +7,7 @@ import sys
 import pytest
 import yaml
 from tests.harness import forks
-from tests.harness.age import person
+from tests.harness.age import key_pair
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.seals import static_seal
 from tests.harness.openbao.server_program import OPENBAO, VAULT
@@ -136,13 +136,13 @@ def test_only_what_the_login_lacks_is_created(site):
     file = site.safe / "secrets/restore-login/secret_id"
     for purged, is_renewed in ((policy, False), (role, True)):
         secret_id = file.read_text()
-        site.cluster.ask("DELETE", purged)
+        site.cluster.call_api("DELETE", purged)
         assert "bao-backup backup" in update(site).stderr
         assert (file.read_text() != secret_id) == is_renewed
         try_the_safe(site)
     file.unlink()
     update(site)
-    assert len(site.cluster.ask("LIST", f"{role}/secret-id")["data"]["keys"]) == 2
+    assert len(site.cluster.call_api("LIST", f"{role}/secret-id")["data"]["keys"]) == 2
     site.cluster.policy(f"{site.prefix}-restore", 'path "secret/*" { capabilities = ["read"] }')
     before = contents(site.safe)
     assert ("--role-prefix" in update(site, code=1).stderr, contents(site.safe)) == (True, before)
@@ -159,7 +159,7 @@ def test_a_failed_login_of_the_safe_points_to_a_token(site):
 
 def test_a_new_identity_must_be_first_and_a_recipient(site, tmp_path):
     """Safety backups are then encrypted to it. The old key must stay."""
-    new, file = person(tmp_path / "new"), site.safe / "identity.txt"
+    new, file = key_pair(tmp_path / "new"), site.safe / "identity.txt"
     old = file.read_text()
     file.write_text(new.identity.read_text() + old)
     before = contents(site.safe)
@@ -212,7 +212,7 @@ def test_the_safe_gets_the_nodes_and_no_balancer(openbao_cluster, tmp_path, auth
 def test_without_the_list_of_nodes_it_warns_of_a_balancer(site):
     """The document's addresses then go into the safe as they are."""
     site.cluster.policy(site.prefix, 'path "sys/auth" { capabilities = ["read"] }')
-    login = site.cluster.ask("POST", "auth/token/create", {"policies": [site.prefix]})
+    login = site.cluster.call_api("POST", "auth/token/create", {"policies": [site.prefix]})
     site.variables["BAO_TOKEN"] = login["auth"]["client_token"]
     assert "SERVERS" in update(site).stderr
 

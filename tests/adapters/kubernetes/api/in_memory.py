@@ -26,7 +26,7 @@ Json = dict[str, Any]
 T = TypeVar("T")
 Answer = tuple[int, Json]
 #: May answer in the server's place; otherwise the request goes on.
-Befall = Callable[[ApiRequest], Awaitable[Answer | None]]
+FaultHook = Callable[[ApiRequest], Awaitable[Answer | None]]
 
 
 async def _nothing(_: ApiRequest) -> Answer | None:
@@ -44,7 +44,7 @@ class ApiInMemory:
         self._numbers = count(100)
         self._newest = 100
         self.requests: list[ApiRequest] = []
-        self.befall: Befall = _nothing
+        self.inject_fault: FaultHook = _nothing
 
     # --- what the world does -------------------------------------------------------------------
 
@@ -73,7 +73,7 @@ class ApiInMemory:
         """An object. None if it does not exist."""
         return self._objects.get(_place(kind, namespace, name))
 
-    def asked(self, method: str = "") -> list[tuple[str, str]]:
+    def request_summaries(self, method: str = "") -> list[tuple[str, str]]:
         """Method and resource (with subresource) of all requests so far, or of those with this method."""
         return [
             (each.method, "/".join(part for part in (each.resource, each.subresource) if part))
@@ -88,7 +88,7 @@ class ApiInMemory:
         headers = {name.lower(): value for name, value in incoming.headers.items()}
         request = parse(incoming.method, incoming.raw_path, headers, await incoming.read())
         self.requests.append(request)
-        status, body = await self.befall(request) or self._answer(request)
+        status, body = await self.inject_fault(request) or self._answer(request)
         return web.json_response(body, status=status)
 
     def _answer(self, request: ApiRequest) -> Answer:

@@ -156,7 +156,7 @@ def test_objects_are_made_changed_and_replaced() -> None:
         assert (await api.patch(LEASES, "vault", "a", body, subresource="status"))["spec"] == {}
 
     with_api(server, work)
-    assert server.asked() == [
+    assert server.request_summaries() == [
         ("POST", "leases"),
         ("GET", "leases"),
         ("PATCH", "leases"),

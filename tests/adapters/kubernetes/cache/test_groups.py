@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from tests.adapters.kubernetes.api.in_memory import ApiInMemory, with_api
-from tests.adapters.kubernetes.cache.updates import Told
+from tests.adapters.kubernetes.cache.updates import ObservedCache
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS
@@ -42,7 +42,7 @@ def document(group, version=1, *, backup=True, status=RUNNING, name="bao", **met
 @pytest.mark.parametrize("order", [1, -1])
 def test_one_of_two_documents_counts(old, new, counts, order):
     """Whichever is seen first."""
-    told = Told()
+    told = ObservedCache()
     for body in [document(OLD, **old), document(NEW, **new)][::order]:
         told.cache.store_cluster(body)
     assert list(told.cache.clusters) == [counts]
@@ -51,7 +51,7 @@ def test_one_of_two_documents_counts(old, new, counts, order):
 
 def test_the_new_document_takes_over_after_the_run_with_status_and_hold():
     """The old one counts while it holds the lock, and again when the new one is deleted."""
-    told, done = Told(), {"backup": {"observedGeneration": 1, "successfulBackups": 5}}
+    told, done = ObservedCache(), {"backup": {"observedGeneration": 1, "successfulBackups": 5}}
     hold = {"openbao.org/restore-hold": "uid"}
     told.cache.store_cluster(document(OLD, status=LOCKED))
     told.cache.store_cluster(document(NEW, 2))
@@ -67,15 +67,15 @@ def test_the_new_document_takes_over_after_the_run_with_status_and_hold():
 @pytest.mark.parametrize("installed", [False, True])
 def test_a_role_for_the_old_group_alone(installed):
     """Rights are checked before the CRD. Only a group that is installed is reported."""
-    server, told = ApiInMemory(), Told()
+    server, told = ApiInMemory(), ObservedCache()
     server.put(CLUSTER_KINDS[0], document(OLD))
 
-    async def befall(request):
+    async def inject_fault(request):
         if request.place.group == "kubebao.org":
             return 403, failure(403)
         return (404, failure(404)) if request.path == f"/apis/{NEW}" and not installed else None
 
-    server.befall = befall
+    server.inject_fault = inject_fault
     refused = with_api(server, lambda api: told.cache.relist(api, ("vault",)))
     assert (list(told.cache.clusters), bool(refused)) == ([OLD], installed)
     assert {version for version, _ in told.cache.kinds} == {OLD}
@@ -85,7 +85,7 @@ def test_a_role_for_the_old_group_alone(installed):
 
 def test_a_restore_that_repeats_one_of_the_other_group():
     """The older one counts. One that the operator moved is never a new request."""
-    told = Told()
+    told = ObservedCache()
     told.cache.store_restore(document(NEW))
     told.cache.store_restore(document(OLD, creationTimestamp="2026-01-02T00:00:00Z"))
     assert [told.cache.is_duplicate_restore(told.cache.get_restore(uid)) for uid in (NEW, OLD)] == [

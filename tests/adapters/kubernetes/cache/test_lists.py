@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from tests.adapters.kubernetes.api.in_memory import Answer, ApiInMemory, with_api
-from tests.adapters.kubernetes.cache.updates import Told, cluster, job, restore
+from tests.adapters.kubernetes.cache.updates import ObservedCache, cluster, job, restore
 from tests.harness.kubernetes.api_request import ApiRequest
 from tests.harness.kubernetes.api_rules import failure
 
@@ -18,7 +18,7 @@ from bao_backup.core.errors.kubernetes import KubernetesError
 Json = dict[str, Any]
 
 
-def relist(told: Told, server: ApiInMemory, namespaces: tuple[str, ...] = ("",)) -> None:
+def relist(told: ObservedCache, server: ApiInMemory, namespaces: tuple[str, ...] = ("",)) -> None:
     """List everything."""
     with_api(server, lambda api: told.cache.relist(api, namespaces))
 
@@ -35,7 +35,7 @@ def filled() -> ApiInMemory:
 
 def test_everything_is_listed() -> None:
     """Clusters, restores, and Jobs of backups only."""
-    server, told = filled(), Told()
+    server, told = filled(), ObservedCache()
     others = job(1, "of-another-program", "j-9")
     others["metadata"]["labels"][COMPONENT] = "else"
     server.put(JOBS, others)
@@ -49,7 +49,7 @@ def test_everything_is_listed() -> None:
 @pytest.mark.parametrize(("kind", "left"), [(CLUSTERS, [0, 1, 1]), (JOBS, [2, 0, 1]), (RESTORES, [2, 1, 0])])
 def test_the_objects_of_one_watch_can_be_dropped(kind, left):
     """A watch that lists again drops no object of another kind or namespace."""
-    told = Told()
+    told = ObservedCache()
     relist(told, filled())
     assert told.cache.objects_in((kind, "elsewhere")) == {}
     for body in told.cache.objects_in((kind, "vault")).values():
@@ -59,7 +59,7 @@ def test_the_objects_of_one_watch_can_be_dropped(kind, left):
 
 def test_named_namespaces_are_listed_one_by_one() -> None:
     """And no others."""
-    server, told = filled(), Told()
+    server, told = filled(), ObservedCache()
     elsewhere = cluster(1, "u-3")
     elsewhere["metadata"]["namespace"] = "elsewhere"
     server.put(CLUSTERS, elsewhere)
@@ -71,12 +71,12 @@ def test_named_namespaces_are_listed_one_by_one() -> None:
 @pytest.mark.parametrize("code", [403, 404])
 def test_a_namespace_that_refuses_keeps_no_other_from_being_managed(code: int) -> None:
     """One namespace that cannot be listed does not affect the others. If all fail, that is an error."""
-    server, told = filled(), Told()
+    server, told = filled(), ObservedCache()
 
     async def refuse(request: ApiRequest) -> tuple[int, Json] | None:
         return (code, failure(code)) if request.namespace == "gone" else None
 
-    server.befall = refuse
+    server.inject_fault = refuse
     refused = with_api(server, lambda api: told.cache.relist(api, ("gone", "vault")))
     assert list(refused) == ["gone"]
     assert set(told.clusters()) == {"u-1", "u-2"}
@@ -87,7 +87,7 @@ def test_a_namespace_that_refuses_keeps_no_other_from_being_managed(code: int) -
 @pytest.mark.parametrize("resource", ["jobs", "openbaorestores", "openbaoclusters"])
 def test_a_cluster_is_known_with_its_jobs_and_restores_or_not_at_all(resource: str) -> None:
     """Otherwise a run could start beside an invisible one."""
-    server, told = filled(), Told()
+    server, told = filled(), ObservedCache()
     elsewhere = cluster(1, "u-3")
     elsewhere["metadata"]["namespace"] = "elsewhere"
     server.put(CLUSTERS, elsewhere)
@@ -97,15 +97,15 @@ def test_a_cluster_is_known_with_its_jobs_and_restores_or_not_at_all(resource: s
         refused = (request.namespace, request.resource) == ("vault", resource)
         return (403, failure(403)) if refused else None
 
-    server.befall = refuse
-    for manager in (told, Told()):
+    server.inject_fault = refuse
+    for manager in (told, ObservedCache()):
         relist(manager, server, ("elsewhere", "vault"))
         assert set(manager.clusters()) == {"u-3"}
 
 
 def test_what_is_gone_is_dropped() -> None:
     """Objects that were deleted without an event are removed. Unchanged objects are not reported."""
-    server, told = filled(), Told()
+    server, told = filled(), ObservedCache()
     relist(told, server)
     told.changed.clear()
     relist(told, server)
@@ -120,9 +120,9 @@ def test_what_is_gone_is_dropped() -> None:
 
 def test_a_cluster_without_the_kind_of_restores() -> None:
     """Without the CRD there are no restores."""
-    server, told = filled(), Told()
+    server, told = filled(), ObservedCache()
     relist(told, server)
-    server.befall = answering("openbaorestores", (404, failure(404)))
+    server.inject_fault = answering("openbaorestores", (404, failure(404)))
     relist(told, server)
     assert told.restore() == ""
 
@@ -132,9 +132,9 @@ def test_a_cluster_without_the_kind_of_restores() -> None:
 )
 def test_a_list_that_fails_drops_nothing(resource: str, code: int) -> None:
     """A failed list is an error, and the cache stays unchanged."""
-    server, told = filled(), Told()
+    server, told = filled(), ObservedCache()
     relist(told, server)
-    server.befall = answering(resource, (code, failure(code)))
+    server.inject_fault = answering(resource, (code, failure(code)))
     with pytest.raises(KubernetesError):
         relist(told, server)
     assert (set(told.clusters()), told.restore(), told.gone) == ({"u-1", "u-2"}, "back", [])
@@ -143,7 +143,7 @@ def test_a_list_that_fails_drops_nothing(resource: str, code: int) -> None:
 
 def test_events_go_on_while_everything_is_listed() -> None:
     """Events that arrive during the lists are not overwritten by older lists."""
-    server, told = filled(), Told()
+    server, told = filled(), ObservedCache()
     relist(told, server)
 
     def meanwhile() -> None:
@@ -155,10 +155,10 @@ def test_events_go_on_while_everything_is_listed() -> None:
         told.cache.remove_job(job(905))
 
     for resource in ("openbaoclusters", "openbaorestores", "jobs"):
-        told = Told()
-        server.befall = answering("", None)
+        told = ObservedCache()
+        server.inject_fault = answering("", None)
         relist(told, server)
-        server.befall = once(resource, meanwhile)
+        server.inject_fault = once(resource, meanwhile)
         relist(told, server)
         assert set(told.clusters()) == {"u-1", "u-3"}
         assert [each["metadata"]["name"] for each in told.cache.jobs.all()] == ["new"]
@@ -169,26 +169,26 @@ def test_events_go_on_while_everything_is_listed() -> None:
 def answering(resource: str, answer: Answer | None) -> Callable[[ApiRequest], Awaitable[Answer | None]]:
     """This answer to requests for the resource."""
 
-    async def befall(request: ApiRequest) -> Answer | None:
+    async def inject_fault(request: ApiRequest) -> Answer | None:
         return answer if request.resource == resource else None
 
-    return befall
+    return inject_fault
 
 
 def once(resource: str, happens: Callable[[], None]) -> Callable[[ApiRequest], Awaitable[Answer | None]]:
     """Do something just before the resource is listed, so that the list does not contain it."""
 
-    async def befall(request: ApiRequest) -> Answer | None:
+    async def inject_fault(request: ApiRequest) -> Answer | None:
         if request.resource == resource:
             happens()
         return None
 
-    return befall
+    return inject_fault
 
 
 def test_a_list_of_many_pages() -> None:
     """None is lost between two pages."""
-    server, told = ApiInMemory(), Told()
+    server, told = ApiInMemory(), ObservedCache()
     for number in range(1201):
         server.put(CLUSTERS, cluster(1, f"u-{number}", f"bao-{number}"))
 
@@ -198,4 +198,4 @@ def test_a_list_of_many_pages() -> None:
     with_api(server, work)
     assert len(told.clusters()) == 1201
     # Three pages; Jobs, Leases and restores; and both kinds of the other group.
-    assert len(server.asked()) == 3 + 3 + 2
+    assert len(server.request_summaries()) == 3 + 3 + 2

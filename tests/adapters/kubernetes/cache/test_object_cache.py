@@ -8,7 +8,7 @@ import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tests.adapters.kubernetes.cache.updates import LONG, Told, cluster, job, restore
+from tests.adapters.kubernetes.cache.updates import LONG, ObservedCache, cluster, job, restore
 
 from bao_backup.core.errors.base import InternalError
 
@@ -26,7 +26,7 @@ def in_any_order(events: list[Json]) -> st.SearchStrategy[list[Json]]:
 
 def test_an_unknown_cluster_is_a_defect() -> None:
     """Asking for an unknown uid is an internal error."""
-    told = Told()
+    told = ObservedCache()
     with pytest.raises(InternalError):
         told.cache.get_cluster("u-1")
     told.cache.store_cluster(cluster(1))
@@ -39,7 +39,7 @@ def test_an_unknown_cluster_is_a_defect() -> None:
 @given(in_any_order([cluster(version) for version in range(8, 13)]))
 def test_the_newest_cluster_is_known(events: list[Json]) -> None:
     """The newest version stays, whatever the order of events. Only real changes are reported."""
-    told = Told()
+    told = ObservedCache()
     highest, news = 0, 0
     for event in events:
         told.cache.store_cluster(event)
@@ -53,7 +53,7 @@ def test_the_newest_cluster_is_known(events: list[Json]) -> None:
 @given(in_any_order([cluster(8), cluster(9), cluster(10, "u-2"), cluster(11, "u-2")]), st.integers(0, 4))
 def test_a_cluster_that_was_made_anew_is_the_new_one(events: list[Json], deleted_at: int) -> None:
     """Late events of a deleted cluster do not affect the new one with the same name."""
-    told = Told()
+    told = ObservedCache()
     for number, event in enumerate(events):
         if number == deleted_at:
             told.cache.remove_cluster(cluster(9))
@@ -64,7 +64,7 @@ def test_a_cluster_that_was_made_anew_is_the_new_one(events: list[Json], deleted
 
 def test_nobody_is_told_of_our_own_writes() -> None:
     """Nor of the event that repeats them."""
-    told = Told()
+    told = ObservedCache()
     told.cache.store_cluster(cluster(1))
     told.cache.store_cluster(cluster(2), own_write=True)
     told.cache.store_cluster(cluster(2))
@@ -75,7 +75,7 @@ def test_nobody_is_told_of_our_own_writes() -> None:
 
 def test_a_late_answer_does_not_revive_what_is_gone() -> None:
     """The object was deleted before the answer to our patch arrived."""
-    told = Told()
+    told = ObservedCache()
     told.cache.store_cluster(cluster(1))
     told.cache.remove_cluster(cluster(3))
     told.cache.store_cluster(cluster(2), own_write=True)
@@ -93,7 +93,7 @@ def test_a_late_answer_does_not_revive_what_is_gone() -> None:
 )
 def test_the_newest_job_is_known(events: list[Json], deleted_at: int) -> None:
     """The newest Job stays, even if it was deleted and created again."""
-    told = Told()
+    told = ObservedCache()
     told.cache.store_cluster(cluster(1))
     for number, event in enumerate(events):
         if number == deleted_at:
@@ -106,7 +106,7 @@ def test_the_newest_job_is_known(events: list[Json], deleted_at: int) -> None:
 
 def test_jobs_are_news_for_their_cluster() -> None:
     """Ours by the cluster's uid; another manager's, and of an earlier cluster of the name, by the label."""
-    told = Told()
+    told = ObservedCache()
     told.cache.store_cluster(cluster(1))
     told.cache.store_cluster(cluster(2, "u-9", LONG))
     told.changed.clear()
@@ -125,7 +125,7 @@ def test_jobs_are_news_for_their_cluster() -> None:
 
 def test_jobs_are_kept_small() -> None:
     """Of a Job whose end is in the status, little more than the name is kept."""
-    told = Told()
+    told = ObservedCache()
     told.cache.store_job(job(1))
     (under_way,) = told.cache.jobs.all()
     assert "managedFields" not in under_way["metadata"]
@@ -144,7 +144,7 @@ def test_jobs_are_kept_small() -> None:
 
 def test_what_was_asked_for_just_now_counts_whatever_its_version() -> None:
     """After a restore of the API server's own data, versions are lower. Late events are still ignored."""
-    told = Told()
+    told = ObservedCache()
     told.cache.store_cluster(cluster(1000))
     told.cache.store_cluster(cluster(50))
     assert told.cache.get_cluster("u-1").resource_version == "1000"
@@ -162,7 +162,7 @@ def test_what_was_asked_for_just_now_counts_whatever_its_version() -> None:
 )
 def test_a_restore_that_is_over_blocks_nothing(events: list[Json]) -> None:
     """Late events of a finished restore have no effect."""
-    told = Told()
+    told = ObservedCache()
     told.cache.store_cluster(cluster(2))
     for event in events:
         (told.cache.store_restore if "cluster" in event["spec"] else told.cache.store_cluster)(event)
@@ -173,7 +173,7 @@ def test_a_restore_that_is_over_blocks_nothing(events: list[Json]) -> None:
 @pytest.mark.parametrize("end", ["Completed", "Failed", "deleted"])
 def test_an_unfinished_restore_is_news_twice(phase: str | None, end: str) -> None:
     """A restore is reported when it appears, and when it ends."""
-    told = Told()
+    told = ObservedCache()
     told.cache.store_cluster(cluster(1))
     told.changed.clear()
     told.cache.store_restore(restore(2, phase))
@@ -190,7 +190,7 @@ def test_an_unfinished_restore_is_news_twice(phase: str | None, end: str) -> Non
 @pytest.mark.parametrize(("phase", "name"), [(None, ""), ("Validating", ""), ("Running", "back")])
 def test_a_restore_that_is_kept_while_it_is_deleted(phase: str | None, name: str) -> None:
     """A restore that is deleted before it begins blocks nothing. Later it blocks until its end."""
-    told = Told()
+    told = ObservedCache()
     told.cache.store_cluster(cluster(1))
     told.cache.store_restore(restore(2, phase))
     told.changed.clear()
@@ -202,7 +202,7 @@ def test_a_restore_that_is_kept_while_it_is_deleted(phase: str | None, name: str
 
 def test_restores_of_several_and_of_none() -> None:
     """Each blocks its own cluster; a wrong document, or one of a cluster that is not there, none."""
-    told = Told()
+    told = ObservedCache()
     for uid, name in (("u-1", "bao"), ("u-2", "other")):
         told.cache.store_cluster(cluster(1, uid, name))
     told.cache.store_restore(restore(2, name="b", uid="r-1"))
@@ -216,7 +216,7 @@ def test_restores_of_several_and_of_none() -> None:
 
 def test_a_restore_that_was_made_anew_blocks() -> None:
     """A late event of the old restore does not unblock the cluster."""
-    told = Told()
+    told = ObservedCache()
     told.cache.store_cluster(cluster(1))
     told.cache.store_restore(restore(2, "Running", uid="r-1"))
     told.cache.store_restore(restore(5, uid="r-2"))

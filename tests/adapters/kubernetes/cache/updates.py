@@ -19,7 +19,7 @@ Json = dict[str, Any]
 LONG = "a-cluster-with-a-name-that-is-longer-than-any-label-may-be-on-kubernetes"
 
 
-class Told:
+class ObservedCache:
     """The cache, and the clusters whose changes were reported."""
 
     def __init__(self) -> None:

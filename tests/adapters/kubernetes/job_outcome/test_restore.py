@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from msgspec.structs import replace
-from tests.adapters.kubernetes.cache.updates import Told, cluster, restore
+from tests.adapters.kubernetes.cache.updates import ObservedCache, cluster, restore
 from tests.adapters.kubernetes.cache.updates import job as job_of
 from tests.adapters.kubernetes.job_outcome.jobs import (
     MOUNT,
@@ -228,7 +228,7 @@ def restoring_job(version: int, of: str = "r-1", **more: Any) -> Json:
 
 def test_a_restore_is_told_of_its_job_and_of_its_cluster() -> None:
     """Changes of Job and cluster are reported, including our own: the restore may wait for the lock."""
-    told = Told()
+    told = ObservedCache()
     told.cache.store_cluster(cluster(1))
     told.cache.store_restore(restore(2))
     assert told.restores_changed == ["r-1"]
@@ -253,7 +253,7 @@ def test_a_restore_is_told_of_its_job_and_of_its_cluster() -> None:
 
 def test_a_finished_restore_hears_of_its_job_alone() -> None:
     """A finished restore is only reported for its Job, which must be cleaned up."""
-    told = Told()
+    told = ObservedCache()
     told.cache.store_cluster(cluster(1))
     told.cache.store_restore(restore(2, "Completed"))
     told.restores_changed.clear()
@@ -266,7 +266,7 @@ def test_a_finished_restore_hears_of_its_job_alone() -> None:
 
 def test_the_next_in_line_is_told_when_one_is_over() -> None:
     """And its cluster is."""
-    told = Told()
+    told = ObservedCache()
     told.cache.store_cluster(cluster(1))
     told.cache.store_restore(restore(2, name="a", uid="r-1"))
     told.cache.store_restore(restore(3, name="b", uid="r-2"))
@@ -280,7 +280,7 @@ def test_the_next_in_line_is_told_when_one_is_over() -> None:
 
 def test_a_late_answer_does_not_revive_a_restore_that_is_gone() -> None:
     """The object was deleted before the answer to our patch arrived."""
-    told = Told()
+    told = ObservedCache()
     told.cache.store_cluster(cluster(1))
     told.cache.store_restore(restore(2))
     told.cache.remove_restore(restore(3))
@@ -291,7 +291,7 @@ def test_a_late_answer_does_not_revive_a_restore_that_is_gone() -> None:
 
 def test_a_cluster_is_told_of_the_job_of_an_earlier_one_of_its_name() -> None:
     """The new cluster waits until that Job is deleted."""
-    told = Told()
+    told = ObservedCache()
     told.cache.store_job(job_of(1, of="u-1"))
     told.cache.store_cluster(cluster(2, "u-2"))
     told.changed.clear()

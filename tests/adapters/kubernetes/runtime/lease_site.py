@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
-from tests.adapters.kubernetes.api.in_memory import Answer, ApiInMemory, Befall, client_of, served
+from tests.adapters.kubernetes.api.in_memory import Answer, ApiInMemory, FaultHook, client_of, served
 from tests.adapters.kubernetes.runtime.hand_clock import HandClock
 from tests.harness.kubernetes.api_request import ApiRequest
 from tests.harness.kubernetes.api_rules import failure
@@ -67,27 +67,27 @@ async def until(probe: Callable[[], bool]) -> None:
             await asyncio.sleep(STEP)
 
 
-def for_one(identity: str, befall: Befall) -> Befall:
+def for_one(identity: str, inject_fault: FaultHook) -> FaultHook:
     """Apply the fault only to this replica's requests."""
 
     async def chosen(request: ApiRequest) -> Answer | None:
-        return await befall(request) if _is_of(request, identity) else None
+        return await inject_fault(request) if _is_of(request, identity) else None
 
     return chosen
 
 
-def answering(code: int, *, method: str = "", times: int = 1_000_000) -> Befall:
+def answering(code: int, *, method: str = "", times: int = 1_000_000) -> FaultHook:
     """Answer this number of requests of the method with this code."""
     left = times
 
-    async def befall(request: ApiRequest) -> Answer | None:
+    async def inject_fault(request: ApiRequest) -> Answer | None:
         nonlocal left
         if left and method in ("", request.method):
             left -= 1
             return code, failure(code)
         return None
 
-    return befall
+    return inject_fault
 
 
 async def hang(_: ApiRequest) -> Answer | None:

@@ -51,7 +51,7 @@ class Site:
         self.uid: str = stored["metadata"]["uid"]
         self.changed: list[str] = []
         self.gone: list[str] = []
-        self.told: list[RecordEvent] = []
+        self.recorded_events: list[RecordEvent] = []
         self._most_runs = most_runs
         self.options = JobOptions(image="registry.example/bao-backup:1")
         self.runtime: KubernetesRuntime
@@ -83,19 +83,19 @@ class Site:
     def failing(self, method: str, resource: str, code: int) -> None:
         """From now on these requests fail."""
 
-        async def befall(request: ApiRequest) -> Answer | None:
+        async def inject_fault(request: ApiRequest) -> Answer | None:
             fits = (request.method, request.resource) == (method, resource)
             return (code, failure(code)) if fits else None
 
-        self.server.befall = befall
+        self.server.inject_fault = inject_fault
 
     def well(self) -> None:
         """All is well from now on."""
 
-        async def befall(_: ApiRequest) -> Answer | None:
+        async def inject_fault(_: ApiRequest) -> Answer | None:
             return None
 
-        self.server.befall = befall
+        self.server.inject_fault = inject_fault
 
     async def see(self) -> Observed:
         """The observation of the cluster."""
@@ -114,7 +114,7 @@ class Site:
                     api,
                     clock=HandClock(START),
                     options=self.options,
-                    report=lambda _, event: self.told.append(event),
+                    report=lambda _, event: self.recorded_events.append(event),
                     on_change=self.changed.append,
                     on_delete=self.gone.append,
                     max_runs=self._most_runs,

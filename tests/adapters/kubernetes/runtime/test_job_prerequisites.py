@@ -62,7 +62,7 @@ class Site:
                     await call(parts)
 
         asyncio.run(whole())
-        return self.server.asked()[before:]
+        return self.server.request_summaries()[before:]
 
     def account(self) -> Json:
         """The present ServiceAccount."""
@@ -206,7 +206,7 @@ def test_one_that_another_took_over_meanwhile_is_left_alone() -> None:
             site.change_account(labels={MANAGED_BY: "other"})
         return None
 
-    site.server.befall = take_over
+    site.server.inject_fault = take_over
     asked = site.ensure(of(changed()))
     assert asked.count(("PATCH", "serviceaccounts")) == 1
     assert site.account()["metadata"]["labels"] == {MANAGED_BY: "other"}
@@ -238,7 +238,7 @@ def test_a_policy_that_others_change_meanwhile_is_read_again(changes: int, fails
         return None
 
     add_selector()
-    site.server.befall = change
+    site.server.inject_fault = change
     if fails:
         with pytest.raises(KubernetesConflictError):
             site.ensure(of())
@@ -283,10 +283,10 @@ def test_what_could_not_be_made_is_tried_again() -> None:
     site = Site()
 
     async def refused(parts: JobPrerequisites) -> None:
-        site.server.befall = refuse_policies
+        site.server.inject_fault = refuse_policies
         with pytest.raises(KubernetesError):
             await parts.ensure("u-1", NAMESPACE, OBJECTS)
-        site.server.befall = allow
+        site.server.inject_fault = allow
 
     assert site.ensure(refused, of()) == [*MADE, *LOOKED_AT[:2], MADE[1]]
 

@@ -69,7 +69,7 @@ def test_in_a_namespace_that_is_being_deleted_no_further_run_is_tried() -> None:
         return (403, answer) if (request.method, request.resource) == ("POST", "jobs") else None
 
     async def work(site: Site) -> None:
-        site.server.befall = terminating
+        site.server.inject_fault = terminating
         await site.runtime.start(site.uid, THE_RUN)
         seen = await site.see()
         assert seen.terminating
@@ -100,7 +100,7 @@ def test_no_run_starts_by_a_wrong_document() -> None:
         with pytest.raises(DocumentError) as caught:
             await site.runtime.start(site.uid, THE_RUN)
         assert [each.path for each in caught.value.problems] == ["spec.backup.historyLimit"]
-        assert site.server.asked("POST") == []
+        assert site.server.request_summaries("POST") == []
 
     Site(cluster(historyLimit=-1)).run(work)
 
@@ -123,7 +123,7 @@ def test_a_run_s_end_is_worked_out_once() -> None:
         for _ in range(3):
             (run,) = (await site.see()).runs
             assert run.result == said
-        assert site.server.asked("GET").count(("GET", "pods")) == 1
+        assert site.server.request_summaries("GET").count(("GET", "pods")) == 1
         await site.runtime.delete_run(site.uid, DeleteRun(name=RUN))
         assert (await site.see()).runs == ()
         assert site.runtime.counts == {site.uid: RunCounts(succeeded=1, dropped=5)}

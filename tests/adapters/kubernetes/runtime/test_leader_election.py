@@ -105,13 +105,13 @@ def test_several_at_once_are_one_after_the_other() -> None:
     async def work(site: Site) -> None:
         inside: list[str] = []
         turns: list[str] = []
-        chance = random.Random(4)
+        rng = random.Random(4)
 
         async def jitter(_: ApiRequest) -> Answer | None:
-            await asyncio.sleep(chance.random() * STEP)
+            await asyncio.sleep(rng.random() * STEP)
             return None
 
-        site.server.befall = jitter
+        site.server.inject_fault = jitter
 
         async def compete(identity: str) -> None:
             async with site.replica(identity) as lease:
@@ -120,7 +120,7 @@ def test_several_at_once_are_one_after_the_other() -> None:
                     inside.append(identity)
                     assert inside == [identity]
                     turns.append(identity)
-                    await asyncio.sleep(chance.random() * STEP)
+                    await asyncio.sleep(rng.random() * STEP)
                     inside.remove(identity)
                     await lease.release()
 

@@ -40,7 +40,7 @@ def test_who_is_cut_off_stops_before_another_one_begins() -> None:
         async with site.replica("a") as holder, site.replica("b") as waiter:
             await soon(holder.acquire())
             async with asyncio.timeout(60), asyncio.TaskGroup() as tasks:
-                site.server.befall = for_one("a", answering(503))
+                site.server.inject_fault = for_one("a", answering(503))
                 tasks.create_task(at_its_end("lost", holder.renew_until_lost()))
                 tasks.create_task(at_its_end("taken", waiter.acquire()))
                 while "taken" not in times:
@@ -62,7 +62,7 @@ def test_a_call_that_hangs_loses_it_in_time() -> None:
             await soon(lease.acquire())
             keeping = asyncio.ensure_future(lease.renew_until_lost())
             await site.after_tries(2)
-            site.server.befall = hang
+            site.server.inject_fault = hang
             site.clock.advance(RENEW_DEADLINE_SECONDS - 0.3)
             began = time.monotonic()
             await soon(keeping)
@@ -78,8 +78,8 @@ def test_a_short_trouble_does_not_lose_it() -> None:
         async with site.replica("a") as lease:
             await soon(lease.acquire())
             keeping = asyncio.ensure_future(lease.renew_until_lost())
-            for befall in (answering(503, times=3), answering(409, method="PUT", times=3)):
-                site.server.befall = befall
+            for inject_fault in (answering(503, times=3), answering(409, method="PUT", times=3)):
+                site.server.inject_fault = inject_fault
                 site.clock.advance(RENEW_DEADLINE_SECONDS - 1)
                 await site.after_tries(12)
                 assert lease.last_error is None
@@ -149,7 +149,7 @@ def test_it_is_given_back_after_a_late_renewal() -> None:
     async def work(site: Site) -> None:
         async with site.replica("a") as lease:
             await soon(lease.acquire())
-            site.server.befall = answering(409, method="PUT", times=1)
+            site.server.inject_fault = answering(409, method="PUT", times=1)
             await lease.release()
             assert (site.spec()["holderIdentity"], lease.last_error) == ("", None)
 
@@ -164,7 +164,7 @@ def test_what_cannot_be_given_back_expires() -> None:
             await lease.release()
             assert type(lease.last_error) is KubernetesMissingError
             await soon(lease.acquire())
-            site.server.befall = answering(503)
+            site.server.inject_fault = answering(503)
             await lease.release()
             assert type(lease.last_error) is KubernetesError
             assert site.spec()["holderIdentity"] == "a"
@@ -176,13 +176,13 @@ def test_why_it_is_not_got_is_known() -> None:
     """The reason is available as long as it applies."""
 
     async def work(site: Site) -> None:
-        site.server.befall = answering(403)
+        site.server.inject_fault = answering(403)
         async with site.replica("a") as lease:
             acquiring = asyncio.ensure_future(lease.acquire())
             await site.after_tries(3)
             assert (trouble_of(lease), lease.holder) == (KubernetesDeniedError, "")
             site.put(holderIdentity="b", leaseDurationSeconds=15)
-            site.server.befall = answering(503, times=0)
+            site.server.inject_fault = answering(503, times=0)
             await site.after_tries(3)
             assert (trouble_of(lease), lease.holder) == (type(None), "b")
             acquiring.cancel()

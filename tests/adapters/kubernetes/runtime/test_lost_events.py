@@ -46,7 +46,7 @@ def test_what_is_recent_is_written_once():
     }
     site.server.put(RESTORES, restore)
     assert lead(site, MAX_BACKFILL_AGE) == []
-    assert ("GET", "events") not in site.server.asked()
+    assert ("GET", "events") not in site.server.request_summaries()
     for minutes in (1, 2):
         assert lead(site, timedelta(minutes=minutes)) == [
             ("Normal", "DrillCompleted", "it works"),

@@ -44,7 +44,7 @@ def test_a_named_host_gets_backups_and_a_warning():
     assert back_up(site)[1] == ()
     (job,) = site.server.all(JOBS)
     assert '"allowInsecure":true' in json.dumps(job).replace("\\", "")
-    assert "AllowInsecure" in [event.reason for event in site.told]
+    assert "AllowInsecure" in [event.reason for event in site.recorded_events]
 
 
 @pytest.mark.parametrize(

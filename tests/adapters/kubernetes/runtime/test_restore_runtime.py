@@ -60,11 +60,11 @@ def there(stage: OnApiInMemory) -> Json:
 def failing(stage: OnApiInMemory, method: str, resource: str, code: int) -> None:
     """From now on these requests fail."""
 
-    async def befall(request: ApiRequest) -> Answer | None:
+    async def inject_fault(request: ApiRequest) -> Answer | None:
         fits = (request.method, request.resource) == (method, resource)
         return (code, failure(code, "", "as the test wants it")) if fits else None
 
-    stage.server.befall = befall
+    stage.server.inject_fault = inject_fault
 
 
 # --- save --------------------------------------------------------------------------------------
@@ -114,7 +114,7 @@ def test_a_status_that_the_schema_has_no_room_for_settles(stage: OnApiInMemory) 
         kept = {name: value for name, value in request.json()["status"].items() if name != "reason"}
         return 200, stage.server.put(RESTORES, there(stage) | {"status": kept})
 
-    stage.server.befall = prune
+    stage.server.inject_fault = prune
     assert stage.do(stage.runtime.save(stage.uid, look(stage)[1], WAITS))
     observed, versions = look(stage)
     assert observed.status == WAITS
@@ -246,7 +246,7 @@ def test_a_run_that_is_refused_has_ended(stage: OnApiInMemory, resource: str, co
 
 def test_a_document_that_cannot_run_on_kubernetes_has_ended(stage: OnApiInMemory) -> None:
     """It names each field."""
-    uid = stage.ask("nobody", jwtAuthRole="")
+    uid = stage.request_restore("nobody", jwtAuthRole="")
     stage.do(stage.runtime.start(uid, StartRestore(name="restore-nobody")))
     run = stage.do(stage.runtime.observe(uid))[0].run
     assert run is not None
@@ -287,7 +287,7 @@ def test_a_cluster_that_is_wrong_where_the_restore_needs_it(stage: OnApiInMemory
     observed, _ = look(stage)
     assert observed.cluster_document is None
     assert "spec.backup.target.bucket" in {problem.path for problem in observed.cluster_problems}
-    uid = stage.ask("alone", safetyBackup=False, jobTemplate={})
+    uid = stage.request_restore("alone", safetyBackup=False, jobTemplate={})
     assert stage.do(stage.runtime.observe(uid))[0].cluster_document is not None
 
 
@@ -298,7 +298,7 @@ def test_a_start_that_fails_is_tried_again(stage: OnApiInMemory) -> None:
         with pytest.raises(KubernetesError):
             stage.do(stage.runtime.start(stage.uid, START))
     assert look(stage)[0].run is None
-    (event,) = stage.told(stage.uid)
+    (event,) = stage.recorded_events(stage.uid)
     assert (event.reason, event.warning) == ("RestoreStartFailed", True)
     assert "as the test wants it" in event.message
 
@@ -330,7 +330,7 @@ def test_another_job_took_its_place_before_it_was_discarded(stage: OnApiInMemory
     stage.do(stage.runtime.start(stage.uid, START))
     stage.end(well=True)
     stage.remove_document(stage.uid)
-    uid = stage.ask()
+    uid = stage.request_restore()
     job = stage.server.find(JOBS, stage.namespace, RUN)
     assert job is not None
     other = {**job["metadata"], "uid": "another"}
@@ -406,21 +406,23 @@ def test_a_release_that_fails_is_tried_again(stage: OnApiInMemory, code: int) ->
     run = look(stage)[0].run
     assert run is not None
     assert run.held
-    assert [event.reason for event in stage.told(stage.uid)] == ["RestoreStartFailed"] * (code != 409)
+    assert [event.reason for event in stage.recorded_events(stage.uid)] == ["RestoreStartFailed"] * (
+        code != 409
+    )
 
 
 def test_a_start_and_a_release_that_fail_are_told_each(stage: OnApiInMemory) -> None:
     """The two failures may have different reasons."""
-    works = stage.server.befall
+    works = stage.server.inject_fault
     failing(stage, "POST", "jobs", 503)
     with pytest.raises(KubernetesError):
         stage.do(stage.runtime.start(stage.uid, START))
-    stage.server.befall = works
+    stage.server.inject_fault = works
     release = made(stage)
     failing(stage, "PATCH", "jobs", 403)
     with pytest.raises(KubernetesError):
         stage.do(stage.runtime.release(stage.uid, release))
-    assert [event.reason for event in stage.told(stage.uid)] == ["RestoreStartFailed"] * 2
+    assert [event.reason for event in stage.recorded_events(stage.uid)] == ["RestoreStartFailed"] * 2
 
 
 def test_a_held_job_that_another_released_is_not_removed(stage: OnApiInMemory) -> None:
@@ -497,7 +499,7 @@ def test_the_job_is_the_clusters_and_of_the_restore(stage: OnApiInMemory) -> Non
     (owner,) = job["metadata"]["ownerReferences"]
     assert (owner["kind"], owner["uid"]) == ("OpenBaoCluster", stage.cluster_uid)
     assert job["metadata"]["annotations"]["openbao.org/restore-uid"] == stage.uid
-    made = stage.server.asked("POST")
+    made = stage.server.request_summaries("POST")
     assert [resource for _, resource in made] == ["serviceaccounts", "networkpolicies", "jobs"]
 
 

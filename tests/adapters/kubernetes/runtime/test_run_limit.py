@@ -52,7 +52,7 @@ def test_a_listing_during_a_write(before, after, room):
                 arrived.set()
                 await listed.wait()
 
-        site.server.befall = hold
+        site.server.inject_fault = hold
         saving = asyncio.create_task(save(site, after))
         await arrived.wait()
         await site.runtime.initial_sync([NAMESPACE])
@@ -74,7 +74,7 @@ def test_a_write_whose_answer_was_lost():
 
         assert await save(site, WAITS)
         other = await queue_another(site)
-        site.server.befall = lose
+        site.server.inject_fault = lose
         with pytest.raises(KubernetesError):
             await save(site, UNDER_WAY)
         await site.see()
@@ -94,7 +94,7 @@ def test_a_cluster_that_cannot_be_written_gives_its_place_back():
             return 504, failure(504)
 
         other = await queue_another(site)
-        site.server.befall = fail
+        site.server.inject_fault = fail
         site.runtime._limit.remove(other)
         for _ in range(2):
             with pytest.raises(KubernetesError):

@@ -146,8 +146,8 @@ def test_an_event_that_cannot_be_written_is_told_at_least() -> None:
         site.failing("POST", "events", 403)
         event = RecordEvent(reason="BackupStarted", message="it began")
         await site.runtime.record_event(site.uid, event)
-        assert site.told[0] == event
-        assert (site.told[1].reason, site.told[1].warning) == ("EventNotWritten", True)
+        assert site.recorded_events[0] == event
+        assert (site.recorded_events[1].reason, site.recorded_events[1].warning) == ("EventNotWritten", True)
         site.well()
         await site.runtime.record_event(
             site.uid, RecordEvent(reason="BackupFailed", message="x" * 5000, warning=True)

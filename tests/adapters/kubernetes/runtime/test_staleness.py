@@ -10,7 +10,7 @@ from tests.adapters.kubernetes.job_outcome.jobs import active_job, complete_job
 from tests.adapters.kubernetes.runtime.hand_clock import HandClock
 from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, Site, cluster
 from tests.harness.kubernetes.api_rules import failure
-from tests.managers.test_leader import PATIENCE, until
+from tests.managers.test_leader import TIMEOUT, until
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, JOBS
 from bao_backup.adapters.kubernetes.api.objects import TRIGGER_ANNOTATION
@@ -67,7 +67,7 @@ class Scene(Site):
         async def whole():
             async with (
                 served(self._handle) as url,
-                client_of(url, seconds=PATIENCE) as api,
+                client_of(url, seconds=TIMEOUT) as api,
                 asyncio.TaskGroup() as tasks,
             ):
                 self.watches = Watches(api, self.cache, lambda: None, self.reported.append)
@@ -86,7 +86,7 @@ class Scene(Site):
 def scene(monkeypatch):
     """An event that is not there at once is missed."""
     monkeypatch.setattr(staleness, "EVENT_GRACE_SECONDS", 0)
-    monkeypatch.setattr(staleness, "FIRST_EVENT_TIMEOUT_SECONDS", PATIENCE)
+    monkeypatch.setattr(staleness, "FIRST_EVENT_TIMEOUT_SECONDS", TIMEOUT)
     return Scene()
 
 
@@ -155,7 +155,7 @@ def test_a_watch_that_is_held_back_is_a_finding_without_any_change(scene, monkey
         assert await scene.check() == ["critical"]
         scene.well()
         scene.streams = True
-        monkeypatch.setattr(staleness, "FIRST_EVENT_TIMEOUT_SECONDS", PATIENCE)
+        monkeypatch.setattr(staleness, "FIRST_EVENT_TIMEOUT_SECONDS", TIMEOUT)
         assert await scene.check() == []
 
     scene.run(work)

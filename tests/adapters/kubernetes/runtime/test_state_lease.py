@@ -29,7 +29,7 @@ LATER = replace(UNDER_WAY, last_attempt_time=START, successful_backups=2)
 def foreign(site, *, document=0, leases=0):
     """Prune `status.backup`, and answer updates of the document, and all about Leases, with these codes."""
 
-    async def befall(request):
+    async def inject_fault(request):
         if request.resource == "leases" and leases:
             return leases, failure(leases)
         if (request.method, request.resource) != ("PATCH", "openbaoclusters"):
@@ -41,7 +41,7 @@ def foreign(site, *, document=0, leases=0):
             body["status"]["backup"] = {k: v for k, v in body["status"]["backup"].items() if k in KEPT}
         return site.server._answer(changed_request(request, body=json.dumps(body).encode()))
 
-    site.server.befall = befall
+    site.server.inject_fault = inject_fault
     return site
 
 
@@ -136,7 +136,9 @@ def test_without_any_memory_no_lock_is_kept_and_an_event_tells():
     with pytest.raises(KubernetesDeniedError):
         save(site, UNDER_WAY, OUR_LOCK)
     assert "operationLock" not in site.there()["status"]
-    assert [(each.reason, "leases" in each.message) for each in site.told] == [("KubernetesDenied", True)]
+    assert [(each.reason, "leases" in each.message) for each in site.recorded_events] == [
+        ("KubernetesDenied", True)
+    ]
 
 
 def test_a_command_that_may_not_read_the_lease_shows_no_old_status():
@@ -166,8 +168,10 @@ def test_a_request_that_stays_counts_once(code, attempts):
 
     site.run(work)
     assert len(site.server.all(JOBS)) == 1
-    assert [each.reason for each in site.told].count("TriggerNotCleared") == 1
-    assert site.server.asked("PATCH").count(("PATCH", "openbaoclusters")) == 1 + attempts, "and one memory"
+    assert [each.reason for each in site.recorded_events].count("TriggerNotCleared") == 1
+    assert site.server.request_summaries("PATCH").count(("PATCH", "openbaoclusters")) == 1 + attempts, (
+        "and one memory"
+    )
 
 
 @pytest.mark.parametrize("code", [422, 0])
@@ -194,7 +198,9 @@ def test_each_new_value_of_either_group_asks_once(code):
         {},
     ):
         annotate(site, site.there()["metadata"].get("annotations", {}) | change)
-        site.told.clear()
+        site.recorded_events.clear()
         site.run(work)
-        asked = [each.message for each in site.told if each.reason == "BackupManualTriggerAccepted"]
+        asked = [
+            each.message for each in site.recorded_events if each.reason == "BackupManualTriggerAccepted"
+        ]
         assert asked == [f"requested by {value!r}" for value in change.values()]

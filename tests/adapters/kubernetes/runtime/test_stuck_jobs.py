@@ -81,7 +81,7 @@ class Site:
         """Check the runs once, and return the requests."""
         before = len(self.server.requests)
         await self.watch.check_runs()
-        return self.server.asked()[before:]
+        return self.server.request_summaries()[before:]
 
     def run(self, step: Step) -> None:
         """Do it with the manager."""
@@ -243,7 +243,7 @@ def test_a_run_that_changed_while_it_was_looked_at_is_not_ended(uid: str) -> Non
 
     async def change(request: ApiRequest) -> Answer | None:
         if request.method == "PATCH":
-            site.server.befall = allow
+            site.server.inject_fault = allow
             site.show(started | {"metadata": started["metadata"] | {"uid": uid}})
         return None
 
@@ -252,7 +252,7 @@ def test_a_run_that_changed_while_it_was_looked_at_is_not_ended(uid: str) -> Non
 
     async def step(site: Site) -> None:
         site.clock.advance(200)
-        site.server.befall = change
+        site.server.inject_fault = change
         assert await site.check_runs() == AT_PODS + ENDED + READ
         found = site.server.find(JOBS, "vault", NAME)
         assert found is not None
@@ -291,7 +291,7 @@ def test_a_failure_of_one_does_not_keep_the_others_waiting() -> None:
         second = active_job()
         second["metadata"] |= {"uid": "j-2"}
         site.runtime.cache.store_job(site.show(second, "second"))
-        site.server.befall = fail
+        site.server.inject_fault = fail
         site.clock.advance(timedelta(minutes=3).total_seconds())
         with pytest.raises(KubernetesError):
             await site.check_runs()

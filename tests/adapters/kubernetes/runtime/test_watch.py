@@ -9,7 +9,7 @@ from aiohttp import web
 from tests.adapters.kubernetes.api.in_memory import ApiInMemory, served
 from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, cluster
 from tests.harness.kubernetes.api_rules import failure
-from tests.managers.test_leader import PATIENCE, until
+from tests.managers.test_leader import TIMEOUT, until
 
 from bao_backup.adapters.kubernetes.api import client
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, RESTORES, KubernetesApi, resource_path
@@ -72,7 +72,7 @@ class Scene:
             (self.folder / "config").write_text(json.dumps(config))
             connection = open_client(await connect(str(self.folder / "config")))
             async with connection, asyncio.TaskGroup() as tasks:
-                api = KubernetesApi(connection, timeout=PATIENCE)
+                api = KubernetesApi(connection, timeout=TIMEOUT)
                 watches = watch.Watches(api, self.cache, lambda: self.lost.append(1), self.reported.append)
 
                 async def list_again(wanted=namespaces):
@@ -104,7 +104,7 @@ class Scene:
 
     def lists(self):
         """How often clusters were listed after the start."""
-        return self.objects.asked().count(("GET", CLUSTERS[1])) - 1
+        return self.objects.request_summaries().count(("GET", CLUSTERS[1])) - 1
 
     def version(self):
         """That of the cached cluster."""
@@ -185,7 +185,7 @@ def test_a_lost_watch_lists_by_itself(scene, answer):
 )
 def test_failures_that_pass(scene, monkeypatch, answers, reasons, lists, lists_of_all):
     """One that lasts is reported once, and a few lists stand in for the watch."""
-    monkeypatch.setattr(client, "MIN_WATCH_SECONDS", PATIENCE)
+    monkeypatch.setattr(client, "MIN_WATCH_SECONDS", TIMEOUT)
     scene.run(*answers, [scene.event("MODIFIED", "200")], wait=lambda: scene.version() == "200")
     assert [each.reason for each in scene.reported] == reasons
     assert (scene.lists(), len(scene.lost)) == (lists, lists_of_all)
@@ -194,15 +194,18 @@ def test_failures_that_pass(scene, monkeypatch, answers, reasons, lists, lists_o
 def test_a_crd_that_is_installed_during_the_list(scene):
     """The namespaces before it are watched, too."""
 
-    async def befall(request):
-        first = request.resource == RESTORES[1] and scene.objects.asked().count(("GET", RESTORES[1])) == 1
+    async def inject_fault(request):
+        first = (
+            request.resource == RESTORES[1]
+            and scene.objects.request_summaries().count(("GET", RESTORES[1])) == 1
+        )
         return (404, failure(404)) if first else None
 
     async def whole():
         async with scene.watching(("first", NAMESPACE)):
             await until(lambda: resource_path(RESTORES, "first") in scene.open)
 
-    scene.objects.befall = befall
+    scene.objects.inject_fault = inject_fault
     asyncio.run(whole())
     assert scene.cache.has_restore_crd
 
@@ -212,7 +215,7 @@ def test_a_permission_that_is_granted_later(scene, resource):
     """It is noticed without a list of everything."""
     denials = [403] * 4
 
-    async def befall(request):
+    async def inject_fault(request):
         denied = denials and (request.namespace, request.resource) == ("late", resource)
         return (denials.pop(), failure(403)) if denied else None
 
@@ -220,7 +223,7 @@ def test_a_permission_that_is_granted_later(scene, resource):
         async with scene.watching((NAMESPACE, "late")):
             await until(lambda: scene.lost)
 
-    scene.objects.befall = befall
+    scene.objects.inject_fault = inject_fault
     asyncio.run(whole())
     assert (denials, len(scene.lost)) == ([], 1)
 

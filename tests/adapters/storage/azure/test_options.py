@@ -57,10 +57,10 @@ def test_said_of_each_blob(azurite: Azurite, container: str, key: str) -> None:
     store.put(NAME, blocks(6))
     store.create(RECEIPT, b"{}")
     assert read(store, NAME) == b"".join(blocks(6))
-    said = azurite.root.ask("HEAD", f"/{container}/{key}").headers
+    said = azurite.root.call_api("HEAD", f"/{container}/{key}").headers
     assert said["x-ms-access-tier"] == "Cool"
     assert (said["x-ms-meta-team"], said["x-ms-meta-ticket_1"]) == ("platform, two", "a=b;c")
-    tags = ET.fromstring(azurite.root.ask("GET", f"/{container}/{key}", {"comp": "tags"}).body)
+    tags = ET.fromstring(azurite.root.call_api("GET", f"/{container}/{key}", {"comp": "tags"}).body)
     found = [(tag.findtext("Key"), tag.findtext("Value")) for tag in tags.iter("Tag")]
     assert found == [("team", "vault + co/1")]
 
@@ -130,7 +130,7 @@ def test_archived_blobs(azurite, container):
     for key in (NAME, RECEIPT, "readable"):
         store.create(key, b"x")
     for key in (NAME, RECEIPT):
-        azurite.root.ask(
+        azurite.root.call_api(
             "PUT", f"/{container}/{key}", {"comp": "tier"}, headers={"x-ms-access-tier": "Archive"}
         )
     assert {each.key: each.archived for each in store.list_tiers("")} == {
@@ -151,7 +151,7 @@ def test_a_pin_changes_the_tag(azurite, container):
     store.create(NAME, b"x")
     for until, value in ((FOREVER, "pinned"), (None, EXPIRY_TAG_EXPIRES)):
         assert store.exempt(NAME, until)
-        tags = ET.fromstring(azurite.root.ask("GET", f"/{container}/{NAME}", {"comp": "tags"}).body)
+        tags = ET.fromstring(azurite.root.call_api("GET", f"/{container}/{NAME}", {"comp": "tags"}).body)
         assert {tag[0].text: tag[1].text for tag in tags.iter("Tag")} == {"team": "a", EXPIRY_TAG: value}
     azurite.root.put(container, "untagged", b"x")
     assert not store.exempt("untagged", FOREVER)

@@ -165,7 +165,7 @@ def test_workload_identity(
         for name, value in variables.items():
             monkeypatch.setenv(name, value)
         does_all(opened(secure.url, authorities))
-        assert len(entra.asked) == 1
+        assert len(entra.requests) == 1
 
 
 def test_managed_identity(
@@ -175,7 +175,7 @@ def test_managed_identity(
     with Machine() as machine:
         monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
         does_all(opened(secure.url, authorities))
-        assert len(machine.asked) == 1
+        assert len(machine.requests) == 1
 
 
 def test_one_of_several_managed_identities(
@@ -186,13 +186,13 @@ def test_one_of_several_managed_identities(
     with Machine(client=CLIENT) as machine:
         monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
         does_all(opened(secure.url, which))
-        assert len(machine.asked) == 1
+        assert len(machine.requests) == 1
     monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", "http://127.0.0.1:9")
     with Machine("header-of-the-container", client=CLIENT) as service:
         monkeypatch.setenv("IDENTITY_ENDPOINT", f"{service.url}/msi/token")
         monkeypatch.setenv("IDENTITY_HEADER", "header-of-the-container")
         does_all(opened(secure.url, which))
-        assert len(service.asked) == 1
+        assert len(service.requests) == 1
 
 
 def test_no_identity(secure: Azurite, authorities: dict[str, str], monkeypatch: pytest.MonkeyPatch) -> None:
@@ -218,7 +218,7 @@ def test_renewed_token(secure: Azurite, authorities: dict[str, str], monkeypatch
     with time_machine.travel(time.time() - 215) as clock, Machine(lives=(280, 3600)) as machine:
         monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
         opened(secure.url, authorities).put(NAME, source())
-        assert len(machine.asked) == 2
+        assert len(machine.requests) == 2
     assert secure.root.get(CONTAINER, NAME) == b"".join([*blocks(11), *blocks(12, seed=8)])
 
 

@@ -119,7 +119,7 @@ def test_client_secret(entra: Entra, asking: RequestContext) -> None:
     granted = fetch_token(ClientSecret(entra.url, TENANT, CLIENT, SECRET), asking)
     assert granted.access == Bearer(GIVEN)
     assert in_an_hour(granted)
-    _, asked = entra.asked
+    _, asked = entra.requests
     assert (asked.method, asked.target) == ("POST", Entra.PATH)
     assert asked.headers["content-type"] == "application/x-www-form-urlencoded"
     assert parse_qs(asked.text) == {
@@ -135,7 +135,7 @@ def test_federated_token(entra: Entra, asking: RequestContext, token_file: Path)
     """The pod's token is sent, and read again each time."""
     identity = FederatedToken(entra.url, TENANT, CLIENT, str(token_file))
     assert fetch_token(identity, asking).access == Bearer(GIVEN)
-    assert parse_qs(entra.asked[0].text) == {
+    assert parse_qs(entra.requests[0].text) == {
         "grant_type": ["client_credentials"],
         "client_id": [CLIENT],
         "client_assertion_type": [ASSERTION],
@@ -154,7 +154,7 @@ def test_managed_identity(asking: RequestContext, machine_of) -> None:
         granted = fetch_token(machine_of(machine, CLIENT), asking)
         assert granted.access == Bearer(GIVEN)
         assert in_an_hour(granted)
-        (asked,) = machine.asked
+        (asked,) = machine.requests
         assert asked.headers["metadata"] == "true"
         query = {"api-version": ["2018-02-01"], "resource": [RESOURCE], "client_id": [CLIENT]}
         assert parse_qs(urlsplit(asked.target).query) == query
@@ -165,7 +165,7 @@ def test_identity_of_app_service(asking: RequestContext, machine_of) -> None:
     """It wants to see the header that it gave, which no error shows."""
     with Machine("hush-header", lambda _seconds: GIVEN) as service:
         assert fetch_token(machine_of(service, header="hush-header"), asking).access == Bearer(GIVEN)
-        assert service.asked[0].headers["x-identity-header"] == "hush-header"
+        assert service.requests[0].headers["x-identity-header"] == "hush-header"
         failure(machine_of(service, header="hush-wrong"), asking, StorageLoginError)
 
 
@@ -216,7 +216,7 @@ def test_not_there(asking: RequestContext, tmp_path: Path) -> None:
     stranger = Authority(tmp_path / "stranger")
     with Entra(stranger.server_context("entra")) as service:
         failure(ClientSecret(service.url, TENANT, CLIENT, SECRET), asking, StorageUntrustedError)
-        assert service.asked == []
+        assert service.requests == []
 
 
 @pytest.mark.parametrize("form", ["pem", "pkcs12"])

@@ -65,7 +65,7 @@ def test_variables_of_the_library(
     monkeypatch.setenv(name, value)
     with pytest.raises(ObjectNotFoundError):
         opened(empty.url).head("key")
-    (asked,) = empty.asked
+    (asked,) = empty.requests
     assert asked.target == "/acme/bucket/key"
     assert asked.headers["authorization"].startswith("SharedKey acme:")
 

@@ -57,7 +57,7 @@ def test_a_profile_of_aws_that_assumes_a_role(tmp_path: Path) -> None:
         assert "PRIVATE" not in answer.out + answer.err
         assert "write" in {line.split()[0] for line in answer.out.splitlines() if "Passed" in line}
         nobody = run(PROGRAM, "list", "--target", target, **login | {USER_LOGIN_VARIABLE: "false"})
-        assert "no credentials were found" in nobody.complaint
+        assert "no credentials were found" in nobody.error_line
 
 
 @pytest.mark.parametrize("options", ["", "&region=eu-central-1"])
@@ -65,7 +65,7 @@ def test_a_profile_that_cannot_be_used(tmp_path: Path, options: str) -> None:
     """The error names the cause, whether the profile is first needed for the region or for the keys."""
     target = f"s3://backups?endpoint=http://127.0.0.1:1{options}"
     answer = run(PROGRAM, "list", "--target", target, HOME=str(tmp_path), AWS_PROFILE="typo")
-    assert "correct AWS_PROFILE" in answer.complaint
+    assert "correct AWS_PROFILE" in answer.error_line
 
 
 def test_a_login_of_gcloud(tmp_path: Path) -> None:

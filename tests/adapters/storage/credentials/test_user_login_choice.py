@@ -56,9 +56,9 @@ def test_a_role_without_a_login_is_refused() -> None:
 def test_files_count_only_for_a_person(tmp_path: Path) -> None:
     """Files in ~/.aws replace the machine's role only for a person, and only if they have a login."""
     (tmp_path / ".aws").mkdir()
-    person = {USER_LOGIN_VARIABLE: "true", "HOME": str(tmp_path)}
+    user = {USER_LOGIN_VARIABLE: "true", "HOME": str(tmp_path)}
     (tmp_path / ".aws" / "config").write_text("[default]\nregion = a\n[profile other]\nsso_session = a\n")
-    assert isinstance(choose(person), InstanceIdentity)
+    assert isinstance(choose(user), InstanceIdentity)
     (tmp_path / ".aws" / "credentials").write_text("[default]\naws_access_key_id = a\n")
-    assert isinstance(choose(person), Profile)
+    assert isinstance(choose(user), Profile)
     assert isinstance(choose({"HOME": str(tmp_path)}), InstanceIdentity)

@@ -55,7 +55,7 @@ class Answering(HttpServer):
         super().__init__(self._say, context=context)
 
     @property
-    def asked(self) -> list[str]:
+    def request_lines(self) -> list[str]:
         """The method and target of each request."""
         return [f"{request.method} {request.target}" for request in self.requests]
 

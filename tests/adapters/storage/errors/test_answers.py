@@ -23,7 +23,7 @@ from tests.adapters.storage.errors.answering import (
 )
 from tests.adapters.storage.errors.documented import STORES, Documented
 from tests.contracts.storage.operations import KEY
-from tests.core.policies.cases import asked, cluster, script
+from tests.core.policies.cases import cluster, policy_request, script
 from tests.harness.certificates import Authority
 from tests.harness.http_server import HttpResponse
 
@@ -646,7 +646,7 @@ def test_hints_name_what_a_policy_grants(provider: Provider) -> None:
     lock = {"objectLock": {"mode": "GOVERNANCE", "days": 3}}
     tags = {} if provider is Provider.GCS else {"tags": {"team": "blue"}}
     target = {"provider": provider.value, "bucket": "b", **lock, **account, **tags}
-    granted = PERMISSION.findall(script(asked(cluster(target, retention={"maxAge": "72h"}))))
+    granted = PERMISSION.findall(script(policy_request(cluster(target, retention={"maxAge": "72h"}))))
     hints = TABLES[provider.facts.scheme].permissions.values()
     named = {each for hint in hints for each in PERMISSION.findall(hint)}
     assert named
@@ -725,7 +725,10 @@ def test_in_an_upload(server: Answering, stage: str, reply: HttpResponse, reason
     assert error is not None
     check_form(error, "s3", "put in parts")
     assert error.reason == reason
-    assert any(asked.startswith("DELETE ") and "uploadId=upload-1" in asked for asked in server.asked)
+    assert any(
+        policy_request.startswith("DELETE ") and "uploadId=upload-1" in policy_request
+        for policy_request in server.request_lines
+    )
 
 
 # --- no answer at all --------------------------------------------------------------------------------

@@ -261,4 +261,4 @@ def test_by_a_whole_store(server: Answering, trusted: Authority, tmp_path: Path)
             act()
         assert raised.value.reason == "StorageLoginExpired"
         assert TOKEN not in raised.value.details
-    assert set(server.asked) == {"POST /"}
+    assert set(server.request_lines) == {"POST /"}

@@ -89,7 +89,7 @@ def test_s3_right(minio: Minio, bucket: str, right: str) -> None:
     user = minio.add_user(
         name, SECRET, [*rights, "s3:AbortMultipartUpload", "s3:ListMultipartUploadParts"], [bucket]
     )
-    minio.root.ask("PUT", f"/{bucket}/{NAME}", body=b"body")
+    minio.root.call_api("PUT", f"/{bucket}/{NAME}", body=b"body")
     store = in_minio(minio, bucket, {"accessKeyId": name, "secretAccessKey": user.keys.secret_key})
     for act in S3_RIGHTS[right]:
         error = failure(store, act)

@@ -165,7 +165,7 @@ def test_a_service_that_gives_none(google: Google, said: HttpResponse, type_: ty
         giver.override = said
         error = google.refused({"url": f"{giver.url}/token?resource=hush"}, type_)
         assert f"the token from {giver.url}/token" in error.doing
-    assert google.exchange.asked == []
+    assert google.exchange.requests == []
 
 
 def test_a_service_that_is_not_there(google: Google, tmp_path: Path) -> None:
@@ -174,7 +174,7 @@ def test_a_service_that_is_not_there(google: Google, tmp_path: Path) -> None:
     stranger = Authority(tmp_path / "stranger")
     with TokenGiver("hush.of.pod", stranger.server_context("giver")) as giver:
         google.refused({"url": f"{giver.url}/token"}, StorageUntrustedError)
-        assert giver.asked == []
+        assert giver.requests == []
 
 
 def test_a_service_of_the_machine_is_asked_directly(google: Google) -> None:
@@ -182,8 +182,8 @@ def test_a_service_of_the_machine_is_asked_directly(google: Google) -> None:
     with TokenGiver("hush.of.pod") as giver, ForwardProxy(google.exchange.url) as proxy:
         source = {"url": f"{giver.url}/token?resource=hush", "headers": giver.HEADERS}
         assert google.asked_with(source, proxy=proxy.url) == "ya29.hush-federated"
-        assert {method for method, _ in proxy.asked} == {"CONNECT"}
-        assert len(giver.asked) == 1
+        assert {method for method, _ in proxy.destinations} == {"CONNECT"}
+        assert len(giver.requests) == 1
 
 
 @pytest.mark.parametrize(
@@ -265,7 +265,7 @@ def test_an_identity_at_aws(
         if service is not None:
             service.__exit__(None, None, None)
     assert google.callers == [Caller("AKIDOFTESTS", "hush-session", "eu-north-1")]
-    (asked,) = google.exchange.asked
+    (asked,) = google.exchange.requests
     form = parse_qs(asked.text)
     assert form["subject_token_type"] == [AMAZON_TYPE]
     assert form["audience"] == [AUDIENCE]
@@ -285,4 +285,4 @@ def test_no_identity_at_aws(google: Google) -> None:
     with InstanceMetadata(temporary, region="<html>") as metadata:
         environment = {"AWS_EC2_METADATA_SERVICE_ENDPOINT": metadata.url}
         assert "not a region" in google.refused(AMAZON, StorageLoginError, environment).why
-    assert google.exchange.asked == []
+    assert google.exchange.requests == []

@@ -286,7 +286,7 @@ def test_token_exchange(exchange: TokenExchange, asking: RequestContext, token_f
     """The token is in the body of one request, and its file is read again each time."""
     identity = chosen(external_account(exchange.url, str(token_file)))
     assert fetch_token(identity, asking).token == "ya29.hush-federated"
-    (asked,) = exchange.asked
+    (asked,) = exchange.requests
     assert parse_qs(asked.text) == {
         "grant_type": ["urn:ietf:params:oauth:grant-type:token-exchange"],
         "audience": [AUDIENCE],
@@ -307,7 +307,7 @@ def test_impersonation(exchange: TokenExchange, asking: RequestContext, token_fi
     assert token.token == "ya29.hush-account"
     assert token.expires is not None
     assert abs(token.expires.timestamp() - time.time() - 3600) < 60
-    first, second = exchange.asked
+    first, second = exchange.requests
     assert parse_qs(first.text)["scope"] == ["https://www.googleapis.com/auth/iam"]
     assert json.loads(second.body) == {"delegates": None, "scope": [READ_WRITE_SCOPE], "lifetime": "3600s"}
 

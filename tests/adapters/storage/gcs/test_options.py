@@ -48,8 +48,8 @@ def test_said_of_each_object(key: str) -> None:
     """Body and receipt both have the class, the metadata and the key of the target."""
     with ResumableService() as service:
         put_both(opened(service, storage_class="NEARLINE", metadata={"team": "a b"}, kms_key_name=KMS_KEY))
-        assert service.said[key]["storageClass"] == "NEARLINE"
-        assert service.said[key]["metadata"] == {"team": "a b"}
+        assert service.object_metadata[key]["storageClass"] == "NEARLINE"
+        assert service.object_metadata[key]["metadata"] == {"team": "a b"}
         assert service.queries[key]["kmsKeyName"] == [KMS_KEY]
 
 
@@ -57,8 +57,8 @@ def test_nothing_said() -> None:
     """Without options the bucket's own ones count."""
     with ResumableService() as service:
         put_both(opened(service))
-        assert service.said["body"] == {}
-        assert set(service.said["receipt"]) == {"md5Hash"}
+        assert service.object_metadata["body"] == {}
+        assert set(service.object_metadata["receipt"]) == {"md5Hash"}
         assert "kmsKeyName" not in service.queries["body"]
 
 
@@ -74,7 +74,7 @@ def test_lock(mode: LockMode, word: str) -> None:
             assert sent.locked_until is not None
             assert before <= sent.locked_until - timedelta(days=3) <= datetime.now(UTC)
             until = sent.locked_until.isoformat().replace("+00:00", "Z")
-            assert service.said[sent.key]["retention"] == {"mode": word, "retainUntilTime": until}
+            assert service.object_metadata[sent.key]["retention"] == {"mode": word, "retainUntilTime": until}
 
 
 @pytest.mark.parametrize("key", ["body", "receipt"])
@@ -113,5 +113,5 @@ def test_on_a_server(fake_gcs: FakeGcs, gcs_bucket: str) -> None:
     put_both(store)
     for key, body in (("body", b"".join(blocks(6))), ("receipt", b"{}")):
         assert fake_gcs.get(gcs_bucket, key) == body
-        said = fake_gcs.ask("GET", f"/storage/v1/b/{gcs_bucket}/o/{key}").json()
+        said = fake_gcs.call_api("GET", f"/storage/v1/b/{gcs_bucket}/o/{key}").json()
         assert (said["storageClass"], said["metadata"]) == ("NEARLINE", {"team": "a b"})

@@ -98,7 +98,7 @@ def shown(credentials: Mapping[str, str]) -> set[str]:
     with ResumableService() as service:
         opened(service.url, credentials).put("key", blocks(12))
         assert service.objects["key"] == b"".join(blocks(12))
-        assert {"POST", "HEAD"} < {each.partition(" ")[0] for each in service.asked}
+        assert {"POST", "HEAD"} < {each.partition(" ")[0] for each in service.request_summaries}
         return service.shown
 
 
@@ -131,7 +131,7 @@ def test_federation(authority: Authority, tmp_path: Path, account: bool, token: 
     with TokenExchange(authority.server_context("sts"), lambda token: token == "of.pod") as exchange:
         given = external_account(exchange.url, str(tmp_path / "token"), account=account)
         assert shown({"credentials.json": given, "caCert": ca}) == {f"Bearer {token}"}
-        assert len(exchange.asked) == 1 + account
+        assert len(exchange.requests) == 1 + account
 
 
 @pytest.mark.parametrize(
@@ -193,7 +193,7 @@ def test_no_identity(monkeypatch: pytest.MonkeyPatch) -> None:
             with pytest.raises(StorageLoginError, match="no credentials were found") as raised:
                 act()
             assert "credentials.json" in raised.value.hint
-        assert service.asked == []
+        assert service.request_summaries == []
 
 
 # --- refusals ------------------------------------------------------------------------------------
@@ -210,7 +210,7 @@ def test_wrong_bucket(fake_gcs: FakeGcs) -> None:
     for act in acts(store)[:2]:
         with pytest.raises(BucketNotFoundError):
             act()
-    assert "missing" not in str(fake_gcs.ask("GET", "/storage/v1/b?project=test").json())
+    assert "missing" not in str(fake_gcs.call_api("GET", "/storage/v1/b?project=test").json())
 
 
 @pytest.mark.servers

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from tests.contracts.storage.operations import MIB, StopError, blocks
 from tests.harness.certificates import Authority
 from tests.harness.storage.gcs_identities import AccountKey
-from tests.harness.storage.gcs_uploads import QUANTUM, Befalls, ResumableService
+from tests.harness.storage.gcs_uploads import QUANTUM, ResumableService, UploadFault
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.storage.http.connection import call_with_retries
@@ -27,7 +27,7 @@ from bao_backup.core.storage.providers import Provider
 from bao_backup.ports import Store
 
 PART = 5 * MIB
-HARMLESS = [Befalls.TAKES_LITTLE, Befalls.LOSES_ANSWER, Befalls.CUTS, Befalls.BUSY]
+HARMLESS = [UploadFault.TAKES_LITTLE, UploadFault.LOSES_ANSWER, UploadFault.CUTS, UploadFault.BUSY]
 ACCOUNT = AccountKey().file
 
 
@@ -66,7 +66,7 @@ def test_parts(count: int, extents: list[str]) -> None:
     """Each part but the last has the size that is set; an upload that ends with a part has no empty one."""
     with ResumableService() as service:
         put(service, count)
-        assert service.asked == ["POST", *(f"PUT {extent}" for extent in extents), "HEAD"]
+        assert service.request_summaries == ["POST", *(f"PUT {extent}" for extent in extents), "HEAD"]
         assert service.types == {"application/octet-stream"}
 
 
@@ -78,7 +78,7 @@ def test_parts_share_a_connection(tmp_path: Path, tls: bool) -> None:
         credentials = {"credentials.json": ACCOUNT, "caCert": authority.ca_file.read_text()}
         target = Target(provider=Provider.GCS, bucket="bucket", endpoint=service.url, part_size=QUANTUM)
         open_store(target, credentials).put("key", blocks(5))
-        assert len(service.asked) == 22
+        assert len(service.request_summaries) == 22
         assert service.connections == 2  # the other one is the library's, which looks at the object
 
 
@@ -105,18 +105,18 @@ def test_odd_part_size() -> None:
 
 @pytest.mark.parametrize("befalls", HARMLESS)
 @pytest.mark.parametrize("nth", range(4))
-def test_goes_on(befalls: Befalls, nth: int) -> None:
+def test_goes_on(befalls: UploadFault, nth: int) -> None:
     """After any fault, the upload continues at the service's position, and no byte is stored twice."""
-    with ResumableService(*[Befalls.NOTHING] * nth, befalls) as service:
+    with ResumableService(*[UploadFault.NOTHING] * nth, befalls) as service:
         put(service, 18)
 
 
 @settings(max_examples=25)
 @given(
-    befalls=st.lists(st.sampled_from([Befalls.NOTHING, *HARMLESS]), max_size=4),
+    befalls=st.lists(st.sampled_from([UploadFault.NOTHING, *HARMLESS]), max_size=4),
     sizes=st.lists(st.integers(0, 3 * MIB), max_size=6),
 )
-def test_any_order(befalls: list[Befalls], sizes: list[int]) -> None:
+def test_any_order(befalls: list[UploadFault], sizes: list[int]) -> None:
     """In any order, and with chunks of any size."""
     chunks = [next(blocks(1, size, seed)) for seed, size in enumerate(sizes)]
     with ResumableService(*befalls) as service:
@@ -124,10 +124,10 @@ def test_any_order(befalls: list[Befalls], sizes: list[int]) -> None:
         assert service.objects == {"key": b"".join(chunks)}
 
 
-@pytest.mark.parametrize("befalls", [Befalls.BUSY, Befalls.FORGETS, Befalls.STANDS_STILL])
-def test_gives_up(befalls: Befalls) -> None:
+@pytest.mark.parametrize("befalls", [UploadFault.BUSY, UploadFault.FORGETS, UploadFault.STANDS_STILL])
+def test_gives_up(befalls: UploadFault) -> None:
     """If the service stays busy, loses the upload or accepts no more, nothing becomes visible."""
-    with ResumableService(Befalls.NOTHING, *[befalls] * 20) as service:
+    with ResumableService(UploadFault.NOTHING, *[befalls] * 20) as service:
         with pytest.raises(StorageUnavailableError):
             opened(service, max_retries=2, retry_timeout_seconds=1).put("key", blocks(12))
         assert service.objects == {}
@@ -163,7 +163,7 @@ def test_stays_here() -> None:
     """Parts only go to the configured service, because the request contains a token."""
     with ResumableService() as service:
         put(service, 6)
-        assert len(service.asked) == 4
+        assert len(service.request_summaries) == 4
 
 
 # --- making requests again ---------------------------------------------------------------------

@@ -20,7 +20,7 @@ from tests.harness.storage.azurite import ACCOUNT, Azurite
 from tests.harness.storage.azurite import KEY as ACCOUNT_KEY
 from tests.harness.storage.gcs import FakeGcs
 from tests.harness.storage.gcs_identities import AccountKey
-from tests.harness.storage.gcs_uploads import Befalls, ResumableService
+from tests.harness.storage.gcs_uploads import ResumableService, UploadFault
 from tests.harness.storage.minio import Minio
 
 from bao_backup.adapters.storage import open_store
@@ -112,8 +112,8 @@ def test_everything_goes_through_the_proxy(reached: tuple[Reached, ForwardProxy]
     place, proxy = reached
     use_all(replace(place.settings, proxy=proxy.url), place.credentials)
     host = place.settings.endpoint.split("/")[2]
-    assert {asked for _, asked in proxy.asked} == {host}
-    assert {method for method, _ in proxy.asked} >= {"PUT", "GET", "HEAD", "DELETE"}
+    assert {asked for _, asked in proxy.destinations} == {host}
+    assert {method for method, _ in proxy.destinations} >= {"PUT", "GET", "HEAD", "DELETE"}
 
 
 @pytest.mark.servers
@@ -124,7 +124,7 @@ def test_the_environments_proxy_counts_without_one(
     place, proxy = reached
     monkeypatch.setenv("http_proxy", proxy.url)
     use_all(place.settings, place.credentials)
-    assert len(proxy.asked) > 5
+    assert len(proxy.destinations) > 5
 
 
 @pytest.mark.servers
@@ -169,7 +169,7 @@ def test_tls_goes_through_the_proxy(minio_tls: Minio) -> None:
     with ForwardProxy(minio_tls.url) as proxy:
         settings = Target(bucket="proxied", endpoint=minio_tls.url, proxy=proxy.url, max_retries=0)
         use_all(settings, credentials)
-        assert set(proxy.asked) == {("CONNECT", f"127.0.0.1:{minio_tls.port}")}
+        assert set(proxy.destinations) == {("CONNECT", f"127.0.0.1:{minio_tls.port}")}
         with pytest.raises(StorageError):
             use_all(settings, s3_credentials(minio_tls))
     minio_tls.root.remove_bucket("proxied")
@@ -229,7 +229,7 @@ def test_the_library_repeats_so_often(
 @pytest.mark.parametrize("retries", [0, 2])
 def test_our_own_requests_are_repeated_so_often(retries: int) -> None:
     """By the same setting."""
-    with ResumableService(*[Befalls.BUSY] * 20) as service:
+    with ResumableService(*[UploadFault.BUSY] * 20) as service:
         settings = Target(
             provider=Provider.GCS,
             bucket="bucket",
@@ -239,7 +239,7 @@ def test_our_own_requests_are_repeated_so_often(retries: int) -> None:
         )
         with pytest.raises(StorageUnavailableError):
             open_store(settings, ACCOUNT_FILE).put(KEY, blocks(1))
-        assert sum(asked.startswith("PUT bytes 0-") for asked in service.asked) == retries + 1
+        assert sum(asked.startswith("PUT bytes 0-") for asked in service.request_summaries) == retries + 1
 
 
 @pytest.mark.servers

@@ -48,7 +48,7 @@ def check(store: Store, requests: Callable[[], int], pages: int, names: list[str
 @pytest.mark.servers
 def test_s3(minio: Minio, bucket: str, proxy: FaultyProxy) -> None:
     """MinIO returns 1,000 objects on each page, like Amazon."""
-    minio.root.ask("PUT", f"/{bucket}/manz", body=b"")
+    minio.root.call_api("PUT", f"/{bucket}/manz", body=b"")
     minio.copy_on_disk(bucket, "manz", [*NAMES, *BESIDE[:2]])
     settings = Target(bucket=bucket, endpoint=proxy.url)
     store = open_store(settings, s3_credentials(minio))
@@ -136,7 +136,7 @@ def test_gcs_in_pages() -> None:
     """Google returns 1,000 objects on each page. A stand-in does that, since fake-gcs-server has no pages."""
     with Answering() as server:
         server.first = google_page
-        check(open_vendor("gs", server.url), lambda: len(server.asked), pages=11)
+        check(open_vendor("gs", server.url), lambda: len(server.request_lines), pages=11)
 
 
 def test_a_page_that_fails() -> None:
@@ -150,7 +150,7 @@ def test_a_page_that_fails() -> None:
         listed = open_vendor("gs", server.url).list("many")
         with pytest.raises(StorageUnavailableError):
             list(listed)
-        assert len(server.asked) == 3
+        assert len(server.request_lines) == 3
 
 
 #: Keys that the library has no path for, in the way of backups: of an S3 tool, a typing error, an attack.

@@ -110,7 +110,7 @@ def all_that_is_asked(store: Store, site: Site, bucket: str) -> dict[str, Callab
 @pytest.mark.parametrize("path_style", [False, True])
 def test_every_request_is_addressed_and_signed_so(site: Site, lockable: str, path_style: bool) -> None:
     """All requests use the configured style, the private CA and the region."""
-    site.proxy.asked.clear()
+    site.proxy.destinations.clear()
     store = site.opened(
         lockable, use_path_style=path_style, object_lock=ObjectLock(mode=LockMode.GOVERNANCE, days=1)
     )
@@ -122,17 +122,17 @@ def test_every_request_is_addressed_and_signed_so(site: Site, lockable: str, pat
     assert [stored.key for stored in store.list(FOLDER)] == [KEY, f"{KEY}.json"]
     assert store.describe().lock is True
     expected = site.host if path_style else f"{lockable}.{site.host}"
-    assert {asked for _, asked in site.proxy.asked} == {expected}
+    assert {asked for _, asked in site.proxy.destinations} == {expected}
 
 
 def test_a_name_with_dots_is_in_the_path(site: Site) -> None:
     """No certificate fits it in the host's name."""
     site.server.root.make_bucket("with.dots")
-    site.proxy.asked.clear()
+    site.proxy.destinations.clear()
     store = site.opened("with.dots")
     store.create(KEY, b"body")
     assert store.sweep(FOLDER, 0.5) == 0
-    assert {asked for _, asked in site.proxy.asked} == {site.host}
+    assert {asked for _, asked in site.proxy.destinations} == {site.host}
 
 
 @pytest.mark.parametrize("path_style", [False, True])

@@ -135,7 +135,7 @@ def with_uploads(listed: HttpResponse, *looks: HttpResponse) -> Callable[[str, s
 
 def aborted(server: Answering) -> int:
     """How many uploads were aborted."""
-    return sum(asked.startswith("DELETE ") for asked in server.asked)
+    return sum(asked.startswith("DELETE ") for asked in server.request_lines)
 
 
 @pytest.mark.parametrize("space", [AMAZON, "", ' xmlns="urn:another"'])
@@ -156,7 +156,7 @@ def test_sweep_of_an_endless_list(server: Answering, marker: str) -> None:
     with pytest.raises(StorageError, match="same page of unfinished uploads"):
         open_vendor("s3", server.url).sweep(FOLDER)
     assert aborted(server) >= 1
-    assert len(server.asked) < 10
+    assert len(server.request_lines) < 10
 
 
 @pytest.mark.parametrize(
@@ -208,7 +208,9 @@ def test_sweep_of_ours_alone_on_every_page(server: Answering) -> None:
 
     server.first = first
     assert open_vendor("s3", server.url).sweep(FOLDER) == 2
-    ended = {asked.rpartition("uploadId=")[2] for asked in server.asked if asked.startswith("DELETE ")}
+    ended = {
+        asked.rpartition("uploadId=")[2] for asked in server.request_lines if asked.startswith("DELETE ")
+    }
     assert ended == {"ours", "receipt"}
 
 
@@ -276,7 +278,7 @@ def test_endless_list(server: Answering) -> None:
     server.reply = HttpResponse(200, f"<ListBucketResult{AMAZON}>{more}{item * 1000}</ListBucketResult>")
     with pytest.raises(StorageError, match="keeps returning the same page"):
         keys(open_vendor("s3", server.url))
-    assert len(server.asked) < 10
+    assert len(server.request_lines) < 10
 
 
 # --- refusals ----------------------------------------------------------------------------------
@@ -453,7 +455,7 @@ def test_encryption_that_is_ignored(server: Answering, found: str, works: bool) 
     else:
         with pytest.raises(StorageError, match="AES256 encryption was requested"):
             store.create(KEY, b"body")
-    assert any(asked.startswith("DELETE ") for asked in server.asked) is not works
+    assert any(asked.startswith("DELETE ") for asked in server.request_lines) is not works
 
 
 # --- the address -------------------------------------------------------------------------------
@@ -467,7 +469,7 @@ def test_the_environments_endpoint_can_be_ignored(server: Answering, monkeypatch
     store = open_store(target, {"accessKeyId": "id-of-tests", "secretAccessKey": "secret"})
     with pytest.raises(StorageError):
         store.head(KEY)
-    assert not server.asked
+    assert not server.request_lines
 
 
 @pytest.mark.parametrize("name", ["AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"])
@@ -481,7 +483,7 @@ def test_the_environments_endpoint(server: Answering, monkeypatch: pytest.Monkey
         store.head(KEY)
     with suppress(StorageError):
         store.sweep(FOLDER)
-    assert [asked.partition(" ")[0] for asked in server.asked] == ["HEAD", "GET"]
+    assert [asked.partition(" ")[0] for asked in server.request_lines] == ["HEAD", "GET"]
 
 
 def test_an_unreachable_endpoint_is_probed_for_one_region(server, monkeypatch):
@@ -490,4 +492,4 @@ def test_an_unreachable_endpoint_is_probed_for_one_region(server, monkeypatch):
     server.reply = HttpResponse(502)
     with pytest.raises(StorageError):
         open_vendor("s3", "https://store.invalid", proxy=server.url).head(KEY)
-    assert len(server.asked) == 2  # the probe, and the request itself
+    assert len(server.request_lines) == 2  # the probe, and the request itself

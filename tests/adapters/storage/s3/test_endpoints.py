@@ -58,10 +58,10 @@ def test_where_requests_go(monkeypatch, region, variables, store, sts):
         target = Target(bucket="backups", region=region, proxy=proxy.url, max_retries=0)
         opened = open_store(target, {"accessKeyId": "id", "secretAccessKey": "secret"})
         for act in (lambda: opened.put("key", iter([b"x"])), opened.describe):
-            proxy.asked.clear()
+            proxy.destinations.clear()
             with pytest.raises(StorageError):
                 act()
-            assert set(proxy.asked) == {("CONNECT", f"backups.{store}:443")}
+            assert set(proxy.destinations) == {("CONNECT", f"backups.{store}:443")}
     for endpoint in ("", f"https://{store}"):
         assert choose_token_service(Target(endpoint=endpoint), region, variables) == (
             f"https://{sts}/",

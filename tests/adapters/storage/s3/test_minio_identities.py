@@ -268,7 +268,7 @@ def test_instance(
         monkeypatch.delenv("AWS_EC2_METADATA_DISABLED")
         monkeypatch.setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", metadata.url)
         does_all(opened(roles, authorities), roles)
-        assert len(metadata.asked) == 3
+        assert len(metadata.requests) == 3
 
 
 def test_rotation_in_mid_upload(
@@ -281,7 +281,7 @@ def test_rotation_in_mid_upload(
     def count_parts() -> int:
         queries = [{"uploadId": each.upload_id} for each in minio.root.uploads(bucket, KEY)]
         return sum(
-            minio.root.ask("GET", f"/{bucket}/{KEY}", query).body.count(b"<Part>") for query in queries
+            minio.root.call_api("GET", f"/{bucket}/{KEY}", query).body.count(b"<Part>") for query in queries
         )
 
     def source() -> Iterator[bytes]:
@@ -300,5 +300,5 @@ def test_rotation_in_mid_upload(
             monkeypatch.setenv(name, value)
         store = opened(minio, {}, bucket)
         store.put(KEY, source())
-        assert len(agent.asked) == 2
+        assert len(agent.requests) == 2
     assert minio.root.get(bucket, KEY) == b"".join([*blocks(11), *blocks(12, seed=8)])

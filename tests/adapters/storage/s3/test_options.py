@@ -78,12 +78,12 @@ def put_both(store: Store) -> None:
 def headers_of(minio: Minio, bucket: str, key: str, **more: str) -> dict[str, str]:
     """What a HEAD says."""
     asked = {name.replace("_", "-"): value for name, value in more.items()}
-    return dict(minio.root.ask("HEAD", f"/{bucket}/{key}", headers=asked).headers)
+    return dict(minio.root.call_api("HEAD", f"/{bucket}/{key}", headers=asked).headers)
 
 
 def retention_of(minio: Minio, bucket: str, key: str) -> tuple[str, datetime]:
     """How the object is locked, and until when."""
-    found = ET.fromstring(minio.root.ask("GET", f"/{bucket}/{key}", {"retention": ""}).body)
+    found = ET.fromstring(minio.root.call_api("GET", f"/{bucket}/{key}", {"retention": ""}).body)
     until = found.findtext("s3:RetainUntilDate", "", NAMESPACE)
     return found.findtext("s3:Mode", "", NAMESPACE), datetime.fromisoformat(until)
 
@@ -105,7 +105,7 @@ def test_metadata(locking: Minio, lockable: str, key: str) -> None:
     said = headers_of(locking, lockable, key)
     assert (said["x-amz-meta-team"], said["x-amz-meta-ticket_1"]) == ("platform, two", "a=b;c")
     assert said["x-amz-storage-class"] == "REDUCED_REDUNDANCY"
-    tags = locking.root.ask("GET", f"/{lockable}/{key}", {"tagging": ""}).body
+    tags = locking.root.call_api("GET", f"/{lockable}/{key}", {"tagging": ""}).body
     assert b"<Key>team</Key><Value>vault + co/1</Value>" in tags
 
 
@@ -187,7 +187,9 @@ def test_lock_of_the_version_that_was_sent(locking: Minio, lockable: str) -> Non
         locking.root.put(lockable, KEY, b"theirs")
         proxy.release()
         sent = upload.result()
-    ours = locking.root.ask("GET", f"/{lockable}/{KEY}", {"retention": "", "versionId": sent.version or ""})
+    ours = locking.root.call_api(
+        "GET", f"/{lockable}/{KEY}", {"retention": "", "versionId": sent.version or ""}
+    )
     assert b"GOVERNANCE" in ours.body
     newest = locking.root.request("GET", f"/{lockable}/{KEY}", {"retention": ""})
     assert b"NoSuchObjectLockConfiguration" in newest.body
@@ -199,7 +201,7 @@ def lock_by_default(minio: Minio, bucket: str) -> None:
         "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"
         "<Mode>COMPLIANCE</Mode><Days>10</Days></DefaultRetention></Rule></ObjectLockConfiguration>"
     )
-    minio.root.ask("PUT", f"/{bucket}", {"object-lock": ""}, default.encode())
+    minio.root.call_api("PUT", f"/{bucket}", {"object-lock": ""}, default.encode())
 
 
 @pytest.mark.parametrize("by_default", [True, False])
@@ -242,7 +244,7 @@ def test_locked_objects_get_no_delete_marker(locking, lockable):
         ("locked", "retention", f"<Retention><Mode>GOVERNANCE</Mode>{until}</Retention>".encode()),
     ):
         digest = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
-        locking.root.ask("PUT", f"/{lockable}/{key}", {what: ""}, body, {"content-md5": digest})
+        locking.root.call_api("PUT", f"/{lockable}/{key}", {what: ""}, body, {"content-md5": digest})
     for _ in range(2):  # the second time, "free" has a delete marker
         kept = store.delete_many(["free", "held", "locked", "missing"])
         assert {key: error.reason for key, error in kept.items()} == dict.fromkeys(
@@ -307,7 +309,7 @@ def test_a_pin_changes_the_tag(locking, lockable):
     store.create(KEY, b"x")
     for until, value in ((FOREVER, "pinned"), (None, EXPIRY_TAG_EXPIRES)):
         assert store.exempt(KEY, until)
-        tags = ET.fromstring(locking.root.ask("GET", f"/{lockable}/{KEY}", {"tagging": ""}).body)
+        tags = ET.fromstring(locking.root.call_api("GET", f"/{lockable}/{KEY}", {"tagging": ""}).body)
         assert {tag[0].text: tag[1].text for tag in tags[0]} == {"team": "a", EXPIRY_TAG: value}
     locking.root.put(lockable, "untagged", b"x")
     assert not store.exempt("untagged", FOREVER)

@@ -54,7 +54,7 @@ class Bucket(TokenService):
         """Key and session token of each request to the bucket."""
         return [
             (_key(asked.headers["authorization"]), asked.headers.get("x-amz-security-token", ""))
-            for asked in self.asked
+            for asked in self.requests
             if "authorization" in asked.headers
         ]
 
@@ -164,21 +164,21 @@ def test_static_keys(bucket: Bucket, variables: Set) -> None:
         store = opened(bucket, {"accessKeyId": "AKIA", "secretAccessKey": "hush"})
         use(store)
         assert store.sweep("") == 0
-        assert metadata.asked == []
+        assert metadata.requests == []
     assert bucket.signers == [("AKIA", ""), ("AKIA", "")]
-    assert len(bucket.asked) == 2
+    assert len(bucket.requests) == 2
 
 
 def test_web_identity(bucket: Bucket, variables: Set, token_file: Path) -> None:
     """Opening sends no request. The first request exchanges the token, and later ones reuse the keys."""
     variables({"AWS_WEB_IDENTITY_TOKEN_FILE": str(token_file)})
     store = opened(bucket, role=ROLE)
-    assert bucket.asked == []
+    assert bucket.requests == []
     for _ in range(3):
         use(store)
     assert store.sweep("") == 0
     assert bucket.signers == [("ASIA1", "hush-session-1")] * 4
-    assert len(bucket.asked) == 5
+    assert len(bucket.requests) == 5
 
 
 def test_another_token_service(
@@ -193,10 +193,10 @@ def test_another_token_service(
         role: dict[str, Any] = {"role": ROLE, "role_token_file": str(token_file), "sts_endpoint": first.url}
         variables({})
         use(opened(bucket, **role))
-        assert (len(first.asked), len(second.asked)) == (1, 0)
+        assert (len(first.requests), len(second.requests)) == (1, 0)
         variables({"AWS_ENDPOINT_URL_STS": second.url})
         use(opened(bucket, **role))
-        assert (len(first.asked), len(second.asked)) == (1, 1)
+        assert (len(first.requests), len(second.requests)) == (1, 1)
     assert bucket.signers == [("ASIA1", "hush-session-1")] * 2
 
 
@@ -214,7 +214,7 @@ def test_instance(bucket: Bucket, variables: Set, issuer: Issuer) -> None:
     with InstanceMetadata(issuer) as metadata:
         variables({"AWS_EC2_METADATA_DISABLED": "", "AWS_EC2_METADATA_SERVICE_ENDPOINT": metadata.url})
         use(opened(bucket))
-        assert len(metadata.asked) == 3
+        assert len(metadata.requests) == 3
     assert bucket.signers == [("ASIA1", "hush-session-1")]
 
 
@@ -228,7 +228,7 @@ def test_no_identity(bucket: Bucket, variables: Set) -> None:
         " no credentials were found: none are configured, and the instance metadata service provided none:"
         " the connection was refused; set accessKeyId"
     )
-    assert bucket.asked == []
+    assert bucket.requests == []
 
 
 # --- new keys ----------------------------------------------------------------------------------
@@ -247,7 +247,7 @@ def test_rotation(bucket: Bucket, issuer: Issuer, token_file: Path, variables: S
         use(store)
         assert store.sweep("") == 0
     assert [key for key, _ in bucket.signers] == ["ASIA1", "ASIA1", "ASIA2", "ASIA2"]
-    tokens = [parse_qs(asked.text)["WebIdentityToken"] for asked in bucket.asked if asked.body]
+    tokens = [parse_qs(asked.text)["WebIdentityToken"] for asked in bucket.requests if asked.body]
     assert tokens == [[TOKEN], [TOKEN + "-rotated"]]
 
 
@@ -311,7 +311,7 @@ def test_an_unknown_ca(bucket: Bucket, token_file: Path, variables: Set) -> None
     role: dict[str, Any] = {"role": ROLE, "role_token_file": str(token_file)}
     error = refusal(opened(bucket, **role), StorageUntrustedError)
     assert "caCert" in error.hint
-    assert bucket.asked == []
+    assert bucket.requests == []
     use(opened(bucket, insecure_skip_verify=True, **role))
     elsewhere = opened(bucket, insecure_skip_verify=True, sts_endpoint=bucket.url, **role)
     refusal(elsewhere, StorageUntrustedError)

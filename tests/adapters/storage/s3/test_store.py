@@ -90,7 +90,9 @@ def test_sweep_slow(s3_settings: Target, minio: Minio, bucket: str) -> None:
     time.sleep(0.1)
     between = time.time()
     time.sleep(0.1)
-    minio.root.ask("PUT", f"/{bucket}/{KEY}", {"partNumber": "1", "uploadId": upload.upload_id}, b"x" * 10)
+    minio.root.call_api(
+        "PUT", f"/{bucket}/{KEY}", {"partNumber": "1", "uploadId": upload.upload_id}, b"x" * 10
+    )
     with time_machine.travel(between + 60, tick=False):
         assert store.sweep(FOLDER, 60) == 0
     with time_machine.travel(time.time() + 61):
@@ -122,10 +124,10 @@ def test_class_and_tags(s3_settings: Target, minio: Minio, bucket: str) -> None:
     store = open_store(settings, s3_credentials(minio))
     store.put(KEY, blocks(6))
     store.create(f"{KEY}.json", b"{}")
-    listing = minio.root.ask("GET", f"/{bucket}", {"list-type": "2"}).body
+    listing = minio.root.call_api("GET", f"/{bucket}", {"list-type": "2"}).body
     assert listing.count(b"<StorageClass>REDUCED_REDUNDANCY<") == 2
     for key in keys(store):
-        tags = minio.root.ask("GET", f"/{bucket}/{key}", {"tagging": ""}).body
+        tags = minio.root.call_api("GET", f"/{bucket}/{key}", {"tagging": ""}).body
         assert b"<Key>team</Key><Value>vault + co/1</Value>" in tags
 
 

@@ -137,7 +137,7 @@ def test_exchange(sts: TokenService, asking: RequestContext, token_file: Path) -
     issued = fetch_web_identity_keys(web(sts.url, token_file), asking)
     assert issued.keys == OURS
     assert in_an_hour(issued)
-    (asked,) = sts.asked
+    (asked,) = sts.requests
     assert (asked.method, asked.target) == ("POST", "/")
     assert asked.headers["content-type"] == "application/x-www-form-urlencoded; charset=utf-8"
     assert parse_qs(asked.text) == {
@@ -221,7 +221,7 @@ def test_a_token_service_that_is_not_trusted(
     """The token is not sent to whom the CA does not vouch for."""
     other = asking._replace(tls_context=Authority(tmp_path / "other").client_context)
     failure(lambda: fetch_web_identity_keys(web(sts.url, token_file), other), StorageUntrustedError)
-    assert sts.asked == []
+    assert sts.requests == []
 
 
 @pytest.mark.parametrize("status", [302, 307])
@@ -251,7 +251,7 @@ def test_pod_identity(agent: PodIdentityAgent, asking: RequestContext, token_fil
     token_file.write_text("hush-rotated")
     fetch_container_keys(pod(agent, token_file), asking)
     assert agent.paths == ["GET /v1/credentials"] * 2
-    assert [asked.headers["authorization"] for asked in agent.asked] == [TOKEN, "hush-rotated"]
+    assert [asked.headers["authorization"] for asked in agent.requests] == [TOKEN, "hush-rotated"]
 
 
 def test_a_container_without_a_token(asking: RequestContext) -> None:
@@ -309,7 +309,7 @@ def test_instance(metadata: InstanceMetadata, asking: RequestContext) -> None:
     assert in_an_hour(issued)
     folder = "/latest/meta-data/iam/security-credentials/"
     assert metadata.paths == ["PUT /latest/api/token", f"GET {folder}", f"GET {folder}bao-backup-role"]
-    tokens = {asked.headers.get("x-aws-ec2-metadata-token") for asked in metadata.asked[1:]}
+    tokens = {asked.headers.get("x-aws-ec2-metadata-token") for asked in metadata.requests[1:]}
     assert len(tokens) == 1
     assert None not in tokens
 
@@ -346,7 +346,7 @@ def test_a_machine_that_refuses(metadata: InstanceMetadata, asking: RequestConte
     )
     for remedy in ("accessKeyId", "AWS_ACCESS_KEY_ID", "roleArn", "hop limit"):
         assert remedy in error.hint
-    assert len(metadata.asked) == 1
+    assert len(metadata.requests) == 1
 
 
 def test_a_machine_that_cannot_now(metadata: InstanceMetadata, asking: RequestContext) -> None:
@@ -428,7 +428,7 @@ def test_a_token_service_is_asked_through_the_targets_proxy(
     with ForwardProxy(sts.url) as proxy:
         issued = fetch_web_identity_keys(web(sts.url, token_file), asking._replace(proxy=proxy.url))
         assert issued.keys == OURS
-        assert proxy.asked == [("CONNECT", sts.url.removeprefix("https://"))]
+        assert proxy.destinations == [("CONNECT", sts.url.removeprefix("https://"))]
 
 
 def test_the_machines_own_services_are_asked_directly(

@@ -183,7 +183,7 @@ def test_wrong_usage(site: RestoreWorld, arguments: str, why: str) -> None:
     """The exit code is 1, with one line, and the server gets no request."""
     answer = site.command("restore", *arguments.split(), "--yes")
     assert (answer.code, answer.out) == (1, "")
-    assert why in answer.complaint
+    assert why in answer.error_line
     assert site.safety_keys() == []
 
 
@@ -191,8 +191,8 @@ def test_without_a_terminal_nobody_is_asked(site: RestoreWorld) -> None:
     """Exit 1 before anything."""
     answer = site.command("restore", "--latest")
     assert (answer.code, answer.out) == (1, "")
-    assert answer.err.splitlines() == [answer.complaint]
-    assert "there is no terminal to ask for confirmation; confirm with --yes" in answer.complaint
+    assert answer.err.splitlines() == [answer.error_line]
+    assert "there is no terminal to ask for confirmation; confirm with --yes" in answer.error_line
     assert site.data == {"x": NEW, "y": NEW}
 
 
@@ -200,7 +200,7 @@ def test_one_until_a_time(site: RestoreWorld) -> None:
     """Without such a backup, the error describes the existing ones."""
     answer = site.command("restore", "--before", "1h", "--yes")
     assert answer.code == 5
-    assert "1 later one" in answer.complaint
+    assert "1 later one" in answer.error_line
 
 
 @pytest.mark.parametrize(
@@ -213,7 +213,7 @@ def test_an_option_that_would_not_count_in_a_job_is_refused(
     for name, value in to_environment(job(site)).items():
         monkeypatch.setenv(name, value)
     answer = site.command("restore", *options, config=None)
-    assert (answer.code, f"is set, so {options[0]} would be ignored" in answer.complaint) == (1, True)
+    assert (answer.code, f"is set, so {options[0]} would be ignored" in answer.error_line) == (1, True)
     assert site.data == {"x": NEW, "y": NEW}
 
 
@@ -222,7 +222,7 @@ def test_an_option_that_would_not_count_in_a_job_is_refused(
 def test_an_expectation_that_is_empty_is_none(site: RestoreWorld, option: str, value: str) -> None:
     """An unset variable must not disable a check."""
     answer = site.command("restore", "--latest", "--yes", option, value)
-    assert (answer.code, f"{option} is empty" in answer.complaint) == (1, True)
+    assert (answer.code, f"{option} is empty" in answer.error_line) == (1, True)
     assert site.command("restore", "--latest", "--yes", "--expect-sha256", "sha256:").code == 1
     assert site.data == {"x": NEW, "y": NEW}
 
@@ -273,13 +273,13 @@ def test_exit_codes(site: RestoreWorld, spoil: str, arguments: str, code: int, r
     retry = replace(QUICK, settle_wait=0) if spoil == "slow" else QUICK
     answer = site.command("restore", *arguments.split(), "--yes", retry=retry)
     assert answer.code == code
-    assert answer.complaint.startswith(f"bao-backup: {reason}: ")
+    assert answer.error_line.startswith(f"bao-backup: {reason}: ")
     assert answer.out == ""
     if reason in {"RestoreSealed", "RestoreUnknown"}:
         (safety,) = site.safety_keys()
-        *_, complaint, following, reminder, before, back, asks = answer.err.splitlines()
+        *_, error_line, following, reminder, before, back, asks = answer.err.splitlines()
         assert "keep the safety backup" in reminder
-        assert complaint == answer.complaint
+        assert error_line == answer.error_line
         assert asks.startswith(f"{CHECK_PREFIX}bao-backup restore --find-out --key default/prod/")
         assert f"--former {safety} --config " in asks
         assert before == f"the old data of the cluster {site.cluster.name} is in the safety backup {safety}"
@@ -311,9 +311,9 @@ def test_into_another_server_by_the_document(site: RestoreWorld, fresh: Developm
     token.write_text(fresh.cluster.root_token)
     options = ["--latest", "--yes", "--to", fresh.address, "--token-file", str(token)]
     answer = site.command("restore", *options)
-    assert (answer.code, "RestoreRefused" in answer.complaint) == (4, True)
+    assert (answer.code, "RestoreRefused" in answer.error_line) == (4, True)
     answer = site.command("restore", *options, "--force")
-    assert (answer.code, "RestoreSealed" in answer.complaint) == (4, True)
+    assert (answer.code, "RestoreSealed" in answer.error_line) == (4, True)
     assert "unseal keys from the time of the backup" in answer.err
     assert fresh.cluster.unseal(fresh.node, site.cluster.unseal_key)
     assert {name: dict(secret.data) for name, secret in fresh.cluster.secrets.items()} == {"x": OLD}
@@ -366,7 +366,7 @@ def test_a_whole_key_names_its_cluster(site: RestoreWorld) -> None:
     options = ["--target", f"file://{site.world.target}", "--to", site.server.address]
     options += ["--token-file", str(site.token()), "--yes"]
     answer = site.command("restore", "--latest", *options, config=None)
-    assert (answer.code, "there are default/prod, team/other" in answer.complaint) == (1, True)
+    assert (answer.code, "there are default/prod, team/other" in answer.error_line) == (1, True)
     assert site.command("restore", "--key", site.key, *options, config=None).code == 0
     assert site.data == {"x": OLD}
 
@@ -384,7 +384,7 @@ def test_too_little_without_a_document(site: RestoreWorld, arguments: str, why: 
     """The exit code is 1, and the error names the missing options."""
     answer = site.command("restore", *arguments.split(), "--yes", config=None)
     assert answer.code == 1
-    assert why in answer.complaint
+    assert why in answer.error_line
 
 
 @pytest.mark.parametrize("option", ["--token-file", "--ca-file"])
@@ -392,8 +392,8 @@ def test_a_file_that_is_not_there_is_told_before_anything_is_read(site: RestoreW
     """The error names the option. Verifying a backup may take an hour."""
     answer = site.command("restore", "--latest", "--yes", option, "nowhere.txt")
     assert answer.code == 1
-    assert answer.err.splitlines() == [answer.complaint]
-    assert f"{option} nowhere.txt is missing or unreadable; check the file's path" in answer.complaint
+    assert answer.err.splitlines() == [answer.error_line]
+    assert f"{option} nowhere.txt is missing or unreadable; check the file's path" in answer.error_line
 
 
 def test_a_file_and_a_server_are_enough(site: RestoreWorld) -> None:
@@ -422,7 +422,7 @@ def test_a_url_is_never_swapped_for_the_copy_in_another_store(site: RestoreWorld
         assert (answer.code, site.safety_keys()) == (1, [])
         assert (
             f"its URL names {store}, but the selected target is file://{site.world.target}"
-            in answer.complaint
+            in answer.error_line
         )
     url = f"file://{site.world.target}/{site.key}"
     assert (
@@ -482,7 +482,7 @@ def test_a_backup_of_the_manager_is_waited_for(site: RestoreWorld, tmp_path: Pat
     options = ["--state", str(state)] if named else []
     answer = site.command("restore", "--latest", "--yes", *options)
     assert answer.code == 1
-    assert "the manager is starting or finishing the run backup-1; wait for the run" in answer.complaint
+    assert "the manager is starting or finishing the run backup-1; wait for the run" in answer.error_line
     assert site.data == {"x": NEW, "y": NEW}
     os.close(held)
 
@@ -502,7 +502,7 @@ def test_a_state_folder_that_is_none(site: RestoreWorld) -> None:
     answer = site.command("restore", "--latest", "--yes", "--state", "nowhere")
     assert (
         answer.code,
-        "the file does not exist; pass the manager's state directory with --state" in answer.complaint,
+        "the file does not exist; pass the manager's state directory with --state" in answer.error_line,
     ) == (1, True)
 
 
@@ -558,8 +558,8 @@ def test_a_jobs_environment_and_options_do_not_go_together(
     for name, value in to_environment(settings).items():
         monkeypatch.setenv(name, value)
     answer = site.command("restore", "--latest", "--yes")
-    assert (answer.code, "RESTORE_CONFIG is set, so " in answer.complaint) == (1, True)
-    assert "--latest" in answer.complaint
+    assert (answer.code, "RESTORE_CONFIG is set, so " in answer.error_line) == (1, True)
+    assert "--latest" in answer.error_line
 
 
 def test_the_way_back_keeps_the_other_options(site: RestoreWorld) -> None:

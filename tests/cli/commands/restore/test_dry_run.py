@@ -79,14 +79,14 @@ def test_json_has_the_plan_and_the_warnings(site):
 def test_options_that_contradict_it(site, words):
     """Neither is ignored."""
     refused = site.command("restore", "latest", "--dry-run", *words)
-    assert (refused.code, words[0] in refused.complaint) == (1, True)
+    assert (refused.code, words[0] in refused.error_line) == (1, True)
 
 
 def test_a_job_does_not_ignore_it(site, monkeypatch):
     """It would restore."""
     monkeypatch.setenv("RESTORE_CONFIG", "{}")
     refused = site.command("restore", "--dry-run", config=None)
-    assert (refused.code, "--dry-run would be ignored" in refused.complaint) == (1, True)
+    assert (refused.code, "--dry-run would be ignored" in refused.error_line) == (1, True)
 
 
 def test_the_api_plans_a_restore(site):

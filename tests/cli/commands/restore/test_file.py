@@ -55,10 +55,10 @@ def test_what_is_no_snapshot(
     )
     code, doing = (1, "read") if reason == "SnapshotPacked" else (6, "verify")
     assert (answer.code, answer.out) == (code, "")
-    assert answer.complaint.startswith(f"bao-backup: {reason}: cannot {doing} some.snap: ")
-    assert why in answer.complaint
+    assert answer.error_line.startswith(f"bao-backup: {reason}: cannot {doing} some.snap: ")
+    assert why in answer.error_line
     hint = (
         "unpack it" if code == 1 else "this is not a snapshot" if "another" in kind else "get a complete one"
     )
-    assert hint in answer.complaint
-    assert "the store" not in answer.complaint
+    assert hint in answer.error_line
+    assert "the store" not in answer.error_line

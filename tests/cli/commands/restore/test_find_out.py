@@ -50,15 +50,15 @@ def test_the_data_from_before_is_recognised(site: RestoreWorld) -> None:
     assert site.command("restore", "--key", safety, "--yes").code == 0
     answer = site.command("restore", "--find-out", "--key", site.key, "--former", safety.rpartition("/")[2])
     assert answer.code == 4
-    assert answer.complaint.startswith("bao-backup: RestoreNotApplied: ")
-    assert "it still holds the data from before" in answer.complaint
+    assert answer.error_line.startswith("bao-backup: RestoreNotApplied: ")
+    assert "it still holds the data from before" in answer.error_line
 
 
 def test_without_the_data_from_before_it_may_be_unknown(site: RestoreWorld) -> None:
     """Then the remedy is to name its backup."""
     answer = site.command("restore", "--find-out", "--latest")
     assert answer.code == 9
-    assert "--former KEY" in answer.complaint
+    assert "--former KEY" in answer.error_line
 
 
 @pytest.mark.parametrize(
@@ -76,4 +76,4 @@ def test_options_that_do_not_go_together(site: RestoreWorld, options: tuple[str,
     """Each is named."""
     answer = site.command("restore", *options)
     assert answer.code == 1
-    assert why in answer.complaint
+    assert why in answer.error_line

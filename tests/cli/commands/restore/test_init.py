@@ -5,7 +5,7 @@ from tests.cli.commands.restore.test_replaced_cluster import fill, lose_all
 
 
 @pytest.mark.parametrize(
-    ("words", "complaint"),
+    ("words", "error_line"),
     [
         (("--unseal-keys", "-"), "--unseal-keys needs --init"),
         (("--init", "--accept-other-keys"), "omit --accept-other-keys"),
@@ -14,10 +14,10 @@ from tests.cli.commands.restore.test_replaced_cluster import fill, lose_all
         (("--init", "--unseal-keys", "missing.txt"), "read the unseal keys in missing.txt"),
     ],
 )
-def test_wrong_options_are_refused_before_the_backup_is_read(site, words, complaint):
+def test_wrong_options_are_refused_before_the_backup_is_read(site, words, error_line):
     """None of them is silently ignored."""
     refused = site.command("restore", "--latest", "--yes", *words)
-    assert (refused.code, complaint in refused.complaint, "verifying" in refused.err) == (1, True, False)
+    assert (refused.code, error_line in refused.error_line, "verifying" in refused.err) == (1, True, False)
 
 
 def test_the_living_server_of_the_document_is_refused(site):
@@ -25,7 +25,7 @@ def test_the_living_server_of_the_document_is_refused(site):
     for servers in ((), ("--to", "http://127.0.0.1:9")):
         refused = site.command("restore", "--latest", "--yes", "--init", *servers)
         assert (refused.code, site.cluster.submissions) == (4, 0)
-        assert "AlreadyInitialized" in refused.complaint
+        assert "AlreadyInitialized" in refused.error_line
 
 
 def test_the_backup_of_an_emptier_new_cluster_is_not_taken_unattended(site):
@@ -34,6 +34,6 @@ def test_the_backup_of_an_emptier_new_cluster_is_not_taken_unattended(site):
     lose_all(site, "new")
     refused = site.command("restore", "--latest", "--yes", "--init")
     assert refused.code == 6
-    assert full in refused.complaint
-    assert "--init" in refused.complaint
-    assert refused.complaint.count("nothing was") == 1
+    assert full in refused.error_line
+    assert "--init" in refused.error_line
+    assert refused.error_line.count("nothing was") == 1

@@ -49,8 +49,8 @@ def test_the_refusal_prints_the_restore_of_the_fuller_backup(site, full, picked)
     newest = back_up(site)
     refused = site.command("restore", "--latest", "--yes", *picked)
     assert (refused.code, site.cluster.submissions) == (6, 0)
-    assert f"{newest} is from a new cluster, and lacks " in refused.complaint
-    again = printed(refused.complaint)
+    assert f"{newest} is from a new cluster, and lacks " in refused.error_line
+    again = printed(refused.error_line)
     assert (full in again, site.command(*again, config=None).code, "s7" in site.data) == (True, 0, True)
 
 
@@ -60,7 +60,7 @@ def test_the_key_latest_is_refused_like_the_option(site, full, picked):
     lose_all(site, "new")
     refused = site.command("restore", "--key", "latest", "--yes", *picked)
     assert (refused.code, site.cluster.submissions) == (6, 0)
-    again = printed(refused.complaint)
+    again = printed(refused.error_line)
     assert (full in again, site.command(*again, config=None).code, "s7" in site.data) == (True, 0, True)
 
 
@@ -69,8 +69,8 @@ def test_a_secondary_target_shows_the_loss_if_the_primary_one_was_lost_too(site,
     shutil.rmtree(site.world.target / "default")
     lose_all(site, "new")
     refused = site.command("restore", "--latest", "--yes")
-    assert (refused.code, "in the target far" in refused.complaint) == (6, True)
-    again = printed(refused.complaint)
+    assert (refused.code, "in the target far" in refused.error_line) == (6, True)
+    again = printed(refused.error_line)
     assert (full in again, site.command(*again, config=None).code, "s7" in site.data) == (True, 0, True)
 
 
@@ -86,7 +86,7 @@ def test_a_job_and_a_program_refuse(site, full, monkeypatch):
         assert refused.value.hint.endswith(f"restore the key {full}")
     for name, value in to_environment(replace(job(site), choice=BackupChoice(latest=True))).items():
         monkeypatch.setenv(name, value)
-    assert f"set spec.source.key to {full}" in site.command("restore", config=None).complaint
+    assert f"set spec.source.key to {full}" in site.command("restore", config=None).error_line
     assert site.cluster.submissions == 0
 
 
@@ -112,7 +112,7 @@ def test_after_two_disasters_the_refusal_names_the_last_full_backup(site):
     lose_all(site, "third")
     fill(site, 10)
     lose_all(site, "fourth")
-    assert printed(site.command("restore", "--latest", "--yes").complaint)[-1] == last_full
+    assert printed(site.command("restore", "--latest", "--yes").error_line)[-1] == last_full
 
 
 def test_retention_does_not_end_the_refusal(site, full):
@@ -123,4 +123,4 @@ def test_retention_does_not_end_the_refusal(site, full):
     lose_all(site, "new")
     for _ in range(2):
         back_up(site)
-    assert printed(site.command("restore", "--latest", "--yes").complaint)[-1] == full
+    assert printed(site.command("restore", "--latest", "--yes").error_line)[-1] == full

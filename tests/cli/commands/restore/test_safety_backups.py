@@ -27,7 +27,7 @@ def test_a_safety_backup_that_is_the_last_good_one_stays(site):
     (site.world.target / site.key).unlink()
     refused = site.command("discard", safety, "--yes")
     assert (refused.code, site.safety_keys()) == (1, [safety])
-    assert "the last good backup" in refused.complaint
+    assert "the last good backup" in refused.error_line
     assert site.command("backup").code == 0
     assert (site.command("discard", safety, "--yes").code, site.safety_keys()) == (0, [])
 

@@ -107,4 +107,4 @@ def test_a_file_has_no_signature(site: SignedWorld) -> None:
     """So an option that asks for one is refused."""
     options = ["--from", str(site.file()), "--trusted-key", str(site.public_key)]
     answer = site.command("restore", *options, "--yes")
-    assert (answer.code, "a file has no signature" in answer.complaint) == (1, True)
+    assert (answer.code, "a file has no signature" in answer.error_line) == (1, True)

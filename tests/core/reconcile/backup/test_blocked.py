@@ -67,7 +67,7 @@ def test_a_blocked_slot_is_told_once_and_tried_each_minute(
     waiting = world.status.waiting
     assert waiting is not None
     assert (waiting.slot, waiting.reason) == (at("01:00"), reason)
-    (told,) = world.told("BackupBlocked")
+    (told,) = world.event_messages("BackupBlocked")
     assert told.startswith(f"{reason}: ")
     assert world.wake == at("01:31")
     assert world.status.consecutive_failures == 0
@@ -97,7 +97,7 @@ def test_a_slot_that_was_blocked_to_its_end_is_one_failure(
     world.until(at("02:30"))
     assert world.status.consecutive_failures == 1
     assert world.status.last_failure_reason == reason
-    (missed,) = world.told("BackupMissed")
+    (missed,) = world.event_messages("BackupMissed")
     assert missed.startswith("the slot 2026-11-22T01:00:00Z was missed: ")
     assert world.status.last_failure_message == missed
     assert world.status.last_failure_time == at("02:00")
@@ -115,7 +115,7 @@ def test_every_missed_slot_counts() -> None:
     world.edit(status__phase="Failed")
     world.until(at("04:00"))
     assert world.status.consecutive_failures == 3
-    assert len(world.told("BackupMissed")) == 3
+    assert len(world.event_messages("BackupMissed")) == 3
 
 
 def test_the_starting_deadline_ends_the_waiting() -> None:
@@ -149,7 +149,10 @@ def test_reasons_that_change_are_each_told() -> None:
     world.until(at("01:05"))
     world.lock = UPGRADE
     world.until(at("01:10"))
-    assert [told.partition(":")[0] for told in world.told("BackupBlocked")] == ["Sealed", "OperationLocked"]
+    assert [told.partition(":")[0] for told in world.event_messages("BackupBlocked")] == [
+        "Sealed",
+        "OperationLocked",
+    ]
     ready = world.status.condition("BackupReady")
     assert ready is not None
     assert ready.reason == "OperationLocked"

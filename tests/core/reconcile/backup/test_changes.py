@@ -124,7 +124,7 @@ def test_after_a_clock_that_was_ahead_the_slots_come_again() -> None:
     success, now = world.status.last_successful_backup, world.now
     assert success is not None
     assert (success.time, world.status.last_backup_time) == (now, now)
-    assert world.told("ClockWasAhead") == [
+    assert world.event_messages("ClockWasAhead") == [
         "the clock was ahead when the status was written: its times have been corrected"
     ]
     assert len(world.started) == 2
@@ -137,7 +137,7 @@ def test_after_a_clock_that_was_ahead_the_slots_come_again() -> None:
     world.finish()
     world.until(at("04:00"))
     assert world.names[-1] == "backup-prod-20261122-040000"
-    assert len(world.told("ClockWasAhead")) == 1
+    assert len(world.event_messages("ClockWasAhead")) == 1
 
 
 def test_slots_that_nobody_started_because_of_a_wrong_clock_are_counted() -> None:
@@ -152,7 +152,7 @@ def test_slots_that_nobody_started_because_of_a_wrong_clock_are_counted() -> Non
     world.settle()
     world.now = at("05:10")
     world.settle()
-    assert world.told("BackupMissed")[-1] == (
+    assert world.event_messages("BackupMissed")[-1] == (
         "3 slots from 2026-11-22T02:00:00Z to 2026-11-22T04:00:00Z were missed:"
         " no manager was able to start a run"
     )

@@ -72,7 +72,7 @@ def test_a_new_document_is_checked_once() -> None:
     end(world)
     assert (condition(world).status, condition(world).reason) == ("True", "ConfigurationProven")
     assert condition(world).message == "all is proven"
-    assert world.told("ConfigurationProven") == ["all is proven"]
+    assert world.event_messages("ConfigurationProven") == ["all is proven"]
     assert name in world.forgotten
     world.until(at("05:30"))
     assert list(world.checks) == [name]
@@ -94,7 +94,7 @@ def test_what_a_check_finds(reason: str, exit_code: int, verdict: str) -> None:
     end(world, reason, exit_code, "write: denied; allow it")
     found = condition(world)
     assert (found.status, found.reason, found.message) == (verdict, reason, "write: denied; allow it")
-    assert world.told("ConfigurationNotProven") == [f"{reason}: write: denied; allow it"]
+    assert world.event_messages("ConfigurationNotProven") == [f"{reason}: write: denied; allow it"]
 
 
 def test_it_hinders_no_backup() -> None:

@@ -14,7 +14,7 @@ def test_a_wrong_document_is_an_error_at_once() -> None:
     world.edit(schedule="61 * * * *")
     world.until(at("05:00"))
     assert not world.started
-    (told,) = world.told("InvalidDocument")
+    (told,) = world.event_messages("InvalidDocument")
     assert told.startswith("spec.backup.schedule: ")
     for kind in ("DocumentValid", "BackupReady"):
         condition = world.status.condition(kind)
@@ -31,7 +31,7 @@ def test_another_mistake_is_told_again() -> None:
     world.settle()
     world.edit(schedule="0 2 * * *", verify="Twice")
     world.settle()
-    assert [told.partition(":")[0] for told in world.told("InvalidDocument")] == [
+    assert [told.partition(":")[0] for told in world.event_messages("InvalidDocument")] == [
         "spec.backup.schedule",
         "spec.backup.verify",
     ]
@@ -45,7 +45,7 @@ def test_the_last_valid_document_stays_in_force() -> None:
     world.edit(keep_last=True, schedule="61 * * * *")
     world.until(at("02:00"))
     assert world.names[-1] == "backup-prod-20261122-020000"
-    (told,) = world.told("InvalidDocument")
+    (told,) = world.event_messages("InvalidDocument")
     assert told.endswith("; the last valid version remains in effect")
     world.finish()
     world.edit(schedule="30 * * * *")
@@ -69,7 +69,7 @@ def test_a_probable_mistake_is_told_once_and_stops_nothing() -> None:
     world.until(at("01:00"))
     world.finish()
     world.until(at("02:00"))
-    (told,) = world.told("ProbableMistake")
+    (told,) = world.event_messages("ProbableMistake")
     assert "spec.backup.retention.maxAge: 1m is shorter" in told
     valid = world.status.condition("DocumentValid")
     assert (len(world.started), valid.status, valid.message) == (2, "True", told)
@@ -82,7 +82,7 @@ def test_a_field_without_effect_is_told_once_and_stops_nothing() -> None:
     world.finish()
     world.until(at("02:00"))
     assert len(world.started) == 2
-    (told,) = world.told("FieldIgnored")
+    (told,) = world.event_messages("FieldIgnored")
     assert "spec.backup.restoreTest" in told
     valid = world.status.condition("DocumentValid")
     assert valid is not None
@@ -92,7 +92,7 @@ def test_a_field_without_effect_is_told_once_and_stops_nothing() -> None:
     valid = world.status.condition("DocumentValid")
     assert valid is not None
     assert (valid.status, valid.reason) == ("True", "Valid")
-    assert world.told("FieldIgnored") == [told]
+    assert world.event_messages("FieldIgnored") == [told]
 
 
 def test_a_field_without_effect_is_no_mistake_after_one() -> None:
@@ -101,7 +101,7 @@ def test_a_field_without_effect_is_no_mistake_after_one() -> None:
     world.settle()
     world.edit(schedule="0 2 * * *")
     world.settle()
-    assert (len(world.told("InvalidDocument")), len(world.told("FieldIgnored"))) == (1, 1)
+    assert (len(world.event_messages("InvalidDocument")), len(world.event_messages("FieldIgnored"))) == (1, 1)
     ready = world.status.condition("BackupReady")
     assert ready is not None
     assert ready.reason == "Valid"
@@ -199,7 +199,7 @@ def test_a_store_that_is_not_verified_is_told_once_and_shown_while_it_is_so() ->
     world.finish()
     world.until(at("02:00"))
     assert len(world.started) == 2
-    (told,) = world.told("InsecureSkipVerify")
+    (told,) = world.event_messages("InsecureSkipVerify")
     assert "spec.backup.target.insecureSkipVerify" in told
     world.edit(schedule="61 * * * *")
     world.settle()
@@ -209,7 +209,7 @@ def test_a_store_that_is_not_verified_is_told_once_and_shown_while_it_is_so() ->
     world.edit(spec__backup__target__insecureSkipVerify=False, schedule="0 * * * *")
     world.settle()
     assert world.status.condition("StoreVerified") is None
-    assert world.told("InsecureSkipVerify") == [told]
+    assert world.event_messages("InsecureSkipVerify") == [told]
 
 
 def test_plain_http_is_shown_while_it_is_allowed() -> None:
@@ -220,7 +220,7 @@ def test_plain_http_is_shown_while_it_is_allowed() -> None:
         spec__connection={"addresses": ["http://bao:8200"], "allowInsecure": True},
     )
     world.until(at("02:00"))
-    told = world.told("AllowInsecure")
+    told = world.event_messages("AllowInsecure")
     assert len(told) == 2
     for condition, message in zip(("StoreVerified", "ServerVerified"), told, strict=True):
         shown = world.status.condition(condition)

@@ -29,7 +29,9 @@ def test_a_failure_is_told_from_the_result() -> None:
     ready = status.condition("BackupReady")
     assert ready is not None
     assert (ready.status, ready.reason) == ("False", "StorageDenied")
-    assert world.told("BackupFailed") == ["StorageDenied: it failed: StorageDenied; retrying at 02:02:55 UTC"]
+    assert world.event_messages("BackupFailed") == [
+        "StorageDenied: it failed: StorageDenied; retrying at 02:02:55 UTC"
+    ]
 
 
 def test_a_run_that_ends_without_a_result_is_a_failure_of_its_own() -> None:
@@ -116,7 +118,7 @@ def test_no_retry_after_the_starting_deadline() -> None:
     attempt = world.status.attempt
     assert attempt is not None
     assert attempt.settled
-    assert world.told("BackupFailed") == ["NoLeader: it failed: NoLeader"]
+    assert world.event_messages("BackupFailed") == ["NoLeader: it failed: NoLeader"]
 
 
 def test_a_retry_that_is_blocked_waits_and_is_not_forgotten() -> None:
@@ -147,7 +149,7 @@ def test_a_retry_that_is_blocked_to_the_end_is_not_counted_again() -> None:
     world.until(at("01:59:59"))
     assert world.status.consecutive_failures == 1
     world.until(at("02:00"))
-    assert (world.status.consecutive_failures, world.told("BackupMissed")) == (1, [])
+    assert (world.status.consecutive_failures, world.event_messages("BackupMissed")) == (1, [])
 
 
 def test_a_failure_that_was_long_ago_is_tried_again_at_once() -> None:
@@ -158,7 +160,7 @@ def test_a_failure_that_was_long_ago_is_tried_again_at_once() -> None:
     world.now = at("07:00")
     world.settle()
     assert world.names[1:] == ["backup-prod-20261122-020000-r2"]
-    assert world.told("BackupFailed")[0].endswith("; retrying at 07:00:00 UTC")
+    assert world.event_messages("BackupFailed")[0].endswith("; retrying at 07:00:00 UTC")
 
 
 def test_a_failure_is_looked_at_only_after_the_deadline_of_its_slot() -> None:
@@ -193,7 +195,7 @@ def test_a_run_that_is_nowhere_when_its_slot_is_over_is_a_failure() -> None:
     world.settle()
     assert world.names == ["backup-prod-20261122-030000"]
     assert world.status.consecutive_failures == 2
-    assert world.told("BackupFailed") == [
+    assert world.event_messages("BackupFailed") == [
         "RunLost: the run backup-prod-20261122-010000 does not exist, and its slot has expired"
     ]
 

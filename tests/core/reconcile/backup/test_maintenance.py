@@ -68,7 +68,7 @@ def test_it_starts_at_its_slots() -> None:
     assert len(world.checks) == 1
     world.until(at("01:31"))
     assert len(world.checks) == 2
-    assert len(world.told("ScrubStarted")) == 2
+    assert len(world.event_messages("ScrubStarted")) == 2
 
 
 def test_backups_go_on_beside_it() -> None:
@@ -109,7 +109,7 @@ def test_a_failure(reason: str, exit_code: int, after: tuple[str, str]) -> None:
     world.until(at("01:30"))
     end(world, reason, exit_code)
     assert verdict(world) == after
-    assert world.told("ScrubFailed") == [f"{reason}: of the test"]
+    assert world.event_messages("ScrubFailed") == [f"{reason}: of the test"]
     assert status(world).last_success_time == at("00:30")
     world.until(at("02:30"))
     end(world)
@@ -126,7 +126,7 @@ def test_a_success_does_not_speak_for_ever() -> None:
     assert verdict(world) == ("True", "BackupsVerified")
     world.until(at("00:31", 24))
     assert verdict(world) == ("False", "Overdue")
-    assert len(world.told("ScrubOverdue")) == 1
+    assert len(world.event_messages("ScrubOverdue")) == 1
 
 
 def test_it_waits_for_room_and_while_paused() -> None:
@@ -241,7 +241,7 @@ def test_copies_are_overdue_after_two_slots_and_a_day(schedule: str, valid: date
     assert verdict(world, "BackupsCopied")[0] == "True"
     world.until(over)
     assert verdict(world, "BackupsCopied") == ("False", "Overdue")
-    assert len(world.told("CopyOverdue")) == 1
+    assert len(world.event_messages("CopyOverdue")) == 1
 
 
 def test_kinds_that_are_due_together_take_turns():

@@ -69,7 +69,7 @@ def test_a_run_that_cannot_be_created_waits_for_the_reason() -> None:
     world.lost = (StartRun,)
     world.start_error = Blocked(reason="KubernetesFailed", message="failed calling webhook jobs.example")
     world.until(at("01:01"))
-    assert world.told("BackupBlocked") == ["KubernetesFailed: failed calling webhook jobs.example"]
+    assert world.event_messages("BackupBlocked") == ["KubernetesFailed: failed calling webhook jobs.example"]
     waiting = world.status.waiting
     assert waiting is not None
     assert (waiting.slot, waiting.reason) == (at("01:00"), "KubernetesFailed")

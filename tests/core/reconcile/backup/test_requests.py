@@ -42,7 +42,7 @@ def test_a_request_is_cleared_and_told() -> None:
     assert world.trigger == ""
     assert world.status.last_handled_manual_trigger == "please"
     assert world.status.accepted_trigger == ""
-    assert world.told("BackupManualTriggerAccepted") == ["requested by 'please'"]
+    assert world.event_messages("BackupManualTriggerAccepted") == ["requested by 'please'"]
     world.finish()
     world.settle()
     last = world.status.last_successful_backup
@@ -59,9 +59,9 @@ def test_a_value_that_repeats_is_warned_of() -> None:
         world.settle()
         world.finish()
         world.settle()
-        warnings.append(len(world.told("TriggerRepeated")))
+        warnings.append(len(world.event_messages("TriggerRepeated")))
     assert (len(world.started), warnings) == (3, [0, 1, 1])
-    assert "kept in Git" in world.told("TriggerRepeated")[0]
+    assert "kept in Git" in world.event_messages("TriggerRepeated")[0]
 
 
 def test_a_request_that_cannot_be_cleared_runs_once() -> None:
@@ -114,7 +114,7 @@ def test_a_request_during_a_run_waits_for_its_end() -> None:
     world.trigger = "now"
     world.until(at("01:10"))
     assert (world.trigger, len(world.started)) == ("now", 1)
-    assert len(world.told("BackupBlocked")) == 1
+    assert len(world.event_messages("BackupBlocked")) == 1
     world.finish(after=11 * MINUTE)
     world.settle()
     assert [run.trigger for run in world.started] == [Trigger.SCHEDULED, Trigger.MANUAL]
@@ -146,7 +146,7 @@ def test_a_request_waits_while_all_is_paused() -> None:
     world = asked(spec__paused=True)
     world.until(at("00:30"))
     assert not world.started
-    assert world.told("BackupBlocked") == ["Paused: spec.paused is true"]
+    assert world.event_messages("BackupBlocked") == ["Paused: spec.paused is true"]
     world.edit(spec__paused=False)
     world.until(at("00:31"))
     assert len(world.started) == 1
@@ -161,7 +161,7 @@ def test_a_request_that_the_document_does_not_allow_is_told_why(wrong: dict[str,
     world = asked(**wrong)
     world.until(at("00:30"))
     assert not world.started
-    assert [told.partition(":")[0] for told in world.told("BackupBlocked")] == [reason]
+    assert [told.partition(":")[0] for told in world.event_messages("BackupBlocked")] == [reason]
     assert world.wake is None
 
 

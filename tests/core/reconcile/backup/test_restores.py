@@ -26,13 +26,13 @@ def test_a_lock_that_a_restore_left_is_given_back() -> None:
 def test_a_restore_that_is_not_known_to_be_over_keeps_its_lock() -> None:
     """Its document or its run is unfinished, or documents cannot be read."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.lock(LOCK)
     world.look_at_cluster()
     assert world.holder == LOCK.holder, "its document is unfinished"
 
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.settle()
     world.restores.remove_document(BACK)
     world.settle()
@@ -56,7 +56,7 @@ def test_another_kind_of_lock_is_never_given_back() -> None:
 def test_an_end_is_written_before_the_lock_goes() -> None:
     """Neither round releases the lock before the end is in the status."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.settle()
     world.end()
     world.look_at_cluster()
@@ -74,7 +74,7 @@ def test_a_slot_waits_for_a_restore(*, deleted: bool) -> None:
     world = RestoreWorld()
     world.configure({"spec.backup.schedule": "5 12 * * *"})
     world.look_at_cluster()
-    world.ask()
+    world.request_restore()
     world.settle()
     if deleted:
         world.restores.remove_document(BACK)
@@ -98,7 +98,7 @@ def test_a_slot_waits_for_a_restore(*, deleted: bool) -> None:
 def test_a_run_of_a_restore_that_is_gone_is_forgotten() -> None:
     """Only the cluster reports its end; a run with an unfinished document is left to that document."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.settle()
     world.end()
     world.look_at_cluster()

@@ -39,7 +39,7 @@ def test_a_slot_starts_a_run_named_after_it() -> None:
     name = parse_key(run.key, "default/prod")
     assert name is not None
     assert name.taken == at("02:00")
-    assert world.told("BackupStarted") == [f"{run.name}, into {run.key}"]
+    assert world.event_messages("BackupStarted") == [f"{run.name}, into {run.key}"]
 
 
 def test_while_a_run_is_under_way_the_lock_is_ours() -> None:
@@ -80,7 +80,7 @@ def test_a_success_fills_the_status_from_the_result() -> None:
     assert ready is not None
     assert (ready.status, ready.reason) == ("True", "BackupSucceeded")
     assert ready.last_transition_time == at("02:02:55")
-    assert world.told("BackupCompleted") == [f"{run.key}, 121 KiB in 2m 50s"]
+    assert world.event_messages("BackupCompleted") == [f"{run.key}, 121 KiB in 2m 50s"]
 
 
 def test_the_warnings_of_a_good_run_are_in_its_event() -> None:
@@ -89,7 +89,7 @@ def test_the_warnings_of_a_good_run_are_in_its_event() -> None:
     world.until(at("01:00"))
     world.finish(warnings=("two managers back up this cluster",))
     world.settle()
-    (message,) = world.told("BackupCompleted")
+    (message,) = world.event_messages("BackupCompleted")
     assert message.endswith("; two managers back up this cluster")
 
 
@@ -148,7 +148,7 @@ def test_after_a_year_of_downtime_one_slot_is_caught_up() -> None:
     world.now += 365 * DAY + 30 * MINUTE
     world.settle()
     assert world.names == ["backup-prod-20271122-000000"]
-    assert world.told("BackupMissed") == [
+    assert world.event_messages("BackupMissed") == [
         (
             "1000 or more slots from 2026-11-22T01:00:00Z to 2027-11-21T23:00:00Z were missed:"
             " no manager was able to start a run"
@@ -165,7 +165,7 @@ def test_each_slot_of_a_downtime_is_counted() -> None:
     world.settle()
     world.now = at("05:10")
     world.settle()
-    assert world.told("BackupMissed") == [
+    assert world.event_messages("BackupMissed") == [
         (
             "3 slots from 2026-11-22T02:00:00Z to 2026-11-22T04:00:00Z were missed:"
             " no manager was able to start a run"
@@ -220,7 +220,7 @@ def test_more_backups_were_dropped_than_the_result_has_room_to_name() -> None:
     assert read is not None
     world.finish(retention=read.retention)
     world.settle()
-    assert world.told("RetentionApplied") == ["2 kept, 500 dropped"]
+    assert world.event_messages("RetentionApplied") == ["2 kept, 500 dropped"]
 
 
 def test_drops_that_a_result_had_no_room_to_name_are_told() -> None:
@@ -229,7 +229,7 @@ def test_drops_that_a_result_had_no_room_to_name_are_told() -> None:
     world.until(at("01:00"))
     world.finish(retention=replace(retention(), more_dropped=7))
     world.settle()
-    assert world.told("RetentionApplied") == ["2 kept, 7 dropped"]
+    assert world.event_messages("RetentionApplied") == ["2 kept, 7 dropped"]
 
 
 def test_a_run_is_looked_for_soon_after_its_start() -> None:
@@ -275,7 +275,7 @@ def test_a_backup_that_holds_far_less() -> None:
         assert (condition is not None) == bool(shrunk)
         assert condition is None or condition.message.startswith("x.snap has shrunk")
         assert world.status.consecutive_failures == 0
-    assert len(world.told("InventoryDropped")) == 1
+    assert len(world.event_messages("InventoryDropped")) == 1
 
 
 def test_a_backup_that_did_not_list_its_target_ends_nothing() -> None:
@@ -316,7 +316,7 @@ def test_a_backup_finds_its_target_empty(folder, is_lost) -> None:
         world.settle()
     condition = world.status.condition("RetentionEnforced")
     assert condition.reason == ("BackupsMissing" if is_lost else "RetentionApplied")
-    assert len(world.told("BackupsMissing")) == is_lost
+    assert len(world.event_messages("BackupsMissing")) == is_lost
     codes = [each.code for each in backup_findings(None, world.status, at("00:00"))]
     assert codes == ["BackupsMissing"] * is_lost
 

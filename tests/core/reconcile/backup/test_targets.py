@@ -77,7 +77,7 @@ def test_the_slot_goes_on_until_a_target_takes_it():
     assert findings(world) == set()
     assert [end_task(world) for _ in range(3)] == [("copy", "far"), ("copy", "near"), ("copy", "vaulted")]
     assert [task.source for task in world.started_checks[2:]] == ["", "", ""]
-    assert world.told("BackupsLeftBehind") == world.told("BackupsMissing") == []
+    assert world.event_messages("BackupsLeftBehind") == world.event_messages("BackupsMissing") == []
 
 
 @pytest.mark.parametrize(
@@ -296,4 +296,4 @@ def test_a_former_primary_target_that_is_a_secondary_one_is_not_left_behind(targ
         world.runs[run.name] = replace(run, result=replace(run.result, location=f"s3://{bucket}"))
         world.settle()
         world.edit(target={"bucket": "new"}, secondaryTargets=targets)
-    assert len(world.told("BackupsLeftBehind")) == events
+    assert len(world.event_messages("BackupsLeftBehind")) == events

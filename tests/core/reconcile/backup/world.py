@@ -144,7 +144,7 @@ class World:
         """The names of all runs that began."""
         return [run.name for run in self.started]
 
-    def told(self, reason: str) -> list[str]:
+    def event_messages(self, reason: str) -> list[str]:
         """The messages of all events of this reason."""
         return [event.message for event in self.events if event.reason == reason]
 

@@ -19,7 +19,7 @@ def options_of(world):
 def test_it_names_the_backup_the_safety_backup_and_their_place():
     """The run reported both keys."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.settle()
     world.end(reason="NoResult", exit_code=9, key=KEY, safety_key=SAFETY)
     world.settle()
@@ -35,7 +35,7 @@ def test_it_names_the_target_that_supplied_the_backup(holder, former):
     world = RestoreWorld()
     far = {"bucket": "far"}
     world.configure({"spec.backup.secondaryTargets": [{"name": "far", "fallback": True, "target": far}]})
-    world.ask()
+    world.request_restore()
     world.settle()
     world.end(reason="NoResult", exit_code=9, key=KEY, safety_key=SAFETY, source_target="far", target=holder)
     world.settle()
@@ -48,7 +48,7 @@ def test_it_names_the_target_that_supplied_the_backup(holder, former):
 def test_a_run_that_reported_nothing(key):
     """A backup that was made since must not count as the latest one."""
     world = RestoreWorld()
-    world.ask({"spec.source": {"key": key} if key else {"latest": True}})
+    world.request_restore({"spec.source": {"key": key} if key else {"latest": True}})
     world.settle()
     world.restores.lose_run(BACK)
     world.settle()
@@ -62,7 +62,7 @@ def test_no_command_has_the_role_of_the_pods(field):
     """Neither the one that finds out, nor the one that lists safety backups."""
     world = RestoreWorld()
     world.configure({f"spec.backup.target.{field}": "arn:aws:iam::111122223333:role/pods"})
-    world.ask()
+    world.request_restore()
     world.settle()
     world.restores.lose_run(BACK)
     world.settle()
@@ -73,7 +73,7 @@ def test_no_command_has_the_role_of_the_pods(field):
 def test_a_known_outcome_has_no_such_command():
     """There is nothing to find out."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.settle()
     world.end(reason="RestoreRefused")
     world.settle()

@@ -77,7 +77,7 @@ def live(
 ) -> RestoreWorld:
     """Rounds in which the manager dies at these calls; `dead`: the run goes before anybody lives again."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     for number, call in enumerate((first, second, None, None, None, None)):
         if number == deleted_after:
             world.restores.remove_document(BACK)
@@ -116,7 +116,7 @@ class Life(RuleBasedStateMachine):
             return
         self.asked += 1
         uid = f"default/{name}#{self.asked}"
-        self.world.ask({"metadata.name": name, "metadata.uid": uid, **changes})
+        self.world.request_restore({"metadata.name": name, "metadata.uid": uid, **changes})
 
     @precondition(lambda self: self.world.restores.uids())
     @rule(data=st.data(), at_once=st.booleans())

@@ -20,7 +20,7 @@ UPGRADE = OperationLock(operation="Upgrade", holder="openbaocluster/upgrade")
 def test_a_whole_restore() -> None:
     """It takes the lock, runs once, ends with its run's result, and releases the lock."""
     world = RestoreWorld()
-    world.ask({"spec.source": {"key": KEY}})
+    world.request_restore({"spec.source": {"key": KEY}})
     world.look()
     assert world.status().phase is RestorePhase.VALIDATING
     assert (len(world.restores.made), world.names) == (1, []), "it is made, and held"
@@ -57,7 +57,7 @@ def test_a_whole_restore() -> None:
     assert (condition.status, condition.reason) == ("True", "RestoreSucceeded")
     assert world.holder == ""
     assert world.seen().run is None
-    assert world.told() == ["RestoreValidationStarted", "RestoreStarted", "RestoreCompleted"]
+    assert world.event_reasons() == ["RestoreValidationStarted", "RestoreStarted", "RestoreCompleted"]
 
 
 # reason, exit code -> the condition's status and reason, and what the message has
@@ -78,7 +78,7 @@ ENDS = [
 def test_failures(reason: str, exit_code: int, holds: str, told: str, words: str) -> None:
     """A failure has its reason, the way back, and what is unknown; it never runs again."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.settle()
     world.end(reason=reason, exit_code=exit_code, safety_key=SAFETY)
     world.settle()
@@ -91,7 +91,7 @@ def test_failures(reason: str, exit_code: int, holds: str, told: str, words: str
     assert ("it is unknown" in status.message) == (holds == "Unknown" and reason != "RestoreUnknown")
     assert SAFETY in status.message
     assert status.safety_backup_key == SAFETY
-    assert world.told()[-1] == "RestoreFailed"
+    assert world.event_reasons()[-1] == "RestoreFailed"
     assert (world.names, world.holder) == (["restore-back"], "")
 
 
@@ -106,7 +106,7 @@ def test_the_way_back_of_a_run_that_named_none(
     """A killed run may have made it: the message says how to find it, unless none was requested."""
     del told, words
     world = RestoreWorld()
-    world.ask({"spec.safetyBackup": safety})
+    world.request_restore({"spec.safetyBackup": safety})
     world.settle()
     world.end(reason=reason, exit_code=exit_code)
     world.settle()
@@ -116,13 +116,13 @@ def test_the_way_back_of_a_run_that_named_none(
 def test_the_way_back_of_a_run_that_vanished_is_told_too() -> None:
     """Unless the status already names one."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.settle()
     world.restores.lose_run(BACK)
     world.settle()
     assert LIST in world.status().message
     named = RestoreWorld()
-    named.ask()
+    named.request_restore()
     named.settle()
     named.end(reason="NoResult", exit_code=9, safety_key=SAFETY)
     named.settle()
@@ -132,7 +132,7 @@ def test_the_way_back_of_a_run_that_vanished_is_told_too() -> None:
 def test_a_run_that_is_gone() -> None:
     """A run that was seen and vanished is never repeated: what the server applied is unknown."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.settle()
     assert world.status().phase is RestorePhase.RUNNING
     world.restores.lose_run(BACK)
@@ -147,7 +147,7 @@ def test_a_run_that_is_gone() -> None:
 def test_an_end_that_was_never_seen_running() -> None:
     """A run that ended while the manager was stopped is reported with its own times."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.look()
     world.let_go()
     world.end()
@@ -161,17 +161,17 @@ def test_an_end_that_was_never_seen_running() -> None:
 def test_one_that_is_over_never_runs(phase: str) -> None:
     """Also when everything would allow it; Unknown is a later version's, and left to it."""
     world = RestoreWorld()
-    world.ask({"status": {"phase": phase, "message": "as it was"}})
+    world.request_restore({"status": {"phase": phase, "message": "as it was"}})
     before = world.status()
     world.settle()
-    assert (world.status(), world.names, world.told()) == (before, [], [])
+    assert (world.status(), world.names, world.event_reasons()) == (before, [], [])
     assert world.wake is None
 
 
 def test_a_wrong_document() -> None:
     """It fails at once with all problems, even without its cluster, and never runs."""
     world = RestoreWorld()
-    world.ask({"spec.source": {}, "spec.overrideOperationLock": True, "spec.cluster": "nowhere"})
+    world.request_restore({"spec.source": {}, "spec.overrideOperationLock": True, "spec.cluster": "nowhere"})
     world.settle()
     status = world.status()
     assert (status.phase, status.reason, status.completion_time) == (
@@ -188,26 +188,26 @@ def test_a_wrong_document() -> None:
         "RestoreFailed",
         status.message,
     )
-    assert (world.names, world.holder, world.told()) == ([], "", ["RestoreFailed"])
+    assert (world.names, world.holder, world.event_reasons()) == ([], "", ["RestoreFailed"])
 
 
 def test_fields_without_effect() -> None:
     """They are reported once, and the restore runs."""
     world = RestoreWorld()
-    world.ask({"spec.targetLifecycle": "Retain"})
+    world.request_restore({"spec.targetLifecycle": "Retain"})
     world.settle()
     condition = world.status().condition("DocumentValid")
     assert condition is not None
     assert (condition.status, condition.reason) == ("True", "FieldIgnored")
     assert "spec.targetLifecycle" in condition.message
-    assert world.told().count("FieldIgnored") == 1
+    assert world.event_reasons().count("FieldIgnored") == 1
     assert world.names == ["restore-back"]
 
 
 def test_a_lock_that_somebody_took_away_is_taken_again() -> None:
     """While the run is active; another holder's lock is not touched."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.settle()
     world.lock(None)
     world.settle()
@@ -221,22 +221,22 @@ def test_a_lock_that_somebody_took_away_is_taken_again() -> None:
 def test_an_end_is_told_though_the_lock_cannot_be_given_back_yet() -> None:
     """The cluster changed in between: the next round, at once, releases the lock."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.settle()
     world.end()
     lock = world.clusters.lock(CLUSTER)
     world.meanwhile["save_lock"] = lambda: world.lock(lock)
     world.look()
-    assert world.told()[-1] == "RestoreCompleted"
+    assert world.event_reasons()[-1] == "RestoreCompleted"
     assert (world.holder, world.wake) == ("openbaorestore/back", world.time)
     world.look()
-    assert (world.holder, world.told().count("RestoreCompleted")) == ("", 1)
+    assert (world.holder, world.event_reasons().count("RestoreCompleted")) == ("", 1)
 
 
 def test_a_lost_start_is_repeated() -> None:
     """Until a run is seen, the start is decided again, with the same name."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.dies_at = 4  # after observing, saving, telling and locking
     assert not world.survived(world.look)
     assert (world.names, world.holder) == ([], "openbaorestore/back")
@@ -252,7 +252,7 @@ def test_a_lost_start_is_repeated() -> None:
 def test_a_held_run_that_somebody_removes_is_made_again() -> None:
     """Nothing of it had begun, so the restore continues as if it had never existed."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     for _ in range(3):
         world.look()
         world.restores.lose_run(BACK)
@@ -265,20 +265,20 @@ def test_a_held_run_that_somebody_removes_is_made_again() -> None:
 def test_a_lost_release_is_repeated() -> None:
     """The status names the run before its release, so that the next manager releases the same one."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.look()
     world.dies_at = 3  # after observing, saving and telling
     assert not world.survived(world.look)
     assert (world.status().phase, world.names) == (RestorePhase.RUNNING, [])
     world.look()
     assert (world.names, world.wake) == (["restore-back"], world.time + SECOND)
-    assert world.told().count("RestoreStarted") == 1
+    assert world.event_reasons().count("RestoreStarted") == 1
 
 
 def test_a_second_run_is_never_released() -> None:
     """A former leader created it: it is removed, not started."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.settle()
     world.restores.lose_run(BACK)
     world.make_again()
@@ -293,12 +293,12 @@ def test_a_second_run_is_never_released() -> None:
 def test_a_held_run_without_its_document_is_removed() -> None:
     """It would never be released, and backups would wait for it for ever."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.look()
     world.restores.remove_document(BACK)
     world.settle()
     assert (world.cluster_seen().restore_runs, world.names, world.holder) == ((), [], "")
-    world.ask({"metadata.uid": "another"})
+    world.request_restore({"metadata.uid": "another"})
     world.settle()
     assert [uid for uid, _ in world.restores.started] == ["another"]
 
@@ -306,10 +306,10 @@ def test_a_held_run_without_its_document_is_removed() -> None:
 def test_a_held_run_of_an_earlier_document_of_the_name_makes_room() -> None:
     """It is replaced by the new document's own run."""
     world = RestoreWorld()
-    world.ask({"metadata.uid": "one"})
+    world.request_restore({"metadata.uid": "one"})
     world.look("one")
     world.restores.remove_document("one")
-    world.ask({"metadata.uid": "two"})
+    world.request_restore({"metadata.uid": "two"})
     world.look("two")
     assert world.status("two").reason == "NameTaken"
     world.settle()
@@ -319,7 +319,7 @@ def test_a_held_run_of_an_earlier_document_of_the_name_makes_room() -> None:
 def test_what_comes_before_the_release_is_waited_for() -> None:
     """The created run is removed, and the lock is released in the meantime."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.look()
     world.configure({"status.upgrade": {}})
     world.settle()
@@ -333,7 +333,7 @@ def test_what_comes_before_the_release_is_waited_for() -> None:
 def test_nothing_is_released_without_the_lock() -> None:
     """The lock was taken away: it is taken again first, and the run begins one round later."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.look()
     world.lock(None)
     world.look()
@@ -345,7 +345,7 @@ def test_nothing_is_released_without_the_lock() -> None:
 def test_what_was_to_be_released_waits_for_another_holder() -> None:
     """The manager died before the release, and another holder took the lock in the meantime."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.look()
     world.dies_at = 3  # after observing, saving and telling
     assert not world.survived(world.look)
@@ -361,7 +361,7 @@ def test_what_was_to_be_released_waits_for_another_holder() -> None:
 def test_a_run_of_an_earlier_version_is_followed() -> None:
     """It was never held, and its uid is in no status."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.look()
     world.let_go()
     world.look()
@@ -374,7 +374,7 @@ def test_a_run_of_an_earlier_version_is_followed() -> None:
 def test_a_run_that_somebody_suspends_is_told() -> None:
     """It would keep the lock for ever without a reason: the status says what to do."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.settle()
     seen = world.seen()
     assert seen.run is not None
@@ -392,25 +392,25 @@ def test_a_run_that_somebody_suspends_is_told() -> None:
 def test_what_the_status_says_is_told_though_the_lock_is_refused() -> None:
     """Each event once: the next round finds the status written, and has nothing new to report."""
     world = RestoreWorld()
-    world.ask({"spec.targetLifecycle": "Retain"})
+    world.request_restore({"spec.targetLifecycle": "Retain"})
     world.meanwhile["save_lock"] = lambda: world.lock(None)
     world.look()
     assert (world.holder, world.restores.made) == ("", [])
-    assert world.told() == ["RestoreValidationStarted", "FieldIgnored"]
+    assert world.event_reasons() == ["RestoreValidationStarted", "FieldIgnored"]
     world.settle()
-    assert world.told() == ["RestoreValidationStarted", "FieldIgnored", "RestoreStarted"]
+    assert world.event_reasons() == ["RestoreValidationStarted", "FieldIgnored", "RestoreStarted"]
 
 
 def test_a_lock_that_was_refused_is_not_told_to_be_taken() -> None:
     """An override is reported only when it takes effect."""
     world = RestoreWorld()
     world.lock(UPGRADE)
-    world.ask({"spec.force": True, "spec.overrideOperationLock": True})
+    world.request_restore({"spec.force": True, "spec.overrideOperationLock": True})
     world.meanwhile["save_lock"] = lambda: world.lock(UPGRADE)
     world.look()
-    assert world.told() == ["RestoreValidationStarted"]
+    assert world.event_reasons() == ["RestoreValidationStarted"]
     world.look()
-    assert world.told() == ["RestoreValidationStarted", "OperationLockOverride"]
+    assert world.event_reasons() == ["RestoreValidationStarted", "OperationLockOverride"]
 
 
 @pytest.mark.parametrize("count", [2, 6, 40])
@@ -422,7 +422,7 @@ def test_stale_standbys_are_told_once(count: int) -> None:
     world = RestoreWorld()
     sent = encode_result(replace(world.good(), message="long " * 900, stale_standbys=stale))
     assert len(sent) <= MAX_RESULT_BYTES
-    world.ask({"spec.source": {"key": KEY}})
+    world.request_restore({"spec.source": {"key": KEY}})
     world.look()
     world.look()
     world.end(stale_standbys=decode_result(sent).stale_standbys)
@@ -434,7 +434,7 @@ def test_stale_standbys_are_told_once(count: int) -> None:
     world.look()
     world.look()
     assert world.status().phase is RestorePhase.COMPLETED
-    assert world.told().count("StaleStandbys") == 1
+    assert world.event_reasons().count("StaleStandbys") == 1
     told = world.status().condition("RestartRequired").message
     listed = told.count("\n    kubectl -n default delete pod")
     assert listed == count if count < 10 else f"and {count - listed} more" in told

@@ -27,7 +27,7 @@ def running(cluster=None, restore=INITIALIZE):
     """A world in which the restore's run has begun."""
     world = RestoreWorld()
     world.configure(cluster)
-    world.ask(restore)
+    world.request_restore(restore)
     world.settle()
     assert world.under_way == "restore-back"
     return world
@@ -56,7 +56,7 @@ def test_it_waits_for_other_operations(obstacle, reason):
     """They show that the servers may be in use."""
     world = RestoreWorld()
     obstacle(world)
-    world.ask(INITIALIZE)
+    world.request_restore(INITIALIZE)
     world.look()
     assert (world.status().reason, world.restores.made) == (reason, [])
 
@@ -64,7 +64,7 @@ def test_it_waits_for_other_operations(obstacle, reason):
 def test_a_document_that_lost_the_field_never_begins():
     """It would be an ordinary restore."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     decision = decide_restore(replace(world.seen(), initialize_pruned=True), NOON)
     assert (decision.status.phase, decision.status.reason) == (RestorePhase.FAILED, "FieldPruned")
     assert (decision.actions, decision.lock) == ((), None)
@@ -80,7 +80,7 @@ def test_a_server_that_waits_for_its_keys(product, program):
     assert f"kubectl -n bao exec -ti openbao-1 -- {program} operator unseal" in action.message
     assert "next: unseal the pod openbao-1" in status.message
     assert "\n" not in status.message
-    assert world.told()[-2:] == ["RestoreCompleted", "UnsealRequired"]
+    assert world.event_reasons()[-2:] == ["RestoreCompleted", "UnsealRequired"]
     counts = RestoreCounts()
     counts.record(RestorePhase.RUNNING, status)
     assert counts == RestoreCounts(succeeded=1, sealed=1)

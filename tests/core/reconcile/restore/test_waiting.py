@@ -88,7 +88,7 @@ def test_waiting(case: str) -> None:
     come, reason, words, go = WAITS[case]
     world = RestoreWorld()
     come(world)
-    world.ask()
+    world.request_restore()
     for _ in range(3):
         world.look()
         assert world.wake == world.time + MINUTE
@@ -103,7 +103,7 @@ def test_waiting(case: str) -> None:
     assert condition.last_transition_time == NOON
     assert world.names == []
     blocked = ["OperationLockBlocked"] if case == "the lock" else []
-    assert world.told() == ["RestoreValidationStarted", *blocked], "told once"
+    assert world.event_reasons() == ["RestoreValidationStarted", *blocked], "told once"
     go(world)
     world.settle()
     assert (world.names, world.holder) == (["restore-back"], "openbaorestore/back")
@@ -116,7 +116,7 @@ def test_a_forgotten_restore(case: str) -> None:
     come, reason, words, go = WAITS[case]
     world = RestoreWorld()
     come(world)
-    world.ask()
+    world.request_restore()
     world.look()
     assert world.status().reason == reason
     world.time += DAY
@@ -133,7 +133,7 @@ def test_a_forgotten_restore(case: str) -> None:
 def test_a_restore_from_before_the_manager() -> None:
     """A manager that begins to look after a namespace does not carry out old documents."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.time += DAY
     world.settle()
     assert (world.names, world.status().reason) == ([], "WaitedTooLong")
@@ -143,7 +143,7 @@ def test_a_restore_from_before_the_manager() -> None:
 def test_a_document_from_a_backup_of_kubernetes() -> None:
     """It has lost its status: it may be a finished one, and never begins. One that was accepted goes on."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     copied = replace(world.seen(), copied=True)
     decision = decide_restore(copied, NOON)
     assert (decision.status.phase, decision.status.reason) == (RestorePhase.FAILED, "DocumentCopied")
@@ -157,7 +157,7 @@ def test_a_document_from_a_backup_of_kubernetes() -> None:
 def test_a_held_run_that_nobody_released_for_a_day() -> None:
     """The manager died after it created the run: the next one, a day later, removes it."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.look()
     seen = world.seen()
     assert seen.run is not None
@@ -170,7 +170,7 @@ def test_a_held_run_that_nobody_released_for_a_day() -> None:
 def test_a_cluster_that_is_wrong_where_the_restore_needs_it() -> None:
     """It names the mistake and waits for the correction; other mistakes do not matter."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     seen = world.seen()
     assert seen.cluster is not None
     invalid = replace(seen, cluster=replace(seen.cluster, document=None))
@@ -194,7 +194,7 @@ def test_each_reason_is_explained() -> None:
 def test_what_it_waits_for_may_go_on() -> None:
     """A restore whose start was lost releases the lock if an obstacle appeared."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.dies_at = 4
     assert not world.survived(world.look)
     assert world.holder == "openbaorestore/back"
@@ -206,7 +206,7 @@ def test_what_it_waits_for_may_go_on() -> None:
 def test_who_comes_too_late_for_the_lock_does_not_begin() -> None:
     """Another holder took it in between: nothing starts, and the next round waits for it."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.meanwhile["save_lock"] = lambda: world.lock(UPGRADE)
     world.look()
     assert (world.names, world.holder, world.wake) == ([], UPGRADE.holder, world.time)
@@ -218,7 +218,8 @@ def test_one_at_a_time() -> None:
     """The older one first; for the same second, the first by name."""
     world = RestoreWorld()
     late, first, second = (
-        world.ask({"metadata.name": name, "metadata.uid": f"u-{name}"}) for name in ("z", "a", "b")
+        world.request_restore({"metadata.name": name, "metadata.uid": f"u-{name}"})
+        for name in ("z", "a", "b")
     )
     world.settle()
     assert world.names == ["restore-a"]
@@ -228,7 +229,7 @@ def test_one_at_a_time() -> None:
     world.settle()
     assert world.names == ["restore-a", "restore-b"]
     world.time += SECOND
-    oldest = world.ask({"metadata.name": "0", "metadata.uid": "u-0"})
+    oldest = world.request_restore({"metadata.name": "0", "metadata.uid": "u-0"})
     world.end(second)
     world.settle()
     assert world.names == ["restore-a", "restore-b", "restore-z"], "by age before name"
@@ -242,10 +243,10 @@ def test_one_at_a_time() -> None:
 def test_a_run_without_its_document_is_waited_for() -> None:
     """One restore at a time, even if the document of the running one was deleted."""
     world = RestoreWorld()
-    first = world.ask({"metadata.name": "first"})
+    first = world.request_restore({"metadata.name": "first"})
     world.settle()
     world.restores.remove_document(first)
-    world.ask()
+    world.request_restore()
     world.settle()
     assert (world.status().reason, world.names) == ("RestoreInProgress", ["restore-first"])
     assert "restore-first" in world.status().message
@@ -254,20 +255,20 @@ def test_a_run_without_its_document_is_waited_for() -> None:
 def test_the_same_name_again() -> None:
     """A new document does not take an earlier one's run for its own: it waits, and then runs itself."""
     world = RestoreWorld()
-    world.ask({"metadata.uid": "one"})
+    world.request_restore({"metadata.uid": "one"})
     world.settle()
     world.restores.remove_document("one")
-    world.ask({"metadata.uid": "two"})
+    world.request_restore({"metadata.uid": "two"})
     world.settle()
     assert world.status("two").reason == "RestoreInProgress"
     assert "an earlier restore of this name" in world.status("two").message
     assert len(world.names) == 1
     assert world.holder == "openbaorestore/back"
     world.restores.remove_document("two")
-    world.ask({"metadata.uid": "one"})
+    world.request_restore({"metadata.uid": "one"})
     world.end("one")
     world.restores.remove_document("one")
-    world.ask({"metadata.uid": "two"})
+    world.request_restore({"metadata.uid": "two"})
     world.settle()
     assert [uid for uid, _ in world.restores.started] == ["one", "two"]
     assert world.status("two").phase is RestorePhase.RUNNING
@@ -276,7 +277,7 @@ def test_the_same_name_again() -> None:
 def test_a_document_that_is_being_deleted_does_not_begin() -> None:
     """It does not take the lock, and releases it if it had it."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.dies_at = 4
     world.survived(world.look)
     world.restores.begin_removal(BACK)
@@ -292,14 +293,14 @@ def test_an_override() -> None:
     world = RestoreWorld()
     world.configure({"status.upgrade": {}})
     world.lock(UPGRADE)
-    world.ask(FORCE)
+    world.request_restore(FORCE)
     world.settle()
     assert (world.names, world.holder) == (["restore-back"], "openbaorestore/back")
     condition = world.status().condition("OperationLockOverride")
     assert condition is not None
     assert (condition.status, condition.reason) == ("True", "OperationLockOverridden")
     assert UPGRADE.holder in condition.message
-    assert world.told().count("OperationLockOverride") == 1
+    assert world.event_reasons().count("OperationLockOverride") == 1
     assert next(e for e in world.restores.events(BACK) if e.reason == "OperationLockOverride").warning
 
 
@@ -307,7 +308,7 @@ def test_an_override_of_a_free_lock_is_none() -> None:
     """Neither at first, nor when the lock went between its writing down and the taking."""
     world = RestoreWorld()
     world.lock(UPGRADE)
-    world.ask(FORCE)
+    world.request_restore(FORCE)
     world.dies_at = 3  # before the lock
     assert not world.survived(world.look)
     assert world.status().condition("OperationLockOverride") is not None
@@ -315,7 +316,7 @@ def test_an_override_of_a_free_lock_is_none() -> None:
     world.settle()
     assert world.holder == "openbaorestore/back"
     assert world.status().condition("OperationLockOverride") is None
-    assert "OperationLockOverride" not in world.told()
+    assert "OperationLockOverride" not in world.event_reasons()
 
 
 def test_an_override_does_not_break_into_what_is_alive() -> None:
@@ -323,7 +324,7 @@ def test_an_override_does_not_break_into_what_is_alive() -> None:
     world = RestoreWorld()
     backup(world)
     world.lock(OperationLock(operation="Backup", holder="openbaocluster/backup"))
-    world.ask(FORCE)
+    world.request_restore(FORCE)
     world.look()
     assert (world.status().reason, world.holder) == ("BackupRunning", "openbaocluster/backup")
 
@@ -334,13 +335,13 @@ def test_an_override_does_not_break_into_what_is_alive() -> None:
     world.dies_at = 2  # the attempt is in the status, and its run is not there
     assert not world.survived(world.look_at_cluster)
     assert (world.clusters.started, world.holder) == ([], "openbaocluster/backup")
-    world.ask(FORCE)
+    world.request_restore(FORCE)
     world.look()
     assert (world.status().reason, world.holder) == ("BackupRunning", "openbaocluster/backup")
 
     world = RestoreWorld()
     world.time += MINUTE
-    younger = world.ask({"metadata.name": "younger"})
+    younger = world.request_restore({"metadata.name": "younger"})
     world.settle()
     seen = replace(world.seen(younger), name="back", created=NOON, run=None)
     assert seen.document is not None
@@ -364,7 +365,7 @@ def test_an_override_does_not_break_into_what_is_alive() -> None:
 def test_another_managers_run_of_that_name(state: RunState) -> None:
     """It is left alone, and so is a restore that it carries out."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     theirs = replace(world.seen(), conflicting_run=Run(name="restore-back", state=state, is_managed=False))
     decision = decide_restore(theirs, NOON)
     assert decision.status.reason == "AnotherManager"
@@ -385,7 +386,7 @@ def test_a_document_that_is_changed_while_it_waits() -> None:
     """Neither version runs: it fails, takes no lock, and a held run is removed."""
     world = RestoreWorld()
     world.lock(UPGRADE)
-    world.ask()
+    world.request_restore()
     world.settle()
     waiting = replace(world.seen(), generation=2)
     assert waiting.status.phase is RestorePhase.VALIDATING
@@ -401,7 +402,7 @@ def test_a_document_that_is_changed_while_it_waits() -> None:
 def test_a_document_that_is_changed_while_it_runs() -> None:
     """The run continues with its original settings, and its end is the restore's end."""
     world = RestoreWorld()
-    world.ask()
+    world.request_restore()
     world.settle()
     running = replace(world.seen(), generation=2)
     assert running.status.phase is RestorePhase.RUNNING
@@ -413,7 +414,7 @@ def test_a_document_that_is_deleted_while_it_waits_is_not_a_changed_one() -> Non
     """Kubernetes counts that as a generation, too."""
     world = RestoreWorld()
     world.lock(UPGRADE)
-    world.ask()
+    world.request_restore()
     world.settle()
     leaving = replace(world.seen(), generation=2, is_deleting=True)
     assert decide_restore(leaving, NOON).status.reason == "BeingDeleted"
@@ -423,12 +424,12 @@ def test_a_document_that_is_deleted_before_its_run_lets_others_go_on() -> None:
     """However long something keeps it: it is not the next in line, and holds neither run nor lock."""
     world = RestoreWorld()
     world.lock(UPGRADE)
-    world.ask()
+    world.request_restore()
     world.settle()
     world.restores.begin_removal(BACK)
     assert world.cluster_seen().restore == ""
     world.time += MINUTE
-    again = world.ask({"metadata.name": "again", "metadata.uid": "default/again"})
+    again = world.request_restore({"metadata.name": "again", "metadata.uid": "default/again"})
     world.lock(None)
     world.settle()
     assert (world.status().reason, world.status(again).phase) == ("BeingDeleted", RestorePhase.RUNNING)

@@ -15,7 +15,7 @@ from bao_backup.core.server.nodes import StaleStandbys, Standby
 def ended(source=None, **result):
     """The world after a restore whose run had this result."""
     world = RestoreWorld()
-    world.ask({"spec.source": source} if source else None)
+    world.request_restore({"spec.source": source} if source else None)
     world.settle()
     world.end(**result)
     world.settle()
@@ -30,7 +30,7 @@ def test_each_warning_reaches_status_events_and_receivers(reason):
     status = world.status()
     assert status_warnings(status) == [lacks, "use spec.force: true", unchecked]
     assert "the condition RunWarning" in status.message
-    assert world.told().count("RunWarning") == 3
+    assert world.event_reasons().count("RunWarning") == 3
     *_, told = restore_findings("default", "back", status)
     assert told.message == f"the restore back warned: {lacks}; use spec.force: true"
 
@@ -52,7 +52,10 @@ def test_the_restarts_wait_for_every_node():
 def test_without_warnings_nothing_is_told():
     """No condition, no event."""
     world = ended()
-    assert ([*restore_findings("default", "back", world.status())], "RunWarning" in world.told()) == (
+    assert (
+        [*restore_findings("default", "back", world.status())],
+        "RunWarning" in world.event_reasons(),
+    ) == (
         [],
         False,
     )

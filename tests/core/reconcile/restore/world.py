@@ -58,7 +58,7 @@ class RestoreWorld:
         }
         self.clusters.put_document(parse_cluster(document(given), strict=True))
 
-    def ask(self, changes: dict[str, Any] | None = None) -> str:
+    def request_restore(self, changes: dict[str, Any] | None = None) -> str:
         """Request the restore `back`; return its uid."""
         return self.restores.put_document(restore_document(changes))
 
@@ -126,7 +126,7 @@ class RestoreWorld:
         """The restore's status as it was saved last."""
         return self.restores.status(uid)
 
-    def told(self, uid: str = BACK) -> list[str]:
+    def event_reasons(self, uid: str = BACK) -> list[str]:
         """The reasons of the restore's events."""
         return [event.reason for event in self.restores.events(uid)]
 

@@ -54,11 +54,11 @@ def the_triggered_backup(reader):
 def shrink(reader):
     """Delete a mount with many secrets on purpose, between two backups."""
     cluster = reader.site.cluster
-    cluster.ask("PUT", "sys/mounts/old", {"type": "kv"})
+    cluster.call_api("PUT", "sys/mounts/old", {"type": "kv"})
     for number in range(20):
-        cluster.ask("PUT", f"old/{number}", {"value": "unused"})
+        cluster.call_api("PUT", f"old/{number}", {"value": "unused"})
     reader.back_up()
-    cluster.ask("DELETE", "sys/mounts/old")
+    cluster.call_api("DELETE", "sys/mounts/old")
     printed = reader.run("bao-backup backup --config clusters.yaml", SHRUNK)
     assert "bao-backup accept" in printed
     follow(reader, printed.replace("bao-backup accept", ""))  # the page's command does that
@@ -100,5 +100,5 @@ def secrets_for_scheduled_drills(reader):
     site.write("secrets/vault-unseal/unseal-keys", "\n".join(site.unseal_keys))
     site.write("secrets/backup-identity/identity.txt", (site.folder / "identities.txt").read_text())
     site.examples[r"restoreTest:\n"] = "restoreTest:\n      identitySecretRef: {name: backup-identity}\n"
-    site.cluster.ask("PUT", "secret/data/canary", {"data": {"sings": "yes"}})
+    site.cluster.call_api("PUT", "secret/data/canary", {"data": {"sings": "yes"}})
     yield

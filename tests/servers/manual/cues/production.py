@@ -52,7 +52,7 @@ def a_new_folder(reader):
     site = reader.site
     reader.interrupt("serve")
     for key in site.minio.root.keys_in(BUCKET):
-        site.minio.root.ask("DELETE", f"/{BUCKET}/{key}")
+        site.minio.root.call_api("DELETE", f"/{BUCKET}/{key}")
     reader.run('rm -r clusters.yaml secrets "$STATE_DIRECTORY"')
     reader.export(SSL_CERT_FILE=site.minio.ca_file)
     yield

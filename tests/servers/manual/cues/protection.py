@@ -2,7 +2,7 @@
 
 import re
 
-from tests.harness.age import person
+from tests.harness.age import key_pair
 from tests.servers.manual.cues.cue import cue
 from tests.servers.manual.route import how_to
 from tests.servers.manual.site import BUCKET
@@ -11,7 +11,7 @@ from tests.servers.manual.site import BUCKET
 @cue("--identity key.txt")
 def an_identity(reader):
     """Nothing is encrypted yet, so any identity will do."""
-    person(reader.site.folder / "key.txt")
+    key_pair(reader.site.folder / "key.txt")
     yield
 
 
@@ -21,7 +21,10 @@ def two_recipients(reader):
     yield
     site = reader.site
     identity = (site.folder / "identity.txt").read_text()
-    first, second = re.search(r"age1\w+", identity)[0], person(site.folder / "safe.txt", "ed25519").recipient
+    first, second = (
+        re.search(r"age1\w+", identity)[0],
+        key_pair(site.folder / "safe.txt", "ed25519").recipient,
+    )
     site.examples[r'\["?age1\.\.\..*?\]'] = f'["{first}", "{second}"]'
     site.examples[r"(?m)^  bucket: elsewhere\n"] = ""
     site.write("recipients.txt", f"{first}\n{second}\n")

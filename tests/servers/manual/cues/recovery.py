@@ -14,7 +14,7 @@ A_TIME = r"2026-11-2\dT\d\d:00:00Z"
 def lose_secrets(site):
     """One is overwritten, one is deleted, and a third is new."""
     site.set_password("db", MISTAKE)
-    site.cluster.ask("DELETE", "secret/metadata/app/smtp")
+    site.cluster.call_api("DELETE", "secret/metadata/app/smtp")
     site.set_password("webhook", "newer")
 
 
@@ -32,11 +32,11 @@ def secrets_and_an_engine_are_lost(reader):
     """From here on, the shell has the keys of people who read backups."""
     cluster = reader.site.cluster
     grants.use_keys(reader, "auditor", "--for verify")
-    cluster.ask("PUT", "sys/mounts/pki", {"type": "pki"})
-    cluster.ask("PUT", "pki/root/generate/internal", {"common_name": "example", "key_type": "ec"})
+    cluster.call_api("PUT", "sys/mounts/pki", {"type": "pki"})
+    cluster.call_api("PUT", "pki/root/generate/internal", {"common_name": "example", "key_type": "ec"})
     reader.choose(reader.back_up())
     lose_secrets(reader.site)
-    cluster.ask("DELETE", "sys/mounts/pki")
+    cluster.call_api("DELETE", "sys/mounts/pki")
     reader.back_up()
     yield
 
@@ -74,19 +74,19 @@ def a_database_password_is_overwritten(reader):
     cluster = reader.site.cluster
     with Postgres() as database:
         connection = {"plugin_name": "postgresql-database-plugin", "connection_url": database.url()}
-        cluster.ask("PUT", "sys/mounts/database", {"type": "database"})
-        cluster.ask(
+        cluster.call_api("PUT", "sys/mounts/database", {"type": "database"})
+        cluster.call_api(
             "PUT", "database/config/app", connection | {"username": ADMIN, "password": ADMIN_PASSWORD}
         )
         download_new_backup(reader)
-        cluster.ask("PUT", "database/config/app", {"password": MISTAKE, "verify_connection": False})
+        cluster.call_api("PUT", "database/config/app", {"password": MISTAKE, "verify_connection": False})
         yield
 
 
 @cue("bao-backup browse", "auth/approle/role/web")
 def a_role_to_look_at(reader):
     """The unseal keys are in a file this time."""
-    reader.site.cluster.ask("PUT", "auth/approle/role/web", {"token_policies": "web"})
+    reader.site.cluster.call_api("PUT", "auth/approle/role/web", {"token_policies": "web"})
     reader.site.write("keys.txt", "\n".join(reader.site.unseal_keys))
     download_new_backup(reader)
     yield

@@ -28,7 +28,7 @@ def a_login_and_answers(reader):
     site.cluster.policy("secrets", SECRETS_POLICY)
     token = {"policies": ["secrets", "bao-restore"], "period": "768h"}
     site.write(
-        "token.txt", site.cluster.ask("PUT", "auth/token/create-orphan", token)["auth"]["client_token"]
+        "token.txt", site.cluster.call_api("PUT", "auth/token/create-orphan", token)["auth"]["client_token"]
     )
     reader.log_in()
 
