@@ -50,7 +50,6 @@ class Service(HttpServer):
     def __init__(self, context: ssl.SSLContext | None = None, host: str = "127.0.0.1") -> None:
         self.override: HttpResponse | None = None
         super().__init__(lambda request: self.override or self.answer(request), context=context, host=host)
-        self.asked = self.requests
 
     def answer(self, asked: HttpRequest) -> HttpResponse:
         """The service's answer."""
