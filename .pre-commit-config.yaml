@@ -1,4 +1,4 @@
-# The checks of `make lint`, on what is committed, with the tools that requirements/dev.lock pins: nothing else
+# The checks of `make lint`, on each commit, with the tools that requirements/dev.lock pins: nothing else
 # is downloaded. Needs `make .venv/.installed` once, and `pre-commit install`. CONTRIBUTING.md says more.
 default_install_hook_types: [pre-commit]
 repos:

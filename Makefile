@@ -1,32 +1,32 @@
-# make demo    the main job on this machine, in less than a minute
+# make demo    demonstrate the main job on this machine, in less than a minute
 # make test    the quick tests, and the main paths on a real OpenBao and MinIO; needs no root and no package
 # make test-all  the linters and every test; installs the other servers, and names missing system packages
-# make test-rest  what test-all runs besides test
+# make test-rest  the part of test-all that test does not run
 # make test-ci  what .ci/run runs: test-all without the repeats
-# make coverage  the tests without pods under coverage.py, and how much of that test-ci covers
+# make coverage  measure the coverage of the tests without pods, and the share of it that test-ci reaches
 # make check   lint, types, layers, and the quick tests without servers
-# make slow-tests  measure the tests without servers, and write tests/slow_tests.txt anew
-# make test-store STORE=URL  the suite of all stores on a bucket of yours, in a new folder
+# make slow-tests  measure the tests without servers, and regenerate tests/slow_tests.txt
+# make test-store STORE=URL  run the stores' contract suite on your own bucket, in a new folder
 # make watch   run the fast tests of each file that changes, until Ctrl-C
-# make bench   benchmarks beside their peers, with ratios
+# make bench   run the benchmarks and their peers, and print the ratios
 # make fuzz    a longer fuzz run of the archive reader
-# make manifests  write the generated files of deploy/ and docs/reference/ anew; HELM=helm uses your own Helm
+# make manifests  regenerate the generated files in deploy/ and docs/reference/; HELM=helm uses your own Helm
 # make dist    build the wheel and the source distribution into dist/
 # make sbom    list the libraries of the image as CycloneDX, into dist/
 # make image   build the image with podman; IMAGE names it, PLATFORMS and LOCK=executor.lock choose another one
-# make sign    sign what is in dist/ with the identity of this workflow or person
+# make sign    sign the files in dist/ with the identity of this workflow or person
 # make chart   package the Helm chart into dist/; SOURCE is the address of the project
 # make deb     build a package for the Debian or Ubuntu of this machine into dist/
-# make site    build the pages into a site that can be searched, in build/site
-# make picture  record the sessions that the pages show anew, with a real OpenBao
-# make screenshot  take the pictures of the status page and of the report anew (needs chromium)
-# make drawings  draw the pictures of the pages anew from docs/images/*.dot (needs graphviz)
+# make site    build the searchable documentation site in build/site
+# make picture  re-record the terminal sessions in the docs, with a real OpenBao
+# make screenshot  retake the screenshots of the status page and the report (needs chromium)
+# make drawings  regenerate the diagrams in the docs from docs/images/*.dot (needs graphviz)
 # make news    print the news fragments as the next release will show them
 # make lock    pin the newest allowed versions of everything
 VENV := .venv
 BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
-# The environment's own Python, or else the system's: pyenv builds without optimisation, which costs a quarter.
+# Prefer the environment's Python, then the system's: pyenv's unoptimised builds are about a quarter slower.
 USABLE := import ensurepip, sys; sys.exit(not (3, 11) <= sys.version_info < (3, 16))
 PYTHON ?= $(shell for each in $(BIN)/python /usr/bin/python3; do \
   $$each -c '$(USABLE)' 2>/dev/null && echo $$each && exit; done; echo python3)
@@ -35,13 +35,13 @@ SIDE_BY_SIDE = $(MAKE) --no-print-directory -j5 $(if $(filter output-sync,$(.FEA
 PYTEST = $(BIN)/pytest -q --run-name=$@ --durations=20 $(PART) $(OPTIONS)
 QUICK_TESTS = $(BIN)/pytest -q --run-name=$@ --part=quick -n auto --maxprocesses 4 --dist worksteal \
   -o tmp_path_retention_policy=failed $(OPTIONS)
-# The tests on a control plane whose pods are played by a stand-in.
+# The tests on a control plane whose pods are simulated by a stand-in.
 WITH_STAND_IN := tests/cluster/commands tests/cluster/operator tests/cluster/restores \
   tests/cluster/install/test_rollout.py \
   $(addprefix tests/cluster/existing_operator/,test_documents.py test_later_releases.py test_moving.py)
 WITH_NODE := tests/cluster/node tests/cluster/test_harness.py
 
-# Where somebody sets it, Python compiles every module anew at each start, and tests start thousands of programs.
+# With this variable, Python recompiles every module at each start, and tests start thousands of programs.
 unexport PYTHONDONTWRITEBYTECODE
 
 # The installers' downloads go into the project's cache, beside the servers.
@@ -58,13 +58,13 @@ test: $(INSTALLED)
 	@$(BIN)/python -m tests.harness.build --quick
 	@$(QUICK_TESTS)
 
-# Five parts at once, so that no core idles while tests wait. Those that wait most come first, and the last ones
-# begin while servers are installed. The others take the places of those that end first.
+# Five parts run at once, so that no core idles while tests wait. The parts that wait most come first. The last
+# ones can start while the servers are being installed; the others start as slots become free.
 REST := test-node test-operator test-servers test-fast test-install lint
 
 OF_REPEATS := "repeats, which \"make test-all\" runs."
 
-# Every part runs, whichever fails. Each one that passes leaves a file, and the last line names the others.
+# Every part runs, even if another fails. A part that passes leaves a file, and the last line names the others.
 test-all test-ci: FIRST := test
 test-all test-ci: export TESTS_DEMAND_MINIO := 1
 test-ci: NO_REPEATS = --no-repeats='$$PASSED/repeats'
@@ -79,8 +79,9 @@ test-all test-ci test-rest: packages $(INSTALLED)
 passed-%: %
 	@touch "$${PASSED:?}/$*"
 
-# Another Python has other branches, and the tests of imports would see those of coverage.py. A failed test does not
-# hide the figure: on Python 3.11, a thread can fail to start while another one installs its tracer.
+# These are not measured: another Python version has other branches, and the import tests would see coverage.py's
+# imports. The figure is printed even if a test fails: on Python 3.11, a thread can fail to start while another
+# one installs its tracer.
 UNMEASURED := tests/deploy/test_newest_python.py tests/executor/test_imports.py
 coverage: packages servers
 	rm -rf build/coverage && mkdir -p -m 777 build/coverage
@@ -95,7 +96,8 @@ packages:
 test-fast: $(INSTALLED)
 	$(PYTEST) --files without-servers --ignore tests/cluster -n 2 --dist worksteal
 
-# More processes than cores, since these mostly wait. Each starts servers of its own, so a file stays in one.
+# More processes than cores, since these tests mostly wait. Each process starts its own servers, so a file
+# is not split between processes.
 test-servers: servers
 	$(PYTEST) --files with-servers --ignore tests/cluster -n 6 --dist loadfile --no-loadscope-reorder
 

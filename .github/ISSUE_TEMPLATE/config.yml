@@ -1,2 +1,2 @@
-# No contact link: where a vulnerability goes is in SECURITY.md, which the host shows beside these forms.
+# No contact link: SECURITY.md says where to report a vulnerability, and is shown beside these forms.
 blank_issues_enabled: false

@@ -7,7 +7,7 @@ on:
 permissions: {}
 
 env:
-  PYTHON: python3 # that of setup-python, not the system's
+  PYTHON: python3 # setup-python's Python, not the system's
 
 jobs:
   test-all:
@@ -21,9 +21,9 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:
-      contents: write # the draft of the release
-      packages: write # the image and the chart
-      id-token: write # the identity that signs
+      contents: write # to draft the release
+      packages: write # to push the image and the chart
+      id-token: write # to sign with the workflow's identity
     env:
       REGISTRY: ghcr.io
       SOURCE: ${{ github.server_url }}/${{ github.repository }}
@@ -60,7 +60,7 @@ jobs:
           done
           helm registry login --username "$GITHUB_ACTOR" --password-stdin "$REGISTRY" <<< "$TOKEN"
           helm push "dist/bao-backup-$VERSION.tgz" "oci://$REPOSITORY/chart"
-      # Also signs the digest of the image: whoever verifies it knows the image.
+      # Also signs the image's digest, so that users can verify the image.
       - run: make sign
       - name: Draft of the release
         env:

@@ -10,7 +10,7 @@ permissions:
   contents: read
 
 env:
-  PYTHON: python3 # that of setup-python, not the system's
+  PYTHON: python3 # setup-python's Python, not the system's
 
 jobs:
   test-all:

@@ -9,7 +9,7 @@ permissions:
   contents: read
 
 env:
-  PYTHON: python3 # that of setup-python, not the system's
+  PYTHON: python3 # setup-python's Python, not the system's
 
 concurrency:
   group: ${{ github.workflow }}-${{ github.ref }}
@@ -27,7 +27,7 @@ jobs:
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with:
           python-version: "3.12"
-      # The real servers of the tests: installed in a few minutes, or taken from here.
+      # Caches the test servers, which take a few minutes to install.
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: ~/.cache/bao-backup

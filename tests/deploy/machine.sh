@@ -5,7 +5,7 @@ set -eu
 if [ $$ != 1 ]; then
   mount -t tmpfs none "$1"
   mkdir "$1/groups" "$1/changes" "$1/work" "$1/copy"
-  # systemd manages only a group of its own.
+  # systemd needs a cgroup of its own to manage.
   mount -t cgroup2 none "$1/groups"
   group=$(mktemp -d "$1/groups/machine-XXXXXX")
   trap 'find "$group" -depth -type d -exec rmdir {} +' EXIT
@@ -13,7 +13,8 @@ if [ $$ != 1 ]; then
     timeout -s KILL 600 unshare --mount --pid --net --ipc --uts --cgroup --kill-child sh "$0" "$1" "$2"
   exit
 fi
-# The copy has none of this machine's own state, configuration or logins: whiteouts hide them unread.
+# The copy has none of this machine's own state, configuration or logins: whiteouts hide them
+# without reading them.
 for own in var/lib/bao-backup etc/bao-backup; do
   (umask 022 && mkdir -p "$1/changes/${own%/*}")
   mknod "$1/changes/$own" c 0 0
@@ -50,7 +51,7 @@ Type=oneshot
 ExecStart=/bin/bash -e /trial/run
 StandardOutput=append:/trial/log
 END
-# A process inside a chroot may create no user namespace.
+# A process inside a chroot cannot create a user namespace.
 pivot_root . old
 umount -l /old
 exec env -i container=test SYSTEMD_GENERATOR_PATH=/units /lib/systemd/systemd --unit=trial.service

@@ -9,7 +9,7 @@ mount -t tmpfs none "$1"
 cd "$1"
 shift
 
-# The kubelet and the bridge plugin set these for the whole machine, and no test needs them. They get copies.
+# The kubelet and the bridge plugin set these for the whole machine, and no test needs them. They write to copies.
 for setting in kernel/panic kernel/panic_on_oops kernel/keys/root_maxkeys kernel/keys/root_maxbytes \
   vm/overcommit_memory vm/panic_on_oom net/ipv4/ip_forward; do
   if [ -e "/proc/sys/$setting" ]; then
