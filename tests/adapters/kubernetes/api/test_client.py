@@ -90,10 +90,10 @@ BODIES: list[tuple[bytes | str | None, str | None]] = [
 def test_the_code_decides_the_error(code: int, kind: type[KubernetesError], transient: bool) -> None:
     """Whatever the body is. The message contains the API server's text."""
     hint = EXPIRED_HINT if code == 401 else kind.default_hint
-    for body, said in BODIES:
+    for body, server_text in BODIES:
         error = error_from_response(DOING, code, body)
         assert (type(error), error.transient, error.exit_code) == (kind, transient, 1), body
-        assert error.message == f"cannot {DOING}: {said or f'the API server returned {code}'}; {hint}"
+        assert error.message == f"cannot {DOING}: {server_text or f'the API server returned {code}'}; {hint}"
 
 
 def test_a_long_answer_is_cut() -> None:

@@ -92,14 +92,14 @@ def test_a_netrc_takes_the_place_of_no_token(tmp_path: Path, monkeypatch: pytest
         seen.append(request.headers["Authorization"])
         return web.json_response({"metadata": {}})
 
-    async def ask() -> None:
+    async def send_request() -> None:
         async with served(answer) as url:
             configuration = Configuration(host=url)
             configuration.api_key["BearerToken"] = "Bearer token-of-the-manager"
             async with open_client(configuration) as client:
                 await KubernetesApi(client).get(CLUSTERS, "team-a", "bao")
 
-    asyncio.run(ask())
+    asyncio.run(send_request())
     assert seen == ["Bearer token-of-the-manager"]
 
 

@@ -42,10 +42,12 @@ async def error_of(api: KubernetesApi) -> KubernetesError:
     """The error of a call. It contains no secret."""
     with pytest.raises(KubernetesError) as caught:
         await api.get(LEASES, "vault", "a")
-    told: BaseException | None = caught.value
-    while told is not None:
-        assert TOKEN not in f"{told} {told!r} {getattr(told, 'message', '')} {getattr(told, 'details', '')}"
-        told = told.__cause__
+    error: BaseException | None = caught.value
+    while error is not None:
+        assert (
+            TOKEN not in f"{error} {error!r} {getattr(error, 'message', '')} {getattr(error, 'details', '')}"
+        )
+        error = error.__cause__
     return caught.value
 
 

@@ -135,8 +135,8 @@ def test_a_patch_holds_what_differs_only() -> None:
 def test_times_are_told_to_the_second_and_in_utc(moment: datetime) -> None:
     """As Kubernetes' own types have them, wherever they come from."""
     attempt = Attempt(name="a", key="k", slot=moment, trigger=Trigger.MANUAL, accepted=moment)
-    told = status_as_json(BackupStatus(last_attempt_time=moment, attempt=attempt))
-    assert told["lastAttemptTime"] == told["attempt"]["slot"] == "2026-11-22T02:00:05Z"
+    written = status_as_json(BackupStatus(last_attempt_time=moment, attempt=attempt))
+    assert written["lastAttemptTime"] == written["attempt"]["slot"] == "2026-11-22T02:00:05Z"
 
 
 def test_failures_are_always_told() -> None:

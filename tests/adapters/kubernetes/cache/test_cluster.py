@@ -59,9 +59,9 @@ def known(**given_: Any) -> CachedCluster:
 @given(statuses)
 def test_a_status_is_read_as_it_was_written(status: BackupStatus) -> None:
     """Every field of it, with times to the second."""
-    told = json.loads(json.dumps(status_as_json(status)))
-    assert read_backup_status(told) == to_the_second(status)
-    assert known(status={"backup": told}).read_status() == to_the_second(status)
+    written = json.loads(json.dumps(status_as_json(status)))
+    assert read_backup_status(written) == to_the_second(status)
+    assert known(status={"backup": written}).read_status() == to_the_second(status)
 
 
 @given(st.dictionaries(st.sampled_from(sorted(BACKUP_STATUS_FIELDS)) | st.text(max_size=5), json_values))
@@ -85,9 +85,9 @@ def test_a_broken_field_is_as_if_it_were_not_there(field: str, status: BackupSta
 
 def test_several_broken_fields_are_left_out_one_by_one() -> None:
     """One broken field does not make the rest of the status unreadable."""
-    told = status_as_json(OTHERS) | {"attempt": {"name": "x"}, "conditions": "none", "waiting": [1]}
-    told |= {"lastBackupTime": "yesterday", "lastBackupSize": None, "later": {"than": "us"}}
-    assert read_backup_status(told) == OTHERS
+    written = status_as_json(OTHERS) | {"attempt": {"name": "x"}, "conditions": "none", "waiting": [1]}
+    written |= {"lastBackupTime": "yesterday", "lastBackupSize": None, "later": {"than": "us"}}
+    assert read_backup_status(written) == OTHERS
 
 
 @pytest.mark.parametrize("status", [None, [], "x", 0, {}, {"backup": None}, {"backup": []}, {"backup": "x"}])
@@ -207,17 +207,17 @@ def test_a_document_is_read() -> None:
 @pytest.mark.parametrize(("changes", "problems"), WRONG_SPECS, ids=lambda case: str(case)[:60])
 def test_a_wrong_document_has_its_problems(changes: Json, problems: Json) -> None:
     """Each with the field's path, and no document."""
-    found, said = known(changes=changes).read_document()
+    found, reported = known(changes=changes).read_document()
     assert found is None
-    assert {problem.path for problem in said} >= set(problems)
+    assert {problem.path for problem in reported} >= set(problems)
 
 
 @pytest.mark.parametrize("spec", [[], "x", {"backup": []}])
 def test_a_document_of_no_form_has_problems(spec: Any) -> None:
     """A malformed document has problems, and causes no exception."""
-    found, said = CachedCluster.from_json(body() | {"spec": spec}).read_document()
+    found, problems = CachedCluster.from_json(body() | {"spec": spec}).read_document()
     assert found is None
-    assert said
+    assert problems
 
 
 # --- versions ----------------------------------------------------------------------------------

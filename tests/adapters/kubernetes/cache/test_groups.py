@@ -42,32 +42,32 @@ def document(group, version=1, *, backup=True, status=RUNNING, name="bao", **met
 @pytest.mark.parametrize("order", [1, -1])
 def test_one_of_two_documents_counts(old, new, counts, order):
     """Whichever is seen first."""
-    told = ObservedCache()
+    observed = ObservedCache()
     for body in [document(OLD, **old), document(NEW, **new)][::order]:
-        told.cache.store_cluster(body)
-    assert list(told.cache.clusters) == [counts]
-    assert told.cache.find_cluster_by_name("vault", "bao").uid == counts
+        observed.cache.store_cluster(body)
+    assert list(observed.cache.clusters) == [counts]
+    assert observed.cache.find_cluster_by_name("vault", "bao").uid == counts
 
 
 def test_the_new_document_takes_over_after_the_run_with_status_and_hold():
     """The old one counts while it holds the lock, and again when the new one is deleted."""
-    told, done = ObservedCache(), {"backup": {"observedGeneration": 1, "successfulBackups": 5}}
+    observed, done = ObservedCache(), {"backup": {"observedGeneration": 1, "successfulBackups": 5}}
     hold = {"openbao.org/restore-hold": "uid"}
-    told.cache.store_cluster(document(OLD, status=LOCKED))
-    told.cache.store_cluster(document(NEW, 2))
-    assert set(told.changed) == {OLD}
-    told.cache.store_cluster(document(OLD, 3, status=RUNNING | done, annotations=hold), own_write=True)
-    assert (told.gone, told.changed[-1]) == ([OLD], NEW)
-    new = told.cache.clusters[NEW]
+    observed.cache.store_cluster(document(OLD, status=LOCKED))
+    observed.cache.store_cluster(document(NEW, 2))
+    assert set(observed.changed) == {OLD}
+    observed.cache.store_cluster(document(OLD, 3, status=RUNNING | done, annotations=hold), own_write=True)
+    assert (observed.gone, observed.changed[-1]) == ([OLD], NEW)
+    new = observed.cache.clusters[NEW]
     assert (new.read_status().successful_backups, dict(new.hold), new.twin) == (5, hold, OLD)
-    told.cache.remove_cluster(document(NEW, 4))
-    assert (list(told.cache.clusters), told.changed[-1]) == ([OLD], OLD)
+    observed.cache.remove_cluster(document(NEW, 4))
+    assert (list(observed.cache.clusters), observed.changed[-1]) == ([OLD], OLD)
 
 
 @pytest.mark.parametrize("installed", [False, True])
 def test_a_role_for_the_old_group_alone(installed):
     """Rights are checked before the CRD. Only a group that is installed is reported."""
-    server, told = ApiInMemory(), ObservedCache()
+    server, observed = ApiInMemory(), ObservedCache()
     server.put(CLUSTER_KINDS[0], document(OLD))
 
     async def inject_fault(request):
@@ -76,22 +76,22 @@ def test_a_role_for_the_old_group_alone(installed):
         return (404, failure(404)) if request.path == f"/apis/{NEW}" and not installed else None
 
     server.inject_fault = inject_fault
-    refused = with_api(server, lambda api: told.cache.relist(api, ("vault",)))
-    assert (list(told.cache.clusters), bool(refused)) == ([OLD], installed)
-    assert {version for version, _ in told.cache.kinds} == {OLD}
+    refused = with_api(server, lambda api: observed.cache.relist(api, ("vault",)))
+    assert (list(observed.cache.clusters), bool(refused)) == ([OLD], installed)
+    assert {version for version, _ in observed.cache.kinds} == {OLD}
     assert [each.uid for each in with_api(server, list_clusters)] == [OLD]
     assert len(with_api(server, served_groups)) == 1 + installed
 
 
 def test_a_restore_that_repeats_one_of_the_other_group():
     """The older one counts. One that the operator moved is never a new request."""
-    told = ObservedCache()
-    told.cache.store_restore(document(NEW))
-    told.cache.store_restore(document(OLD, creationTimestamp="2026-01-02T00:00:00Z"))
-    assert [told.cache.is_duplicate_restore(told.cache.get_restore(uid)) for uid in (NEW, OLD)] == [
+    observed = ObservedCache()
+    observed.cache.store_restore(document(NEW))
+    observed.cache.store_restore(document(OLD, creationTimestamp="2026-01-02T00:00:00Z"))
+    assert [observed.cache.is_duplicate_restore(observed.cache.get_restore(uid)) for uid in (NEW, OLD)] == [
         False,
         True,
     ]
     moved = {"migration.kubebao.org/source-uid": "1"}
-    told.cache.store_restore(document(NEW, name="moved", uid="moved", annotations=moved))
-    assert [told.cache.get_restore(uid).is_copy for uid in (NEW, "moved")] == [False, True]
+    observed.cache.store_restore(document(NEW, name="moved", uid="moved", annotations=moved))
+    assert [observed.cache.get_restore(uid).is_copy for uid in (NEW, "moved")] == [False, True]

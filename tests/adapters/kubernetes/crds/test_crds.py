@@ -139,8 +139,8 @@ def test_defaults_that_the_existing_operator_has_not_are_only_told() -> None:
         "provider", "partSize", "concurrency", "region", "usePathStyle", "name", "force",
         "overrideOperationLock", "phase",
     }  # fmt: skip
-    told = {path for path, part in CLUSTER.items() if "Default: " in part.get("description", "")}
-    assert {"spec.backup.activeDeadlineSeconds", "spec.backup.verify", "spec.backup.timeZone"} <= told
+    described = {path for path, part in CLUSTER.items() if "Default: " in part.get("description", "")}
+    assert {"spec.backup.activeDeadlineSeconds", "spec.backup.verify", "spec.backup.timeZone"} <= described
     assert CLUSTER["spec.connection.service.port"]["description"].endswith("Default: 8200.")
     assert RESTORE["spec.safetyBackup"]["description"].endswith("Default: true.")
 

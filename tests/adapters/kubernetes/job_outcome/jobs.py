@@ -211,9 +211,9 @@ def result(outcome: Outcome = Outcome.SUCCEEDED, *, key: str = KEY, finished: fl
     )
 
 
-def message(said: Result) -> str:
+def message(run_result: Result) -> str:
     """The result as a termination message."""
-    return encode_result(said).decode()
+    return encode_result(run_result).decode()
 
 
 def lost(**more: Any) -> Json:

@@ -67,7 +67,7 @@ def test_a_success_is_a_success() -> None:
 def test_the_last_of_two_failures_is_told() -> None:
     """The newer result counts."""
     early, late = result(Outcome.FAILED, finished=100), result(Outcome.FAILED, finished=500)
-    pods = [pod(terminated(5, message=message(said))) for said in (late, early)]
+    pods = [pod(terminated(5, message=message(reported))) for reported in (late, early)]
     assert result_of(failed_job(), *pods) == late
 
 
@@ -80,7 +80,7 @@ def test_a_container_beside_the_executor_changes_nothing() -> None:
 
 
 @pytest.mark.parametrize(
-    "said",
+    "termination_message",
     [
         message(result())[:-1],
         message(result())[:200],
@@ -92,12 +92,12 @@ def test_a_container_beside_the_executor_changes_nothing() -> None:
         "\ud800",
     ],
 )
-def test_a_message_that_is_no_result_is_not_trusted(said: str) -> None:
+def test_a_message_that_is_no_result_is_not_trusted(termination_message: str) -> None:
     """Messages that are cut, foreign or about another backup are ignored, and not quoted."""
-    told = result_of(failed_job(), pod(terminated(1, message=said), phase="Failed"))
-    assert (told.outcome, told.reason, told.exit_code) == (Outcome.FAILED, "NoResult", 8)
-    assert "exit code 1 " in told.message
-    assert "SECRET" not in told.message
+    run_result = result_of(failed_job(), pod(terminated(1, message=termination_message), phase="Failed"))
+    assert (run_result.outcome, run_result.reason, run_result.exit_code) == (Outcome.FAILED, "NoResult", 8)
+    assert "exit code 1 " in run_result.message
+    assert "SECRET" not in run_result.message
 
 
 def test_a_pod_of_another_job_says_nothing() -> None:
@@ -192,12 +192,18 @@ def test_without_a_message_the_reason_is_worked_out(
     of: Json, pods: list[Json], events: list[Json], reason: str, words: str
 ) -> None:
     """Without a result, reason and message follow from Job, Pods and Events."""
-    told = result_of(of, *pods, events=tuple(events))
-    assert told.reason == reason
-    assert words in told.message
-    assert NAME in told.message
-    assert told.message.endswith(JOB_FAILURE_REASONS[reason].hint) or "bao-backup list" in told.message
-    assert (told.outcome, told.exit_code) == (Outcome.FAILED, JOB_FAILURE_REASONS[reason].exit_code)
+    run_result = result_of(of, *pods, events=tuple(events))
+    assert run_result.reason == reason
+    assert words in run_result.message
+    assert NAME in run_result.message
+    assert (
+        run_result.message.endswith(JOB_FAILURE_REASONS[reason].hint)
+        or "bao-backup list" in run_result.message
+    )
+    assert (run_result.outcome, run_result.exit_code) == (
+        Outcome.FAILED,
+        JOB_FAILURE_REASONS[reason].exit_code,
+    )
 
 
 def test_memory_without_a_limit_is_the_nodes() -> None:
@@ -215,8 +221,8 @@ def test_what_the_job_was_ended_for_is_told() -> None:
         ENDED_BECAUSE_ANNOTATION: format_ended_because("SecretNotFound", 'there is no Secret "a"; create it')
     }
     ended = failed_job("DeadlineExceeded", annotations=annotation)
-    told = result_of(ended, KILLED)
-    assert (told.reason, told.message, told.exit_code) == (
+    run_result = result_of(ended, KILLED)
+    assert (run_result.reason, run_result.message, run_result.exit_code) == (
         "SecretNotFound",
         'there is no Secret "a"; create it',
         1,
@@ -232,8 +238,8 @@ def test_an_annotation_that_is_none_of_ours_is_passed_over(value: str) -> None:
 
 def test_what_the_job_was_for_is_in_the_result() -> None:
     """Its key, its slot and its kind, from the Job."""
-    told = result_of(failed_job(), KILLED)
-    assert (told.key, told.slot, told.trigger) == (KEY, after(-1), Trigger.MANUAL)
+    run_result = result_of(failed_job(), KILLED)
+    assert (run_result.key, run_result.slot, run_result.trigger) == (KEY, after(-1), Trigger.MANUAL)
 
 
 @pytest.mark.parametrize("slot", ["", "soon", "2026-11-22T02:00:00"])
@@ -257,8 +263,8 @@ def test_a_slot_that_is_no_time_is_left_out(slot: str) -> None:
 )
 def test_times_are_those_of_the_api(of: Json, pods: list[Json], started: float, finished: float) -> None:
     """Times come from the container, the Pod or the Job, never from our clock."""
-    told = result_of(of, *pods)
-    assert (told.started, told.finished) == (after(started), after(finished))
+    run_result = result_of(of, *pods)
+    assert (run_result.started, run_result.finished) == (after(started), after(finished))
 
 
 def test_a_foreign_job_has_no_result() -> None:
@@ -303,16 +309,16 @@ LONGEST_MESSAGE = 1_000
     st.text(),
 )
 def test_whatever_is_said_the_result_is_short_and_of_a_known_reason(
-    container: str, of_pod: str, of_event: str, said: str
+    container: str, of_pod: str, of_event: str, text: str
 ) -> None:
     """For any texts, the message is short, the reason is known, and the container's message is not quoted."""
-    left = pod(terminated(1, container, f"hvs.SECRET {said}"), phase="Failed", reason=of_pod)
-    for pods in ([], [left], [pod(phase="Failed", reason=of_pod, message=said)]):
-        told = result_of(OVER, *pods, events=(event(of_event, said),))
-        assert told.reason in JOB_FAILURE_REASONS
-        assert one_line(told.message) == told.message
-        assert len(told.message) <= LONGEST_MESSAGE
-        assert container == "StartError" or "SECRET" not in told.message
+    left = pod(terminated(1, container, f"hvs.SECRET {text}"), phase="Failed", reason=of_pod)
+    for pods in ([], [left], [pod(phase="Failed", reason=of_pod, message=text)]):
+        run_result = result_of(OVER, *pods, events=(event(of_event, text),))
+        assert run_result.reason in JOB_FAILURE_REASONS
+        assert one_line(run_result.message) == run_result.message
+        assert len(run_result.message) <= LONGEST_MESSAGE
+        assert container == "StartError" or "SECRET" not in run_result.message
 
 
 # --- whose it is -------------------------------------------------------------------------------

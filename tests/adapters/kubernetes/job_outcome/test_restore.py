@@ -61,9 +61,9 @@ def of_restore(job: Json) -> Json:
 
 def result_of(job: Json, *pods: Json, events: tuple[Json, ...] = ()) -> Result:
     """The result of a finished Job of a restore."""
-    told = run_from_job(of_restore(job), pods, events, after(900)).result
-    assert told is not None
-    return told
+    run_result = run_from_job(of_restore(job), pods, events, after(900)).result
+    assert run_result is not None
+    return run_result
 
 
 @pytest.mark.parametrize(
@@ -86,10 +86,14 @@ def test_what_the_server_took_is_known_only_where_nothing_began(
     job: Json, pods: list[Json], events: list[Json], reason: str, exit_code: int
 ) -> None:
     """Otherwise the exit code is 9: unknown."""
-    told = result_of(job, *pods, events=tuple(events))
-    assert (told.outcome, told.reason, told.exit_code) == (Outcome.FAILED, reason, exit_code)
-    assert NAME in told.message
-    assert ("create a new OpenBaoRestore" in told.message) == (reason in NEVER_STARTED_REASONS)
+    run_result = result_of(job, *pods, events=tuple(events))
+    assert (run_result.outcome, run_result.reason, run_result.exit_code) == (
+        Outcome.FAILED,
+        reason,
+        exit_code,
+    )
+    assert NAME in run_result.message
+    assert ("create a new OpenBaoRestore" in run_result.message) == (reason in NEVER_STARTED_REASONS)
 
 
 @pytest.mark.parametrize(
@@ -100,39 +104,39 @@ def test_a_job_that_was_ended_as_its_pod_started_after_all(events: tuple[Json, .
     annotation = {
         ENDED_BECAUSE_ANNOTATION: format_ended_because("ImageNotFound", "there is no image; correct it")
     }
-    told = result_of(failed_job("DeadlineExceeded", annotations=annotation), events=events)
-    assert (told.reason, told.message) == ("ImageNotFound", "there is no image; correct it")
-    assert told.exit_code == exit_code
+    run_result = result_of(failed_job("DeadlineExceeded", annotations=annotation), events=events)
+    assert (run_result.reason, run_result.message) == ("ImageNotFound", "there is no image; correct it")
+    assert run_result.exit_code == exit_code
 
 
 @pytest.mark.parametrize("outcome", Outcome)
 def test_the_executors_own_word_counts_before_all(outcome: Outcome) -> None:
     """Exit code, reason and keys of the executor's result are unchanged."""
-    said = replace(result(outcome), exit_code=4, reason="RestoreRefused", safety_key="a/pre-restore.snap")
-    ended = pod(terminated(4, message=message(said)), phase="Failed")
-    assert result_of(failed_job(), ended) == said
+    reported = replace(result(outcome), exit_code=4, reason="RestoreRefused", safety_key="a/pre-restore.snap")
+    ended = pod(terminated(4, message=message(reported)), phase="Failed")
+    assert result_of(failed_job(), ended) == reported
     nameless = failed_job()
     del nameless["metadata"]["annotations"]["openbao.org/backup-key"]
-    said = replace(said, key="another/cluster.snap")
-    ended = pod(terminated(4, message=message(said)), phase="Failed")
-    assert result_of(nameless, ended) == said
+    reported = replace(reported, key="another/cluster.snap")
+    ended = pod(terminated(4, message=message(reported)), phase="Failed")
+    assert result_of(nameless, ended) == reported
 
 
 @pytest.mark.parametrize("outcome", Outcome)
 @pytest.mark.parametrize(
-    "asked", ["1a2b3c4d", "a/b/1a2b3c4d", "a/b/2026-11-22T02", "a/b/c.snap", "c.snap.age"]
+    "requested_key", ["1a2b3c4d", "a/b/1a2b3c4d", "a/b/2026-11-22T02", "a/b/c.snap", "c.snap.age"]
 )
-def test_the_result_counts_however_the_backup_was_named(asked: str, outcome: Outcome) -> None:
+def test_the_result_counts_however_the_backup_was_named(requested_key: str, outcome: Outcome) -> None:
     """The run reports the key that it found for a short id, a part of a name, or an encrypted copy."""
-    said = result(outcome, key="a/b/c.snap.age")
-    job = failed_job(annotations={"openbao.org/backup-key": asked})
-    assert result_of(job, pod(terminated(0, message=message(said)))) == said
+    reported = result(outcome, key="a/b/c.snap.age")
+    job = failed_job(annotations={"openbao.org/backup-key": requested_key})
+    assert result_of(job, pod(terminated(0, message=message(reported)))) == reported
 
 
 def clean(reason: str = "StorageDenied", exit_code: int = 5, finished: float = 800, **more: Any) -> Json:
     """A second pod with a result, later than all others."""
-    said = replace(result(Outcome.FAILED, finished=finished), reason=reason, exit_code=exit_code, **more)
-    other = pod(terminated(exit_code, message=message(said)), phase="Failed", uid="second")
+    reported = replace(result(Outcome.FAILED, finished=finished), reason=reason, exit_code=exit_code, **more)
+    other = pod(terminated(exit_code, message=message(reported)), phase="Failed", uid="second")
     other["metadata"] |= {"name": f"{NAME}-zzzzz", "creationTimestamp": at(700)}
     return other
 
@@ -161,12 +165,12 @@ def test_a_pod_that_said_nothing_is_not_hidden_by_one_that_failed_well(
     pods: list[Json], events: tuple[Json, ...], reason: str
 ) -> None:
     """A second pod does not know whether the first one sent the snapshot."""
-    told = result_of(failed_job(), *pods, events=events)
+    run_result = result_of(failed_job(), *pods, events=events)
     if not reason:
-        assert (told.reason, told.exit_code) == ("StorageDenied", 5)
+        assert (run_result.reason, run_result.exit_code) == ("StorageDenied", 5)
         return
-    assert (told.reason, told.exit_code) == (reason, 9)
-    assert "another pod of this run ended with StorageDenied" in told.message
+    assert (run_result.reason, run_result.exit_code) == (reason, 9)
+    assert "another pod of this run ended with StorageDenied" in run_result.message
 
 
 def test_the_way_back_that_one_pod_told_is_kept() -> None:
@@ -183,8 +187,8 @@ def test_a_later_failure_does_not_hide_what_an_earlier_start_knew(reason: str, e
     """If one pod knows that the server may have the data, later failures do not hide that."""
     known = clean(reason, exit_code, finished=100)
     for others in ([clean()], [KILLED], [clean(), KILLED]):
-        told = result_of(failed_job(), known, *others)
-        assert (told.reason, told.exit_code) == (reason, exit_code)
+        run_result = result_of(failed_job(), known, *others)
+        assert (run_result.reason, run_result.exit_code) == (reason, exit_code)
 
 
 def test_a_second_start_that_finds_the_server_initialized() -> None:
@@ -198,10 +202,10 @@ def test_a_second_start_that_finds_the_server_initialized() -> None:
 @pytest.mark.parametrize("reason", JOB_FAILURE_REASONS)
 def test_words_for_a_restore_name_no_field_of_backups(reason: str) -> None:
     """Nor do they promise that it is tried again."""
-    told = RunExplanation(reason=reason, summary="start restore-a: it failed").restore_message
-    assert told.startswith("start restore-a: it failed; ")
-    assert "spec.backup" not in told
-    assert "is retried" not in told
+    text = RunExplanation(reason=reason, summary="start restore-a: it failed").restore_message
+    assert text.startswith("start restore-a: it failed; ")
+    assert "spec.backup" not in text
+    assert "is retried" not in text
 
 
 def test_a_pod_that_cannot_start_is_ended_with_words_for_a_restore() -> None:
@@ -228,72 +232,72 @@ def restoring_job(version: int, of: str = "r-1", **more: Any) -> Json:
 
 def test_a_restore_is_told_of_its_job_and_of_its_cluster() -> None:
     """Changes of Job and cluster are reported, including our own: the restore may wait for the lock."""
-    told = ObservedCache()
-    told.cache.store_cluster(cluster(1))
-    told.cache.store_restore(restore(2))
-    assert told.restores_changed == ["r-1"]
-    told.restores_changed.clear()
+    observed = ObservedCache()
+    observed.cache.store_cluster(cluster(1))
+    observed.cache.store_restore(restore(2))
+    assert observed.restores_changed == ["r-1"]
+    observed.restores_changed.clear()
     news: tuple[Callable[[], None], ...] = (
-        partial(told.cache.store_cluster, cluster(3)),
-        partial(told.cache.store_cluster, cluster(4), own_write=True),
-        partial(told.cache.store_job, job_of(5)),
-        partial(told.cache.remove_cluster, cluster(6)),
-        partial(told.cache.store_restore, restore(7)),
+        partial(observed.cache.store_cluster, cluster(3)),
+        partial(observed.cache.store_cluster, cluster(4), own_write=True),
+        partial(observed.cache.store_job, job_of(5)),
+        partial(observed.cache.remove_cluster, cluster(6)),
+        partial(observed.cache.store_restore, restore(7)),
     )
-    for tell in news:
-        tell()
-        assert set(told.restores_changed) == {"r-1"}
-        told.restores_changed.clear()
-    told.cache.store_job(restoring_job(8))
-    assert "r-1" in told.restores_changed
-    told.restores_changed.clear()
-    told.cache.store_restore(restore(9, "Running"), own_write=True)
-    assert told.restores_changed == []
+    for apply_change in news:
+        apply_change()
+        assert set(observed.restores_changed) == {"r-1"}
+        observed.restores_changed.clear()
+    observed.cache.store_job(restoring_job(8))
+    assert "r-1" in observed.restores_changed
+    observed.restores_changed.clear()
+    observed.cache.store_restore(restore(9, "Running"), own_write=True)
+    assert observed.restores_changed == []
 
 
 def test_a_finished_restore_hears_of_its_job_alone() -> None:
     """A finished restore is only reported for its Job, which must be cleaned up."""
-    told = ObservedCache()
-    told.cache.store_cluster(cluster(1))
-    told.cache.store_restore(restore(2, "Completed"))
-    told.restores_changed.clear()
-    told.cache.store_cluster(cluster(3))
-    told.cache.store_job(job_of(4))
-    assert told.restores_changed == []
-    told.cache.store_job(restoring_job(5))
-    assert told.restores_changed == ["r-1"]
+    observed = ObservedCache()
+    observed.cache.store_cluster(cluster(1))
+    observed.cache.store_restore(restore(2, "Completed"))
+    observed.restores_changed.clear()
+    observed.cache.store_cluster(cluster(3))
+    observed.cache.store_job(job_of(4))
+    assert observed.restores_changed == []
+    observed.cache.store_job(restoring_job(5))
+    assert observed.restores_changed == ["r-1"]
 
 
 def test_the_next_in_line_is_told_when_one_is_over() -> None:
     """And its cluster is."""
-    told = ObservedCache()
-    told.cache.store_cluster(cluster(1))
-    told.cache.store_restore(restore(2, name="a", uid="r-1"))
-    told.cache.store_restore(restore(3, name="b", uid="r-2"))
-    told.changed.clear()
-    told.restores_changed.clear()
-    told.cache.store_restore(restore(4, "Completed", name="a", uid="r-1"), own_write=True)
-    assert (told.changed, told.restores_changed) == (["u-1"], ["r-2"])
-    told.cache.remove_restore(restore(5, name="b", uid="r-2"))
-    assert told.restores_gone == ["r-2"]
+    observed = ObservedCache()
+    observed.cache.store_cluster(cluster(1))
+    observed.cache.store_restore(restore(2, name="a", uid="r-1"))
+    observed.cache.store_restore(restore(3, name="b", uid="r-2"))
+    observed.changed.clear()
+    observed.restores_changed.clear()
+    observed.cache.store_restore(restore(4, "Completed", name="a", uid="r-1"), own_write=True)
+    assert (observed.changed, observed.restores_changed) == (["u-1"], ["r-2"])
+    observed.cache.remove_restore(restore(5, name="b", uid="r-2"))
+    assert observed.restores_gone == ["r-2"]
 
 
 def test_a_late_answer_does_not_revive_a_restore_that_is_gone() -> None:
     """The object was deleted before the answer to our patch arrived."""
-    told = ObservedCache()
-    told.cache.store_cluster(cluster(1))
-    told.cache.store_restore(restore(2))
-    told.cache.remove_restore(restore(3))
-    told.cache.store_restore(restore(4, "Running"), own_write=True)
-    assert told.restore() == ""
-    assert told.cache.find_restore("r-1") is None
+    observed = ObservedCache()
+    observed.cache.store_cluster(cluster(1))
+    observed.cache.store_restore(restore(2))
+    observed.cache.remove_restore(restore(3))
+    observed.cache.store_restore(restore(4, "Running"), own_write=True)
+    assert observed.restore() == ""
+    assert observed.cache.find_restore("r-1") is None
 
 
 def test_a_cluster_is_told_of_the_job_of_an_earlier_one_of_its_name() -> None:
     """The new cluster waits until that Job is deleted."""
-    told = ObservedCache()
-    told.cache.store_job(job_of(1, of="u-1"))
-    told.cache.store_cluster(cluster(2, "u-2"))
-    told.changed.clear()
-    told.cache.remove_job(job_of(3, of="u-1"))
-    assert told.changed == ["u-2"]
+    observed = ObservedCache()
+    observed.cache.store_job(job_of(1, of="u-1"))
+    observed.cache.store_cluster(cluster(2, "u-2"))
+    observed.changed.clear()
+    observed.cache.remove_job(job_of(3, of="u-1"))
+    assert observed.changed == ["u-2"]

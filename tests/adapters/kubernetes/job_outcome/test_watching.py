@@ -65,9 +65,9 @@ def test_a_job_of_a_lost_node_is_finished() -> None:
     assert not is_job_hung(ending, [stuck], after(419))
     assert run_from_job(ending, [stuck], [], after(419)).state is RunState.UNFINISHED
     assert is_job_hung(ending, [stuck], after(420))
-    told = run_from_job(ending, [stuck], [], after(420)).result
-    assert told is not None
-    assert (told.reason, told.finished) == ("NodeLost", after(360))
+    run_result = run_from_job(ending, [stuck], [], after(420)).result
+    assert run_result is not None
+    assert (run_result.reason, run_result.finished) == ("NodeLost", after(360))
 
 
 @pytest.mark.parametrize("pods", [[], [pod(running(), phase="Running")], [lost(deleted=10), pod(running())]])

@@ -207,8 +207,8 @@ def test_one_that_another_took_over_meanwhile_is_left_alone() -> None:
         return None
 
     site.server.inject_fault = take_over
-    asked = site.ensure(of(changed()))
-    assert asked.count(("PATCH", "serviceaccounts")) == 1
+    requests = site.ensure(of(changed()))
+    assert requests.count(("PATCH", "serviceaccounts")) == 1
     assert site.account()["metadata"]["labels"] == {MANAGED_BY: "other"}
     assert "annotations" not in site.account()["metadata"]
 

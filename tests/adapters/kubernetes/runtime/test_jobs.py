@@ -108,13 +108,13 @@ def test_no_run_starts_by_a_wrong_document() -> None:
 def test_a_run_s_end_is_worked_out_once() -> None:
     """The result is kept until the run is deleted, and is then counted."""
     site = Site()
-    said = result()
-    said = type(said)(
-        **{name: getattr(said, name) for name in said.__struct_fields__}
+    reported = result()
+    reported = type(reported)(
+        **{name: getattr(reported, name) for name in reported.__struct_fields__}
         | {"retention": RetentionOutcome(kept=2, dropped=("a", "b"), more_dropped=3)}
     )
     site.put_job(complete_job())
-    ended = pod(terminated(0, message=message(said)), phase="Succeeded")
+    ended = pod(terminated(0, message=message(reported)), phase="Succeeded")
     ended["metadata"] |= {"labels": {"batch.kubernetes.io/controller-uid": RUN}}
     ended["metadata"]["ownerReferences"][0] |= {"uid": RUN}
     site.server.put(PODS, ended)
@@ -122,7 +122,7 @@ def test_a_run_s_end_is_worked_out_once() -> None:
     async def work(site: Site) -> None:
         for _ in range(3):
             (run,) = (await site.see()).runs
-            assert run.result == said
+            assert run.result == reported
         assert site.server.request_summaries("GET").count(("GET", "pods")) == 1
         await site.runtime.delete_run(site.uid, DeleteRun(name=RUN))
         assert (await site.see()).runs == ()

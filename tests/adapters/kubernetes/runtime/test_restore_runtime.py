@@ -148,11 +148,11 @@ def test_an_end_is_counted_once(
     stage: OnApiInMemory, phase: RestorePhase, reason: str, counts: RestoreCounts
 ) -> None:
     """When it is written, and not when it is written again, or found so."""
-    told = Condition(
+    condition = Condition(
         type="RestoreComplete", status="False", reason=reason, message="x", last_transition_time=ENDED
     )
     status = RestoreStatus(
-        phase=phase, start_time=ENDED - timedelta(seconds=90), completion_time=ENDED, conditions=(told,)
+        phase=phase, start_time=ENDED - timedelta(seconds=90), completion_time=ENDED, conditions=(condition,)
     )
     for each in (WAITS, status, replace(status, message="again"), status):
         assert stage.do(stage.runtime.save(stage.uid, look(stage)[1], each))

@@ -200,7 +200,7 @@ def test_each_new_value_of_either_group_asks_once(code):
         annotate(site, site.there()["metadata"].get("annotations", {}) | change)
         site.recorded_events.clear()
         site.run(work)
-        asked = [
+        accepted = [
             each.message for each in site.recorded_events if each.reason == "BackupManualTriggerAccepted"
         ]
-        assert asked == [f"requested by {value!r}" for value in change.values()]
+        assert accepted == [f"requested by {value!r}" for value in change.values()]

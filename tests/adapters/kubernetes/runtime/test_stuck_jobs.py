@@ -132,11 +132,11 @@ def test_a_run_that_goes_well_is_read_now_and_then() -> None:
     site = Site(active_job(ready=1), pod(running(), phase="Running"))
 
     async def step(site: Site) -> None:
-        asked = []
+        requests = []
         for _ in range(0, 2 * int(JOB_RESYNC_SECONDS) + 5, 5):
-            asked += await site.check_runs()
+            requests += await site.check_runs()
             site.clock.advance(5)
-        assert asked == 2 * READ
+        assert requests == 2 * READ
         assert site.changed == []
         site.show(complete_job())
         site.clock.advance(JOB_RESYNC_SECONDS)
@@ -176,14 +176,14 @@ def test_a_pod_that_cannot_start_has_its_run_ended() -> None:
         assert await site.check_runs() == []
         site.clock.advance(1)
         assert await site.check_runs() == AT_PODS + ENDED
-        told = site.cached_job() or {}
-        assert told["spec"]["activeDeadlineSeconds"] == 1
-        assert told["metadata"]["annotations"][ENDED_BECAUSE_ANNOTATION].startswith("ImageNotFound: ")
+        cached = site.cached_job() or {}
+        assert cached["spec"]["activeDeadlineSeconds"] == 1
+        assert cached["metadata"]["annotations"][ENDED_BECAUSE_ANNOTATION].startswith("ImageNotFound: ")
         found = site.server.find(JOBS, "vault", NAME)
         assert found is not None
         assert (
             found["metadata"]["annotations"][ENDED_BECAUSE_ANNOTATION]
-            == told["metadata"]["annotations"][ENDED_BECAUSE_ANNOTATION]
+            == cached["metadata"]["annotations"][ENDED_BECAUSE_ANNOTATION]
         )
         site.runtime.cache.store_job(site.show(failed_job("DeadlineExceeded")))
         site.clock.advance(JOB_RESYNC_SECONDS)

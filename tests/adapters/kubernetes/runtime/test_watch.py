@@ -32,7 +32,7 @@ class Scene:
         self.answers = []
         #: The version that each watch of clusters began at, and the paths of the open watches.
         self.since, self.open = [], []
-        self.lost, self.reported, self.opened = [], [], 0
+        self.relist_requests, self.reported, self.opened = [], [], 0
 
     async def _handle(self, request):
         if "kubebao.org" in request.path:
@@ -73,7 +73,9 @@ class Scene:
             connection = open_client(await connect(str(self.folder / "config")))
             async with connection, asyncio.TaskGroup() as tasks:
                 api = KubernetesApi(connection, timeout=TIMEOUT)
-                watches = watch.Watches(api, self.cache, lambda: self.lost.append(1), self.reported.append)
+                watches = watch.Watches(
+                    api, self.cache, lambda: self.relist_requests.append(1), self.reported.append
+                )
 
                 async def list_again(wanted=namespaces):
                     await self.cache.relist(api, wanted)
@@ -126,14 +128,14 @@ def test_goes_on_after_the_last_whole_event(scene, end):
     pieces = [scene.event("MODIFIED", "200") + scene.event("BOOKMARK", "300") + half, end]
     scene.run(pieces, wait=lambda: len(scene.since) == 2)
     assert scene.since == [scene.listed["metadata"]["resourceVersion"], "300"]
-    assert (scene.version(), scene.lost, scene.reported) == ("200", [], [])
+    assert (scene.version(), scene.relist_requests, scene.reported) == ("200", [], [])
 
 
 def test_a_large_event_in_pieces(scene):
     """An object may have more than a MiB."""
     line = scene.event("MODIFIED", "200", padding="x" * 1_500_000)
     scene.run([line[:7], line[7:-1], b"\n\n"], wait=lambda: scene.version() == "200")
-    assert (len(scene.since), scene.lost) == (1, [])
+    assert (len(scene.since), scene.relist_requests) == (1, [])
 
 
 def test_a_silent_watch_is_opened_again(scene, monkeypatch):
@@ -168,7 +170,7 @@ def test_a_lost_watch_lists_by_itself(scene, answer):
 
     asyncio.run(whole())
     assert (scene.opened, scene.lists(), scene.reported) == (4, 1, [])
-    assert len(scene.lost) == (answer == 404)
+    assert len(scene.relist_requests) == (answer == 404)
 
 
 @pytest.mark.parametrize(
@@ -188,7 +190,7 @@ def test_failures_that_pass(scene, monkeypatch, answers, reasons, lists, lists_o
     monkeypatch.setattr(client, "MIN_WATCH_SECONDS", TIMEOUT)
     scene.run(*answers, [scene.event("MODIFIED", "200")], wait=lambda: scene.version() == "200")
     assert [each.reason for each in scene.reported] == reasons
-    assert (scene.lists(), len(scene.lost)) == (lists, lists_of_all)
+    assert (scene.lists(), len(scene.relist_requests)) == (lists, lists_of_all)
 
 
 def test_a_crd_that_is_installed_during_the_list(scene):
@@ -221,11 +223,11 @@ def test_a_permission_that_is_granted_later(scene, resource):
 
     async def whole():
         async with scene.watching((NAMESPACE, "late")):
-            await until(lambda: scene.lost)
+            await until(lambda: scene.relist_requests)
 
     scene.objects.inject_fault = inject_fault
     asyncio.run(whole())
-    assert (denials, len(scene.lost)) == ([], 1)
+    assert (denials, len(scene.relist_requests)) == ([], 1)
 
 
 def test_many_namespaces(scene):
