@@ -1,6 +1,6 @@
-"""A working API of objects over HTTP, for the parts that speak to one: versions, conflicts, pages.
+"""An in-memory Kubernetes API, served over HTTP, with resource versions, conflicts and pagination.
 
-It has no schema, no admission and no watch; those are a real API server's in `tests/cluster`.
+It has no schema validation, admission or watch. `tests/cluster` covers those with a real API server.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from bao_backup.adapters.kubernetes.api.connection import open_client
 Json = dict[str, Any]
 T = TypeVar("T")
 Answer = tuple[int, Json]
-#: May answer in the server's place; otherwise the request goes on.
+#: May return a response in place of the server's. If it returns None, the server handles the request.
 FaultHook = Callable[[ApiRequest], Awaitable[Answer | None]]
 
 
@@ -34,9 +34,9 @@ async def _nothing(_: ApiRequest) -> Answer | None:
 
 
 class ApiInMemory:
-    """Objects by place, and all that was asked for.
+    """A fake API server that stores objects and records all requests.
 
-    Set `befall` for what is to happen to requests before the server sees them.
+    Set `inject_fault` to intercept requests before the server handles them.
     """
 
     def __init__(self) -> None:
@@ -46,7 +46,7 @@ class ApiInMemory:
         self.requests: list[ApiRequest] = []
         self.inject_fault: FaultHook = _nothing
 
-    # --- what the world does -------------------------------------------------------------------
+    # --- direct access for tests ---------------------------------------------------------------
 
     def put(self, kind: Kind, body: Mapping[str, Any]) -> Json:
         """Store an object with a new resourceVersion, and return it."""
@@ -54,7 +54,7 @@ class ApiInMemory:
         return self._store(place, body)
 
     def restore_data(self) -> None:
-        """Replace the data by older ones, as a restore of etcd does: versions begin anew."""
+        """Simulate a restore of etcd: all objects get new resourceVersions, starting again at 1."""
         self._numbers = count(1)
         for place, body in tuple(self._objects.items()):
             self._store(place, body)
@@ -64,27 +64,27 @@ class ApiInMemory:
         self._objects.pop(_place(kind, namespace, name), None)
 
     def all(self, kind: Kind) -> list[Json]:
-        """All objects of a kind."""
+        """Return all objects of a kind."""
         group, plural = _place(kind, "", "").group, kind[1]
         found = self._objects.items()
         return [body for place, body in found if (place.group, place.resource) == (group, plural)]
 
     def find(self, kind: Kind, namespace: str, name: str) -> Json | None:
-        """An object. None if it does not exist."""
+        """Return an object, or None if it does not exist."""
         return self._objects.get(_place(kind, namespace, name))
 
     def request_summaries(self, method: str = "") -> list[tuple[str, str]]:
-        """Method and resource (with subresource) of all requests so far, or of those with this method."""
+        """Return the method and resource (with subresource) of each request, or of those with `method`."""
         return [
             (each.method, "/".join(part for part in (each.resource, each.subresource) if part))
             for each in self.requests
             if method in ("", each.method)
         ]
 
-    # --- what an API server does ---------------------------------------------------------------
+    # --- request handling ----------------------------------------------------------------------
 
     async def handle(self, incoming: web.BaseRequest) -> web.StreamResponse:
-        """Answer a request."""
+        """Record a request and respond to it."""
         headers = {name.lower(): value for name, value in incoming.headers.items()}
         request = parse(incoming.method, incoming.raw_path, headers, await incoming.read())
         self.requests.append(request)
@@ -130,7 +130,7 @@ class ApiInMemory:
             return 422, failure(422, "Invalid", "metadata.uid: field is immutable")
         if request.method == "PUT":
             return 200, self._store(place, body)
-        if request.subresource:  # nothing else of the object is changed by it
+        if request.subresource:  # a patch of a subresource changes no other part of the object
             body = {part: value for part, value in body.items() if part == request.subresource}
         changed = merged(known, body)
         return 200, known if changed == known else self._store(place, changed)
@@ -163,7 +163,7 @@ class ApiInMemory:
 
 @asynccontextmanager
 async def client_of(url: str, *, token: str = "", seconds: float = 5.0) -> AsyncIterator[KubernetesApi]:
-    """The program's own client of an API server."""
+    """Yield bao-backup's own client for the API server at `url`."""
     configuration = Configuration(host=url)
     if token:
         configuration.api_key["BearerToken"] = f"Bearer {token}"
@@ -173,7 +173,7 @@ async def client_of(url: str, *, token: str = "", seconds: float = 5.0) -> Async
 
 @asynccontextmanager
 async def served(handle: Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]) -> AsyncIterator[str]:
-    """Serve it on loopback, and yield its URL."""
+    """Serve a request handler on loopback, and yield its URL."""
     runner = web.ServerRunner(web.Server(handle, access_log=None), shutdown_timeout=0.1)
     await runner.setup()
     try:
@@ -184,7 +184,7 @@ async def served(handle: Callable[[web.BaseRequest], Awaitable[web.StreamRespons
 
 
 def with_api(server: ApiInMemory, work: Callable[[KubernetesApi], Coroutine[Any, Any, T]]) -> T:
-    """The result of `work` with a client of the server."""
+    """Run `work` with a client of the server, and return its result."""
 
     async def whole() -> T:
         async with served(server.handle) as url, client_of(url) as api:
@@ -194,7 +194,7 @@ def with_api(server: ApiInMemory, work: Callable[[KubernetesApi], Coroutine[Any,
 
 
 def merged(target: Any, patch: Any) -> Any:
-    """The target with a JSON merge patch applied to it.
+    """Return the target with a JSON merge patch applied to it.
 
     https://www.rfc-editor.org/rfc/rfc7386#section-2
     """
@@ -214,7 +214,7 @@ def _place(kind: Kind, namespace: str, name: str) -> Place:
 
 
 def _is_chosen(body: Json, query: Mapping[str, str]) -> bool:
-    """The label selectors `a=b` and `a in (b,c)`, and the field selector of events' objects."""
+    """Return whether an object matches the label selector (`a=b`, `a in (b,c)`) and the field selector."""
     labels = body["metadata"].get("labels", {})
     selector = query.get("labelSelector", "")
     if " in " in selector:

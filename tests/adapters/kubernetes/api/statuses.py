@@ -16,8 +16,8 @@ from bao_backup.core.documents.status import BackupStatus, OperationLock
 T = TypeVar("T")
 S = TypeVar("S", bound=msgspec.Struct)
 
-#: As they are decided: to the microsecond, in UTC.
-moments = st.datetimes(datetime(1970, 1, 1), datetime(2200, 1, 1), timezones=st.just(UTC))  # noqa: DTZ001 - they get it
+#: Times as the program computes them: in UTC, with microseconds.
+moments = st.datetimes(datetime(1970, 1, 1), datetime(2200, 1, 1), timezones=st.just(UTC))  # noqa: DTZ001 - UTC is set
 json_values: st.SearchStrategy[Any] = st.recursive(
     st.none() | st.booleans() | st.integers(-(2**53), 2**53) | st.text(max_size=5),
     lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(max_size=5), inner, max_size=3),
@@ -34,7 +34,7 @@ _PLAIN: dict[Any, st.SearchStrategy[Any]] = {
 
 
 def _values(kind: Any) -> st.SearchStrategy[Any]:
-    """All that a field of this type may hold."""
+    """Return a strategy for the values of a field of this type."""
     kind = getattr(kind, "__origin__", kind) if hasattr(kind, "__metadata__") else kind  # Annotated
     if kind is type(None):
         return st.none()
@@ -50,7 +50,7 @@ def _values(kind: Any) -> st.SearchStrategy[Any]:
 
 
 def _structs(kind: type[S]) -> st.SearchStrategy[S]:
-    """Every field of it, or the default where it has one."""
+    """Return a strategy for a struct in which each field has an arbitrary value or its default."""
     fields = {}
     for field in msgspec.structs.fields(kind):
         values = _values(field.type)
@@ -67,11 +67,11 @@ locks: st.SearchStrategy[OperationLock] = _structs(OperationLock)
 
 
 def to_the_second(value: T) -> T:
-    """The same value, with all times cut to the second."""
+    """Return the value with all times truncated to the second."""
     if isinstance(value, datetime):
         return value.replace(microsecond=0)
     if isinstance(value, tuple):
-        return tuple(to_the_second(each) for each in value)  # type: ignore[return-value] # of no other kind
+        return tuple(to_the_second(each) for each in value)  # type: ignore[return-value] # the same type
     if isinstance(value, msgspec.Struct):
         fields = {name: to_the_second(getattr(value, name)) for name in value.__struct_fields__}
         return type(value)(**fields)

@@ -38,9 +38,9 @@ Json = dict[str, Any]
 TOKEN = "token-of-the-manager"
 DOING = "GET /x in the Kubernetes API"
 
-# --- translation -------------------------------------------------------------------------------
+# --- error translation -------------------------------------------------------------------------
 
-#: Code -> type, and whether trying again soon may help.
+#: Status code, error type, and whether the error is transient.
 CODES: list[tuple[int, type[KubernetesError], bool]] = [
     (0, KubernetesError, True),
     (301, KubernetesError, True),
@@ -60,7 +60,8 @@ CODES: list[tuple[int, type[KubernetesError], bool]] = [
     (503, KubernetesError, True),
     (504, KubernetesError, True),
 ]
-#: What an answer's body may be, and what is told of it; None: only the code.
+#: A response body, and the text that the error takes from it. With None, the error gives only the status
+#: code.
 BODIES: list[tuple[bytes | str | None, str | None]] = [
     (json.dumps(failure(500, "", 'jobs "a" is forbidden')).encode(), 'jobs "a" is forbidden'),
     (json.dumps(failure(500, "", "as a text")), "as a text"),
@@ -87,8 +88,10 @@ BODIES: list[tuple[bytes | str | None, str | None]] = [
 
 
 @pytest.mark.parametrize(("code", "kind", "transient"), CODES)
-def test_the_code_decides_the_error(code: int, kind: type[KubernetesError], transient: bool) -> None:
-    """Whatever the body is. The message contains the API server's text."""
+def test_each_status_code_maps_to_its_error_type_whatever_the_body(
+    code: int, kind: type[KubernetesError], transient: bool
+) -> None:
+    """The message quotes the API server's text, or gives the status code if the body has none."""
     hint = EXPIRED_HINT if code == 401 else kind.default_hint
     for body, server_text in BODIES:
         error = error_from_response(DOING, code, body)
@@ -96,8 +99,8 @@ def test_the_code_decides_the_error(code: int, kind: type[KubernetesError], tran
         assert error.message == f"cannot {DOING}: {server_text or f'the API server returned {code}'}; {hint}"
 
 
-def test_a_long_answer_is_cut() -> None:
-    """A message is one line for people."""
+def test_a_long_message_from_the_api_server_is_truncated() -> None:
+    """An error message should be one readable line."""
     error = error_from_response(DOING, 422, json.dumps(failure(422, "", "x" * 10_000)).encode())
     assert error.why == "x" * MAX_MESSAGE_LENGTH
 
@@ -118,15 +121,15 @@ def test_a_long_answer_is_cut() -> None:
         (LEASES, "/apis/coordination.k8s.io/v1/namespaces/vault/leases/a"),
     ],
 )
-def test_paths(kind: Kind, path: str) -> None:
-    """As the API has them, for one object, for a namespace, and for all."""
+def test_each_kind_maps_to_its_api_path_for_an_object_a_namespace_and_all_namespaces(
+    kind: Kind, path: str
+) -> None:
     assert resource_path(kind, "vault", "a") == path
     assert resource_path(kind, "vault") == path.removesuffix("/a")
     assert resource_path(kind) == path.removesuffix("/a").replace("/namespaces/vault", "")
 
 
-def test_a_name_stays_one_part_of_a_path() -> None:
-    """Special characters in names are escaped."""
+def test_special_characters_in_names_are_escaped_in_the_path() -> None:
     assert resource_path(PODS, "a?b", "c d#e") == "/api/v1/namespaces/a%3Fb/pods/c%20d%23e"
     assert resource_path(PODS, "../x", "a/b") == "/api/v1/namespaces/..%2Fx/pods/a%2Fb"
 
@@ -135,12 +138,11 @@ def test_a_name_stays_one_part_of_a_path() -> None:
 
 
 def lease(name: str = "a", **spec: Any) -> Json:
-    """Any object."""
+    """Return a Lease with this spec, which stands for an object of any kind."""
     return {"metadata": {"name": name, "namespace": "vault"}, "spec": spec}
 
 
-def test_objects_are_made_changed_and_replaced() -> None:
-    """With the verbs and content types that the API wants."""
+def test_create_get_patch_and_replace_use_the_right_methods_and_content_types() -> None:
     server = ApiInMemory()
 
     async def work(api: KubernetesApi) -> None:
@@ -169,8 +171,11 @@ def test_objects_are_made_changed_and_replaced() -> None:
     assert types["POST"] == types["PUT"] == "application/json"
 
 
-def test_a_patch_of_an_older_version_is_a_conflict() -> None:
-    """A patch only conflicts if it contains the version."""
+def test_a_patch_with_a_stale_resource_version_raises_a_conflict() -> None:
+    """The same patch without a version succeeds.
+
+    Creating an existing object is also a conflict, and reading a missing one raises KubernetesMissingError.
+    """
 
     async def work(api: KubernetesApi) -> None:
         old = (await api.create(LEASES, "vault", lease()))["metadata"]
@@ -188,8 +193,7 @@ def test_a_patch_of_an_older_version_is_a_conflict() -> None:
 
 
 @pytest.mark.parametrize("count", [0, 1, PAGE_SIZE, PAGE_SIZE + 1])
-def test_a_list_is_read_page_by_page(count: int) -> None:
-    """To its end, with the selectors on each page; empty ones are left out."""
+def test_list_reads_all_pages_and_sends_non_empty_selectors_with_each(count: int) -> None:
     server = ApiInMemory()
     for number in range(count):
         server.put(LEASES, {"metadata": {"name": f"a-{number}", "namespace": "vault", "labels": {"x": "y"}}})

@@ -16,7 +16,7 @@ from bao_backup.adapters.kubernetes.api.client import CLUSTERS, KubernetesApi
 from bao_backup.adapters.kubernetes.api.connection import _select_proxy, api_audiences, connect, open_client
 from bao_backup.core.errors.configuration import ConfigurationError
 
-#: Environment -> URL -> its proxy.
+#: Environment variables, the API server's URL, and the expected proxy.
 PROXIES: list[tuple[dict[str, str], str, str | None]] = [
     ({}, "https://api.example:6443", None),
     ({"HTTPS_PROXY": "http://proxy.example:3128"}, "https://api.example:6443", "http://proxy.example:3128"),
@@ -39,18 +39,16 @@ def _no_proxies(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize(("variables", "url", "proxy"), PROXIES)
-def test_the_environment_names_the_proxy(
+def test_the_proxy_is_taken_from_https_proxy_unless_no_proxy_excludes_the_host(
     variables: dict[str, str], url: str, proxy: str | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """By the variables that everybody reads, but not for hosts that are excepted."""
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
     assert _select_proxy(url, None) == proxy
 
 
 @pytest.mark.parametrize("url", ["socks5://me:secret@proxy", "http://me:secret@proxy:port"])
-def test_a_proxy_that_cannot_be_used(url):
-    """It gets no request, and the error has no password."""
+def test_an_unusable_proxy_url_is_refused_without_showing_its_password(url):
     with pytest.raises(ConfigurationError, match="from the kubeconfig") as raised:
         _select_proxy("https://api.example", url)
     assert "secret" not in raised.value.message
@@ -60,10 +58,9 @@ def test_a_proxy_that_cannot_be_used(url):
     ("named", "used"),
     [("http://named.example:1", "http://named.example:1"), ("", "http://proxy.example:3128")],
 )
-def test_the_kubeconfig_names_a_proxy_first(
+def test_the_proxy_in_the_kubeconfig_takes_precedence_over_the_environment(
     named: str, used: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """One that is named there goes before that of the environment."""
     monkeypatch.setenv("HTTPS_PROXY", "http://proxy.example:3128")
     cluster = {"server": "https://api.example:6443"} | ({"proxy-url": named} if named else {})
     kubeconfig = tmp_path / "kubeconfig"
@@ -80,8 +77,9 @@ def test_the_kubeconfig_names_a_proxy_first(
     assert asyncio.run(connect(str(kubeconfig))).proxy == used
 
 
-def test_a_netrc_takes_the_place_of_no_token(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Passwords in ~/.netrc never replace the manager's token."""
+def test_a_netrc_password_does_not_replace_the_bearer_token(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     netrc = tmp_path / "netrc"
     netrc.write_text("default login somebody password secret\n")
     netrc.chmod(0o600)
@@ -110,18 +108,18 @@ def test_a_netrc_takes_the_place_of_no_token(tmp_path: Path, monkeypatch: pytest
         ({"aud": "api"}, ("api",)),
     ],
 )
-def test_the_pods_own_token_names_the_audiences_of_the_api_server(
+def test_the_api_servers_audiences_are_read_from_the_pods_own_token(
     claims: dict[str, object], expected: tuple[str, ...], tmp_path: Path
 ) -> None:
-    """No other token may have one of these audiences."""
+    """The audiences must be known because no other token may have one of them."""
     payload = urlsafe_b64encode(json.dumps(claims).encode()).decode().rstrip("=")
     (tmp_path / "token").write_text(f"e30.{payload}.c2ln")
     assert api_audiences(tmp_path) == expected
 
 
 @pytest.mark.parametrize("token", [None, "", "opaque", "a.b.c", "e30.W10.x"])
-def test_without_a_token_of_this_kind_none_is_known(token: str | None, tmp_path: Path) -> None:
-    """Outside a pod, for instance."""
+def test_a_missing_or_malformed_pod_token_gives_no_audiences(token: str | None, tmp_path: Path) -> None:
+    """Outside a pod, for example, there is no such token."""
     if token is not None:
         (tmp_path / "token").write_text(token)
     assert not any(api_audiences(tmp_path))

@@ -1,4 +1,4 @@
-"""Calls of the Kubernetes API that get no answer, or none that means anything."""
+"""Calls to the Kubernetes API that get no response, or an unusable one."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ TOKEN = "token-of-the-manager"
 def failing(
     handle: Callable[[web.BaseRequest], Coroutine[Any, Any, web.StreamResponse]], *, seconds: float = 5.0
 ) -> KubernetesError:
-    """The error of a call that is answered so."""
+    """Return the error of a call to a server that responds with `handle`."""
 
     async def whole() -> KubernetesError:
         async with served(handle) as url, client_of(url, token=TOKEN, seconds=seconds) as api:
@@ -39,7 +39,7 @@ def failing(
 
 
 async def error_of(api: KubernetesApi) -> KubernetesError:
-    """The error of a call. It contains no secret."""
+    """Return the error of a failing call, after checking that neither it nor its causes contain the token."""
     with pytest.raises(KubernetesError) as caught:
         await api.get(LEASES, "vault", "a")
     error: BaseException | None = caught.value
@@ -51,8 +51,7 @@ async def error_of(api: KubernetesApi) -> KubernetesError:
     return caught.value
 
 
-def test_the_token_goes_to_the_server_only() -> None:
-    """The token is in no error, even if the server repeats it."""
+def test_the_token_is_sent_but_is_not_in_the_error_when_a_response_header_echoes_it() -> None:
     seen: list[str] = []
 
     async def refuse(request: web.BaseRequest) -> web.StreamResponse:
@@ -68,8 +67,8 @@ def test_the_token_goes_to_the_server_only() -> None:
 
 
 @pytest.mark.parametrize("status", [200, 502])
-def test_an_answer_without_end(monkeypatch, status):
-    """It would take all memory, in a call and in a watch."""
+def test_a_response_over_the_size_limit_fails_both_a_call_and_a_watch(monkeypatch, status):
+    """Without the limit, an endless response would use up all memory."""
     monkeypatch.setattr(transport, "MAX_RESPONSE_BYTES", 100_000)
 
     async def endless(request):
@@ -87,9 +86,7 @@ def test_an_answer_without_end(monkeypatch, status):
         asyncio.run(watch())
 
 
-def test_no_answer_in_time() -> None:
-    """A hanging call ends at its timeout, which the error names."""
-
+def test_a_hanging_call_fails_as_unreachable_and_names_the_timeout() -> None:
     async def hang(_: web.BaseRequest) -> web.StreamResponse:
         await asyncio.sleep(30)
         raise AssertionError("it was waited for")
@@ -99,9 +96,7 @@ def test_no_answer_in_time() -> None:
     assert error.why == "no response within 0.2 s"
 
 
-def test_an_answer_that_stops_in_the_middle() -> None:
-    """An incomplete answer is an error."""
-
+def test_a_truncated_response_fails_as_unreachable() -> None:
     async def half(request: web.BaseRequest) -> web.StreamResponse:
         response = web.StreamResponse(headers={"Content-Length": "100"})
         await response.prepare(request)
@@ -114,8 +109,8 @@ def test_an_answer_that_stops_in_the_middle() -> None:
 
 
 @pytest.mark.parametrize("body", [b"", b"{", b"[]", b"null", b"<html></html>", b"\xff", b'"text"'])
-def test_an_answer_that_is_no_object(body: bytes) -> None:
-    """The server is not an API server, or is broken."""
+def test_a_response_that_is_not_a_json_object_fails_as_unreachable(body: bytes) -> None:
+    """Such a server is either broken or not an API server."""
 
     async def broken(_: web.BaseRequest) -> web.StreamResponse:
         return web.Response(body=body)
@@ -124,7 +119,7 @@ def test_an_answer_that_is_no_object(body: bytes) -> None:
 
 
 @pytest.mark.skipif(sys.version_info[:2] == (3, 12), reason="Python 3.12 reads nothing deeper than 1,500")
-def test_a_deep_answer_is_read() -> None:
+def test_a_response_nested_9000_levels_deep_is_parsed() -> None:
     """Documents may be nested as deeply as the API server accepts."""
 
     async def nested(_: web.BaseRequest) -> web.StreamResponse:
@@ -137,9 +132,7 @@ def test_a_deep_answer_is_read() -> None:
     assert list(asyncio.run(whole())) == ["spec"]
 
 
-def test_an_answer_that_is_too_deep() -> None:
-    """An answer that is nested too deeply is an error, not a crash."""
-
+def test_a_response_nested_too_deeply_fails_as_unreachable_instead_of_crashing() -> None:
     async def nested(_: web.BaseRequest) -> web.StreamResponse:
         return web.Response(body=b'{"spec": ' + b'{"a":' * 50_000 + b"1" + b"}" * 50_001)
 
@@ -147,9 +140,7 @@ def test_an_answer_that_is_too_deep() -> None:
     assert (type(error), error.why) == (KubernetesUnreachableError, "the response is nested too deeply")
 
 
-def test_a_dropped_connection() -> None:
-    """A connection that closes without an answer is an error."""
-
+def test_a_connection_dropped_before_the_response_fails_as_unreachable() -> None:
     async def drop(request: web.BaseRequest) -> web.StreamResponse:
         if request.transport is not None:
             request.transport.abort()
@@ -158,9 +149,7 @@ def test_a_dropped_connection() -> None:
     assert type(failing(drop)) is KubernetesUnreachableError
 
 
-def test_nobody_listens() -> None:
-    """A refused connection is an error at once."""
-
+def test_a_refused_connection_fails_as_unreachable() -> None:
     async def whole() -> KubernetesError:
         (port,) = free_ports(1)
         async with client_of(f"http://127.0.0.1:{port}", token=TOKEN) as api:
@@ -171,9 +160,7 @@ def test_nobody_listens() -> None:
     assert "connect" in error.why
 
 
-def test_somebody_else_listens() -> None:
-    """A server with another protocol is not an API server."""
-
+def test_a_server_that_does_not_speak_http_fails_as_unreachable() -> None:
     async def whole() -> KubernetesError:
         async def speak(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             writer.write(b"SSH-2.0-OpenSSH\r\n")

@@ -1,4 +1,4 @@
-"""Several kubeconfigs lead to the cluster that kubectl would use."""
+"""Loading kubeconfigs: with several files, the client selects the cluster that kubectl would use."""
 
 import asyncio
 import json
@@ -23,14 +23,17 @@ def _outside_a_pod(monkeypatch):
 
 
 def config(*words):
-    """`kubectl config`, which asks no server."""
+    """Run `kubectl config`, which contacts no server, and return its output."""
     command = [build.binary("kubectl"), "config", *words]
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout
 
 
 @pytest.fixture(scope="module")
 def files(tmp_path_factory):
-    """Files that kubectl wrote, each with its own cluster. `unchosen` has no current context."""
+    """Return a folder of kubeconfigs that kubectl wrote, one per cluster.
+
+    `unchosen` has no current context.
+    """
     folder = tmp_path_factory.mktemp("kubeconfigs")
     for port, name in enumerate(("test", "production", "unchosen"), 1):
         into = f"--kubeconfig={folder / name}"
@@ -57,8 +60,7 @@ def files(tmp_path_factory):
         ("test production", "production"),
     ],
 )
-def test_the_cluster_is_that_of_kubectl(files, monkeypatch, names, context):
-    """Whichever files are listed, and in whichever order."""
+def test_several_files_in_kubeconfig_select_the_same_cluster_as_kubectl(files, monkeypatch, names, context):
     monkeypatch.setenv("KUBECONFIG", os.pathsep.join(str(files / name) for name in names.split()))
     theirs = config("view", "--minify", f"--context={context}", "-o=jsonpath={.clusters[0].cluster.server}")
     assert asyncio.run(connect(context=context)).host == theirs
@@ -72,8 +74,10 @@ def test_the_cluster_is_that_of_kubectl(files, monkeypatch, names, context):
         ("/no/one:empty", "kubeconfig /no/one:empty: the kubeconfig is empty"),
     ],
 )
-def test_no_file_is_one_plain_error(tmp_path, monkeypatch, caplog, variable, words):
-    """The library's own warning would be a second line."""
+def test_a_missing_or_empty_kubeconfig_raises_an_error_and_logs_nothing(
+    tmp_path, monkeypatch, caplog, variable, words
+):
+    """The library's own warning would add a second line to the error."""
     (tmp_path / "empty").touch()
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("HOME", str(tmp_path))
@@ -84,13 +88,13 @@ def test_no_file_is_one_plain_error(tmp_path, monkeypatch, caplog, variable, wor
 
 
 def document(user):
-    """A kubeconfig of one cluster, with this user."""
+    """Return a kubeconfig with one cluster and this user."""
     parts = {"cluster": {"server": SERVER}, "user": user, "context": {"cluster": "a", "user": "a"}}
     return json.dumps({"current-context": "a"} | {f"{k}s": [{"name": "a", k: v}] for k, v in parts.items()})
 
 
-def test_a_pipe(monkeypatch):
-    """As in `KUBECONFIG=<(sops -d FILE)`."""
+def test_a_kubeconfig_can_be_read_from_a_pipe(monkeypatch):
+    """Users pass a pipe with `KUBECONFIG=<(sops -d FILE)`."""
     reading, writing = os.pipe()
     with open(reading, "rb"):
         with open(writing, "w", encoding="utf-8") as pipe:
@@ -99,8 +103,8 @@ def test_a_pipe(monkeypatch):
         assert asyncio.run(connect()).host == SERVER
 
 
-def test_the_kubeconfig_of_a_large_fleet(tmp_path):
-    """With certificates, each cluster takes some kilobytes."""
+def test_a_kubeconfig_with_1500_clusters_is_loaded(tmp_path):
+    """With its certificates, each cluster takes several kilobytes."""
     content = json.loads(document({"token": "none"}))
     other = {"server": SERVER, "certificate-authority-data": "A" * 6000}
     content["clusters"] += [{"name": str(number), "cluster": other} for number in range(1500)]
@@ -108,8 +112,8 @@ def test_the_kubeconfig_of_a_large_fleet(tmp_path):
     assert asyncio.run(connect(str(tmp_path / "config"))).host == SERVER
 
 
-def test_in_a_pod_a_kubeconfig_comes_first(tmp_path, monkeypatch):
-    """A pipeline that runs in one cluster acts on the other one that it names."""
+def test_in_a_pod_the_kubeconfig_takes_precedence_over_in_cluster_settings(tmp_path, monkeypatch):
+    """A pipeline that runs in one Kubernetes cluster must act on the one that its kubeconfig names."""
     monkeypatch.setenv(IN_POD_VARIABLE, "127.0.0.1")
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "2")
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
@@ -117,15 +121,15 @@ def test_in_a_pod_a_kubeconfig_comes_first(tmp_path, monkeypatch):
     assert asyncio.run(connect()).host == SERVER
 
 
-def test_a_missing_login_program_is_named(tmp_path):
-    """Not the kubeconfig, which exists."""
+def test_the_error_for_a_missing_login_program_names_the_program(tmp_path):
+    """The error must not blame the kubeconfig, which exists."""
     plugin = {"apiVersion": "client.authentication.k8s.io/v1", "command": "no-such-plugin"}
     (tmp_path / "config").write_text(document({"exec": plugin}))
     with pytest.raises(ConfigurationError, match="no-such-plugin: no such file"):
         asyncio.run(connect(str(tmp_path / "config")))
 
 
-def test_a_renewed_openid_token_is_used_and_saved(tmp_path):
+def test_a_renewed_openid_token_is_used_and_the_new_refresh_token_is_saved(tmp_path):
     """The issuer may accept each refresh token only once."""
 
     async def issuer(request):

@@ -18,17 +18,17 @@ SECRET = "a-secret-token"
 
 
 def program(script, **more):
-    """The `exec` section that runs this shell script."""
+    """Return a kubeconfig `exec` section that runs this shell script."""
     return {"apiVersion": VERSION, "command": "sh", "args": ["-c", script], **more}
 
 
 def credential(status, version=VERSION):
-    """What a program prints."""
+    """Return the ExecCredential JSON that a login program prints."""
     return json.dumps({"apiVersion": version, "kind": "ExecCredential", "status": status})
 
 
-def test_a_prompt_is_shown_before_the_program_waits():
-    """The answer is typed only after the prompt was seen at the terminal."""
+def test_a_login_programs_prompt_reaches_the_terminal_before_it_waits_for_input():
+    """The test types its answer only after it has read the prompt from the terminal."""
     answer = credential({"token": "%s"})
     asking = program(f"echo \"$PROMPT $KUBERNETES_EXEC_INFO\" >&2; read code; printf '{answer}' $code")
     asking["env"] = [{"name": "PROMPT", "value": "Enter the code"}]
@@ -64,15 +64,15 @@ def test_a_prompt_is_shown_before_the_program_waits():
         ({"command": "true"}, "has no apiVersion"),
     ],
 )
-def test_a_failure_is_named_without_the_output(section, why):
-    """The output may be a token."""
+def test_a_failed_login_program_raises_an_error_with_the_cause_but_not_its_output(section, why):
+    """The output may contain a token."""
     with pytest.raises(ConfigException, match=why) as raised:
         asyncio.run(run_exec_plugin(section))
     assert SECRET not in str(raised.value)
 
 
-def test_a_program_ends_with_the_wait_for_it(tmp_path):
-    """A manager gives up a renewal after a while, and must not collect programs that hang."""
+def test_cancelling_the_wait_for_a_login_program_kills_the_program(tmp_path):
+    """A manager abandons a token renewal after a timeout, and must not accumulate hanging programs."""
     file = tmp_path / "pid"
 
     async def give_up():

@@ -1,4 +1,4 @@
-"""Merge patches change an object's status to the decided one, and change nothing else."""
+"""Merge patches set an object's status to the desired one, and change nothing else."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ Json = dict[str, Any]
 NOW = datetime(2026, 11, 22, 2, 0, 5, 999_999, tzinfo=UTC)
 
 lacking_fields = st.just(frozenset[str]()) | st.frozensets(st.sampled_from(sorted(BACKUP_STATUS_FIELDS)))
-#: `status.backup` as anybody may have left it: of ours something right or wrong, and of others.
+#: `status.backup` as any writer may have left it: our fields, valid or not, and other programs' fields.
 backups = (
     st.builds(lambda status, others: others | status_as_json(status), statuses, json_objects)
     | st.dictionaries(
@@ -34,7 +34,7 @@ backups = (
     )
     | json_values
 ).map(
-    # This field may be the OpenBao operator's, and has a test of its own.
+    # This field may belong to the OpenBao operator, and has a test of its own.
     lambda backup: (
         {k: v for k, v in backup.items() if k != "restoreTest"} if isinstance(backup, dict) else backup
     )
@@ -43,7 +43,7 @@ raws = st.builds(lambda raw, backup: raw | {"backup": backup}, json_objects, bac
 
 
 def apply(target: Any, patch: Any) -> Any:
-    """The algorithm of RFC 7386, section 2."""
+    """Apply a JSON merge patch with the algorithm of RFC 7386, section 2."""
     if isinstance(patch, dict):
         if not isinstance(target, dict):
             target = {}
@@ -59,24 +59,23 @@ def apply(target: Any, patch: Any) -> Any:
 
 
 def after(raw: Json, status: BackupStatus, lacking: frozenset[str]) -> Json:
-    """The object's status after the change."""
+    """Return the object's status after the patch for `status` has been applied."""
     change = backup_patch(raw, status, lacking)
     merged: Json = apply(raw, {"backup": change} if change else {})
     return merged
 
 
 def split(backup: object) -> tuple[Json, Json]:
-    """Our fields in `status.backup`, and all others."""
+    """Split `status.backup` into our fields and all others."""
     found = backup if isinstance(backup, Mapping) else {}
     ours = {name: value for name, value in found.items() if name in BACKUP_STATUS_FIELDS}
     return ours, {name: value for name, value in found.items() if name not in BACKUP_STATUS_FIELDS}
 
 
 @given(raws, statuses, lacking_fields)
-def test_only_our_fields_become_what_was_decided(
+def test_a_patch_sets_our_status_fields_and_leaves_the_other_fields_unchanged(
     raw: Json, status: BackupStatus, lacking: frozenset[str]
 ) -> None:
-    """Our fields get the decided values, and all others stay unchanged."""
     result = after(raw, status, lacking)
     ours, others = split(result.get("backup"))
     assert ours == {name: value for name, value in status_as_json(status).items() if name not in lacking}
@@ -87,21 +86,24 @@ def test_only_our_fields_become_what_was_decided(
 
 
 @given(raws, statuses, lacking_fields)
-def test_no_patch_when_nothing_differs(raw: Json, status: BackupStatus, lacking: frozenset[str]) -> None:
-    """An unchanged status is not sent again."""
+def test_the_patch_for_an_unchanged_status_is_empty(
+    raw: Json, status: BackupStatus, lacking: frozenset[str]
+) -> None:
     assert backup_patch(after(raw, status, lacking), status, lacking) == {}
 
 
 @given(raws, statuses, lacking_fields)
-def test_what_has_no_room_is_never_sent(raw: Json, status: BackupStatus, lacking: frozenset[str]) -> None:
-    """A field that the installed schema lacks gets no value."""
+def test_a_patch_sets_no_value_for_a_field_that_the_installed_crd_lacks(
+    raw: Json, status: BackupStatus, lacking: frozenset[str]
+) -> None:
     change = backup_patch(raw, status, lacking)
     assert not [name for name in lacking if change.get(name) is not None]
 
 
 @given(statuses, st.frozensets(st.sampled_from(sorted(BACKUP_STATUS_FIELDS))))
-def test_what_did_not_arrive_is_noticed(status: BackupStatus, pruned: frozenset[str]) -> None:
-    """The fields that are missing in the answer were pruned, and are not sent again."""
+def test_fields_missing_from_the_response_count_as_pruned_and_are_not_sent_again(
+    status: BackupStatus, pruned: frozenset[str]
+) -> None:
     sent = status_as_json(status)
     raw = {"backup": {name: value for name, value in sent.items() if name not in pruned}, "phase": "Running"}
     assert pruned_backup_fields(raw, status) == pruned & set(sent)
@@ -109,14 +111,13 @@ def test_what_did_not_arrive_is_noticed(status: BackupStatus, pruned: frozenset[
 
 
 @pytest.mark.parametrize("raw", [{}, {"backup": None}, {"backup": []}, {"backup": {}}])
-def test_where_nothing_arrives_everything_lacks(raw: Json) -> None:
-    """A schema without `status.backup` prunes all fields."""
+def test_all_sent_fields_count_as_pruned_if_the_response_has_no_backup_status(raw: Json) -> None:
+    """A CRD without `status.backup` prunes all of these fields."""
     status = BackupStatus(last_attempt_time=NOW)
     assert pruned_backup_fields(raw, status) == {"consecutiveFailures", "lastAttemptTime"}
 
 
-def test_a_patch_holds_what_differs_only() -> None:
-    """A patch contains only changed fields. Removed ones are null."""
+def test_a_patch_contains_only_changed_fields_with_null_for_removed_ones() -> None:
     attempt = Attempt(
         name="a", key="k", slot=NOW, trigger=Trigger.SCHEDULED, accepted=NOW, retry_at=NOW, counted=True
     )
@@ -132,22 +133,23 @@ def test_a_patch_holds_what_differs_only() -> None:
     "moment",
     [NOW, NOW.replace(microsecond=0), NOW.astimezone(timezone(timedelta(hours=5, minutes=30)))],
 )
-def test_times_are_told_to_the_second_and_in_utc(moment: datetime) -> None:
-    """As Kubernetes' own types have them, wherever they come from."""
+def test_status_times_are_written_in_utc_to_the_second(moment: datetime) -> None:
+    """Kubernetes' own types use the same format."""
     attempt = Attempt(name="a", key="k", slot=moment, trigger=Trigger.MANUAL, accepted=moment)
     written = status_as_json(BackupStatus(last_attempt_time=moment, attempt=attempt))
     assert written["lastAttemptTime"] == written["attempt"]["slot"] == "2026-11-22T02:00:05Z"
 
 
-def test_failures_are_always_told() -> None:
-    """The number of failures is always written, so that tables show 0."""
+def test_the_failure_count_is_written_even_when_it_is_zero() -> None:
+    """Tables should show 0 instead of an empty cell."""
     assert status_as_json(BackupStatus()) == {"consecutiveFailures": 0}
     assert status_as_json(BackupStatus(consecutive_failures=2)) == {"consecutiveFailures": 2}
 
 
 @given(raws, json_values, locks)
-def test_a_lock_becomes_what_was_decided(raw: Json, there: Any, lock: OperationLock) -> None:
-    """The lock is replaced whatever its value was, and nothing else changes."""
+def test_a_lock_patch_replaces_any_previous_lock_value_and_changes_nothing_else(
+    raw: Json, there: Any, lock: OperationLock
+) -> None:
     raw = raw | {"operationLock": there}
     result = apply(raw, {"operationLock": lock_patch(raw, lock)})
     assert result["operationLock"]["operation"] == lock.operation
@@ -156,8 +158,7 @@ def test_a_lock_becomes_what_was_decided(raw: Json, there: Any, lock: OperationL
 
 
 @given(raws, locks)
-def test_a_lock_is_taken_away(raw: Json, lock: OperationLock) -> None:
-    """Only it."""
+def test_a_patch_that_releases_the_lock_removes_only_the_lock(raw: Json, lock: OperationLock) -> None:
     locked = apply(raw, {"operationLock": lock_patch(raw, lock)})
     freed = apply(locked, {"operationLock": lock_patch(locked, None)})
     assert freed == {name: value for name, value in raw.items() if name != "operationLock"}
@@ -172,7 +173,7 @@ def test_a_lock_is_taken_away(raw: Json, lock: OperationLock) -> None:
         ({"schedule": {"expression": "@daily"}}, False),
     ],
 )
-def test_only_our_own_drills_are_removed(there, stays):
-    """The OpenBao operator keeps its restore tests in the same field."""
+def test_a_patch_clears_our_drill_status_but_keeps_the_openbao_operators(there, stays):
+    """The OpenBao operator keeps its restore tests in the same field, `restoreTest`."""
     patch = backup_patch({"backup": {"restoreTest": there}}, BackupStatus(), frozenset())
     assert ("restoreTest" not in patch) == stays

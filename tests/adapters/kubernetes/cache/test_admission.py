@@ -1,4 +1,4 @@
-"""The allowlist's verdict follows a cluster's spec, though it is remembered."""
+"""The allowlist's verdict is cached, but follows changes to a cluster's spec."""
 
 import asyncio
 
@@ -13,8 +13,8 @@ def _cached(version, uid="one", **backup):
     return CachedCluster.from_json({"metadata": metadata, "spec": {"backup": spec}})
 
 
-def test_each_spec_gets_its_own_verdict():
-    """Also where the generation stays the same, as after a restore of etcd."""
+def test_a_changed_spec_is_checked_against_the_allowlist_again():
+    """The generation does not change here, which can happen after a restore of etcd."""
     allowed = AllowedDocuments(Allowlist(images=("ours:*",)))
     images = ["ours:1", "theirs:1", "theirs:1", "ours:2"]
     found = [allowed.read(_cached(version, image=image)) for version, image in enumerate(images)]
@@ -28,8 +28,7 @@ def test_each_spec_gets_its_own_verdict():
     assert [[each.path for each in problems] for _, problems in found] == [[], refused, refused, []]
 
 
-def test_clusters_are_read_while_they_are_listed():
-    """Each once, and none that was there before."""
+def test_preload_parses_each_newly_listed_cluster_once_and_skips_those_already_cached():
     allowed, clusters = AllowedDocuments(Allowlist()), {"old": _cached(1, "old")}
 
     async def list_pages():

@@ -1,4 +1,4 @@
-"""A cluster's document, status and lock as the API shows them, right or wrong."""
+"""Reading a cluster's document, status and lock from API objects, valid or not."""
 
 from __future__ import annotations
 
@@ -28,13 +28,13 @@ from bao_backup.core.documents.status import BackupStatus, ObservedSchedule, Ope
 Json = dict[str, Any]
 NOW = datetime(2026, 11, 22, 2, 0, 5, tzinfo=UTC)
 FIELDS = {field.encode_name: field.name for field in msgspec.structs.fields(BackupStatus)}
-#: What else is in an object the API server sees to.
+#: Only errors in the spec: the API server validates the rest of an object.
 WRONG_SPECS = [case for case in WRONG if all(path.startswith("spec") for path in case[1])]
 OTHERS = BackupStatus(last_failure_reason="NoResult", consecutive_failures=3, last_attempt_time=NOW)
 
 
 def body(changes: Json | None = None, *, status: Any = None, annotations: Json | None = None) -> Json:
-    """An object as the API sends it."""
+    """Return a cluster object as the API sends it."""
     metadata = {
         "name": "prod",
         "namespace": "vault",
@@ -49,7 +49,7 @@ def body(changes: Json | None = None, *, status: Any = None, annotations: Json |
 
 
 def known(**given_: Any) -> CachedCluster:
-    """The same, taken in."""
+    """Return the result of `body` as a cached cluster."""
     return CachedCluster.from_json(body(**given_))
 
 
@@ -57,16 +57,14 @@ def known(**given_: Any) -> CachedCluster:
 
 
 @given(statuses)
-def test_a_status_is_read_as_it_was_written(status: BackupStatus) -> None:
-    """Every field of it, with times to the second."""
+def test_a_written_status_is_read_back_unchanged_with_times_to_the_second(status: BackupStatus) -> None:
     written = json.loads(json.dumps(status_as_json(status)))
     assert read_backup_status(written) == to_the_second(status)
     assert known(status={"backup": written}).read_status() == to_the_second(status)
 
 
 @given(st.dictionaries(st.sampled_from(sorted(BACKUP_STATUS_FIELDS)) | st.text(max_size=5), json_values))
-def test_any_status_can_be_read(backup: Json) -> None:
-    """Every status is readable, and reading it again gives the same result."""
+def test_arbitrary_json_is_read_as_a_status_that_survives_a_round_trip(backup: Json) -> None:
     status = read_backup_status(backup)
     assert read_backup_status(status_as_json(status)) == to_the_second(status)
 
@@ -74,8 +72,9 @@ def test_any_status_can_be_read(backup: Json) -> None:
 @pytest.mark.parametrize("field", sorted(BACKUP_STATUS_FIELDS))
 @settings(max_examples=10)
 @given(status=statuses)
-def test_a_broken_field_is_as_if_it_were_not_there(field: str, status: BackupStatus) -> None:
-    """The others are kept."""
+def test_an_invalid_status_field_is_reset_to_its_default_and_the_others_are_kept(
+    field: str, status: BackupStatus
+) -> None:
     broken = status_as_json(status) | {field: ["no such"]}
     expected = msgspec.structs.replace(
         to_the_second(status), **{FIELDS[field]: getattr(BackupStatus(), FIELDS[field])}
@@ -83,26 +82,24 @@ def test_a_broken_field_is_as_if_it_were_not_there(field: str, status: BackupSta
     assert read_backup_status(broken) == expected
 
 
-def test_several_broken_fields_are_left_out_one_by_one() -> None:
-    """One broken field does not make the rest of the status unreadable."""
+def test_several_invalid_status_fields_are_dropped_and_the_valid_ones_are_kept() -> None:
     written = status_as_json(OTHERS) | {"attempt": {"name": "x"}, "conditions": "none", "waiting": [1]}
     written |= {"lastBackupTime": "yesterday", "lastBackupSize": None, "later": {"than": "us"}}
     assert read_backup_status(written) == OTHERS
 
 
 @pytest.mark.parametrize("status", [None, [], "x", 0, {}, {"backup": None}, {"backup": []}, {"backup": "x"}])
-def test_without_a_status_there_is_none(status: Any) -> None:
-    """A missing status, or one that is not an object, is an empty one."""
+def test_a_missing_or_malformed_status_is_read_as_empty_and_without_a_lock(status: Any) -> None:
     assert known(status=status).read_status() == BackupStatus()
     assert known(status=status).read_lock() is None
 
 
-# --- memory ------------------------------------------------------------------------------------
+# --- saved state -------------------------------------------------------------------------------
 
 
 @given(statuses)
-def test_the_memory_in_an_annotation_wins(status: BackupStatus) -> None:
-    """The annotation has the whole status, while the CRD may lack fields."""
+def test_the_state_annotation_overrides_a_status_that_the_crd_may_have_pruned(status: BackupStatus) -> None:
+    """The annotation has the whole status, whereas the installed CRD may lack fields."""
     there = known(
         status={"backup": status_as_json(OTHERS)},
         annotations={STATE_ANNOTATION: encode_saved_state("u-1", status)},
@@ -110,8 +107,11 @@ def test_the_memory_in_an_annotation_wins(status: BackupStatus) -> None:
     assert there.read_status() == to_the_second(status)
 
 
-def test_the_memory_changes_nothing_that_our_crd_has_room_for() -> None:
-    """Somebody who may annotate a cluster cannot forge its last backup."""
+def test_with_our_crd_the_state_annotation_cannot_override_fields_in_the_status() -> None:
+    """Someone who may annotate a cluster must not be able to forge its status.
+
+    The annotation still supplies fields that are absent from the status.
+    """
     schedule = ObservedSchedule(expression="@daily", time_zone="UTC", since=NOW)
     real = replace(OTHERS, schedule=schedule)
     forged = {
@@ -123,8 +123,8 @@ def test_the_memory_changes_nothing_that_our_crd_has_room_for() -> None:
     assert read == replace(real, last_backup_name="x")
 
 
-def test_the_memory_of_another_cluster_is_ignored() -> None:
-    """People copy documents with their annotations."""
+def test_a_state_annotation_with_another_clusters_uid_is_ignored() -> None:
+    """Users copy documents together with their annotations."""
     copied = {STATE_ANNOTATION: encode_saved_state("another", BackupStatus(successful_backups=7))}
     assert known(annotations=copied).read_status() == BackupStatus()
 
@@ -134,8 +134,7 @@ def test_the_memory_of_another_cluster_is_ignored() -> None:
     ["", "x", "[]", "null", '{"lastBackupTime":"x"}', '{"x":' + "[" * 50_000, "{", '{"attempt":{}}'],
     ids=lambda memory: memory[:20],
 )
-def test_a_broken_memory_is_ignored(memory: str) -> None:
-    """With a broken annotation, the visible status counts."""
+def test_a_malformed_state_annotation_is_ignored_in_favour_of_the_status(memory: str) -> None:
     there = known(status={"backup": status_as_json(OTHERS)}, annotations={STATE_ANNOTATION: memory})
     assert there.read_status() == OTHERS
 
@@ -149,8 +148,9 @@ def test_a_broken_memory_is_ignored(memory: str) -> None:
     ],
     ids=["digits", "far", "long-ago"],
 )
-def test_a_number_or_time_out_of_all_bounds_is_ignored(field: str, value: object) -> None:
-    """Values that are out of range are ignored. The other fields count."""
+def test_an_out_of_range_number_or_time_is_ignored_and_the_other_fields_are_kept(
+    field: str, value: object
+) -> None:
     status = json.dumps({field: value, "consecutiveFailures": 2})
     there = known(status={}, annotations={STATE_ANNOTATION: f'{{"uid": "u-1", "status": {status}}}'})
     assert there.read_status() == BackupStatus(consecutive_failures=2)
@@ -160,8 +160,7 @@ def test_a_number_or_time_out_of_all_bounds_is_ignored(field: str, value: object
 
 
 @given(locks)
-def test_a_lock_is_read_as_it_was_written(lock: OperationLock) -> None:
-    """The lock of any holder is readable."""
+def test_a_written_lock_is_read_back_unchanged_with_times_to_the_second(lock: OperationLock) -> None:
     assert known(status={"operationLock": lock_patch({}, lock)}).read_lock() == to_the_second(lock)
 
 
@@ -177,24 +176,21 @@ def test_a_lock_is_read_as_it_was_written(lock: OperationLock) -> None:
         True,
     ],
 )
-def test_a_lock_that_cannot_be_read_is_somebodys(lock: Any) -> None:
-    """An unreadable lock counts as the lock of an unknown holder."""
+def test_an_unreadable_lock_counts_as_held_by_an_unknown_holder(lock: Any) -> None:
     found = known(status={"operationLock": lock}).read_lock()
     assert found is not None
     assert (found.operation, found.holder) == ("unknown", "unknown")
 
 
 @pytest.mark.parametrize("lock", [None, {}, ""])
-def test_no_lock(lock: Any) -> None:
-    """An empty lock counts as none."""
+def test_a_null_or_empty_lock_counts_as_no_lock(lock: Any) -> None:
     assert known(status={"operationLock": lock}).read_lock() is None
 
 
 # --- document ----------------------------------------------------------------------------------
 
 
-def test_a_document_is_read() -> None:
-    """With its name, uid and generation, and the status of its manager."""
+def test_a_valid_cluster_is_read_with_its_metadata_trigger_and_phase() -> None:
     there = known(status={"phase": "Running"}, annotations={TRIGGER_ANNOTATION: "now"})
     found, problems = there.read_document()
     assert problems == ()
@@ -205,16 +201,16 @@ def test_a_document_is_read() -> None:
 
 
 @pytest.mark.parametrize(("changes", "problems"), WRONG_SPECS, ids=lambda case: str(case)[:60])
-def test_a_wrong_document_has_its_problems(changes: Json, problems: Json) -> None:
-    """Each with the field's path, and no document."""
+def test_an_invalid_spec_gives_no_document_but_problems_with_the_fields_paths(
+    changes: Json, problems: Json
+) -> None:
     found, reported = known(changes=changes).read_document()
     assert found is None
     assert {problem.path for problem in reported} >= set(problems)
 
 
 @pytest.mark.parametrize("spec", [[], "x", {"backup": []}])
-def test_a_document_of_no_form_has_problems(spec: Any) -> None:
-    """A malformed document has problems, and causes no exception."""
+def test_a_spec_of_the_wrong_type_gives_problems_instead_of_an_exception(spec: Any) -> None:
     found, problems = CachedCluster.from_json(body() | {"spec": spec}).read_document()
     assert found is None
     assert problems
@@ -227,11 +223,11 @@ def test_a_document_of_no_form_has_problems(spec: Any) -> None:
     ("version", "other", "newer"),
     [("10", "9", True), ("9", "10", False), ("9", "9", False), ("b", "a", True), ("a", "b", True)],
 )
-def test_versions_are_compared_as_numbers(version: str, other: str, newer: bool) -> None:
-    """Of those that are none, each other one is newer."""
+def test_numeric_versions_compare_as_numbers_and_other_versions_are_newer_if_different(
+    version: str, other: str, newer: bool
+) -> None:
     assert is_newer_version(version, other) is newer
 
 
-def test_versions_that_are_no_numbers_and_equal() -> None:
-    """The same one is not newer."""
+def test_a_non_numeric_version_is_not_newer_than_itself() -> None:
     assert not is_newer_version("a", "a")

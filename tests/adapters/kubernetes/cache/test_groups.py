@@ -1,4 +1,4 @@
-"""Documents of both API groups: which are listed, and which of two with one name counts."""
+"""Documents of both API groups: which are listed, and which takes effect if two have the same name."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ LOCKED = RUNNING | {"operationLock": {"operation": "Backup", "holder": "openbaoc
 
 
 def document(group, version=1, *, backup=True, status=RUNNING, name="bao", **metadata):
-    """Its uid is its API version."""
+    """Return a document of this API version, which also serves as its uid."""
     names = {"namespace": "vault", "name": name, "uid": group, "resourceVersion": str(version)}
     return {
         "apiVersion": group,
@@ -40,8 +40,11 @@ def document(group, version=1, *, backup=True, status=RUNNING, name="bao", **met
     ],
 )
 @pytest.mark.parametrize("order", [1, -1])
-def test_one_of_two_documents_counts(old, new, counts, order):
-    """Whichever is seen first."""
+def test_of_two_same_named_documents_the_new_groups_wins_unless_the_old_has_priority(old, new, counts, order):
+    """The old group's document has priority if it alone has a backup lock, a backup section or a phase.
+
+    The order in which the two arrive does not matter.
+    """
     observed = ObservedCache()
     for body in [document(OLD, **old), document(NEW, **new)][::order]:
         observed.cache.store_cluster(body)
@@ -49,8 +52,8 @@ def test_one_of_two_documents_counts(old, new, counts, order):
     assert observed.cache.find_cluster_by_name("vault", "bao").uid == counts
 
 
-def test_the_new_document_takes_over_after_the_run_with_status_and_hold():
-    """The old one counts while it holds the lock, and again when the new one is deleted."""
+def test_the_new_groups_document_takes_over_after_the_run_and_inherits_status_and_hold():
+    """The old group's document applies while it holds the lock, and again once the new one is deleted."""
     observed, done = ObservedCache(), {"backup": {"observedGeneration": 1, "successfulBackups": 5}}
     hold = {"openbao.org/restore-hold": "uid"}
     observed.cache.store_cluster(document(OLD, status=LOCKED))
@@ -65,8 +68,8 @@ def test_the_new_document_takes_over_after_the_run_with_status_and_hold():
 
 
 @pytest.mark.parametrize("installed", [False, True])
-def test_a_role_for_the_old_group_alone(installed):
-    """Rights are checked before the CRD. Only a group that is installed is reported."""
+def test_a_forbidden_new_group_is_skipped_and_reported_only_if_it_is_installed(installed):
+    """The API server checks permissions first, so it answers 403 even if the CRD is not installed."""
     server, observed = ApiInMemory(), ObservedCache()
     server.put(CLUSTER_KINDS[0], document(OLD))
 
@@ -83,8 +86,8 @@ def test_a_role_for_the_old_group_alone(installed):
     assert len(with_api(server, served_groups)) == 1 + installed
 
 
-def test_a_restore_that_repeats_one_of_the_other_group():
-    """The older one counts. One that the operator moved is never a new request."""
+def test_the_later_of_two_same_named_restores_in_both_groups_is_a_duplicate():
+    """A restore that the OpenBao operator migrated to the new group counts as a copy, not a new request."""
     observed = ObservedCache()
     observed.cache.store_restore(document(NEW))
     observed.cache.store_restore(document(OLD, creationTimestamp="2026-01-02T00:00:00Z"))

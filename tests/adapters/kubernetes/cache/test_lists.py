@@ -1,4 +1,4 @@
-"""Everything is listed again while events arrive, and deleted objects are removed."""
+"""Relisting refreshes the cache while events arrive, and removes deleted objects."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ Json = dict[str, Any]
 
 
 def relist(observed: ObservedCache, server: ApiInMemory, namespaces: tuple[str, ...] = ("",)) -> None:
-    """List everything."""
+    """List all objects from the server into the cache."""
     with_api(server, lambda api: observed.cache.relist(api, namespaces))
 
 
 def filled() -> ApiInMemory:
-    """A server with two clusters, a Job and a restore of one."""
+    """Return a server with two clusters, one of which has a Job and a restore."""
     server = ApiInMemory()
     server.put(CLUSTERS, cluster(1))
     server.put(CLUSTERS, cluster(1, "u-2", "other"))
@@ -33,8 +33,7 @@ def filled() -> ApiInMemory:
     return server
 
 
-def test_everything_is_listed() -> None:
-    """Clusters, restores, and Jobs of backups only."""
+def test_a_relist_caches_clusters_restores_and_backup_jobs_but_not_other_jobs() -> None:
     server, observed = filled(), ObservedCache()
     others = job(1, "of-another-program", "j-9")
     others["metadata"]["labels"][COMPONENT] = "else"
@@ -47,8 +46,8 @@ def test_everything_is_listed() -> None:
 
 
 @pytest.mark.parametrize(("kind", "left"), [(CLUSTERS, [0, 1, 1]), (JOBS, [2, 0, 1]), (RESTORES, [2, 1, 0])])
-def test_the_objects_of_one_watch_can_be_dropped(kind, left):
-    """A watch that lists again drops no object of another kind or namespace."""
+def test_dropping_the_objects_of_one_watch_leaves_the_other_kinds_cached(kind, left):
+    """A watch that relists must not drop objects of another kind or namespace."""
     observed = ObservedCache()
     relist(observed, filled())
     assert observed.cache.objects_in((kind, "elsewhere")) == {}
@@ -57,8 +56,7 @@ def test_the_objects_of_one_watch_can_be_dropped(kind, left):
     assert [len(observed.cache.objects_in((each, ""))) for each in (CLUSTERS, JOBS, RESTORES)] == left
 
 
-def test_named_namespaces_are_listed_one_by_one() -> None:
-    """And no others."""
+def test_a_relist_of_named_namespaces_requests_only_those_namespaces() -> None:
     server, observed = filled(), ObservedCache()
     elsewhere = cluster(1, "u-3")
     elsewhere["metadata"]["namespace"] = "elsewhere"
@@ -69,8 +67,8 @@ def test_named_namespaces_are_listed_one_by_one() -> None:
 
 
 @pytest.mark.parametrize("code", [403, 404])
-def test_a_namespace_that_refuses_keeps_no_other_from_being_managed(code: int) -> None:
-    """One namespace that cannot be listed does not affect the others. If all fail, that is an error."""
+def test_a_namespace_that_cannot_be_listed_is_reported_and_the_others_are_cached(code: int) -> None:
+    """If no namespace can be listed, the relist raises an error."""
     server, observed = filled(), ObservedCache()
 
     async def refuse(request: ApiRequest) -> tuple[int, Json] | None:
@@ -85,8 +83,8 @@ def test_a_namespace_that_refuses_keeps_no_other_from_being_managed(code: int) -
 
 
 @pytest.mark.parametrize("resource", ["jobs", "openbaorestores", "openbaoclusters"])
-def test_a_cluster_is_known_with_its_jobs_and_restores_or_not_at_all(resource: str) -> None:
-    """Otherwise a run could start beside an invisible one."""
+def test_a_namespaces_clusters_are_left_out_if_one_of_its_lists_is_forbidden(resource: str) -> None:
+    """Otherwise a run could start alongside a Job or restore that the manager cannot see."""
     server, observed = filled(), ObservedCache()
     elsewhere = cluster(1, "u-3")
     elsewhere["metadata"]["namespace"] = "elsewhere"
@@ -103,8 +101,7 @@ def test_a_cluster_is_known_with_its_jobs_and_restores_or_not_at_all(resource: s
         assert set(manager.clusters()) == {"u-3"}
 
 
-def test_what_is_gone_is_dropped() -> None:
-    """Objects that were deleted without an event are removed. Unchanged objects are not reported."""
+def test_a_relist_drops_deleted_objects_and_does_not_report_unchanged_ones() -> None:
     server, observed = filled(), ObservedCache()
     relist(observed, server)
     observed.changed.clear()
@@ -118,8 +115,7 @@ def test_what_is_gone_is_dropped() -> None:
     assert (list(observed.cache.jobs.all()), observed.restore()) == ([], "")
 
 
-def test_a_cluster_without_the_kind_of_restores() -> None:
-    """Without the CRD there are no restores."""
+def test_a_relist_without_the_restore_crd_succeeds_and_drops_cached_restores() -> None:
     server, observed = filled(), ObservedCache()
     relist(observed, server)
     server.inject_fault = answering("openbaorestores", (404, failure(404)))
@@ -130,8 +126,7 @@ def test_a_cluster_without_the_kind_of_restores() -> None:
 @pytest.mark.parametrize(
     ("resource", "code"), [("openbaoclusters", 404), ("openbaorestores", 403), ("jobs", 500)]
 )
-def test_a_list_that_fails_drops_nothing(resource: str, code: int) -> None:
-    """A failed list is an error, and the cache stays unchanged."""
+def test_a_failed_relist_raises_and_leaves_the_cache_unchanged(resource: str, code: int) -> None:
     server, observed = filled(), ObservedCache()
     relist(observed, server)
     server.inject_fault = answering(resource, (code, failure(code)))
@@ -141,8 +136,7 @@ def test_a_list_that_fails_drops_nothing(resource: str, code: int) -> None:
     assert len(list(observed.cache.jobs.all())) == 1
 
 
-def test_events_go_on_while_everything_is_listed() -> None:
-    """Events that arrive during the lists are not overwritten by older lists."""
+def test_a_relist_does_not_overwrite_newer_events_that_arrive_during_it() -> None:
     server, observed = filled(), ObservedCache()
     relist(observed, server)
 
@@ -167,7 +161,7 @@ def test_events_go_on_while_everything_is_listed() -> None:
 
 
 def answering(resource: str, answer: Answer | None) -> Callable[[ApiRequest], Awaitable[Answer | None]]:
-    """This answer to requests for the resource."""
+    """Return a fault hook that gives this response to requests for the resource."""
 
     async def inject_fault(request: ApiRequest) -> Answer | None:
         return answer if request.resource == resource else None
@@ -176,7 +170,10 @@ def answering(resource: str, answer: Answer | None) -> Callable[[ApiRequest], Aw
 
 
 def once(resource: str, happens: Callable[[], None]) -> Callable[[ApiRequest], Awaitable[Answer | None]]:
-    """Do something just before the resource is listed, so that the list does not contain it."""
+    """Return a fault hook that calls `happens` just before the resource is listed.
+
+    The list does not reflect what `happens` did.
+    """
 
     async def inject_fault(request: ApiRequest) -> Answer | None:
         if request.resource == resource:
@@ -186,8 +183,7 @@ def once(resource: str, happens: Callable[[], None]) -> Callable[[ApiRequest], A
     return inject_fault
 
 
-def test_a_list_of_many_pages() -> None:
-    """None is lost between two pages."""
+def test_a_relist_caches_all_1201_clusters_from_three_pages() -> None:
     server, observed = ApiInMemory(), ObservedCache()
     for number in range(1201):
         server.put(CLUSTERS, cluster(1, f"u-{number}", f"bao-{number}"))
@@ -197,5 +193,5 @@ def test_a_list_of_many_pages() -> None:
 
     with_api(server, work)
     assert len(observed.clusters()) == 1201
-    # Three pages; Jobs, Leases and restores; and both kinds of the other group.
+    # Three pages of clusters; Jobs, Leases and restores; and both kinds of the other API group.
     assert len(server.request_summaries()) == 3 + 3 + 2

@@ -16,7 +16,7 @@ Json = dict[str, Any]
 
 
 def in_any_order(events: list[Json]) -> st.SearchStrategy[list[Json]]:
-    """All events in any order, some of them several times."""
+    """Return a strategy for the events in any order, with some of them repeated."""
     more = st.lists(st.sampled_from(events), max_size=6)
     return more.flatmap(lambda repeated: st.permutations([*events, *repeated]))
 
@@ -24,8 +24,7 @@ def in_any_order(events: list[Json]) -> st.SearchStrategy[list[Json]]:
 # --- clusters ----------------------------------------------------------------------------------
 
 
-def test_an_unknown_cluster_is_a_defect() -> None:
-    """Asking for an unknown uid is an internal error."""
+def test_getting_an_unknown_or_deleted_cluster_raises_an_internal_error() -> None:
     observed = ObservedCache()
     with pytest.raises(InternalError):
         observed.cache.get_cluster("u-1")
@@ -37,8 +36,8 @@ def test_an_unknown_cluster_is_a_defect() -> None:
 
 
 @given(in_any_order([cluster(version) for version in range(8, 13)]))
-def test_the_newest_cluster_is_known(events: list[Json]) -> None:
-    """The newest version stays, whatever the order of events. Only real changes are reported."""
+def test_the_newest_cluster_version_is_kept_whatever_the_order_of_events(events: list[Json]) -> None:
+    """Only an event with a newer version is reported as a change."""
     observed = ObservedCache()
     highest, news = 0, 0
     for event in events:
@@ -51,8 +50,9 @@ def test_the_newest_cluster_is_known(events: list[Json]) -> None:
 
 
 @given(in_any_order([cluster(8), cluster(9), cluster(10, "u-2"), cluster(11, "u-2")]), st.integers(0, 4))
-def test_a_cluster_that_was_made_anew_is_the_new_one(events: list[Json], deleted_at: int) -> None:
-    """Late events of a deleted cluster do not affect the new one with the same name."""
+def test_late_events_of_a_deleted_cluster_do_not_affect_its_same_named_successor(
+    events: list[Json], deleted_at: int
+) -> None:
     observed = ObservedCache()
     for number, event in enumerate(events):
         if number == deleted_at:
@@ -62,8 +62,7 @@ def test_a_cluster_that_was_made_anew_is_the_new_one(events: list[Json], deleted
     assert set(observed.gone) <= {"u-1"}
 
 
-def test_nobody_is_told_of_our_own_writes() -> None:
-    """Nor of the event that repeats them."""
+def test_our_own_write_and_its_watch_event_are_not_reported_as_changes() -> None:
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))
     observed.cache.store_cluster(cluster(2), own_write=True)
@@ -73,8 +72,7 @@ def test_nobody_is_told_of_our_own_writes() -> None:
     assert observed.changed == ["u-1", "u-1"]
 
 
-def test_a_late_answer_does_not_revive_what_is_gone() -> None:
-    """The object was deleted before the answer to our patch arrived."""
+def test_a_late_response_to_our_write_does_not_revive_a_deleted_cluster() -> None:
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))
     observed.cache.remove_cluster(cluster(3))
@@ -91,8 +89,9 @@ def test_a_late_answer_does_not_revive_what_is_gone() -> None:
     ),
     st.integers(0, 5),
 )
-def test_the_newest_job_is_known(events: list[Json], deleted_at: int) -> None:
-    """The newest Job stays, even if it was deleted and created again."""
+def test_the_newest_version_of_a_recreated_job_is_kept_whatever_the_order_of_events(
+    events: list[Json], deleted_at: int
+) -> None:
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))
     for number, event in enumerate(events):
@@ -104,8 +103,12 @@ def test_the_newest_job_is_known(events: list[Json], deleted_at: int) -> None:
     assert observed.cache.jobs.get("vault", "bao", "backup-bao-1") == found
 
 
-def test_jobs_are_news_for_their_cluster() -> None:
-    """Ours by the cluster's uid; another manager's, and of an earlier cluster of the name, by the label."""
+def test_a_job_event_is_reported_as_a_change_of_the_jobs_cluster() -> None:
+    """Our Jobs are matched to their cluster by its uid.
+
+    Jobs of another manager, or of an earlier cluster with the same name, are matched by their label. Our own
+    writes are not reported.
+    """
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))
     observed.cache.store_cluster(cluster(2, "u-9", LONG))
@@ -123,8 +126,8 @@ def test_jobs_are_news_for_their_cluster() -> None:
     assert [each["metadata"]["name"] for each in observed.cache.jobs.for_cluster("vault", LONG)] == ["long"]
 
 
-def test_jobs_are_kept_small() -> None:
-    """Of a Job whose end is in the status, little more than the name is kept."""
+def test_a_cached_job_drops_its_pod_template_once_its_outcome_is_recorded() -> None:
+    """This keeps the cache small. Unrecorded Jobs and those of other managers keep their template."""
     observed = ObservedCache()
     observed.cache.store_job(job(1))
     (under_way,) = observed.cache.jobs.all()
@@ -142,8 +145,8 @@ def test_jobs_are_kept_small() -> None:
     assert of_others["spec"] == job(4, kept=0)["spec"]
 
 
-def test_what_was_asked_for_just_now_counts_whatever_its_version() -> None:
-    """After a restore of the API server's own data, versions are lower. Late events are still ignored."""
+def test_a_forced_store_accepts_a_lower_version_that_an_event_would_not_set() -> None:
+    """After a restore of etcd, resource versions are lower. Late watch events must still be ignored."""
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1000))
     observed.cache.store_cluster(cluster(50))
@@ -160,8 +163,9 @@ def test_what_was_asked_for_just_now_counts_whatever_its_version() -> None:
         [restore(8), restore(9, "Validating"), restore(10, "Running"), restore(11, "Failed"), cluster(3)]
     )
 )
-def test_a_restore_that_is_over_blocks_nothing(events: list[Json]) -> None:
-    """Late events of a finished restore have no effect."""
+def test_a_finished_restore_does_not_block_its_cluster_whatever_the_order_of_events(
+    events: list[Json],
+) -> None:
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(2))
     for event in events:
@@ -171,8 +175,9 @@ def test_a_restore_that_is_over_blocks_nothing(events: list[Json]) -> None:
 
 @pytest.mark.parametrize("phase", [None, "Pending", "Validating", "Running", "Unknown", "Later"])
 @pytest.mark.parametrize("end", ["Completed", "Failed", "deleted"])
-def test_an_unfinished_restore_is_news_twice(phase: str | None, end: str) -> None:
-    """A restore is reported when it appears, and when it ends."""
+def test_a_restore_reports_a_change_of_its_cluster_when_it_appears_and_when_it_ends(
+    phase: str | None, end: str
+) -> None:
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))
     observed.changed.clear()
@@ -188,8 +193,9 @@ def test_an_unfinished_restore_is_news_twice(phase: str | None, end: str) -> Non
 
 
 @pytest.mark.parametrize(("phase", "name"), [(None, ""), ("Validating", ""), ("Running", "back")])
-def test_a_restore_that_is_kept_while_it_is_deleted(phase: str | None, name: str) -> None:
-    """A restore that is deleted before it begins blocks nothing. Later it blocks until its end."""
+def test_a_restore_that_is_being_deleted_blocks_its_cluster_only_if_it_is_running(
+    phase: str | None, name: str
+) -> None:
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))
     observed.cache.store_restore(restore(2, phase))
@@ -200,8 +206,8 @@ def test_a_restore_that_is_kept_while_it_is_deleted(phase: str | None, name: str
     assert (observed.restore(), observed.changed) == (name, [] if name else ["u-1"])
 
 
-def test_restores_of_several_and_of_none() -> None:
-    """Each blocks its own cluster; a wrong document, or one of a cluster that is not there, none."""
+def test_an_unfinished_restore_blocks_only_the_cluster_that_it_names() -> None:
+    """A malformed restore, or a restore of a missing cluster, blocks neither of the existing clusters."""
     observed = ObservedCache()
     for uid, name in (("u-1", "bao"), ("u-2", "other")):
         observed.cache.store_cluster(cluster(1, uid, name))
@@ -214,8 +220,7 @@ def test_restores_of_several_and_of_none() -> None:
     assert observed.restore("u-1") == "b"
 
 
-def test_a_restore_that_was_made_anew_blocks() -> None:
-    """A late event of the old restore does not unblock the cluster."""
+def test_a_recreated_restore_still_blocks_after_a_late_deletion_event_of_the_old_one() -> None:
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))
     observed.cache.store_restore(restore(2, "Running", uid="r-1"))

@@ -1,4 +1,4 @@
-"""The cached objects, and the changes that the cache reports."""
+"""Sample objects for the cache, and a cache that records the changes it reports."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ LONG = "a-cluster-with-a-name-that-is-longer-than-any-label-may-be-on-kubernetes
 
 
 class ObservedCache:
-    """The cache, and the clusters whose changes were reported."""
+    """An object cache, with lists of the clusters and restores that it reported as changed or deleted."""
 
     def __init__(self) -> None:
         self.changed: list[str] = []
@@ -31,17 +31,17 @@ class ObservedCache:
         self.cache.subscribe_to_restores(self.restores_changed.append, self.restores_gone.append)
 
     def clusters(self) -> dict[str, str]:
-        """Uid and version of each cluster that is known."""
+        """Return the resourceVersion of each cached cluster, by uid."""
         return {uid: known.resource_version for uid, known in self.cache.clusters.items()}
 
     def restore(self, uid: str = "u-1") -> str:
-        """The first unfinished restore of a cluster, by name."""
+        """Return the alphabetically first name among a cluster's unfinished restores, or an empty string."""
         restores = self.cache.unfinished_restores(self.cache.get_cluster(uid)) or ()
         return min((restore.name for restore in restores), default="")
 
 
 def cluster(version: int, uid: str = "u-1", name: str = "bao") -> Json:
-    """A cluster at a version."""
+    """Return a cluster with this resourceVersion."""
     metadata = {"namespace": "vault", "name": name, "uid": uid, "resourceVersion": str(version)}
     return {"metadata": metadata, "spec": {"replicas": version}}
 
@@ -57,7 +57,7 @@ def job(
     kept: int | None = None,
     recorded: bool = False,
 ) -> Json:
-    """One of our Jobs at a version; `of=""`: of another manager."""
+    """Return one of our Jobs with this resourceVersion. With `of=""`, it belongs to another manager."""
     labels = {
         CLUSTER_LABEL: label_value(of_name),
         COMPONENT: "backup",
@@ -83,7 +83,7 @@ def job(
 def restore(
     version: int, phase: str | None = None, name: str = "back", uid: str = "r-1", **spec: Any
 ) -> Json:
-    """A restore of the cluster at a version."""
+    """Return a restore of the cluster `bao` with this resourceVersion."""
     metadata = {"namespace": "vault", "name": name, "uid": uid, "resourceVersion": str(version)}
     status = {"status": {"phase": phase}} if phase else {}
     return {"metadata": metadata, "spec": {"cluster": "bao"} | spec, **status}

@@ -1,4 +1,4 @@
-"""The CRDs: up to date, compatible with the existing operator's, and never stricter than the reader."""
+"""The CRDs are up to date, compatible with the OpenBao operator's, and no stricter than the parser."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ KEPT = "x-kubernetes-preserve-unknown-fields"
 
 
 def schema_of(crd: Mapping[str, Any]) -> dict[str, Any]:
-    """The schema of its one version."""
+    """Return the schema of a CRD's only version."""
     (version,) = crd["spec"]["versions"]
     found: dict[str, Any] = version["schema"]["openAPIV3Schema"]
     return found
 
 
 def walk(schema: Mapping[str, Any], path: str = "") -> Iterator[tuple[str, dict[str, Any]]]:
-    """Every field of a schema with its path; items of a list are `[]`, values of a map `{}`."""
+    """Yield each field of a schema with its path. List items are `[]`, and map values are `{}`."""
     parts = {f".{name}": part for name, part in schema.get("properties", {}).items()}
     parts |= {"[]": schema["items"]} if "items" in schema else {}
     parts |= {"{}": schema["additionalProperties"]} if "additionalProperties" in schema else {}
@@ -60,25 +60,24 @@ BOTH = [
 
 
 @pytest.mark.parametrize("plural", ["openbaoclusters", "openbaorestores"])
-def test_the_files_are_what_the_structs_say(plural: str) -> None:
-    """After a change of the structs, `make manifests` writes the files again."""
+def test_the_crd_files_in_deploy_match_the_crds_generated_from_the_structs(plural: str) -> None:
+    """After a change to the structs, `make manifests` regenerates the files."""
     assert (FOLDER / f"{plural}.yaml").read_text() == to_yaml(build_crds()[plural]), "run `make manifests`"
     assert {path.stem for path in FOLDER.iterdir()} == set(build_crds())
 
 
-def test_the_text_is_always_the_same_and_says_the_whole() -> None:
-    """The text does not depend on the order of a set or on the process."""
+def test_crd_yaml_is_repeatable_has_no_anchors_and_parses_back_to_the_crd() -> None:
     for crd in build_crds().values():
         assert to_yaml(crd) == to_yaml(deepcopy(crd))
         assert yaml.safe_load(to_yaml(crd)) == crd
         assert "&id" not in to_yaml(crd)
 
 
-# --- compatible with the existing operator's ---------------------------------------------------
+# --- compatible with the OpenBao operator's ----------------------------------------------------
 
-#: Where the existing operator has an enum, and a later one may write more.
+#: Fields for which the OpenBao operator has an enum, to which a later release may add values.
 FREE = {"status.phase", "spec.profile", "spec.deletionPolicy"}
-#: Without it nobody could reach the storage: a run would fail with it missing.
+#: We may require these even if the OpenBao operator does not: without them, a run cannot reach the store.
 NEEDED = {"storageAccount"}
 THEIRS = [
     (ours, path, part)
@@ -89,7 +88,7 @@ THEIRS = [
 
 
 def ours_at(ours: Mapping[str, dict[str, Any]], path: str) -> dict[str, Any] | None:
-    """Our field at this path. None if it is only preserved."""
+    """Return our schema of the field at this path, or None if it is only preserved as an unknown field."""
     while path not in ours:
         path = re.sub(r"(\.[^.\[]+|\[\])$", "", path) if "." in path else ""
         assert path, "neither known nor kept"
@@ -99,17 +98,17 @@ def ours_at(ours: Mapping[str, dict[str, Any]], path: str) -> dict[str, Any] | N
 
 
 @pytest.mark.parametrize(("ours", "path", "theirs"), THEIRS, ids=[path for _, path, _ in THEIRS])
-def test_a_field_of_the_existing_operator_has_its_type_default_and_bounds(
+def test_a_field_of_the_openbao_operator_has_the_same_type_and_default_in_our_crd(
     ours: Mapping[str, dict[str, Any]], path: str, theirs: Mapping[str, Any]
 ) -> None:
-    """Our schema accepts the same values as the existing operator's, and has the same defaults."""
+    """Our bounds, enums and required fields must also accept the values that its schema accepts."""
     found = ours_at(ours, path)
     if found is None:
         assert "default" not in theirs
         return
-    if found.get("x-kubernetes-int-or-string"):  # a size: whole numbers of 64 bits, and texts with a unit
+    if found.get("x-kubernetes-int-or-string"):  # a size: a 64-bit integer, or a string with a unit
         found = {**found, **found["anyOf"][0], "format": "int64"}
-    if not found.get(KEPT) or "type" in found:  # else anything at all
+    if not found.get(KEPT) or "type" in found:  # otherwise the field accepts any type
         assert found["type"] == theirs["type"]
     assert found.get("default") == theirs.get("default")
     if theirs.get("format") in {"date-time", "int64"}:
@@ -124,16 +123,16 @@ def test_a_field_of_the_existing_operator_has_its_type_default_and_bounds(
     assert set(found.get("required", ())) - NEEDED <= set(theirs.get("required", ()))
 
 
-def test_every_one_of_their_fields_of_backup_and_restore_is_known() -> None:
-    """None of these fields is only preserved."""
+def test_our_crds_define_each_backup_and_restore_field_of_the_openbao_operator() -> None:
+    """None of these fields is merely preserved as an unknown field."""
     parts = ("spec.backup", "status.backup", "status.operationLock", "spec.source", "status.snapshot")
     known = [path for ours, path, _ in THEIRS if path.startswith(parts) and ours_at(ours, path) is not None]
     assert known == [path for _, path, _ in THEIRS if path.startswith(parts)]
     assert len(known) > 50
 
 
-def test_defaults_that_the_existing_operator_has_not_are_only_told() -> None:
-    """New defaults are only described, so that documents stay as people wrote them."""
+def test_defaults_that_the_openbao_operator_lacks_appear_only_in_descriptions() -> None:
+    """The API server would store a schema default, and documents should stay as their authors wrote them."""
     stored = {path.rpartition(".")[2] for path, part in BOTH if "default" in part}
     assert stored == {
         "provider", "partSize", "concurrency", "region", "usePathStyle", "name", "force",
@@ -145,8 +144,7 @@ def test_defaults_that_the_existing_operator_has_not_are_only_told() -> None:
     assert RESTORE["spec.safetyBackup"]["description"].endswith("Default: true.")
 
 
-def test_names_are_the_existing_operators() -> None:
-    """Group, kinds, plurals and short names are the same, and the status is a subresource."""
+def test_the_crds_have_the_openbao_operators_names_and_a_status_subresource() -> None:
     for ours, theirs in zip(build_crds().values(), custom_resource_definitions(), strict=True):
         assert {**ours["spec"], "versions": []} == {**theirs["spec"], "versions": []}
         assert ours["metadata"]["name"] == theirs["metadata"]["name"]
@@ -154,8 +152,8 @@ def test_names_are_the_existing_operators() -> None:
         assert (version["name"], version["subresources"]) == ("v1alpha1", {"status": {}})
 
 
-def test_columns_name_fields_that_there_are() -> None:
-    """And the restores' are the existing operator's."""
+def test_printer_columns_refer_to_existing_fields() -> None:
+    """The columns of restores are also the same as the OpenBao operator's."""
     for ours, crd in ((CLUSTER, cluster_crd()), (RESTORE, restore_crd())):
         for column in crd["spec"]["versions"][0]["additionalPrinterColumns"]:
             path = re.sub(r"\[\?.*?\]", "[]", column["jsonPath"].removeprefix("."))
@@ -164,7 +162,7 @@ def test_columns_name_fields_that_there_are() -> None:
     assert restore_crd()["spec"]["versions"][0]["additionalPrinterColumns"] == theirs
 
 
-# --- which fields are kept ---------------------------------------------------------------------
+# --- which unknown fields are preserved --------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -172,23 +170,22 @@ def test_columns_name_fields_that_there_are() -> None:
     ["spec", "spec.network", "spec.selfInit", "spec.selfInit.oidc", "spec.upgrade", "spec.upgrade.blueGreen",
      "spec.restore", "spec.backup.restoreTest", "status", "status.backup", "status.operationLock"],
 )  # fmt: skip
-def test_fields_that_only_others_know_are_kept(path: str) -> None:
-    """Unknown fields of the existing operator are preserved."""
+def test_sections_shared_with_the_openbao_operator_preserve_unknown_fields(path: str) -> None:
     assert CLUSTER[path][KEPT] is True
 
 
 @pytest.mark.parametrize("path", ["spec.backup", "spec.backup.target", "spec.connection", "spec.backup.auth"])
-def test_where_every_field_is_known_a_slip_of_the_pen_is_told(path: str) -> None:
-    """In our own parts, the API server reports unknown fields, so that typos are found."""
+def test_our_own_sections_do_not_preserve_unknown_fields(path: str) -> None:
+    """The API server then reports unknown fields there, which reveals typos."""
     assert KEPT not in CLUSTER[path]
     assert KEPT not in RESTORE["spec"]
 
 
-# --- never stricter than the reader ------------------------------------------------------------
+# --- no stricter than the parser ---------------------------------------------------------------
 
 
 def with_defaults(schema: Mapping[str, Any], value: Any) -> Any:
-    """The value as the API server stores it: nulls dropped, defaults filled in, from the outside inwards."""
+    """Return the value as the API server stores it: nulls dropped, and defaults filled in top-down."""
     if isinstance(value, dict):
         given = {name: each for name, each in value.items() if each is not None}
         parts = schema.get("properties", {})
@@ -209,10 +206,9 @@ EMPTY_PARTS: list[dict[str, Any]] = [
 
 @given(st.lists(st.sampled_from([*RIGHT, *EMPTY_PARTS]), max_size=3))
 @example([{"spec.backup.target.credentialsSecretRef": {}, "spec.backup.target.region": None}])
-def test_the_defaults_that_the_server_fills_in_mean_what_the_document_meant(
+def test_a_cluster_parses_the_same_after_the_api_server_fills_in_defaults(
     changes: list[dict[str, Any]],
 ) -> None:
-    """The stored document has the same meaning as the written one."""
     try:
         written = document({path: value for each in changes for path, value in each.items()})
     except (KeyError, TypeError, AttributeError):
@@ -224,8 +220,9 @@ def test_the_defaults_that_the_server_fills_in_mean_what_the_document_meant(
 
 
 @given(st.lists(st.sampled_from(RIGHT_RESTORES), max_size=3))
-def test_the_defaults_of_a_restore_mean_what_the_document_meant(changes: list[dict[str, Any]]) -> None:
-    """The same for the other kind."""
+def test_a_restore_parses_the_same_after_the_api_server_fills_in_defaults(
+    changes: list[dict[str, Any]],
+) -> None:
     written = restore_document({path: value for each in changes for path, value in each.items()})
     assume(not problems_of_restore(written))
     stored = with_defaults(RESTORE_SCHEMA, written)
@@ -248,7 +245,7 @@ texts = st.builds("".join, st.lists(pieces, max_size=5)).filter(str.isprintable)
 
 
 def text_rules(struct: type[Value]) -> Iterator[tuple[str, TextRule]]:
-    """Each rule of a text below a struct, by the name of a field that has it."""
+    """Yield each text rule within a struct, with the name of a field that has it."""
     described = inspect.type_info(struct)
     assert isinstance(described, inspect.StructType)
     for field in described.fields:
@@ -260,7 +257,7 @@ def text_rules(struct: type[Value]) -> Iterator[tuple[str, TextRule]]:
 
 
 def kinds_within(kind: inspect.Type) -> Iterator[inspect.Type]:
-    """A field's type, and the types that it consists of."""
+    """Yield a field's type, and the types nested in it."""
     yield kind
     for name in ("type", "item_type", "value_type"):
         if isinstance(inner := getattr(kind, name, None), inspect.Type):
@@ -277,12 +274,12 @@ TEXT_RULES = {
 }
 
 
-#: Fields whose rule has a parser beside its patterns.
+#: Fields whose rule has a parser in addition to its patterns.
 PARSED = {"schedule", "time_zone", "max_age", "addresses", "key", "path_prefix"}
 
 
-def test_the_fields_with_a_parser_are_there() -> None:
-    """So that the property below is about all of them."""
+def test_each_field_listed_as_parsed_has_a_text_rule() -> None:
+    """Otherwise the property test that compares patterns with parsers would silently skip the field."""
     assert set(TEXT_RULES.values()) >= PARSED
 
 
@@ -290,8 +287,8 @@ def test_the_fields_with_a_parser_are_there() -> None:
     "rule", [rule for rule, name in TEXT_RULES.items() if rule.check and name in PARSED], ids=TEXT_RULES.get
 )
 @given(text=texts)
-def test_the_patterns_take_every_text_that_the_parser_takes(rule: TextRule, text: str) -> None:
-    """Otherwise a valid document would be refused."""
+def test_a_rules_patterns_accept_each_text_that_its_parser_accepts(rule: TextRule, text: str) -> None:
+    """Otherwise the API server would refuse a valid document."""
     assert rule.check is not None
     assume(text)
     try:
@@ -302,16 +299,16 @@ def test_the_patterns_take_every_text_that_the_parser_takes(rule: TextRule, text
 
 
 @pytest.mark.parametrize("rule", TEXT_RULES, ids=TEXT_RULES.get)
-def test_each_rule_of_a_text_takes_some_and_refuses_some(rule: TextRule) -> None:
-    """Of the samples, so that the property above is about something."""
+def test_each_text_rule_accepts_some_samples_and_refuses_others(rule: TextRule) -> None:
+    """Otherwise the property test that compares patterns with parsers would be vacuous."""
     assert set() < {text for text in SAMPLES if rule.matches(text)} < set(SAMPLES)
 
 
-# --- the rules are told well -------------------------------------------------------------------
+# --- messages and descriptions -----------------------------------------------------------------
 
 
-def test_every_rule_has_words_and_names_a_field_that_there_is() -> None:
-    """A message that people can act on, at the place that is wrong."""
+def test_each_validation_rule_says_what_is_expected_and_points_at_an_existing_field() -> None:
+    """Users need a message that they can act on, attached to the field that is wrong."""
     rules = [(part, rule) for _, part in BOTH for rule in part.get("x-kubernetes-validations", ())]
     assert len(rules) > 40
     for part, rule in rules:
@@ -319,8 +316,8 @@ def test_every_rule_has_words_and_names_a_field_that_there_is() -> None:
         assert rule.get("fieldPath", ".").removeprefix(".") in {"", *part.get("properties", {})}
 
 
-def test_every_field_of_a_document_is_explained() -> None:
-    """For `kubectl explain`: each field below spec.backup, spec.connection and a restore's spec."""
+def test_the_backup_connection_and_restore_spec_fields_have_descriptions() -> None:
+    """`kubectl explain` shows these descriptions."""
     parts = ("cluster: spec.backup", "cluster: spec.connection", "restore: spec.")
     silent = [
         path
@@ -332,15 +329,18 @@ def test_every_field_of_a_document_is_explained() -> None:
     assert silent == []
 
 
-def test_every_field_of_the_backup_status_is_explained() -> None:
-    """For `kubectl explain openbaocluster.status.backup`."""
+def test_every_field_of_the_backup_status_has_a_description() -> None:
+    """`kubectl explain openbaocluster.status.backup` shows these descriptions."""
     fields = CLUSTER["status.backup"]["properties"]
     assert [name for name, part in fields.items() if not part.get("description")] == []
 
 
 @pytest.mark.parametrize("make", [cluster_crd, restore_crd])
-def test_no_bound_is_beyond_what_the_api_server_reads(make: Callable[[], Any]) -> None:
-    """It reads bounds as floating-point numbers, and refuses each document with such a field."""
+def test_numeric_bounds_in_the_crds_are_at_most_2_to_the_53(make: Callable[[], Any]) -> None:
+    """The API server reads bounds as floats.
+
+    With a larger one, it refuses each document that has the field.
+    """
     bounds = [int(found) for found in re.findall(r"(?:maximum|minimum): (-?\d+)", to_yaml(make()))]
     assert bounds
     assert max(map(abs, bounds)) <= 2**53

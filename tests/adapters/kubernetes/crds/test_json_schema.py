@@ -1,4 +1,4 @@
-"""The schema that editors use, held to the documents that people read first."""
+"""The JSON Schema for editors, checked against the example documents."""
 
 from __future__ import annotations
 
@@ -18,21 +18,19 @@ VALIDATOR = Draft202012Validator(document_schema())
 
 
 def examples() -> list[dict[str, Any]]:
-    """Every document of the examples, with times as JSON has them."""
+    """Return all example documents, with times as JSON strings."""
     texts = [(EXAMPLES / name).read_text(encoding="utf-8") for name in ("clusters.yaml", "restores.yaml")]
     documents = [document for text in texts for document in yaml.safe_load_all(text) if document]
     found: list[dict[str, Any]] = json.loads(json.dumps(documents, default=lambda time: time.isoformat()))
     return found
 
 
-def test_the_schema_is_one() -> None:
-    """By the rules of its dialect."""
+def test_the_editor_schema_is_valid_json_schema_2020_12() -> None:
     Draft202012Validator.check_schema(document_schema())
 
 
 @pytest.mark.parametrize("document", examples(), ids=lambda document: document["metadata"]["name"])
-def test_the_examples_are_valid(document: dict[str, Any]) -> None:
-    """The examples have no errors in an editor, in either group."""
+def test_the_example_documents_pass_the_schema_in_both_api_groups(document: dict[str, Any]) -> None:
     assert best_match(VALIDATOR.iter_errors(document)) is None
     assert VALIDATOR.is_valid(document | {"apiVersion": "kubebao.org/v1alpha1"})
 
@@ -47,8 +45,9 @@ def test_the_examples_are_valid(document: dict[str, Any]) -> None:
         (("apiVersion",), "example.org/v1alpha1"),
     ],
 )
-def test_mistakes_are_marked(path: tuple[str, ...], value: object) -> None:
-    """Unknown fields, wrong values and wrong kinds are errors."""
+def test_the_schema_rejects_unknown_fields_bad_values_and_wrong_kinds(
+    path: tuple[str, ...], value: object
+) -> None:
     document = examples()[0]
     part: Any = document
     for name in path[:-1]:

@@ -1,4 +1,4 @@
-"""The CRD's pattern of schedules refuses values out of range, and nothing that the reader accepts."""
+"""The CRD's schedule pattern refuses out-of-range values, and nothing that the parser accepts."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ OTHERS = [
 
 
 def is_read(text):
-    """Whether the reader accepts the schedule."""
+    """Return whether the parser accepts the schedule."""
     try:
         Schedule.parse(text)
     except ConfigurationError:
@@ -30,8 +30,8 @@ def is_read(text):
 
 
 @pytest.mark.parametrize("field", range(5))
-def test_each_field(field):
-    """Of single values, it accepts exactly those that the reader does."""
+def test_the_pattern_accepts_what_the_parser_accepts_in_each_cron_field(field):
+    """For single values the two agree exactly. For ranges, lists and steps the pattern may accept more."""
     for form, value in product(FORMS, VALUES):
         fields = ["*"] * 5
         fields[field] = form.format(value)
@@ -41,7 +41,6 @@ def test_each_field(field):
 
 
 @pytest.mark.parametrize("text", OTHERS)
-def test_names_and_zones(text):
-    """They pass, as with the reader."""
+def test_the_pattern_and_the_parser_accept_aliases_intervals_and_time_zones(text):
     assert is_read(text)
     assert PATTERN.search(text)

@@ -1,6 +1,6 @@
-"""Jobs, Pods and Events in the format of Kubernetes 1.36, with few fields.
+"""Minimal Jobs, Pods and Events in the format of Kubernetes 1.36.
 
-Records of a real node are in `tests/data/jobs`.
+Recordings from a real node are in `tests/data/jobs`.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ POD_UID = "0b1c8a5e-7a51-4f0e-8f4a-0d5ad3c6a002"
 KEY = "vault/prod/2026-11-22T02-00-00Z-1a2b3c4d.snap"
 IMAGE = "registry.example/bao-backup:1.0.0"
 START = datetime(2026, 11, 22, 2, 0, 1, tzinfo=UTC)
-#: What kubelet and scheduler say.
+#: Messages of the kubelet and the scheduler.
 PULL = 'failed to resolve reference "registry.example/bao-backup:1.0.0": not found'
 MOUNT = 'MountVolume.SetUp failed for volume "credentials" : secret "prod-s3" not found'
 UNSCHEDULED = "0/3 nodes are available: 3 Insufficient memory."
@@ -27,17 +27,17 @@ Json = dict[str, Any]
 
 
 def at(seconds: float) -> str:
-    """A time after the Job's start, in the format of Kubernetes."""
+    """Return the time `seconds` after the Job's start, as a Kubernetes timestamp."""
     return (START + timedelta(seconds=seconds)).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def after(seconds: float) -> datetime:
-    """A time after the Job's start."""
+    """Return the time `seconds` after the Job's start."""
     return START + timedelta(seconds=seconds)
 
 
 def pod_spec() -> Json:
-    """A run's Pod: a limit of memory, the credentials as a Secret."""
+    """Return the spec of a run's Pod, with a memory limit and with credentials from a Secret."""
     return {
         "containers": [
             {
@@ -66,7 +66,7 @@ def pod_spec() -> Json:
 
 
 def job(*conditions: Json, annotations: Json | None = None, **status: Any) -> Json:
-    """A Job that started at `START`; the rest of its status as given."""
+    """Return a Job that started at `START`, with these conditions and further status fields."""
     return {
         "apiVersion": "batch/v1",
         "kind": "Job",
@@ -97,7 +97,7 @@ def job(*conditions: Json, annotations: Json | None = None, **status: Any) -> Js
 def condition(
     kind: str, reason: str = "", seconds: float = 600, status: str = "True", message: str = ""
 ) -> Json:
-    """A condition that changed at this time after the start."""
+    """Return a condition that last changed `seconds` after the Job's start."""
     return {
         "type": kind,
         "status": status,
@@ -109,12 +109,12 @@ def condition(
 
 
 def failed_job(reason: str = "BackoffLimitExceeded", **more: Any) -> Json:
-    """A Job that failed ten minutes after its start."""
+    """Return a Job that failed ten minutes after its start."""
     return job(condition("FailureTarget", reason), condition("Failed", reason), failed=1, ready=0, **more)
 
 
 def complete_job(**more: Any) -> Json:
-    """A Job that is complete ten minutes after its start."""
+    """Return a Job that completed ten minutes after its start."""
     done = (
         condition("SuccessCriteriaMet", "CompletionsReached"),
         condition("Complete", "CompletionsReached"),
@@ -123,7 +123,7 @@ def complete_job(**more: Any) -> Json:
 
 
 def active_job(**more: Any) -> Json:
-    """A Job whose Pod is not ready."""
+    """Return an active Job whose Pod is not ready."""
     return job(**({"active": 1, "ready": 0} | more))
 
 
@@ -136,7 +136,10 @@ def pod(
     uid: str = POD_UID,
     **status: Any,
 ) -> Json:
-    """A Pod of the Job, whose container has this state; `deleted`: when it should be gone."""
+    """Return a Pod of the Job whose container has this state.
+
+    `deleted` sets its deletionTimestamp, in seconds after the Job's start.
+    """
     statuses = [{"name": "backup", "image": IMAGE, "state": state, "lastState": {}, "restartCount": 0}]
     return {
         "apiVersion": "v1",
@@ -157,17 +160,17 @@ def pod(
 
 
 def waiting(reason: str = "ContainerCreating", message: str = "") -> Json:
-    """The state of a container that waits."""
+    """Return the state of a waiting container."""
     return {"waiting": {"reason": reason} | ({"message": message} if message else {})}
 
 
 def running() -> Json:
-    """The state of a container that runs."""
+    """Return the state of a running container."""
     return {"running": {"startedAt": at(3)}}
 
 
 def terminated(exit_code: int, reason: str = "Error", message: str = "", **more: Any) -> Json:
-    """The state of a container that ended 590 seconds after the Job's start."""
+    """Return the state of a container that terminated 590 seconds after the Job's start."""
     return {
         "terminated": {"exitCode": exit_code, "reason": reason, "startedAt": at(3), "finishedAt": at(590)}
         | ({"message": message} if message else {})
@@ -178,7 +181,7 @@ def terminated(exit_code: int, reason: str = "Error", message: str = "", **more:
 def event(
     reason: str, message: str, *, first: float = 5, last: float | None = None, kind: str = "Pod", **more: Any
 ) -> Json:
-    """An Event of the older recorder about the Pod (or the Job)."""
+    """Return an Event about the Pod or the Job, in the format of the older event recorder."""
     about = {"kind": kind, "namespace": "vault"}
     about |= {"name": NAME, "uid": UID} if kind == "Job" else {"name": f"{NAME}-x7k2p", "uid": POD_UID}
     return {
@@ -197,7 +200,7 @@ def event(
 
 
 def result(outcome: Outcome = Outcome.SUCCEEDED, *, key: str = KEY, finished: float = 590) -> Result:
-    """The result of an executor, as JSON."""
+    """Return an executor's result."""
     good = outcome is Outcome.SUCCEEDED
     return Result(
         outcome=outcome,
@@ -212,11 +215,11 @@ def result(outcome: Outcome = Outcome.SUCCEEDED, *, key: str = KEY, finished: fl
 
 
 def message(run_result: Result) -> str:
-    """The result as a termination message."""
+    """Return the result as a termination message."""
     return encode_result(run_result).decode()
 
 
 def lost(**more: Any) -> Json:
-    """A Pod of a node that does not answer, which is to be deleted."""
+    """Return a Pod on an unreachable node, which the taint manager has marked for deletion."""
     target = condition("DisruptionTarget", "DeletionByTaintManager", 300)
     return pod(running(), phase="Running", conditions=(target,), **more)

@@ -1,4 +1,4 @@
-"""Recorded Jobs of a real Kubernetes 1.36, by case (`tests/data/jobs`), and their expected outcomes."""
+"""Jobs recorded on a real Kubernetes 1.36 (`tests/data/jobs`), and the expected outcome of each case."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ FOLDER = Path(__file__).parents[3] / "data" / "jobs"
 
 @dataclass(frozen=True)
 class Seen:
-    """The objects of a Job at one time."""
+    """A Job with its Pods and Events at one point in time."""
 
     at: datetime
     job: dict[str, Any]
@@ -23,11 +23,11 @@ class Seen:
 
 @dataclass(frozen=True)
 class Expected:
-    """The expected reason, and parts of the message."""
+    """The expected reason, and a part of the expected message."""
 
     reason: str
     words: str
-    #: Whether its Pod does not start, and the manager ends it.
+    #: Whether the Pod never starts, so that the manager terminates the Job.
     stuck: bool = False
 
 
@@ -58,7 +58,7 @@ EXPECTED = {
 
 
 def recorded(case: str) -> list[Seen]:
-    """The case's moments, in their order."""
+    """Return the recorded states of a case, oldest first."""
     return [
         Seen(datetime.fromisoformat(each["at"]), each["job"], each["pods"], each["events"])
         for each in json.loads((FOLDER / f"{case}.json").read_text(encoding="utf-8"))
@@ -66,5 +66,5 @@ def recorded(case: str) -> list[Seen]:
 
 
 def cases() -> list[str]:
-    """The names of the recorded cases."""
+    """Return the names of the recorded cases."""
     return sorted(file.stem for file in FOLDER.glob("*.json"))

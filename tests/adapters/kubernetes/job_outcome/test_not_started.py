@@ -1,4 +1,4 @@
-"""A Job whose Pod can never start is ended with the reason. A Job whose Pod may still start is not."""
+"""A Job whose Pod can never start is terminated with the reason. One whose Pod may still start is not."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ SECURITY = event(
     kind="Job",
 )
 
-#: The container that copies a drill's server.
+#: The init container that copies a drill's server program.
 FIRST = {"name": "server", "image": "openbao", "lastState": {}, "restartCount": 0}
 NO_SECRET = pod(waiting(CONFIG, 'secret "a" not found'), conditions=(READY,))
 
@@ -134,10 +134,10 @@ NO_SECRET = pod(waiting(CONFIG, 'secret "a" not found'), conditions=(READY,))
         (job(), [], [SECURITY], 5, "PodRefused", 'violates PodSecurity "restricted'),
     ],
 )
-def test_a_job_whose_pod_cannot_start_is_ended(
+def test_a_pod_that_cannot_start_is_a_fatal_failure_after_the_start_timeout(
     of: Json, pods: list[Json], events: list[Json], first: float, reason: str, words: str
 ) -> None:
-    """The Job is ended two minutes after the first sign. The message names the missing object."""
+    """The timeout of two minutes runs from the first sign of trouble. The message names the cause."""
     assert (
         find_fatal_start_failure(of, pods, events, after(first) + START_TIMEOUT - timedelta(seconds=1))
         is None
@@ -170,22 +170,21 @@ def test_a_job_whose_pod_cannot_start_is_ended(
         ),
     ],
 )
-def test_a_job_that_may_still_come_to_something_goes_on(
+def test_a_job_that_ran_or_may_still_start_has_no_fatal_start_failure(
     of: Json, pods: list[Json], events: list[Json]
 ) -> None:
-    """It runs, or ran, or is past its trouble, or waits for a node."""
+    """The Pod is running, has run, has got past its problem, or is waiting for a node."""
     assert find_fatal_start_failure(of, pods, events, NOW) is None
 
 
-def test_a_job_that_is_being_deleted_is_not_ended() -> None:
-    """A Job that is being deleted needs no further action."""
+def test_a_job_that_is_being_deleted_has_no_fatal_start_failure() -> None:
     of = active_job()
     of["metadata"]["deletionTimestamp"] = at(50)
     assert find_fatal_start_failure(of, [CREATING], [FAILED_MOUNT], NOW) is None
 
 
-def test_the_newest_trouble_is_told() -> None:
-    """In whichever order Events come; the scheduler's have other times than the kubelet's."""
+def test_a_start_failure_is_explained_by_the_newest_event() -> None:
+    """Events may arrive in any order, and the scheduler's use other time fields than the kubelet's."""
     newer = event("FailedMount", MOUNT.replace("prod-s3", "newer"), first=150, last=200)
     verdict = find_fatal_start_failure(active_job(), [CREATING], [newer, FAILED_MOUNT], NOW)
     assert verdict is not None
@@ -198,7 +197,7 @@ def test_the_newest_trouble_is_told() -> None:
 
 
 def unschedulable(why):
-    """A Pod without a node."""
+    """Return a Pod that cannot be scheduled for this reason."""
     return pod(conditions=(condition("PodScheduled", "Unschedulable", 5, "False", f"0/3 nodes: {why}"),))
 
 
@@ -215,8 +214,8 @@ NOT_ATTACHED = event("FailedAttachVolume", 'Multi-Attach error for volume "pvc-1
         (CREATING, [NOT_ATTACHED, event("SuccessfulAttachVolume", "attached", first=9)], None),
     ],
 )
-def test_a_volume_is_not_waited_for_while_a_fallback_waits(of, events, reason):
-    """Without a fallback, the Job has until its deadline."""
+def test_an_unavailable_volume_is_a_fatal_start_failure_only_with_a_fallback_target(of, events, reason):
+    """Without a fallback, the Job may wait for the volume until its deadline."""
     with_fallback = active_job(annotations={"openbao.org/fallback": "offsite"})
     assert (find_fatal_start_failure(with_fallback, [of], events, NOW) or [None])[0] == reason
     assert find_fatal_start_failure(with_fallback, [of], events, after(60)) is None

@@ -1,4 +1,4 @@
-"""The outcome of a Job follows from its objects, with a message that helps people."""
+"""A run's outcome is derived from its Job, Pods and Events, with a helpful message."""
 
 from __future__ import annotations
 
@@ -39,40 +39,37 @@ NOW = after(700)
 
 
 def result_of(of: Json, *pods: Json, events: tuple[Json, ...] = ()) -> Result:
-    """The result of the finished run."""
+    """Return the result of a Job, which must be finished."""
     run = run_from_job(of, pods, events, NOW)
     assert run.state is RunState.FINISHED
     assert run.result is not None
     return run.result
 
 
-# --- the executor's own word -------------------------------------------------------------------
+# --- results that the executor reported --------------------------------------------------------
 
 
-def test_a_message_is_the_result() -> None:
-    """As the executor left it, its own times included."""
+def test_the_pods_termination_message_becomes_the_runs_result_unchanged() -> None:
     ended = pod(terminated(0, "Completed", message(result())), phase="Succeeded")
     run = run_from_job(complete_job(), [ended], [], NOW)
     assert (run.name, run.state, run.is_managed, run.result) == (NAME, RunState.FINISHED, True, result())
 
 
-def test_a_success_is_a_success() -> None:
-    """Also when another start of the run failed later, in whichever order they are listed."""
+def test_a_successful_pods_result_wins_over_a_later_failure_of_another_pod() -> None:
+    """The order in which the Pods are listed does not matter."""
     good = pod(terminated(0, "Completed", message(result())), uid="one")
     bad = pod(terminated(5, message=message(result(Outcome.FAILED, finished=900))), uid="two")
     for pods in ((good, bad), (bad, good)):
         assert result_of(failed_job(), *pods) == result()
 
 
-def test_the_last_of_two_failures_is_told() -> None:
-    """The newer result counts."""
+def test_of_two_failed_pods_the_later_result_is_reported() -> None:
     early, late = result(Outcome.FAILED, finished=100), result(Outcome.FAILED, finished=500)
     pods = [pod(terminated(5, message=message(reported))) for reported in (late, early)]
     assert result_of(failed_job(), *pods) == late
 
 
-def test_a_container_beside_the_executor_changes_nothing() -> None:
-    """The messages of other containers are ignored."""
+def test_a_sidecars_termination_message_is_ignored() -> None:
     ended = pod(terminated(5, message=message(result(Outcome.FAILED))))
     beside = {"name": "proxy", "state": terminated(0, message="bye"), "lastState": {}}
     ended["status"]["containerStatuses"].insert(0, beside)
@@ -92,22 +89,23 @@ def test_a_container_beside_the_executor_changes_nothing() -> None:
         "\ud800",
     ],
 )
-def test_a_message_that_is_no_result_is_not_trusted(termination_message: str) -> None:
-    """Messages that are cut, foreign or about another backup are ignored, and not quoted."""
+def test_an_invalid_termination_message_fails_as_no_result_and_is_not_quoted(
+    termination_message: str,
+) -> None:
+    """The message is truncated, is not a result, or is about another backup. It might contain a secret."""
     run_result = result_of(failed_job(), pod(terminated(1, message=termination_message), phase="Failed"))
     assert (run_result.outcome, run_result.reason, run_result.exit_code) == (Outcome.FAILED, "NoResult", 8)
     assert "exit code 1 " in run_result.message
     assert "SECRET" not in run_result.message
 
 
-def test_a_pod_of_another_job_says_nothing() -> None:
-    """Pods of other Jobs are ignored."""
+def test_the_result_in_a_pod_of_another_job_is_ignored() -> None:
     foreign = pod(terminated(0, "Completed", message(result())))
     foreign["metadata"]["ownerReferences"][0]["uid"] = "another"
     assert result_of(complete_job(), foreign).reason == "NoResult"
 
 
-# --- what is worked out ------------------------------------------------------------------------
+# --- results that are inferred -----------------------------------------------------------------
 
 KILLED = pod(terminated(137), phase="Failed")
 OOM = pod(terminated(137, "OOMKilled"), phase="Failed")
@@ -188,10 +186,9 @@ OVER = failed_job("DeadlineExceeded")
         (OVER, [], [NO_SECRET], "SecretNotFound", 'no Secret "a"'),
     ],
 )
-def test_without_a_message_the_reason_is_worked_out(
+def test_without_a_result_the_failure_reason_is_inferred_from_job_pods_and_events(
     of: Json, pods: list[Json], events: list[Json], reason: str, words: str
 ) -> None:
-    """Without a result, reason and message follow from Job, Pods and Events."""
     run_result = result_of(of, *pods, events=tuple(events))
     assert run_result.reason == reason
     assert words in run_result.message
@@ -206,8 +203,8 @@ def test_without_a_message_the_reason_is_worked_out(
     )
 
 
-def test_memory_without_a_limit_is_the_nodes() -> None:
-    """Without a limit, raising it does not help."""
+def test_an_oom_kill_without_a_memory_limit_advises_setting_requests_and_limits() -> None:
+    """The node ran out of memory, and there is no limit to raise."""
     ended = pod(terminated(137, "OOMKilled"), phase="Failed")
     ended["spec"]["containers"][0]["resources"] = {}
     assert (
@@ -215,8 +212,7 @@ def test_memory_without_a_limit_is_the_nodes() -> None:
     )
 
 
-def test_what_the_job_was_ended_for_is_told() -> None:
-    """The reason for ending a Job counts before everything except the executor's result."""
+def test_the_ended_because_annotation_gives_the_reason_unless_the_executor_left_a_result() -> None:
     annotation = {
         ENDED_BECAUSE_ANNOTATION: format_ended_because("SecretNotFound", 'there is no Secret "a"; create it')
     }
@@ -231,20 +227,19 @@ def test_what_the_job_was_ended_for_is_told() -> None:
 
 
 @pytest.mark.parametrize("value", ["", "SecretNotFound", "Foreign: words", "SecretNotFound: "])
-def test_an_annotation_that_is_none_of_ours_is_passed_over(value: str) -> None:
-    """Reasons are a closed list."""
+def test_an_ended_because_annotation_that_is_malformed_or_unknown_is_ignored(value: str) -> None:
+    """The set of reasons is closed."""
     assert result_of(failed_job(annotations={ENDED_BECAUSE_ANNOTATION: value}), KILLED).reason == "NoResult"
 
 
-def test_what_the_job_was_for_is_in_the_result() -> None:
-    """Its key, its slot and its kind, from the Job."""
+def test_an_inferred_result_takes_its_key_slot_and_trigger_from_the_job() -> None:
     run_result = result_of(failed_job(), KILLED)
     assert (run_result.key, run_result.slot, run_result.trigger) == (KEY, after(-1), Trigger.MANUAL)
 
 
 @pytest.mark.parametrize("slot", ["", "soon", "2026-11-22T02:00:00"])
-def test_a_slot_that_is_no_time_is_left_out(slot: str) -> None:
-    """Somebody may have changed the annotation."""
+def test_an_invalid_slot_annotation_gives_a_result_without_a_slot(slot: str) -> None:
+    """Someone may have edited the annotation."""
     assert result_of(failed_job(annotations={"openbao.org/slot": slot}), KILLED).slot is None
 
 
@@ -261,36 +256,36 @@ def test_a_slot_that_is_no_time_is_left_out(slot: str) -> None:
         (failed_job(), [pod(phase="Failed", startTime=at(610))], 610, 610),
     ],
 )
-def test_times_are_those_of_the_api(of: Json, pods: list[Json], started: float, finished: float) -> None:
-    """Times come from the container, the Pod or the Job, never from our clock."""
+def test_an_inferred_result_takes_its_times_from_the_container_pod_or_job(
+    of: Json, pods: list[Json], started: float, finished: float
+) -> None:
+    """The manager's own clock is not used."""
     run_result = result_of(of, *pods)
     assert (run_result.started, run_result.finished) == (after(started), after(finished))
 
 
-def test_a_foreign_job_has_no_result() -> None:
-    """Only whether it is finished counts."""
+def test_another_managers_job_has_a_state_but_no_result() -> None:
     for of, state in ((failed_job(), RunState.FINISHED), (active_job(), RunState.UNFINISHED)):
         of["metadata"]["labels"]["app.kubernetes.io/managed-by"] = "openbao-operator"
         run = run_from_job(of, [KILLED], [], NOW)
         assert (run.state, run.is_managed, run.result) == (state, False, None)
 
 
-def test_an_event_of_an_older_job_says_nothing() -> None:
+def test_an_event_last_seen_before_the_job_was_created_is_ignored() -> None:
     """The Pods of an earlier Job may have the same shortened name."""
     older = event("FailedMount", MOUNT, first=-600, last=-500)
     assert result_of(OVER, events=(older,)).reason == "DeadlineExceeded"
     assert result_of(OVER, events=(older | {"lastTimestamp": at(10)},)).reason == "SecretNotFound"
 
 
-def test_an_event_of_another_pod_says_nothing() -> None:
-    """If the Job has a Pod, the events of others are ignored."""
+def test_an_event_about_another_pod_is_ignored_if_the_job_has_a_pod() -> None:
     other = event("FailedMount", MOUNT)
     other["involvedObject"]["uid"] = "another"
     assert result_of(OVER, UNKNOWN, events=(other,)).reason == "DeadlineExceeded"
 
 
-def test_pods_that_are_gone_are_known_by_the_jobs_events() -> None:
-    """The Job controller reports the names of the Pods that it created."""
+def test_the_names_of_a_jobs_pods_are_read_from_its_successful_create_events() -> None:
+    """The Job controller reports each Pod that it creates, so the name is known after the Pod is gone."""
     made = event("SuccessfulCreate", f"Created pod: {NAME}-x7k2p", kind="Job")
     other = event("SuccessfulCreate", "Created pod: other", kind="Job")
     other["involvedObject"]["uid"] = "another"
@@ -298,7 +293,7 @@ def test_pods_that_are_gone_are_known_by_the_jobs_events() -> None:
     assert created_pod_names(failed_job(), events) == (f"{NAME}-x7k2p",)
 
 
-#: So much may stand in a message: what somebody said, the rest of the sentence, and the hint.
+#: Room for the quoted text, the rest of the sentence, and the hint.
 LONGEST_MESSAGE = 1_000
 
 
@@ -308,10 +303,10 @@ LONGEST_MESSAGE = 1_000
     st.sampled_from(["FailedMount", "Failed", "Evicted", "FailedScheduling", "FailedCreatePodSandBox"]),
     st.text(),
 )
-def test_whatever_is_said_the_result_is_short_and_of_a_known_reason(
+def test_arbitrary_kubernetes_texts_give_a_known_reason_and_a_short_one_line_message(
     container: str, of_pod: str, of_event: str, text: str
 ) -> None:
-    """For any texts, the message is short, the reason is known, and the container's message is not quoted."""
+    """The container's termination message is not quoted, unless the container failed to start."""
     left = pod(terminated(1, container, f"hvs.SECRET {text}"), phase="Failed", reason=of_pod)
     for pods in ([], [left], [pod(phase="Failed", reason=of_pod, message=text)]):
         run_result = result_of(OVER, *pods, events=(event(of_event, text),))
@@ -321,11 +316,11 @@ def test_whatever_is_said_the_result_is_short_and_of_a_known_reason(
         assert container == "StartError" or "SECRET" not in run_result.message
 
 
-# --- whose it is -------------------------------------------------------------------------------
+# --- ownership ---------------------------------------------------------------------------------
 
 
-def test_a_job_is_ours_by_its_label() -> None:
-    """The existing operator's have another value."""
+def test_a_job_is_ours_only_if_its_managed_by_label_names_bao_backup() -> None:
+    """The OpenBao operator's Jobs have another value in this label."""
     of = job()
     assert is_managed(of)
     of["metadata"]["labels"]["app.kubernetes.io/managed-by"] = "openbao-operator"
@@ -334,8 +329,7 @@ def test_a_job_is_ours_by_its_label() -> None:
     assert not is_managed(of)
 
 
-def test_a_drill_without_a_server() -> None:
-    """If the image has no server program, the message says so."""
+def test_a_drill_whose_image_has_no_server_program_fails_and_names_the_image() -> None:
     first = {"name": "server", "image": "nginx", "lastState": {}, "restartCount": 0, "state": terminated(1)}
     ended = pod({"waiting": {"reason": "PodInitializing"}}, phase="Failed", initContainerStatuses=[first])
     ended["spec"]["initContainers"] = [{"name": "server", "image": "nginx"}]

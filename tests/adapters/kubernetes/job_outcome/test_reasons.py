@@ -1,4 +1,4 @@
-"""Every reason of a Job is documented, and foreign texts are translated, shortened and cleaned."""
+"""Each Job failure reason is documented, and Kubernetes' messages are explained and sanitized."""
 
 from __future__ import annotations
 
@@ -25,8 +25,7 @@ reasons = st.sampled_from(sorted(JOB_FAILURE_REASONS))
 
 
 @pytest.mark.parametrize("reason", JOB_FAILURE_REASONS)
-def test_a_reason_is_explained(reason: str) -> None:
-    """docs/reference/errors.md has every reason, with what to do."""
+def test_each_job_failure_reason_is_documented_with_exit_code_meaning_and_advice(reason: str) -> None:
     part = PAGE.partition("## How a slot ends without a result")[2].partition("\n## ")[0]
     (row,) = (line for line in part.splitlines() if line.startswith(f"| `{reason}` | "))
     _, _, exit_code, meaning, advice, _ = (cell.strip() for cell in row.split("|"))
@@ -35,8 +34,7 @@ def test_a_reason_is_explained(reason: str) -> None:
     assert len(advice) > 10
 
 
-def test_a_message_says_what_to_do() -> None:
-    """A message is one line, with a precise hint or that of the reason."""
+def test_an_explanation_is_one_line_and_ends_with_its_own_hint_or_the_reasons() -> None:
     assert (
         RunExplanation(reason="NodeLost", summary="run a:\nlost").message
         == f"run a: lost; {JOB_FAILURE_REASONS['NodeLost'].hint}"
@@ -58,33 +56,35 @@ def test_a_message_says_what_to_do() -> None:
         ("x" * 500, "x" * (MAX_QUOTE_LENGTH - 1) + "…"),
     ],
 )
-def test_a_foreign_text_is_cut_and_cleaned(text: str, expected: str) -> None:
-    """Of addresses, users, passwords and queries stay out."""
+def test_sanitizing_strips_control_characters_url_credentials_and_queries_and_truncates(
+    text: str, expected: str
+) -> None:
     assert sanitize_message(text) == expected
 
 
 @given(st.text())
-def test_a_foreign_text_stays_short_and_on_one_line(text: str) -> None:
-    """Whatever it is."""
+def test_any_sanitized_text_is_short_and_printable(text: str) -> None:
     assert len(sanitize_message(text)) <= MAX_QUOTE_LENGTH
     assert sanitize_message(text).isprintable()
 
 
 @given(reasons, st.text(max_size=800).map(one_line).filter(bool))
-def test_the_annotation_brings_back_what_it_was_given(reason: str, message: str) -> None:
-    """Reason and message."""
+def test_reason_and_message_survive_a_round_trip_through_the_ended_because_annotation(
+    reason: str, message: str
+) -> None:
     assert parse_ended_because(format_ended_because(reason, message)) == (reason, message)
 
 
 @given(reasons, st.text(min_size=1))
-def test_the_annotation_is_short_and_on_one_line(reason: str, message: str) -> None:
-    """However long the message is."""
+def test_the_ended_because_annotation_is_short_and_printable_for_arbitrary_messages(
+    reason: str, message: str
+) -> None:
     value = format_ended_because(reason, message)
     assert len(value) <= 1_000
     assert value.isprintable()
 
 
-# --- what kubelet and API server say -----------------------------------------------------------
+# --- messages of the kubelet and the API server ------------------------------------------------
 
 SPEC = PodSpec()
 REFUSED = 'Error creating: pods "a-" is forbidden: '
@@ -110,8 +110,10 @@ SETUP = 'MountVolume.SetUp failed for volume "credentials" : '
         ("", "VolumeNotMounted", "start a:;"),
     ],
 )
-def test_what_a_mount_says(text: str, reason: str, words: str) -> None:
-    """The message names the missing Secret, key or ServiceAccount, or quotes the text."""
+def test_a_mount_error_is_explained_by_the_missing_secret_key_or_service_account(
+    text: str, reason: str, words: str
+) -> None:
+    """Other mount errors are quoted, with the reason VolumeNotMounted."""
     explanation = event_messages.explain_mount(text, SPEC, "a")
     assert explanation.reason == reason
     assert words in explanation.message
@@ -125,8 +127,10 @@ def test_what_a_mount_says(text: str, reason: str, words: str) -> None:
         ('configmap "a" not found', "ContainerRefused", 'configmap "a" not found'),
     ],
 )
-def test_what_a_containers_configuration_says(text: str, reason: str, words: str) -> None:
-    """As above, of variables."""
+def test_a_container_config_error_is_explained_by_the_missing_secret_or_key(
+    text: str, reason: str, words: str
+) -> None:
+    """These errors come from environment variables. Others are quoted, with the reason ContainerRefused."""
     explanation = event_messages.explain_container_config(text, "a")
     assert explanation.reason == reason
     assert words in explanation.message
@@ -140,8 +144,10 @@ def test_what_a_containers_configuration_says(text: str, reason: str, words: str
         (SECURITY, "PodRefused", SECURITY),
     ],
 )
-def test_what_a_refusal_says(text: str, reason: str, words: str) -> None:
-    """The refusals of quotas, Pod Security and webhooks are quoted."""
+def test_a_rejected_pod_is_explained_by_the_missing_service_account_or_the_refusal(
+    text: str, reason: str, words: str
+) -> None:
+    """Refusals by a quota or by Pod Security are quoted."""
     explanation = event_messages.explain_rejected_pod(REFUSED + text, "a")
     assert explanation.reason == reason
     assert words in explanation.message
@@ -159,7 +165,9 @@ def test_what_a_refusal_says(text: str, reason: str, words: str) -> None:
         ("Error: ImagePullBackOff", None),
     ],
 )
-def test_what_a_failure_says(text: str, reason: str | None) -> None:
-    """A deleted Pod is explained by its Events."""
+def test_a_container_event_maps_to_a_missing_image_or_secret_unless_it_has_no_detail(
+    text: str, reason: str | None
+) -> None:
+    """Once a Pod has been deleted, only its Events can explain the failure."""
     explanation = event_messages.explain_container_event(text, "i", "a")
     assert (explanation.reason if explanation is not None else None) == reason

@@ -1,4 +1,4 @@
-"""The recorded Jobs of a real Kubernetes 1.36 have the right outcomes."""
+"""Jobs recorded on a real Kubernetes 1.36 have the expected outcomes."""
 
 from __future__ import annotations
 
@@ -8,11 +8,9 @@ from tests.adapters.kubernetes.job_outcome.verdicts import check
 
 
 @pytest.mark.parametrize("case", cases())
-def test_a_recorded_job_is_told_for_what_it_was(case: str) -> None:
-    """Reason, message and the time of its end are right."""
+def test_each_recorded_job_gives_the_expected_reason_and_message(case: str) -> None:
     check(case, recorded(case))
 
 
-def test_every_case_is_recorded() -> None:
-    """Each that is expected, and no other."""
+def test_the_recorded_cases_are_exactly_those_with_an_expected_outcome() -> None:
     assert cases() == sorted(EXPECTED)

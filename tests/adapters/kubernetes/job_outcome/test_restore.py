@@ -54,13 +54,13 @@ NO_IMAGE = event("Failed", f'Failed to pull image "a": {PULL}')
 
 
 def of_restore(job: Json) -> Json:
-    """The Job as a restore's."""
+    """Return the Job, labelled as a restore's."""
     labels = job["metadata"]["labels"] | {COMPONENT: RESTORE_COMPONENT}
     return job | {"metadata": job["metadata"] | {"labels": labels}}
 
 
 def result_of(job: Json, *pods: Json, events: tuple[Json, ...] = ()) -> Result:
-    """The result of a finished Job of a restore."""
+    """Return the result of a restore's finished Job."""
     run_result = run_from_job(of_restore(job), pods, events, after(900)).result
     assert run_result is not None
     return run_result
@@ -82,10 +82,10 @@ def result_of(job: Json, *pods: Json, events: tuple[Json, ...] = ()) -> Result:
         (OVER, [], [NO_IMAGE], "ImageNotFound", 1),
     ],
 )
-def test_what_the_server_took_is_known_only_where_nothing_began(
+def test_a_restore_without_a_result_exits_9_unless_its_pod_certainly_never_started(
     job: Json, pods: list[Json], events: list[Json], reason: str, exit_code: int
 ) -> None:
-    """Otherwise the exit code is 9: unknown."""
+    """Exit code 9 means that it is unknown whether the server received the snapshot."""
     run_result = result_of(job, *pods, events=tuple(events))
     assert (run_result.outcome, run_result.reason, run_result.exit_code) == (
         Outcome.FAILED,
@@ -99,8 +99,10 @@ def test_what_the_server_took_is_known_only_where_nothing_began(
 @pytest.mark.parametrize(
     ("events", "exit_code"), [((), 1), ((NO_IMAGE,), 1), ((NO_IMAGE, event("Started", "Started")), 9)]
 )
-def test_a_job_that_was_ended_as_its_pod_started_after_all(events: tuple[Json, ...], exit_code: int) -> None:
-    """The Pod's event shows that it started. The reason stays the one for which the Job was ended."""
+def test_a_restore_terminated_as_stuck_exits_9_if_an_event_shows_that_it_started(
+    events: tuple[Json, ...], exit_code: int
+) -> None:
+    """The reason remains the one for which the Job was terminated."""
     annotation = {
         ENDED_BECAUSE_ANNOTATION: format_ended_because("ImageNotFound", "there is no image; correct it")
     }
@@ -110,8 +112,8 @@ def test_a_job_that_was_ended_as_its_pod_started_after_all(events: tuple[Json, .
 
 
 @pytest.mark.parametrize("outcome", Outcome)
-def test_the_executors_own_word_counts_before_all(outcome: Outcome) -> None:
-    """Exit code, reason and keys of the executor's result are unchanged."""
+def test_the_executors_result_of_a_restore_is_reported_unchanged(outcome: Outcome) -> None:
+    """If the Job names no backup key, the result may have any key."""
     reported = replace(result(outcome), exit_code=4, reason="RestoreRefused", safety_key="a/pre-restore.snap")
     ended = pod(terminated(4, message=message(reported)), phase="Failed")
     assert result_of(failed_job(), ended) == reported
@@ -126,15 +128,17 @@ def test_the_executors_own_word_counts_before_all(outcome: Outcome) -> None:
 @pytest.mark.parametrize(
     "requested_key", ["1a2b3c4d", "a/b/1a2b3c4d", "a/b/2026-11-22T02", "a/b/c.snap", "c.snap.age"]
 )
-def test_the_result_counts_however_the_backup_was_named(requested_key: str, outcome: Outcome) -> None:
-    """The run reports the key that it found for a short id, a part of a name, or an encrypted copy."""
+def test_a_restores_result_is_accepted_even_if_its_key_differs_from_the_requested_one(
+    requested_key: str, outcome: Outcome
+) -> None:
+    """The run reports the key that it resolved from a short ID, a partial name or an unencrypted name."""
     reported = result(outcome, key="a/b/c.snap.age")
     job = failed_job(annotations={"openbao.org/backup-key": requested_key})
     assert result_of(job, pod(terminated(0, message=message(reported)))) == reported
 
 
 def clean(reason: str = "StorageDenied", exit_code: int = 5, finished: float = 800, **more: Any) -> Json:
-    """A second pod with a result, later than all others."""
+    """Return a second Pod that failed with a result, by default later than the other Pods."""
     reported = replace(result(Outcome.FAILED, finished=finished), reason=reason, exit_code=exit_code, **more)
     other = pod(terminated(exit_code, message=message(reported)), phase="Failed", uid="second")
     other["metadata"] |= {"name": f"{NAME}-zzzzz", "creationTimestamp": at(700)}
@@ -161,10 +165,13 @@ GONE = (
         ([clean()], (), ""),
     ],
 )
-def test_a_pod_that_said_nothing_is_not_hidden_by_one_that_failed_well(
+def test_a_restore_exits_9_if_one_pod_ran_without_a_result_and_another_failed_cleanly(
     pods: list[Json], events: tuple[Json, ...], reason: str
 ) -> None:
-    """A second pod does not know whether the first one sent the snapshot."""
+    """The second Pod cannot know whether the first one sent the snapshot.
+
+    If no other Pod started, the second Pod's own result is reported.
+    """
     run_result = result_of(failed_job(), *pods, events=events)
     if not reason:
         assert (run_result.reason, run_result.exit_code) == ("StorageDenied", 5)
@@ -173,8 +180,7 @@ def test_a_pod_that_said_nothing_is_not_hidden_by_one_that_failed_well(
     assert "another pod of this run ended with StorageDenied" in run_result.message
 
 
-def test_the_way_back_that_one_pod_told_is_kept() -> None:
-    """The safety key of one pod is kept if another pod has no result."""
+def test_the_safety_key_from_one_pod_is_kept_if_another_pod_has_no_result() -> None:
     there = clean(safety_key="a/pre-restore.snap")
     assert result_of(failed_job(), KILLED, there).safety_key == "a/pre-restore.snap"
 
@@ -183,16 +189,17 @@ def test_the_way_back_that_one_pod_told_is_kept() -> None:
     ("reason", "exit_code"),
     [("RestoreUnknown", 9), ("RestoreSealed", 4), ("InitIncomplete", 4), ("NodesNotJoined", 4)],
 )
-def test_a_later_failure_does_not_hide_what_an_earlier_start_knew(reason: str, exit_code: int) -> None:
-    """If one pod knows that the server may have the data, later failures do not hide that."""
+def test_a_result_that_the_server_may_have_the_data_wins_over_later_failures(
+    reason: str, exit_code: int
+) -> None:
     known = clean(reason, exit_code, finished=100)
     for others in ([clean()], [KILLED], [clean(), KILLED]):
         run_result = result_of(failed_job(), known, *others)
         assert (run_result.reason, run_result.exit_code) == (reason, exit_code)
 
 
-def test_a_second_start_that_finds_the_server_initialized() -> None:
-    """Its "nothing was changed" does not hide that the first start may have initialised the server."""
+def test_already_initialized_from_a_second_pod_does_not_hide_the_first_pods_outcome() -> None:
+    """That reason implies that nothing was changed, but the first Pod may have initialised the server."""
     second = clean("AlreadyInitialized", 4)
     assert result_of(failed_job(), clean("Interrupted", 7, finished=100), second).reason == "Interrupted"
     assert result_of(failed_job(), KILLED, second).exit_code == 9
@@ -200,16 +207,15 @@ def test_a_second_start_that_finds_the_server_initialized() -> None:
 
 
 @pytest.mark.parametrize("reason", JOB_FAILURE_REASONS)
-def test_words_for_a_restore_name_no_field_of_backups(reason: str) -> None:
-    """Nor do they promise that it is tried again."""
+def test_a_restores_failure_message_mentions_neither_backup_fields_nor_a_retry(reason: str) -> None:
     text = RunExplanation(reason=reason, summary="start restore-a: it failed").restore_message
     assert text.startswith("start restore-a: it failed; ")
     assert "spec.backup" not in text
     assert "is retried" not in text
 
 
-def test_a_pod_that_cannot_start_is_ended_with_words_for_a_restore() -> None:
-    """As a backup's, after two minutes."""
+def test_a_restore_pod_that_cannot_pull_its_image_is_fatal_and_points_at_spec_image() -> None:
+    """A restore whose Pod is running has no start failure."""
     pulling = pod(waiting("ImagePullBackOff", PULL))
     verdict = find_fatal_start_failure(of_restore(active_job()), [pulling], [], after(600))
     assert verdict is not None
@@ -219,19 +225,22 @@ def test_a_pod_that_cannot_start_is_ended_with_words_for_a_restore() -> None:
     assert find_fatal_start_failure(of_restore(active_job()), [begun], [], after(600)) is None
 
 
-# --- who is told -------------------------------------------------------------------------------
+# --- changes that the cache reports ------------------------------------------------------------
 
 
 def restoring_job(version: int, of: str = "r-1", **more: Any) -> Json:
-    """The Job of a restore."""
+    """Return the Job of a restore."""
     made = job_of(version, "restore-back", **more)
     made["metadata"]["labels"][COMPONENT] = RESTORE_COMPONENT
     made["metadata"]["annotations"][RESTORE_UID] = of
     return made
 
 
-def test_a_restore_is_told_of_its_job_and_of_its_cluster() -> None:
-    """Changes of Job and cluster are reported, including our own: the restore may wait for the lock."""
+def test_a_restore_is_reported_as_changed_when_its_cluster_or_a_job_changes() -> None:
+    """Our own writes to the cluster count too, because the restore may be waiting for the lock.
+
+    Our own writes to the restore do not count.
+    """
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))
     observed.cache.store_restore(restore(2))
@@ -255,8 +264,8 @@ def test_a_restore_is_told_of_its_job_and_of_its_cluster() -> None:
     assert observed.restores_changed == []
 
 
-def test_a_finished_restore_hears_of_its_job_alone() -> None:
-    """A finished restore is only reported for its Job, which must be cleaned up."""
+def test_a_finished_restore_is_reported_as_changed_only_for_its_own_job() -> None:
+    """The Job still has to be cleaned up."""
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))
     observed.cache.store_restore(restore(2, "Completed"))
@@ -268,8 +277,7 @@ def test_a_finished_restore_hears_of_its_job_alone() -> None:
     assert observed.restores_changed == ["r-1"]
 
 
-def test_the_next_in_line_is_told_when_one_is_over() -> None:
-    """And its cluster is."""
+def test_finishing_a_restore_reports_its_cluster_and_the_next_restore_as_changed() -> None:
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))
     observed.cache.store_restore(restore(2, name="a", uid="r-1"))
@@ -282,8 +290,7 @@ def test_the_next_in_line_is_told_when_one_is_over() -> None:
     assert observed.restores_gone == ["r-2"]
 
 
-def test_a_late_answer_does_not_revive_a_restore_that_is_gone() -> None:
-    """The object was deleted before the answer to our patch arrived."""
+def test_a_late_response_to_our_write_does_not_revive_a_deleted_restore() -> None:
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))
     observed.cache.store_restore(restore(2))
@@ -293,8 +300,8 @@ def test_a_late_answer_does_not_revive_a_restore_that_is_gone() -> None:
     assert observed.cache.find_restore("r-1") is None
 
 
-def test_a_cluster_is_told_of_the_job_of_an_earlier_one_of_its_name() -> None:
-    """The new cluster waits until that Job is deleted."""
+def test_deleting_the_job_of_a_same_named_predecessor_reports_the_new_cluster_as_changed() -> None:
+    """The new cluster waits until that Job has been deleted."""
     observed = ObservedCache()
     observed.cache.store_job(job_of(1, of="u-1"))
     observed.cache.store_cluster(cluster(2, "u-2"))

@@ -1,4 +1,4 @@
-"""When the Pods of a Job are looked at, and when Kubernetes waits for ever."""
+"""When a Job's Pods need to be read, and when a Job hangs because Kubernetes would wait for ever."""
 
 from __future__ import annotations
 
@@ -41,14 +41,14 @@ NOW = after(700)
         (job(condition("FailureTarget", seconds=300), condition("Failed", seconds=330)), 0),
     ],
 )
-def test_pods_are_looked_at_when_there_is_need(of: Json, needed: float | None) -> None:
-    """Pods are only read for finished Jobs, and for those that neither start nor end in time."""
+def test_pods_are_needed_only_for_jobs_that_are_finished_or_slow_to_start_or_stop(
+    of: Json, needed: float | None
+) -> None:
     for seconds in (0, 60, 119, 120, 150, 419, 420, 1000):
         assert needs_pods(of, after(seconds)) is (needed is not None and seconds >= needed)
 
 
-def test_a_condition_that_does_not_hold_finishes_nothing() -> None:
-    """Its status counts, not its presence."""
+def test_a_job_is_finished_only_if_its_failed_or_complete_condition_is_true() -> None:
     assert is_finished(failed_job())
     assert is_finished(complete_job())
     assert not is_finished(active_job())
@@ -58,8 +58,8 @@ def test_a_condition_that_does_not_hold_finishes_nothing() -> None:
         assert run_from_job(none, [], [], NOW).state is RunState.UNFINISHED
 
 
-def test_a_job_of_a_lost_node_is_finished() -> None:
-    """Such a Job counts as finished a minute after its Pod should be gone. Kubernetes waits for ever."""
+def test_a_job_on_a_lost_node_fails_a_minute_after_its_pod_should_be_gone() -> None:
+    """Kubernetes itself would wait for the Pod for ever."""
     ending = job(condition("FailureTarget", "BackoffLimitExceeded", 300), terminating=1, ready=0)
     stuck = lost(deleted=360)
     assert not is_job_hung(ending, [stuck], after(419))
@@ -71,11 +71,11 @@ def test_a_job_of_a_lost_node_is_finished() -> None:
 
 
 @pytest.mark.parametrize("pods", [[], [pod(running(), phase="Running")], [lost(deleted=10), pod(running())]])
-def test_a_job_with_a_pod_that_may_run_does_not_hang(pods: list[Json]) -> None:
-    """A Job only hangs if all of its Pods are lost."""
+def test_a_job_with_no_pods_or_a_running_pod_is_not_hung(pods: list[Json]) -> None:
+    """A Job hangs only if all of its Pods are lost."""
     assert not is_job_hung(active_job(), pods, NOW)
 
 
-def test_a_pod_that_ended_is_not_stuck() -> None:
-    """The Job controller is only late."""
+def test_a_job_whose_pod_terminated_but_is_not_yet_deleted_is_not_hung() -> None:
+    """The Job controller is merely late."""
     assert not is_job_hung(active_job(), [pod(terminated(0), phase="Succeeded", deleted=10)], NOW)

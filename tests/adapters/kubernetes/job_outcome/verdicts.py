@@ -1,4 +1,4 @@
-"""Compares outcomes of Jobs with the expected ones, for records and for a real cluster."""
+"""Compares the outcomes of Jobs with the expected ones, for recordings and for a real cluster."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from bao_backup.adapters.kubernetes.job_outcome.outcome import (
 from bao_backup.core.reconcile.backup.observed import RunState
 from bao_backup.core.run.outcome import Outcome
 
-#: So long after the look at it, a Job whose Pods do not go away hangs.
+#: This long after it was observed, a Job whose Pods have not disappeared counts as hung.
 LONG_AFTER = timedelta(minutes=3)
 
 
 def check(case: str, seen: list[Seen]) -> None:
-    """Check everything that is expected of a case at each moment."""
+    """Check each observed state of a case against its expected outcome."""
     expected = EXPECTED[case]
     if expected.stuck:
         stuck, ended = seen
@@ -31,7 +31,7 @@ def check(case: str, seen: list[Seen]) -> None:
         (ended,) = seen
     assert find_fatal_start_failure(ended.job, ended.pods, ended.events, ended.at + LONG_AFTER) is None
     _check_ended(ended, expected)
-    # Also where nobody had noted why it was ended.
+    # The outcome must be the same without the annotation that says why the Job was terminated.
     silent = deepcopy(ended.job)
     silent["metadata"]["annotations"].pop(ENDED_BECAUSE_ANNOTATION, None)
     _check_ended(Seen(ended.at, silent, ended.pods, ended.events), expected)

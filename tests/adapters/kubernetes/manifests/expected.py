@@ -1,7 +1,7 @@
-"""Documents and the objects that are expected of their runs: `tests/data/manifests`, `restore-manifests`.
+"""Sample documents and the expected objects of their runs (`tests/data/manifests`, `restore-manifests`).
 
-`python -m tests.adapters.kubernetes.manifests.expected` writes the expected files again, to be read before
-they are kept.
+`python -m tests.adapters.kubernetes.manifests.expected` regenerates the expected files. Review them before
+you commit them.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ RESTORES = FOLDER.with_name("restore-manifests")
 SLOT = datetime(2026, 11, 22, 2, 0, tzinfo=UTC)
 OPTIONS = JobOptions(image="registry.example.com/bao-backup:0.1.0", allowlist=EVERYTHING)
 
-#: By the name of their files: how the manager is set up.
+#: The manager's options for each case, by the name of the case's files.
 CASES: dict[str, JobOptions] = {
     "managed": OPTIONS,
     "role": OPTIONS,
@@ -53,7 +53,7 @@ CASES: dict[str, JobOptions] = {
     "copies": OPTIONS,
     "openshift": replace(OPTIONS, openshift=True, audience="openshift"),
 }
-#: The same for restores.
+#: The manager's options for each restore case.
 RESTORE_CASES: dict[str, JobOptions] = {
     "own": OPTIONS,
     "other": OPTIONS,
@@ -61,14 +61,14 @@ RESTORE_CASES: dict[str, JobOptions] = {
     "bare": replace(OPTIONS, openshift=True),
     "volume": OPTIONS,
 }
-#: A person asked for it, at a moment whose first name was taken.
+#: Cases of a manual backup whose first choice of name was taken.
 MANUAL = {"role"}
-#: The objects of another task than a backup.
+#: Cases of a task other than a backup.
 TASKS = {"copies": Task.COPY}
 
 
 def run_of(document: OpenBaoCluster, trigger: Trigger = Trigger.SCHEDULED, number: int = 1) -> StartRun:
-    """A run of the slot, as the core names it."""
+    """Return a run for `SLOT`, with the name and key that the core would give it."""
     backup = document.spec.backup
     assert backup is not None
     names = document.metadata
@@ -83,12 +83,12 @@ def run_of(document: OpenBaoCluster, trigger: Trigger = Trigger.SCHEDULED, numbe
 
 
 def document_of(case: str) -> OpenBaoCluster:
-    """The document of a case; as on Kubernetes, fields that are not ours do no harm."""
+    """Return a case's document. As on Kubernetes, unknown fields are ignored."""
     return parse_cluster(yaml.safe_load((FOLDER / f"{case}.document.yaml").read_text()), strict=False)
 
 
 def objects_of(case: str) -> RunObjects:
-    """The objects for the case's document."""
+    """Build the run's objects for a case's document."""
     document = document_of(case)
     if case in TASKS:
         return task_objects(document, task_run_name(TASKS[case], document.metadata.name, SLOT), CASES[case])
@@ -97,7 +97,7 @@ def objects_of(case: str) -> RunObjects:
 
 
 def drill_job(options: JobOptions = OPTIONS) -> dict[str, Any]:
-    """The Job of a drill of the managed cluster, with keys."""
+    """Build the Job of a drill with unseal keys for the `managed` case."""
     document = document_of("managed")
     server = DrillServer(image="openbao/openbao:2.7.2")
     unseal = DrillUnseal(secret_ref=SecretName(name="drill-keys"))
@@ -110,24 +110,24 @@ def drill_job(options: JobOptions = OPTIONS) -> dict[str, Any]:
 
 
 def restore_of(case: str) -> tuple[OpenBaoRestore, OpenBaoCluster]:
-    """The documents of a restore's case."""
+    """Return the restore and the cluster of a restore case."""
     cluster, restore = yaml.safe_load_all((RESTORES / f"{case}.documents.yaml").read_text())
     return parse_restore(restore, strict=False), parse_cluster(cluster, strict=False)
 
 
 def objects_of_restore(case: str) -> RunObjects:
-    """The objects for the documents of a restore's case."""
+    """Build the run's objects for a restore case."""
     restore, cluster = restore_of(case)
     return restore_objects(restore, cluster, restore_run_name(restore.metadata.name), RESTORE_CASES[case])
 
 
 def made(objects: RunObjects) -> list[dict[str, Any]]:
-    """The existing objects, in the order of their creation."""
+    """Return the objects that the run has, in the order in which they are created."""
     return [each for each in objects if each is not None]
 
 
 def expected(case: str, folder: Path = FOLDER) -> list[dict[str, Any]]:
-    """The objects in the case's file."""
+    """Return the objects in a case's file of expected objects."""
     return list(yaml.safe_load_all((folder / f"{case}.objects.yaml").read_text()))
 
 

@@ -10,9 +10,9 @@ from tests.core.documents.samples import document
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 
 labels = st.from_regex(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?", fullmatch=True)
-#: Up to the longest that Kubernetes takes.
+#: Names up to the maximum length that Kubernetes accepts.
 object_names = st.lists(labels, min_size=1, max_size=6).map(".".join).filter(lambda name: len(name) <= 253)
-#: What may be in a key, dollars among it.
+#: Characters that a key may contain, including dollar signs.
 prefixes = st.text(st.sampled_from("abc$()_ "), max_size=12).map(str.strip)
 
 CONNECTIONS: list[dict[str, Any] | None] = [
@@ -60,7 +60,7 @@ TEMPLATES: list[dict[str, Any] | None] = [
 
 @st.composite
 def run_documents(draw: st.DrawFn) -> OpenBaoCluster:
-    """A valid document with which a run can be started."""
+    """Draw a valid document from which a run can be started."""
     login, target = draw(st.sampled_from(LOGINS)), dict(draw(st.sampled_from(TARGETS)))
     target["pathPrefix"] = draw(prefixes)
     content = document({f"spec.backup.{name}": value for name, value in login.items()})

@@ -1,4 +1,4 @@
-"""The Job of a check is that of a backup, with another command and other labels."""
+"""A check's Job is like a backup's, but with a different command and different labels."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ NAME = "check-prod-0123abcd"
 
 
 def container(job: dict[str, Any]) -> dict[str, Any]:
-    """The only one of its pod."""
+    """Return the only container of the Job's pod."""
     (found,) = job["spec"]["template"]["spec"]["containers"]
     return dict(found)
 
 
 @pytest.mark.parametrize("case", [case for case in CASES if case not in TASKS])
-def test_it_is_as_a_backup(case: str) -> None:
-    """The same account, the same network, the same pod with the same mounts and rights."""
+def test_a_check_job_has_the_account_network_policy_and_pod_of_a_backup(case: str) -> None:
+    """The check has its own command, environment, backup-type label and deadline."""
     check, backup = task_objects(document_of(case), NAME, CASES[case]), objects_of(case)
     assert check.service_account == backup.service_account
     assert check.network_policy == backup.network_policy
@@ -45,8 +45,7 @@ def test_it_is_as_a_backup(case: str) -> None:
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_its_settings(case: str) -> None:
-    """It reads the same target and login from its environment, and no slot or key of any backup."""
+def test_a_check_job_gets_the_backups_target_login_and_retention_but_no_slot_or_key(case: str) -> None:
     job = task_objects(document_of(case), NAME, CASES[case]).job
     variables = {each["name"]: each.get("value", "") for each in container(job)["env"]}
     settings = from_environment({name: value.replace("$$", "$") for name, value in variables.items()})
@@ -61,8 +60,8 @@ def test_its_settings(case: str) -> None:
     assert "openbao.org/slot" not in job["metadata"]["annotations"]
 
 
-def test_who_sees_it_as_what() -> None:
-    """The manager's watch includes the Job, but it never counts as a backup."""
+def test_our_check_job_is_watched_as_a_task_and_does_not_count_as_a_backup() -> None:
+    """The same Job counts as a backup if its label names another manager."""
     job = task_objects(document_of("managed"), NAME, CASES["managed"]).job
     assert (is_task_job(job), is_backup_job(job), is_restore_job(job), is_watched(job)) == (
         True,
@@ -76,8 +75,8 @@ def test_who_sees_it_as_what() -> None:
     assert (is_task_job(job), is_backup_job(job)) == (False, True)
 
 
-def test_it_is_told_of_the_prune_secret_but_does_not_get_it() -> None:
-    """Outside of the settings, which an older executor would refuse."""
+def test_a_check_job_is_given_the_prune_secrets_folder_but_does_not_mount_the_secret() -> None:
+    """The folder is passed outside BACKUP_CONFIG, because an older executor would refuse it there."""
     document = document_of("managed")
     prune = PruneSpec(schedule="@daily", credentials_secret_ref=SecretName(name="pruner"))
     document = replace(

@@ -1,4 +1,4 @@
-"""The Job of a drill is that of a backup, with a server that may create a network namespace."""
+"""A drill's Job is like a backup's, but has a server program and may create a network namespace."""
 
 from __future__ import annotations
 
@@ -11,19 +11,19 @@ from bao_backup.core.run.settings import RunSettings
 
 
 def pod() -> dict[str, Any]:
-    """The specification of its pod."""
+    """Return the spec of the drill's pod."""
     found: dict[str, Any] = drill_job()["spec"]["template"]["spec"]
     return found
 
 
 def settings() -> RunSettings:
-    """The settings that the executor reads."""
+    """Return the settings that the executor reads from the pod's environment."""
     (container,) = pod()["containers"]
     return from_environment({each["name"]: each["value"] for each in container["env"]})
 
 
-def test_the_server_comes_out_of_its_own_image() -> None:
-    """The container that copies it has no credentials, and no rights."""
+def test_an_unprivileged_init_container_without_credentials_supplies_the_drills_server() -> None:
+    """The init container copies the server program out of the server's own image."""
     (first,) = pod()["initContainers"]
     assert first["image"] == "openbao/openbao:2.7.2"
     assert [mount["name"] for mount in first["volumeMounts"]] == ["bao-server"]
@@ -35,8 +35,8 @@ def test_the_server_comes_out_of_its_own_image() -> None:
     assert drills.server.binary.startswith(f"{first['volumeMounts'][0]['mountPath']}/")
 
 
-def test_only_the_drill_may_make_namespaces() -> None:
-    """By a profile of the nodes, which the level `restricted` allows."""
+def test_only_the_drills_main_container_gets_the_localhost_seccomp_profile() -> None:
+    """The profile lets the drill create namespaces, and the Pod Security level `restricted` allows it."""
     spec = pod()
     profile = {"type": "Localhost", "localhostProfile": "bao-backup-drill.json"}
     assert spec["containers"][0]["securityContext"]["seccompProfile"] == profile
@@ -44,8 +44,7 @@ def test_only_the_drill_may_make_namespaces() -> None:
     assert spec["securityContext"]["seccompProfile"] == {"type": "RuntimeDefault"}
 
 
-def test_the_keys_are_mounted() -> None:
-    """The Secret of `unseal` is mounted at the path in the settings."""
+def test_a_drills_unseal_secret_is_mounted_at_the_folder_in_its_settings() -> None:
     spec = pod()
     (volume,) = (each for each in spec["volumes"] if each.get("secret", {}).get("secretName") == "drill-keys")
     mounts = {mount["name"]: mount["mountPath"] for mount in spec["containers"][0]["volumeMounts"]}

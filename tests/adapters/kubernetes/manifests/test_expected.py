@@ -1,4 +1,4 @@
-"""The objects for whole documents are those in the reviewed files."""
+"""The objects built from sample documents match the reviewed files."""
 
 from __future__ import annotations
 
@@ -25,33 +25,32 @@ from bao_backup.core.errors.base import InternalError
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_the_objects_of_a_run_are_those_in_its_file(case: str) -> None:
+def test_the_objects_built_for_each_sample_document_match_its_expected_file(case: str) -> None:
     """After an intended change, run `python -m tests.adapters.kubernetes.manifests.expected`."""
     assert made(objects_of(case)) == expected(case)
 
 
-def test_every_file_is_compared() -> None:
-    """No file belongs to a removed case."""
+def test_the_manifests_folder_holds_exactly_the_files_of_the_listed_cases() -> None:
     files = {file.name for file in FOLDER.iterdir()}
     assert files == {f"{case}.{kind}.yaml" for case in CASES for kind in ("document", "objects")}
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_documents_of_the_cases_have_no_unknown_field(case: str) -> None:
-    """A typo in an example would make its test useless."""
+def test_the_sample_documents_have_no_unknown_fields(case: str) -> None:
+    """A typo in a sample would make its test useless."""
     content = yaml.safe_load((FOLDER / f"{case}.document.yaml").read_text())
     parse_cluster(content, strict=True)
 
 
 @given(run_documents())
-def test_the_same_document_and_run_give_the_same_objects(document: OpenBaoCluster) -> None:
-    """Started twice, a run finds itself; and all of it is JSON."""
+def test_the_same_document_and_run_give_the_same_json_serializable_objects(document: OpenBaoCluster) -> None:
+    """A run that is started twice must find its own objects."""
     once, again = (made(run_objects(document, run_of(document), OPTIONS)) for _ in range(2))
     assert once == again == json.loads(json.dumps(once))
 
 
-def test_objects_without_an_owner_are_not_made() -> None:
-    """They would stay for ever: a document that did not come from Kubernetes has no uid."""
+def test_building_objects_for_a_cluster_without_a_uid_raises_an_internal_error() -> None:
+    """Objects without an owner would stay for ever. A document that is not from Kubernetes has no uid."""
     content = yaml.safe_load((FOLDER / "managed.document.yaml").read_text())
     del content["metadata"]["uid"]
     document = parse_cluster(content, strict=True)

@@ -19,7 +19,7 @@ CLUSTER = parse_cluster(document(CHANGES), strict=True)
 
 
 def mounts_and_variables(objects):
-    """Where the Job has the Secret, and its environment."""
+    """Return the paths at which the Job mounts the identity Secret, and the Job's environment."""
     pod = objects.job["spec"]["template"]["spec"]
     names = {
         each["name"] for each in pod["volumes"] if each.get("secret", {}).get("secretName") == "decrypts"
@@ -32,8 +32,8 @@ def mounts_and_variables(objects):
 
 
 @pytest.mark.parametrize("task", [None, *Task])
-def test_of_a_clusters_runs_only_the_drill(task):
-    """At the path in its settings."""
+def test_of_a_clusters_backups_and_tasks_only_the_drill_mounts_the_identity_secret(task):
+    """The Secret is mounted at the folder that the drill's settings name."""
     if task is None:
         objects = run_objects(CLUSTER, run_of(CLUSTER), OPTIONS)
     else:
@@ -43,8 +43,8 @@ def test_of_a_clusters_runs_only_the_drill(task):
 
 
 @pytest.mark.parametrize("named", [True, False])
-def test_a_restore_that_names_it(named):
-    """It does not borrow that of the drills."""
+def test_a_restore_mounts_the_identity_secret_only_if_its_own_document_names_it(named):
+    """A restore does not borrow the Secret that is configured for drills."""
     spec = {"spec.jwtAuthRole": "restore", "spec.source": {"latest": True}}
     restore = parse_restore(
         restore_document(spec | ({"spec.identitySecretRef": SECRET} if named else {})), strict=True

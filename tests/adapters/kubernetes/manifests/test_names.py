@@ -1,4 +1,4 @@
-"""Names, labels and annotations are valid, belong to us, and are always the same."""
+"""The names, labels and annotations of a run's objects are valid, ours, and deterministic."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from bao_backup.adapters.kubernetes.manifests import run_objects
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.cluster import OpenBaoCluster
 
-#: RFC 1123, as Kubernetes checks names, and values of labels.
+#: The patterns by which Kubernetes validates names (RFC 1123) and label values.
 SUBDOMAIN = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 DNS_LABEL = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?")
 COMPONENTS = (BACKUP_COMPONENT, RESTORE_COMPONENT)
@@ -35,14 +35,19 @@ LABEL_VALUE = re.compile(r"([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?")
 
 
 def metadata_of(document: OpenBaoCluster, trigger: Trigger = Trigger.SCHEDULED) -> list[dict[str, Any]]:
-    """Of every object, and of the pod."""
+    """Return the metadata of each object of a run, followed by that of its pod."""
     objects = made(run_objects(document, run_of(document, trigger), OPTIONS))
     return [each["metadata"] for each in objects] + [objects[-1]["spec"]["template"]["metadata"]]
 
 
 @given(run_documents(), st.integers(1, 200))
-def test_every_name_is_one_that_kubernetes_takes(document: OpenBaoCluster, number: int) -> None:
-    """Of the Job at most 63, since its name becomes a label of its pods; of others 253."""
+def test_object_names_are_valid_in_kubernetes_for_arbitrary_cluster_names(
+    document: OpenBaoCluster, number: int
+) -> None:
+    """A Job's name is limited to 63 characters, because it becomes a label of its pods.
+
+    Others may have 253.
+    """
     objects = run_objects(document, run_of(document, number=number), OPTIONS)
     name = objects.job["metadata"]["name"]
     assert len(name) <= 63
@@ -54,8 +59,9 @@ def test_every_name_is_one_that_kubernetes_takes(document: OpenBaoCluster, numbe
 
 
 @given(run_documents(), st.sampled_from(Trigger))
-def test_every_label_of_ours_is_valid_and_nobody_elses(document: OpenBaoCluster, trigger: Trigger) -> None:
-    """Templates cannot override our labels."""
+def test_label_values_are_valid_and_a_job_template_cannot_override_our_labels(
+    document: OpenBaoCluster, trigger: Trigger
+) -> None:
     for metadata in metadata_of(document, trigger):
         labels = metadata["labels"]
         assert all(len(value) <= 63 and LABEL_VALUE.fullmatch(value) for value in labels.values())
@@ -65,8 +71,10 @@ def test_every_label_of_ours_is_valid_and_nobody_elses(document: OpenBaoCluster,
 
 
 @given(run_documents())
-def test_what_the_manager_reads_again_is_on_its_job(document: OpenBaoCluster) -> None:
-    """Annotations have the complete names, which may be too long for labels. Templates cannot set them."""
+def test_a_jobs_annotations_hold_its_key_cluster_slot_and_try_whatever_the_template(
+    document: OpenBaoCluster,
+) -> None:
+    """The manager reads these back. They are annotations because full names may be too long for labels."""
     run = run_of(document, number=3)
     annotations = run_objects(document, run, OPTIONS).job["metadata"]["annotations"]
     assert {key: value for key, value in annotations.items() if is_reserved_key(key)} == {
@@ -79,8 +87,8 @@ def test_what_the_manager_reads_again_is_on_its_job(document: OpenBaoCluster) ->
 
 
 @given(object_names, object_names)
-def test_names_differ_where_clusters_do(one: str, other: str) -> None:
-    """Also shortened ones."""
+def test_different_clusters_get_different_object_names_and_label_values(one: str, other: str) -> None:
+    """This also holds for names that have to be shortened."""
     for name in (service_account_name, network_policy_name):
         for component in COMPONENTS:
             assert (name(one, component) == name(other, component)) == (one == other)
@@ -90,8 +98,10 @@ def test_names_differ_where_clusters_do(one: str, other: str) -> None:
 
 @pytest.mark.parametrize("component", COMPONENTS)
 @pytest.mark.parametrize("length", [1, 54, 63, 64, 228, 229, 230, 231, 241, 242, 243, 253])
-def test_a_name_is_shortened_only_where_it_must_be(length: int, component: str) -> None:
-    """And keeps its ending, by which people find it."""
+def test_a_name_is_shortened_only_above_253_characters_and_keeps_its_suffix(
+    length: int, component: str
+) -> None:
+    """Users find the object by its suffix."""
     cluster = "a" * length
     account = service_account_name(cluster, component)
     policy = network_policy_name(cluster, component)
@@ -112,14 +122,13 @@ def test_a_name_is_shortened_only_where_it_must_be(length: int, component: str) 
         (Trigger.PRE_RESTORE, "pre-restore"),
     ],
 )
-def test_job_and_pod_say_what_they_were_started_for(trigger: Trigger, expected: str) -> None:
-    """By the existing operator's label."""
+def test_job_and_pod_carry_the_runs_trigger_in_the_backup_type_label(trigger: Trigger, expected: str) -> None:
+    """The OpenBao operator uses the same label."""
     *_, job, pod = metadata_of(document_of("managed"), trigger)
     assert job["labels"][BACKUP_TYPE] == pod["labels"][BACKUP_TYPE] == expected
 
 
-def test_labels_for_the_clouds_identity_are_the_pods_alone() -> None:
-    """And annotations for it the ServiceAccount's."""
+def test_workload_identity_labels_are_on_the_pod_and_annotations_on_the_account() -> None:
     objects = objects_of("azure")
     label = "azure.workload.identity/use"
     assert objects.job["spec"]["template"]["metadata"]["labels"][label] == "true"
@@ -129,8 +138,9 @@ def test_labels_for_the_clouds_identity_are_the_pods_alone() -> None:
 
 
 @given(run_documents())
-def test_everything_goes_away_with_its_cluster(document: OpenBaoCluster) -> None:
-    """The cluster owns all objects, and they do not block its deletion."""
+def test_a_runs_objects_are_owned_by_the_cluster_and_do_not_block_its_deletion(
+    document: OpenBaoCluster,
+) -> None:
     for each in made(run_objects(document, run_of(document), OPTIONS)):
         assert each["metadata"]["namespace"] == document.metadata.namespace
         assert each["metadata"]["ownerReferences"] == [

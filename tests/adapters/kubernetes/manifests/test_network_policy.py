@@ -28,7 +28,7 @@ METADATA = "169.254.169.254/32:80"
 
 
 def policy_of(document: OpenBaoCluster) -> Manifest:
-    """The policy of a run of this document."""
+    """Return the spec of the NetworkPolicy for a run of this document."""
     policy = run_objects(document, run_of(document), OPTIONS).network_policy
     assert policy is not None
     spec: Manifest = policy["spec"]
@@ -36,7 +36,7 @@ def policy_of(document: OpenBaoCluster) -> Manifest:
 
 
 def ways_out(document: OpenBaoCluster) -> set[str]:
-    """The allowed connections except DNS, as "ADDRESS:PORT". * means any."""
+    """Return the allowed egress, except DNS, as "ADDRESS:PORT". A `*` means any address or port."""
     _dns, *rules = policy_of(document)["egress"]
     return {f"{_to(to)}:{port['port']}" for rule in rules for to, port in _pairs(rule)}
 
@@ -58,7 +58,7 @@ def _to(to: Any) -> str:
 
 
 def changed(case: str, **changes: Any) -> OpenBaoCluster:
-    """The case's document with other parts of its spec; of `target`, the fields are added."""
+    """Return a case's document with parts of its spec replaced. Fields in `target` are merged instead."""
     content = yaml.safe_load((FOLDER / f"{case}.document.yaml").read_text())
     content["spec"]["backup"]["target"] |= changes.pop("target", {})
     content["spec"] |= changes
@@ -66,8 +66,10 @@ def changed(case: str, **changes: Any) -> OpenBaoCluster:
 
 
 @given(run_documents())
-def test_nobody_may_call_a_run(document: OpenBaoCluster) -> None:
-    """Incoming connections are forbidden, and outgoing ones are limited to the named ones."""
+def test_the_policy_selects_the_runs_pod_denies_ingress_and_has_no_allow_all_rule(
+    document: OpenBaoCluster,
+) -> None:
+    """An empty egress rule would allow all outgoing connections."""
     policy = policy_of(document)
     assert policy["policyTypes"] == ["Ingress", "Egress"]
     assert policy["ingress"] == []
@@ -79,8 +81,7 @@ def test_nobody_may_call_a_run(document: OpenBaoCluster) -> None:
 
 
 @given(run_documents())
-def test_names_can_always_be_asked_for(document: OpenBaoCluster) -> None:
-    """DNS is allowed over both protocols, at any address."""
+def test_the_policy_allows_dns_over_udp_and_tcp_to_any_address(document: OpenBaoCluster) -> None:
     assert policy_of(document)["egress"][0] == {
         "ports": [{"protocol": "UDP", "port": 53}, {"protocol": "TCP", "port": 53}]
     }
@@ -101,8 +102,9 @@ def test_names_can_always_be_asked_for(document: OpenBaoCluster) -> None:
         (None, {"*:8200"}),
     ],
 )
-def test_ways_to_the_servers(connection: dict[str, Any] | None, expected: set[str]) -> None:
-    """Servers are allowed by port, and by address if it is an IP address."""
+def test_egress_to_servers_is_limited_by_port_and_for_ip_addresses_also_by_address(
+    connection: dict[str, Any] | None, expected: set[str]
+) -> None:
     store = {"endpoint": "https://s3.example.com:1"}
     found = ways_out(changed("managed", connection=connection, target=store))
     assert found == expected | {"*:1"}
@@ -133,8 +135,10 @@ def test_ways_to_the_servers(connection: dict[str, Any] | None, expected: set[st
         (f"http://nas.{'a' * 64}", {"*:80"}),
     ],
 )
-def test_ways_to_the_store(endpoint: str, expected: set[str]) -> None:
-    """With keys from a Secret, only the store is allowed."""
+def test_egress_to_the_store_follows_the_endpoints_port_ip_address_or_namespace(
+    endpoint: str, expected: set[str]
+) -> None:
+    """With keys from a Secret, the run needs to reach only the store and the servers."""
     assert ways_out(changed("managed", target={"endpoint": endpoint, "allowInsecure": True})) == expected | {
         "*:8200"
     }
@@ -170,8 +174,10 @@ def test_ways_to_the_store(endpoint: str, expected: set[str]) -> None:
         ),
     ],
 )
-def test_ways_to_the_clouds_identity(target: dict[str, Any], expected: set[str]) -> None:
-    """Without keys in a Secret, the token service and the metadata service are allowed, too."""
+def test_a_cloud_identity_adds_egress_to_the_clouds_token_or_metadata_service(
+    target: dict[str, Any], expected: set[str]
+) -> None:
+    """A target that has only keys in a Secret adds no such rule."""
     store = {"credentialsSecretRef": None, "endpoint": "https://s3.example.com:1"}
     assert ways_out(changed("managed", target=store | target)) == expected | {"*:8200", "*:1"}
 
@@ -180,8 +186,8 @@ def test_ways_to_the_clouds_identity(target: dict[str, Any], expected: set[str])
     ("proxy", "expected"),
     [("http://proxy.example.com:3128", {"*:3128"}), ("http://10.0.0.8:3128", {"10.0.0.8/32:3128"})],
 )
-def test_a_way_to_the_proxy(proxy: str, expected: set[str]) -> None:
-    """The proxy is allowed in addition to the store, which NO_PROXY may contain."""
+def test_a_proxy_adds_egress_to_the_proxy_in_addition_to_the_store(proxy: str, expected: set[str]) -> None:
+    """The store stays allowed because NO_PROXY may list it."""
     target = {"endpoint": "https://s3.example.com:9000", "proxy": proxy}
     assert ways_out(changed("managed", target=target)) == expected | {"*:8200", "*:9000"}
 
@@ -196,8 +202,9 @@ def test_a_way_to_the_proxy(proxy: str, expected: set[str]) -> None:
         {"proxy": "http://proxy.tenant"},
     ],
 )
-def test_short_service_names_of_copies_and_restores(fields: dict[str, Any]) -> None:
-    """They open the Service's namespace, and no other."""
+def test_a_short_service_name_in_a_copy_or_restore_target_opens_only_its_namespace(
+    fields: dict[str, Any],
+) -> None:
     target = {"bucket": "other", "credentialsSecretRef": {"name": "keys"}} | fields
     cluster, restore = yaml.safe_load_all((RESTORES / "other.documents.yaml").read_text())
     restore["spec"]["source"]["target"] = target
@@ -208,8 +215,8 @@ def test_short_service_names_of_copies_and_restores(fields: dict[str, Any]) -> N
         assert [_to(to) for rule in policy["egress"] for to in rule.get("to", ())] == ["namespace tenant"]
 
 
-def test_the_references_second_policy_selects_the_runs_of_one_cluster() -> None:
-    """Backups and restores alike. It has the label by which the page deletes the runs' policies."""
+def test_the_manuals_sample_policy_selects_the_backup_and_restore_pods_of_one_cluster() -> None:
+    """The sample also has the label by which the manual's command deletes the runs' policies."""
     steps = steps_of("docs/reference/kubernetes-reference.md")
     (text,) = (step.text for step in steps if "kind: NetworkPolicy" in step.text)
     policy = yaml.safe_load(text.replace(": openbao ", ": prod "))
@@ -220,21 +227,18 @@ def test_the_references_second_policy_selects_the_runs_of_one_cluster() -> None:
         assert policy["metadata"]["labels"].items() <= objects.network_policy["metadata"]["labels"].items()
 
 
-def test_a_folder_needs_no_way_out() -> None:
-    """Only the servers are left."""
+def test_a_folder_target_needs_no_egress_besides_dns_and_the_servers() -> None:
     assert ways_out(document_of("everything")) == {"*:8200"}
 
 
-def test_rules_of_the_document_are_added_as_they_are() -> None:
-    """Rules of the document follow ours, unchanged."""
+def test_the_documents_egress_rules_are_appended_unchanged() -> None:
     rules = [{"to": [{"podSelector": {}}], "ports": [{"port": "named", "protocol": "SCTP"}]}]
     egress = policy_of(changed("managed", network={"egressRules": rules}))["egress"]
     assert egress[-1:] == rules
     assert egress[:-1] == policy_of(document_of("managed"))["egress"]
 
 
-def test_it_can_be_switched_off() -> None:
-    """Without the policy, nothing else changes."""
+def test_disabling_the_network_policy_omits_it_and_leaves_the_other_objects_unchanged() -> None:
     document = document_of("managed")
     without = run_objects(document, run_of(document), replace(OPTIONS, network_policy=False))
     assert without == objects_of("managed")._replace(network_policy=None)

@@ -26,32 +26,33 @@ from bao_backup.core.run.environment import from_environment
 from bao_backup.core.server.auth_methods import AuthMethod
 
 openshift = st.booleans()
-#: The methods whose credentials are several files of one folder.
+#: The login methods whose credentials are several files in one folder.
 FOLDERS = {AuthMethod.APPROLE, AuthMethod.USERPASS, AuthMethod.CERT}
 
 
 def pod_of(document: OpenBaoCluster, *, openshift: bool = False) -> dict[str, Any]:
-    """The specification of the pod of a run of this document."""
+    """Return the pod spec for a run of this document."""
     job = run_objects(document, run_of(document), replace(OPTIONS, openshift=openshift)).job
     pod: dict[str, Any] = job["spec"]["template"]["spec"]
     return pod
 
 
 def container_of(document: OpenBaoCluster) -> dict[str, Any]:
-    """The one container of that pod."""
+    """Return the only container of the pod for a run of this document."""
     (container,) = pod_of(document)["containers"]
     found: dict[str, Any] = container
     return found
 
 
 def expanded(value: str) -> str:
-    """The value as the container gets it: `$(NAME)` is replaced, and `$$` is a dollar."""
+    """Return the value as Kubernetes expands it: `$(NAME)` is replaced, and `$$` becomes `$`."""
     return re.sub(r"\$\$|\$\([^)]*\)", lambda found: "$" if found[0] == "$$" else "(replaced)", value)
 
 
 @given(run_documents(), openshift)
-def test_a_pod_satisfies_the_restricted_level(document: OpenBaoCluster, openshift: bool) -> None:
-    """Kubernetes' Pod Security Standards, "restricted", rule by rule."""
+def test_a_runs_pod_satisfies_the_restricted_pod_security_standard(
+    document: OpenBaoCluster, openshift: bool
+) -> None:
     pod = pod_of(document, openshift=openshift)
     allowed = {"configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "persistentVolumeClaim"}
     for volume in pod["volumes"]:
@@ -72,8 +73,8 @@ def test_a_pod_satisfies_the_restricted_level(document: OpenBaoCluster, openshif
 
 
 @given(run_documents())
-def test_a_pod_has_the_hardening_of_the_existing_operator(document: OpenBaoCluster) -> None:
-    """The pod has its seven settings, including a read-only root file system with a /tmp."""
+def test_a_runs_pod_has_user_1000_a_read_only_root_and_no_automounted_token(document: OpenBaoCluster) -> None:
+    """These are the OpenBao operator's hardening settings. A volume provides /tmp."""
     pod = pod_of(document)
     (container,) = pod["containers"]
     security = pod["securityContext"]
@@ -84,15 +85,15 @@ def test_a_pod_has_the_hardening_of_the_existing_operator(document: OpenBaoClust
 
 
 @given(run_documents())
-def test_on_openshift_no_user_is_asked_for(document: OpenBaoCluster) -> None:
-    """The namespace has its own range of users, and refuses others."""
+def test_on_openshift_the_pod_sets_no_user_or_group_id(document: OpenBaoCluster) -> None:
+    """Each namespace has its own range of user IDs, and refuses others."""
     security = pod_of(document, openshift=True)["securityContext"]
     assert security == {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}}
 
 
 @given(run_documents())
-def test_the_executor_reads_the_settings_that_were_meant(document: OpenBaoCluster) -> None:
-    """Kubernetes does not replace variables in the settings, and no variable refers to a Secret."""
+def test_the_executors_settings_survive_kubernetes_variable_expansion(document: OpenBaoCluster) -> None:
+    """All variables are literal values: none refers to a Secret."""
     run = run_of(document)
     variables = run_objects(document, run, OPTIONS).job["spec"]["template"]["spec"]["containers"][0]["env"]
     assert all(each.keys() == {"name", "value"} for each in variables)
@@ -101,8 +102,8 @@ def test_the_executor_reads_the_settings_that_were_meant(document: OpenBaoCluste
 
 
 @given(run_documents())
-def test_every_file_of_the_settings_is_mounted(document: OpenBaoCluster) -> None:
-    """Each file is mounted read-only from an existing volume, at its own path."""
+def test_each_credential_file_in_the_settings_is_in_a_read_only_mount(document: OpenBaoCluster) -> None:
+    """Each mount has its own path and volume, and the only other mount is /tmp."""
     pod = pod_of(document)
     (container,) = pod["containers"]
     settings = job_settings(document, run_of(document), audience="a")
@@ -126,8 +127,8 @@ def test_every_file_of_the_settings_is_mounted(document: OpenBaoCluster) -> None
 
 
 @given(run_documents())
-def test_what_is_a_runs_own_is_known_to_the_check_of_templates(document: OpenBaoCluster) -> None:
-    """So that no template can take its place."""
+def test_a_runs_own_volumes_mounts_and_variables_all_use_reserved_names(document: OpenBaoCluster) -> None:
+    """The validation of job templates refuses reserved names, so a template cannot replace these."""
     pod = pod_of(replace_template(document))
     (container,) = pod["containers"]
     assert all(volume["name"].startswith(RESERVED_VOLUME_PREFIX) for volume in pod["volumes"])
@@ -138,15 +139,15 @@ def test_what_is_a_runs_own_is_known_to_the_check_of_templates(document: OpenBao
 
 
 def replace_template(document: OpenBaoCluster) -> OpenBaoCluster:
-    """The document without a jobTemplate."""
+    """Return the document without its jobTemplate."""
     assert document.spec.backup is not None
     backup = replace(document.spec.backup, job_template=None)
     return replace(document, spec=replace(document.spec, backup=backup))
 
 
 @given(run_documents())
-def test_secrets_are_named_where_the_kubelet_mounts_them_and_nowhere_else(document: OpenBaoCluster) -> None:
-    """Their contents never pass through the manager, nor through a variable of the pod."""
+def test_secrets_reach_the_pod_only_as_volumes_with_mode_0400(document: OpenBaoCluster) -> None:
+    """Their contents must pass neither through the manager nor through an environment variable."""
     job = run_objects(document, run_of(document), OPTIONS).job
     assert "secretKeyRef" not in json.dumps(job)
     assert "envFrom" not in json.dumps(job)
@@ -156,24 +157,27 @@ def test_secrets_are_named_where_the_kubelet_mounts_them_and_nowhere_else(docume
 
 
 @pytest.mark.parametrize("case", ["managed", "role", "ambient", "azure"])
-def test_of_a_secret_with_a_known_key_only_that_is_mounted(case: str) -> None:
-    """A TLS Secret may contain a private key beside the CA."""
+def test_only_the_needed_key_of_the_ca_and_token_secrets_is_mounted(case: str) -> None:
+    """A TLS Secret may contain a private key as well as the CA."""
     volumes = objects_of(case).job["spec"]["template"]["spec"]["volumes"]
     secrets = {volume["name"]: volume["secret"] for volume in volumes if "secret" in volume}
     for name in secrets.keys() & {"bao-ca", "bao-token"}:
         assert len(secrets[name]["items"]) == 1
 
 
-def test_tokens_are_for_one_audience_each() -> None:
-    """The token for OpenBao is not valid for AWS, and the reverse."""
+def test_openbao_and_aws_get_separate_projected_tokens_with_their_own_audiences() -> None:
+    """The token for OpenBao must not be valid for AWS, and vice versa."""
     volumes = objects_of("role").job["spec"]["template"]["spec"]["volumes"]
     sources = [volume["projected"]["sources"] for volume in volumes if "projected" in volume]
     audiences = [token["serviceAccountToken"]["audience"] for (token,) in sources]
     assert audiences == ["bao.example.com", "sts.amazonaws.com"]
 
 
-def test_a_job_ends_for_good_and_leaves_its_result() -> None:
-    """One try, a deadline, time to abort an upload; it is removed only when its result is in the status."""
+def test_a_backup_job_runs_once_with_a_deadline_and_has_no_ttl() -> None:
+    """The Job must stay until its result, the termination message, is in the status.
+
+    The grace period leaves time to abort an upload.
+    """
     job = objects_of("role").job
     pod = job["spec"]["template"]["spec"]
     (container,) = pod["containers"]
@@ -189,8 +193,10 @@ def test_a_job_ends_for_good_and_leaves_its_result() -> None:
     ("part_size", "concurrency", "memory"),
     [(10, 3, "512Mi"), (64, 3, "512Mi"), (64, 4, "576Mi"), (1024, 10, "11520Mi")],
 )
-def test_memory_is_enough_for_the_parts_of_an_upload(part_size: int, concurrency: int, memory: str) -> None:
-    """The limit includes all parts under way, and the one that is being filled."""
+def test_the_memory_limit_grows_with_the_part_size_and_concurrency_of_uploads(
+    part_size: int, concurrency: int, memory: str
+) -> None:
+    """The limit covers all parts in flight, plus the one that is being filled."""
     document = document_of("managed")
     assert document.spec.backup is not None
     target = replace(document.spec.backup.target, part_size=part_size * 2**20, concurrency=concurrency)
@@ -199,7 +205,7 @@ def test_memory_is_enough_for_the_parts_of_an_upload(part_size: int, concurrency
     assert found["resources"]["limits"]["memory"] == memory
 
 
-def test_an_image_of_the_document_goes_before_the_managers_own() -> None:
-    """Without one it is the manager's own, never another operator's."""
+def test_the_job_uses_the_documents_image_or_else_the_managers_own() -> None:
+    """The default must not be another operator's image."""
     assert container_of(document_of("azure"))["image"] == "registry.example.com/bao-backup:pinned"
     assert container_of(document_of("managed"))["image"] == OPTIONS.image

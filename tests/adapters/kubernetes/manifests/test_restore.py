@@ -1,4 +1,4 @@
-"""The objects of restores are those in the reviewed files, and differ from those of backups."""
+"""The objects of restores match the reviewed files, and are separate from those of backups."""
 
 from __future__ import annotations
 
@@ -28,35 +28,34 @@ from bao_backup.core.restore.settings import from_environment
 
 
 def container_of(case: str) -> dict[str, Any]:
-    """The one container of the restore's pod."""
+    """Return the only container of the restore's pod."""
     (container,) = objects_of_restore(case).job["spec"]["template"]["spec"]["containers"]
     found: dict[str, Any] = container
     return found
 
 
 @pytest.mark.parametrize("case", RESTORE_CASES)
-def test_the_objects_of_a_restore_are_those_in_its_file(case: str) -> None:
+def test_the_objects_built_for_each_sample_restore_match_its_expected_file(case: str) -> None:
     """After an intended change, run `python -m tests.adapters.kubernetes.manifests.expected`."""
     assert made(objects_of_restore(case)) == expected(case, RESTORES)
 
 
-def test_every_file_is_compared() -> None:
-    """No file belongs to a removed case."""
+def test_the_restore_manifests_folder_holds_exactly_the_files_of_the_listed_cases() -> None:
     files = {file.name for file in RESTORES.iterdir()}
     assert files == {f"{case}.{kind}.yaml" for case in RESTORE_CASES for kind in ("documents", "objects")}
 
 
 @pytest.mark.parametrize("case", RESTORE_CASES)
-def test_documents_of_the_cases_have_no_unknown_field(case: str) -> None:
-    """A typo in an example would make its test useless."""
+def test_the_sample_restore_documents_have_no_unknown_fields(case: str) -> None:
+    """A typo in a sample would make its test useless."""
     cluster, restore = yaml.safe_load_all((RESTORES / f"{case}.documents.yaml").read_text())
     parse_cluster(cluster, strict=True)
     parse_restore(restore, strict=True)
 
 
 @pytest.mark.parametrize("case", RESTORE_CASES)
-def test_a_restore_is_submitted_at_most_once(case: str) -> None:
-    """There is one pod, which is never restarted, and the Job stays until its result is in the status."""
+def test_a_restore_job_has_no_retries_no_restarts_and_no_ttl(case: str) -> None:
+    """A restore must be submitted at most once, and the Job must stay until its result is in the status."""
     spec = objects_of_restore(case).job["spec"]
     assert spec["backoffLimit"] == 0
     assert spec["template"]["spec"]["restartPolicy"] == "Never"
@@ -64,16 +63,16 @@ def test_a_restore_is_submitted_at_most_once(case: str) -> None:
 
 
 @pytest.mark.parametrize("case", RESTORE_CASES)
-def test_the_executor_reads_the_settings_that_were_meant(case: str) -> None:
-    """Unchanged by Kubernetes, which halves each pair of dollars."""
+def test_a_restores_settings_survive_kubernetes_variable_expansion(case: str) -> None:
+    """Kubernetes turns each `$$` into `$`."""
     environment = {each["name"]: each["value"].replace("$$", "$") for each in container_of(case)["env"]}
     wanted = restore_settings_from_documents(*restore_of(case), audience=RESTORE_CASES[case].audience)
     assert from_environment(environment) == wanted
 
 
 @pytest.mark.parametrize("case", RESTORE_CASES)
-def test_all_of_it_is_of_restores(case: str) -> None:
-    """All labels are those of restores, so that rules for backups do not apply."""
+def test_a_restores_objects_and_pod_are_labelled_with_the_restore_component(case: str) -> None:
+    """Its own NetworkPolicy then selects the pod, and rules for backups do not."""
     objects = objects_of_restore(case)
     pod = objects.job["spec"]["template"]["metadata"]
     for metadata in [each["metadata"] for each in made(objects)] + [pod]:
@@ -83,7 +82,7 @@ def test_all_of_it_is_of_restores(case: str) -> None:
 
 
 def test_backups_and_restores_of_a_cluster_share_no_object() -> None:
-    """Each has its own ServiceAccount, and so its own role; and its own NetworkPolicy."""
+    """Each has its own NetworkPolicy and its own ServiceAccount, and therefore its own role."""
     document = document_of("managed")
     cluster = restore_of("own")[1].metadata.name
     assert document.metadata.name == cluster
@@ -95,8 +94,8 @@ def test_backups_and_restores_of_a_cluster_share_no_object() -> None:
 
 
 @pytest.mark.parametrize("case", RESTORE_CASES)
-def test_the_job_outlives_the_document_of_the_restore(case: str) -> None:
-    """It goes away with its cluster, not with the OpenBaoRestore."""
+def test_a_restores_objects_are_owned_by_the_cluster_not_by_the_restore(case: str) -> None:
+    """The Job must outlive a deleted OpenBaoRestore."""
     _, cluster = restore_of(case)
     for each in made(objects_of_restore(case)):
         (owner,) = each["metadata"]["ownerReferences"]
@@ -104,8 +103,8 @@ def test_the_job_outlives_the_document_of_the_restore(case: str) -> None:
 
 
 @pytest.mark.parametrize("case", RESTORE_CASES)
-def test_the_manager_finds_the_restore_again_by_its_job(case: str) -> None:
-    """Annotations name the restore and its uid, and templates cannot replace them."""
+def test_a_restore_jobs_annotations_name_its_restore_cluster_and_backup_key(case: str) -> None:
+    """The manager finds the restore again by these annotations."""
     restore, cluster = restore_of(case)
     annotations = objects_of_restore(case).job["metadata"]["annotations"]
     assert annotations["openbao.org/restore-name"] == restore.metadata.name
@@ -115,8 +114,7 @@ def test_the_manager_finds_the_restore_again_by_its_job(case: str) -> None:
 
 
 @pytest.mark.parametrize("case", RESTORE_CASES)
-def test_every_secret_is_mounted_read_only_at_a_place_of_its_own(case: str) -> None:
-    """Those of both stores, and that of the login."""
+def test_each_secret_and_token_of_a_restore_is_mounted_read_only_at_its_own_path(case: str) -> None:
     pod = objects_of_restore(case).job["spec"]["template"]["spec"]
     (container,) = pod["containers"]
     mounts = {mount["name"]: mount for mount in container["volumeMounts"]}
@@ -127,8 +125,8 @@ def test_every_secret_is_mounted_read_only_at_a_place_of_its_own(case: str) -> N
             assert mounts[volume["name"]]["readOnly"] is True
 
 
-def test_a_restore_that_initializes_gets_no_login() -> None:
-    """It makes no safety backup either, so it has neither the primary target's keys nor the signing key."""
+def test_an_initializing_restore_mounts_no_login_credentials() -> None:
+    """It takes no safety backup either, so it gets neither the primary target's keys nor the signing key."""
     volumes = objects_of_restore("empty").job["spec"]["template"]["spec"]["volumes"]
     secrets = {volume["secret"]["secretName"] for volume in volumes if "secret" in volume}
     assert secrets == {"openbao-ca", "offsite-keys", "backup-identity"}

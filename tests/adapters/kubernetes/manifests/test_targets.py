@@ -1,4 +1,4 @@
-"""With several targets, each Job gets only the Secrets and volumes of its own work."""
+"""With several targets, each Job gets only the Secrets and volumes that its own work needs."""
 
 import pytest
 from msgspec.structs import replace
@@ -15,7 +15,7 @@ from bao_backup.core.run import environment as run_environment
 
 
 def bucket(name, **more):
-    """A bucket with a Secret of its name."""
+    """Return a bucket target whose keys are in the Secret `NAME-keys`."""
     return {"bucket": name, "credentialsSecretRef": {"name": f"{name}-keys"}, **more}
 
 
@@ -32,7 +32,7 @@ SECONDARY = [
 
 
 def cluster(secondary=SECONDARY):
-    """The primary target is the claim `first`."""
+    """Return a cluster with these secondary targets, whose primary target is the volume claim `first`."""
     names = ("first", "disk")
     backup = {
         "schedule": "@daily",
@@ -53,25 +53,25 @@ def cluster(secondary=SECONDARY):
 
 
 def mounted(objects):
-    """The Secrets and claims of the pod."""
+    """Return the names of the Secrets and volume claims that the pod mounts."""
     volumes = objects.job["spec"]["template"]["spec"]["volumes"]
     sources = (each.get("secret") or each.get("persistentVolumeClaim") or {} for each in volumes)
     return {each.get("secretName") or each["claimName"] for each in sources if each}
 
 
 def variables_of(objects):
-    """The environment of the pod's container."""
+    """Return the environment of the pod's container."""
     (container,) = objects.job["spec"]["template"]["spec"]["containers"]
     return {variable["name"]: variable.get("value", "") for variable in container["env"]}
 
 
 def backup(of, target=""):
-    """The objects of a backup into this target."""
+    """Build the objects of a backup into this target."""
     return run_objects(of, replace(run_of(of), target=target), OPTIONS)
 
 
 def restore(secondary=SECONDARY, **source):
-    """The objects of a restore of the latest backup."""
+    """Build the objects of a restore of the latest backup."""
     changes = {"spec.source": {"latest": True, **source}, "spec.tokenSecretRef.name": "restorer"}
     return restore_objects(
         parse_restore(restore_document(changes | {"metadata.uid": "2"}), strict=True),
@@ -85,8 +85,11 @@ def restore(secondary=SECONDARY, **source):
     ("target", "needs", "then"),
     [("", "first", "near"), ("near", "near-keys", "disk"), ("disk", "disk", None)],
 )
-def test_a_backup_has_one_target(target, needs, then):
-    """So a dead volume blocks no other attempt. The account and the network are the same for all."""
+def test_a_backup_job_mounts_only_its_own_target_and_names_the_next_fallback(target, needs, then):
+    """A dead volume then blocks no attempt on another target.
+
+    The ServiceAccount and the NetworkPolicy are the same for all targets.
+    """
     objects = backup(cluster(), target)
     assert mounted(objects) == {"login", needs}
     assert objects.job["metadata"]["annotations"].get("openbao.org/fallback") == then
@@ -105,15 +108,15 @@ def test_a_backup_has_one_target(target, needs, then):
         (Task.CHECK, "near", {"near-keys"}),
     ],
 )
-def test_a_task_has_the_targets_that_it_works_on(task, target, needs):
-    """Only the prune gets the keys that delete."""
+def test_a_task_job_mounts_only_the_targets_that_it_works_on(task, target, needs):
+    """Only a prune gets the keys that may delete."""
     objects = task_objects(cluster(), task_run_name(task, "prod", SLOT, target), OPTIONS, target=target)
     assert mounted(objects) - {"login"} == needs
     assert objects._replace(job=None) == backup(cluster())._replace(job=None)
 
 
-def test_a_copy_during_an_outage_needs_no_primary():
-    """It reads from the fallback, and knows that it does."""
+def test_a_copy_from_a_fallback_reads_the_fallback_and_does_not_mount_the_primary():
+    """Such a copy has to work while the primary target is down."""
     name = task_run_name(Task.COPY, "prod", SLOT, "far")
     objects = task_objects(cluster(), name, OPTIONS, target="far", source="near")
     assert mounted(objects) - {"login"} == {"near-keys", "far-keys"}
@@ -125,15 +128,15 @@ def test_a_copy_during_an_outage_needs_no_primary():
     )
 
 
-def test_a_fallbacks_backup_has_no_setting_that_an_older_executor_refuses():
-    """`spec.backup.image` may name one."""
+def test_a_fallback_backup_gets_the_fallbacks_name_outside_backup_config():
+    """`spec.backup.image` may name an older executor, which would refuse the unknown setting."""
     variables = variables_of(backup(cluster(), "near"))
     assert run_environment.from_environment(variables).fallback == "near"
     assert '"fallback"' not in variables["BACKUP_CONFIG"]
 
 
-def test_a_restore_asks_the_other_targets():
-    """Each has its keys where the settings say."""
+def test_a_restore_of_the_latest_backup_gets_the_secondary_targets_as_other_sources():
+    """Their Secrets and volumes are mounted, and the settings say which of them are fallbacks."""
     objects = restore()
     assert mounted(objects) == {"restorer", "first", "near-keys", "disk", "far-keys"}
     (container,) = objects.job["spec"]["template"]["spec"]["containers"]
@@ -144,23 +147,23 @@ def test_a_restore_asks_the_other_targets():
     assert (near.fallback, far.fallback) == (True, False)
 
 
-def test_a_target_that_only_has_copies_blocks_no_restore():
-    """Its Secret may be missing, and its volume is not mounted."""
+def test_a_restore_makes_a_copy_only_targets_secret_optional_and_omits_its_volume():
+    """A target that holds only copies must not keep the restore's pod from starting."""
     objects = restore([{**each, "fallback": each["name"] == "near"} for each in SECONDARY])
     assert mounted(objects) == {"restorer", "first", "near-keys", "far-keys"}
     secrets = (each.get("secret", {}) for each in objects.job["spec"]["template"]["spec"]["volumes"])
     assert [each["secretName"] for each in secrets if each.get("optional")] == ["far-keys"]
 
 
-def test_a_restore_that_names_a_target_needs_no_other():
-    """Its safety backup goes there, too."""
+def test_a_restore_with_a_target_name_mounts_only_that_target():
+    """The safety backup is stored in that target, too. An unknown name is refused."""
     assert mounted(restore(targetName="far")) == {"restorer", "far-keys"}
     assert mounted(restore(targetName="primary")) == {"restorer", "first"}
     with pytest.raises(DocumentError, match=r"source\.targetName.*primary, near, disk, far"):
         restore(targetName="nowhere")
 
 
-def test_identities_that_conflict_are_refused():
+def test_targets_with_conflicting_workload_identity_annotations_are_refused():
     """All runs share one ServiceAccount."""
 
     def with_roles(*roles):

@@ -1,4 +1,4 @@
-"""A clock that only tests move."""
+"""A fake clock that tests advance by hand."""
 
 from __future__ import annotations
 
@@ -6,20 +6,20 @@ from datetime import UTC, datetime, timedelta
 
 
 class HandClock:
-    """A clock that stands still until a test moves it."""
+    """A clock that stands still until a test advances it."""
 
     def __init__(self, start: datetime = datetime(2026, 11, 22, 2, tzinfo=UTC)) -> None:
         self._now = start
         self._passed = 0.0
 
     def now(self) -> datetime:
-        """The time, in UTC."""
+        """Return the current time in UTC."""
         return self._now + timedelta(seconds=self._passed)
 
     def monotonic(self) -> float:
-        """Seconds."""
+        """Return the monotonic time in seconds."""
         return 1000.0 + self._passed
 
     def advance(self, seconds: float) -> None:
-        """Let time pass."""
+        """Move the clock forward."""
         self._passed += seconds

@@ -1,4 +1,4 @@
-"""An API with one Lease, and replicas that compete for it by one clock."""
+"""An in-memory API with one Lease, and replicas that compete for it and share a clock."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from bao_backup.adapters.kubernetes.runtime.leader_election import LeaderElector
 
 Json = dict[str, Any]
 NAMESPACE, NAME = "bao-backup", "manager"
-#: Of real time, in seconds: how often a replica of these tests tries, and how long nothing happens at most.
+#: In real seconds: the retry period of these tests' replicas, and the timeout of each wait.
 STEP, SOON = 0.005, 40.0
 
 
 @dataclass
 class Site:
-    """An API with one Lease, and replicas that compete for it, all with one clock."""
+    """An API with one Lease, and replicas that compete for it and share a clock."""
 
     url: str
     server: ApiInMemory
@@ -32,26 +32,26 @@ class Site:
 
     @asynccontextmanager
     async def replica(self, identity: str) -> AsyncIterator[LeaderElector]:
-        """A replica. Its requests are recognised by its name."""
+        """Yield a replica's elector. Its token is its identity, by which its requests can be recognised."""
         async with client_of(self.url, token=identity) as api:
             yield LeaderElector(api, NAMESPACE, NAME, identity, self.clock, retry_period=STEP)
 
     def spec(self) -> Json:
-        """The `spec` of the Lease. Empty if there is none."""
+        """Return the `spec` of the Lease, or an empty dict if there is no Lease."""
         found = self.server.find(LEASES, NAMESPACE, NAME)
         spec: Json = found["spec"] if found else {}
         return spec
 
     def put(self, **spec: Any) -> None:
-        """Change the Lease like another replica."""
+        """Overwrite the Lease, as another replica would."""
         self.server.put(LEASES, {"metadata": {"namespace": NAMESPACE, "name": NAME}, "spec": spec})
 
     def tries(self, identity: str = "") -> int:
-        """The number of attempts of a replica so far."""
+        """Return the number of requests so far from this replica, or from all."""
         return len([each for each in self.server.requests if _is_of(each, identity)])
 
     async def after_tries(self, count: int, identity: str = "", *, unless: Callable[[], bool] = bool) -> None:
-        """Wait for a number of further attempts."""
+        """Wait for `count` further requests, or until `unless` is true."""
         wanted = self.tries(identity) + count
         await until(lambda: self.tries(identity) >= wanted or unless())
 
@@ -63,7 +63,7 @@ def _is_of(request: ApiRequest, identity: str) -> bool:
 async def until(probe: Callable[[], bool]) -> None:
     """Wait until the condition is true."""
     async with asyncio.timeout(SOON):
-        while not probe():  # noqa: ASYNC110 - what it asks is in no loop's hands
+        while not probe():  # noqa: ASYNC110 - no event signals the condition
             await asyncio.sleep(STEP)
 
 
@@ -77,7 +77,7 @@ def for_one(identity: str, inject_fault: FaultHook) -> FaultHook:
 
 
 def answering(code: int, *, method: str = "", times: int = 1_000_000) -> FaultHook:
-    """Answer this number of requests of the method with this code."""
+    """Return a fault hook that answers the first `times` requests of this method with this status code."""
     left = times
 
     async def inject_fault(request: ApiRequest) -> Answer | None:
@@ -91,13 +91,13 @@ def answering(code: int, *, method: str = "", times: int = 1_000_000) -> FaultHo
 
 
 async def hang(_: ApiRequest) -> Answer | None:
-    """Never answer."""
+    """Never respond to the request."""
     await asyncio.sleep(60)
     return None
 
 
 def run(work: Callable[[Site], Coroutine[Any, Any, None]]) -> None:
-    """Do it with an API that has no Lease yet."""
+    """Run `work` with an API that has no Lease yet."""
 
     async def whole() -> None:
         server = ApiInMemory()
@@ -108,11 +108,11 @@ def run(work: Callable[[Site], Coroutine[Any, Any, None]]) -> None:
 
 
 def trouble_of(lease: LeaderElector) -> type[object]:
-    """The kind of trouble that it has."""
+    """Return the type of the elector's last error."""
     return type(lease.last_error)
 
 
 async def soon(work: Awaitable[None]) -> None:
-    """It ends within a moment of real time."""
+    """Await `work`, and fail if it takes more than `SOON` real seconds."""
     async with asyncio.timeout(SOON):
         await work

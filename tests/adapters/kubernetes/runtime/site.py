@@ -1,4 +1,4 @@
-"""An API in memory with one cluster, and a runtime on Kubernetes that has listed it."""
+"""An in-memory API with one cluster, and a Kubernetes runtime that has listed it."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ UNDER_WAY = BackupStatus(
 
 
 def cluster(**backup: Any) -> Json:
-    """A cluster's object; `backup` are more fields of spec.backup."""
+    """Return a cluster object. `backup` adds fields to spec.backup."""
     target = {"bucket": "backups", "credentialsSecretRef": {"name": "keys"}}
     spec = {"schedule": "0 2 * * *", "target": target, "jwtAuthRole": "backup", **backup}
     return {
@@ -57,19 +57,19 @@ class Site:
         self.runtime: KubernetesRuntime
 
     def put(self, document: Json, status: Json | None = None) -> Json:
-        """Change the cluster like another program, without an event."""
+        """Change the cluster as another program would, without a watch event."""
         known = self.server.find(CLUSTERS, NAMESPACE, NAME) or {}
         merged = {**known, **document, "metadata": {**known.get("metadata", {}), **document["metadata"]}}
         return self.server.put(CLUSTERS, merged | ({} if status is None else {"status": status}))
 
     def there(self) -> Json:
-        """The cluster's object."""
+        """Return the cluster as the API server stores it."""
         found = self.server.find(CLUSTERS, NAMESPACE, NAME)
         assert found is not None
         return found
 
     def put_job(self, body: Json, name: str = RUN) -> None:
-        """One of the cluster's Jobs, as the API has it."""
+        """Store a Job in the API server as one of the cluster's backup Jobs."""
         labels = {CLUSTER_LABEL: NAME, MANAGED_BY: MANAGER_NAME, "openbao.org/component": "backup"}
         annotations = body["metadata"]["annotations"] | {CLUSTER_UID: self.uid}
         metadata = body["metadata"] | {
@@ -81,7 +81,7 @@ class Site:
         self.server.put(JOBS, body | {"metadata": metadata})
 
     def failing(self, method: str, resource: str, code: int) -> None:
-        """From now on these requests fail."""
+        """Make requests with this method and resource fail with this status code from now on."""
 
         async def inject_fault(request: ApiRequest) -> Answer | None:
             fits = (request.method, request.resource) == (method, resource)
@@ -90,7 +90,7 @@ class Site:
         self.server.inject_fault = inject_fault
 
     def well(self) -> None:
-        """All is well from now on."""
+        """Stop injecting faults."""
 
         async def inject_fault(_: ApiRequest) -> Answer | None:
             return None
@@ -98,15 +98,15 @@ class Site:
         self.server.inject_fault = inject_fault
 
     async def see(self) -> Observed:
-        """The observation of the cluster."""
+        """Return the runtime's observation of the cluster."""
         return (await self.runtime.observe(self.uid))[0]
 
     async def version(self) -> str:
-        """The version to save by."""
+        """Return the cluster's observed version, which a save has to pass."""
         return (await self.runtime.observe(self.uid))[1]
 
     def run(self, work: Callable[[Site], Awaitable[None]]) -> None:
-        """Do it with the runtime."""
+        """Start a runtime, let it list the namespace, and run `work`."""
 
         async def whole() -> None:
             async with served(self.server.handle) as url, client_of(url) as api:

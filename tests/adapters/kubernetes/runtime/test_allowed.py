@@ -23,9 +23,7 @@ STRICT = replace(OPTIONS, allowlist=Allowlist())
 ATTACK = {"image": "registry.example/attacker:1", "jobTemplate": {"serviceAccountName": "admin"}}
 
 
-def test_the_document_counts_as_wrong() -> None:
-    """The problems have the path of each field, and the manager starts no run."""
-
+def test_a_document_that_violates_the_allowlist_is_invalid_with_each_fields_path() -> None:
     async def work(site: Site) -> None:
         observed = await site.see()
         assert observed.document is None
@@ -37,8 +35,8 @@ def test_the_document_counts_as_wrong() -> None:
     Site(cluster(**ATTACK)).run(work)
 
 
-def test_a_run_that_was_decided_on_before_makes_no_object() -> None:
-    """The document may have changed since the decision."""
+def test_starting_a_run_of_a_disallowed_document_creates_no_job_and_fails_the_run() -> None:
+    """The document may have changed since the manager decided to start the run."""
 
     async def work(site: Site) -> None:
         await site.runtime.start(site.uid, THE_RUN)
@@ -50,8 +48,8 @@ def test_a_run_that_was_decided_on_before_makes_no_object() -> None:
     Site(cluster(**ATTACK)).run(work)
 
 
-def test_rules_for_the_network_have_no_effect() -> None:
-    """The existing operator requires such rules. They are ignored, and the status says so."""
+def test_disallowed_egress_rules_are_reported_and_left_out_of_the_network_policy() -> None:
+    """The document stays valid, because the OpenBao operator requires such rules."""
     document = cluster()
     document["spec"]["network"] = {"egressRules": [{}]}
 
@@ -67,8 +65,8 @@ def test_rules_for_the_network_have_no_effect() -> None:
     Site(document).run(work)
 
 
-def test_no_function_makes_objects_for_such_a_document() -> None:
-    """Neither for a backup, nor for a check, nor for a restore by either document."""
+def test_building_backup_check_or_restore_objects_for_a_disallowed_document_raises() -> None:
+    """A restore is refused whether its own document or the cluster's violates the allowlist."""
     document = document_of("everything")
     makers: tuple[Callable[[], object], ...] = (
         lambda: run_objects(document, run_of(document), STRICT),

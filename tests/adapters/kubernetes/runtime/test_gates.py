@@ -1,4 +1,4 @@
-"""Only a heartbeat that the manager has seen change proves that a gate waits."""
+"""A pre-upgrade gate counts as waiting only after the manager has seen its heartbeat change."""
 
 from tests.adapters.kubernetes.runtime.hand_clock import HandClock
 
@@ -14,15 +14,15 @@ ATTEMPT = {"name": "run", "key": "key", "slot": TIME, "accepted": TIME, "trigger
 
 
 def cluster(trigger, gate, running=""):
-    """A cluster with these annotations, and the run of the request `running`."""
+    """Return a cluster with these annotations and, if `running` names a request, a run for that request."""
     metadata = {"namespace": "n", "name": "c", "uid": "u", "resourceVersion": "1"}
     status = {"backup": {"attempt": ATTEMPT, "lastHandledManualTrigger": running}} if running else {}
     annotations = {TRIGGER_ANNOTATION: trigger, GATE_ANNOTATION: gate}
     return CachedCluster.from_json({"metadata": metadata | {"annotations": annotations}, "status": status})
 
 
-def test_each_heartbeat_counts_once():
-    """Except the first, which a killed gate may have left."""
+def test_a_gate_counts_as_waiting_only_when_its_heartbeat_has_changed():
+    """The first heartbeat that is seen does not count, because a killed gate may have left it."""
     gates = GateTracker(HandClock())
     found = [
         gates.poll_pending_request(cluster(FIRST, f"{FIRST} {beat}")) for beat in (7, 8, 8, 9, GATE_ENDED)
@@ -30,16 +30,16 @@ def test_each_heartbeat_counts_once():
     assert found == [Gate.SILENT, Gate.WAITS, Gate.SILENT, Gate.WAITS, Gate.ENDED]
 
 
-def test_other_requests_need_no_heartbeat():
-    """Whatever an earlier gate has left in the annotation."""
+def test_a_request_that_is_not_from_a_gate_counts_as_waiting_without_a_heartbeat():
+    """The annotation that an earlier gate left behind is ignored."""
     assert (
         GateTracker(HandClock()).poll_pending_request(cluster("pre-upgrade-1", f"{FIRST} {GATE_ENDED}"))
         is Gate.WAITS
     )
 
 
-def test_the_heartbeat_of_one_gate_does_not_keep_another_alive():
-    """Both write the same annotation."""
+def test_a_silent_gates_run_is_abandoned_despite_another_gates_heartbeats():
+    """Both gates write to the same annotation."""
     clock = HandClock()
     gates = GateTracker(clock)
     for beat, abandoned in enumerate(("", "", "run")):

@@ -1,6 +1,6 @@
 """A run's ServiceAccount and NetworkPolicy are created once, and corrected if they differ.
 
-Others' objects stay.
+Objects that belong to others are left unchanged.
 """
 
 from __future__ import annotations
@@ -40,19 +40,19 @@ LOOKED_AT = [
     ("POST", "networkpolicies"),
     ("GET", "networkpolicies"),
 ]
-#: The one request of a later run.
+#: The only request that a later run causes.
 READ = ("GET", "networkpolicies")
 
 
 class Site:
-    """An API, and a manager's parts of runs."""
+    """An in-memory API and a clock, for testing `JobPrerequisites`."""
 
     def __init__(self) -> None:
         self.server = ApiInMemory()
         self.clock = HandClock()
 
     def ensure(self, *calls: Callable[[JobPrerequisites], Awaitable[None]]) -> list[tuple[str, str]]:
-        """The requests of one manager for these calls."""
+        """Make these calls on a new `JobPrerequisites`, like a new manager, and return the requests sent."""
         before = len(self.server.requests)
 
         async def whole() -> None:
@@ -65,46 +65,44 @@ class Site:
         return self.server.request_summaries()[before:]
 
     def account(self) -> Json:
-        """The present ServiceAccount."""
+        """Return the ServiceAccount as the API server stores it."""
         assert ACCOUNT is not None
         found = self.server.find(SERVICE_ACCOUNTS, NAMESPACE, ACCOUNT["metadata"]["name"])
         assert found is not None
         return found
 
     def change_account(self, **metadata: Any) -> None:
-        """Change the ServiceAccount like another program."""
+        """Change the ServiceAccount's metadata as another program would."""
         body = self.account()
         self.server.put(SERVICE_ACCOUNTS, body | {"metadata": body["metadata"] | metadata})
 
 
 def of(objects: RunObjects = OBJECTS, uid: str = "u-1") -> Callable[[JobPrerequisites], Awaitable[None]]:
-    """Make sure of these."""
+    """Return a call that ensures that these objects exist for the cluster `uid`."""
     return lambda parts: parts.ensure(uid, NAMESPACE, objects)
 
 
 def changed() -> RunObjects:
-    """Other parts, of the same names."""
+    """Return the same objects, with an annotation added to the ServiceAccount."""
     account = deepcopy(OBJECTS.service_account)
     assert account is not None
     account["metadata"]["annotations"] = {"example.com/role": "backup"}
     return OBJECTS._replace(service_account=account)
 
 
-def test_they_are_made_once() -> None:
-    """Later runs only read the policy."""
+def test_account_and_policy_are_created_once_and_later_runs_only_read_the_policy() -> None:
     site = Site()
     assert site.ensure(of(), of(), of()) == [*MADE, READ, READ]
     assert ACCOUNT is not None
     assert site.account()["metadata"].items() >= ACCOUNT["metadata"].items()
 
 
-def test_they_are_made_sure_of_by_each_cluster() -> None:
-    """Each has its own."""
+def test_account_and_policy_are_checked_separately_for_each_cluster() -> None:
     assert Site().ensure(of(uid="u-1"), of(uid="u-2"), of(uid="u-1")) == [*MADE, *LOOKED_AT, READ]
 
 
-def test_a_manager_that_starts_anew_looks_once() -> None:
-    """Correct objects are not written, even if others added something."""
+def test_a_restarted_manager_reads_correct_objects_without_patching_them() -> None:
+    """Labels and annotations that others added do not count as differences."""
     site = Site()
     site.ensure(of())
     labels = site.account()["metadata"]["labels"] | {"team": "a"}
@@ -112,8 +110,8 @@ def test_a_manager_that_starts_anew_looks_once() -> None:
     assert site.ensure(of(), of()) == [*LOOKED_AT, READ]
 
 
-def test_what_is_empty_need_not_be_there() -> None:
-    """The API server does not store empty fields, such as an empty list of incoming rules."""
+def test_a_stored_policy_without_ingress_matches_but_one_with_a_rule_is_patched() -> None:
+    """The API server does not store empty fields, such as an empty list of ingress rules."""
     site = Site()
     site.ensure(of())
     assert POLICY is not None
@@ -136,8 +134,8 @@ def test_what_is_empty_need_not_be_there() -> None:
         None,
     ],
 )
-def test_a_policy_that_was_opened_or_deleted_is_there_before_the_next_job(opened: Json | None) -> None:
-    """Also by a rule for everything, or by a selector that the run's pod does not match."""
+def test_a_loosened_or_deleted_policy_is_restored_before_the_next_job(opened: Json | None) -> None:
+    """An allow-all rule loosens the policy, and so does a selector that the run's pod does not match."""
     site = Site()
     assert POLICY is not None
     name, wanted = POLICY["metadata"]["name"], POLICY["spec"]
@@ -161,8 +159,7 @@ def test_a_policy_that_was_opened_or_deleted_is_there_before_the_next_job(opened
     assert stored["spec"] == wanted
 
 
-def test_what_differs_is_corrected() -> None:
-    """Changes of the document and of others are corrected. Additions stay."""
+def test_a_new_annotation_is_patched_onto_the_account_and_others_annotations_stay() -> None:
     site = Site()
     site.ensure(of())
     site.change_account(annotations={"note": "b"})
@@ -177,8 +174,8 @@ def test_what_differs_is_corrected() -> None:
     assert site.account()["metadata"]["annotations"] == {"note": "b", "example.com/role": "backup"}
 
 
-def test_an_identity_that_is_not_wanted_any_more_is_taken_away() -> None:
-    """Otherwise its role would be used instead of the present one."""
+def test_an_identity_annotation_that_is_not_wanted_is_removed_from_the_account() -> None:
+    """Otherwise runs would use the old cloud role instead of the current one."""
     site = Site()
     site.ensure(of())
     site.change_account(annotations={"note": "b", "eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/old"})
@@ -187,8 +184,8 @@ def test_an_identity_that_is_not_wanted_any_more_is_taken_away() -> None:
 
 
 @pytest.mark.parametrize("labels", [{}, {MANAGED_BY: "other"}, None])
-def test_another_ones_is_left_alone(labels: Json | None) -> None:
-    """Runs use it unchanged."""
+def test_an_account_without_our_managed_by_label_is_not_patched(labels: Json | None) -> None:
+    """Runs use the account as it is."""
     site = Site()
     site.ensure(of())
     site.change_account(labels=labels)
@@ -196,8 +193,7 @@ def test_another_ones_is_left_alone(labels: Json | None) -> None:
     assert site.account()["metadata"].get("annotations") is None
 
 
-def test_one_that_another_took_over_meanwhile_is_left_alone() -> None:
-    """It was ours when it was read, and is not when it is corrected."""
+def test_an_account_taken_over_between_the_read_and_the_patch_is_left_unchanged() -> None:
     site = Site()
     site.ensure(of())
 
@@ -216,8 +212,8 @@ def test_one_that_another_took_over_meanwhile_is_left_alone() -> None:
 @pytest.mark.parametrize(
     ("changes", "fails"), [(MAX_UPDATE_ATTEMPTS - 1, False), (MAX_UPDATE_ATTEMPTS, True)]
 )
-def test_a_policy_that_others_change_meanwhile_is_read_again(changes: int, fails: bool) -> None:
-    """A selector that is added during the correction is removed, too, with a limited number of attempts."""
+def test_a_policy_patch_is_retried_on_conflict_until_the_attempt_limit(changes: int, fails: bool) -> None:
+    """A selector that someone adds during the correction is removed, too. At the limit, the call raises."""
     site = Site()
     site.ensure(of())
     assert POLICY is not None
@@ -249,15 +245,14 @@ def test_a_policy_that_others_change_meanwhile_is_read_again(changes: int, fails
     assert stored["spec"] == POLICY["spec"]
 
 
-def test_what_there_is_not_is_not_made() -> None:
-    """Nothing is created if `jobTemplate` names an account, or if policies are switched off."""
+def test_an_account_or_policy_that_the_run_does_not_have_is_not_created() -> None:
+    """A run has no account of its own if `jobTemplate` names one, and no policy if policies are disabled."""
     assert Site().ensure(of(OBJECTS._replace(service_account=None))) == MADE[1:]
     assert Site().ensure(of(OBJECTS._replace(network_policy=None))) == MADE[:1]
     assert Site().ensure(of(RunObjects(None, None, OBJECTS.job))) == []
 
 
-def test_they_are_looked_at_again_after_a_while() -> None:
-    """Somebody may have deleted them."""
+def test_a_deleted_account_is_recreated_after_the_resync_interval() -> None:
     site = Site()
 
     async def later(_: JobPrerequisites) -> None:
@@ -269,8 +264,8 @@ def test_they_are_looked_at_again_after_a_while() -> None:
     assert site.account()
 
 
-def test_after_a_failure_they_are_looked_at_again() -> None:
-    """One of them may have caused the failure."""
+def test_account_and_policy_are_checked_again_after_they_are_invalidated() -> None:
+    """They are invalidated after a failure, because one of them may have caused it."""
 
     async def failed(parts: JobPrerequisites) -> None:
         parts.invalidate("u-1")
@@ -278,8 +273,7 @@ def test_after_a_failure_they_are_looked_at_again() -> None:
     assert Site().ensure(of(), failed, of()) == [*MADE, *LOOKED_AT]
 
 
-def test_what_could_not_be_made_is_tried_again() -> None:
-    """The caller gets the error, and the next call tries again."""
+def test_a_refused_policy_creation_raises_and_is_retried_by_the_next_call() -> None:
     site = Site()
 
     async def refused(parts: JobPrerequisites) -> None:
@@ -292,10 +286,10 @@ def test_what_could_not_be_made_is_tried_again() -> None:
 
 
 async def refuse_policies(request: ApiRequest) -> Answer | None:
-    """No right to it."""
+    """Answer requests for NetworkPolicies with 403."""
     return (403, failure(403)) if request.resource == NETWORK_POLICIES[1] else None
 
 
 async def allow(_: ApiRequest) -> Answer | None:
-    """As usual."""
+    """Let every request through."""
     return None

@@ -1,4 +1,4 @@
-"""Runs on Kubernetes from start to deletion, with faults."""
+"""Backup runs on Kubernetes from start to deletion, with injected faults."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ from bao_backup.core.run.outcome import RetentionOutcome
     ("code", "reason"), [(403, "KubernetesDenied"), (422, "KubernetesRefused"), (400, "KubernetesRefused")]
 )
 @pytest.mark.parametrize("resource", ["jobs", "serviceaccounts", "networkpolicies"])
-def test_a_run_that_the_api_server_refuses_has_failed(resource: str, code: int, reason: str) -> None:
-    """The refusal is its result. It is not retried here, and counts after its deletion."""
+def test_a_refused_job_account_or_policy_becomes_a_failed_run(resource: str, code: int, reason: str) -> None:
+    """The refusal is the run's result. The failure is counted when the run is deleted."""
 
     async def work(site: Site) -> None:
         site.failing("POST", resource, code)
@@ -40,9 +40,7 @@ def test_a_run_that_the_api_server_refuses_has_failed(resource: str, code: int, 
 
 
 @pytest.mark.parametrize("code", [429, 500, 503])
-def test_a_start_that_fails_for_a_while_is_repeated(code: int) -> None:
-    """The caller gets the error, and the next start creates the Job."""
-
+def test_a_transient_api_error_at_the_start_raises_and_the_next_start_succeeds(code: int) -> None:
     async def work(site: Site) -> None:
         site.failing("POST", "jobs", code)
         with pytest.raises(KubernetesError):
@@ -60,8 +58,8 @@ def test_a_start_that_fails_for_a_while_is_repeated(code: int) -> None:
     Site().run(work)
 
 
-def test_in_a_namespace_that_is_being_deleted_no_further_run_is_tried() -> None:
-    """The API server names this cause in its answer."""
+def test_a_start_in_a_terminating_namespace_fails_and_marks_it_as_terminating() -> None:
+    """The API server names this cause in its response. The manager then starts no further run."""
 
     async def terminating(request: ApiRequest) -> Answer | None:
         causes = [{"reason": "NamespaceTerminating", "message": f"namespace {NAMESPACE} is being terminated"}]
@@ -80,8 +78,8 @@ def test_in_a_namespace_that_is_being_deleted_no_further_run_is_tried() -> None:
     Site().run(work)
 
 
-def test_a_job_that_nobody_told_of_is_found() -> None:
-    """A manager that crashed had created it. It is used unchanged."""
+def test_starting_a_run_whose_job_exists_but_is_not_cached_adopts_the_job() -> None:
+    """A manager may have created the Job just before it crashed."""
 
     async def work(site: Site) -> None:
         site.put_job(complete_job())
@@ -93,9 +91,7 @@ def test_a_job_that_nobody_told_of_is_found() -> None:
     Site().run(work)
 
 
-def test_no_run_starts_by_a_wrong_document() -> None:
-    """Its fields are named."""
-
+def test_starting_a_run_of_an_invalid_document_names_the_field_and_creates_nothing() -> None:
     async def work(site: Site) -> None:
         with pytest.raises(DocumentError) as caught:
             await site.runtime.start(site.uid, THE_RUN)
@@ -105,8 +101,7 @@ def test_no_run_starts_by_a_wrong_document() -> None:
     Site(cluster(historyLimit=-1)).run(work)
 
 
-def test_a_run_s_end_is_worked_out_once() -> None:
-    """The result is kept until the run is deleted, and is then counted."""
+def test_a_finished_runs_pods_are_read_once_and_the_run_is_counted_once_on_deletion() -> None:
     site = Site()
     reported = result()
     reported = type(reported)(
@@ -134,8 +129,8 @@ def test_a_run_s_end_is_worked_out_once() -> None:
 
 
 @pytest.mark.parametrize(("limit", "kept"), [(0, 0), (2, 2), (5, 5), (100, 6)])
-def test_the_newest_ended_runs_are_kept(limit: int, kept: int) -> None:
-    """The document limits their number. Kubernetes removes the others at once."""
+def test_only_the_newest_jobs_within_the_history_limit_get_a_nonzero_ttl(limit: int, kept: int) -> None:
+    """Kubernetes deletes the other Jobs at once."""
     site = Site(cluster(historyLimit=limit))
     names = [f"backup-prod-{number}" for number in range(6)]
     for number, name in enumerate(names):

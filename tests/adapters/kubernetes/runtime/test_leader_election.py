@@ -16,9 +16,7 @@ from bao_backup.adapters.kubernetes.runtime.leader_election import (
 )
 
 
-def test_one_alone_gets_it_and_renews_it() -> None:
-    """A single replica creates the Lease with its name, the times and the duration."""
-
+def test_a_single_replica_creates_the_lease_and_keeps_renewing_it() -> None:
     async def work(site: Site) -> None:
         async with site.replica("a") as lease:
             await soon(lease.acquire())
@@ -39,8 +37,8 @@ def test_one_alone_gets_it_and_renews_it() -> None:
 
 
 @pytest.mark.parametrize("spec", [{}, {"holderIdentity": ""}, {"holderIdentity": "a"}])
-def test_a_lease_that_nobody_else_holds_is_taken_at_once(spec: Json) -> None:
-    """Also one's own from before a crash, under the same name."""
+def test_an_unheld_lease_or_one_held_under_our_own_name_is_acquired_at_once(spec: Json) -> None:
+    """After a crash, a replica may find the Lease still held under its own name."""
 
     async def work(site: Site) -> None:
         site.put(**spec, leaseTransitions=4, preferredHolder="x")
@@ -54,8 +52,8 @@ def test_a_lease_that_nobody_else_holds_is_taken_at_once(spec: Json) -> None:
 
 
 @pytest.mark.parametrize("renewed", ["1999-01-01T00:00:00.000000Z", "2999-01-01T00:00:00.000000Z", ""])
-def test_another_one_s_expires_by_our_own_clock(renewed: str) -> None:
-    """A Lease expires if it does not change for its duration. Its own times do not matter."""
+def test_another_replicas_lease_is_taken_once_it_is_unchanged_for_its_duration(renewed: str) -> None:
+    """The duration is measured by our own clock. The times in the Lease do not matter."""
 
     async def work(site: Site) -> None:
         site.put(holderIdentity="b", renewTime=renewed, leaseDurationSeconds=7)
@@ -78,9 +76,7 @@ def test_another_one_s_expires_by_our_own_clock(renewed: str) -> None:
     run(work)
 
 
-def test_one_that_is_renewed_never_expires() -> None:
-    """A renewed Lease never expires, however long others wait."""
-
+def test_a_waiting_replica_does_not_get_a_lease_that_its_holder_keeps_renewing() -> None:
     async def work(site: Site) -> None:
         async with site.replica("a") as holder, site.replica("b") as waiter:
             await soon(holder.acquire())
@@ -99,8 +95,8 @@ def test_one_that_is_renewed_never_expires() -> None:
     run(work)
 
 
-def test_several_at_once_are_one_after_the_other() -> None:
-    """Never two of them, however their calls fall together."""
+def test_four_competing_replicas_hold_the_lease_one_at_a_time() -> None:
+    """Random delays vary how their requests interleave."""
 
     async def work(site: Site) -> None:
         inside: list[str] = []

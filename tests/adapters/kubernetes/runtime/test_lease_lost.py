@@ -1,4 +1,4 @@
-"""A replica notices in time that it has lost the Lease, and releases the Lease at its end."""
+"""A replica notices in time that it has lost the Lease, and releases the Lease when it stops."""
 
 from __future__ import annotations
 
@@ -23,12 +23,10 @@ from bao_backup.adapters.kubernetes.api.client import LEASES
 from bao_backup.adapters.kubernetes.runtime.leader_election import RENEW_DEADLINE_SECONDS
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesError, KubernetesMissingError
 
-# --- to lose it --------------------------------------------------------------------------------
+# --- losing the Lease --------------------------------------------------------------------------
 
 
-def test_who_is_cut_off_stops_before_another_one_begins() -> None:
-    """A replica without a connection gives up before another one can take the Lease."""
-
+def test_a_leader_cut_off_from_the_api_gives_up_before_another_replica_takes_over() -> None:
     async def work(site: Site) -> None:
         times: dict[str, float] = {}
         start = site.clock.monotonic()
@@ -54,9 +52,7 @@ def test_who_is_cut_off_stops_before_another_one_begins() -> None:
     run(work)
 
 
-def test_a_call_that_hangs_loses_it_in_time() -> None:
-    """It is given up while the call hangs, not when that ends."""
-
+def test_a_leader_gives_up_at_the_renew_deadline_even_while_a_request_hangs() -> None:
     async def work(site: Site) -> None:
         async with site.replica("a") as lease:
             await soon(lease.acquire())
@@ -71,8 +67,8 @@ def test_a_call_that_hangs_loses_it_in_time() -> None:
     run(work)
 
 
-def test_a_short_trouble_does_not_lose_it() -> None:
-    """A restart of the API server, or a conflicting write, does not lose the Lease."""
+def test_a_few_failed_or_conflicting_renewals_do_not_lose_the_lease() -> None:
+    """A restart of the API server, or a concurrent write, causes such failures."""
 
     async def work(site: Site) -> None:
         async with site.replica("a") as lease:
@@ -89,9 +85,7 @@ def test_a_short_trouble_does_not_lose_it() -> None:
     run(work)
 
 
-def test_it_is_lost_when_another_one_has_it() -> None:
-    """It is lost at once, and the new holder is known."""
-
+def test_a_leader_gives_up_at_once_when_the_lease_names_another_holder() -> None:
     async def work(site: Site) -> None:
         async with site.replica("a") as lease:
             await soon(lease.acquire())
@@ -105,8 +99,8 @@ def test_it_is_lost_when_another_one_has_it() -> None:
     run(work)
 
 
-def test_one_that_was_deleted_is_made_again() -> None:
-    """The first replica that notices it gets the new Lease."""
+def test_a_leader_recreates_a_deleted_lease_and_keeps_leading() -> None:
+    """The first replica that notices the deletion gets the new Lease."""
 
     async def work(site: Site) -> None:
         async with site.replica("a") as lease:
@@ -122,11 +116,11 @@ def test_one_that_was_deleted_is_made_again() -> None:
     run(work)
 
 
-# --- to give it back ---------------------------------------------------------------------------
+# --- releasing the Lease -----------------------------------------------------------------------
 
 
-def test_what_was_given_back_is_free_at_once() -> None:
-    """Nobody waits for the expiry of a released Lease."""
+def test_a_waiting_replica_takes_a_released_lease_without_waiting_for_its_expiry() -> None:
+    """A second release by the former holder does not affect the new one."""
 
     async def work(site: Site) -> None:
         async with site.replica("a") as holder, site.replica("b") as waiter:
@@ -143,8 +137,8 @@ def test_what_was_given_back_is_free_at_once() -> None:
     run(work)
 
 
-def test_it_is_given_back_after_a_late_renewal() -> None:
-    """A renewal that was cancelled may still arrive, between the read and the write of the release."""
+def test_a_release_of_the_lease_is_retried_after_a_conflict() -> None:
+    """A cancelled renewal may still arrive between the release's read and its write."""
 
     async def work(site: Site) -> None:
         async with site.replica("a") as lease:
@@ -156,8 +150,8 @@ def test_it_is_given_back_after_a_late_renewal() -> None:
     run(work)
 
 
-def test_what_cannot_be_given_back_expires() -> None:
-    """A failed release is not an error."""
+def test_a_failed_release_records_the_error_instead_of_raising() -> None:
+    """The Lease keeps its holder, and expires by itself."""
 
     async def work(site: Site) -> None:
         async with site.replica("a") as lease:
@@ -172,9 +166,7 @@ def test_what_cannot_be_given_back_expires() -> None:
     run(work)
 
 
-def test_why_it_is_not_got_is_known() -> None:
-    """The reason is available as long as it applies."""
-
+def test_a_waiting_replica_exposes_the_api_error_until_its_requests_succeed_again() -> None:
     async def work(site: Site) -> None:
         site.server.inject_fault = answering(403)
         async with site.replica("a") as lease:

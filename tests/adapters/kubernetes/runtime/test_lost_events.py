@@ -1,4 +1,4 @@
-"""A new leader writes the events that a status implies, once. Crashes: tests/cluster/operator."""
+"""A new leader writes the Events that a status implies, once. tests/cluster/operator covers crashes."""
 
 from datetime import timedelta
 
@@ -24,7 +24,7 @@ RESTORE = {"phase": "Failed", "completionTime": AT, "reason": "OtherKeys", "mess
 
 
 def lead(site, after):
-    """Be a new leader so long after the facts. Returns all events."""
+    """Backfill Events as a new leader that starts `after` the recorded outcomes. Return all Events."""
 
     async def work(api):
         cache, errors = ObjectCache(lambda _: None, lambda _: None), []
@@ -36,8 +36,8 @@ def lead(site, after):
     return sorted((each["type"], each["reason"], each["message"]) for each in site.server.all(EVENTS))
 
 
-def test_what_is_recent_is_written_once():
-    """Events of older facts have expired, and are not even looked for."""
+def test_a_new_leader_backfills_events_for_recent_outcomes_once_and_not_for_old_ones():
+    """The Events of older outcomes have expired, so the leader does not even list Events for them."""
     site = Site(status={"backup": BACKUP})
     restore = {
         "metadata": {"namespace": NAMESPACE, "name": "r"},

@@ -20,7 +20,7 @@ TARGET = {"endpoint": "http://minio.storage.svc:9000", "bucket": "b", "credentia
 
 
 def site_with(hosts, target=TARGET):
-    """A cluster under a foreign CRD, with a request for a backup."""
+    """Return a site with a foreign CRD and a requested backup, where `hosts` may use plain HTTP."""
     site = foreign(Site(cluster(target=target)), document=422)
     allowlist = parse_allowlist(json.dumps({"endpoints": ["*.svc"], "plainHttp": hosts}))
     site.options = replace(site.options, allowlist=allowlist)
@@ -29,7 +29,7 @@ def site_with(hosts, target=TARGET):
 
 
 def back_up(site):
-    """Let the manager work; returns the document and its problems, as commands read them."""
+    """Reconcile the cluster, and return its document and problems as commands read them."""
 
     async def work(site):
         await reconcile(site.runtime, HandClock(START), site.uid)
@@ -38,8 +38,8 @@ def back_up(site):
     return with_api(site.server, lambda api: find_cluster(api, NAMESPACE, NAME)).read_document()
 
 
-def test_a_named_host_gets_backups_and_a_warning():
-    """The run accepts the endpoint, and so do commands, which lack the list."""
+def test_an_http_endpoint_on_the_plain_http_list_gets_a_backup_job_and_an_event():
+    """The run accepts the endpoint, and so do commands, although they do not have the allowlist."""
     site = site_with(["*.storage.svc"])
     assert back_up(site)[1] == ()
     (job,) = site.server.all(JOBS)
@@ -50,8 +50,8 @@ def test_a_named_host_gets_backups_and_a_warning():
 @pytest.mark.parametrize(
     ("hosts", "more"), [([], {}), (["minio.other.svc"], {}), (["*"], {"allowInsecure": False})]
 )
-def test_others_stay_refused(hosts, more):
-    """The problem names the way."""
+def test_an_http_endpoint_is_refused_if_unlisted_or_if_allow_insecure_is_false(hosts, more):
+    """The problem points to the setting `allowed.plainHttp`."""
     site = site_with(hosts, TARGET | more)
     _, (problem,) = back_up(site)
     assert "allowed.plainHttp" in problem.expected
@@ -59,8 +59,8 @@ def test_others_stay_refused(hosts, more):
 
 
 @pytest.mark.parametrize(("hosts", "valid"), [([], False), (["minio.storage.svc"], True)])
-def test_the_source_of_a_restore(hosts, valid):
-    """That CRD requires a target of its own there."""
+def test_a_restores_http_source_is_valid_only_if_its_host_is_on_the_plain_http_list(hosts, valid):
+    """The OpenBao operator's CRD requires a restore to have its own source target."""
     site = site_with(hosts)
     spec = {"cluster": NAME, "source": {"target": TARGET, "key": "a/b.snap"}, "jwtAuthRole": "restore"}
     site.server.put(RESTORES, {"metadata": {"namespace": NAMESPACE, "name": "back"}, "spec": spec})
@@ -74,7 +74,7 @@ def test_the_source_of_a_restore(hosts, valid):
 
 
 @pytest.mark.parametrize("target", [None, [], "x", {}, {"endpoint": 1}, {"endpoint": "http://["}])
-def test_a_wrong_target_is_left_to_the_reader(target):
-    """A foreign CRD may keep anything."""
+def test_with_plain_http_leaves_a_malformed_target_unchanged(target):
+    """A foreign CRD may store any value there. Reporting it is the parser's job."""
     spec = {"backup": {"target": target}}
     assert with_plain_http(spec, "backup", ["*"]) == spec

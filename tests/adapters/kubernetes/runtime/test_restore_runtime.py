@@ -1,4 +1,4 @@
-"""The runtime of restores on Kubernetes, with faults between it and the API server."""
+"""The Kubernetes runtime for restores, with faults injected between it and the API server."""
 
 from __future__ import annotations
 
@@ -39,26 +39,26 @@ Json = dict[str, Any]
 
 @pytest.fixture
 def stage() -> Iterator[OnApiInMemory]:
-    """An API with one cluster and one restore, and runtimes that have listed both."""
+    """Yield an in-memory API with one cluster and one restore, and runtimes that have listed both."""
     opened = OnApiInMemory()
     yield opened
     opened.close()
 
 
 def look(stage: OnApiInMemory) -> tuple[ObservedRestore, RestoreVersions]:
-    """The present observation of the restore."""
+    """Return the runtime's current observation of the restore, with its versions."""
     return stage.do(stage.runtime.observe(stage.uid))
 
 
 def there(stage: OnApiInMemory) -> Json:
-    """The restore's object."""
+    """Return the restore as the API server stores it."""
     found = stage.server.find(RESTORES, stage.namespace, NAME)
     assert found is not None
     return found
 
 
 def failing(stage: OnApiInMemory, method: str, resource: str, code: int) -> None:
-    """From now on these requests fail."""
+    """Make requests with this method and resource fail with this status code from now on."""
 
     async def inject_fault(request: ApiRequest) -> Answer | None:
         fits = (request.method, request.resource) == (method, resource)
@@ -70,8 +70,9 @@ def failing(stage: OnApiInMemory, method: str, resource: str, code: int) -> None
 # --- save --------------------------------------------------------------------------------------
 
 
-def test_a_status_over_a_change_that_was_not_told(stage: OnApiInMemory) -> None:
-    """A write over an unknown change is refused, and the cache is refreshed."""
+def test_saving_a_status_over_an_unseen_change_is_refused_and_refreshes_the_cache(
+    stage: OnApiInMemory,
+) -> None:
     _, versions = look(stage)
     stage.server.put(RESTORES, there(stage) | {"status": {"phase": "Unknown"}})
     assert not stage.do(stage.runtime.save(stage.uid, versions, WAITS))
@@ -81,8 +82,10 @@ def test_a_status_over_a_change_that_was_not_told(stage: OnApiInMemory) -> None:
     assert stage.do(stage.runtime.save(stage.uid, versions, WAITS))
 
 
-def test_a_restore_that_was_deleted_and_not_told(stage: OnApiInMemory) -> None:
-    """Nothing is saved, the cache is updated, and the cluster does not wait for it any more."""
+def test_saving_the_status_of_a_restore_deleted_unseen_fails_and_forgets_the_restore(
+    stage: OnApiInMemory,
+) -> None:
+    """The cluster then stops waiting for the restore."""
     _, versions = look(stage)
     stage.server.remove(RESTORES, stage.namespace, NAME)
     assert not stage.do(stage.runtime.save(stage.uid, versions, WAITS))
@@ -92,8 +95,8 @@ def test_a_restore_that_was_deleted_and_not_told(stage: OnApiInMemory) -> None:
     assert observed.restores == ()
 
 
-def test_what_others_wrote_beside_it_stays(stage: OnApiInMemory) -> None:
-    """Fields of a later version are theirs."""
+def test_saving_a_restores_status_keeps_status_fields_that_we_do_not_know(stage: OnApiInMemory) -> None:
+    """Such fields may belong to a later version."""
     theirs = {"execution": {"stage": "Prepared"}}
     stage.server.put(RESTORES, there(stage) | {"status": {"phase": "Pending", **theirs}})
     stage.again()
@@ -105,8 +108,8 @@ def test_what_others_wrote_beside_it_stays(stage: OnApiInMemory) -> None:
     }
 
 
-def test_a_status_that_the_schema_has_no_room_for_settles(stage: OnApiInMemory) -> None:
-    """The existing operator's CRD drops our fields: they are remembered, and not sent again and again."""
+def test_status_fields_that_the_crd_prunes_are_remembered_and_not_sent_again(stage: OnApiInMemory) -> None:
+    """The OpenBao operator's CRD drops our fields. A later status from another writer still takes effect."""
 
     async def prune(request: ApiRequest) -> Answer | None:
         if (request.method, request.resource) != ("PATCH", "openbaorestores"):
@@ -127,14 +130,14 @@ def test_a_status_that_the_schema_has_no_room_for_settles(stage: OnApiInMemory) 
 
 
 @pytest.mark.parametrize("code", [403, 500])
-def test_a_save_that_fails_is_an_error(stage: OnApiInMemory, code: int) -> None:
-    """The caller gets the error, and retries."""
+def test_an_api_error_while_saving_a_restores_status_is_raised(stage: OnApiInMemory, code: int) -> None:
+    """The caller is responsible for the retry."""
     failing(stage, "PATCH", "openbaorestores", code)
     with pytest.raises(KubernetesError):
         stage.do(stage.runtime.save(stage.uid, look(stage)[1], WAITS))
 
 
-# unknown, sealed, failed otherwise, succeeded: how it ended, and the condition's reason -> the counts
+# The final phase, the condition's reason, and the expected counts.
 ENDS: list[tuple[RestorePhase, str, RestoreCounts]] = [
     (RestorePhase.COMPLETED, "RestoreSucceeded", RestoreCounts(succeeded=1)),
     (RestorePhase.FAILED, "RestoreFailed", RestoreCounts(failed=1)),
@@ -144,10 +147,10 @@ ENDS: list[tuple[RestorePhase, str, RestoreCounts]] = [
 
 
 @pytest.mark.parametrize(("phase", "reason", "counts"), ENDS)
-def test_an_end_is_counted_once(
+def test_a_restores_outcome_is_counted_once_when_its_final_status_is_first_saved(
     stage: OnApiInMemory, phase: RestorePhase, reason: str, counts: RestoreCounts
 ) -> None:
-    """When it is written, and not when it is written again, or found so."""
+    """Saving the status again does not count, nor does finding it after a restart."""
     condition = Condition(
         type="RestoreComplete", status="False", reason=reason, message="x", last_transition_time=ENDED
     )
@@ -163,16 +166,16 @@ def test_an_end_is_counted_once(
     assert last_restore_durations(stage.clusters.cache.all_restores()) == lasted
 
 
-def test_an_end_that_is_refused_is_not_counted(stage: OnApiInMemory) -> None:
-    """It is not written, and the next round decides again."""
+def test_a_restores_outcome_is_not_counted_if_saving_it_conflicts(stage: OnApiInMemory) -> None:
+    """The status was not written, and the next reconcile decides again."""
     _, versions = look(stage)
     stage.server.put(RESTORES, there(stage) | {"status": {"phase": "Validating"}})
     assert not stage.do(stage.runtime.save(stage.uid, versions, RestoreStatus(phase=RestorePhase.FAILED)))
     assert dict(stage.runtime.counts) == {}
 
 
-def test_the_last_duration_is_that_of_the_newest_success() -> None:
-    """The order of events does not matter. Failed restores, and those without times, do not count."""
+def test_the_last_restore_duration_is_that_of_the_newest_completed_restore() -> None:
+    """The order of the restores does not matter, and failed or unfinished ones do not count."""
     ended = [("a", 5, 10, "Completed"), ("b", 9, 20, "Completed"), ("c", 12, 30, "Failed"), ("d", 7, 40, "")]
     known = [
         CachedRestore.from_json(
@@ -195,8 +198,9 @@ def test_the_last_duration_is_that_of_the_newest_success() -> None:
 # --- the lock ----------------------------------------------------------------------------------
 
 
-def test_a_lock_over_a_change_that_was_not_told(stage: OnApiInMemory) -> None:
-    """Another holder's lock is never overwritten unseen."""
+def test_saving_the_lock_over_an_unseen_lock_is_refused_until_it_has_been_observed(
+    stage: OnApiInMemory,
+) -> None:
     _, versions = look(stage)
     cluster = stage.server.find(CLUSTERS, stage.namespace, CLUSTER)
     assert cluster is not None
@@ -215,8 +219,9 @@ def test_a_lock_over_a_change_that_was_not_told(stage: OnApiInMemory) -> None:
     }
 
 
-def test_a_cluster_that_was_deleted_and_not_told(stage: OnApiInMemory) -> None:
-    """No lock is written, and the restore sees that its cluster is gone."""
+def test_saving_the_lock_of_a_cluster_deleted_unseen_fails_and_forgets_the_cluster(
+    stage: OnApiInMemory,
+) -> None:
     _, versions = look(stage)
     stage.server.remove(CLUSTERS, stage.namespace, CLUSTER)
     assert not stage.do(stage.runtime.save_lock(stage.uid, versions, LOCK))
@@ -228,8 +233,13 @@ def test_a_cluster_that_was_deleted_and_not_told(stage: OnApiInMemory) -> None:
 
 @pytest.mark.parametrize("code", [403, 422])
 @pytest.mark.parametrize("resource", ["jobs", "serviceaccounts", "networkpolicies"])
-def test_a_run_that_is_refused_has_ended(stage: OnApiInMemory, resource: str, code: int) -> None:
-    """A refusal by a quota, a webhook or a missing right is the run's result, until it is deleted."""
+def test_a_refused_job_account_or_policy_becomes_the_restores_failed_run(
+    stage: OnApiInMemory, resource: str, code: int
+) -> None:
+    """A quota, a webhook or a missing permission can cause the refusal.
+
+    It remains the run's result until the run is deleted.
+    """
     failing(stage, "POST", resource, code)
     stage.do(stage.runtime.start(stage.uid, START))
     run = look(stage)[0].run
@@ -244,8 +254,8 @@ def test_a_run_that_is_refused_has_ended(stage: OnApiInMemory, resource: str, co
     assert look(stage)[0].run is None
 
 
-def test_a_document_that_cannot_run_on_kubernetes_has_ended(stage: OnApiInMemory) -> None:
-    """It names each field."""
+def test_a_restore_without_a_login_fails_as_an_invalid_document_without_a_job(stage: OnApiInMemory) -> None:
+    """The message names the field."""
     uid = stage.request_restore("nobody", jwtAuthRole="")
     stage.do(stage.runtime.start(uid, StartRestore(name="restore-nobody")))
     run = stage.do(stage.runtime.observe(uid))[0].run
@@ -257,15 +267,15 @@ def test_a_document_that_cannot_run_on_kubernetes_has_ended(stage: OnApiInMemory
 
 
 def cluster_with(stage: OnApiInMemory, backup: Json, **status: object) -> None:
-    """The cluster's backups are these now."""
+    """Replace the cluster's spec.backup and its status, and let the runtimes see the change."""
     cluster = stage.server.find(CLUSTERS, stage.namespace, CLUSTER)
     assert cluster is not None
     stage.server.put(CLUSTERS, cluster | {"spec": cluster["spec"] | {"backup": backup}, "status": status})
     stage._see()
 
 
-def test_a_cluster_that_is_wrong_for_backups_alone(stage: OnApiInMemory) -> None:
-    """The valid parts of its document are enough for the restore."""
+def test_a_restore_starts_even_if_the_clusters_backup_schedule_is_invalid(stage: OnApiInMemory) -> None:
+    """The restore needs only the valid parts of the document, such as the target for its safety backup."""
     target = {"provider": "s3", "bucket": "own"}
     cluster_with(stage, {"schedule": "0 0 30 2 *", "target": target}, upgrade={"to": "2.5.0"})
     observed, _ = look(stage)
@@ -281,8 +291,10 @@ def test_a_cluster_that_is_wrong_for_backups_alone(stage: OnApiInMemory) -> None
     assert settings.safety.target.bucket == "own"
 
 
-def test_a_cluster_that_is_wrong_where_the_restore_needs_it(stage: OnApiInMemory) -> None:
-    """Without a valid location for the safety backup, no Job is created, and each wrong field is named."""
+def test_an_invalid_cluster_target_is_a_problem_only_for_a_restore_with_a_safety_backup(
+    stage: OnApiInMemory,
+) -> None:
+    """The safety backup would be stored in that target. The problem names the wrong field."""
     cluster_with(stage, {"schedule": "@daily", "target": {"provider": "s3"}})
     observed, _ = look(stage)
     assert observed.cluster_document is None
@@ -291,8 +303,9 @@ def test_a_cluster_that_is_wrong_where_the_restore_needs_it(stage: OnApiInMemory
     assert stage.do(stage.runtime.observe(uid))[0].cluster_document is not None
 
 
-def test_a_start_that_fails_is_tried_again(stage: OnApiInMemory) -> None:
-    """A broken API server does not fail the restore. The reason is reported once."""
+def test_a_503_at_the_start_of_a_restore_raises_and_warns_once_without_failing_the_run(
+    stage: OnApiInMemory,
+) -> None:
     failing(stage, "POST", "jobs", 503)
     for _ in range(2):
         with pytest.raises(KubernetesError):
@@ -304,8 +317,10 @@ def test_a_start_that_fails_is_tried_again(stage: OnApiInMemory) -> None:
 
 
 @pytest.mark.parametrize("component", ["restore", "backup", None])
-def test_a_job_of_somebody_else_has_the_name(stage: OnApiInMemory, component: str | None) -> None:
-    """It is reported, never used as ours, and its deletion is noticed without an event."""
+def test_a_foreign_job_with_the_runs_name_is_reported_as_a_conflict_and_not_deleted(
+    stage: OnApiInMemory, component: str | None
+) -> None:
+    """The conflict clears once the Job is gone, even for an unlabelled Job, which causes no watch event."""
     labels = {"openbao.org/component": component} if component else {}
     names = {"name": RUN, "namespace": stage.namespace, "labels": labels}
     stage.server.put(JOBS, {"metadata": names, "spec": {}, "status": {}})
@@ -325,8 +340,7 @@ def test_a_job_of_somebody_else_has_the_name(stage: OnApiInMemory, component: st
     assert look(stage)[0].conflicting_run is None
 
 
-def test_another_job_took_its_place_before_it_was_discarded(stage: OnApiInMemory) -> None:
-    """Only the observed Job is deleted, not another one of that name."""
+def test_discarding_a_run_does_not_delete_another_job_that_took_its_name(stage: OnApiInMemory) -> None:
     stage.do(stage.runtime.start(stage.uid, START))
     stage.end(well=True)
     stage.remove_document(stage.uid)
@@ -339,8 +353,8 @@ def test_another_job_took_its_place_before_it_was_discarded(stage: OnApiInMemory
     assert stage.server.find(JOBS, stage.namespace, RUN) is not None
 
 
-def test_another_job_took_its_place_before_it_was_forgotten(stage: OnApiInMemory) -> None:
-    """The run of a new restore with the same name does not count as the recorded one."""
+def test_deleting_a_recorded_run_does_not_change_another_job_that_took_its_name(stage: OnApiInMemory) -> None:
+    """That Job may belong to a new restore with the same name."""
     stage.do(stage.runtime.start(stage.uid, START))
     stage.end(well=True)
     assert look(stage)[0].run is not None
@@ -353,15 +367,15 @@ def test_another_job_took_its_place_before_it_was_forgotten(stage: OnApiInMemory
 
 
 def made(stage: OnApiInMemory) -> ReleaseRun:
-    """Create the run, and return the action that releases it."""
+    """Create the run's suspended Job, and return the action that releases it."""
     stage.do(stage.runtime.start(stage.uid, START))
     run = look(stage)[0].run
     assert run is not None
     return ReleaseRun(name=RUN, uid=run.uid)
 
 
-def test_a_release_says_that_it_was_one(stage: OnApiInMemory) -> None:
-    """So a Job that somebody suspends during the restore does not count as one that never began."""
+def test_a_released_job_that_someone_suspends_again_does_not_count_as_held(stage: OnApiInMemory) -> None:
+    """The restore may have begun, so the runtime neither releases nor discards such a Job."""
     stage.do(stage.runtime.release(stage.uid, made(stage)))
     job = stage.server.find(JOBS, stage.namespace, RUN)
     assert job is not None
@@ -381,8 +395,9 @@ def test_a_release_says_that_it_was_one(stage: OnApiInMemory) -> None:
 
 
 @pytest.mark.parametrize("again", [False, True])
-def test_a_release_of_a_job_that_was_deleted_and_not_told(stage: OnApiInMemory, *, again: bool) -> None:
-    """Another of its name is not released in its place."""
+def test_releasing_a_job_deleted_unseen_does_not_release_a_same_named_successor(
+    stage: OnApiInMemory, *, again: bool
+) -> None:
     release = made(stage)
     job = stage.server.find(JOBS, stage.namespace, RUN)
     assert job is not None
@@ -396,8 +411,10 @@ def test_a_release_of_a_job_that_was_deleted_and_not_told(stage: OnApiInMemory, 
 
 
 @pytest.mark.parametrize("code", [403, 409, 422, 503])
-def test_a_release_that_fails_is_tried_again(stage: OnApiInMemory, code: int) -> None:
-    """The Job stays suspended, and the error is reported once. A conflict passes by itself."""
+def test_a_failed_release_raises_keeps_the_job_held_and_records_one_event(
+    stage: OnApiInMemory, code: int
+) -> None:
+    """A conflict records no event, because it resolves by itself."""
     release = made(stage)
     failing(stage, "PATCH", "jobs", code)
     for _ in range(2):
@@ -411,7 +428,7 @@ def test_a_release_that_fails_is_tried_again(stage: OnApiInMemory, code: int) ->
     )
 
 
-def test_a_start_and_a_release_that_fail_are_told_each(stage: OnApiInMemory) -> None:
+def test_a_failed_start_and_a_failed_release_each_record_an_event(stage: OnApiInMemory) -> None:
     """The two failures may have different reasons."""
     works = stage.server.inject_fault
     failing(stage, "POST", "jobs", 503)
@@ -425,8 +442,8 @@ def test_a_start_and_a_release_that_fail_are_told_each(stage: OnApiInMemory) -> 
     assert [event.reason for event in stage.recorded_events(stage.uid)] == ["RestoreStartFailed"] * 2
 
 
-def test_a_held_job_that_another_released_is_not_removed(stage: OnApiInMemory) -> None:
-    """A manager that was paused saw it suspended. It reads the Job again first."""
+def test_a_held_job_that_another_manager_has_released_is_not_discarded(stage: OnApiInMemory) -> None:
+    """A manager that was paused still sees the Job as suspended, so it has to read the Job again first."""
     made(stage)
     job = stage.server.find(JOBS, stage.namespace, RUN)
     assert job is not None
@@ -438,8 +455,11 @@ def test_a_held_job_that_another_released_is_not_removed(stage: OnApiInMemory) -
     assert not run.held
 
 
-def test_a_run_is_asked_for_before_it_is_said_to_be_gone(stage: OnApiInMemory) -> None:
-    """Jobs are listed before restores: one that was released in between is not in the list."""
+def test_a_running_restores_job_missing_from_the_cache_is_looked_up_in_the_api(stage: OnApiInMemory) -> None:
+    """The run counts as gone only if the API server does not have the Job either.
+
+    Jobs are listed before restores, so a Job that was released in between is missing from the list.
+    """
     stage.do(stage.runtime.release(stage.uid, made(stage)))
     job = stage.server.find(JOBS, stage.namespace, RUN)
     assert job is not None
@@ -452,11 +472,12 @@ def test_a_run_is_asked_for_before_it_is_said_to_be_gone(stage: OnApiInMemory) -
     assert look(stage)[0].run is None
 
 
-# --- who is told -------------------------------------------------------------------------------
+# --- change notifications ----------------------------------------------------------------------
 
 
-def test_the_loop_of_restores_is_told(stage: OnApiInMemory) -> None:
-    """Of a change of the document, of a run that was refused, and of its end; not of our own status."""
+def test_the_restore_loop_is_notified_of_edits_refusals_and_deletion_but_not_own_saves(
+    stage: OnApiInMemory,
+) -> None:
     stage.changed.clear()
     assert stage.do(stage.runtime.save(stage.uid, look(stage)[1], WAITS))
     stage._see()
@@ -472,17 +493,19 @@ def test_the_loop_of_restores_is_told(stage: OnApiInMemory) -> None:
     assert stage.gone == [stage.uid]
 
 
-# --- the rest ----------------------------------------------------------------------------------
+# --- other behaviour ---------------------------------------------------------------------------
 
 
-def test_an_event_that_is_refused_stops_nothing(stage: OnApiInMemory) -> None:
-    """The status has all important facts, and the event is in the log."""
+def test_recording_a_restore_event_does_not_raise_if_the_api_refuses_it(stage: OnApiInMemory) -> None:
+    """The status holds all the important facts."""
     failing(stage, "POST", "events", 403)
     stage.do(stage.runtime.record_event(stage.uid, RecordEvent(reason="RestoreStarted", message=RUN)))
 
 
-def test_where_there_are_no_restores_nothing_is_said_of_them(stage: OnApiInMemory) -> None:
-    """Without the CRD, the manager does not judge the locks of restores."""
+def test_without_the_restore_crd_a_clusters_restores_are_unknown_rather_than_empty(
+    stage: OnApiInMemory,
+) -> None:
+    """The manager then does not judge the locks of restores."""
     observed, _ = stage.do(stage.clusters.observe(stage.cluster_uid))
     assert observed.restores is not None
     failing(stage, "GET", "openbaorestores", 404)
@@ -491,8 +514,10 @@ def test_where_there_are_no_restores_nothing_is_said_of_them(stage: OnApiInMemor
     assert observed.restores is None
 
 
-def test_the_job_is_the_clusters_and_of_the_restore(stage: OnApiInMemory) -> None:
-    """It names both, and its policy and account are those for restores."""
+def test_a_restores_job_is_owned_by_the_cluster_and_annotated_with_the_restores_uid(
+    stage: OnApiInMemory,
+) -> None:
+    """The ServiceAccount and the NetworkPolicy are created before the Job."""
     stage.do(stage.runtime.start(stage.uid, START))
     job = stage.server.find(JOBS, stage.namespace, RUN)
     assert job is not None
@@ -503,8 +528,8 @@ def test_the_job_is_the_clusters_and_of_the_restore(stage: OnApiInMemory) -> Non
     assert [resource for _, resource in made] == ["serviceaccounts", "networkpolicies", "jobs"]
 
 
-def test_every_start_of_a_restore_works_with_the_same_settings(stage: OnApiInMemory) -> None:
-    """Even if another manager had to create its Job again, it finds its earlier safety backup."""
+def test_a_restores_job_recreated_by_another_manager_has_the_same_settings(stage: OnApiInMemory) -> None:
+    """The second Job can then find the safety backup that the first one made."""
     settings = []
     for _ in range(2):
         stage.do(stage.runtime.start(stage.uid, START))
@@ -519,20 +544,22 @@ def test_every_start_of_a_restore_works_with_the_same_settings(stage: OnApiInMem
 
 
 def containers(job: Json) -> list[Json]:
-    """Those of the Job's pod."""
+    """Return the containers of the Job's pod."""
     found: list[Json] = job["spec"]["template"]["spec"]["containers"]
     return found
 
 
-def test_a_status_is_read_as_far_as_it_can_be(stage: OnApiInMemory) -> None:
-    """An unexpected value is neither a success nor a reason to start again."""
+def test_an_invalid_field_in_a_restores_status_is_ignored_and_the_phase_is_kept(stage: OnApiInMemory) -> None:
+    """An unexpected value must neither look like a success nor cause the restore to start again."""
     stage.server.put(RESTORES, there(stage) | {"status": {"phase": "Failed", "snapshotSize": "much"}})
     stage._see()
     assert look(stage)[0].status == replace(RestoreStatus(), phase=RestorePhase.FAILED)
 
 
-def test_the_same_restore_in_the_other_group_is_a_copy(stage: OnApiInMemory) -> None:
-    """It sees neither the cluster nor the Job, which are the original's."""
+def test_a_same_named_restore_in_the_other_api_group_is_a_copy_without_cluster_or_job(
+    stage: OnApiInMemory,
+) -> None:
+    """The cluster and the Job belong to the original."""
     stage.do(stage.runtime.start(stage.uid, START))
     original, kind = there(stage), RESTORE_KINDS[1]
     stage.server.put(
@@ -544,8 +571,10 @@ def test_the_same_restore_in_the_other_group_is_a_copy(stage: OnApiInMemory) -> 
     assert (look(stage)[0].copied, look(stage)[0].run.name) == (False, RUN)
 
 
-def test_a_hold_of_the_cluster_reaches_backups_and_restores(stage: OnApiInMemory) -> None:
-    """Of its annotations, the document has only this one."""
+def test_the_restore_hold_is_the_only_annotation_passed_on_in_the_clusters_document(
+    stage: OnApiInMemory,
+) -> None:
+    """Both the document for backups and the one for restores have it."""
     hold, cluster = {"openbao.org/restore-hold": "1"}, stage.server.find(CLUSTERS, stage.namespace, CLUSTER)
     stage.server.put(
         CLUSTERS, cluster | {"metadata": cluster["metadata"] | {"annotations": hold | {"a": "b"}}}

@@ -1,4 +1,4 @@
-"""The limit on runs at once holds, whatever happens while a status is written."""
+"""The limit on concurrent runs holds, whatever happens while a status is being written."""
 
 import asyncio
 
@@ -23,7 +23,7 @@ async def save(site, status):
 
 
 async def queue_another(site):
-    """Add a cluster that waits for a place. Returns its uid."""
+    """Add a cluster that is waiting for capacity, and return its uid."""
     other = cluster()
     other["metadata"]["name"] = "other"
     stored = site.server.put(CLUSTERS, other)
@@ -34,13 +34,13 @@ async def queue_another(site):
 
 
 async def has_room(site, uid):
-    """Whether this cluster may start a run."""
+    """Return whether the cluster `uid` may start a run."""
     return (await site.runtime.observe(uid))[0].has_capacity
 
 
 @pytest.mark.parametrize(("before", "after", "room"), [(WAITS, UNDER_WAY, False), (UNDER_WAY, OVER, True)])
-def test_a_listing_during_a_write(before, after, room):
-    """The listing shows the older status. It must neither free a place that is taken, nor take a free one."""
+def test_a_relist_during_a_status_write_neither_frees_nor_uses_up_run_capacity(before, after, room):
+    """The relist still shows the older status."""
 
     async def work(site):
         assert await save(site, before)
@@ -63,9 +63,7 @@ def test_a_listing_during_a_write(before, after, room):
     Site(most_runs=1).run(work)
 
 
-def test_a_write_whose_answer_was_lost():
-    """The attempt is stored, so it counts."""
-
+def test_an_attempt_stored_despite_a_504_response_counts_against_the_run_limit():
     async def work(site):
         async def lose(request):
             site.well()
@@ -86,8 +84,11 @@ def test_a_write_whose_answer_was_lost():
     Site(most_runs=1).run(work)
 
 
-def test_a_cluster_that_cannot_be_written_gives_its_place_back():
-    """Nobody knows whether its status is stored. Its retries do not keep the others out for good."""
+def test_a_cluster_whose_writes_keep_failing_frees_its_run_capacity_after_a_timeout():
+    """At first it counts as running, because its status may have been stored.
+
+    Its retries must not block the other clusters for ever.
+    """
 
     async def work(site):
         async def fail(_):
@@ -107,8 +108,8 @@ def test_a_cluster_that_cannot_be_written_gives_its_place_back():
     Site(most_runs=1).run(work)
 
 
-def test_an_end_that_was_not_written_keeps_its_place():
-    """The stored attempt is still under way, so the next in the queue must wait."""
+def test_a_run_whose_end_could_not_be_saved_still_counts_against_the_run_limit():
+    """The stored attempt is still in progress, so the next cluster in the queue must wait."""
 
     async def work(site):
         assert await save(site, UNDER_WAY)

@@ -1,4 +1,4 @@
-"""The runtime on Kubernetes, with faults between it and the API server."""
+"""The Kubernetes runtime for backups, with faults injected between it and the API server."""
 
 from __future__ import annotations
 
@@ -42,8 +42,7 @@ from bao_backup.core.reconcile.backup.observed import ClearTrigger, RecordEvent
         "locked",
     ],
 )
-def test_another_holder_s_lock_is_never_touched(lock: Any) -> None:
-    """Another holder's lock stays unchanged, whatever its format."""
+def test_saving_a_status_leaves_another_holders_lock_unchanged_whatever_its_format(lock: Any) -> None:
     site = Site(status={"operationLock": lock, "phase": "Running"})
 
     async def work(site: Site) -> None:
@@ -59,9 +58,7 @@ def test_another_holder_s_lock_is_never_touched(lock: Any) -> None:
     site.run(work)
 
 
-def test_nothing_is_written_when_nothing_differs() -> None:
-    """A status that is saved again costs no request."""
-
+def test_saving_an_unchanged_status_sends_no_request() -> None:
     async def work(site: Site) -> None:
         assert await site.runtime.save(site.uid, await site.version(), STATUS, OUR_LOCK)
         before = len(site.server.requests)
@@ -72,9 +69,7 @@ def test_nothing_is_written_when_nothing_differs() -> None:
     Site().run(work)
 
 
-def test_a_status_over_a_change_that_was_not_told() -> None:
-    """A write over an unknown change is refused, and the cache is refreshed."""
-
+def test_saving_a_status_over_an_unseen_change_is_refused_and_refreshes_the_cache() -> None:
     async def work(site: Site) -> None:
         version = await site.version()
         site.put(cluster(schedule="0 3 * * *"), {"operationLock": {"operation": "Upgrade", "holder": "x"}})
@@ -90,9 +85,7 @@ def test_a_status_over_a_change_that_was_not_told() -> None:
     Site().run(work)
 
 
-def test_a_cluster_that_was_deleted_meanwhile() -> None:
-    """Nothing is saved, and the cache is updated."""
-
+def test_saving_the_status_of_a_cluster_deleted_unseen_fails_and_forgets_the_cluster() -> None:
     async def work(site: Site) -> None:
         version = await site.version()
         site.server.remove(CLUSTERS, NAMESPACE, NAME)
@@ -104,9 +97,7 @@ def test_a_cluster_that_was_deleted_meanwhile() -> None:
     Site().run(work)
 
 
-def test_a_save_that_fails_takes_no_place() -> None:
-    """After the error, another cluster may start a run."""
-
+def test_a_failed_save_of_a_new_attempt_leaves_run_capacity_for_another_cluster() -> None:
     async def work(site: Site) -> None:
         site.failing("PATCH", "openbaoclusters", 503)
         with pytest.raises(KubernetesError):
@@ -120,11 +111,11 @@ def test_a_save_that_fails_takes_no_place() -> None:
     Site(most_runs=1).run(work)
 
 
-# --- requests and events -----------------------------------------------------------------------
+# --- triggers and events -----------------------------------------------------------------------
 
 
-def test_a_request_that_changed_meanwhile_is_not_cleared() -> None:
-    """The new request stays, and is noticed without an event."""
+def test_a_trigger_that_changed_meanwhile_is_not_cleared_and_is_then_observed() -> None:
+    """The runtime notices the new value without a watch event."""
     document = cluster()
     document["metadata"]["annotations"] = {TRIGGER_ANNOTATION: "first"}
     newer = cluster()
@@ -139,8 +130,8 @@ def test_a_request_that_changed_meanwhile_is_not_cleared() -> None:
     Site(document).run(work)
 
 
-def test_an_event_that_cannot_be_written_is_told_at_least() -> None:
-    """The event is in the log, and nothing else fails."""
+def test_an_event_that_the_api_refuses_is_still_logged_and_followed_by_a_warning() -> None:
+    """The next Event is written normally, with its message truncated to 1,024 characters."""
 
     async def work(site: Site) -> None:
         site.failing("POST", "events", 403)

@@ -1,4 +1,4 @@
-"""Whatever keeps events from the cache, it is repaired, and a lasting cause is a finding."""
+"""A cache that misses watch events is repaired, and a persistent cause becomes a finding."""
 
 import asyncio
 import json
@@ -27,7 +27,7 @@ class Scene(Site):
         super().__init__()
         self.put_job(active_job())
         self.cache, self.clock = ObjectCache(lambda _: None, lambda _: None), HandClock()
-        #: Whether a watch that begins with the objects that exist gets them.
+        #: Whether a new watch that asks for the existing objects receives them.
         self.streams = True
         self.open, self.reported = [], []
 
@@ -48,21 +48,21 @@ class Scene(Site):
         return response
 
     async def bookmark(self, version):
-        """Send it on every watch, and wait until it has arrived."""
+        """Send a bookmark on each open watch, and wait until all have arrived."""
         event = {"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": str(version)}}}
         for response in self.open:
             await response.write(json.dumps(event).encode() + b"\n")
         await until(lambda: len(self.watches._delivered_versions) == 3)
 
     async def check(self, times=1):
-        """Check so often, a minute apart. Returns the severities of the findings."""
+        """Run the staleness check `times` times, a minute apart. Return the severities of the findings."""
         for _ in range(times):
             self.clock.advance(60)
             await self.checker.check(self.watches)
         return [each.severity for each in self.checker.findings]
 
     def run(self, work):
-        """Do it while the watches are open."""
+        """Run `work` while the watches are open."""
 
         async def whole():
             async with (
@@ -84,14 +84,14 @@ class Scene(Site):
 
 @pytest.fixture
 def scene(monkeypatch):
-    """An event that is not there at once is missed."""
+    """Return a scene without a grace period: an event that has not arrived yet counts as missed."""
     monkeypatch.setattr(staleness, "EVENT_GRACE_SECONDS", 0)
     monkeypatch.setattr(staleness, "FIRST_EVENT_TIMEOUT_SECONDS", TIMEOUT)
     return Scene()
 
 
 def named(name, **metadata):
-    """A cluster's object."""
+    """Return a cluster object with this name and further metadata."""
     return cluster() | {"metadata": {"namespace": NAMESPACE, "name": name, **metadata}}
 
 
@@ -111,8 +111,8 @@ CHANGES = {
 
 @pytest.mark.parametrize("bookmarks", [False, True])
 @pytest.mark.parametrize("what", CHANGES)
-def test_a_change_without_an_event_is_seen_by_the_first_check(scene, what, bookmarks):
-    """One such loss is logged, and is no finding."""
+def test_a_change_that_the_watch_missed_reaches_the_cache_after_the_first_check(scene, what, bookmarks):
+    """A single missed change is logged, but is not a finding."""
     change, seen = CHANGES[what]
 
     async def work():
@@ -128,8 +128,8 @@ def test_a_change_without_an_event_is_seen_by_the_first_check(scene, what, bookm
     assert [each.why for each in scene.reported] == ["the watch missed a change"]
 
 
-def test_an_api_server_without_bookmarks_is_healthy(scene):
-    """Each check lists the versions of each kind once."""
+def test_quiet_watches_without_bookmarks_cause_no_finding_and_three_lists_per_check(scene):
+    """An API server need not send bookmarks. Each check lists the versions of each of the three kinds."""
 
     async def work():
         scene.server.requests.clear()
@@ -139,8 +139,8 @@ def test_an_api_server_without_bookmarks_is_healthy(scene):
     assert (len(scene.server.requests), scene.reported) == (4 * 3, [])
 
 
-def test_a_watch_that_is_held_back_is_a_finding_without_any_change(scene, monkeypatch):
-    """It is critical when lists fail, too, and ends when events arrive again."""
+def test_a_watch_that_delivers_nothing_becomes_a_warning_even_if_nothing_changes(scene, monkeypatch):
+    """The finding becomes critical when lists fail too, and clears when events arrive again."""
 
     async def work():
         scene.streams = False
@@ -161,8 +161,8 @@ def test_a_watch_that_is_held_back_is_a_finding_without_any_change(scene, monkey
     scene.run(work)
 
 
-def test_a_long_list_is_only_read_while_the_watch_is_behind(scene, monkeypatch):
-    """A proxy that delays everything delivers bookmarks, too, but old ones."""
+def test_a_long_list_is_compared_with_the_cache_only_while_the_watch_lags_behind(scene, monkeypatch):
+    """A proxy that delays everything still delivers bookmarks, but old ones."""
     monkeypatch.setattr(staleness, "PAGE_SIZE", -1)
 
     async def work():

@@ -1,4 +1,4 @@
-"""With a CRD that prunes the status: the memory and requests survive what policies and Roles refuse."""
+"""With a CRD that prunes the status, saved state and triggers survive refusals by policies and Roles."""
 
 from __future__ import annotations
 
@@ -27,7 +27,11 @@ LATER = replace(UNDER_WAY, last_attempt_time=START, successful_backups=2)
 
 
 def foreign(site, *, document=0, leases=0):
-    """Prune `status.backup`, and answer updates of the document, and all about Leases, with these codes."""
+    """Simulate a foreign CRD, which prunes `status.backup`, and return the site.
+
+    `document` is the status code for patches of the document itself, and `leases` for all requests about
+    Leases. With 0, they succeed.
+    """
 
     async def inject_fault(request):
         if request.resource == "leases" and leases:
@@ -51,7 +55,7 @@ def annotate(site, annotations):
 
 
 def save(site, status, lock=None):
-    """Let a new manager write the status."""
+    """Save the status with a newly started manager."""
 
     async def work(site):
         assert await site.runtime.save(site.uid, await site.version(), status, lock)
@@ -60,7 +64,7 @@ def save(site, status, lock=None):
 
 
 def seen(site):
-    """The status for a new manager, and for both ways in which commands read it."""
+    """Return the status as read by a new manager, by `find_cluster` and by `list_clusters`."""
     found = []
 
     async def work(site):
@@ -84,8 +88,8 @@ def seen(site):
     [{}, {"document": 422}, {"document": 403}, {"document": 500}, {"leases": 403}],
     ids=["nothing", "a policy", "a policy that forbids", "a webhook that is down", "an older Role"],
 )
-def test_the_memory_survives_what_is_refused(refusals):
-    """Either place is enough, and a stale annotation does not count."""
+def test_a_pruned_status_survives_if_either_the_annotation_or_the_lease_is_writable(refusals):
+    """A stale annotation is ignored."""
     site = foreign(Site(), **refusals)
     annotate(site, {STATE_ANNOTATION: encode_saved_state(site.uid, BackupStatus(successful_backups=1))})
     save(site, UNDER_WAY)
@@ -93,8 +97,8 @@ def test_the_memory_survives_what_is_refused(refusals):
     assert seen(site) == [LATER] * 3
 
 
-def test_an_annotation_that_an_earlier_release_wrote_later_wins():
-    """As after a rollback and another upgrade."""
+def test_a_state_annotation_written_after_the_lease_wins_over_the_lease():
+    """An earlier release writes only the annotation, so this happens after a rollback and a new upgrade."""
     site = foreign(Site())
     save(site, UNDER_WAY)
     annotate(site, {STATE_ANNOTATION: encode_saved_state(site.uid, LATER)})
@@ -102,16 +106,15 @@ def test_an_annotation_that_an_earlier_release_wrote_later_wins():
 
 
 @pytest.mark.parametrize("annotations", [{}, {STATE_ANNOTATION: encode_saved_state("another", UNDER_WAY)}])
-def test_a_replaced_document_keeps_its_memory(annotations):
-    """`kubectl replace` drops the annotation, or brings another cluster's."""
+def test_the_saved_state_is_read_from_the_lease_after_the_annotation_was_replaced(annotations):
+    """`kubectl replace` drops the annotation, or brings in another cluster's."""
     site = foreign(Site())
     save(site, LATER)
     annotate(site, annotations)
     assert seen(site) == [LATER] * 3
 
 
-def test_a_deleted_lease_is_made_again():
-    """At the next write."""
+def test_a_deleted_state_lease_is_recreated_by_the_next_save():
     site = foreign(Site(), document=422)
 
     async def work(site):
@@ -123,15 +126,15 @@ def test_a_deleted_lease_is_made_again():
     assert seen(site) == [LATER] * 3
 
 
-def test_our_crd_needs_no_lease():
-    """The status has room for everything."""
+def test_with_our_crd_a_save_creates_neither_a_lease_nor_an_annotation():
+    """Our CRD's status has all the fields."""
     site = Site()
     save(site, LATER)
     assert (site.server.all(LEASES), site.there()["metadata"].get("annotations")) == ([], None)
 
 
-def test_without_any_memory_no_lock_is_kept_and_an_event_tells():
-    """A lock without a Job would block the other operator, too."""
+def test_a_save_refused_for_both_annotation_and_lease_leaves_no_lock_and_records_an_event():
+    """A lock without a Job would also block the OpenBao operator."""
     site = foreign(Site(), document=422, leases=403)
     with pytest.raises(KubernetesDeniedError):
         save(site, UNDER_WAY, OUR_LOCK)
@@ -141,8 +144,8 @@ def test_without_any_memory_no_lock_is_kept_and_an_event_tells():
     ]
 
 
-def test_a_command_that_may_not_read_the_lease_shows_no_old_status():
-    """The error names the missing right."""
+def test_a_command_denied_the_state_lease_fails_with_a_hint_instead_of_an_old_status():
+    """The hint names the missing permission."""
     site = foreign(Site(), document=422)
     save(site, replace(LATER, last_attempt_time=START.replace(year=2020)))
     foreign(site, leases=403)
@@ -152,8 +155,8 @@ def test_a_command_that_may_not_read_the_lease_shows_no_old_status():
 
 
 @pytest.mark.parametrize(("code", "attempts"), [(422, 1), (500, 3)])
-def test_a_request_that_stays_counts_once(code, attempts):
-    """The manager stops trying to clear it, and says so once."""
+def test_a_trigger_that_cannot_be_cleared_starts_one_backup_and_is_reported_once(code, attempts):
+    """The manager stops trying to clear the trigger after one refusal, or after three server errors."""
     site = foreign(Site(cluster()), document=code)
     annotate(site, {TRIGGER_ANNOTATION: "please"})
 
@@ -175,8 +178,8 @@ def test_a_request_that_stays_counts_once(code, attempts):
 
 
 @pytest.mark.parametrize("code", [422, 0])
-def test_each_new_value_of_either_group_asks_once(code):
-    """Whether the annotations stay or are cleared, and with a new manager after each change."""
+def test_each_new_trigger_value_of_either_api_group_is_accepted_exactly_once(code):
+    """This holds whether or not the annotations can be cleared, and with a new manager after each change."""
     site, second = foreign(Site(cluster()), document=code), "kubebao.org/trigger-backup"
     clock = HandClock(START)
 

@@ -1,4 +1,4 @@
-"""Runs without events are checked, with no more requests than necessary."""
+"""Jobs that get no watch events are polled, with no more requests than necessary."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ Step = Callable[["Site"], Awaitable[None]]
 
 
 class Site:
-    """A manager that has listed the objects, and gets no events afterwards."""
+    """A manager that has one cluster and one Job in its cache, and receives no watch events."""
 
     def __init__(self, first: Json, *pods: Json, events: tuple[Json, ...] = ()) -> None:
         self.server = ApiInMemory()
@@ -68,23 +68,23 @@ class Site:
         self.watch: StuckJobMonitor
 
     def show(self, body: Json, name: str = NAME) -> Json:
-        """The present Job in the API."""
+        """Store the Job in the API server, and return it."""
         metadata = {name: value for name, value in body["metadata"].items() if name != "resourceVersion"}
         return self.server.put(JOBS, body | {"metadata": metadata | {"name": name}})
 
     def cached_job(self, name: str = NAME) -> Json | None:
-        """The Job in the manager's cache."""
+        """Return the Job from the manager's cache, or None."""
         jobs = {each["metadata"]["name"]: each for each in self.runtime.cache.jobs.all()}
         return jobs.get(name)
 
     async def check_runs(self) -> list[tuple[str, str]]:
-        """Check the runs once, and return the requests."""
+        """Check the runs once, and return the requests that this caused."""
         before = len(self.server.requests)
         await self.watch.check_runs()
         return self.server.request_summaries()[before:]
 
     def run(self, step: Step) -> None:
-        """Do it with the manager."""
+        """Start the manager, and run `step`."""
 
         async def whole() -> None:
             async with served(self.server.handle) as url, client_of(url) as api:
@@ -109,14 +109,13 @@ class Site:
 
 
 def others_job() -> Json:
-    """A Job of another manager."""
+    """Return an active Job of another manager."""
     made = active_job()
     return made | {"metadata": made["metadata"] | {"labels": {MANAGED_BY: "other"}}}
 
 
 @pytest.mark.parametrize("first", [complete_job(), failed_job(), others_job()])
-def test_nothing_is_asked_while_no_run_is_under_way(first: Json) -> None:
-    """However much time goes by."""
+def test_finished_jobs_and_other_managers_jobs_are_not_polled(first: Json) -> None:
     site = Site(first)
 
     async def step(site: Site) -> None:
@@ -127,8 +126,8 @@ def test_nothing_is_asked_while_no_run_is_under_way(first: Json) -> None:
     site.run(step)
 
 
-def test_a_run_that_goes_well_is_read_now_and_then() -> None:
-    """The event of its end may be lost."""
+def test_a_running_job_is_read_once_per_resync_interval_until_it_finishes() -> None:
+    """The watch event for its completion may be lost."""
     site = Site(active_job(ready=1), pod(running(), phase="Running"))
 
     async def step(site: Site) -> None:
@@ -148,8 +147,7 @@ def test_a_run_that_goes_well_is_read_now_and_then() -> None:
     site.run(step)
 
 
-def test_a_run_that_was_removed_is_noticed() -> None:
-    """The event of its deletion was lost."""
+def test_a_job_deleted_without_a_watch_event_leaves_the_cache_at_the_next_resync() -> None:
     site = Site(active_job(ready=1))
 
     async def step(site: Site) -> None:
@@ -162,8 +160,11 @@ def test_a_run_that_was_removed_is_noticed() -> None:
     site.run(step)
 
 
-def test_a_pod_that_cannot_start_has_its_run_ended() -> None:
-    """The Job is ended after two minutes, with the reason in an annotation, and only once."""
+def test_a_job_that_cannot_pull_its_image_is_terminated_after_two_minutes() -> None:
+    """The monitor sets a deadline of one second, and records the reason in an annotation.
+
+    Once the Job has failed, it is not polled again.
+    """
     pulling = waiting("ImagePullBackOff", "Back-off pulling image")
     site = Site(active_job(), pod(pulling), events=(event("Failed", PULL, first=10, last=100),))
 
@@ -193,8 +194,8 @@ def test_a_pod_that_cannot_start_has_its_run_ended() -> None:
 
 
 @pytest.mark.parametrize("reason", ["ImageNotFound", "PodRefused", "Unschedulable"])
-def test_why_a_pod_does_not_start_is_known_within_seconds(reason) -> None:
-    """The run goes on, and the cause is dropped as soon as its pod runs."""
+def test_the_reason_why_a_pod_cannot_start_is_reported_within_five_seconds(reason) -> None:
+    """The Job is not terminated yet, and the reason is dropped as soon as its pod is ready."""
     no_node = condition("PodScheduled", "Unschedulable", 1) | {"status": "False", "message": "0/1 nodes"}
     unplaced = pod(waiting("ContainerCreating"))
     unplaced["status"] = {"phase": "Pending", "conditions": [no_node]}
@@ -222,8 +223,7 @@ def test_why_a_pod_does_not_start_is_known_within_seconds(reason) -> None:
     site.run(step)
 
 
-def test_a_run_that_was_removed_cannot_be_ended() -> None:
-    """The cache is updated instead."""
+def test_terminating_a_job_that_was_already_deleted_drops_it_from_the_cache() -> None:
     site = Site(active_job(), pod(waiting("ImagePullBackOff")), events=(event("Failed", PULL),))
 
     async def step(site: Site) -> None:
@@ -236,8 +236,8 @@ def test_a_run_that_was_removed_cannot_be_ended() -> None:
 
 
 @pytest.mark.parametrize("uid", [UID, "another"], ids=["changed", "replaced"])
-def test_a_run_that_changed_while_it_was_looked_at_is_not_ended(uid: str) -> None:
-    """Its pod may have started, or another Job may have the name: the next check decides."""
+def test_a_job_that_changes_or_is_replaced_during_the_check_is_not_terminated(uid: str) -> None:
+    """Its pod may have started, or another Job may have taken the name. The next check decides."""
     site = Site(active_job(), pod(waiting("ImagePullBackOff")), events=(event("Failed", PULL),))
     started = active_job(ready=1)
 
@@ -264,8 +264,8 @@ def test_a_run_that_changed_while_it_was_looked_at_is_not_ended(uid: str) -> Non
     site.run(step)
 
 
-def test_a_run_on_a_lost_node_is_decided_on() -> None:
-    """Kubernetes would wait for ever."""
+def test_a_job_hung_on_a_lost_node_triggers_a_reconcile_of_its_cluster() -> None:
+    """Kubernetes itself would wait for the pod for ever."""
     ending = job(condition("FailureTarget", "BackoffLimitExceeded", 300), terminating=1, ready=0)
     site = Site(ending, lost(deleted=360))
 
@@ -280,8 +280,7 @@ def test_a_run_on_a_lost_node_is_decided_on() -> None:
     site.run(step)
 
 
-def test_a_failure_of_one_does_not_keep_the_others_waiting() -> None:
-    """The error is raised after all runs were checked."""
+def test_an_api_error_for_one_job_is_raised_after_the_other_job_was_checked() -> None:
     site = Site(active_job(), events=())
 
     async def fail(request: ApiRequest) -> Answer | None:

@@ -1,4 +1,4 @@
-"""Watches under rare faults. A real API server shows the usual ones in `tests/cluster/operator`."""
+"""Watches under rare faults. `tests/cluster/operator` covers the usual ones with a real API server."""
 
 import asyncio
 import json
@@ -22,7 +22,10 @@ CUT, END = "cut", "end"
 
 
 class Scene:
-    """A cache with one cluster. Each watch of clusters gets the next answer: a status, or a body in parts."""
+    """A cache with one cluster, and a server with scripted responses to watches.
+
+    Each watch of clusters gets the next item of `answers`: a status code, or a body in pieces.
+    """
 
     def __init__(self, folder):
         self.folder = folder
@@ -30,7 +33,7 @@ class Scene:
         self.listed = self.objects.put(CLUSTERS, cluster())
         self.cache = ObjectCache(lambda _: None, lambda _: None)
         self.answers = []
-        #: The version that each watch of clusters began at, and the paths of the open watches.
+        #: The version at which each watch of clusters started, and the paths of the open watches.
         self.since, self.open = [], []
         self.relist_requests, self.reported, self.opened = [], [], 0
 
@@ -62,7 +65,7 @@ class Scene:
 
     @asynccontextmanager
     async def watching(self, namespaces=(NAMESPACE,)):
-        """List and watch. Yields a function that lists some namespaces again."""
+        """List and watch the namespaces. Yield a function that relists them, or other namespaces."""
         async with served(self._handle) as url:
             config = {
                 "current-context": "c",
@@ -87,7 +90,7 @@ class Scene:
                 watches.sync_scopes(tasks)
 
     def run(self, *answers, wait):
-        """Give these answers, until `wait()` is true."""
+        """Serve these responses to watches of clusters until `wait()` is true."""
         self.answers = list(answers)
 
         async def whole():
@@ -97,7 +100,7 @@ class Scene:
         asyncio.run(whole())
 
     def event(self, change, version, **fields):
-        """A line about the cluster."""
+        """Return the line of a watch event about the cluster."""
         metadata = self.listed["metadata"] | {"resourceVersion": version}
         return (
             json.dumps({"type": change, "object": self.listed | fields | {"metadata": metadata}}).encode()
@@ -105,25 +108,25 @@ class Scene:
         )
 
     def lists(self):
-        """How often clusters were listed after the start."""
+        """Return how often clusters were listed after the initial list."""
         return self.objects.request_summaries().count(("GET", CLUSTERS[1])) - 1
 
     def version(self):
-        """That of the cached cluster."""
+        """Return the resourceVersion of the cached cluster."""
         return self.cache.find_cluster_by_name(NAMESPACE, NAME).resource_version
 
 
 @pytest.fixture
 def scene(tmp_path, monkeypatch):
-    """With two short pauses."""
+    """Return a scene whose watches back off in two short steps."""
     monkeypatch.setattr(watch, "BACKOFF_SECONDS", (0.001, 0.001))
     monkeypatch.setenv("NO_PROXY", "127.0.0.1")
     return Scene(tmp_path)
 
 
 @pytest.mark.parametrize("end", [END, CUT])
-def test_goes_on_after_the_last_whole_event(scene, end):
-    """A bookmark moves it on, and changes nothing in the cache."""
+def test_a_watch_cut_mid_event_resumes_from_the_last_complete_event(scene, end):
+    """A bookmark advances the version to resume from, but does not change the cache."""
     half = scene.event("DELETED", "400")[:-20]
     pieces = [scene.event("MODIFIED", "200") + scene.event("BOOKMARK", "300") + half, end]
     scene.run(pieces, wait=lambda: len(scene.since) == 2)
@@ -131,15 +134,15 @@ def test_goes_on_after_the_last_whole_event(scene, end):
     assert (scene.version(), scene.relist_requests, scene.reported) == ("200", [], [])
 
 
-def test_a_large_event_in_pieces(scene):
-    """An object may have more than a MiB."""
+def test_a_large_watch_event_that_arrives_in_pieces_is_applied(scene):
+    """An object may be larger than 1 MiB."""
     line = scene.event("MODIFIED", "200", padding="x" * 1_500_000)
     scene.run([line[:7], line[7:-1], b"\n\n"], wait=lambda: scene.version() == "200")
     assert (len(scene.since), scene.relist_requests) == (1, [])
 
 
-def test_a_silent_watch_is_opened_again(scene, monkeypatch):
-    """A proxy may drop a connection without a word."""
+def test_an_idle_watch_is_reopened_from_the_same_version_without_a_relist(scene, monkeypatch):
+    """A proxy may drop a connection silently."""
     monkeypatch.setattr(client, "WATCH_IDLE_SECONDS", 0.01)
     monkeypatch.setattr(client, "MIN_WATCH_SECONDS", 0)
     scene.run(wait=lambda: len(scene.since) > 4)
@@ -150,8 +153,11 @@ ERROR = json.dumps({"type": "ERROR", "object": failure(500)}).encode() + b"\n"
 
 
 @pytest.mark.parametrize("answer", [404, 410, [ERROR], [b"<html>\n"], [b"[" * 20_000 + b"\n"]], ids=range(5))
-def test_a_lost_watch_lists_by_itself(scene, answer):
-    """The same version would fail again. The other watches stay open, and their objects stay."""
+def test_a_watch_that_cannot_be_resumed_relists_only_its_own_scope(scene, answer):
+    """Resuming from the same version would fail again. Other watches stay open, and other objects cached.
+
+    Only a 404 also requests a relist of everything.
+    """
     scene.answers = [answer]
     elsewhere = cluster()
     elsewhere["metadata"] |= {"namespace": "other", "uid": "u-other", "resourceVersion": "1"}
@@ -163,7 +169,7 @@ def test_a_lost_watch_lists_by_itself(scene, answer):
             new = scene.objects.put(
                 CLUSTERS, cluster() | {"metadata": {"name": "new", "namespace": NAMESPACE}}
             )
-            # The lost watch counts as open until the server notices its end.
+            # The failed watch counts as open until the server notices that it was closed.
             await until(lambda: scene.opened > 3 and len(scene.open) == 3)
             assert scene.since[1:] == [new["metadata"]["resourceVersion"]]
             assert set(scene.cache.clusters) == {new["metadata"]["uid"], "u-other"}
@@ -185,17 +191,17 @@ def test_a_lost_watch_lists_by_itself(scene, answer):
         ([[b'{"type": ', CUT]] * 3, ["KubernetesUnreachable"], 0, 0),
     ],
 )
-def test_failures_that_pass(scene, monkeypatch, answers, reasons, lists, lists_of_all):
-    """One that lasts is reported once, and a few lists stand in for the watch."""
+def test_a_failing_watch_recovers_and_a_persistent_failure_is_reported_once(
+    scene, monkeypatch, answers, reasons, lists, lists_of_all
+):
+    """While a failure lasts, occasional lists stand in for the watch."""
     monkeypatch.setattr(client, "MIN_WATCH_SECONDS", TIMEOUT)
     scene.run(*answers, [scene.event("MODIFIED", "200")], wait=lambda: scene.version() == "200")
     assert [each.reason for each in scene.reported] == reasons
     assert (scene.lists(), len(scene.relist_requests)) == (lists, lists_of_all)
 
 
-def test_a_crd_that_is_installed_during_the_list(scene):
-    """The namespaces before it are watched, too."""
-
+def test_a_restore_crd_installed_during_the_list_is_watched_in_earlier_namespaces_too(scene):
     async def inject_fault(request):
         first = (
             request.resource == RESTORES[1]
@@ -213,8 +219,7 @@ def test_a_crd_that_is_installed_during_the_list(scene):
 
 
 @pytest.mark.parametrize("resource", ["jobs", CLUSTERS[1], RESTORES[1]])
-def test_a_permission_that_is_granted_later(scene, resource):
-    """It is noticed without a list of everything."""
+def test_a_permission_granted_later_is_noticed_by_polling_and_requests_one_relist(scene, resource):
     denials = [403] * 4
 
     async def inject_fault(request):
@@ -230,8 +235,8 @@ def test_a_permission_that_is_granted_later(scene, resource):
     assert (denials, len(scene.relist_requests)) == ([], 1)
 
 
-def test_many_namespaces(scene):
-    """Their watches leave connections for other calls, and end with their namespace's list."""
+def test_120_open_watches_do_not_block_a_relist_which_closes_the_unneeded_ones(scene):
+    """The watches of 40 namespaces must leave connections free for other calls."""
     namespaces = [f"team-{number}" for number in range(40)]
 
     async def whole():
@@ -244,7 +249,7 @@ def test_many_namespaces(scene):
     assert len(scene.since) == 40
 
 
-def test_a_defect_ends_the_manager(scene):
-    """It must not go on without its watch."""
+def test_an_unexpected_exception_in_a_watch_is_raised_as_an_internal_error(scene):
+    """The manager must exit instead of continuing without its watch."""
     with pytest.RaisesGroup(InternalError):
         scene.run([b'{"type": "ADDED", "object": {}}\n'], wait=lambda: False)
