@@ -16,7 +16,7 @@ from bao_backup.cli.program import program
 
 
 @pytest.fixture
-def defect() -> Iterator[str]:
+def crashing_command() -> Iterator[str]:
     """The name of a command that fails unexpectedly, with a secret in the exception."""
 
     @click.command("defect")
@@ -29,9 +29,9 @@ def defect() -> Iterator[str]:
     del program.commands["defect"]
 
 
-def test_a_defect_has_no_traceback(command: Command, defect: str) -> None:
+def test_a_defect_has_no_traceback(command: Command, crashing_command: str) -> None:
     """The error is one line with exit code 8 and a hint, without the exception's text."""
-    answer = command(defect, config=None)
+    answer = command(crashing_command, config=None)
     assert (answer.code, answer.out) == (8, "")
     assert answer.err == (
         "bao-backup: InternalError: cannot finish the command: unexpected LookupError; "
@@ -39,9 +39,9 @@ def test_a_defect_has_no_traceback(command: Command, defect: str) -> None:
     )
 
 
-def test_a_defect_has_a_traceback_with_verbose(command: Command, defect: str) -> None:
+def test_a_defect_has_a_traceback_with_verbose(command: Command, crashing_command: str) -> None:
     """Developers need it."""
-    answer = command(defect, "--verbose", config=None)
+    answer = command(crashing_command, "--verbose", config=None)
     assert answer.code == 8
     assert "Traceback (most recent call last)" in answer.err
     assert "LookupError: hvs.SECRET" in answer.err

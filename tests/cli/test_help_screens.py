@@ -144,10 +144,10 @@ def test_no_wrong_number_is_reported_in_the_notation_of_click(command, value):
     assert len(numbers) > 20
     for path, name in numbers:
         answer = command(*path.split(), f"{name}={value}", config=None)
-        said = answer.out + answer.err
+        output = answer.out + answer.err
         assert answer.code
-        assert re.search("expected .*(whole number|duration)", said), said
-        assert not re.search("range|<=|>=", said), said
+        assert re.search("expected .*(whole number|duration)", output), output
+        assert not re.search("range|<=|>=", output), output
 
 
 def test_notes_are_told_from_examples():

@@ -398,9 +398,9 @@ def test_a_field_of_a_document(leaks, world, field):
             assert (
                 leaks("check", *config) + leaks("restore", *config, "--latest", "--yes", "--wait", "0s") == []
             )
-        told = [request.body.decode() for request in hook.accepted]
-    assert told
-    assert [body for body in told if MARK in body] == []
+        notifications = [request.body.decode() for request in hook.accepted]
+    assert notifications
+    assert [body for body in notifications if MARK in body] == []
     assert leaks.withheld
 
 

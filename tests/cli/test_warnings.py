@@ -72,12 +72,12 @@ SITUATIONS = {
 def test_a_warning_reaches_everybody(world, command, task, mode):
     """A new task needs a situation. Only `check` tells no receiver, and only `verify` leaves no file."""
     words, warning = SITUATIONS[task](world, command)
-    result, tells = world.folder / "result.json", task != "check"
+    result, notifies = world.folder / "result.json", task != "check"
     with Hook() as hook, Hook() as ping:
         words += ["--result", str(result)] if task != "verify" else []
         words += (
             [mode, "--notify", hook.address, "--ping", ping.address]
-            if tells
+            if notifies
             else [mode.replace("silent", "quiet")]
         )
         answer = command(task, *words)
@@ -86,7 +86,7 @@ def test_a_warning_reaches_everybody(world, command, task, mode):
         == 1
     )
     assert task == "verify" or any(warning in line for line in json.loads(result.read_text())["warnings"])
-    if tells:
+    if notifies:
         assert ("firing", "RunWarning", "default/prod") in hook.notifications()
         assert warning in json.loads(hook.accepted[0].body)["text"].replace("\\", "")
         assert warning in ping.accepted[-1].body.decode()

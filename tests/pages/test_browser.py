@@ -106,7 +106,7 @@ def test_hostile_texts_in_the_report(tab: Tab, tmp_path: Path) -> None:
     )
     texts = dict.fromkeys(("key", "sha256", "why", "signed_by", "cluster_id"), HOSTILE)
     backups = (report.ReportedBackup(taken=NOW, size=1, good=True, findings=checks, **texts),)
-    since, said = NOW - timedelta(days=7), dict.fromkeys(("backup", "by", "reason"), HOSTILE)
+    since, hold_fields = NOW - timedelta(days=7), dict.fromkeys(("backup", "by", "reason"), HOSTILE)
     made = report.Report(
         location=HOSTILE,
         prefix=HOSTILE,
@@ -118,8 +118,8 @@ def test_hostile_texts_in_the_report(tab: Tab, tmp_path: Path) -> None:
         recovery_time=report.measure_recovery_time(backups),
         backups=backups,
         rejected=(report.RejectedAttestation(key=HOSTILE, why=HOSTILE),),
-        holds=(Hold(kind=HoldKind.PINNED, **said),),
-        releases=(Release(kind=AttestationKind.UNPINNED, time=NOW, ended=(HOSTILE,), **said),),
+        holds=(Hold(kind=HoldKind.PINNED, **hold_fields),),
+        releases=(Release(kind=AttestationKind.UNPINNED, time=NOW, ended=(HOSTILE,), **hold_fields),),
     )
     page = tmp_path / "report.html"
     page.write_text(format_page(made, None), encoding="utf-8")

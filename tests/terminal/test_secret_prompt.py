@@ -13,7 +13,7 @@ import time
 import pytest
 from tests.harness.process import SLOWER
 
-ASK = """
+PROMPT_SCRIPT = """
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.terminal.secret_prompt import prompt_secret
 from bao_backup.wiring import cancel_on_signals
@@ -41,7 +41,10 @@ def test_what_is_typed_is_not_shown(typed: str, answer: str) -> None:
     """And the next command's input is shown again."""
     master, slave = pty.openpty()
     process = subprocess.Popen(
-        ["setsid", "--ctty", "--wait", sys.executable, "-c", ASK], stdin=slave, stdout=slave, stderr=slave
+        ["setsid", "--ctty", "--wait", sys.executable, "-c", PROMPT_SCRIPT],
+        stdin=slave,
+        stdout=slave,
+        stderr=slave,
     )
     read_until(master, "Key:")
     assert not termios.tcgetattr(slave)[3] & termios.ECHO

@@ -346,8 +346,8 @@ def test_a_target_below_is_told_as_it_is_given(command: Command, monkeypatch: py
     key = backup_key("team a/b%41/n/c", FIRST, "00000001")
     with bucket_of([key, receipt_key(key)]) as server:
         url = f"s3://b?endpoint={server.url}&pathStyle=true"
-        told = command("list", "--target", url, config=None).error_line.split('"')[1]
-        answer = command("list", "--target", told, "--output", "json", config=None)
+        suggested_url = command("list", "--target", url, config=None).error_line.split('"')[1]
+        answer = command("list", "--target", suggested_url, "--output", "json", config=None)
     assert [backup["key"] for backup in answer.json["backups"]] == [key]
 
 
