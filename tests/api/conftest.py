@@ -11,13 +11,13 @@ from tests.harness.age import KeyPair, key_pair
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 from bao_backup.api import Catalogue, Server, open_catalogue
 
-#: Bytes of a snapshot that is read in several chunks: a cancellation is noticed between two of them.
+#: A snapshot of this many bytes is read in several chunks, and cancellation is checked between chunks.
 SEVERAL_CHUNKS = 4 * 1024 * 1024
 
 
 @pytest.fixture
 def running(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[DevelopmentServer]:
-    """The server. The working directory and the state folder are below `tmp_path`."""
+    """A running development server. The working directory and the state folder are in `tmp_path`."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("STATE_DIRECTORY", str(tmp_path / "state"))
     cluster = DevelopmentCluster(padding=SEVERAL_CHUNKS, level=1)
@@ -29,7 +29,7 @@ def running(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Develop
 
 @pytest.fixture
 def server(running: DevelopmentServer) -> Server:
-    """The server, as the API names it."""
+    """The API's `Server` object for the running server."""
     return Server(addresses=(running.address,))
 
 

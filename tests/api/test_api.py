@@ -17,13 +17,12 @@ from bao_backup.api import BaoBackupError, Catalogue, LineState, Progress, Serve
 
 
 class CallersError(Exception):
-    """An exception of the program that uses the API."""
+    """An exception raised by the program that calls the API."""
 
 
-def test_a_backup_can_be_found_verified_and_downloaded(
+def test_a_new_backup_can_be_found_verified_and_downloaded_without_printing(
     catalogue: Catalogue, server: Server, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """All results are typed, and nothing is printed."""
     result = catalogue.back_up(server)
     (backup,) = catalogue.backups()
     assert backup.key == result.key
@@ -35,15 +34,18 @@ def test_a_backup_can_be_found_verified_and_downloaded(
     assert capfd.readouterr() == ("", "")
 
 
-def test_a_backup_before_an_upgrade(catalogue: Catalogue, server: Server) -> None:
-    """It is listed with its class."""
+def test_a_pre_upgrade_backup_is_listed_with_its_class_and_trigger(
+    catalogue: Catalogue, server: Server
+) -> None:
     result = catalogue.back_up(server, kind="pre-upgrade")
     assert [(each.key, each.kind) for each in catalogue.backups()] == [(result.key, "pre-upgrade")]
     assert catalogue.receipt().trigger == "PreUpgrade"
 
 
-def test_backups_of_threads_in_the_same_second_are_separate(catalogue: Catalogue, server: Server) -> None:
-    """Each thread gets its own backup: none finds, or replaces, that of another one."""
+def test_three_threads_backing_up_in_the_same_second_make_three_backups(
+    catalogue: Catalogue, server: Server
+) -> None:
+    """No thread may reuse or overwrite another thread's backup."""
     with (
         time_machine.travel(datetime(2026, 12, 24, 20, tzinfo=UTC), tick=False),
         ThreadPoolExecutor(3) as pool,
@@ -53,10 +55,10 @@ def test_backups_of_threads_in_the_same_second_are_separate(catalogue: Catalogue
     assert len(catalogue.backups()) == 3
 
 
-def test_a_restore_changes_the_server_only_after_true(
+def test_restore_changes_the_server_only_if_confirm_returns_true(
     catalogue: Catalogue, server: Server, running: DevelopmentServer
 ) -> None:
-    """The overwritten data is backed up first."""
+    """The restore also leaves a safety backup in the catalogue."""
     catalogue.back_up(server)
     running.cluster.write("app/1", {"password": "after"})
     with pytest.raises(BaoBackupError, match="confirm did not return True"):
@@ -67,10 +69,10 @@ def test_a_restore_changes_the_server_only_after_true(
     assert done.safety_key in {backup.key for backup in catalogue.backups()}
 
 
-def test_an_exception_of_confirm_is_the_cause_and_no_internal_error(
+def test_an_exception_in_confirm_becomes_the_cause_of_an_interrupted_run_error(
     catalogue: Catalogue, server: Server
 ) -> None:
-    """As with the progress callback."""
+    """The caller's exception must not be reported as an internal error."""
 
     def confirm(_proposal):
         raise CallersError
@@ -82,8 +84,9 @@ def test_an_exception_of_confirm_is_the_cause_and_no_internal_error(
     assert len(catalogue.backups()) == 1
 
 
-def test_a_check_reports_the_server_and_the_target(catalogue: Catalogue, server: Server) -> None:
-    """Without a server, the lines about it are skipped."""
+def test_check_passes_with_a_server_and_skips_the_leader_line_without_one(
+    catalogue: Catalogue, server: Server
+) -> None:
     report = catalogue.check(server)
     assert report.exit_code == 0, report.failed
     assert {line.name: line for line in catalogue.check().lines}["leader"].state is LineState.SKIPPED
@@ -98,10 +101,10 @@ def test_a_check_reports_the_server_and_the_target(catalogue: Catalogue, server:
     ],
     ids=["back_up", "verify", "download"],
 )
-def test_an_exception_of_the_callback_ends_the_operation(
+def test_an_exception_in_the_progress_callback_interrupts_the_operation(
     catalogue: Catalogue, server: Server, operation: Callable[..., object]
 ) -> None:
-    """It is the cause of the error, and nothing partial is left."""
+    """The exception becomes the error's cause, and no partial backup or download remains."""
     catalogue.back_up(server)
 
     def show(_: Progress) -> None:
@@ -115,15 +118,13 @@ def test_an_exception_of_the_callback_ends_the_operation(
     assert not Path("new.snap").exists()
 
 
-def test_a_failed_backup_raises_the_error_of_the_command(catalogue: Catalogue) -> None:
-    """With its exit code."""
+def test_a_backup_from_an_invalid_address_raises_an_error_with_exit_code_1(catalogue: Catalogue) -> None:
     with pytest.raises(BaoBackupError) as caught:
         catalogue.back_up(Server(addresses=("ftp://nobody",)))
     assert caught.value.exit_code == 1
 
 
-def test_credentials_may_be_given_as_a_mapping() -> None:
-    """And a cluster without a namespace is in the default one."""
+def test_open_catalogue_accepts_a_credentials_mapping_and_defaults_the_namespace() -> None:
     given = {"AWS_ACCESS_KEY_ID": "A", "AWS_SECRET_ACCESS_KEY": "S", "AWS_REGION": "eu-central-1"}
     catalogue = open_catalogue("s3://backups/team-a", "vault", credentials=given)
     assert catalogue.location == "s3://backups/team-a/default/vault"
@@ -131,8 +132,8 @@ def test_credentials_may_be_given_as_a_mapping() -> None:
 
 @pytest.mark.system
 @pytest.mark.parametrize("form", ["{0},{1}", "{0}\n{1}"])
-def test_every_recipient_is_used(target, server, owner, tmp_path, form):
-    """Also in one string, and behind the comment of an SSH key."""
+def test_two_recipients_in_one_string_are_both_recorded_in_the_receipt(target, server, owner, tmp_path, form):
+    """The second recipient follows the comment of an SSH key, and must not be taken as part of it."""
     text = form.format(key_pair(tmp_path / "ssh", "ed25519").recipient, owner.recipient)
     for encrypt_to in ([text], text):
         open_catalogue(target, "vault", encrypt_to=encrypt_to).back_up(server)
@@ -140,22 +141,24 @@ def test_every_recipient_is_used(target, server, owner, tmp_path, form):
 
 
 @pytest.mark.parametrize("encrypt_to", ["", [""], ["recipients.txt"], [Path("recipients.txt")]])
-def test_no_recipient_is_no_plain_backup(target, encrypt_to):
-    """As from a variable that is not set."""
+def test_an_empty_string_or_a_file_name_as_encrypt_to_is_refused(target, encrypt_to):
+    """An unset variable yields an empty string, which must not lead to unencrypted backups."""
     with pytest.raises(BaoBackupError, match="encrypt_to"):
         open_catalogue(target, "vault", encrypt_to=encrypt_to)
 
 
 @pytest.mark.parametrize("form", [str, Path, lambda file: file.parent.glob(file.name)])
-def test_identities_need_not_be_a_list(target, server, owner, tmp_path, form):
-    """One path is not split into characters, and an iterator is not used up."""
+def test_identities_given_as_a_string_path_or_iterator_decrypt_the_backup(
+    target, server, owner, tmp_path, form
+):
+    """A single path must not be split into characters, and an iterator must not be exhausted early."""
     catalogue = open_catalogue(target, "vault", encrypt_to=owner.recipient, identities=form(owner.identity))
     made = catalogue.back_up(server)
     assert catalogue.download("latest", tmp_path / "vault.snap").sha256 == made.sha256
 
 
-def test_a_copy_warns_of_backups_that_the_new_recipient_cannot_open(target, server, owner, tmp_path):
-    """Also without a callback, and once."""
+def test_copy_warns_once_of_backups_that_the_new_recipient_cannot_decrypt(target, server, owner, tmp_path):
+    """The warning is collected in `warnings`, although no callback was given."""
     first, new = open_catalogue(target, "vault", encrypt_to=[owner.recipient]), key_pair(tmp_path / "new")
     first.back_up(server)
     (tmp_path / "second").mkdir()
@@ -165,8 +168,8 @@ def test_a_copy_warns_of_backups_that_the_new_recipient_cannot_open(target, serv
     assert f"{new.recipient} cannot decrypt 1 of 1" in warning
 
 
-def test_a_plain_target_is_repaired_from_an_encrypted_one(target, server, owner, tmp_path):
-    """It does not inherit the recipients of its secondary target."""
+def test_a_plain_target_repaired_from_an_encrypted_one_stays_unencrypted(target, server, owner, tmp_path):
+    """The primary target must not inherit the recipients of its secondary target."""
     (tmp_path / "second").mkdir()
     keys = {"encrypt_to": [owner.recipient], "identities": [owner.identity]}
     second = open_catalogue((tmp_path / "second").as_uri(), "vault", **keys)
@@ -182,14 +185,12 @@ def test_a_plain_target_is_repaired_from_an_encrypted_one(target, server, owner,
     assert (file.read_bytes() == whole, list((tmp_path / "target").rglob("*.age"))) == (True, [])
 
 
-def test_everything_public_is_described() -> None:
-    """By a docstring."""
+def test_every_public_name_of_the_api_has_a_docstring() -> None:
     for name in api.__all__:
         assert getattr(api, name).__doc__, name
 
 
-def test_a_read_only_verification_writes_nothing(catalogue, server):
-    """An ordinary one is recorded."""
+def test_a_read_only_verification_is_not_recorded_but_an_ordinary_one_is(catalogue, server):
     catalogue.back_up(server)
     before = catalogue.backups()
     assert catalogue.verify(read_only=True).sha256 == catalogue.receipt().sha256

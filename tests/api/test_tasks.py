@@ -1,4 +1,4 @@
-"""Scrub, copy, prune and drill in the API: they do what the commands do, and a failure raises."""
+"""Scrub, copy, prune and drill in the API behave like the commands, and raise an error on failure."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from bao_backup.api import BaoBackupError, Keys, RetentionPolicy, open_catalogue
 
 @pytest.fixture
 def world(tmp_path, encryption):
-    """Three backups, plain or encrypted."""
+    """A world with three backups, plain or encrypted."""
     plain, world = World(tmp_path / "plain"), World(tmp_path)
     for day in range(3):
         plain.add(day)
@@ -27,12 +27,12 @@ def world(tmp_path, encryption):
 
 
 def catalogue_in(folder, cluster="default/prod", **encryption):
-    """The catalogue of a folder. Upkeep needs no identity."""
+    """Open the catalogue in a folder. Scrub, copy and prune need no identity."""
     return open_catalogue(folder.as_uri(), cluster, **encryption)
 
 
-def test_copy_scrub_and_prune(world, capfd):
-    """Nothing is printed, and a plan deletes nothing."""
+def test_copy_scrub_and_prune_return_the_affected_backups_and_print_nothing(world, capfd):
+    """A second copy transfers nothing, and `plan_prune` deletes nothing."""
     first, second = catalogue_in(world.target), catalogue_in(world.folder / "second")
     assert {each.key for each in first.copy(second)} == set(world.keys)
     assert first.copy(second) == ()
@@ -44,8 +44,7 @@ def test_copy_scrub_and_prune(world, capfd):
 
 
 @pytest.mark.parametrize("task", ["scrub", "copy"])
-def test_a_damaged_backup_raises_after_the_others_are_done(world, task):
-    """With the exit code of the command."""
+def test_a_damaged_backup_raises_exit_code_6_after_the_others_are_processed(world, task):
     first, second = catalogue_in(world.target), catalogue_in(world.folder / "second")
     damaged = world.target / world.keys[1]
     body = bytearray(damaged.read_bytes())
@@ -70,8 +69,7 @@ def test_a_damaged_backup_raises_after_the_others_are_done(world, task):
     ],
     ids=["age", "count", "zone", "days", "same target", "other cluster"],
 )
-def test_wrong_input_changes_nothing(world, call):
-    """It is a configuration error."""
+def test_invalid_task_arguments_raise_exit_code_1_and_add_or_delete_no_file(world, call):
     before = world.files()
     with pytest.raises(BaoBackupError) as caught:
         call(catalogue_in(world.target), world.folder / "second")
@@ -88,8 +86,8 @@ def test_wrong_input_changes_nothing(world, call):
         ({"server_binary": Path("/nowhere/bao")}, "DrillServerMissing"),
     ],
 )
-def test_a_drill_that_cannot_start(world, capfd, arguments, reason):
-    """Nothing is printed, and nothing is written beside the backup. tests/servers has drills that run."""
+def test_a_drill_with_bad_arguments_or_no_server_binary_raises_exit_code_1(world, capfd, arguments, reason):
+    """Nothing is printed or added to the target. Drills that do start are tested in tests/servers."""
     before = set(world.target.rglob("*"))
     with pytest.raises(BaoBackupError) as raised:
         catalogue_in(world.target, **world.encryption).drill(**arguments)

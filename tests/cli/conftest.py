@@ -1,4 +1,4 @@
-"""The command line in this process, and a folder for it to work on."""
+"""Fixtures that run the command line in this process, on a temporary folder."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from bao_backup.cli.main import main
 from bao_backup.flows.restore.session import RestoreRetryPolicy
 
 Command = Callable[..., Answer]
-#: Restores ask a development server again at once, and wait for no dead one.
+#: Restores retry almost at once, and give up quickly on a server that is down.
 QUICK = RestoreRetryPolicy(pause=0.01, leader_wait=0.3, settle_wait=120)
 
 
@@ -40,7 +40,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
 
 @pytest.fixture
 def command(world: World, capsys: pytest.CaptureFixture[str]) -> Command:
-    """Runs a command line in this process, with `--config`, unless `config` is None."""
+    """A function that runs a command line in this process, with `--config` unless `config` is None."""
 
     def run(*arguments: str, config: Path | None = world.config, retry: RestoreRetryPolicy = QUICK) -> Answer:
         capsys.readouterr()
@@ -54,14 +54,14 @@ def command(world: World, capsys: pytest.CaptureFixture[str]) -> Command:
 
 
 def move_to_closed_port(world: World) -> None:
-    """Make the configuration name a server that is down. The port of a stopped one may go to another test."""
+    """Point the configuration at a closed port. A stopped server's port might be reused by another test."""
     world.spec["connection"] = {"addresses": [f"http://127.0.0.1:{free_ports(1)[0]}"]}
     world.configure()
 
 
 @pytest.fixture
 def server(world: World) -> Iterator[DevelopmentServer]:
-    """A development server that the configuration names, with its token."""
+    """A development server whose address and token are in the configuration."""
     with DevelopmentServer(DevelopmentCluster()) as server:
         world.spec["connection"] = {"addresses": [server.address]}
         world.set_token(server.cluster.root_token)

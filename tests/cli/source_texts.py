@@ -1,4 +1,4 @@
-"""Every text of the source that a user can see, for the tests that read them all."""
+"""Collects the source's strings that a user might see, for tests that check all of them."""
 
 import ast
 from collections.abc import Iterator
@@ -9,14 +9,14 @@ from typing import NamedTuple
 import bao_backup
 
 PACKAGE = Path(bao_backup.__file__).parent
-#: Stands for whatever an f-string inserts.
+#: The placeholder for an f-string's inserted values.
 VALUE = "VALUE"
 
 
 class Text(NamedTuple):
-    """A string of the source."""
+    """A string in the source, with its location."""
 
-    #: Below the package: "cli/program.py"
+    #: Relative to the package, such as "cli/program.py".
     file: str
     line: int
     text: str
@@ -27,7 +27,7 @@ class Text(NamedTuple):
 
 @cache
 def source_texts() -> tuple[Text, ...]:
-    """All strings, and the docstrings that click prints as help. Other docstrings are left out."""
+    """Return all strings, including the docstrings that click prints as help, but no other docstrings."""
     return tuple(
         Text(file.relative_to(PACKAGE).as_posix(), node.lineno, _text_of(node))
         for file in sorted(PACKAGE.rglob("*.py"))

@@ -1,11 +1,11 @@
-"""A cluster with several folders as targets, and backups from cron into them."""
+"""A cluster with several folders as targets, backed up as cron would do it."""
 
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 
 
 class Targets:
-    """Each target is a folder of its name. Backups are named without folder and without `.age`."""
+    """Each target is a folder of the same name. Backup names omit the folder and `.age`."""
 
     def __init__(self, command, world, cluster, time_machine):
         self.command, self.world, self.cluster, self._time = command, world, cluster, time_machine
@@ -15,7 +15,10 @@ class Targets:
         time_machine.move_to(datetime.now(UTC) - timedelta(seconds=20))
 
     def configure(self, backup, **secondaries):
-        """`backup` has fields of `spec.backup`. A `target` among any fields is added to the folder's."""
+        """Write the configuration, with `backup` as the fields of `spec.backup`.
+
+        A `target` field, in `backup` or in a secondary target, is merged into the settings for its folder.
+        """
 
         def with_place(name, fields):
             (self.world.folder / name).mkdir(exist_ok=True)
@@ -26,7 +29,7 @@ class Targets:
         self.world.configure(self.world.document(**with_place("primary", backup), secondaryTargets=listed))
 
     def back_up(self, *options):
-        """Make a backup in a second of its own, and return its name."""
+        """Advance the clock to a new second, make a backup, and return its name."""
         self._time.shift(timedelta(seconds=1.1))
         self.answer = self.command("backup", "-o", "json", *options)
         assert self.answer.code == 0, self.answer.err
@@ -34,28 +37,28 @@ class Targets:
 
     @contextmanager
     def down(self, name):
-        """The target's disk is not mounted."""
+        """Make the target unavailable, as if its disk were not mounted."""
         away = (self.world.folder / name).rename(self.world.folder / f"{name}.away")
         yield
         away.rename(self.world.folder / name)
 
     def folder(self, name):
-        """The cluster's folder in a target."""
+        """Return the cluster's folder in a target."""
         return self.world.folder / name / "default" / "prod"
 
     def names(self, name):
-        """The backups that have a receipt there."""
+        """Return the backups that have a receipt in the target."""
         return self.having(name, "*.snap.json") | self.having(name, "*.snap.age.json")
 
     def marks(self, name):
-        """The backups that wait for `accept` there."""
+        """Return the backups in the target that are marked as shrunk or forked, and wait for `accept`."""
         return self.having(name, "*.shrunk-*") | self.having(name, "*.forked-*")
 
     def having(self, name, pattern):
-        """The backups that have such an object there."""
+        """Return the backups in the target that have a file matching `pattern`."""
         return {f"{file.name.partition('.snap')[0]}.snap" for file in self.folder(name).glob(pattern)}
 
     def findings(self):
-        """Code and subject of each finding of `health`."""
+        """Return the code and subject of each finding of `health`."""
         (cluster,) = self.command("health", "--max-age", "1h", "-o", "json").json["clusters"]
         return {(finding["code"], finding.get("subject", "")) for finding in cluster["findings"]}

@@ -1,4 +1,4 @@
-"""The spellings of restic, kubectl and vault work, and change nothing else on a command line."""
+"""Spellings from restic, kubectl and vault are accepted, and leave the rest of a command line unchanged."""
 
 import shlex
 
@@ -51,8 +51,7 @@ SECRET = "hvs.CAESIJlWh3xq8Zk1vN0pQ7rT5uY2aB4cD6eF"
         (f"restore {shlex.quote(__file__)}", f"restore --from {shlex.quote(__file__)}"),
     ],
 )
-def test_an_alias_becomes_the_programs_own_spelling(typed, meant):
-    """And that spelling stays as it is."""
+def test_an_alias_expands_to_the_native_spelling_which_is_left_unchanged(typed, meant):
     assert expand_aliases(program, shlex.split(typed)) == shlex.split(meant)
     assert expand_aliases(program, shlex.split(meant)) == shlex.split(meant)
 
@@ -76,13 +75,13 @@ def test_an_alias_becomes_the_programs_own_spelling(typed, meant):
         f"restore {SECRET}",
     ],
 )
-def test_what_is_no_alias_stays(typed):
-    """Values of options, words for another program, a command's own options, and mistakes."""
+def test_alias_expansion_leaves_a_command_line_without_aliases_unchanged(typed):
+    """The cases are option values, arguments for another program, a command's own options, and mistakes."""
     assert expand_aliases(program, shlex.split(typed)) == shlex.split(typed)
 
 
 def every_command(command=program):
-    """The commands that have no subcommands."""
+    """Return the commands that have no subcommands."""
     if not isinstance(command, click.Group):
         return [command]
     names = COMMANDS if command is program else command.commands
@@ -90,22 +89,21 @@ def every_command(command=program):
 
 
 @pytest.mark.parametrize(("name", "alias"), OPTION_ALIASES.items())
-def test_an_option_has_its_other_name_everywhere(name, alias):
-    """No command gives that name another meaning."""
+def test_an_option_and_its_alias_are_the_same_option_in_every_command(name, alias):
     options = [options_by_name(command) for command in every_command()]
     assert any(name in of_command for of_command in options)
     assert all(of_command.get(name) is of_command.get(alias) for of_command in options)
 
 
-def test_keep_last_keeps_the_newest(command, world):
-    """With a plain folder as the target, and the option before the command."""
+def test_prune_keep_last_2_drops_all_but_the_two_newest_backups(command, world):
+    """The target is a plain folder path, given before the command."""
     keys = [world.add(day) for day in range(4)]
     pruned = command("--target", str(world.target), "prune", "--keep-last", "2", "--json", config=None)
     assert sorted(pruned.json["outcome"]["dropped"]) == keys[:2]
 
 
-def test_keep_last_is_refused_beside_an_age(command, world):
-    """Restic would keep both backups, and the two limits together would drop one."""
+def test_keep_last_with_max_age_is_refused_and_suggests_min_keep(command, world):
+    """Restic would keep both backups, whereas applying both limits here would drop one."""
     world.add(0)
     world.add(1)
     before = world.files()
@@ -114,24 +112,24 @@ def test_keep_last_is_refused_beside_an_age(command, world):
 
 
 @pytest.mark.parametrize("words", [(SECRET,), ("--token-file", "first-word-of-it", "5c7ad90e")])
-def test_a_stray_secret_does_not_become_a_backups_name(command, words):
-    """An error would repeat the name of a backup."""
+def test_a_stray_secret_after_restore_is_refused_without_being_echoed(command, words):
+    """If the secret were taken for a backup's name, an error message would repeat it."""
     refused = command("restore", *words, "--yes")
     assert refused.code == 1
     assert words[-1] not in refused.err
 
 
 @pytest.mark.parametrize("folder", ["target", "./target/", "../target/../target"])
-def test_a_relative_folder_is_a_target(command, world, monkeypatch, folder):
-    """As it is for restic."""
+def test_list_accepts_a_relative_folder_as_the_target(command, world, monkeypatch, folder):
+    """Restic accepts one too."""
     key = world.add(0)
     monkeypatch.chdir(world.target if folder.startswith("..") else world.folder)
     listed = command("list", "--target", folder, "--json", config=None)
     assert [backup["key"] for backup in listed.json["backups"]] == [key]
 
 
-def test_a_command_alone_names_the_next_step(command, world, monkeypatch):
-    """The document in the working directory is named, and never read: it could send files to any host."""
+def test_a_command_without_configuration_suggests_how_to_provide_one(command, world, monkeypatch):
+    """A document in the working directory is suggested but not read: it could send files to any host."""
     monkeypatch.chdir(world.target)
     for word in ("--target", "bao-backup init"):
         assert word in command("backup", config=None).error_line

@@ -1,4 +1,4 @@
-"""An attacker with write access to the bucket, but without a key, against the real commands."""
+"""The real commands withstand an attacker who can write to the bucket but has no key."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ from tests.cli.world import World
 from bao_backup.core.catalog.names import backup_key, receipt_key
 
 HUGE = int("9" * 400)
-#: Clears a terminal, and turns the direction of what follows.
+#: Clears the terminal, and reverses the direction of the following text.
 ESCAPES = "\x1b[2J\x1b]0;owned\x07\u202e"
 NEWEST = datetime(2020, 11, 30, tzinfo=UTC)
-#: Nothing but a signature tells this backup from a real one.
+#: The attack whose forged backup only a signature could distinguish from a real one.
 CONSISTENT = "escapes for the terminal"
 COMMANDS = [
     "list",
@@ -33,14 +33,14 @@ COMMANDS = [
 
 
 def write(world: World, key: str, body: bytes) -> None:
-    """Put an object there."""
+    """Write an object into the target."""
     file = world.target / key
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_bytes(body)
 
 
 def forge(**changed: object) -> Callable[[World, str], None]:
-    """A newer backup, with a receipt that is right but for these fields."""
+    """Return an attack that adds a newer backup, whose receipt is valid except for the given fields."""
 
     def attack(world: World, real: str) -> None:
         key = backup_key("default/prod", NEWEST, "00000bad")
@@ -53,7 +53,7 @@ def forge(**changed: object) -> Callable[[World, str], None]:
 
 
 def plant(name: str, body: bytes, receipt: bytes | None = None) -> Callable[[World, str], None]:
-    """An object of this name in the cluster's folder."""
+    """Return an attack that puts an object of this name into the cluster's folder."""
 
     def attack(world: World, _real: str) -> None:
         write(world, f"default/prod/{name}", body)
@@ -64,13 +64,13 @@ def plant(name: str, body: bytes, receipt: bytes | None = None) -> Callable[[Wor
 
 
 def bomb() -> bytes:
-    """A gigabyte of zeros in a megabyte."""
+    """Return a gigabyte of zeros, compressed to a megabyte."""
     pack = zlib.compressobj(9, zlib.DEFLATED, 31, strategy=zlib.Z_RLE)
     return b"".join(pack.compress(bytes(1 << 20)) for _ in range(1024)) + pack.flush()
 
 
 def link(world: World, _real: str) -> None:
-    """A file of the manager's machine, under the name of a backup."""
+    """Add a symlink with a backup's name that points to a private file on the manager's host."""
     secret = world.folder / "private"
     secret.write_text("PRIVATE KEY")
     os.symlink(secret, world.target / "default/prod/2020-11-30T00-00-00Z-00000bad.snap")
@@ -91,8 +91,10 @@ ATTACKS: dict[str, Callable[[World, str], None]] = {
 
 
 @pytest.mark.parametrize("attack", ATTACKS)
-def test_hostile_objects(command: Command, world: World, attack: str) -> None:
-    """No command crashes or prints a control character, and the real backups stay."""
+def test_hostile_objects_in_the_target_crash_no_command_and_cost_no_real_backup(
+    command: Command, world: World, attack: str
+) -> None:
+    """The commands also print no control characters and no private data."""
     world.configure(world.document(retention={"maxCount": 3 if attack == CONSISTENT else 2}))
     real = [world.add(0), world.add(1)]
     ATTACKS[attack](world, real[-1])

@@ -17,7 +17,8 @@ from bao_backup.adapters.audit_trail import AUDIT_FILE_VARIABLE, current_user
 from bao_backup.cli.audit import AUDITED_COMMANDS, RECORDED_PARAMETERS
 from bao_backup.cli.program import COMMANDS, program
 
-#: Commands that only read the catalogue or write files for people, and the managers, which have logs.
+#: Commands that only read the catalogue or write files for the user, and the managers, which have their own
+#: logs.
 HARMLESS = {
     *("notify", "notify test"),
     *("check", "completion", "convert", "crds", "dev-server", "diff", "download", "init", "inspect"),
@@ -28,18 +29,18 @@ HARMLESS = {
 
 @pytest.fixture
 def trail(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The file of the audit trail."""
+    """The path of the audit trail, which this fixture enables."""
     monkeypatch.setenv(AUDIT_FILE_VARIABLE, str(tmp_path / "audit.jsonl"))
     return tmp_path / "audit.jsonl"
 
 
 def records(trail: Path) -> list[dict[str, Any]]:
-    """What was written."""
+    """Return the records of the audit trail."""
     return [json.loads(line) for line in trail.read_text().splitlines()]
 
 
 def every_command() -> dict[str, click.Command]:
-    """All commands by their whole names."""
+    """Return all commands, keyed by their full names."""
     found: dict[str, click.Command] = {}
 
     def add(name: str, command: click.Command) -> None:
@@ -55,8 +56,10 @@ def every_command() -> dict[str, click.Command]:
     return found
 
 
-def test_who_pruned_and_how_it_ended(command: Command, world: World, trail: Path) -> None:
-    """One record before anything is deleted, and one with the outcome."""
+def test_prune_writes_a_started_and_a_done_audit_record_that_name_the_user(
+    command: Command, world: World, trail: Path
+) -> None:
+    """Only its owner can read the audit file."""
     world.configure(world.document(retention={"maxCount": 1}))
     world.add(0)
     world.add(1)
@@ -69,8 +72,10 @@ def test_who_pruned_and_how_it_ended(command: Command, world: World, trail: Path
     assert trail.stat().st_mode & 0o077 == 0, "others need not read it"
 
 
-def test_a_failure_has_its_reason(command: Command, trail: Path) -> None:
-    """Also a wrong attempt to read a secret; the options that name keys and URLs are left out."""
+def test_a_failed_secrets_get_is_audited_with_its_reason_but_not_the_key_file(
+    command: Command, trail: Path
+) -> None:
+    """Options that name keys or URLs are left out of the record."""
     answer = command("secrets", "get", "/nowhere.snap", "secret/app/db", "--unseal-keys", "/keys.txt")
     assert answer.code != 0
     first, last = records(trail)
@@ -79,8 +84,9 @@ def test_a_failure_has_its_reason(command: Command, trail: Path) -> None:
     assert "keys.txt" not in trail.read_text()
 
 
-def test_what_cannot_be_traced_does_not_happen(command: Command, world: World, trail: Path) -> None:
-    """The trail is written first."""
+def test_prune_exits_1_and_deletes_nothing_if_the_audit_trail_is_unwritable(
+    command: Command, world: World, trail: Path
+) -> None:
     world.configure(world.document(retention={"maxCount": 1}))
     keys = {world.add(0), world.add(1)}
     trail.mkdir()
@@ -90,28 +96,29 @@ def test_what_cannot_be_traced_does_not_happen(command: Command, world: World, t
     assert keys <= world.files()
 
 
-def test_reading_the_catalogue_leaves_no_trail(command: Command, world: World, trail: Path) -> None:
+def test_list_writes_no_audit_record(command: Command, world: World, trail: Path) -> None:
     """Only commands that change something or read a secret are recorded."""
     world.add(0)
     assert command("list").code == 0
     assert not trail.exists()
 
 
-def test_the_names_are_those_of_commands_and_parameters() -> None:
-    """A command that is renamed would silently leave no trail."""
+def test_the_audited_command_and_parameter_names_all_exist() -> None:
+    """Otherwise a renamed command would silently drop out of the audit trail."""
     commands = every_command()
     assert set(commands) >= AUDITED_COMMANDS
     parameters = {each.name for name in AUDITED_COMMANDS for each in commands[name].params}
     assert parameters >= RECORDED_PARAMETERS
 
 
-def test_every_command_is_audited_or_harmless() -> None:
-    """Whoever adds a command decides. What retention deletes must not depend on somebody without a trace."""
+def test_every_command_is_either_audited_or_listed_as_harmless() -> None:
+    """Whoever adds a command must classify it. Nobody may affect what retention deletes without a trace."""
     assert set(every_command()) - AUDITED_COMMANDS == HARMLESS
 
 
-def test_sudo_hides_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The record names the person who used sudo, without control characters."""
+def test_the_audited_user_names_the_sudo_caller_without_control_characters(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setenv("SUDO_USER", 'alice"\n')
     assert current_user().startswith("alice as ")
     assert os.linesep not in current_user()

@@ -1,4 +1,4 @@
-"""Commands from cron: what they print, and whose failure they tell."""
+"""Commands run from cron: their output, and which cluster their failure notifications name."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.harness.receivers import Hook
 
 @pytest.fixture
 def hook(world, monkeypatch):
-    """A receiver, and a state directory for the ledger."""
+    """A webhook receiver. A state directory is set up for the notification ledger."""
     monkeypatch.setenv("STATE_DIRECTORY", str(world.folder / "state"))
     with Hook() as running:
         yield running
@@ -23,20 +23,20 @@ def hook(world, monkeypatch):
 @pytest.mark.parametrize(
     "line", ["backup", "verify --all", "scrub --every-days 1", "prune --max-count 1", "copy --into"]
 )
-def test_silent_prints_nothing_after_a_success(command, world, line):
-    """So cron sends no mail. --quiet still prints the answer."""
+def test_silent_prints_nothing_on_success_whereas_quiet_prints_the_result(command, world, line):
+    """Cron mails any output, so a successful job must be able to print nothing."""
     world.add(0)
     world.add(1)
     (world.folder / "second").mkdir()
     words = line.split() + ([f"file://{world.folder}/second"] if "copy" in line else [])
     answer = command(*words, "--silent")
     assert (answer.code, answer.out, answer.err) == (0, "", "")
-    world.add(2)  # something to do
+    world.add(2)  # gives the second run something to do
     assert command(*words, "--quiet").out
 
 
-def test_silent_prints_a_failure_and_its_end_is_told(command, world, hook):
-    """The remedy names the backup."""
+def test_silent_verify_prints_and_notifies_a_failure_and_the_remedy_resolves_it(command, world, hook):
+    """The command in the notification's remedy is run as printed, so it must name the backup."""
     key = world.add(0)
     world.add(1)
     flip(world.target / key, -20)
@@ -52,8 +52,11 @@ def test_silent_prints_a_failure_and_its_end_is_told(command, world, hook):
 
 
 @pytest.mark.parametrize("word", ["latest", "oldest"])
-def test_passing_a_damaged_backup_over_is_no_all_clear(command, world, hook, word):
-    """The next run reads another backup, and succeeds. A run for one key says nothing of the others."""
+def test_a_verify_that_skips_the_damaged_backup_does_not_resolve_the_alert(command, world, hook, word):
+    """The next run reads another backup and succeeds, but the alert fires until the remedy is applied.
+
+    Verifying one good backup by its key says nothing about the others.
+    """
     first, second = world.add(0), world.add(1)
     bad, good = (second, first) if word == "latest" else (first, second)
     flip(world.target / bad, -20)
@@ -68,8 +71,8 @@ def test_passing_a_damaged_backup_over_is_no_all_clear(command, world, hook, wor
 
 
 @pytest.mark.usefixtures("server")
-def test_a_good_secondary_is_no_all_clear_for_the_primary(command, world, hook):
-    """Also when the selection has moved on from the damaged backup."""
+def test_a_good_secondary_target_does_not_resolve_the_primarys_verify_alert(command, world, hook):
+    """The alert keeps firing even when `--since` excludes the damaged backup."""
     key = world.add(0)
     (second := world.folder / "second").mkdir()
     target = {"provider": "file", "path": str(second)}
@@ -82,8 +85,8 @@ def test_a_good_secondary_is_no_all_clear_for_the_primary(command, world, hook):
 
 
 @pytest.mark.usefixtures("server")
-def test_a_fallbacks_copy_is_no_all_clear_for_the_primary(command, world, hook):
-    """`verify` turns to it only once the primary's damaged backup is discarded."""
+def test_a_good_copy_in_the_fallback_does_not_resolve_the_primarys_verify_alert(command, world, hook):
+    """`verify latest` uses the fallback's copy only after the primary's damaged backup is discarded."""
     (second := world.folder / "second").mkdir()
     target = {"name": "second", "target": {"provider": "file", "path": str(second)}, "fallback": True}
     world.configure(world.document(secondaryTargets=[target]))
@@ -97,8 +100,7 @@ def test_a_fallbacks_copy_is_no_all_clear_for_the_primary(command, world, hook):
 
 
 @pytest.mark.parametrize("line", ["backup", "verify latest", "scrub", "prune", "drill", "copy"])
-def test_an_invalid_document_is_told_under_its_own_name(command, world, hook, line):
-    """And to the receiver that it chose."""
+def test_an_invalid_document_notifies_its_chosen_receiver_under_its_cluster_name(command, world, hook, line):
     world.configure(world.document("payments", retenton={"maxCount": 3}, notify=["team"]))
     receivers = (f"--notify=team={hook.address}", "--notify=http://127.0.0.1:1/")
     assert command(*line.split(), *receivers).code == 1
@@ -106,8 +108,8 @@ def test_an_invalid_document_is_told_under_its_own_name(command, world, hook, li
 
 
 @pytest.mark.usefixtures("server")
-def test_a_new_name_repairs_nothing(command, world, hook):
-    """The job has left the old name's damaged backup behind."""
+def test_renaming_the_cluster_marks_its_verify_alert_as_removed_not_resolved(command, world, hook):
+    """The damaged backup still exists under the old name, so nothing was repaired."""
     flip(world.target / world.add(0), -20)
     line = ("verify", "--all", "--notify", hook.address)
     assert command(*line).code == 6
@@ -118,8 +120,8 @@ def test_a_new_name_repairs_nothing(command, world, hook):
     ]
 
 
-def test_no_name_is_made_up(command, world, hook):
-    """Neither for a file that cannot be read, nor for a target whose cluster was not named."""
+def test_a_notification_names_no_cluster_when_the_cluster_cannot_be_determined(command, world, hook):
+    """The cluster is unknown if the document is invalid YAML, or the target is missing and none was given."""
     flip(world.target / world.add(0), -20)
     world.config.write_text("{")
     command("backup", "--notify", hook.address)
@@ -131,8 +133,13 @@ def test_no_name_is_made_up(command, world, hook):
 
 @pytest.mark.usefixtures("server")
 @pytest.mark.parametrize("words", [("check",), ("notify", "test")])
-def test_receivers_in_the_default_folder_come_with_the_option_for_cron(command, world, hook, words):
-    """So does the hint that suggests the folder. With that option, a failed job notifies them."""
+def test_using_the_default_receiver_folder_prints_the_notify_file_option_for_cron(
+    command, world, hook, words
+):
+    """The hint that suggests the folder shows the option too.
+
+    With it, a failed job notifies the receivers.
+    """
     (folder,) = re.findall(r"--notify-file (/\S+notify)", command(*words).err)
     Path(folder).mkdir(parents=True)
     assert "cron" not in command(*words, "--notify", hook.address).err
@@ -148,8 +155,7 @@ def test_receivers_in_the_default_folder_come_with_the_option_for_cron(command, 
     assert len(hook.accepted) == before + 1
 
 
-def test_notify_test_says_where_receivers_belong(command, hook):
-    """With receivers, it shows their kinds."""
+def test_notify_test_lists_receiver_kinds_or_says_where_to_put_receivers(command, hook):
     error_line = command("notify", "test").error_line
     assert "secrets/bao-backup-notify" in error_line
     assert "--config" not in error_line

@@ -1,6 +1,7 @@
-"""Nights of cron with real commands and folders: beliefs follow the truth in each target, and never lead it.
+"""Simulates nightly cron jobs with real commands and folders, and checks the alerts for each target.
 
-What is true comes from the faults that were switched on, never from a result.
+The alerts that a receiver has open must match the target's true state, and none may be resolved before the
+repair. The true state comes from the injected faults, never from a command's result.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from tests.harness.receivers import Hook
 
 from bao_backup.core.notify.ledger import UNDELIVERABLE_AFTER
 
-#: Set MODEL_SEEDS to search further.
+#: Set MODEL_SEEDS to try more seeds.
 SEEDS = range(int(os.environ.get("MODEL_SEEDS", "2")))
 NIGHTS = 10
 #: As in a finding's subject, the primary target has no name. The second one is a fallback.
@@ -26,18 +27,18 @@ PRIMARY, SPARE, OFFSITE = TARGETS = ("", "spare", "offsite")
 
 
 class Crontab:
-    """A backup and a scrub with one receiver, a ping, and three targets whose disks come and go."""
+    """A backup job and a scrub job, with a receiver, a ping, and three targets that can be unmounted."""
 
     def __init__(self, world, command, hook, ping):
         self.world, self.command, self.hook, self.ping = world, command, hook, ping
-        #: Targets whose disk is not mounted, and those of them in whose place somebody made a folder.
+        #: The unmounted targets, and those of them for which somebody has created an empty folder instead.
         self.unmounted, self.created = set(), set()
-        #: Those into whose new folder a backup has written.
+        #: The targets whose replacement folder has received a backup.
         self.emptied = set()
-        #: Targets that have left the document: the job does not know that they held backups.
+        #: Targets that were once removed from the document, so the job does not know that they held backups.
         self.forgotten = set()
         self.left, self.damaged, self.denied = set(), None, False
-        #: (code, subject) -> the last notice.
+        #: `believes` has the receiver's open alerts: (code, subject) -> the last notice.
         self.believes, self.heard = {}, []
         self._token = (world.folder / "secrets/token/token").read_text()
         for name in (SPARE, OFFSITE):
@@ -49,7 +50,7 @@ class Crontab:
         return self.world.folder / (name or "target")
 
     def configure(self, **offsite):
-        """Write the document, with these further fields of the off-site target."""
+        """Write the document, with `offsite` as extra fields of the off-site target."""
         own = {SPARE: {"fallback": True}, OFFSITE: offsite}
         targets = [
             {"name": name, "target": {"provider": "file", "path": str(self.folder(name))}, **own[name]}
@@ -58,7 +59,7 @@ class Crontab:
         ]
         self.world.configure(self.world.document(secondaryTargets=targets))
 
-    # --- what happens by day --------------------------------------------------------------------
+    # --- faults and repairs between the jobs ----------------------------------------------------
 
     def unmount(self, name):
         self.folder(name).rename(self.folder(name).with_suffix(".disk"))
@@ -87,7 +88,7 @@ class Crontab:
         os.utime(self.damaged, (0, 0))  # so a scrub is due
 
     def repair(self):
-        """As the finding says."""
+        """Repair the damaged backup from the off-site copy, as the finding recommends."""
         assert self.command("copy", "--target-name", OFFSITE, "--into", "primary").code == 0
         self.damaged = None
 
@@ -97,7 +98,7 @@ class Crontab:
         return name not in self.left and (name not in self.unmounted or name in self.created)
 
     def run(self, *line):
-        """Run a job, and check each all-clear. Returns its exit code."""
+        """Run a job and return its exit code. Check that each alert it resolves was really repaired."""
         code = self.command(*line, "--notify", self.hook.address, "--ping", self.ping.address).code
         while self.hook.accepted:
             for notice in json.loads(self.hook.accepted.pop(0).body)["data"]["findings"]:
@@ -105,7 +106,7 @@ class Crontab:
         return code
 
     def backup(self):
-        """The backup job. Afterwards its receiver believes what is true of each target that it tried."""
+        """Run the backup job, and check that the open alerts match the state of each target that it tried."""
         code, alive = self.run("backup"), self.hook.status == 200
         assert bool(code) == (self.denied or not (self.works(PRIMARY) or self.works(SPARE)))
         if not code:
@@ -123,7 +124,7 @@ class Crontab:
                 self.expect("BackupsMissing", name, name in self.emptied)
 
     def scrub(self):
-        """The scrub job. It shows nothing of a target that is empty."""
+        """Run the scrub job and check the open alerts. A scrub proves nothing about an empty target."""
         self.run("scrub")
         for name in TARGETS if self.hook.status == 200 else ():
             if name not in self.created:
@@ -165,7 +166,7 @@ def crontab(world, command, server):  # noqa: ARG001 - the document names the se
 
 
 def happen(crontab, rng):
-    """One event. Returns its name."""
+    """Apply one random fault, repair or configuration change, and return its description."""
     name, roll = rng.choice(TARGETS), rng.random()
     if roll < 0.1 or (crontab.denied and roll < 0.6):
         crontab.switch_login()
@@ -186,8 +187,8 @@ def happen(crontab, rng):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_the_receiver_believes_what_is_true(crontab, seed):
-    """In the end all is repaired, and nothing is believed."""
+def test_open_alerts_match_random_target_and_login_faults_night_after_night(crontab, seed):
+    """After everything is repaired at the end, no alert remains open."""
     rng = random.Random(seed)
     for _ in range(NIGHTS):
         print(happen(crontab, rng))
@@ -203,8 +204,11 @@ def test_the_receiver_believes_what_is_true(crontab, seed):
     assert crontab.believes == {}
 
 
-def test_a_copy_that_is_not_tried_stays_failed(crontab):
-    """Also while a fallback takes the backup, and while none does. Then the target leaves the document."""
+def test_a_copy_alert_stays_open_on_nights_when_the_copy_is_not_attempted(crontab):
+    """The alert stays open while a fallback takes the backup, and while no target does.
+
+    It is removed when the target is dropped from the document.
+    """
     for name in (OFFSITE, PRIMARY, SPARE):
         crontab.unmount(name)
         crontab.backup()
@@ -215,8 +219,8 @@ def test_a_copy_that_is_not_tried_stays_failed(crontab):
     assert ("removed", "CopyFailed", OFFSITE) in crontab.heard
 
 
-def test_a_failed_copy_does_not_wait_for_its_schedule(crontab):
-    """Only a copy shows that the target is repaired."""
+def test_a_failed_copy_is_retried_by_the_next_backup_despite_its_schedule(crontab):
+    """Only a successful copy shows that the target is repaired."""
     crontab.configure(schedule="0 0 29 2 *")
     crontab.unmount(OFFSITE)
     crontab.backup()
@@ -226,8 +230,8 @@ def test_a_failed_copy_does_not_wait_for_its_schedule(crontab):
     assert len(list(crontab.folder(OFFSITE).rglob("*.snap"))) == 3
 
 
-def test_each_target_has_its_own_finding(crontab):
-    """A second failure does not hide behind the first, and an empty folder passes no scrub."""
+def test_a_scrub_alert_is_resolved_for_a_remounted_target_but_not_an_empty_one(crontab):
+    """Each target has its own finding, so a second failure is not hidden by the first."""
     for name in (PRIMARY, OFFSITE):
         crontab.unmount(name)
     crontab.scrub()
@@ -239,8 +243,11 @@ def test_each_target_has_its_own_finding(crontab):
 
 @pytest.mark.parametrize("by_hand", [False, True])
 @pytest.mark.parametrize("name", [PRIMARY, OFFSITE])
-def test_a_new_folder_is_no_all_clear(crontab, name, by_hand):
-    """Also if a person makes the first backup in it. The alarm ends when the disk is back."""
+def test_an_empty_folder_in_place_of_an_unmounted_disk_alerts_as_backups_missing(crontab, name, by_hand):
+    """This holds even if the first backup in the folder is made by hand.
+
+    Remounting the disk resolves the alert.
+    """
     crontab.left.add(SPARE)
     crontab.configure()
     crontab.unmount(name)
@@ -260,8 +267,8 @@ def test_a_new_folder_is_no_all_clear(crontab, name, by_hand):
 
 
 @pytest.mark.parametrize(("line", "code"), [("scrub", "ScrubFailed"), ("verify --all", "VerifyFailed")])
-def test_repaired_damage_ends_with_the_next_backup(crontab, line, code):
-    """The job that found it may not run for a week."""
+def test_the_next_backup_resolves_a_damage_alert_once_the_damage_is_repaired(crontab, line, code):
+    """The job that found the damage may not run again for a week."""
     crontab.damage()
     assert crontab.run(*line.split()) == 6
     crontab.backup()
@@ -274,8 +281,8 @@ def test_repaired_damage_ends_with_the_next_backup(crontab, line, code):
 
 
 @pytest.mark.parametrize(("line", "code"), [("scrub", "ScrubFailed"), ("verify --all", "VerifyFailed")])
-def test_an_unmounted_disk_repairs_no_damage(crontab, line, code):
-    """The job passes on the backups in the empty mount point."""
+def test_unmounting_the_disk_with_the_damaged_backup_does_not_resolve_the_alert(crontab, line, code):
+    """The job succeeds on the new backups in the mount point, but the damage is still on the disk."""
     crontab.damage()
     assert crontab.run(*line.split()) == 6
     crontab.unmount(PRIMARY)
@@ -292,8 +299,8 @@ def test_an_unmounted_disk_repairs_no_damage(crontab, line, code):
 
 
 @pytest.mark.parametrize("line", ["backup", "copy --into offsite"])
-def test_a_copy_that_leaves_the_damage_out_is_no_all_clear(crontab, line):
-    """Only the first copy reads the damaged original. The later ones pass without it."""
+def test_a_copy_that_skips_the_damaged_backup_does_not_resolve_the_copy_alert(crontab, line):
+    """Only the first copy reads the damaged original. Later ones skip it and succeed."""
     crontab.backup()
     flip(original := min(crontab.folder(PRIMARY).rglob("*.snap")), -20)
     for copy in crontab.folder(OFFSITE).rglob(f"{original.name}*"):
@@ -306,8 +313,8 @@ def test_a_copy_that_leaves_the_damage_out_is_no_all_clear(crontab, line):
     assert crontab.believes == {}
 
 
-def test_damage_is_told_of_its_own_target(crontab):
-    """The next backup repairs a copy."""
+def test_a_damaged_copy_alerts_for_its_own_target_until_the_next_backup(crontab):
+    """The next backup repairs the copy."""
     flip(min(crontab.folder(OFFSITE).rglob("*.snap")), -20)
     assert crontab.run("verify", "--all") == 6
     ((key, notice),) = crontab.believes.items()
@@ -317,8 +324,8 @@ def test_damage_is_told_of_its_own_target(crontab):
     assert crontab.believes == {}
 
 
-def test_a_loss_by_a_restore_is_told_as_such(crontab, server):
-    """Once for all targets. It ends with the first backup after `accept`."""
+def test_data_lost_by_a_restore_raises_one_inventory_alert_until_it_is_accepted(crontab, server):
+    """One alert covers all targets. The first backup after `accept` resolves it."""
     Story(crontab.command, server, crontab.world).restore()
     crontab.backup()
     ((key, notice),) = crontab.believes.items()
@@ -328,8 +335,8 @@ def test_a_loss_by_a_restore_is_told_as_such(crontab, server):
     assert crontab.believes == {}
 
 
-def test_another_jobs_receiver_is_not_mistaken_for_ours(crontab):
-    """Both are called "default"."""
+def test_the_backup_job_does_not_resolve_an_alert_sent_to_another_jobs_receiver(crontab):
+    """Both receivers have the name "default", and must not be confused."""
     crontab.damage()
     with Hook() as other:
         line = ("verify", "--all", "--notify", other.address)
@@ -340,8 +347,8 @@ def test_another_jobs_receiver_is_not_mistaken_for_ours(crontab):
         assert [state for state, _, _ in other.notifications()] == ["firing", "resolved"]
 
 
-def test_the_backups_copy_ends_the_failure_of_a_copy_job(crontab):
-    """And a copy to another target does not."""
+def test_a_copy_jobs_alert_is_resolved_when_a_backup_copies_to_the_same_target(crontab):
+    """A successful copy to another target does not resolve it."""
     crontab.unmount(OFFSITE)
     assert [crontab.run("copy", "--into", name) for name in (OFFSITE, SPARE)] == [5, 0]
     crontab.expect("CopyFailed", OFFSITE, true=True)
@@ -349,8 +356,8 @@ def test_the_backups_copy_ends_the_failure_of_a_copy_job(crontab):
     crontab.backup()
 
 
-def test_the_ping_fails_while_a_warning_reaches_nobody(crontab, time_machine):
-    """Not for a short outage. A run's success does not hide it."""
+def test_the_ping_fails_once_an_alert_has_been_undeliverable_for_too_long(crontab, time_machine):
+    """A short outage of the receiver is tolerated. A successful backup does not hide a long one."""
     crontab.unmount(OFFSITE)
     crontab.hook.status = 500
     fails = []
@@ -365,8 +372,8 @@ def test_the_ping_fails_while_a_warning_reaches_nobody(crontab, time_machine):
 
 
 @pytest.mark.parametrize("job", ["scrub", "scrub --target-name offsite", "prune"])
-def test_the_backups_ping_fails_while_another_jobs_alarm_reaches_nobody(crontab, time_machine, job):
-    """Not for a short outage, and not for a job that has left the crontab."""
+def test_the_backups_ping_fails_while_another_jobs_alert_is_undeliverable(crontab, time_machine, job):
+    """The ping does not fail during a short outage, or once the other job has not run for two days."""
 
     def fails_after(later):
         time_machine.move_to(datetime.now(UTC) + later, tick=True)

@@ -1,4 +1,4 @@
-"""On a share that hangs, every command for cron ends and tells its receiver, and `health` answers."""
+"""On a share that hangs, each cron command times out and notifies its receiver, and `health` responds."""
 
 import ctypes
 import os
@@ -21,16 +21,16 @@ ARGUMENTS = {"copy": ("--into", "SECOND"), "verify": ("--all",), "prune": ("--ma
 
 
 def runs_of_cron():
-    """The commands that tell receivers how one run ended."""
+    """Yield the commands that notify receivers of the outcome of a single run."""
     for name in COMMANDS:
         options = {each.name for each in program.get_command(click.Context(program), name).params}
-        if {"notify", "config", "target"} <= options and name != "check":  # it only shows its receivers
+        if {"notify", "config", "target"} <= options and name != "check":  # `check` only lists its receivers
             yield name
 
 
 @pytest.fixture
 def hang():
-    """Makes a folder hang, as NFS does that is mounted `hard`: nobody serves this FUSE mount."""
+    """A function that makes a folder hang like a `hard` NFS mount, with a FUSE mount that nobody serves."""
     libc = ctypes.CDLL(None, use_errno=True)
     with ExitStack() as stack:
 
@@ -45,8 +45,8 @@ def hang():
 
 
 @pytest.mark.usefixtures("server")
-def test_the_target_hangs(world, hang):
-    """All at once. For the backup, the state directory hangs, too."""
+def test_a_hanging_target_makes_each_cron_command_exit_7_and_notify(world, hang):
+    """`health` reports UNKNOWN. The commands run in parallel, and the backup's state directory hangs too."""
     world.configure(world.document(activeDeadlineSeconds=10))
     hang(world.target)
     names = list(runs_of_cron())
@@ -68,8 +68,8 @@ def test_the_target_hangs(world, hang):
             assert "DeadlineExceeded" in hooks[name].accepted[0].body.decode(), name
 
 
-def test_a_file_of_an_option_hangs(world, hang):
-    """Click looks at each path before the command begins."""
+def test_health_times_out_as_unknown_when_an_options_file_is_on_a_hanging_share(world, hang):
+    """Click checks each path before the command starts, so the timeout must cover that too."""
     share = world.folder / "share"
     share.mkdir()
     hang(share)

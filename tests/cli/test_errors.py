@@ -29,8 +29,10 @@ def crashing_command() -> Iterator[str]:
     del program.commands["defect"]
 
 
-def test_a_defect_has_no_traceback(command: Command, crashing_command: str) -> None:
-    """The error is one line with exit code 8 and a hint, without the exception's text."""
+def test_an_unexpected_exception_exits_8_with_one_line_and_no_traceback(
+    command: Command, crashing_command: str
+) -> None:
+    """The exception's text is left out, since it may contain a secret."""
     answer = command(crashing_command, config=None)
     assert (answer.code, answer.out) == (8, "")
     assert answer.err == (
@@ -39,8 +41,9 @@ def test_a_defect_has_no_traceback(command: Command, crashing_command: str) -> N
     )
 
 
-def test_a_defect_has_a_traceback_with_verbose(command: Command, crashing_command: str) -> None:
-    """Developers need it."""
+def test_an_unexpected_exception_prints_its_traceback_with_verbose(
+    command: Command, crashing_command: str
+) -> None:
     answer = command(crashing_command, "--verbose", config=None)
     assert answer.code == 8
     assert "Traceback (most recent call last)" in answer.err
@@ -48,10 +51,9 @@ def test_a_defect_has_a_traceback_with_verbose(command: Command, crashing_comman
 
 
 @pytest.mark.parametrize("name", ["list", "backup"])
-def test_a_cause_is_told_with_verbose(
+def test_verbose_as_option_or_variable_appends_the_cause_to_the_error_line(
     command: Command, world: World, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """By the option or the variable; the line itself stays the same."""
     world.config.write_text("kind: [")
     plain = command(name)
     assert plain.err.splitlines() == [plain.error_line]
@@ -68,7 +70,7 @@ def test_a_cause_is_told_with_verbose(
 def test_with_json_an_error_leaves_standard_output_empty(
     command: Command, world: World, arguments: str
 ) -> None:
-    """A script reads a complete document, or nothing."""
+    """A script must get either a complete document or nothing."""
     world.configure(world.document(retention={"maxCount": 1}))
     world.target.rmdir()
     answer = command(*arguments.split(), "--output", "json")
@@ -76,15 +78,17 @@ def test_with_json_an_error_leaves_standard_output_empty(
     assert "BucketNotFound" in answer.error_line
 
 
-def test_no_hint_installs_the_bare_name() -> None:
-    """Results, statuses and the API show hints unchanged. In a public index the name may be a stranger's."""
+def test_no_source_file_suggests_pip_install_with_the_bare_package_name() -> None:
+    """In a public index, the name may belong to a stranger.
+
+    Results, statuses and the API show hints unchanged, so the source itself must not contain the command.
+    """
     sources = source_files()
     bare = re.compile(r"pip install '?bao-backup")
     assert [file.name for file in sources if bare.search(file.read_text(encoding="utf-8"))] == []
 
 
-def test_a_terminal_shows_the_cause_and_the_hint_on_a_line_each(world: World) -> None:
-    """The first line says what failed, with the reason."""
+def test_an_error_at_a_terminal_has_separate_error_cause_and_hint_lines(world: World) -> None:
     world.target.rmdir()
     code, shown = on_terminal(80, "list", "--config", str(world.config))
     error, cause, hint = shown.splitlines()
@@ -93,8 +97,7 @@ def test_a_terminal_shows_the_cause_and_the_hint_on_a_line_each(world: World) ->
     assert (cause[:7], hint[:7]) == ("Cause: ", "Hint:  ")
 
 
-def test_a_terminal_shows_a_usage_error_as_click_does() -> None:
-    """The exit code is the one that scripts get."""
+def test_a_usage_error_at_a_terminal_has_clicks_layout_and_exits_1() -> None:
     code, shown = on_terminal(80, "list", "--outptu", "json")
     assert code == 1
     assert shown.splitlines() == [
@@ -105,8 +108,8 @@ def test_a_terminal_shows_a_usage_error_as_click_does() -> None:
     ]
 
 
-def test_a_usage_error_at_a_terminal_repeats_no_secret() -> None:
-    """Click's own text would show the surplus word."""
+def test_a_usage_error_at_a_terminal_does_not_echo_a_stray_secret() -> None:
+    """Click's own message would show the extra argument."""
     code, shown = on_terminal(80, "list", "hvs.CAESIJ0123456789abcdefghijklmnop")
     assert code == 1
     assert "unexpected extra argument" in shown

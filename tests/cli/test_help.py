@@ -10,22 +10,19 @@ from tests.cli.conftest import Command
 from bao_backup import __version__
 
 
-def test_a_mistyped_command_is_told_the_right_one(command: Command) -> None:
-    """The error suggests the most similar command."""
+def test_a_mistyped_command_gets_a_suggestion_of_the_most_similar_one(command: Command) -> None:
     assert command("lsit", config=None).error_line == (
         "bao-backup: InvalidConfiguration: cannot run bao-backup: no such command 'lsit'; "
         "did you mean 'list'? See bao-backup --help"
     )
 
 
-def test_the_version(command: Command) -> None:
-    """Name and number, and the commit in a checkout."""
+def test_version_prints_the_name_the_number_and_in_a_checkout_the_commit(command: Command) -> None:
     out = command("--version", config=None).out
     assert re.fullmatch(rf"bao-backup, version {__version__}( \(commit [0-9a-f]{{8}}(-dirty)?\))?\n", out)
 
 
-def test_nothing_at_all_is_answered_with_help(command: Command) -> None:
-    """On standard error, as a mistake."""
+def test_running_without_arguments_prints_the_usage_to_stderr_and_exits_1(command: Command) -> None:
     answer = command(config=None)
     assert (answer.code, answer.out) == (1, "")
     assert answer.err.startswith("Usage: bao-backup [OPTIONS] COMMAND")
@@ -41,8 +38,10 @@ def test_nothing_at_all_is_answered_with_help(command: Command) -> None:
         (["--key", __file__], "--key needs --certificate; add --certificate"),
     ],
 )
-def test_a_dev_server_without_its_certificate_says_so(command: Command, options: list[str], why: str) -> None:
-    """The error is clear, and the server does not start without TLS."""
+def test_dev_server_with_an_invalid_or_missing_certificate_exits_1(
+    command: Command, options: list[str], why: str
+) -> None:
+    """The server must not fall back to starting without TLS."""
     answer = command("dev-server", "--port", "0", *options, config=None)
     assert (answer.code, answer.out) == (1, "")
     assert why in answer.error_line
@@ -69,8 +68,9 @@ def test_a_dev_server_without_its_certificate_says_so(command: Command, options:
         ("completion tcsh", "'tcsh' is not one of"),
     ],
 )
-def test_wrong_usage_is_exit_1_and_one_line(command: Command, arguments: str, why: str) -> None:
-    """The error has the problem and a hint, and standard output is empty."""
+def test_wrong_usage_exits_1_with_one_line_that_has_the_problem_and_a_hint(
+    command: Command, arguments: str, why: str
+) -> None:
     answer = command(*arguments.split(), config=None)
     assert (answer.code, answer.out) == (1, "")
     assert answer.err.splitlines() == [answer.error_line]

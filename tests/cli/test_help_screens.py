@@ -14,7 +14,7 @@ from bao_backup.cli.program import program
 
 
 def walk(path, command):
-    """The command and all those below it, each with its path."""
+    """Yield the command and all its subcommands, each with its path."""
     yield path, command
     if isinstance(command, click.Group):
         context = click.Context(command)
@@ -29,7 +29,7 @@ NOTATION = re.compile(r"\b(?:INTEGER|FLOAT|RANGE|TEXT|BOOLEAN)\b|\bx[<>]|<=?x|\[
 
 @pytest.fixture
 def help_of(command, monkeypatch):
-    """The output of a successful call, at a terminal that is wider than the help may be."""
+    """A function that returns the output of a successful command line, at a terminal 200 columns wide."""
     monkeypatch.setenv("COLUMNS", "200")
 
     def run(line):
@@ -41,14 +41,14 @@ def help_of(command, monkeypatch):
 
 
 def sections_of(text):
-    """Title -> the first long name of each entry."""
+    """Map each section's title to the first long name of each of its entries."""
     found = re.findall(r"^(\w[\w ]*):\n((?:  .*\n)+)", text, re.MULTILINE)
     return {title: re.findall(r"^  (?:-\w, )?([^\s,]+)", lines, re.MULTILINE) for title, lines in found}
 
 
 @pytest.mark.parametrize("path", TREE)
-def test_the_short_help_fits_a_screen(help_of, path):
-    """Usage, purpose, whole examples, and where the rest is."""
+def test_the_short_help_fits_32_lines_with_usage_purpose_and_whole_examples(help_of, path):
+    """The last paragraph points to `--help` for the rest."""
     text = help_of(f"{path} -h")
     usage, purpose, examples, *_, last = text.split("\n\n")
     assert len(text.splitlines()) <= 32
@@ -61,8 +61,8 @@ def test_the_short_help_fits_a_screen(help_of, path):
 
 
 @pytest.mark.parametrize("path", TREE)
-def test_the_full_help_has_everything_and_examples_first(help_of, path):
-    """No option, and no word of the docstring or the epilog, is lost."""
+def test_the_full_help_has_examples_first_and_all_options_and_descriptions(help_of, path):
+    """No visible option is missing, nor any word of the docstring or the epilog."""
     text = help_of(f"{path} --help")
     assert help_of(f"help {path}") == text
     assert text.split("\n\n")[2].startswith("Examples:\n")
@@ -75,16 +75,16 @@ def test_the_full_help_has_everything_and_examples_first(help_of, path):
 
 @pytest.mark.parametrize("flag", ["-h", "--help"])
 @pytest.mark.parametrize("path", TREE)
-def test_help_has_80_columns_and_no_notation_of_click(help_of, path, flag):
-    """Folded examples break when they are pasted. An installation has no docs folder."""
+def test_help_fits_80_columns_and_has_no_click_notation_or_docs_path(help_of, path, flag):
+    """Wrapped examples break when they are pasted, and an installation has no docs folder."""
     text = help_of(f"{path} {flag}")
     assert [line for line in text.splitlines() if len(line) > 80] == []
     assert NOTATION.findall(text) == []
     assert "docs/" not in text
 
 
-def test_each_long_list_has_common_options_that_exist():
-    """A renamed option would silently leave the short help."""
+def test_commands_with_many_options_list_common_options_that_exist():
+    """Otherwise a renamed option would silently disappear from the short help."""
     long = {path for path, command in TREE.items() if len(command.params) > MAX_UNGROUPED_OPTIONS}
     assert long <= COMMON_OPTIONS.keys()
     for path, names in COMMON_OPTIONS.items():
@@ -93,8 +93,8 @@ def test_each_long_list_has_common_options_that_exist():
     assert SECTION_BY_OPTION.keys() - known == {"--json", "-h", "--help"}
 
 
-def test_a_long_list_of_options_is_grouped(help_of):
-    """The command's own come first. A short list stays whole."""
+def test_help_groups_a_long_option_list_into_sections_but_not_a_short_one(help_of):
+    """The command's own options come first."""
     sections = sections_of(help_of("secrets restore --help"))
     titles = ["Examples", "Description", "Options", "Cluster and target", "Server", "Keys", "Output"]
     assert list(sections) == titles
@@ -103,8 +103,8 @@ def test_a_long_list_of_options_is_grouped(help_of):
     assert list(sections_of(help_of("crds --help")))[2:] == ["Options"]
 
 
-def test_the_program_lists_its_commands_from_init_on(help_of):
-    """Both kinds of help name every command, and describe those that are easily confused."""
+def test_both_program_helps_name_all_commands_and_start_with_init(help_of):
+    """The short help also describes the commands that are easily confused. The full help lists exit codes."""
     short, full = help_of("-h"), help_of("--help")
     assert sections_of(short)["Common commands"] == list(COMMON_COMMANDS)
     assert set(COMMANDS) <= set(re.split(r"[\s,]", short))
@@ -127,14 +127,13 @@ def test_the_program_lists_its_commands_from_init_on(help_of):
         ("operator --help", "Default: --lease."),
     ],
 )
-def test_aliases_limits_and_defaults_are_shown(help_of, line, shown):
-    """In words."""
+def test_help_shows_aliases_limits_and_defaults_in_plain_words(help_of, line, shown):
     assert shown in " ".join(help_of(line).split())
 
 
 @pytest.mark.parametrize("value", ["-1", "many"])
-def test_no_wrong_number_is_reported_in_the_notation_of_click(command, value):
-    """For every option that takes a number."""
+def test_an_invalid_number_for_a_numeric_option_is_refused_in_plain_words(command, value):
+    """The error must not use click's notation for ranges, such as `>=`."""
     numbers = [
         (path, option.opts[0])
         for path, leaf in TREE.items()
@@ -150,8 +149,8 @@ def test_no_wrong_number_is_reported_in_the_notation_of_click(command, value):
         assert not re.search("range|<=|>=", output), output
 
 
-def test_notes_are_told_from_examples():
-    """The short help never cuts an example, and shows none that needs its introduction."""
+def test_epilog_parsing_separates_notes_from_examples_and_never_cuts_an_example():
+    """The short help also omits examples that need their own introduction."""
     examples = "Examples:\n  bao-backup a \\\n    --b\n  bao-backup c\n\nElse:\n  bao-backup d"
     epilog = Epilog.parse(f"\b\n{examples}\n\n\b\nCodes:\n  0 OK\n")
     assert epilog == (examples, "Codes:\n  0 OK")
@@ -159,8 +158,8 @@ def test_notes_are_told_from_examples():
     assert epilog.first_examples(9)[2:] == ["  bao-backup c"]
 
 
-def test_the_help_of_the_program_imports_no_command():
-    """It must work without the extras, and start quickly."""
+def test_the_programs_help_imports_no_command_module():
+    """The help must work without the optional extras, and start quickly."""
     script = (
         "import sys; from bao_backup.cli.main import main; main(['-h']); main(['--help']);"
         "sys.exit(any(name.startswith('bao_backup.cli.commands') for name in sys.modules))"

@@ -1,4 +1,4 @@
-"""The commands that hints name get the options of the command that ran, and work when pasted."""
+"""A command suggested in a hint inherits the options of the command that ran, and works when pasted."""
 
 import ast
 import re
@@ -81,7 +81,7 @@ DOCUMENT, URL = "--config a.yaml --cluster x/y", "--target s3://b/p --credential
             "run bao-backup prune again",
             f"run bao-backup prune {DOCUMENT} --min-keep 50 again",
         ),
-        # An option that means something else there stays out.
+        # An option is left out if it means something else to the suggested command.
         (
             "verify -c a.yaml --target-name far --identity ./key.txt",
             "bao-backup copy repairs it, or bao-backup discard KEY",
@@ -91,7 +91,7 @@ DOCUMENT, URL = "--config a.yaml --cluster x/y", "--target s3://b/p --credential
             ),
         ),
         ("copy -c a.yaml --target-name far", "bao-backup list", "bao-backup list -c a.yaml"),
-        # Modes that the other command has, and has not.
+        # An option that selects a mode is passed on only if the suggested command has that mode.
         ("trigger a --context prod", "bao-backup status", "bao-backup status --context prod"),
         ("trigger a --state s", "bao-backup status", "bao-backup status --state s"),
         (
@@ -102,8 +102,8 @@ DOCUMENT, URL = "--config a.yaml --cluster x/y", "--target s3://b/p --credential
         (f"check {URL}", "bao-backup policy store", "bao-backup policy store --config FILE"),
     ],
 )
-def test_a_hint_gets_the_options_that_select_the_cluster(ran, hint, expected):
-    """They follow the command's last word, whatever the sentence goes on with."""
+def test_a_command_in_a_hint_inherits_the_options_that_select_the_cluster(ran, hint, expected):
+    """The options are inserted after the command's last word, however the sentence continues."""
     assert HintCompleter(program, shlex.split(ran))(hint) == expected
 
 
@@ -131,13 +131,13 @@ def test_a_hint_gets_the_options_that_select_the_cluster(ran, hint, expected):
         ("--help", "bao-backup list"),
     ],
 )
-def test_other_texts_stay(ran, text):
-    """No command is named, it is complete already, or the command that ran selected no cluster."""
+def test_hint_completion_leaves_a_text_unchanged_if_there_is_nothing_to_add(ran, text):
+    """The text suggests no command or a complete one, or the command that ran selected no cluster."""
     assert HintCompleter(program, shlex.split(ran))(text) == text
 
 
 def hints_of_the_source():
-    """Every string in the source, docstrings aside, that has the program's name before another word."""
+    """Yield each line of the source's strings that contains "bao-backup ". Docstrings are skipped."""
     for file in Path(bao_backup.__file__).parent.rglob("*.py"):
         text = file.read_text("utf-8")
         if "bao-backup " not in text:
@@ -151,8 +151,7 @@ def hints_of_the_source():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("selection", [DOCUMENT, URL, "--kubernetes --context prod --cluster x/y"])
-def test_every_hint_gets_only_options_that_its_command_has(selection):
-    """The hints are found in the source."""
+def test_each_hint_in_the_source_is_completed_only_with_options_its_command_has(selection):
     complete = HintCompleter(program, ["restore", *shlex.split(selection)])
     completed = 0
     for hint in set(hints_of_the_source()):
@@ -168,8 +167,7 @@ def test_every_hint_gets_only_options_that_its_command_has(selection):
     assert completed > 80
 
 
-def test_the_hint_of_an_error_works_when_pasted(command, world):
-    """Through the whole program, with nothing added."""
+def test_the_list_command_in_an_errors_hint_works_when_pasted_unchanged(command, world):
     key = world.add(0)
     refusal = command("show", "0badbad0").error_line
     pasted = re.search(r"bao-backup (list .*) shows the", refusal)[1]
@@ -178,8 +176,8 @@ def test_the_hint_of_an_error_works_when_pasted(command, world):
     assert key.rpartition("/")[2] in listing.out
 
 
-def test_a_command_with_a_url_names_the_credentials(command, world, tmp_path):
-    """The refusal of `discard` prints a `verify` of its own."""
+def test_the_verify_suggested_by_a_refused_discard_keeps_the_credentials_option(command, world, tmp_path):
+    """`discard` builds this hint itself. The target is given as a URL."""
     key, credentials = world.add(0), tmp_path / "keys"
     credentials.mkdir()
     place = ("--target", f"file://{world.target}", "--credentials", str(credentials))
@@ -191,8 +189,10 @@ def test_a_command_with_a_url_names_the_credentials(command, world, tmp_path):
 
 @pytest.mark.parametrize("reading", [("verify", "--all"), ("scrub", "--every-days", "1")])
 @pytest.mark.parametrize("secondary", [False, True])
-def test_the_hint_in_a_table_discards_the_damaged_backup(command, world, reading, secondary):
-    """Also if only a secondary target has that backup."""
+def test_the_discard_command_printed_by_verify_or_scrub_deletes_the_damaged_backup(
+    command, world, reading, secondary
+):
+    """This works even if only a secondary target has the backup."""
     key, folder = world.add(0), world.target
     if secondary:
         folder = world.target.rename(world.folder / "far")
@@ -207,8 +207,8 @@ def test_the_hint_in_a_table_discards_the_damaged_backup(command, world, reading
 
 
 @pytest.mark.parametrize("reading", ["download", "restore"])
-def test_a_lookup_in_all_targets_names_the_target_of_the_damaged_backup(command, world, reading):
-    """`discard` reads only the primary target, unless it is told otherwise."""
+def test_the_discard_hint_of_download_or_restore_works_for_a_secondary_target(command, world, reading):
+    """`discard` reads only the primary target by default, so the hint must name the other target."""
     key, folder = world.add(0), world.folder / "far"
     world.target.rename(folder)
     world.target.mkdir()

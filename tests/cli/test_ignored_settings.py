@@ -1,4 +1,4 @@
-"""A variable or a field that asks for something in vain is named, in the run and in `check`."""
+"""A variable or field that has no effect causes a warning, both in a backup and in `check`."""
 
 import re
 from pathlib import Path
@@ -20,35 +20,36 @@ def recipient(tmp_path_factory):
 
 @pytest.fixture
 def by_url(command, world, server):
-    """Runs a command with --target."""
+    """A function that runs a command with --target instead of a document."""
     login = ("--address", server.address, "--token-file", str(world.folder / "secrets/token/token"))
     return lambda *words: command(*words, "--target", world.target.as_uri(), *login, config=None)
 
 
 def warnings_of(answer):
-    """Those about variables and encryption."""
+    """Return the warnings about variables and encryption, from a command that must have succeeded."""
     assert answer.code == 0, answer.err
     lines = (line for line in answer.err.splitlines() if line.startswith("warning: "))
     return [line for line in lines if "BAO_BACKUP" in line or "encrypt" in line]
 
 
-def test_the_variable_is_obeyed_with_a_url(by_url, world, recipient, monkeypatch):
-    """It may hold a recipients file, and `check` sees it, too."""
+def test_the_encrypt_to_variable_encrypts_a_backup_to_a_target_url(by_url, world, recipient, monkeypatch):
+    """The variable may hold the contents of a recipients file. `check` reports the recipient too."""
     monkeypatch.setenv("BAO_BACKUP_ENCRYPT_TO", f"# anna, of the ops team\n{recipient}\n")
     assert "encrypted to 1 recipient" in by_url("check").out
     assert warnings_of(by_url("backup")) == []
     assert {key.partition(".")[2] for key in world.files()} == {"snap.age", "snap.age.json"}
 
 
-def test_a_wrong_variable_stops_a_backup_to_a_url(by_url, world, monkeypatch):
-    """The error names it."""
+def test_an_invalid_encrypt_to_variable_is_named_and_stops_a_backup_to_a_url(by_url, world, monkeypatch):
     monkeypatch.setenv("BAO_BACKUP_ENCRYPT_TO", "recipients.txt")
     assert "recipient 1 of BAO_BACKUP_ENCRYPT_TO" in by_url("backup").error_line
     assert world.files() == set()
 
 
-def test_the_option_replaces_the_variable(by_url, world, recipient, monkeypatch):
-    """With a warning, if that leaves a recipient out."""
+def test_the_encrypt_to_option_warns_if_it_drops_a_recipient_of_the_variable(
+    by_url, world, recipient, monkeypatch
+):
+    """The option replaces the variable."""
     monkeypatch.setenv("BAO_BACKUP_ENCRYPT_TO", recipient)
     assert warnings_of(by_url("backup", "--encrypt-to", recipient)) == []
     (warning,) = warnings_of(by_url("backup", "--encrypt-to", key_pair(world.folder / "ben").recipient))
@@ -57,16 +58,18 @@ def test_the_option_replaces_the_variable(by_url, world, recipient, monkeypatch)
 
 @pytest.mark.parametrize("name", ["backup", "check"])
 @pytest.mark.parametrize("value", ["right", "wrong", ""])
-def test_beside_a_document_it_is_a_warning(command, name, value, recipient, monkeypatch):
-    """Whatever it holds, and also with --quiet."""
+def test_the_encrypt_to_variable_with_a_document_causes_a_warning_even_if_quiet(
+    command, name, value, recipient, monkeypatch
+):
     monkeypatch.setenv("BAO_BACKUP_ENCRYPT_TO", recipient if value == "right" else value)
     (warning,) = warnings_of(command(name, "--quiet"))
     assert f"BAO_BACKUP_ENCRYPT_TO {'has no effect' if value else 'is empty'}" in warning
 
 
 @pytest.mark.parametrize("name", ["backup", "check"])
-def test_so_are_misplaced_and_empty_fields(command, world, name, recipient):
-    """With their lines."""
+def test_misplaced_and_empty_encryption_fields_cause_warnings_with_line_numbers(
+    command, world, name, recipient
+):
     world.spec["encryption"] = {"recipients": [recipient]}
     world.configure(
         world.document(target={"provider": "file", "path": str(world.target), "encryption": None})
@@ -103,16 +106,18 @@ def test_so_are_misplaced_and_empty_fields(command, world, name, recipient):
         ("BAO_BACKUP_BACKUP_QUITE", "BAO_BACKUP_BACKUP_QUIET"),
     ],
 )
-def test_a_variable_that_is_nearly_ours(command, monkeypatch, variable, meant):
-    """The warning has the right name, and never the value."""
+def test_a_misspelled_variable_causes_a_warning_that_suggests_the_right_name(
+    command, monkeypatch, variable, meant
+):
+    """The warning does not contain the variable's value."""
     monkeypatch.setenv(variable, "its-value")
     assert warnings_of(command("backup")) == [
         f"warning: the variable {variable} is ignored; did you mean {meant}?"
     ]
 
 
-def test_other_variables_get_no_warning(by_url, recipient, monkeypatch):
-    """Those of other commands, of Kubernetes, and of a script that passes them on."""
+def test_variables_of_other_commands_kubernetes_or_scripts_cause_no_warning(by_url, recipient, monkeypatch):
+    """A script may keep a recipient in a variable of its own, and pass it on as an option."""
     for name, value in {
         "BAO_BACKUP_RESTORE_DEADLINE": "1h",
         "BAO_BACKUP_PRUNE_MAX_AGE": "1h",
@@ -126,15 +131,17 @@ def test_other_variables_get_no_warning(by_url, recipient, monkeypatch):
     assert warnings_of(by_url("backup", "--encrypt-to", recipient)) == []
 
 
-def test_every_shared_variable_is_known():
-    """Otherwise it might be taken for a misspelling of another."""
+def test_the_list_of_shared_variables_matches_those_used_in_the_source():
+    """An unlisted variable might be taken for a misspelling of another."""
     texts = (file.read_text() for file in Path(bao_backup.__file__).parent.rglob("*.py"))
     used = {name for text in texts for name in re.findall(r'"(BAO_BACKUP_[A-Z_]+)"', text)}
     assert used | {"BAO_BACKUP_ENCRYPT_TO"} == SHARED_VARIABLES
 
 
-def test_the_result_has_the_warnings(command, world, recipient, monkeypatch):
-    """So they reach pings and receivers, and do not end in cron's log."""
+def test_the_json_result_of_a_backup_has_the_warnings_about_ignored_settings(
+    command, world, recipient, monkeypatch
+):
+    """Warnings in the result reach pings and receivers, instead of only cron's log."""
     world.spec["encryption"] = {"recipients": [recipient]}
     world.configure()
     monkeypatch.setenv("BAO_BACKUP_RECIPIENT", recipient)

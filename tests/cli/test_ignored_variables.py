@@ -12,7 +12,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 
 
 def options_of(command: click.Command, name: str) -> list[tuple[str, click.Option]]:
-    """All options, with the names of their commands."""
+    """Return the options of a command and its subcommands, each with its command's name."""
     found = [(name, option) for option in command.params if isinstance(option, click.Option)]
     below = command.commands.values() if isinstance(command, click.Group) else ()
     return found + [each for one in below for each in options_of(one, f"{name} {one.name}")]
@@ -20,16 +20,16 @@ def options_of(command: click.Command, name: str) -> list[tuple[str, click.Optio
 
 @pytest.mark.parametrize("name", COMMANDS)
 @pytest.mark.usefixtures("world")
-def test_every_option_has_a_variable(name: str) -> None:
-    """Each option has its own variable, besides shared ones."""
+def test_every_option_has_an_environment_variable_of_its_own(name: str) -> None:
     command = program.get_command(click.Context(program), name)
     assert command is not None
     for words, option in options_of(command, name):
         assert option_variable_name(words, option) in (option.envvar or ()), option.opts
 
 
-def test_variables_replace_options(command: Command, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Those for one command, and those for all."""
+def test_shared_and_per_command_environment_variables_act_as_options(
+    command: Command, world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     keys = [world.add(day) for day in range(3)]
     monkeypatch.setenv("BAO_BACKUP_TARGET", f"file://{world.target}")
     monkeypatch.setenv("BAO_BACKUP_CLUSTER", "default/prod")
@@ -40,10 +40,10 @@ def test_variables_replace_options(command: Command, world: World, monkeypatch: 
     assert "1 verified" in command("verify", "--all", "--since", "2020-11-03", config=None).err
 
 
-def test_the_command_line_counts_more(
+def test_command_line_options_take_precedence_over_environment_variables(
     command: Command, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Options take precedence over variables, also for different options."""
+    """This also holds across options: --config overrides the variables for a target and its credentials."""
     key = world.add(0)
     monkeypatch.setenv("BAO_BACKUP_TARGET", "file:///nowhere")
     monkeypatch.setenv("BAO_BACKUP_CREDENTIALS", "/nowhere")
@@ -52,8 +52,7 @@ def test_the_command_line_counts_more(
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_short_options_are_the_same_everywhere(name: str) -> None:
-    """A command that has one of the usual options also has its letter."""
+def test_config_output_quiet_and_verbose_have_the_same_short_option_everywhere(name: str) -> None:
     letters = {"--config": "-c", "--output": "-o", "--quiet": "-q", "--verbose": "-v"}
     command = program.get_command(click.Context(program), name)
     assert command is not None
@@ -64,8 +63,8 @@ def test_short_options_are_the_same_everywhere(name: str) -> None:
 @pytest.mark.parametrize(
     ("name", "flag"), [("check", "--wait"), ("trigger", "--timeout"), ("serve", "--grace")]
 )
-def test_seconds_may_be_a_duration(name: str, flag: str) -> None:
-    """Bare seconds still work: managers and scripts pass them."""
+def test_an_option_in_seconds_accepts_a_duration_or_a_bare_number(name: str, flag: str) -> None:
+    """Managers and scripts pass bare seconds."""
     command = program.get_command(click.Context(program), name)
     assert command is not None
     [option] = [option for option in command.params if flag in option.opts]

@@ -13,14 +13,14 @@ from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import attestation_key
 
 JSON = ("--output", "json")
-#: They run until they are stopped, ask questions, or print a file of configuration.
+#: These commands run until they are stopped, are interactive, or print a configuration file.
 WITHOUT_RESULT = {"serve", "operator", "dev-server", "init", "convert", "schema", "crds", "completion"}
-#: Its output is that of another program.
+#: `browse` passes on the output of another program.
 WITHOUT_RESULT |= {"browse"}
 
 
 def leaves(command, path=""):
-    """Each command that does something, by its path."""
+    """Yield each command that is not a group, with its path."""
     if not isinstance(command, click.Group):
         yield path.strip(), command
         return
@@ -28,16 +28,14 @@ def leaves(command, path=""):
         yield from leaves(command.get_command(None, name), f"{path} {name}")
 
 
-def test_every_command_with_a_result_takes_it():
-    """A new command, too."""
+def test_every_command_with_a_result_has_the_output_option():
     lacking = {
         path for path, each in leaves(program) if not any("--output" in one.opts for one in each.params)
     }
     assert lacking == WITHOUT_RESULT
 
 
-def test_download(command, world):
-    """A digest is given only where the bytes were verified."""
+def test_download_json_has_a_digest_only_if_the_download_was_verified(command, world):
     key = world.add(0)
     body = (world.target / key).read_bytes()
     stored = {"key": key, "file": "a", "size": len(body)}
@@ -47,16 +45,15 @@ def test_download(command, world):
     assert unverified == stored | {"sha256": None, "verified": False}
 
 
-def test_pin_and_unpin(command, world):
-    """With the field that `list` has."""
+def test_pin_and_unpin_json_have_the_same_pinned_until_field_as_list(command, world):
     key = world.add(0)
     pinned = command("pin", "latest", "--until", "2099-01-01", *JSON).json
     assert pinned == {"key": key, "pinnedUntil": command("list", *JSON).json["backups"][0]["pinnedUntil"]}
     assert command("unpin", "latest", *JSON).json == {"key": key, "pinnedUntil": None}
 
 
-def test_accept(command, world):
-    """It names the backups that retention still waits for."""
+def test_accept_json_names_the_backups_that_are_still_marked_as_shrunk(command, world):
+    """Retention keeps waiting for these backups to be accepted."""
     keys = [world.add(0), world.add(1)]
     for key in keys:
         (world.target / attestation_key(key, AttestationKind.SHRUNK, FIRST + DAY)).write_text("{}")
@@ -68,15 +65,14 @@ def test_accept(command, world):
     }
 
 
-def test_key_generate(command):
-    """The line for `trustedKeys`, and never the private key."""
+def test_key_generate_json_has_only_the_key_id_and_the_public_key(command):
+    """The public key is the line for `trustedKeys`. The private key must not be printed."""
     answer = command("key", "generate", "signing", *JSON, config=None)
     assert answer.json.keys() == {"keyId", "publicKey"}
     assert answer.json["publicKey"] == Path("signing.pub").read_text().splitlines()[1]
 
 
-def test_reseal(command, world):
-    """What it prints is a file for --unseal-keys."""
+def test_reseal_json_works_as_an_unseal_keys_file_for_the_new_copy(command, world):
     unpack("071aebba", world)
     keys = ("--unseal-keys", str(RELEASES / "071aebba" / "unseal-keys.txt"))
     scheme = ("--shares", "3", "--threshold", "2")

@@ -1,4 +1,4 @@
-"""`kubectl bao-backup`: the plugin that the installation brings."""
+"""`kubectl bao-backup`, the plugin that is installed with the program."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from tests.cli.world import plain_environment
 from tests.harness.process import SLOWER
 
 
-def test_the_plugin_asks_the_manager_on_kubernetes(tmp_path: Path) -> None:
-    """It needs no --kubernetes. Here it reports a missing kubeconfig."""
+def test_the_kubectl_plugin_uses_kubernetes_without_the_kubernetes_option(tmp_path: Path) -> None:
+    """The evidence is that `status` fails on the missing kubeconfig."""
     program = "from bao_backup.cli.main import run_for_kubectl; run_for_kubectl()"
     environment = plain_environment(HOME=str(tmp_path), KUBECONFIG=str(tmp_path / "none"))
     command = [sys.executable, "-c", program, "status"]

@@ -1,4 +1,4 @@
-"""Holds every message of the source to the command tree, and to what an installation has."""
+"""Checks that the source's messages mention only commands, options and files that an installation has."""
 
 import re
 from functools import cache
@@ -29,25 +29,25 @@ PROSE = {
     *("documents", "does", "has", "image", "may", "never", "offline", "on"),
     *("reads", "requires", "run", "supports", "that", "with", "wrote"),
 }
-#: These print scripts for the clouds' programs, in pieces, or read the options of other backup tools.
+#: These files build scripts for the clouds' CLIs from fragments, or parse the options of other backup tools.
 SCRIPTS_OF_OTHER_PROGRAMS = ("core/policies/", "core/convert/", "/tiers.py")
 
 
 def options_of(command):
-    """The spellings that a command accepts, with aliases."""
+    """Return the option names that a command accepts, including aliases."""
     return {*options_by_name(command), "--help", JSON_FLAG, LATEST_FLAG}
 
 
 @cache
 def all_options(command=program):
-    """The options of a command and of all commands below it."""
+    """Return the options of a command and of all its subcommands."""
     names = command.list_commands(click.Context(command)) if isinstance(command, click.Group) else ()
     below = (command.get_command(click.Context(command), name) for name in names)
     return options_of(command).union(*map(all_options, below))
 
 
 def mistakes_in_commands(text):
-    """The commands, and the options of commands, that the text names and the program lacks."""
+    """Yield the commands and command options that the text mentions but the program lacks."""
     for mention in MENTION.finditer(text):
         line = END_OF_COMMAND.split(text[mention.end() :], maxsplit=1)[0]
         words = re.findall(r"[\w-]+", line)
@@ -61,7 +61,7 @@ def mistakes_in_commands(text):
 
 
 def unknown_options(text):
-    """The options that no command has. Those after the name of another program are its own."""
+    """Yield the options that no command has. Options after another program's name belong to that program."""
     for clause in re.split(r"; |(?<!\\)\n", text):
         ours = OTHER_PROGRAM.split(clause, maxsplit=1)[0]
         yield from set(OPTION.findall(ours)) - all_options()
@@ -78,20 +78,20 @@ def unknown_options(text):
         ("run bao-backup list --config FILE --overwrite", ["--overwrite"]),
     ],
 )
-def test_the_check_finds_mistakes(text, mistakes):
-    """Prose and the options of other programs are no mistakes."""
+def test_the_message_checker_flags_unknown_commands_and_options_but_not_prose(text, mistakes):
+    """The options of other programs are not flagged either."""
     assert list(mistakes_in_commands(text)) == mistakes
 
 
 def test_every_command_that_a_message_names_exists_with_its_options():
-    """Hints and the examples in help texts alike."""
+    """This covers both hints and the examples in help texts."""
     texts = [text for text in source_texts() if MENTION.search(text.text)]
     assert len(texts) > 150
     assert [(word, str(text)) for text in texts for word in mistakes_in_commands(text.text)] == []
 
 
 def test_every_option_that_a_message_names_exists():
-    """A string without a space is no sentence: it is an argument for another program."""
+    """Strings without a space are skipped: they are arguments for other programs, not sentences."""
     assert list(unknown_options("add --forse, or run helm upgrade --reuse-values")) == ["--forse"]
     sentences = [
         text
@@ -102,7 +102,10 @@ def test_every_option_that_a_message_names_exists():
 
 
 def test_no_message_cites_a_page_of_the_manual():
-    """A wheel and the image have no docs folder. The safe's page is one that the program writes."""
+    """The wheel and the image have no docs folder.
+
+    The safe's README.md is exempt, as the program writes it.
+    """
     texts = (
         text for text in source_texts() if (text.file, text.text) != ("core/setup/layout.py", "README.md")
     )
@@ -117,8 +120,8 @@ def test_no_message_cites_a_page_of_the_manual():
         *restore_terms._DOCUMENT_SUBSTITUTIONS,
     ],
 )
-def test_every_phrase_that_is_translated_for_documents_is_in_a_message(pattern):
-    """Otherwise a reworded hint would name options to somebody who wrote a document."""
+def test_every_pattern_that_rewords_hints_for_documents_matches_a_message(pattern):
+    """Otherwise a changed hint would suggest command-line options to somebody who uses a document."""
     tables = {
         Path(module.__file__).relative_to(PACKAGE).as_posix() for module in (cluster_terms, restore_terms)
     }

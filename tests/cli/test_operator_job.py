@@ -1,4 +1,4 @@
-"""The OpenBao operator's Jobs are refused, and people still get the usage."""
+"""A start as one of the OpenBao operator's Jobs is refused, while a user still gets the usage."""
 
 import pytest
 
@@ -17,8 +17,13 @@ JOB = {"CLUSTER_NAMESPACE": "bao", "CLUSTER_NAME": "prod", "BACKUP_BUCKET": "bac
         ({}, (), False),
     ],
 )
-def test_a_start_without_a_command(command, monkeypatch, variables, arguments, refused):
-    """It never exits with 0, which the operator would report as backed up or restored."""
+def test_a_start_without_a_command_exits_1_and_an_operators_job_is_refused(
+    command, monkeypatch, variables, arguments, refused
+):
+    """The OpenBao operator would report exit code 0 as a successful backup or restore.
+
+    Outside such a Job, the usage is printed instead of the refusal.
+    """
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
     answer = command(*arguments, config=None)

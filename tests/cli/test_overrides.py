@@ -1,4 +1,4 @@
-"""Where options and a document meet, an option replaces what it names, and the rest of the document stays."""
+"""An option overrides the setting that it names, and the rest of the document still applies."""
 
 from __future__ import annotations
 
@@ -25,14 +25,15 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.resolve.overrides import override_retention
 from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
 
-#: From the policy's fields, so that a new rule fails until it has an option, which replaces the others.
+#: Derived from the policy's fields, so that a test fails until a new rule has an option that replaces the
+#: other rules.
 RULES = tuple(
     f"--{name.replace('_', '-')}"
     for name in ClassPolicy.__struct_fields__
     if name.startswith(("max_", "keep_"))
 )
 SERVER = ("--to", "--ca-file", "--server-name", "--allow-insecure", "--token-file")
-#: Commands ("*": all) -> the options that the tests below set beside a document.
+#: Command ("*" for all) -> the options that the tests below combine with a document.
 TESTED = {
     "prune": {*RULES, "--min-keep", "--time-zone"},
     "scrub": {"--every-days", "--max-bytes"},
@@ -43,18 +44,18 @@ TESTED = {
     "check": set(SERVER),
     "*": {"--trusted-key"},
 }
-#: Options that are named like a field, or speak of the document, and replace nothing in it.
+#: Options that are named like a field, or whose help mentions the document, but that override nothing.
 BESIDE = {
-    # They choose the document, or stand for all of it. Receivers add to those of the Secret.
+    # These select the document or replace it entirely. Receivers are added to those of the Secret.
     "*": {"--config", "--target", "--target-name", "--namespace", "--notify", "--key", "--file"},
-    # It writes to a server that the options alone name.
+    # This command writes to a server that only the options specify.
     "secrets restore": set(SERVER),
     "health": {"--max-age"},
 }
 
 
 def subjects(command: click.Command, name: str = "") -> Iterator[tuple[str, str]]:
-    """Each option beside --config that has the name of a field, or whose help speaks of the document."""
+    """Yield the options of commands with --config that are named like a field or mention the document."""
     if isinstance(command, click.Group):
         context = click.Context(command)
         for each in command.list_commands(context):
@@ -68,8 +69,8 @@ def subjects(command: click.Command, name: str = "") -> Iterator[tuple[str, str]
                 yield name, flag
 
 
-def test_every_meeting_is_known():
-    """A new option of this kind needs a function in `core.resolve.overrides` and a test here."""
+def test_every_option_that_may_override_a_document_is_listed_as_tested_or_exempt():
+    """A new overriding option needs a function in `core.resolve.overrides` and a test here."""
     found = set(subjects(program))
     assert {("prune", "--keep-daily"), ("restore", "--ca-file"), ("secrets get", "--trusted-key")} <= found
     known = (TESTED["*"], BESIDE["*"])
@@ -85,8 +86,11 @@ def test_every_meeting_is_known():
 
 
 @pytest.mark.parametrize("flag", sorted(TESTED["prune"]))
-def test_a_retention_option_leaves_every_guard(flag):
-    """Each field of a policy is a rule or a guard. A field that is added later counts as a guard."""
+def test_a_retention_option_overrides_the_documents_rules_but_not_other_guards(flag):
+    """Each field of a policy is a rule or a guard, and a new field counts as a guard.
+
+    A rule option replaces all the rules. --min-keep and --time-zone change only their own setting.
+    """
     values = {int: 7, bool: True, str: "Asia/Tokyo", type(None): timedelta(days=7)}
     full = {name: values[type(default)] for name, default in asdict(RetentionPolicy()).items()}
     own = RetentionPolicy(**full | {"pre_upgrade": ClassPolicy(max_count=7, time_zone="Asia/Tokyo")})
@@ -102,8 +106,11 @@ def test_a_retention_option_leaves_every_guard(flag):
 
 
 @pytest.mark.parametrize("retention", [{"keepMonthly": 12}, None], ids=["with rules", "without"])
-def test_the_last_evening_of_a_month(command, world, retention):
-    """In New York, the first backup is October's. In UTC it is November's, and the second replaces it."""
+def test_prune_keep_monthly_uses_the_time_zone_of_the_document_or_option_else_utc(command, world, retention):
+    """The first backup is on the last evening of October in New York, so it is kept.
+
+    In UTC it belongs to November, where the second backup replaces it.
+    """
     october, november = world.add(0), world.add(1)
     world.configure(world.document(timeZone="America/New_York", retention=retention))
     answer = command("prune", "--keep-monthly", "12")
@@ -115,16 +122,15 @@ def test_the_last_evening_of_a_month(command, world, retention):
         assert (plan["timeZone"], [each["keep"] for each in plan["plan"]]) == ((*zone, "", "UTC")[1], kept)
 
 
-def test_min_keep_outlasts_a_rule(command, world):
-    """It is a guard of the document, and no rule."""
+def test_the_documents_min_keep_still_applies_with_prune_max_count(command, world):
+    """`minKeep` is a guard, not a rule, so a rule option does not replace it."""
     keys = [world.add(day) for day in range(4)]
     world.configure(world.document(retention={"maxCount": 9, "minKeep": 3}))
     assert command("prune", "--max-count", "1").code == 0
     assert world.files() == both(*keys[1:])
 
 
-def test_a_wrong_zone_deletes_nothing(command, world):
-    """The error names it."""
+def test_prune_with_an_unknown_time_zone_names_it_exits_1_and_deletes_nothing(command, world):
     keys = [world.add(day) for day in range(2)]
     answer = command("prune", "--max-count", "1", "--time-zone", "Mars/Olympus")
     assert (answer.code, "Mars/Olympus" in answer.error_line) == (1, True)
@@ -138,8 +144,10 @@ def test_a_wrong_zone_deletes_nothing(command, world):
     ("options", "due", "postponed"),
     [((), 1, 2), (("--max-bytes", "0"), 3, 0), (("--every-days", "30"), 1, 0), (("--every-days", "1"), 1, 2)],
 )
-def test_scrub(command, world, options, due, postponed):
-    """The option counts also if it has the value of the default."""
+def test_scrub_options_override_the_documents_interval_and_byte_limit(
+    command, world, options, due, postponed
+):
+    """An option overrides the document even if it is given with its default value."""
     for day in range(3):
         world.add(day)
     world.configure(world.document(scrub={"schedule": "@daily", "everyDays": 1, "maxBytesPerRun": 1}))
@@ -148,8 +156,8 @@ def test_scrub(command, world, options, due, postponed):
 
 
 @pytest.mark.parametrize(("options", "count"), [((), 1), (("--since", "9d"), 2), (("--into",), 2)])
-def test_copy(command, world, options, count):
-    """`maxAge` keeps a copy from bringing back what was pruned there."""
+def test_copy_applies_the_documents_max_age_unless_since_or_into_is_given(command, world, options, count):
+    """`maxAge` keeps a copy from bringing back backups that were pruned from the second target."""
     today, second = (datetime.now(UTC) - FIRST).days, world.folder / "second"
     second.mkdir()
     world.add(today - 5), world.add(today)
@@ -170,8 +178,7 @@ def test_copy(command, world, options, count):
         ({"token_file": Path("/token")}, "auth"),
     ],
 )
-def test_restore(world, given, field):
-    """Each option changes one setting."""
+def test_each_server_option_of_restore_overrides_exactly_one_setting(world, given, field):
     world.spec["connection"] = {"addresses": ["https://a:8200"], "caFile": "/a.crt", "serverName": "a"}
     world.configure()
     source, choice = ClusterSelection(config=world.config), RestoreChoice(latest=True)
@@ -185,8 +192,7 @@ def test_restore(world, given, field):
     assert {name for name in before if before[name] != after[name]} == {field}
 
 
-def test_drill(world):
-    """An option that names no key completes the document's keys. One that does replaces them."""
+def test_drill_adds_namespace_keys_to_the_documents_keys_but_static_key_replaces_them(world):
     world.add(0)
     unseal = {"secretRef": {"name": "unseal"}}
     drills = {
@@ -208,14 +214,14 @@ def test_drill(world):
 
 
 @pytest.mark.parametrize("name", ["backup", "check"])
-def test_a_run_takes_its_server_from_the_document_alone(command, name):
-    """So the options are refused, and not ignored."""
+def test_backup_and_check_refuse_a_server_option_when_a_document_is_given(command, name):
+    """Only the document may name the server, and ignoring the option would hide that."""
     answer = command(name, "--server-name", "other")
     assert (answer.code, "the document names the servers" in answer.error_line) == (1, True)
 
 
-def test_a_backup_obeys_a_trusted_key(command, world, server):
-    """No backup has its signature, so none counts, and retention deletes none."""
+def test_a_backup_with_a_trusted_key_does_not_prune_unsigned_backups(command, world, server):
+    """No backup is signed by the key, so none counts for retention."""
     assert server.address and command("key", "generate", "signing", config=None).code == 0  # noqa: PT018
     old = world.add(0)
     world.configure(world.document(retention={"maxCount": 1}))
@@ -228,8 +234,8 @@ def test_a_backup_obeys_a_trusted_key(command, world, server):
 
 @pytest.mark.usefixtures("server")
 @pytest.mark.parametrize("name", ["backup", "check"])
-def test_a_trusted_key_without_signing_warns(command, world, name):
-    """Also in an empty target: a restore with the same option would refuse the new backup."""
+def test_a_trusted_key_without_signing_warns_once_that_new_backups_are_unsigned(command, world, name):
+    """Even an empty target gets the warning: a restore with that option would refuse the new backup."""
     assert command("key", "generate", "signing", config=None).code == 0
     (public,) = world.folder.glob("signing*.pub")
     result = command(name, "--trusted-key", str(public))
@@ -238,8 +244,8 @@ def test_a_trusted_key_without_signing_warns(command, world, name):
 
 
 @pytest.mark.parametrize("name", ["backup", "check"])
-def test_a_run_by_url_obeys_a_trusted_key(command, world, server, name):
-    """It warns of the backups that the key did not sign, and a missing file is an error."""
+def test_a_trusted_key_with_a_target_url_warns_of_unsigned_backups(command, world, server, name):
+    """A missing key file is an error."""
     assert command("key", "generate", "signing", config=None).code == 0
     login = ("--address", server.address, "--token-file", str(world.folder / "secrets/token/token"))
     place = ("--target", world.target.as_uri(), *login)

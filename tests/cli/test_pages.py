@@ -1,4 +1,4 @@
-"""The pages show commands that the program accepts, and documents that it can use."""
+"""The commands and documents shown in the README and the manual are accepted by the program."""
 
 from __future__ import annotations
 
@@ -36,9 +36,9 @@ COMMAND = re.compile(r"^ *(?:\$ |\w+=\$\()?(bao-backup .+)$", re.MULTILINE)
 OPTIONAL = re.compile(r"\$\{\w+:\+([^}]*)\}")
 #: An array of arguments. It is checked in each command that uses it.
 ARRAY = re.compile(r"^(\w+)=\((.*)\)$", re.MULTILINE)
-#: Where the shell begins another command, or names a file.
+#: Shell operators that end a command's arguments.
 ENDS = {"|", "||", "&", "&&", ">", "<"}
-#: These are for pods and for tools.
+#: Commands that are run by pods and tools.
 NOT_FOR_PEOPLE = {"operator", "crds", "schema", "completion"}
 README = ROOT / "README.md"
 EVERYDAY = ROOT / "docs/how-to/everyday.md"
@@ -46,20 +46,20 @@ FIRST_BACKUP = ROOT / "docs/start/first-backup.md"
 
 
 def code_of(text: str) -> Iterator[tuple[str, str]]:
-    """The language and the text of each block of code; indented ones are for a shell."""
+    """Yield the language and text of each code block. Indented blocks count as shell code."""
     yield from FENCE.findall(text)
     yield "sh", "\n".join(INDENTED.findall(FENCE.sub("", text)))
 
 
 def expand_arrays(text: str) -> str:
-    """The page with the elements of each array in place of its name."""
+    """Return the page with each reference to a shell array replaced by its elements."""
     for name, elements in ARRAY.findall(text):
         text = text.replace(f'"${{{name}[@]}}"', elements)
     return text
 
 
 def shown_commands() -> Iterator[tuple[Path, str]]:
-    """Each `bao-backup ...` on a page, on one line, without comments."""
+    """Yield each `bao-backup ...` command with its page, joined into one line and without comments."""
     for page, text in pages():
         for language, block in code_of(expand_arrays(text)):
             if language in {"sh", "console"}:
@@ -70,7 +70,7 @@ def shown_commands() -> Iterator[tuple[Path, str]]:
 
 
 def shown_documents() -> Iterator[tuple[Path, dict[str, object]]]:
-    """Each whole document that a page shows."""
+    """Yield each complete document with the page that shows it."""
     for page, text in pages():
         for language, block in code_of(text):
             if language == "yaml" and block.startswith("apiVersion: openbao.org/"):
@@ -78,12 +78,12 @@ def shown_documents() -> Iterator[tuple[Path, dict[str, object]]]:
 
 
 def name_of(value: object) -> str | None:
-    """The name of the page."""
+    """Return a page's name as the id of a test parameter."""
     return value.stem if isinstance(value, Path) else None
 
 
 def not_accepted(words: Sequence[str]) -> Sequence[str]:
-    """The arguments that the program does not know. Raises UsageError for an unknown option or value."""
+    """Return the arguments that the program does not know. Raises UsageError for a bad option or value."""
     name, *arguments = words
     command = program.get_command(click.Context(program), name)
     while isinstance(command, click.Group):
@@ -98,30 +98,31 @@ def not_accepted(words: Sequence[str]) -> Sequence[str]:
 
 
 @pytest.mark.parametrize(("page", "line"), sorted(set(shown_commands())), ids=name_of)
-def test_a_command_is_taken_as_it_stands(page: Path, line: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The program knows all options, arguments and values on the pages."""
+def test_each_command_shown_in_the_docs_is_accepted_by_the_argument_parser(
+    page: Path, line: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     if "export BAO_BACKUP_CONFIG=" in page.read_text(encoding="utf-8"):
         monkeypatch.setenv("BAO_BACKUP_CONFIG", "clusters.yaml")
     _, *words = shlex.split(line)
     assert not_accepted(expand_aliases(program, words)) == [], page
 
 
-def test_one_page_shows_every_command_that_people_use() -> None:
-    """Only commands for pods and tools may be missing. The README shows a few, and links to the page."""
+def test_the_everyday_page_shows_every_command_except_those_for_pods_and_tools() -> None:
+    """The README shows only a few commands, so it must link to that page."""
     shown = {line.split()[1] for page, line in shown_commands() if page == EVERYDAY}
     assert set(COMMANDS) - shown == NOT_FOR_PEOPLE
     assert "(docs/how-to/everyday.md)" in README.read_text(encoding="utf-8")
 
 
-def test_one_way_to_install() -> None:
-    """The README and the page of the first backup install in the same way, and leave the PATH alone."""
+def test_the_readme_and_the_first_backup_page_have_the_same_install_commands() -> None:
+    """The commands do not change PATH."""
     install, *_ = blocks_of(README.read_text(encoding="utf-8"))
     assert install == replace(blocks_of(FIRST_BACKUP.read_text(encoding="utf-8"))[0], heading=install.heading)
     assert "PATH=" not in install.text
 
 
-def test_the_first_commands_of_the_readme(tmp_path: Path) -> None:
-    """Where `bao status` works, they make a backup, list it and restore it, as they are pasted."""
+def test_the_readmes_first_commands_back_up_list_and_restore_when_pasted(tmp_path: Path) -> None:
+    """The commands need only the environment in which `bao status` works."""
     _, first, restore, *_ = blocks_of(README.read_text(encoding="utf-8"))
     with DevelopmentServer(DevelopmentCluster()) as server:
         environment = plain_environment(
@@ -137,8 +138,8 @@ def test_the_first_commands_of_the_readme(tmp_path: Path) -> None:
     assert f"1 backup in file://{tmp_path}/backups/default/openbao" in pasted.printed
 
 
-def test_the_document_of_the_readme() -> None:
-    """Its Job has the names and the identity that the README describes, under the default allowlist."""
+def test_the_readmes_document_yields_the_job_name_key_and_role_it_describes() -> None:
+    """The Job is built with the default allowlist."""
     (content,) = (content for page, content in shown_documents() if page == README)
     content["metadata"]["uid"] = "from-the-api-server"
     document = parse_cluster(content, strict=True)
@@ -155,8 +156,10 @@ def test_the_document_of_the_readme() -> None:
 
 
 @pytest.mark.parametrize(("page", "document"), list(shown_documents()), ids=name_of)
-def test_a_document_can_be_used(page: Path, document: dict[str, object]) -> None:
-    """People copy it, and change the names and the public keys alone."""
+def test_each_document_shown_in_the_docs_passes_strict_parsing(
+    page: Path, document: dict[str, object]
+) -> None:
+    """Users copy these documents, and change only the names and the public keys."""
     text = re.sub(
         r"age1\.\.\.", lambda _: str(x25519.Identity.generate().to_public()), yaml.safe_dump(document)
     )

@@ -1,4 +1,4 @@
-"""A folder that the user may not enter is a mistake with a name, never a defect of the program."""
+"""A folder that the user may not enter causes a clear error, never an internal one."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from tests.cli.world import Answer, World
 from tests.harness.process import OBEYS_FILE_MODES, SLOWER
 from tests.harness.storage.azure_identities import Machine
 
-pytestmark = pytest.mark.servers  # a process for each case
+pytestmark = pytest.mark.servers  # each case starts a process
 
 
 @pytest.fixture
 def closed(world: World) -> Iterator[Path]:
-    """The folder `closed`, beside the configuration."""
+    """A folder named `closed` with mode 000, beside the configuration."""
     folder = world.folder / "closed"
     folder.mkdir(mode=0)
     yield folder
@@ -25,7 +25,7 @@ def closed(world: World) -> Iterator[Path]:
 
 
 def run(line: str) -> Answer:
-    """Run a command without root's right to open every file."""
+    """Run a command without root's ability to bypass file permissions."""
     command = [*OBEYS_FILE_MODES, sys.executable, "-m", "bao_backup", *line.split()]
     done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=120 * SLOWER)
     return Answer(done.returncode, done.stdout, done.stderr)
@@ -45,8 +45,7 @@ def run(line: str) -> Answer:
         "backup --config clusters.yaml --result closed/a/result",
     ],
 )
-def test_a_path_below_a_closed_folder(closed: Path, line: str) -> None:
-    """Exit 1, and one line that names the path and the cause."""
+def test_a_path_in_an_inaccessible_folder_exits_1_with_permission_denied(closed: Path, line: str) -> None:
     answer = run(line)
     assert answer.code == 1, answer.err
     assert f"{closed.name}/a" in answer.error_line
@@ -54,10 +53,10 @@ def test_a_path_below_a_closed_folder(closed: Path, line: str) -> None:
 
 
 @pytest.mark.parametrize("target", ["s3://bucket?region=a", "azure://container?account=account"])
-def test_a_closed_home_holds_no_cloud_login(
+def test_an_inaccessible_home_gives_the_same_result_as_one_without_a_cloud_login(
     closed: Path, world: World, monkeypatch: pytest.MonkeyPatch, target: str
 ) -> None:
-    """As after `sudo -u`, which may keep HOME: the command answers as it does with an empty home."""
+    """`sudo -u` may keep HOME, which the new user cannot read."""
     answers = []
     with Machine(client="another") as machine:
         monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)

@@ -17,12 +17,12 @@ from tests.harness.process import SLOWER
 
 from bao_backup.adapters.devserver import DevelopmentServer
 
-#: A name for every fourth byte: more than a pipe holds.
+#: The list of this many backups is larger than a pipe's buffer.
 MANY = 3000
 
 
 def into_closed_pipe(*arguments: str) -> Answer:
-    """Run it with a closed standard output."""
+    """Run the program with standard output on a pipe whose reader has closed it."""
     reading, writing = os.pipe()
     os.close(reading)
     try:
@@ -32,8 +32,10 @@ def into_closed_pipe(*arguments: str) -> Answer:
 
 
 @pytest.mark.parametrize("arguments", [["--help"], ["list"], ["inspect", str(GENUINE), "--keys"]])
-def test_a_reader_that_went_away_is_no_error(world: World, arguments: list[str]) -> None:
-    """`| head` causes no error message."""
+def test_output_into_a_closed_pipe_exits_0_without_a_broken_pipe_error(
+    world: World, arguments: list[str]
+) -> None:
+    """This is what happens with `| head`."""
     config = ["--config", str(world.config)] if arguments == ["list"] else []
     answer = into_closed_pipe(*arguments, *config)
     assert answer.code == 0
@@ -41,8 +43,7 @@ def test_a_reader_that_went_away_is_no_error(world: World, arguments: list[str])
     assert "BrokenPipe" not in answer.err
 
 
-def test_a_long_list_into_head(world: World) -> None:
-    """The reader goes away in the middle."""
+def test_a_long_list_exits_0_when_the_reader_closes_the_pipe_after_one_line(world: World) -> None:
     for day in range(MANY):
         world.add(day, proven=False, body=b"-")
     process = start("list", "--config", str(world.config))
@@ -52,8 +53,9 @@ def test_a_long_list_into_head(world: World) -> None:
     assert finish(process).code == 0
 
 
-def test_a_run_whose_answer_nobody_reads_ends_as_it_ends(world: World, server: DevelopmentServer) -> None:
-    """Closed outputs do not change the result of a run."""
+def test_closed_output_pipes_change_neither_a_backup_nor_its_exit_code(
+    world: World, server: DevelopmentServer
+) -> None:
     config = ["--config", str(world.config)]
     assert into_closed_pipe("backup", *config).code == 0
     assert len(world.files()) == 2
@@ -68,8 +70,8 @@ def test_a_run_whose_answer_nobody_reads_ends_as_it_ends(world: World, server: D
 
 
 @pytest.mark.parametrize("closed", [1, 2])
-def test_a_stream_that_is_closed_from_the_start(world: World, closed: int) -> None:
-    """As some service managers and cron jobs start programs."""
+def test_list_succeeds_when_started_with_stdout_or_stderr_closed(world: World, closed: int) -> None:
+    """Some service managers and cron jobs start programs this way."""
     world.add(0)
     command = [sys.executable, "-m", "bao_backup", "list", "--config", str(world.config)]
     shell = ["sh", "-c", f'exec "$@" {closed}>&-', "sh", *command]
@@ -82,8 +84,8 @@ def test_a_stream_that_is_closed_from_the_start(world: World, closed: int) -> No
 
 
 @pytest.mark.system
-def test_an_answer_that_cannot_be_written_is_told(world: World) -> None:
-    """On a full disk, a script must not use an incomplete answer."""
+def test_list_exits_8_and_reports_it_when_stdout_is_on_a_full_disk(world: World) -> None:
+    """A script must not use incomplete output."""
     world.add(0)
     with Path("/dev/full").open("w") as full:
         answer = finish(start("list", "--config", str(world.config), stdout=full))
@@ -91,9 +93,8 @@ def test_an_answer_that_cannot_be_written_is_told(world: World) -> None:
     assert "write to standard output: no space left on device" in answer.error_line
 
 
-def test_ctrl_c_while_it_waits_for_a_leader(world: World) -> None:
-    """A line, and exit code 7."""
-    with socket.socket() as listening:  # bound, and answering nobody
+def test_ctrl_c_while_a_backup_waits_for_a_leader_exits_7_and_stores_nothing(world: World) -> None:
+    with socket.socket() as listening:  # bound, but not accepting connections
         listening.bind(("127.0.0.1", 0))
         world.spec["connection"] = {"addresses": [f"http://127.0.0.1:{listening.getsockname()[1]}"]}
         world.configure()
@@ -108,8 +109,8 @@ def test_ctrl_c_while_it_waits_for_a_leader(world: World) -> None:
 
 
 @pytest.mark.parametrize("name", ["list", "backup"])
-def test_ctrl_c_while_a_store_does_not_answer(world: World, name: str) -> None:
-    """The program ends even while the storage library is busy for minutes."""
+def test_ctrl_c_while_the_store_does_not_respond_exits_7(world: World, name: str) -> None:
+    """The program must exit although the storage library would stay busy for minutes."""
     with socket.create_server(("127.0.0.1", 0)) as silent:
         silent.settimeout(TIMEOUT)
         endpoint = f"http://127.0.0.1:{silent.getsockname()[1]}"
@@ -130,7 +131,7 @@ def test_ctrl_c_while_a_store_does_not_answer(world: World, name: str) -> None:
 
 
 def on_terminal(columns: int, *arguments: str) -> tuple[int, str]:
-    """Run it on a terminal of this width. Returns the exit code and the lines on the screen."""
+    """Run the program on a terminal of this width, and return its exit code and output."""
     ours, theirs = pty.openpty()
     environment = plain_environment(COLUMNS=str(columns), TERM="xterm")
     process = start(*arguments, environment=environment, stdout=theirs, stderr=theirs, stdin=theirs)
@@ -149,8 +150,8 @@ def on_terminal(columns: int, *arguments: str) -> tuple[int, str]:
 
 
 @pytest.mark.parametrize("columns", [40, 80, 300])
-def test_nothing_is_cut_however_narrow_the_terminal(world: World, columns: int) -> None:
-    """The ID can be copied into a command. The key is shown where it fits."""
+def test_list_at_a_narrow_terminal_omits_the_key_instead_of_truncating(world: World, columns: int) -> None:
+    """The ID is complete at each width, and can be copied into a command."""
     key = world.add(0)
     code, shown = on_terminal(columns, "list", "--config", str(world.config))
     assert code == 0
@@ -161,8 +162,8 @@ def test_nothing_is_cut_however_narrow_the_terminal(world: World, columns: int) 
     assert "…" not in shown
 
 
-def test_a_terminal_shows_how_much_remains(world: World) -> None:
-    """The size of a stored backup is known."""
+def test_verify_at_a_terminal_shows_its_progress_as_a_percentage(world: World) -> None:
+    """A percentage is possible because the size of a stored backup is known."""
     world.add(0)
     code, shown = on_terminal(120, "verify", "--config", str(world.config), "latest")
     assert code == 0
@@ -170,10 +171,9 @@ def test_a_terminal_shows_how_much_remains(world: World) -> None:
 
 
 @pytest.mark.parametrize("columns", [40, 300])
-def test_a_terminal_shows_progress_and_then_the_answer(
+def test_backup_at_a_narrow_or_wide_terminal_prints_the_leader_and_key_unbroken(
     world: World, server: DevelopmentServer, columns: int
 ) -> None:
-    """Messages and the key stay readable."""
     code, shown = on_terminal(columns, "backup", "--config", str(world.config))
     assert code == 0
     assert f"the leader is {server.address}" in shown

@@ -1,6 +1,6 @@
-"""A secret that is given in the place of its file is never repeated, and a mistyped path is easy to find.
+"""A secret that is given instead of a file name is never echoed, yet a mistyped path is easy to spot.
 
-The options, variables, fields and arguments are found here, so that a new one cannot be forgotten.
+The options, variables, fields and arguments are discovered automatically, so a new one cannot be forgotten.
 """
 
 import dataclasses
@@ -35,7 +35,7 @@ from bao_backup.host.pipes import as_pipe
 from bao_backup.user_input import read_bytes
 from bao_backup.wiring import open_run_store
 
-#: Each secret has this in each of its parts. It is short and lower-case, as a name of a file might be.
+#: Every part of every secret contains this marker. It is short and lower-case, like a plausible file name.
 MARK = "zq7xw"
 SECRETS = {
     "password": MARK,
@@ -53,7 +53,7 @@ pytestmark = pytest.mark.usefixtures("server")
 
 @pytest.fixture
 def leaks(command, world, monkeypatch):
-    """Runs a command, and returns what repeats the mark: its output, and all files that it wrote."""
+    """A function that runs a command and returns the lines of its output and files that have the marker."""
     monkeypatch.setenv("HOME", str(world.folder))
     monkeypatch.setenv("BAO_BACKUP_AUDIT_FILE", str(world.folder / "audit.log"))
     monkeypatch.setenv("BAO_BACKUP_VERBOSE", "1")
@@ -71,7 +71,7 @@ def leaks(command, world, monkeypatch):
         assert answer.code != 8 or "InternalError" not in answer.err, answer.err
         assert not re.search("no such option|missing (argument|option)", answer.err), answer.err
         run.withheld |= WITHHELD in answer.out + answer.err
-        # The document has the secret, and so has the copy that a manager keeps of it.
+        # The document contains the secret, and so does the manager's copy of it.
         documents = (world.config.name, "state.db")
         files = (file for file in world.folder.rglob("*") if file.is_file())
         written = [file for file in files if not file.name.startswith(documents)]
@@ -80,7 +80,7 @@ def leaks(command, world, monkeypatch):
         Path("result.json").unlink(missing_ok=True)
         return [line[:300] for text in texts for line in text.splitlines() if MARK in line.lower()]
 
-    #: Whether a command came to the file: otherwise nothing is shown.
+    #: Whether a command withheld a value. If none did, the file was never read and the test proves nothing.
     run.withheld = False
     return run
 
@@ -88,24 +88,24 @@ def leaks(command, world, monkeypatch):
 EVERY_OPTION = [
     pair for name in COMMANDS for pair in options_of(program.get_command(click.Context(program), name), name)
 ]
-#: These name a snapshot, a program, and a public CA on the machine where a printed script runs.
+#: These options name a snapshot, a program, and a public CA on the machine where a printed script runs.
 NO_SECRETS = {"--from", "--server-binary", "--issuer-ca"}
-#: They run until a signal ends them. `serve` has a test below.
+#: Managers run until they get a signal. `serve` has its own test below.
 MANAGERS = {"serve", "operator"}
 TRIED = [
     (name, option)
     for name, option in EVERY_OPTION
     if is_input_file_option(option) and option.opts[0] not in NO_SECRETS and name not in MANAGERS
 ]
-#: Only a backup with such a seal makes a command read them. `test_the_files_of_automatic_seals` has those.
+#: These files are read only for a backup with an automatic seal, and have their own test below.
 OF_OTHER_SEALS = {"--static-key", "--transit-token", "--transit-ca"}
-#: These commands end here before they read the file, or do not need it.
+#: In this set-up, these commands exit before they read the file, or do not need it.
 UNREAD = {
     ("policy", "--secrets"),
     ("root-token", "--ca-file"),
     ("discard", "--unseal-keys"),
 }
-#: What a command needs to come to its files.
+#: The arguments that each command needs to get as far as reading its files.
 ARGUMENTS = {
     **dict.fromkeys(("show", "verify", "inspect", "prove", "drill", "secrets list"), "latest"),
     **dict.fromkeys(("pin", "unpin", "accept"), "latest --reason why"),
@@ -131,7 +131,7 @@ OF_PRODUCTION = {"--credentials", "--prune-credentials", "--store-ca", "--notify
 
 
 def production_words(flag, world, server):
-    """What `init --production` needs to come to this option's file."""
+    """Return the arguments with which `init --production` gets as far as reading this option's file."""
     Path("store.env").write_text("AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=b\n")
     target = world.target.as_uri() if flag == "--notify-file" else f"s3://bucket?endpoint=http://{DEAD}"
     words = ["init", "--production", "--non-interactive", "--file", "new.yaml", "--safe", "safe"]
@@ -140,7 +140,7 @@ def production_words(flag, world, server):
 
 
 def words_for(name, option, world, server):
-    """The command line that makes the command read this option's file, without that option."""
+    """Return the command line, without the option itself, that makes the command read the option's file."""
     flag = option.opts[0]
     has = {other.opts[0] for words, other in EVERY_OPTION if words == name}
     words = [*name.split(), *ARGUMENTS.get(name, "").split()]
@@ -186,8 +186,8 @@ def words_for(name, option, world, server):
 
 
 @pytest.mark.parametrize("flag", sorted({option.opts[0] for _, option in TRIED}))
-def test_an_option_and_its_variable(leaks, world, server, flag):
-    """In each command that has it. The forms take turns, and the first command gets all of them."""
+def test_a_secret_given_for_a_file_option_or_its_variable_is_not_leaked(leaks, world, server, flag):
+    """The first command with the option is tried with every form of secret, and the others with one each."""
     forms, found = list(SECRETS.values()), []
     commands = [(name, option) for name, option in TRIED if option.opts[0] == flag]
     for number, (name, option) in enumerate(commands):
@@ -210,8 +210,7 @@ def test_an_option_and_its_variable(leaks, world, server, flag):
 
 
 @pytest.mark.parametrize("secret", SECRETS.values(), ids=SECRETS)
-def test_the_files_of_automatic_seals(secret):
-    """The error, and its causes."""
+def test_a_secret_given_for_an_auto_seal_key_file_is_not_in_the_traceback(secret):
     file, url = Path(secret), f"https://{DEAD}/transit/key"
     for seal, keys in (
         ("static", KeySource(static_key=(file,))),
@@ -226,8 +225,8 @@ def test_the_files_of_automatic_seals(secret):
 
 
 @pytest.mark.parametrize("secret", [SECRETS["PEM"], SECRETS["JSON"], f"{MARK}1 {MARK}2", f"a -{MARK}"])
-def test_a_secret_that_the_shell_has_split(leaks, world, secret):
-    """Its later words would be unexpected arguments, unknown options, or the key of a backup."""
+def test_a_secret_that_the_shell_split_into_several_arguments_is_not_leaked(leaks, world, secret):
+    """The later parts would be reported as unexpected arguments, unknown options, or the key of a backup."""
     for words in (
         ["inspect", "latest", "--identity"],
         ["prove", "--unseal-keys"],
@@ -237,21 +236,21 @@ def test_a_secret_that_the_shell_has_split(leaks, world, secret):
 
 
 @pytest.mark.parametrize("form", [form for form in SECRETS if form != "password"])
-def test_a_secret_after_a_file_that_exists(command, world, form):
-    """The second of two keys, without its own option. A word as short as "password" is repeated."""
+def test_a_secret_as_an_extra_argument_after_a_file_option_is_not_echoed(command, world, form):
+    """A user may give a second key without its own option. The short password form would be echoed."""
     answer = command("verify", "latest", "--verbose", "--identity", str(world.config), SECRETS[form])
     assert (answer.code, WITHHELD in answer.error_line, MARK in answer.err) == (1, True, False)
 
 
-def test_a_dash_is_no_secret(command, world):
-    """`age --identity -` reads the standard input."""
+def test_a_dash_as_the_identity_is_named_in_the_error_which_suggests_dev_stdin(command, world):
+    """Users may try a dash because `age --identity -` reads standard input."""
     world.add(0)
     error_line = command("verify", "latest", "--identity", "-").error_line
     assert ("the identity -:" in error_line, "/dev/stdin" in error_line) == (True, True)
 
 
 def variables_in_source():
-    """Each variable that the source names, and whose name says that it holds a path."""
+    """Return the environment variables in the source whose names suggest that they hold a path."""
     named = re.compile(
         r"(?:[A-Z0-9]+_)*(?:[A-Z]*(?:PATH|CERT|CONFIG)|FILE|DIR|CREDENTIALS|BUNDLE|CLIENT_KEY)"
     )
@@ -260,7 +259,7 @@ def variables_in_source():
         words = {
             word for word in re.findall(r'"([A-Z][A-Z0-9_]+)"', file.read_text()) if named.fullmatch(word)
         }
-        if file.parts[-2:] == ("selection", "server_options.py"):  # it adds the prefixes
+        if file.parts[-2:] == ("selection", "server_options.py"):  # this module adds the prefixes
             prefixes = ("BAO_", "VAULT_")
             bare = {word for word in words if not word.startswith(prefixes)}
             words = (words - bare) | {prefix + word for word in bare for prefix in prefixes}
@@ -268,12 +267,13 @@ def variables_in_source():
     return sorted(word for word in found if "_" in word or word == "KUBECONFIG")
 
 
-#: Options have the first kind. The others are no files, are written, or are for other programs.
+#: BAO_BACKUP_* variables are tested with their options. The others name no file, name an output file, or are
+#: set for other programs.
 OTHER_VARIABLES = re.compile(
     r"BAO_BACKUP_.*|(BACKUP|RESTORE)_CONFIG|BACKUP_RESULT_PATH|LD_LIBRARY_PATH|CONFIG_PATH|BAO_(AUTH|SECRET)_PATH"
     r"|AZURE_TOKEN_CREDENTIALS|O_PATH|(AUDIT|NOTIFY)_FILE"
 )
-#: As for the programs that they belong to, a file that is missing is passed over.
+#: A missing file is ignored for these variables, as it is by the programs that define them.
 OPTIONAL = re.compile(
     r"AWS_(CONFIG|SHARED_CREDENTIALS)_FILE|AZURE_CONFIG_DIR|CLOUDSDK_CONFIG|(BAO|VAULT)_CONFIG_PATH"
     r"|SSL_CERT_(FILE|DIR)|GOOGLE_SERVICE_ACCOUNT_PATH"
@@ -281,7 +281,7 @@ OPTIONAL = re.compile(
 
 
 def use_of(variable, world, service):
-    """A command that reads the variable, and the other variables that it needs. All stay on loopback."""
+    """Return a command that reads the variable, and the other variables it needs. All use loopback only."""
     others = {"AWS_ENDPOINT_URL_STS": f"https://{DEAD}", "AZURE_AUTHORITY_HOST": f"https://{DEAD}"}
     others |= {"HTTPS_PROXY": service, "NO_PROXY": "127.0.0.1", "AWS_REGION": "us-east-1"}
     target, uuid = f"s3://bucket?endpoint={service}", "00000000-0000-0000-0000-000000000000"
@@ -315,8 +315,8 @@ def use_of(variable, world, service):
 
 
 @pytest.mark.parametrize("variable", [v for v in variables_in_source() if not OTHER_VARIABLES.fullmatch(v)])
-def test_a_variable_of_another_program(leaks, world, variable):
-    """Those of the clouds, of Vault, of kubectl, and of the OpenBao operator's Jobs."""
+def test_a_secret_in_another_programs_path_variable_is_not_leaked(leaks, world, variable):
+    """The variables are those of the clouds, Vault, kubectl and the OpenBao operator's Jobs."""
     with HttpServer(lambda _: HttpResponse(403, "")) as service:
         words, others = use_of(variable, world, service.url)
         for secret in SECRETS.values():
@@ -328,7 +328,10 @@ def test_a_variable_of_another_program(leaks, world, variable):
 
 
 def job_leaks(variables, leaks):
-    """A Job's servers have names in Kubernetes, which no test asks. So its files are read one by one."""
+    """Read a Job's files one by one, and return the error texts that contain the marker.
+
+    The Job is not run, because its servers have Kubernetes DNS names, which no test may resolve.
+    """
     settings, texts = from_environment(variables), []
     for read in (
         lambda: tls_context(settings.bao),
@@ -344,8 +347,8 @@ def job_leaks(variables, leaks):
 
 
 @pytest.mark.parametrize("field", ["tokenFile", "client-key"])
-def test_a_field_of_a_kubeconfig(leaks, field):
-    """The key belongs into client-key-data, and the token into token."""
+def test_a_secret_in_a_path_field_of_a_kubeconfig_is_not_leaked(leaks, field):
+    """These fields are easily confused with `token` and `client-key-data`, which take the secret itself."""
     for secret in SECRETS.values():
         parts = {"context": {"cluster": "it", "user": "it"}, "cluster": {"server": f"https://{DEAD}"}}
         parts["user"] = {field: secret}
@@ -356,7 +359,7 @@ def test_a_field_of_a_kubeconfig(leaks, field):
 
 
 def fields_of(schema, path=()):
-    """The paths of the fields that name a file, in the schema of a CRD."""
+    """Yield the paths of the fields that name a file in a CRD's schema."""
     for name, field in schema.get("items", schema).get("properties", {}).items():
         if field.get("type") == "string" and re.search(r"^file$|File$", name):
             yield ".".join((*path, name))
@@ -370,7 +373,7 @@ FIELDS = sorted(
 
 
 def with_field(world, field, value):
-    """Write a document that has this value in the field, and needs it."""
+    """Write a document that has this value in the field, and that makes the program use the field."""
     document = world.document()
     spec = document["spec"]
     if field.startswith("connection."):
@@ -388,8 +391,8 @@ def with_field(world, field, value):
 
 
 @pytest.mark.parametrize("field", FIELDS)
-def test_a_field_of_a_document(leaks, world, field):
-    """Most forms are no absolute path, so the document is invalid. Receivers are told, without the secret."""
+def test_a_secret_in_a_documents_file_field_leaks_to_no_output_or_notification(leaks, world, field):
+    """Most forms of secret are not absolute paths, so they make the document invalid."""
     config = ("--config", str(world.config))
     with Hook() as hook:
         for secret in SECRETS.values():
@@ -405,8 +408,7 @@ def test_a_field_of_a_document(leaks, world, field):
 
 
 @pytest.mark.parametrize("given", ["--secrets", "--notify-file", "backup.auth.file"])
-def test_a_manager(leaks, command, world, given):
-    """Neither its log, nor those of its runs, nor the status."""
+def test_serve_leaks_no_secret_given_as_a_path_to_its_logs_or_status(leaks, command, world, given):
     options = [given, SECRETS["token"]] if given.startswith("--") else []
     if not options:
         with_field(world, given, SECRETS["base64"])
@@ -436,7 +438,7 @@ def test_a_manager(leaks, command, world, given):
 
 
 def arguments_of_the_api():
-    """Each argument of a public function, class or method that takes paths."""
+    """Yield each parameter of a public function, class or method that takes paths."""
     for name in api.__all__:
         public = getattr(api, name)
         if not getattr(public, "__module__", "").startswith("bao_backup.api"):
@@ -451,7 +453,7 @@ def arguments_of_the_api():
 
 
 def call_with(argument, file, world, server):
-    """Use the API so that it reads the file of this argument."""
+    """Call the API so that it reads the file given for this argument."""
     owner, _, name = argument.partition(":")
     several = {"trusted_keys": [file], "identities": [file], "namespace_keys": {"team": file}}
     given = {name: (several | {"client_certificate": (Path(__file__), file)}).get(name, file)}
@@ -476,8 +478,8 @@ def call_with(argument, file, world, server):
     "argument", [name for name in arguments_of_the_api() if not name.endswith((":file", ":server_binary"))]
 )
 @pytest.mark.usefixtures("leaks")
-def test_an_argument_of_the_api(world, server, argument):
-    """A program logs the whole traceback."""
+def test_a_secret_given_as_a_path_to_the_api_is_not_in_the_error_or_traceback(world, server, argument):
+    """A calling program may log the whole traceback."""
     for secret in SECRETS.values():
         with pytest.raises(api.BaoBackupError) as raised:
             call_with(argument, Path(secret), world, server)
@@ -500,8 +502,8 @@ def test_an_argument_of_the_api(world, server, argument):
         ("nul\0", REDACTED_NAME),
     ],
 )
-def test_a_mistyped_path_is_easy_to_find(tmp_path, monkeypatch, typed, shown):
-    """It is repeated, or else the error names the file that was probably meant."""
+def test_a_missing_path_is_shown_in_the_error_unless_it_may_be_a_secret(tmp_path, monkeypatch, typed, shown):
+    """If the path is withheld but resembles an existing name, the error suggests that name."""
     monkeypatch.chdir(tmp_path)
     for folder in ("keys", "a"):
         Path(folder).mkdir()

@@ -1,4 +1,4 @@
-"""Common first mistakes, and habits from other tools, get an answer that names the next step."""
+"""Common beginners' mistakes, and habits from other tools, get an error that names the next step."""
 
 import re
 import shlex
@@ -49,21 +49,23 @@ from bao_backup.core.health.finding import Code, build_finding
         ("backup --target target --address 127.0.0.1:1", "expected a URL", "begin the address with https://"),
     ],
 )
-def test_a_mistake_gets_the_next_step(command, typed, mistake, hint):
-    """It stays an error."""
+def test_a_common_usage_mistake_exits_1_with_a_hint_at_the_next_step(command, typed, mistake, hint):
     answer = command(*shlex.split(typed), config=None)
     assert (answer.code, answer.out) == (1, "")
     assert hint in answer.error_line.partition(mistake)[2]
 
 
-def test_the_value_of_an_unknown_option_is_not_repeated(command):
-    """It may be a token."""
+def test_the_value_of_an_unknown_option_is_not_echoed(command):
+    """The value may be a token."""
     answer = command("secrets", "restore", "-token=private-word", "latest", "secret/app", config=None)
     assert (answer.code, "private-word" in answer.err) == (1, False)
 
 
-def test_every_hint_can_be_reached():
-    """No command has the foreign name, and some command lacks each foreign option but has ours."""
+def test_every_hint_for_another_tools_command_or_option_is_reachable():
+    """No command may have a hinted name.
+
+    Some command must lack the foreign option but have its equivalent.
+    """
     assert COMMANDS.keys().isdisjoint(name for names in COMMAND_HINTS for name in names)
     commands = [
         {*options_by_name(command), *(parameter.name for parameter in command.params)}
@@ -74,8 +76,7 @@ def test_every_hint_can_be_reached():
             assert any(needed in own and not own.issuperset(names) for own in commands), (names, needed)
 
 
-def test_a_missing_folder_is_created_by_the_printed_command(command, world):
-    """Its name is quoted for the shell."""
+def test_the_mkdir_suggested_for_a_missing_target_folder_works_with_spaces(command, world):
     folder = str(world.folder / "my backups")
     error_line = command("list", "--target", folder, config=None).error_line
     subprocess.run(shlex.split(re.search("mkdir .*", error_line)[0]), check=True)
@@ -89,8 +90,8 @@ def test_a_missing_folder_is_created_by_the_printed_command(command, world):
         ("read the log", "1 backup failed; the token is unknown; replace the token; log in"),
     ],
 )
-def test_status_prints_a_hint_once(remedy, shown):
-    """The table leaves it out only if the remedy below the table has it."""
+def test_status_omits_a_hint_from_the_message_only_if_the_remedy_repeats_it(remedy, shown):
+    """The message is shown in the table, and the remedy below it."""
     message = "1 backup failed; the token is unknown; replace the token; log in"
     finding = build_finding(Code.BACKUP_FAILING, datetime(2026, 1, 1, tzinfo=UTC), message, remedy=remedy)
     assert _message_without_remedy(finding) == shown

@@ -1,4 +1,4 @@
-"""A seeded history of three targets, with disasters, is held against a model that reads only files."""
+"""Checks seeded random histories of three targets, with disasters, against a model that reads only files."""
 
 import hashlib
 import json
@@ -44,25 +44,25 @@ FIRST_SKEW, STEP = timedelta(seconds=-25), timedelta(seconds=1.2)
 
 @dataclass(frozen=True)
 class Backup:
-    """What the model knows of a backup."""
+    """The model's record of a backup."""
 
     name: str
     sha256: str
-    #: Its place among all backups.
+    #: The backup's position among all backups.
     number: int
-    #: How many losses and forks came before it.
+    #: The number of data losses and forks before the backup.
     era: int
     taken_by: str
     cluster_id: str
     signed: bool
 
     def succeeds(self, other):
-        """Whether it is a later backup of the same cluster."""
+        """Return whether this is a later backup of the same cluster."""
         return self.number > other.number and self.cluster_id == other.cluster_id
 
 
 class History:
-    """The real targets, the steps, and what must hold after each one."""
+    """The real targets, the steps that change them, and the invariants that are checked after each step."""
 
     def __init__(self, command, world, cluster, seed, encrypted):
         self.command, self.world, self.cluster = command, world, cluster
@@ -74,7 +74,7 @@ class History:
         self.signs = False
         #: The ID, the Raft index and the secrets of each cluster that a rebuild has replaced.
         self.replaced = []
-        #: The printed commands that nobody has pasted yet, and those that were pasted.
+        #: The printed commands that have not been run yet, and those that have.
         self.printed, self.pasted = [], []
         #: For each backup, its files in the targets that were up when it was last read.
         self.read = {}
@@ -99,13 +99,13 @@ class History:
         for number in range(400):
             cluster.write(f"app/{number}", {"value": number})
 
-    # --- what the files say ----------------------------------------------------------------------
+    # --- the state of the files ------------------------------------------------------------------
 
     def folder(self, target):
         return self.world.folder / (f"{target}.away" if target in self.down else target) / "default/prod"
 
     def stored(self, target):
-        """The file of each backup that has its object and its receipt."""
+        """Map each backup that has both its snapshot and its receipt to the snapshot's file."""
         files = (*self.folder(target).glob("*.snap"), *self.folder(target).glob("*.snap.age"))
         return {self.backups[plain(file.name)]: file for file in files if receipt_of(file).exists()}
 
@@ -117,7 +117,7 @@ class History:
         }
 
     def marks(self):
-        """The marks in the targets that are up. One holds nothing once its backup and receipt are gone."""
+        """Return the marks in the targets that are up, except those whose snapshot and receipt are gone."""
         marks = (mark for target in self.up() for mark in self.folder(target).glob("*.json"))
         return sorted(
             mark
@@ -143,7 +143,7 @@ class History:
     def story(self):
         return "\n".join(self.log)
 
-    # --- our steps -------------------------------------------------------------------------------
+    # --- the program's steps ---------------------------------------------------------------------
 
     def back_up(self):
         self.cluster.write("counter", {"value": len(self.backups)})
@@ -185,7 +185,7 @@ class History:
         self.world.configure(self.world.document(**self.fields, **signing(self.world, "key")))
 
     def paste(self):
-        """Paste all that was printed, and what that prints, without its "if". Every answer is yes."""
+        """Run all printed commands, and those that they print, ignoring any "if" and confirming all."""
         self.run("check")
         done = []
         while self.printed:
@@ -216,7 +216,7 @@ class History:
             assert not [mark for mark in self.marks() if name in mark.name], self.story()
             self.accepted_era = max(self.accepted_era, self.backups[f"{name}.snap"].era)
 
-    # --- what befalls the cluster and the targets ------------------------------------------------
+    # --- faults of the cluster and the targets ---------------------------------------------------
 
     def shrink(self):
         paths = sorted(path for path in self.cluster.secrets if path.startswith("app/"))
@@ -272,7 +272,7 @@ class History:
         self.log.append(f"the victim is {file}")
         return file
 
-    # --- what must hold --------------------------------------------------------------------------
+    # --- invariants ------------------------------------------------------------------------------
 
     def step(self, name):
         self.log.append(f"--- {name}; down: {sorted(self.down)}")
@@ -285,14 +285,17 @@ class History:
         self.check_health()
 
     def check_policies(self, before):
-        """Each target keeps what its own policy asks for. Clusters count apart: any may be recovered."""
+        """Check that each target keeps what its own policy requires.
+
+        Each cluster is counted separately, because any of them may be recovered.
+        """
         for target, had in before.items():
             for backup in had - self.intact(target):
                 newer = [each for each in self.stored(target) if each.succeeds(backup)]
                 assert len(newer) >= KEEPS[target], f"{self.story()}\n{target} wanted {backup}"
 
     def check_deletions(self, before):
-        """A backup loses its last copy only where enough newer ones continue it."""
+        """Check that a backup loses its last copy only in a target that has enough successors of it."""
         after = set().union(*(self.intact(target) for target in KEEPS))
         for target, had in before.items():
             for backup in had - after:
@@ -307,7 +310,7 @@ class History:
                 assert len(successors) >= KEEPS[target], f"{self.story()}\n{backup} is lost in {target}"
 
     def check_reading(self):
-        """Every backup with a good copy is read by its name. The others are found out."""
+        """Check that each backup with a good copy downloads by name, and that no download is corrupt."""
         readable = set().union(*(self.intact(target) for target in self.up()))
         self.unreadable = {backup for target in self.up() for backup in self.stored(target)} - readable
         file = self.world.folder / "read.snap"
@@ -329,7 +332,10 @@ class History:
             assert digest(file) == backup.sha256 if answer.code == 0 else may_fail, story
 
     def check_health(self):
-        """OK means: all targets answer, nothing is held or unreadable, and each has the newest backups."""
+        """Check that `health` is OK only if all is well.
+
+        All targets must be up and have the newest backups, and no backup may be held or unreadable.
+        """
         with time_machine.travel(datetime.now(UTC) + timedelta(hours=2)):
             answer = self.command("health", "--max-age", "24h")
         self.printed += commands_in(answer.out)
@@ -343,12 +349,12 @@ class History:
 
 
 def plain(name):
-    """A backup's name in every target."""
+    """Return a backup's name without `.age`, which is the same in every target."""
     return name.removesuffix(".age")
 
 
 def receipt_of(file):
-    """The file of a backup's receipt."""
+    """Return the path of a backup's receipt."""
     return file.with_name(f"{file.name}.json")
 
 
@@ -359,7 +365,7 @@ def digest(file):
 
 @pytest.fixture
 def begin(command, world, server, time_machine):
-    """Begins a history. Each step of it takes a second of its own, since keys have whole seconds."""
+    """A function that starts a history. Each step advances the clock, since keys have whole seconds."""
 
     def history(seed, encrypted):
         time_machine.move_to(datetime.now(UTC) + FIRST_SKEW)
@@ -377,8 +383,8 @@ def begin(command, world, server, time_machine):
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("seed", "encrypted"), list(enumerate(("", "offsite", "primary") * 2)))
-def test_a_history_of_disasters(begin, seed, encrypted):
-    """No step of ours loses a backup, every good copy is readable, and `health` is OK only if all is well."""
+def test_commands_lose_no_wanted_backup_in_a_random_history_of_disasters(begin, seed, encrypted):
+    """After each step, backups with a good copy must be readable, and `health` is OK only if all is well."""
     history, take = begin(seed, encrypted)
     take(*["back_up"] * 5)
     assert (history.healthy, history.deletions) == (True, 1), "the checks must not pass idly"
@@ -394,8 +400,8 @@ def test_a_history_of_disasters(begin, seed, encrypted):
         ("rebuild back_up accept recover prune", True),
     ],
 )
-def test_pasted_advice_takes_no_wanted_backup(begin, steps, has_leftovers):
-    """In each of these histories, backups that a policy asks for look abandoned."""
+def test_running_the_suggested_commands_deletes_no_backup_that_retention_keeps(begin, steps, has_leftovers):
+    """In each of these histories, backups that a policy requires look abandoned."""
     history, take = begin(0, "")
     take(*["back_up"] * 3, *steps.split(), "paste")
     assert any(words[0] == "discard" for words in history.pasted) is has_leftovers

@@ -1,6 +1,6 @@
 """A secret that is typed as an argument or as an option's value reaches no error, result or audit record.
 
-`test_secret_for_file` has the options that name a file to read.
+Options that name a file to read are tested in `test_secret_for_file.py`.
 """
 
 import os
@@ -29,20 +29,20 @@ SECRETS = [
     f"https://me:{MARK}@{DEAD}/bucket",
     f"https://{DEAD}/bucket/{NAME}?X-Amz-Signature={MARK}",
 ]
-#: They run until a signal ends them.
+#: These commands run until they get a signal.
 ENDLESS = {"serve", "operator", "dev-server"}
 COMMANDS = {
     name: command
     for name, command in every_command().items()
     if name not in ENDLESS and not isinstance(command, click.Group)
 }
-#: The command uses these values as they are: it creates such a file, stores the text, or calls the URL.
+#: The command uses these values literally: it creates such a file, stores the text, or calls the URL.
 USED = {("download", "file"), ("key generate", "name"), ("pin", "reason"), ("crds", "output_folder")}
 USED_BY_ALL = {"notify", "ping"}
 
 
 def split_example(name, world):
-    """The arguments and the options with which the command gets to its work."""
+    """Return the arguments and the options that the command needs to start its work."""
     words = ARGUMENTS.get(name, "").split()
     first_option = next((index for index, word in enumerate(words) if word.startswith("-")), len(words))
     parameters = {parameter.name for parameter in COMMANDS[name].params}
@@ -54,8 +54,8 @@ def split_example(name, world):
 
 
 @pytest.mark.usefixtures("server")
-def test_each_argument_and_one_too_many(leaks, world):  # noqa: F811
-    """Also in the place of a command's name."""
+def test_a_secret_typed_as_an_argument_or_a_command_name_is_not_leaked(leaks, world):  # noqa: F811
+    """Each argument position is tried, and one extra. Arguments that name a file to create are exempt."""
     found = [line for secret in SECRETS for line in leaks(secret) + leaks("secrets", secret)]
     for name, command in COMMANDS.items():
         arguments, options = split_example(name, world)
@@ -69,8 +69,8 @@ def test_each_argument_and_one_too_many(leaks, world):  # noqa: F811
 
 
 @pytest.mark.usefixtures("server")
-def test_each_option_and_its_variable(leaks, world):  # noqa: F811
-    """An option that several commands share is tried once. The secrets take turns."""
+def test_a_secret_as_an_options_value_or_in_its_variable_is_not_leaked(leaks, world):  # noqa: F811
+    """An option that several commands share is tried once, and the forms of secret are used in rotation."""
     secrets, tried, found = cycle(SECRETS), set(), []
     for name, command in COMMANDS.items():
         arguments, options = split_example(name, world)
@@ -86,7 +86,7 @@ def test_each_option_and_its_variable(leaks, world):  # noqa: F811
             before = set(os.listdir())
             found += leaks(*words, f"{option.opts[0]}={next(secrets)}")
             found += leaks(*words, **{option_variable_name(name, option): next(secrets)})
-            for created in map(Path, set(os.listdir()) - before):  # it would be a name from now on
+            for created in map(Path, set(os.listdir()) - before):  # it would count as a file name
                 shutil.rmtree(created) if created.is_dir() else created.unlink()
     assert found == []
 
@@ -103,14 +103,13 @@ def test_each_option_and_its_variable(leaks, world):  # noqa: F811
         "-----BEGIN PRIVATE KEY-----\nMC4CAQAw\n-----END PRIVATE KEY-----",
     ],
 )
-def test_what_is_a_secret(secret):
-    """Unseal keys in base64 and hex, tokens, and private keys."""
+def test_unseal_keys_tokens_private_keys_and_passwords_are_detected_as_secrets(secret):
     assert secret in find_typed_secrets(["show", secret], {})
 
 
 @pytest.mark.parametrize("text", ["Unseal Key 1: {}", "first,{}", '{{"unseal_keys_b64":["{}"]}}'])
-def test_a_key_among_other_text(text):
-    """As `operator init` prints it, or in a list."""
+def test_an_unseal_key_is_detected_inside_surrounding_text(text):
+    """The key may be pasted as `operator init` prints it, or in a list."""
     assert find_typed_secrets([text.format(UNSEAL_KEY)], {}) == {UNSEAL_KEY}
 
 
@@ -129,13 +128,12 @@ def test_a_key_among_other_text(text):
         "prove --namespace-keys team=keys.txt --namespace-keys other=-",
     ],
 )
-def test_what_is_a_name(words):
-    """Errors, printed commands and the audit trail need these, however random they look."""
+def test_ids_secret_paths_digests_and_public_keys_are_not_taken_for_secrets(words):
+    """Errors, printed commands and the audit trail need these values, however random they look."""
     assert find_typed_secrets(words.split(), {}) == set()
 
 
-def test_the_failure_is_the_same_and_a_mistyped_id_is_named(command, world):
-    """Only the message differs."""
+def test_show_names_a_mistyped_id_but_redacts_a_secret_and_exits_5_for_both(command, world):
     world.add(0)
     mistyped, secret = command("show", "883f2402"), command("show", UNSEAL_KEY)
     assert mistyped.code == secret.code == 5
@@ -143,8 +141,8 @@ def test_the_failure_is_the_same_and_a_mistyped_id_is_named(command, world):
     assert REDACTED_NAME in secret.error_line
 
 
-def test_a_record_names_the_backup_and_no_url(command, world, trail):  # noqa: F811
-    """Free text may have both a URL and a secret."""
+def test_an_audit_record_has_the_backups_name_but_no_url_or_secret(command, world, trail):  # noqa: F811
+    """The free text of --reason may contain both a URL and a secret."""
     url = (world.target / world.add(0)).as_uri()
     reason = f"see https://tickets.example/7 for {SECRETS[1]}"
     assert command("pin", url, "--reason", reason).code == 0
@@ -154,21 +152,20 @@ def test_a_record_names_the_backup_and_no_url(command, world, trail):  # noqa: F
 
 @pytest.mark.parametrize("secret", [*SECRETS[:4], DIGEST, "db_pw=two words", "secret_id=my/file.txt"])
 @pytest.mark.parametrize("text", ["ticket=OPS-123 leaked {}", "ticket=OPS-123 old={}", "ticket=OPS-123,{}"])
-def test_a_reason_keeps_its_ticket_and_no_secret(command, trail, text, secret):  # noqa: F811
+def test_the_audited_reason_keeps_a_ticket_field_but_redacts_a_secret(command, trail, text, secret):  # noqa: F811
     """The record is written even though there is no backup to pin."""
     command("pin", "latest", "--reason", text.format(secret))
     assert records(trail)[0]["about"]["reason"] == text.format(REDACTED_NAME)
 
 
-def test_only_a_reason_may_have_fields():
-    """However it is given."""
+def test_key_value_text_counts_as_a_secret_except_in_a_reason():
+    """The reason may be given as an option, in any spelling, or as a variable."""
     text = "ticket=OPS-123 author=alice@example.com legal hold"
     variables = {"BAO_BACKUP_PIN_REASON": text, "BAO_BACKUP_REASON": text}
     assert find_typed_secrets(["--reason", text, f"--reason={text}", "-reason", text], variables) == set()
     assert find_typed_secrets([f"--reason={text}", "db=hunter2"], {}) == {"db=hunter2"}
 
 
-def test_several_ids_are_a_list(command, trail):  # noqa: F811
-    """Each is redacted by itself."""
+def test_extra_ids_of_discard_are_audited_as_a_list_and_redacted_individually(command, trail):  # noqa: F811
     command("discard", "883f2401", "883f2402", SECRETS[1])
     assert records(trail)[0]["about"] == {"key": "883f2401", "more_keys": ["883f2402", REDACTED_NAME]}

@@ -1,4 +1,4 @@
-"""One reader for what users give: nobody reads beside it, and it refuses by the name of a limit."""
+"""All user input goes through one reader, whose errors name the limit that was exceeded."""
 
 import ast
 import json
@@ -21,7 +21,7 @@ from bao_backup.core.decoding import MAX_DEPTH, MAX_WIDTH, LimitError
 from bao_backup.core.errors.configuration import ConfigurationError
 
 SOURCE = Path(bao_backup.__file__).parent
-#: The modules that read something else than a user's text, and what that is.
+#: The modules that read something other than user input, and what they read.
 OWN = {
     "user_input.py": "the reader",
     "host/pipes.py": "the reader's pipes",
@@ -44,7 +44,7 @@ PARSERS = {"load", "load_all", "loads", "safe_load", "safe_load_all", "full_load
 
 
 def reads_of(source):
-    """The calls that read a whole file or the standard input, or that parse YAML or TOML."""
+    """Yield the calls that read a whole file or standard input, or that parse YAML or TOML."""
     for node in ast.walk(ast.parse(source)):
         if not isinstance(node, ast.Call):
             continue
@@ -61,8 +61,8 @@ def reads_of(source):
             yield f"{node.lineno}: {called}"
 
 
-def test_nobody_reads_beside_the_reader():
-    """A new caller uses `user_input`, or says here what else it reads."""
+def test_only_listed_modules_read_files_without_the_user_input_module():
+    """New code must use `user_input`, or be listed in `OWN` with what it reads."""
     found = {str(file.relative_to(SOURCE)): list(reads_of(file.read_text())) for file in SOURCE.rglob("*.py")}
     assert {name: calls for name, calls in found.items() if calls and not name.startswith(tuple(OWN))} == {}
     reading = [name for name, calls in found.items() if calls]
@@ -84,8 +84,7 @@ READERS = {
 
 
 @pytest.mark.parametrize("name", READERS)
-def test_a_file_that_is_too_large(command, world, name):
-    """It is refused before it is read."""
+def test_an_input_file_over_the_size_limit_is_refused_with_exit_code_1(command, world, name):
     with open("large", "wb") as file:
         file.truncate(
             1
@@ -101,8 +100,8 @@ def test_a_file_that_is_too_large(command, world, name):
     assert "larger than the limit of" in answer.out + answer.err
 
 
-def test_a_pipe_that_does_not_end(tmp_path):
-    """It has no size to ask for."""
+def test_reading_a_pipe_stops_with_an_error_at_the_size_limit(tmp_path):
+    """A pipe has no size that could be checked in advance."""
     os.mkfifo(pipe := tmp_path / "pipe")
 
     def write():
@@ -118,8 +117,8 @@ def test_a_pipe_that_does_not_end(tmp_path):
 
 
 @pytest.mark.parametrize("names", [("/dev/stdin", None), (None, "/dev/stdin")])
-def test_both_names_of_a_piped_standard_input_get_its_content(names):
-    """As in `--identity /dev/stdin --unseal-keys -`."""
+def test_piped_stdin_can_be_read_both_as_dev_stdin_and_as_a_dash(names):
+    """An example is `--identity /dev/stdin --unseal-keys -`."""
     script = (
         "from bao_backup import user_input\n"
         "from bao_backup.host import pipes\n"
@@ -147,8 +146,7 @@ SHAPES = {
 
 
 @pytest.mark.parametrize("name", SHAPES)
-def test_a_shape_beyond_a_limit(command, name):
-    """In each format."""
+def test_too_deep_or_too_wide_yaml_json_or_toml_is_refused_naming_the_limit(command, name):
     text, limit = SHAPES[name]
     Path(name).write_text(text)
     answer = command("convert", name, "--file", "new.yaml", config=None)
@@ -158,8 +156,7 @@ def test_a_shape_beyond_a_limit(command, name):
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("form", ["list", "json"])
-def test_ten_thousand_clusters_in_one_file(world, form):
-    """The limits lie above real use."""
+def test_a_file_with_ten_thousand_clusters_is_read_within_the_limits(world, form):
     items = [world.document(f"cluster-{number}") for number in range(10_000)]
     listed = {"kind": "List", "items": items}
     if form == "json":
@@ -171,8 +168,8 @@ def test_ten_thousand_clusters_in_one_file(world, form):
     assert [each.content for each in read_documents(file)] == items
 
 
-def test_a_command_parses_its_documents_once(command, monkeypatch):
-    """With 10,000 clusters, each time takes a minute, and the nodes for the warnings take gigabytes."""
+def test_prune_parses_its_documents_once_and_builds_no_yaml_nodes(command, monkeypatch):
+    """With 10,000 clusters, each parse takes a minute, and the nodes needed for warnings take gigabytes."""
     parsed = []
     monkeypatch.setattr(
         documents, "load_yaml", lambda *given: parsed.append(1) or user_input.load_yaml(*given)
@@ -181,15 +178,15 @@ def test_a_command_parses_its_documents_once(command, monkeypatch):
     assert (command("prune", "--max-count", "1").code, parsed) == (0, [1])
 
 
-def test_a_foreign_list_is_no_list_of_objects(command, world):
-    """It is ignored, like any other foreign document."""
+def test_a_foreign_document_whose_kind_ends_in_list_is_ignored(command, world):
+    """The items of an `AllowList` are not Kubernetes objects, and must not be read as documents."""
     foreign = {"apiVersion": "example.org/v1", "kind": "AllowList", "items": ["10.0.0.0/8"]}
     world.config.write_text(yaml.safe_dump_all([foreign, world.document()]))
     assert command("list").code == 0
 
 
-def test_yaml_has_the_limits_of_json(monkeypatch):
-    """A name is no value, or 10,000 clusters with their status would only fit as JSON."""
+def test_yaml_like_json_does_not_count_mapping_keys_towards_the_value_limit(monkeypatch):
+    """Otherwise 10,000 clusters with their status would fit only as JSON."""
     monkeypatch.setattr(user_input, "MAX_VALUES", 11)
     monkeypatch.setattr(user_input, "MAX_WIDTH", 10)
     fields = {f"name{number}": number for number in range(10)}

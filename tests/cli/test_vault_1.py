@@ -1,4 +1,4 @@
-"""Vault 1.21, by a snapshot and the answers that a real one gave: tests/data/vault-1.21.2."""
+"""Vault 1.21, tested with a real server's snapshot and recorded responses in tests/data/vault-1.21.2."""
 
 import json
 import ssl
@@ -21,26 +21,29 @@ DATA = ROOT / "tests" / "data" / "vault-1.21.2"
 SNAPSHOT = DATA / "snapshot.snap"
 FACTS = json.loads((DATA / "snapshot.json").read_text())
 ANSWERS = json.loads((DATA / "answers.json").read_text())
-#: The answers of a leader that allows everything.
+#: The responses of a leader that allows everything.
 WELL = ("health active", "leader active", "seal-status unsealed", "login userpass", "snapshot", "revoke-self")
 
 
 @pytest.fixture
 def keys(tmp_path):
-    """Options with the unseal key."""
+    """The options that give the snapshot's unseal key."""
     (tmp_path / "keys").write_text(FACTS["unseal_key"])
     return "--unseal-keys", str(tmp_path / "keys")
 
 
 def response(name):
-    """A recorded answer."""
+    """Return the recorded response of this name."""
     given = ANSWERS[name]
     body = SNAPSHOT.read_bytes() if name == "snapshot" else json.dumps(given["body"]) if given["body"] else ""
     return HttpResponse(given["status"], body, given["headers"])
 
 
 def vault(world, *instead):
-    """A server with the answers `WELL`, or these for their paths. The world's document logs in there."""
+    """Return a server that replays the responses `WELL`, and configure the world to log in there.
+
+    The responses named in `instead` replace those for the same paths.
+    """
     by_path = {ANSWERS[name]["request"]["path"]: name for name in (*WELL, *instead)}
     server = HttpServer(lambda request: response(by_path[request.path]))
     (world.folder / "secrets/token/username").write_text("backup")
@@ -52,8 +55,7 @@ def vault(world, *instead):
     return server
 
 
-def test_the_inventory(command):
-    """Without keys."""
+def test_inspect_reads_the_inventory_of_a_vault_1_21_snapshot_without_keys(command):
     contents = command("inspect", str(SNAPSHOT), "--output", "json", config=None).json["contents"]
     assert (contents["size"], contents["sha256"]) == (FACTS["size"], FACTS["sha256"])
     inventory = contents["inventory"]
@@ -65,8 +67,8 @@ def test_the_inventory(command):
     assert sum(area["entries"] for area in inventory["areas"]) == inventory["entries"] == 70
 
 
-def test_the_key_opens_every_record(command, keys):
-    """Of both barrier keys."""
+def test_prove_decrypts_all_encrypted_records_of_a_vault_1_21_snapshot(command, keys):
+    """The records are encrypted with two barrier keys, from before and after a rotation."""
     answer = command("prove", str(SNAPSHOT), *keys, "--output", "json", config=None)
     records = answer.json["records"]
     assert (answer.code, records["opened"], records["plain"]) == (0, 66, 4)
@@ -81,14 +83,12 @@ def test_the_key_opens_every_record(command, keys):
         ("secret/after-rotation", "under the second key"),
     ],
 )
-def test_secrets(command, keys, secret, value):
-    """As they were written."""
+def test_secrets_get_returns_the_written_values_from_a_vault_1_21_snapshot(command, keys, secret, value):
     answer = command("secrets", "get", str(SNAPSHOT), *secret.split(), "--field", "value", *keys, config=None)
     assert answer.out.strip() == value
 
 
-def test_a_backup(command, world):
-    """From the leader's health to the revoked token."""
+def test_a_backup_of_vault_1_21_stores_the_snapshot_and_revokes_its_token(command, world):
     with vault(world) as server:
         result = command("backup", "--output", "json").json
     assert (result["reason"], result["warnings"]) == ("BackupSucceeded", [])
@@ -107,8 +107,9 @@ def test_a_backup(command, world):
         ("snapshot with a token that may not", 4, "SnapshotDenied"),
     ],
 )
-def test_refusals_that_end_a_backup(command, world, name, code, reason):
-    """Each has its own reason, and nothing is stored."""
+def test_a_vault_login_or_token_refusal_fails_with_its_reason_and_stores_nothing(
+    command, world, name, code, reason
+):
     with vault(world, name):
         answer = command("backup", "--output", "json")
     assert (answer.code, answer.json["reason"], world.files()) == (code, reason, set())
@@ -122,8 +123,8 @@ def test_refusals_that_end_a_backup(command, world, name, code, reason):
         ("login over a quota", ServerThrottledError),
     ],
 )
-def test_refusals_that_are_tried_again(name, error):
-    """A run waits, and finds the leader anew."""
+def test_vaults_standby_sealed_and_quota_responses_map_to_transient_errors(name, error):
+    """After a transient error, a run waits and looks for the leader again."""
     answer = response(name)
     refusal = classify_error_response("ask", ApiResponse(answer.status, Message(), answer.body.encode()))
     assert type(refusal) is error
@@ -139,8 +140,7 @@ def test_refusals_that_are_tried_again(name, error):
         ("health uninitialised", NodeState.NOT_INITIALISED),
     ],
 )
-def test_health(world, name, state):
-    """Only the active node is a leader."""
+def test_vaults_health_responses_map_to_node_states_and_only_active_is_leader(world, name, state):
     with vault(world, name) as server:
         settings = settings_for(server.url, folder=world.folder)
         answer = probe_health(

@@ -18,7 +18,7 @@ TASKS = ["backup", *(kind.name for kind in vars(table).values() if isinstance(ki
 
 
 def mistyped(world, _command):
-    """A warning of the command line, before the run begins."""
+    """Set up a warning that the command line gives before the run begins."""
     world.add(0)
     world.configure(world.document(retention={"maxCount": 5}))
     world.config.write_text(world.config.read_text().replace("maxCount: 5", "maxCount: 010"))
@@ -26,14 +26,14 @@ def mistyped(world, _command):
 
 
 def behind(world, _command):
-    """A warning in the task's own result."""
+    """Set up a warning in the task's own result: the scrub is behind."""
     for day in range(-93, -90):
         os.utime(world.target / world.add(day), ((FIRST + day * DAY).timestamp(),) * 2)
     return ["--max-bytes", "1"], "2 backups not verified in time"
 
 
 def gone(world, _command):
-    """The newest backup is only in the second folder."""
+    """Set up a warning about a missing backup: the newest one exists only in the second folder."""
     world.add(0)
     newest = world.target / world.add(1)
     second = shutil.copytree(world.target, world.folder / "second")
@@ -43,14 +43,14 @@ def gone(world, _command):
 
 
 def passed_over(world, _command):
-    """A warning of a flow, through its reporter."""
+    """Set up a warning that a flow gives through its reporter: the newest backup is skipped."""
     world.add(0)
     world.add(1, proven=False)
     return ["latest"], "is newer, but was skipped"
 
 
 def passed_over_and_failed(world, command):
-    """The run ends with an error after its warning."""
+    """Set up a run that fails after its warning."""
     words, warning = passed_over(world, command)
     return [*words, "--server-binary", shutil.which("false")], warning
 
@@ -69,8 +69,11 @@ SITUATIONS = {
 @pytest.mark.usefixtures("server")
 @pytest.mark.parametrize("mode", ["--quiet", "--silent", "--output=json"])
 @pytest.mark.parametrize("task", TASKS)
-def test_a_warning_reaches_everybody(world, command, task, mode):
-    """A new task needs a situation. Only `check` tells no receiver, and only `verify` leaves no file."""
+def test_a_tasks_warning_reaches_stderr_the_result_file_the_ping_and_receivers(world, command, task, mode):
+    """`check` notifies nobody, and `verify` writes no result file.
+
+    A new task needs an entry in SITUATIONS.
+    """
     words, warning = SITUATIONS[task](world, command)
     result, notifies = world.folder / "result.json", task != "check"
     with Hook() as hook, Hook() as ping:
@@ -93,8 +96,8 @@ def test_a_warning_reaches_everybody(world, command, task, mode):
         assert ping.accepted[-1].target.endswith("/fail") == bool(answer.code)
 
 
-def test_each_target_keeps_its_warnings(world, command):
-    """The same words about two targets are two warnings, and a failure of the first hides neither."""
+def test_the_same_scrub_warning_for_two_targets_is_reported_for_each(world, command):
+    """A failure in the first target hides neither warning."""
     words, warning = behind(world, command)
     second = shutil.copytree(world.target, world.folder / "second")
     flip(min(world.target.rglob("*.snap")), -20)
@@ -107,8 +110,8 @@ def test_each_target_keeps_its_warnings(world, command):
     assert (result["exitCode"], answer.err.count(warning)) == (6, 2)
 
 
-def test_a_lasting_warning_is_told_once(world, command):
-    """Although its count changes. The ping has it each time."""
+def test_a_repeated_warning_is_notified_once_even_if_its_count_changes(world, command):
+    """The second run's ping still carries the warning."""
     words, _ = behind(world, command)
     with Hook() as hook, Hook() as ping:
         for _ in range(2):
@@ -117,8 +120,8 @@ def test_a_lasting_warning_is_told_once(world, command):
     assert b"1 backup not verified in time" in ping.accepted[-1].body
 
 
-def test_uptime_kuma_shows_the_warning(world, command):
-    """It takes one line, beside the state."""
+def test_an_uptime_kuma_ping_has_status_up_and_the_warning_as_its_message(world, command):
+    """Uptime Kuma accepts one line of text beside the status."""
     words, warning = behind(world, command)
     with Hook() as kuma:
         assert command("scrub", *words, "--ping", f"{kuma.url}/api/push/Ab3dE6gH9k").code == 0
@@ -126,8 +129,7 @@ def test_uptime_kuma_shows_the_warning(world, command):
     assert (query["status"], warning in query["msg"][0]) == (["up"], True)
 
 
-def test_a_line_of_a_check_is_a_warning_of_its_result():
-    """With its remedy."""
+def test_a_checks_warning_line_becomes_a_result_warning_with_its_remedy():
     report = CheckReport(
         namespace="default", name="prod", lines=(warning_line("lock", "no lock", "set one"),)
     )

@@ -1,4 +1,4 @@
-"""A configuration, its Secrets and a folder with backups, and the command line that works on them."""
+"""A test configuration with its Secrets and a backup folder, and helpers to run the program on them."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ TIMEOUT = 60 * SLOWER
 FIRST = datetime(2020, 11, 1, 2, tzinfo=UTC)
 DAY = timedelta(days=1)
 RECORDS = ((b"core/lock", b"PRIVATE VALUE"), (b"sys/policy/backup", b"PRIVATE VALUE"))
-#: What no variable of the machine may change.
+#: Prefixes of variables that configure the program. Tests must not inherit them from the host.
 CONFIGURING = ("BACKUP_", "BAO_BACKUP_", "CLUSTER_", "AWS_")
-#: The machine is not asked for an identity.
+#: Keeps the cloud libraries from querying the instance metadata services.
 NO_METADATA_SERVICES = {
     "AWS_EC2_METADATA_DISABLED": "true",
     "GCE_METADATA_HOST": "127.0.0.1:9",
@@ -38,7 +38,7 @@ NO_METADATA_SERVICES = {
 
 @dataclass(frozen=True)
 class Answer:
-    """The output of a command."""
+    """The exit code and output of a command."""
 
     code: int
     out: str
@@ -46,12 +46,12 @@ class Answer:
 
     @property
     def json(self) -> Any:
-        """Standard output, which is one JSON document."""
+        """Standard output, parsed as one JSON document."""
         return json.loads(self.out)
 
     @property
     def error_line(self) -> str:
-        """The error's line, which is the only one on standard error that is ours."""
+        """The only line on standard error that starts with "bao-backup: ". Fails on a traceback."""
         assert "Traceback" not in self.err
         (line,) = (line for line in self.err.splitlines() if line.startswith("bao-backup: "))
         return line
@@ -71,11 +71,11 @@ class World:
 
     @property
     def target(self) -> Path:
-        """The folder that backups go to."""
+        """The folder in which backups are stored."""
         return self.folder / "target"
 
     def document(self, name: str = "prod", **backup: Any) -> dict[str, Any]:
-        """A right document, but for what `backup` changes in spec.backup."""
+        """Return a valid document, with `backup` overriding fields of spec.backup."""
         spec = {
             "connection": {"addresses": ["http://127.0.0.1:1"]},
             "backup": {
@@ -103,7 +103,7 @@ class World:
         (secret / "token").write_text(token)
 
     def add(self, day: int, *, proven: bool = True, body: bytes | None = None) -> str:
-        """Store a backup of this day. Returns its key."""
+        """Store a backup taken `day` days after `FIRST`, and return its key."""
         taken = FIRST + day * DAY
         key = backup_key("default/prod", taken, short_id("uid", taken, 1))
         body = b"".join(build_archive(RECORDS, index=100 + day, term=2)) if body is None else body
@@ -115,13 +115,13 @@ class World:
         return key
 
     def files(self) -> set[str]:
-        """The keys of all files in the target, outside the history."""
+        """Return the keys of all files in the target, except the history."""
         files = (file for file in self.target.rglob("*") if file.is_file() and file.parent.name != "history")
         return {str(file.relative_to(self.target)) for file in files}
 
 
 def receipt_of(key: str, body: bytes, taken: datetime) -> bytes:
-    """The receipt of a run for `body`."""
+    """Return the receipt that a backup run would write for the snapshot `body`."""
     contents = prove(body)
     receipt = Receipt(
         key=key,
@@ -142,12 +142,12 @@ def receipt_of(key: str, body: bytes, taken: datetime) -> bytes:
 
 
 def both(*keys: str) -> set[str]:
-    """The keys, and those of their receipts."""
+    """Return the keys together with the keys of their receipts."""
     return {*keys, *(receipt_key(key) for key in keys)}
 
 
 def plain_environment(**variables: str) -> dict[str, str]:
-    """The machine's environment without our settings, and with `variables`."""
+    """Return the host's environment without the program's settings, plus `variables`."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith(CONFIGURING)}
     return {**kept, **NO_METADATA_SERVICES, **variables}
 
@@ -165,6 +165,6 @@ def start(
 
 
 def finish(process: subprocess.Popen[str]) -> Answer:
-    """Wait for its end."""
+    """Wait for the process to exit, and return its exit code and output."""
     out, err = process.communicate(timeout=TIMEOUT)
     return Answer(process.returncode, out or "", err or "")

@@ -1,4 +1,4 @@
-"""The pages in real Chromium: texts stay texts, nothing is loaded, and phones and keyboards work."""
+"""The pages in real Chromium: text is escaped, no other resource is loaded, and phones and keyboards work."""
 
 from __future__ import annotations
 
@@ -23,13 +23,14 @@ from bao_backup.pages.status import Event
 pytestmark = pytest.mark.servers
 
 NOW = datetime.now(UTC)
-#: Ends an attribute, an element and a shell word; is markup, a template, part of a URL, and too long.
+#: This text closes an attribute, an element and a shell word. It contains markup, template and URL syntax,
+#: and is too long for a line.
 TEXT = (
     "\"'></title></pre><img src=/x onerror=alert(1)><script>alert(1)</script>{{7*7}}&amp;#?%2f$(x)" + "W" * 80
 )
-#: With a mark that would turn the text behind it round.
+#: Adds a right-to-left override, which would reverse the text that follows.
 HOSTILE = f"{TEXT}\u202e"
-#: The elements whose text has too little contrast for WCAG's level AA.
+#: A script that finds the elements whose text has too little contrast for WCAG level AA.
 FAINT = """
 [...document.querySelectorAll('body *')].filter(e => {
   if (![...e.childNodes].some(n => n.nodeType == 3 && n.data.trim())) return false;
@@ -51,7 +52,10 @@ def tab() -> Iterator[Tab]:
 
 
 def check(tab: Tab, url: str, hostile: int) -> None:
-    """The page shows the hostile text so often, as text, and fits a desk by day and a phone by night."""
+    """Check that the page shows the hostile text `hostile` times, as plain text, and loads nothing else.
+
+    The page must also fit and be legible on a desktop in light mode, and on a phone in dark mode.
+    """
     for width, dark, background in ((DESKTOP, False, "rgb(245, 246, 248)"), (PHONE, True, "rgb(17, 21, 28)")):
         tab.open(url, width=width, dark=dark)
         assert tab.texts("script, img, iframe, link, [onerror], [style]") == []
@@ -67,8 +71,11 @@ def check(tab: Tab, url: str, hostile: int) -> None:
         assert tab.reported("Log.entryAdded") == []
 
 
-def test_hostile_texts_in_the_status_page(tab: Tab) -> None:
-    """In every text of a cluster, of its events, of the manager's findings, and in the filter."""
+def test_the_status_page_shows_hostile_markup_as_plain_text(tab: Tab) -> None:
+    """The markup is in a cluster's fields, its events, the manager's findings and the filter.
+
+    The restore command on the cluster's page must quote it for the shell.
+    """
     known = cluster(
         "a/b",
         failures=3,
@@ -95,8 +102,7 @@ def test_hostile_texts_in_the_status_page(tab: Tab) -> None:
         assert pasted.splitlines()[3:] == ["--cluster", f"{HOSTILE}/{HOSTILE}", "--key", HOSTILE]
 
 
-def test_hostile_texts_in_the_report(tab: Tab, tmp_path: Path) -> None:
-    """In everything that comes from the store."""
+def test_the_report_page_shows_hostile_markup_from_the_store_as_plain_text(tab: Tab, tmp_path: Path) -> None:
     drill = DrilledBackup(
         time=NOW, passed=True, level=HOSTILE, seconds=1, server_version=HOSTILE, tool=HOSTILE
     )
@@ -126,8 +132,8 @@ def test_hostile_texts_in_the_report(tab: Tab, tmp_path: Path) -> None:
     check(tab, page.as_uri(), 26)
 
 
-def test_by_keyboard_and_without_scripts(tab: Tab) -> None:
-    """From the fleet through the filter to a cluster, whose timeline and charts are drawn."""
+def test_the_keyboard_alone_leads_from_the_fleet_page_to_a_clusters_charts(tab: Tab) -> None:
+    """The user filters the fleet and opens a cluster. The focus is visible, and the pages have no scripts."""
 
     def tab_to(selector: str) -> None:
         for _ in range(15):
@@ -155,8 +161,8 @@ def test_by_keyboard_and_without_scripts(tab: Tab) -> None:
         check(tab, tab.value("location.href"), 0)
 
 
-def test_the_policy_stops_markup_that_got_through(tab: Tab) -> None:
-    """A second line of defence behind the escaping."""
+def test_the_content_security_policy_blocks_an_injected_script(tab: Tab) -> None:
+    """The policy is a second line of defence behind the escaping."""
     with showing([]) as (url, _):
         tab.open(url)
         add = "document.body.append(Object.assign(document.createElement('{}'), {{text: 'window.ran = 1'}}))"
@@ -164,8 +170,7 @@ def test_the_policy_stops_markup_that_got_through(tab: Tab) -> None:
         assert tab.value("window.ran") is None
 
 
-def test_the_reason_of_an_event_stays_on_one_line(tab: Tab) -> None:
-    """Even a long one in bold, beside a long message."""
+def test_an_events_long_reason_stays_on_one_line_on_desktop_and_phone(tab: Tab) -> None:
     event = Event(NOW, "BackupManualTriggerAccepted", "a long message " * 30, warning=True)
     count_lines = """{
       const range = new Range();

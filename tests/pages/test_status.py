@@ -1,4 +1,4 @@
-"""What the status page says, and to whom."""
+"""The content of the status page, and who may see it."""
 
 from __future__ import annotations
 
@@ -26,19 +26,19 @@ NOW = datetime.now(UTC)
 
 
 def get(url: str, status: int = 200, **headers: str) -> str:
-    """The page."""
+    """Fetch a page, check its HTTP status, and return its text."""
     answer = client.request("GET", url, headers=headers)
     assert answer.status == status, answer.body[-800:]
     return answer.body.decode()
 
 
 def names(page: str) -> list[str]:
-    """The clusters of a fleet's page."""
+    """Return the names of the clusters on a fleet page."""
     return re.findall(r'<th scope="row"><a [^>]*>([^<]*)', page)
 
 
-def test_filters_and_pages() -> None:
-    """The worst is first although its name is last, and no filter hides it from the verdict."""
+def test_the_fleet_page_sorts_the_worst_cluster_first_and_filters_and_paginates() -> None:
+    """The headline counts the critical cluster on every page, even if a filter hides its row."""
     good = cluster("a/b")
     known = [good._replace(name=f"{number:03}") for number in range(ROWS_PER_PAGE + 5)] + [
         cluster("z/z", failures=3)
@@ -62,8 +62,8 @@ def test_filters_and_pages() -> None:
         assert "No such cluster" in get(f"{url}cluster?namespace=z&name=y", 404)
 
 
-def test_the_headline_counts_critical_clusters_beside_the_managers_trouble() -> None:
-    """And each page refreshes by itself."""
+def test_the_headline_reports_both_manager_problems_and_critical_clusters() -> None:
+    """The fleet page, a cluster's page and the 404 page all refresh automatically."""
     with showing([*clusters(), cluster("z/z", failures=3)]) as (url, health):
         removed = build_finding(Code.DOCUMENT_REMOVED, NOW, "it is gone", subject="old/bao")
         health.report("test", [build_finding(Code.DOCUMENTS_UNREADABLE, NOW, "a typo"), removed])
@@ -81,15 +81,17 @@ def test_the_headline_counts_critical_clusters_beside_the_managers_trouble() -> 
 @pytest.mark.parametrize(
     ("reason", "words"), [("NoLeader", "sealed"), ("TooManyRuns", "other backups are ahead")]
 )
-def test_a_wait_is_told_in_words(reason: str, words: str) -> None:
-    """The reason's name is for the findings and the events."""
+def test_the_fleet_page_explains_a_waiting_backup_in_words_not_by_reason_code(
+    reason: str, words: str
+) -> None:
+    """Reason codes are for findings and events."""
     with showing([cluster("a/b", waiting=WaitingSlot(slot=NOW, reason=reason, message="-"))]) as (url, _):
         page = get(url)
     assert (words in page, reason in page, "overdue in " in page) == (True, False, True)
 
 
-def test_notifications_with_their_delivery() -> None:
-    """The newest first. A cluster's page has only its own."""
+def test_pages_list_notifications_newest_first_with_their_delivery_state() -> None:
+    """A cluster's page shows only the notifications about that cluster."""
     with showing([cluster("a/b")]) as (url, health):
         health.deliveries = (
             Delivery(NOW, "chat", (("c/d", "ABOUT-D"), ("a/b", "ABOUT-B"))),
@@ -102,7 +104,7 @@ def test_notifications_with_their_delivery() -> None:
     assert own == ["ABOUT-B", "chat", "delivered"]
 
 
-def test_on_kubernetes_the_command_names_the_key() -> None:
+def test_the_pages_kubernetes_restore_command_names_the_last_backups_key() -> None:
     """The OpenBao operator's CRD cannot take --latest."""
     known = cluster("a/b")
     with showing([known]) as (url, _):
@@ -110,8 +112,11 @@ def test_on_kubernetes_the_command_names_the_key() -> None:
     assert f">bao-backup restore --kubernetes --cluster a/b --key {known.status.last_backup_name}<" in page
 
 
-def test_what_the_manager_does_not_know_is_not_healthy() -> None:
-    """It has no backup yet, cannot write its statuses, or does not lead."""
+def test_a_cluster_of_unknown_state_is_not_shown_as_healthy() -> None:
+    """The cluster has no backup yet, and the manager cannot write statuses.
+
+    A non-leader responds with 503.
+    """
     with showing([cluster("a/b", last_backup_time=None, first_seen=NOW)]) as (url, health):
         assert "1 cluster has no known backup" in get(url)
         health.report("test", [build_finding(Code.WRITES_REFUSED, NOW, "the disk is full")])
@@ -134,13 +139,12 @@ def test_what_the_manager_does_not_know_is_not_healthy() -> None:
         ),
     ],
 )
-def test_loopback(address: str, expected: bool) -> None:
-    """The page is on by default only there, and answers only under such a name."""
+def test_is_loopback_accepts_only_localhost_and_loopback_addresses(address: str, expected: bool) -> None:
+    """By default, the page is served only on such an address, and only under such a host name."""
     assert is_loopback(address) is expected
 
 
-def test_the_operator_remembers_few_events() -> None:
-    """The last ones of each cluster."""
+def test_the_event_log_keeps_only_the_newest_events_of_each_cluster() -> None:
     log = EventRecordingLog("text")
     for number in range(50):
         log.write(str(number), cluster="identity/openbao")
@@ -151,8 +155,11 @@ def test_the_operator_remembers_few_events() -> None:
 
 
 @pytest.mark.servers
-def test_the_page_of_serve(site) -> None:  # noqa: F811
-    """History and events survive a restart, options decide who gets the page, and its command restores."""
+def test_serve_shows_history_on_its_page_after_a_restart_and_restricts_access(site) -> None:  # noqa: F811
+    """--no-page turns the page off, and a foreign Host header gets 403 unless --page is given.
+
+    The page does not contain the token, and the restore command on it works.
+    """
     path = "/cluster?namespace=default&name=bao"
     site.token = site.server.cluster.grant(("default", "snapshot", "restore"))
     (site.secrets / "token" / "token").write_text(site.token)
@@ -177,8 +184,7 @@ def test_the_page_of_serve(site) -> None:  # noqa: F811
         assert "default/bao" in get(manager.url, Host="other.example")
 
 
-def test_each_target_has_a_row(site):  # noqa: F811 - the fixture
-    """On the page, in `status` and in the metrics, after a backup into a fallback target."""
+def test_a_backup_into_a_fallback_is_shown_per_target_on_page_status_and_metrics(site):  # noqa: F811 - the fixture
     spare = site.store.with_name("spare")
     spare.mkdir()
     there = {"name": "spare", "fallback": True, "target": {"provider": "file", "path": str(spare)}}
@@ -204,8 +210,8 @@ def test_each_target_has_a_row(site):  # noqa: F811 - the fixture
     assert lines[2].split()[1] == "spare" != lines[2].split()[2] != "-"
 
 
-def test_checks_that_the_manager_did_not_start_are_shown() -> None:
-    """The status knows them from the store, without any schedule for scrubs or drills."""
+def test_pages_show_the_last_verification_and_drill_even_without_a_schedule() -> None:
+    """The status learns from the store of checks that the manager did not start."""
     known = cluster("a/b")
     status = replace(
         known.status,

@@ -1,4 +1,4 @@
-"""A program on a controlling terminal of its own, so that Ctrl-C and job control work as for a person."""
+"""Runs a program on its own controlling terminal, so that Ctrl-C and job control work as for a user."""
 
 import os
 import pty
@@ -26,7 +26,7 @@ class Keyboard(Running):
         os.write(self.terminal, text.encode())
 
     def expect(self, text):
-        """Wait for the text, and return what was printed between the last expected one and it."""
+        """Wait for the text, and return what was printed between the previous expected text and this one."""
 
         def shown():
             ended = self.process.poll() is not None
@@ -44,7 +44,7 @@ class Keyboard(Running):
         return self.screen[start:end]
 
     def stop(self):
-        """Hang up, which ends all that runs there."""
+        """Hang up the terminal, which terminates everything that runs on it."""
         os.close(self._slave)
         os.close(self.terminal)
         self.process.kill()

@@ -24,12 +24,12 @@ with handling_interrupts():
 
 
 def parent(kind, *command):
-    """The command line of a process that runs this child."""
+    """Return the command line of a parent process that runs this child."""
     return [sys.executable, "-c", PARENT, kind, *command]
 
 
 def has_ended(pid):
-    """Also where nobody collects orphans."""
+    """Return whether the process has exited. A zombie counts, since nothing may be reaping orphans."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "Z"
     except OSError:
@@ -38,16 +38,14 @@ def has_ended(pid):
 
 @pytest.mark.system
 @pytest.mark.parametrize(("script", "code"), [("exit 0", 0), ("exit 42", 42), ("kill -KILL $$", 137)])
-def test_the_exit_code(script, code):
-    """As a shell reports it. The handlers of signals are as before."""
+def test_run_child_returns_a_shell_style_exit_code_and_restores_the_sigterm_handler(script, code):
     before = signal.getsignal(signal.SIGTERM)
     assert run_child(["sh", "-c", script], os.environ, stdin=None, is_shell=False) == code
     assert signal.getsignal(signal.SIGTERM) is before
 
 
 @pytest.mark.system
-def test_a_file_that_cannot_be_executed(tmp_path):
-    """A script without its first line."""
+def test_a_script_without_a_shebang_raises_a_configuration_error(tmp_path):
     file = tmp_path / "script"
     file.write_text("true")
     file.chmod(0o700)
@@ -65,8 +63,7 @@ def test_a_file_that_cannot_be_executed(tmp_path):
     ],
     ids=["passed on", "killed after the grace", "with its parent"],
 )
-def test_a_signal_to_the_parent_ends_the_child(trap, sent, code):
-    """Also a child that ignores it."""
+def test_a_signal_to_the_parent_terminates_the_child_even_if_it_ignores_sigterm(trap, sent, code):
     command = parent("command", "sh", "-c", f"{trap} echo $$; exec sleep 3600")
     with subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True) as process:
         child = int(process.stdout.readline())
@@ -77,8 +74,8 @@ def test_a_signal_to_the_parent_ends_the_child(trap, sent, code):
 
 
 @pytest.mark.system
-def test_ctrl_c_is_for_the_child():
-    """A command such as a pager survives it, and then decides the exit code."""
+def test_ctrl_c_goes_to_the_child_which_may_survive_it_and_set_the_exit_code():
+    """A pager is an example of such a child."""
     script = "import os, signal as s; s.signal(2, lambda *_: os.write(1, b'caught')); os.write(1, b'ready')"
     script += "\nimport select\nwhile not select.select([0], [], [], 0.1)[0]: pass\nraise SystemExit(5)"
     with Keyboard(parent("command", sys.executable, "-ISc", script), os.environ) as user:
@@ -90,8 +87,7 @@ def test_ctrl_c_is_for_the_child():
 
 
 @pytest.mark.system
-def test_a_killed_shell_gives_the_terminal_back():
-    """With echo, and to the script that goes on."""
+def test_a_killed_child_shell_returns_the_terminal_with_echo_to_the_calling_script():
     script = '"$@"; echo "code $?"; read -r line; echo "read $line"; read -r line'
     variables = os.environ | {"PS1": "ready> ", "HISTFILE": "", "TERM": "dumb"}
     with Keyboard(["sh", "-c", script, "sh", *parent("shell", "bash", "--norc")], variables) as user:

@@ -47,21 +47,21 @@ DOCUMENT = DocumentError(
         ),
     ],
 )
-def test_an_error_of_this_process(error, options, expected):
-    """Each wrong field of a document gets a line, without control characters."""
+def test_an_error_is_one_line_in_a_pipe_and_error_cause_hint_lines_at_a_terminal(error, options, expected):
+    """At a terminal, each invalid field of a document gets its own line, without control characters."""
     assert format_error(error, **options) == expected
 
 
 @pytest.mark.parametrize("terminal", [False, True])
-def test_the_error_of_a_run_looks_the_same(terminal):
-    """Its parts are recovered from the message."""
+def test_a_runs_error_message_is_formatted_like_the_original_error(terminal):
+    """The parts of the error are recovered from its message."""
     assert format_run_error(ERROR.reason, ERROR.message, terminal=terminal) == format_error(
         ERROR, terminal=terminal
     )
 
 
-def test_a_message_in_another_form_stays_whole():
-    """Those of Kubernetes and of earlier releases do not begin with "cannot"."""
+def test_a_run_error_not_starting_with_cannot_is_shown_under_a_generic_headline():
+    """Messages from Kubernetes and from earlier releases have this form."""
     assert format_run_error("OutOfMemory", "run a: killed at 64 MiB; raise the limit", terminal=True) == (
         "Error: the run failed (OutOfMemory)\nCause: run a: killed at 64 MiB\nHint:  raise the limit"
     )

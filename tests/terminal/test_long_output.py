@@ -9,8 +9,9 @@ from bao_backup.terminal.output import print_json, print_table
 
 
 @pytest.mark.parametrize("count", [0, 1, MAX_FITTED_ROWS + 1])
-def test_the_same_text(count: int, capsys: pytest.CaptureFixture[str]) -> None:
-    """Tables, lists, and objects that end with a list."""
+def test_the_printers_for_long_tables_and_json_lists_match_the_ordinary_ones(
+    count: int, capsys: pytest.CaptureFixture[str]
+) -> None:
     rows = [(f"a\n{{{number}}}[]", str(number), "") for number in range(count)]
     print_table(("A", "B", "C"), rows, right=("B",))
     print_json(rows)

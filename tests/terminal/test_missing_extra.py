@@ -8,7 +8,7 @@ from pathlib import Path
 from bao_backup.core.errors.keys import ExtraMissingError
 from bao_backup.terminal.output import print_error
 
-#: Builds an empty distribution of our name, and needs no index.
+#: A build backend that makes an empty bao-backup wheel, and needs no package index.
 BACKEND = """\
 import zipfile
 
@@ -25,22 +25,22 @@ PROJECT = '[build-system]\nrequires = []\nbuild-backend = "backend"\nbackend-pat
 MISSING = ExtraMissingError("open", "no library", hint="pip install '/path/to/bao-backup[keys]'")
 
 
-def test_after_an_install_from_a_folder(capsys):
-    """Pip finds the extra where the program came from."""
+def test_the_pip_hint_after_an_install_from_a_folder_names_the_project_folder(capsys):
     print_error(MISSING)
     [advice] = shlex.split(capsys.readouterr().err.partition("pip install ")[2])
     assert (Path(advice.removesuffix("[keys]")) / "pyproject.toml").is_file()
 
 
-def test_the_command_runs_the_pip_of_this_environment(capsys):
+def test_the_install_hint_runs_the_pip_of_the_programs_own_environment(capsys):
     """The `pip` on the PATH would install into another Python."""
     print_error(MISSING)
     *pip, _, _ = shlex.split(capsys.readouterr().err.partition("no library; ")[2])
     assert sys.prefix in subprocess.check_output([*pip, "--version"], env={}, text=True)
 
 
-def test_after_an_install_from_git(tmp_path, monkeypatch, capsys):
-    """It names the same repository, commit and folder."""
+def test_the_pip_hint_after_a_git_install_names_the_repository_commit_and_folder(
+    tmp_path, monkeypatch, capsys
+):
     project = tmp_path / "repository" / "python"
     project.mkdir(parents=True)
     (project / "backend.py").write_text(BACKEND)

@@ -1,4 +1,4 @@
-"""Tables, pairs and lines."""
+"""Printing tables, pairs, messages and JSON, without passing control characters to a terminal."""
 
 from __future__ import annotations
 
@@ -30,8 +30,9 @@ from bao_backup.terminal.progress_bar import TerminalReporter
 HOSTILE = "a\x1b]0;title\x07\x9b2J\r\x08\x7f\u202e[/b]:cd:é"
 
 
-def test_a_table_is_as_wide_as_its_cells(capsys: pytest.CaptureFixture[str]) -> None:
-    """Two spaces between columns, none at the end of a line."""
+def test_table_columns_fit_their_cells_with_two_spaces_between_and_none_trailing(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     print_table(("NAME", "SIZE", "WHY"), [("a", "1", ""), ("long", "1000", "because")], right=("SIZE",))
     assert capsys.readouterr().out.splitlines() == [
         "NAME  SIZE  WHY",
@@ -40,38 +41,37 @@ def test_a_table_is_as_wide_as_its_cells(capsys: pytest.CaptureFixture[str]) -> 
     ]
 
 
-def test_a_table_without_rows(capsys: pytest.CaptureFixture[str]) -> None:
-    """A sentence on standard error takes its place."""
+def test_a_table_without_rows_prints_only_a_sentence_to_stderr(capsys: pytest.CaptureFixture[str]) -> None:
     print_table(("NAME", "SIZE"), [], empty="no backups found")
     assert capsys.readouterr() == ("", "no backups found\n")
 
 
-def test_a_cell_stays_in_its_line(capsys: pytest.CaptureFixture[str]) -> None:
-    """Line ends and control characters come from others, never through us."""
+def test_newlines_and_escape_characters_in_a_table_cell_are_not_printed(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    """Cells may hold untrusted text."""
     print_table(("A", "B"), [("one\ntwo", "\x1b[31mred")])
     assert capsys.readouterr().out.splitlines() == ["A        B", "one two  [31mred"]
 
 
-def test_pairs_without_a_value_are_left_out(capsys: pytest.CaptureFixture[str]) -> None:
-    """Values are aligned."""
+def test_print_pairs_aligns_the_values_and_omits_empty_ones(capsys: pytest.CaptureFixture[str]) -> None:
     print_pairs((("name", "a"), ("empty", ""), ("longer", "b")))
     assert capsys.readouterr().out == "name    a\nlonger  b\n"
 
 
-def test_json_is_one_document(capsys: pytest.CaptureFixture[str]) -> None:
-    """Indented, for people as well."""
+def test_print_json_prints_one_indented_document(capsys: pytest.CaptureFixture[str]) -> None:
     print_json({"a": [1]})
     assert capsys.readouterr().out == '{\n  "a": [\n    1\n  ]\n}\n'
 
 
-def test_what_is_said_goes_to_standard_error(capsys: pytest.CaptureFixture[str]) -> None:
-    """Standard output is the answer's alone."""
+def test_print_message_writes_to_stderr_and_not_to_stdout(capsys: pytest.CaptureFixture[str]) -> None:
+    """Standard output is reserved for a command's result."""
     print_message("working")
     assert capsys.readouterr() == ("", "working\n")
 
 
 def on_terminal(monkeypatch):
-    """Make both captured streams pass for a terminal with colours."""
+    """Make both captured streams look like a colour terminal."""
     monkeypatch.setenv("TERM", "xterm")
     monkeypatch.delenv("NO_COLOR", raising=False)
     for stream in (sys.stdout, sys.stderr):
@@ -107,13 +107,13 @@ PRINTERS = {
 
 
 @pytest.mark.parametrize("printer", PRINTERS)
-def test_no_control_character_reaches_a_terminal(capsys, monkeypatch, printer):
-    """The rest of the text is printed, and is not taken for markup."""
+def test_each_printer_keeps_control_characters_from_reaching_a_terminal(capsys, monkeypatch, printer):
+    """The rest of the text is printed, and is not interpreted as markup."""
     on_terminal(monkeypatch)
     PRINTERS[printer](HOSTILE)
 
     printed = click.unstyle("".join(capsys.readouterr()))
-    if printer == "progress":  # it returns to the start of its own line
+    if printer == "progress":  # the progress line redraws itself with a carriage return
         printed = re.sub(r"\r(?! )", "", printed)
     assert "[/b]:cd:é" in printed
     assert printed.replace("\n", "").isprintable()
@@ -123,43 +123,47 @@ def test_no_control_character_reaches_a_terminal(capsys, monkeypatch, printer):
     "value",
     ["a\tb\nc", "-----BEGIN X-----\r\nAAAA\r\n", "10\u00a0€\u202f!", "山田\u3000太郎", "\u0645\u200c\u062e"],
 )
-def test_an_ordinary_value_is_shown_as_it_is(capsys, monkeypatch, value):
-    """People copy a secret from the terminal, and would take an escape for a part of it."""
+def test_a_value_with_ordinary_whitespace_or_unicode_is_printed_unchanged(capsys, monkeypatch, value):
+    """Users copy secrets from the terminal, and would mistake an escape sequence for part of the value."""
     on_terminal(monkeypatch)
     write_data(value, raw=True)
     assert capsys.readouterr().out == f"{value}\n"
 
 
-def test_a_message_stays_in_its_line(capsys):
-    """Otherwise a server's version could pose as our advice."""
+def test_a_newline_in_a_message_is_replaced_by_a_space(capsys):
+    """Otherwise a server's version string could pose as the program's own advice."""
     print_message("version 1\nnext: run this")
     assert capsys.readouterr().err == "version 1 next: run this\n"
 
 
-def test_states_keep_their_colour(capsys, monkeypatch):
-    """Only our own escape codes pass."""
+def test_a_state_in_a_table_is_coloured_at_a_terminal(capsys, monkeypatch):
+    """The program's own escape codes must survive the removal of control characters."""
     on_terminal(monkeypatch)
     print_table(("STATE",), [("lost",)])
     assert click.style("lost", fg="red") in capsys.readouterr().out
 
 
-def test_a_program_gets_exact_output(capsys):
-    """Colour codes, too, which click would remove from a pipe."""
+def test_data_written_to_a_pipe_keeps_its_control_characters(capsys):
+    """This includes colour codes, which click would strip from a pipe."""
     write_data(f"\x1b[31m{HOSTILE}", raw=True)
     write_data("\x1b[31m")
     assert capsys.readouterr().out == f"\x1b[31m{HOSTILE}\x1b[31m\n"
 
 
 @pytest.mark.parametrize("print_list", [print_json, print_json_list])
-def test_json_keeps_its_value_on_a_terminal(capsys, monkeypatch, print_list):
-    """A program behind `ssh -t` or `kubectl exec -t` reads through one."""
+def test_json_with_control_characters_parses_to_the_same_value_at_a_terminal(capsys, monkeypatch, print_list):
+    """A program behind `ssh -t` or `kubectl exec -t` reads its input through a terminal."""
     on_terminal(monkeypatch)
     print_list([HOSTILE, "\U000e0041"])
     assert json.loads(capsys.readouterr().out) == [HOSTILE, "\U000e0041"]
 
 
-def test_nothing_prints_past_the_cleaning():
-    """Besides the printers tested above, only fixed texts and a pipe between our processes are written."""
+def test_only_the_listed_modules_write_directly_to_stdout_or_stderr():
+    """Direct writes bypass the removal of control characters.
+
+    Apart from the printers tested above, these modules write only fixed texts, or to a pipe between the
+    program's own processes.
+    """
     source = Path(bao_backup.__file__).parent
     prints = re.compile(
         r"click\.(s?echo|confirm|prompt)|(?<![\w.])print\(|sys\.std(out|err)(\.buffer)?\.write"

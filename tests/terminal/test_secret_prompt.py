@@ -1,4 +1,4 @@
-"""Keys that people type: never shown, and the terminal is as before afterwards, also after Ctrl-C."""
+"""A typed key is never echoed, and the terminal is restored afterwards, even after Ctrl-C."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ with cancel_on_signals() as stop:
 
 
 def read_until(master: int, text: str) -> str:
-    """The terminal's output until this text appears."""
+    """Read the terminal's output until this text appears, and return it."""
     shown, deadline = "", time.monotonic() + 30 * SLOWER
     while text not in shown:
         assert time.monotonic() < deadline, shown
@@ -37,8 +37,7 @@ def read_until(master: int, text: str) -> str:
 
 @pytest.mark.system
 @pytest.mark.parametrize(("typed", "answer"), [("hidden-key\n", "length 10"), ("hidden\x03", "interrupted")])
-def test_what_is_typed_is_not_shown(typed: str, answer: str) -> None:
-    """And the next command's input is shown again."""
+def test_a_typed_secret_is_not_echoed_and_echo_returns_after_enter_or_ctrl_c(typed: str, answer: str) -> None:
     master, slave = pty.openpty()
     process = subprocess.Popen(
         ["setsid", "--ctty", "--wait", sys.executable, "-c", PROMPT_SCRIPT],

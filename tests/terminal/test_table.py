@@ -19,12 +19,12 @@ LAYOUT = Layout(right=("SIZE",), optional=("TAKEN", "SIZE"))
 
 
 def plain(text: str) -> list[str]:
-    """The lines without colours."""
+    """Return the lines of the text, without colours."""
     return click.unstyle(text).splitlines()
 
 
-def test_columns_are_left_out_until_the_table_fits() -> None:
-    """In a fixed order, and before the key shrinks."""
+def test_optional_columns_are_dropped_in_order_until_the_table_fits() -> None:
+    """Columns are dropped before the key is shortened."""
     assert plain(format_table(COLUMNS, ROWS, LAYOUT, 100))[0].split() == ["TAKEN", "SIZE", "STATE", "KEY"]
     assert plain(format_table(COLUMNS, ROWS, LAYOUT, 70))[0].split() == ["SIZE", "STATE", "KEY"]
     assert plain(format_table(COLUMNS, ROWS, LAYOUT, 55)) == [
@@ -33,22 +33,23 @@ def test_columns_are_left_out_until_the_table_fits() -> None:
     ]
 
 
-def test_a_key_that_does_not_fit_becomes_its_short_id() -> None:
-    """The columns come back that the key stood for, and a line says how to see it whole."""
+def test_a_key_too_wide_for_the_terminal_is_replaced_by_its_id_with_a_notice() -> None:
+    """The optional columns then return, and the notice says how to see the whole key."""
     _, row, *note = plain(format_table(COLUMNS, ROWS, LAYOUT, 54))
     assert row == "2026-11-22 02:00:00Z  1.5 KiB  stored  5c7ad90e"
     assert " ".join(note) == SHORTENED_NOTICE
 
 
-def test_rows_that_cannot_fit_become_blocks() -> None:
-    """Nothing is left out then, and the key is whole."""
+def test_rows_on_a_very_narrow_terminal_become_blocks_with_all_fields_in_full() -> None:
     block = ["TAKEN  2026-11-22 02:00:00Z", "SIZE   1.5 KiB", "STATE  stored", f"KEY    {KEY}"]
     assert plain(format_table(COLUMNS, ROWS * 2, LAYOUT, 15)) == [*block, "", *block]
 
 
 @given(st.integers(60, 200), st.lists(st.integers(0, 40), max_size=9))
-def test_any_table_fits_a_usual_terminal(width: int, lengths: list[int]) -> None:
-    """However many columns it has, and also if none is optional."""
+def test_a_table_without_optional_columns_fits_terminals_60_to_200_wide(
+    width: int, lengths: list[int]
+) -> None:
+    """The key or its ID stays unbroken."""
     columns = [*map(str, range(len(lengths))), "KEY", "WHY"]
     row = [*("x" * length for length in lengths), KEY, "because " * 20]
     lines = plain(format_table(columns, [row], Layout(text="WHY"), width))
@@ -56,8 +57,7 @@ def test_any_table_fits_a_usual_terminal(width: int, lengths: list[int]) -> None
     assert {KEY, "5c7ad90e"} & set(" ".join(lines).split())
 
 
-def test_every_state_has_a_colour() -> None:
-    """Of checks, verifications and restores."""
+def test_every_check_verification_and_restore_state_has_a_colour() -> None:
     assert {
         *LineState,
         *(verdict.label for verdict in VerifyVerdict),
@@ -65,8 +65,7 @@ def test_every_state_has_a_colour() -> None:
     } - STATE_COLOURS.keys() == set()
 
 
-def test_text_is_folded_below_itself() -> None:
-    """Without breaking a word."""
+def test_long_text_wraps_within_its_column_without_breaking_words() -> None:
     rows = [("server", "Failed", "it does not answer on any of the addresses"), ("store", "Passed", "")]
     assert plain(format_table(("LINE", "STATE", "WHAT"), rows, Layout(text="WHAT"), 42)) == [
         "LINE    STATE   WHAT",
@@ -76,23 +75,22 @@ def test_text_is_folded_below_itself() -> None:
     ]
 
 
-def test_a_column_without_text_is_left_out() -> None:
-    """On a terminal. A script that reads a pipe always finds the same columns."""
+def test_an_empty_column_is_omitted_at_a_terminal_but_kept_in_a_pipe() -> None:
+    """A script that reads a pipe must always find the same columns."""
     rows = [("Copied", ""), ("Copied", "")]
     assert format_table(("VERDICT", "WHY"), rows, Layout(text="WHY"), 80).splitlines()[0] == "VERDICT"
     assert format_table(("VERDICT", "WHY"), rows, Layout(text="WHY")).splitlines()[0] == "VERDICT  WHY"
 
 
-def test_without_a_terminal_a_row_is_a_line() -> None:
-    """Complete, for programs that read lines."""
+def test_without_a_terminal_a_long_row_stays_one_complete_line() -> None:
+    """Programs read the output line by line."""
     text = "because " * 40
     (_, line) = plain(format_table(("STATE", "WHY"), [("keep", text)], Layout(text="WHY")))
     assert line == f"keep   {text.strip()}"
 
 
 @pytest.mark.parametrize(("state", "colour"), [("stored", "green"), ("Failed", "red"), ("drop", "yellow")])
-def test_states_have_colours(state: str, colour: str) -> None:
-    """Colours do not count as width: cells stay aligned."""
+def test_states_are_coloured_without_breaking_the_column_alignment(state: str, colour: str) -> None:
     rows = [(state, "x"), ("no state", "y")]
     table = format_table(("STATE", "KEY"), rows, Layout())
     assert click.style(state, fg=colour) in table
@@ -100,15 +98,14 @@ def test_states_have_colours(state: str, colour: str) -> None:
 
 
 @given(st.integers(0, 200), st.text(max_size=200))
-def test_no_line_is_wider_than_the_terminal_where_that_is_possible(width: int, text: str) -> None:
-    """The text column shrinks to its minimum width."""
+def test_lines_fit_the_terminal_down_to_the_text_columns_minimum_width(width: int, text: str) -> None:
     lines = plain(format_table(("STATE", "WHY"), [("keep", text)], Layout(text="WHY"), width))
     assert max(map(len, lines)) <= max(width, len("STATE  ") + MIN_TEXT_WIDTH)
 
 
 @pytest.mark.parametrize("width", [20, 60])
-def test_a_remedy_is_never_folded(width) -> None:
-    """In columns and in blocks: a command with a line break cannot be pasted."""
+def test_a_remedy_is_not_wrapped_in_the_column_or_the_block_layout(width) -> None:
+    """A command with a line break cannot be pasted."""
     remedy = "-> run bao-backup prune --cluster-id 0a1b2c3d --config /etc/bao-backup/clusters.yaml"
     table = format_table(("CHECK", "DETAILS"), [("", remedy)], Layout(text="DETAILS"), width)
     assert plain(table)[-1].endswith(remedy)

@@ -26,8 +26,9 @@ RIGHT = "apiVersion: openbao.org/v1alpha1\nkind: OpenBaoCluster\n"
         (RIGHT.encode() + b"metadata: {name: prod}\nspec: {}", "spec.backup: expected this field"),
     ],
 )
-def test_a_file_that_describes_no_cluster(command: Command, world: World, text: bytes, why: str) -> None:
-    """The error names the file, and describes its content."""
+def test_a_config_file_without_a_valid_cluster_exits_1_and_says_what_is_wrong(
+    command: Command, world: World, text: bytes, why: str
+) -> None:
     world.config.write_bytes(text)
     answer = command("list")
     assert (answer.code, answer.out) == (1, "")
@@ -46,10 +47,9 @@ def test_a_file_that_describes_no_cluster(command: Command, world: World, text: 
         ({"tokenSecretRef": None}, ["spec.backup.auth: expected a login"]),
     ],
 )
-def test_wrong_fields_are_all_told_at_once(
+def test_all_invalid_fields_of_a_document_are_reported_in_one_error(
     command: Command, world: World, change: dict[str, Any], whys: list[str]
 ) -> None:
-    """Each problem has its path and the expected value."""
     world.configure(world.document(**change))
     answer = command("list")
     assert answer.code == 1
@@ -60,31 +60,31 @@ def test_wrong_fields_are_all_told_at_once(
 
 
 @pytest.mark.parametrize("place", ["nowhere.yaml", "nowhere/clusters.yaml"])
-def test_a_configuration_that_is_not_there(command: Command, place: str) -> None:
-    """The path as it was given."""
+def test_a_missing_config_file_exits_1_and_shows_the_path_as_given(command: Command, place: str) -> None:
     answer = command("list", config=Path(place))
     assert (answer.code, answer.out) == (1, "")
     assert f"read {place}: no such file or folder" in answer.error_line
 
 
-def test_a_folder_without_documents(command: Command, tmp_path: Path) -> None:
-    """The error names the supported file names."""
+def test_an_empty_config_folder_exits_1_and_names_the_supported_extensions(
+    command: Command, tmp_path: Path
+) -> None:
     (tmp_path / "empty").mkdir()
     answer = command("list", config=tmp_path / "empty")
     assert answer.code == 1
     assert ".yaml, .yml or .json" in answer.error_line
 
 
-def test_no_configuration_at_all(command: Command) -> None:
-    """Without options and variables, the error says what to give."""
+def test_list_without_any_configuration_exits_1_and_suggests_config_or_target(command: Command) -> None:
     answer = command("list", config=None)
     assert (answer.code, answer.out) == (1, "")
     assert "give --config ./clusters.yaml, or --target with a folder or a URL" in answer.error_line
     assert "BACKUP_JWT_AUTH_ROLE" not in answer.error_line
 
 
-def test_a_job_with_missing_variables(command: Command, monkeypatch: pytest.MonkeyPatch) -> None:
-    """If one variable is set, the error names all missing ones."""
+def test_a_backup_with_only_one_job_variable_set_names_the_missing_ones(
+    command: Command, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("CLUSTER_NAME", "prod")
     answer = command("backup", config=None)
     assert answer.code == 1
@@ -92,16 +92,17 @@ def test_a_job_with_missing_variables(command: Command, monkeypatch: pytest.Monk
     assert "BACKUP_BUCKET is not set" in answer.error_line
 
 
-def test_the_configuration_may_be_a_variable(
+def test_the_config_file_can_be_given_in_bao_backup_config(
     command: Command, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As for a shell in which one works for a while."""
     monkeypatch.setenv("BAO_BACKUP_CONFIG", str(world.config))
     assert command("list", config=None).code == 0
 
 
-def test_several_clusters_need_a_choice(command: Command, world: World) -> None:
-    """All are named; one is chosen with or without its namespace."""
+def test_a_config_with_several_clusters_lists_them_and_requires_choosing_one(
+    command: Command, world: World
+) -> None:
+    """--cluster takes the name with or without its namespace."""
     world.configure(world.document(), world.document("test"))
     answer = command("list")
     assert answer.code == 1
@@ -111,8 +112,9 @@ def test_several_clusters_need_a_choice(command: Command, world: World) -> None:
 
 
 @pytest.mark.parametrize(("name", "hint"), [("prdo", "did you mean default/prod?"), ("zzz", "--cluster")])
-def test_a_misspelt_cluster(command: Command, name: str, hint: str) -> None:
-    """The error lists the clusters, and suggests the most similar one."""
+def test_an_unknown_cluster_name_lists_the_clusters_and_suggests_a_similar_one(
+    command: Command, name: str, hint: str
+) -> None:
     answer = command("list", "--cluster", name)
     assert answer.code == 1
     assert f"find the cluster {name} in" in answer.error_line
@@ -120,8 +122,8 @@ def test_a_misspelt_cluster(command: Command, name: str, hint: str) -> None:
     assert hint in answer.error_line
 
 
-def test_a_name_that_is_there_twice(command: Command, world: World) -> None:
-    """Naming it again would not help: the files are named."""
+def test_a_cluster_defined_in_two_files_exits_1_and_names_both_files(command: Command, world: World) -> None:
+    """Asking the user to name the cluster again would not help."""
     folder = world.folder / "documents"
     folder.mkdir()
     for file in ("a.yaml", "b.yaml"):
@@ -131,22 +133,22 @@ def test_a_name_that_is_there_twice(command: Command, world: World) -> None:
     assert f"2 documents have this name, in {folder / 'a.yaml'} and {folder / 'b.yaml'}" in answer.error_line
 
 
-def test_another_wrong_document_does_not_matter(command: Command, world: World) -> None:
-    """One works on the chosen cluster, whatever the others are."""
+def test_an_invalid_document_of_another_cluster_does_not_affect_the_chosen_one(
+    command: Command, world: World
+) -> None:
     world.configure(world.document(), world.document("broken", schedule="never"))
     assert command("list", "--cluster", "prod").code == 0
     assert command("list", "--cluster", "broken").code == 1
 
 
-def test_a_cluster_without_a_configuration(command: Command) -> None:
-    """--cluster alone is not enough."""
+def test_the_cluster_option_without_a_config_exits_1(command: Command) -> None:
     answer = command("list", "--cluster", "prod", config=None)
     assert answer.code == 1
     assert "--cluster needs --config" in answer.error_line
 
 
-def test_a_target_that_is_not_there(command: Command, world: World) -> None:
-    """A missing folder is never created: it may be an unmounted volume."""
+def test_a_missing_target_folder_exits_5_and_is_not_created(command: Command, world: World) -> None:
+    """The folder may be on a volume that is not mounted."""
     world.target.rmdir()
     answer = command("list")
     assert (answer.code, answer.out) == (5, "")
@@ -154,8 +156,9 @@ def test_a_target_that_is_not_there(command: Command, world: World) -> None:
     assert not world.target.exists()
 
 
-def test_a_secret_that_is_not_there(command: Command, world: World) -> None:
-    """The error names its folder and the expected files."""
+def test_a_missing_credentials_secret_exits_1_naming_its_folder_and_expected_file(
+    command: Command, world: World
+) -> None:
     s3 = {"provider": "s3", "bucket": "b", "endpoint": "http://127.0.0.1:1"}
     world.configure(world.document(target={**s3, "credentialsSecretRef": {"name": "keys"}}))
     answer = command("list")
@@ -165,8 +168,9 @@ def test_a_secret_that_is_not_there(command: Command, world: World) -> None:
 
 
 @pytest.mark.parametrize("line", ["backup", "check", "list --all-clusters", "restore --latest --yes"])
-def test_a_missing_field_has_a_line(command: Command, world: World, line: str) -> None:
-    """That of the part which should contain it."""
+def test_the_error_for_a_missing_field_has_the_line_number_of_its_parent(
+    command: Command, world: World, line: str
+) -> None:
     document = world.document()
     del document["spec"]["backup"]["tokenSecretRef"]
     world.configure(document)
@@ -174,13 +178,12 @@ def test_a_missing_field_has_a_line(command: Command, world: World, line: str) -
     assert f"clusters.yaml:{number}: spec.backup.auth: " in command(*line.split()).error_line
 
 
-def test_a_manager_reads_no_standard_input(command: Command) -> None:
-    """It says why, and does not look for a file of that name."""
+def test_serve_refuses_standard_input_as_its_config(command: Command) -> None:
     assert "cannot use standard input" in command("serve", config=Path("-")).error_line
 
 
-def test_a_named_pipe_is_not_called_missing(command, world):
-    """Such as that of `--config <(...)`."""
+def test_a_named_pipe_as_config_is_refused_with_a_hint_not_reported_as_missing(command, world):
+    """`--config <(...)` passes such a pipe."""
     os.mkfifo(pipe := world.folder / "pipe")
     answer = command("list", config=pipe)
     assert (answer.code, "--config -" in answer.err, "no such file" in answer.err) == (1, True, False)

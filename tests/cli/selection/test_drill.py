@@ -31,15 +31,15 @@ KMS = "projects/p/locations/l/keyRings/r/cryptoKeys/k"
         ({"key1": "a"}, lambda folder: KeySource(unseal_keys=(str(folder),))),
     ],
 )
-def test_the_keys_of_each_seal(
+def test_the_file_names_in_a_drills_secret_select_the_kind_of_key_source(
     tmp_path: Path, files: dict[str, str], expected: Callable[[Path], KeySource]
 ) -> None:
-    """An empty Secret is one without unseal keys, which the error then names."""
+    """An empty Secret is treated as lacking its unseal keys, so that the later error names that file."""
     for name, content in files.items():
         (tmp_path / name).write_text(content)
     assert key_source_from_secret(str(tmp_path)) == expected(tmp_path)
 
 
-def test_a_document_without_keys() -> None:
-    """The drill ends when a server has loaded the backup."""
+def test_an_empty_secret_path_gives_no_key_source() -> None:
+    """Without keys, a drill finishes once a server has loaded the backup."""
     assert key_source_from_secret("") is None

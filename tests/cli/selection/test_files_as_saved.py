@@ -1,4 +1,4 @@
-"""Files of documents as people save them, read by a command."""
+"""Document files with the encodings and mistakes that occur in practice, as a command reads them."""
 
 import subprocess
 import textwrap
@@ -28,7 +28,7 @@ LIST = "kind: List\nitems:\n- {kind: Secret}\n-\n" + textwrap.indent(CLEAN, "  "
 
 @pytest.fixture
 def policy(tmp_path, capfd):
-    """Print the store's policy for a file with this content. Returns the exit code, output and messages."""
+    """A function that runs `policy store` on a file's content, and returns exit code, stdout and stderr."""
 
     def run(content):
         file = tmp_path / "c.yaml"
@@ -39,8 +39,8 @@ def policy(tmp_path, capfd):
 
 
 @pytest.mark.system
-def test_the_same_result_as_a_clean_file(policy):
-    """In a list, and from PowerShell."""
+def test_utf16_a_list_wrapper_or_a_plus_sign_give_the_same_policy_as_a_clean_file(policy):
+    """PowerShell saves files as UTF-16 with CRLF line endings."""
     expected = policy(CLEAN)
     assert (expected[0], "backups" in expected[1]) == (0, True)
     windows = subprocess.check_output(["iconv", "-t", "UTF-16"], input=CLEAN.replace("\n", "\r\n").encode())
@@ -63,8 +63,7 @@ def test_the_same_result_as_a_clean_file(policy):
         ("OpenBaoCluster", "OpenbaoCluster", "c.yaml:2: kind: this document is ignored"),
     ],
 )
-def test_an_error_names_the_cause(policy, old, new, part):
-    """And the fix."""
+def test_a_common_yaml_mistake_exits_1_and_names_the_cause_or_the_fix(policy, old, new, part):
     code, _, messages = policy(CLEAN.replace(old, new))
     assert code == 1
     assert part in messages
@@ -91,14 +90,13 @@ def test_an_error_names_the_cause(policy, old, new, part):
         (CLEAN + "      maxAge: 1m\n", "c.yaml:14: spec.backup.retention.maxAge: 1m is shorter"),
     ],
 )
-def test_a_warning_has_its_line(policy, text, part):
-    """The command goes on."""
+def test_a_suspicious_field_causes_one_specific_warning_and_the_command_succeeds(policy, text, part):
     code, _, messages = policy(text)
     assert (code, messages.count(part), messages.count("warning: ")) == (0, 1, 1)
 
 
-def test_the_manager_logs_a_warning_once(tmp_path):
-    """Its condition cannot tell how a number was written."""
+def test_the_manager_logs_a_warning_about_an_octal_number_only_once(tmp_path):
+    """The log is needed because the status condition cannot know how a number was written."""
     (tmp_path / "c.yaml").write_text(CLEAN.replace("10", "010"))
     logged = []
     files = WatchedFiles(tmp_path, logged.append)

@@ -14,7 +14,7 @@ BETWEEN = "2020-11-02T05:00:00Z"
 
 @pytest.fixture
 def late(world):
-    """The key of a backup that was taken hours after its slot. The one before it was punctual."""
+    """The key of a backup that was taken hours after its slot. The previous backup was on time."""
     world.add(0)
     key = world.add(1)
     receipt = world.target / f"{key}.json"
@@ -35,58 +35,57 @@ def offsite(world):
 @pytest.mark.parametrize(
     "words", [["list"], ["list", "--latest"], ["list", "--keys"], ["list", "--all-clusters"]]
 )
-def test_tables(command, late, words):
-    """TAKEN is the time in the receipt."""
+def test_list_tables_show_a_late_backups_real_time_from_its_receipt(command, late, words):
     (row,) = (row for row in command(*words).out.splitlines() if late[-13:-5] in row)
     assert REAL.replace("T", " ") in row
 
 
 @pytest.mark.parametrize("words", [["list"], ["list", "--latest"], ["verify", "--all"]])
 @pytest.mark.parametrize("has_secondary", [False, True])
-def test_filters(command, late, request, words, has_secondary):
-    """The limit lies between the slot and the real time."""
+def test_since_and_until_filter_a_late_backup_by_its_real_time_not_its_slot(
+    command, late, request, words, has_secondary
+):
     if has_secondary:
         request.getfixturevalue("offsite")
     assert late in command(*words, "--since", BETWEEN).out
     assert late not in command(*words, "--until", BETWEEN).out
 
 
-def test_json_keeps_the_slot(command, late):
-    """The real time is a further field, and only of late backups."""
+def test_list_json_has_the_slot_as_taken_and_taken_late_only_for_late_backups(command, late):
     newest, punctual = command("list", "--json").json["backups"]
     assert (newest["key"], newest["taken"], newest["takenLate"]) == (late, SLOT, REAL)
     assert "takenLate" not in punctual
 
 
-def test_the_receipt_of_a_backup_that_was_stored_at_its_slot_is_not_read(command, world, late):
-    """An ordinary list stays one request."""
+def test_list_does_not_consult_the_receipt_of_a_backup_stored_at_its_slot_time(command, world, late):
+    """This keeps an ordinary `list` at one request."""
     stored = datetime.fromisoformat(SLOT).timestamp() + 60
     os.utime(world.target / late, (stored, stored))
     assert "takenLate" not in command("list", "--json").json["backups"][0]
 
 
 @pytest.mark.parametrize("time", [SLOT, REAL])
-def test_either_time_names_it(command, late, time):
-    """A time from a table selects its backup, and so does the one in the key."""
+def test_a_late_backup_can_be_selected_by_its_slot_or_its_real_time(command, late, time):
+    """Tables show the real time, and the key shows the slot."""
     assert command("verify", time, "--json").json[0]["key"] == late
 
 
 @pytest.mark.parametrize("limits", [("--since", BETWEEN), ("--since", SLOT, "--until", SLOT)])
-def test_copy_by_time_and_by_the_slot_that_remedies_print(command, late, offsite, limits):
-    """Only the late backup is copied."""
+def test_copy_selects_a_late_backup_by_its_real_time_or_its_exact_slot(command, late, offsite, limits):
+    """The commands in remedies select a backup by giving its slot as both limits."""
     assert command("copy", "--into", "offsite", *limits).code == 0
     assert [str(file.relative_to(offsite)) for file in offsite.rglob("*.snap")] == [late]
 
 
-def test_a_report_has_what_was_taken_in_its_period(command, late):
-    """The slot lies before the period."""
+def test_a_report_includes_a_backup_taken_in_its_period_whose_slot_is_earlier(command, late):
     report = command("report", "--since", BETWEEN, "--json").json
     assert [backup["key"] for backup in report["backups"]] == [late]
 
 
 @pytest.mark.parametrize("has_secondary", [False, True])
-def test_the_api_has_both_times(world, late, offsite, has_secondary):
-    """In a listing, and for a single backup."""
+def test_the_api_returns_both_the_slot_and_the_real_time_of_a_late_backup(
+    world, late, offsite, has_secondary
+):
     others = {"offsite": open_catalogue(offsite.as_uri(), "default/prod")} if has_secondary else None
     catalogue = open_catalogue(world.target.as_uri(), "default/prod", secondary_targets=others)
     for backup in (catalogue.backups()[0], catalogue.find("latest")):

@@ -15,7 +15,8 @@ from tests.harness.process import SLOWER
 from bao_backup.cli.commands.manager.on_kubernetes import exit_code_for_reason
 from bao_backup.cli.selection.manager import import_with_operator_extra
 
-#: As where the extra "operator" is not installed: Python itself then says that there is no such module.
+#: Runs the program as if the extra "operator" were not installed: the library named in the first argument
+#: raises ModuleNotFoundError.
 WITHOUT = """
 import sys
 
@@ -43,8 +44,9 @@ current-context: a
     [("status", "--kubernetes"), ("trigger", "bao", "--kubernetes"), ("operator", "--image", "bao-backup")],
 )
 @pytest.mark.parametrize("library", ["kubernetes_asyncio", "aiohttp"])
-def test_libraries_that_are_not_installed_are_named(command: tuple[str, ...], library: str) -> None:
-    """The error has the command that installs them, without a traceback."""
+def test_a_missing_kubernetes_library_is_named_with_the_command_to_install_it(
+    command: tuple[str, ...], library: str
+) -> None:
     done = subprocess.run(
         [sys.executable, "-c", WITHOUT, library, *command],
         env=plain_environment(),
@@ -61,8 +63,7 @@ def test_libraries_that_are_not_installed_are_named(command: tuple[str, ...], li
     )
 
 
-def test_nothing_of_kubernetes_is_loaded_without_need() -> None:
-    """The commands of the embedded manager work without the extra."""
+def test_status_of_the_embedded_manager_does_not_need_the_kubernetes_library() -> None:
     done = subprocess.run(
         [sys.executable, "-c", WITHOUT, "kubernetes_asyncio", "status", "--state", "/nowhere"],
         env=plain_environment(),
@@ -77,8 +78,7 @@ def test_nothing_of_kubernetes_is_loaded_without_need() -> None:
 
 
 @pytest.mark.parametrize("library", ["kubernetes_asyncio", "aiohttp"])
-def test_the_operators_help_needs_nothing(library: str) -> None:
-    """--help works without the Kubernetes libraries."""
+def test_operator_help_works_without_the_kubernetes_libraries(library: str) -> None:
     done = subprocess.run(
         [sys.executable, "-c", WITHOUT, library, "operator", "--help"],
         env=plain_environment(),
@@ -91,15 +91,15 @@ def test_the_operators_help_needs_nothing(library: str) -> None:
     assert "--image IMAGE" in done.stdout
 
 
-def test_a_module_of_our_own_that_is_missing_is_a_defect() -> None:
-    """It is not reported as a missing library."""
+def test_a_missing_internal_module_raises_instead_of_blaming_a_missing_library() -> None:
     with pytest.raises(ModuleNotFoundError):
         import_with_operator_extra("bao_backup.cli.commands.of_nothing")
     assert import_with_operator_extra("bao_backup.core.formatting").format_age
 
 
-def test_a_kubeconfig_that_is_not_there(command: Command, world: World) -> None:
-    """The error names the file and the option."""
+def test_a_missing_kubeconfig_exits_1_and_names_the_file_and_the_option(
+    command: Command, world: World
+) -> None:
     answer = command("status", "--kubeconfig", str(world.folder / "none"), config=None)
     assert (answer.code, answer.out) == (1, "")
     assert "none: the file does not exist; pass another file with --kubeconfig" in answer.error_line
@@ -115,8 +115,9 @@ def test_a_kubeconfig_that_is_not_there(command: Command, world: World) -> None:
         "apiVersion: v1\nkind: Config\ncurrent-context: b\ncontexts: []\n",
     ],
 )
-def test_a_kubeconfig_that_cannot_be_read(command: Command, world: World, content: str) -> None:
-    """The error names the file, and quotes nothing."""
+def test_an_invalid_kubeconfig_exits_1_and_is_named_without_quoting_its_content(
+    command: Command, world: World, content: str
+) -> None:
     path = world.folder / "kubeconfig"
     path.write_text(content)
     answer = command("trigger", "bao", "--kubeconfig", str(path), config=None)
@@ -125,8 +126,9 @@ def test_a_kubeconfig_that_cannot_be_read(command: Command, world: World, conten
     assert "SECRET" not in answer.err
 
 
-def test_a_context_that_is_not_in_the_kubeconfig(command: Command, world: World) -> None:
-    """The hint names the option for another context."""
+def test_an_unknown_kubeconfig_context_exits_1_and_suggests_the_context_option(
+    command: Command, world: World
+) -> None:
     path = world.folder / "kubeconfig"
     path.write_text(KUBECONFIG.format(port=1))
     answer = command("status", "--kubeconfig", str(path), "--context", "other", config=None)
@@ -136,8 +138,9 @@ def test_a_context_that_is_not_in_the_kubeconfig(command: Command, world: World)
 
 
 @pytest.mark.parametrize("words", [("status",), ("trigger", "bao"), ("trigger", "a/bao", "--wait")])
-def test_an_api_server_that_is_not_there(command: Command, world: World, words: tuple[str, ...]) -> None:
-    """The error comes at once."""
+def test_an_unreachable_api_server_exits_1_without_printing_the_token(
+    command: Command, world: World, words: tuple[str, ...]
+) -> None:
     path = world.folder / "kubeconfig"
     path.write_text(KUBECONFIG.format(port=free_ports(1)[0]))
     answer = command(*words, "--kubeconfig", str(path), config=None)
@@ -166,6 +169,5 @@ def test_an_api_server_that_is_not_there(command: Command, world: World, words: 
         ("", 8),
     ],
 )
-def test_the_reason_of_a_run_has_an_exit_code(reason: str, code: int) -> None:
-    """Reasons of the executor and of Kubernetes have exit codes."""
+def test_failure_reasons_of_the_executor_and_kubernetes_map_to_exit_codes(reason: str, code: int) -> None:
     assert exit_code_for_reason(reason) == code

@@ -31,10 +31,13 @@ TOKEN = Path("/run/admin-token")
         (OWN, ServerOptions((OTHER,), token_file=TOKEN), OTHER, "/etc/shell.crt", "admin-token"),
     ],
 )
-def test_the_token_of_the_shell_reaches_only_its_own_server(
+def test_secrets_restore_uses_the_shells_token_only_for_the_server_it_is_meant_for(
     world, monkeypatch, capsys, shell, options, address, ca, login
 ):
-    """The document's login is the last resort, and is announced. No request is sent."""
+    """BAO_TOKEN is meant for the server in BAO_ADDR or, if that is unset, for the one that an option names.
+
+    The document's login is the last resort, and its use is announced. The CA follows the server.
+    """
     world.spec["connection"] = {"addresses": [OWN], "caFile": "/etc/own.crt"}
     world.configure()
     for name, value in {"BAO_ADDR": shell, "BAO_TOKEN": "of-shell", "BAO_CACERT": "/etc/shell.crt"}.items():
@@ -48,8 +51,8 @@ def test_the_token_of_the_shell_reaches_only_its_own_server(
     assert ("not BAO_ADDR" in printed) == (shell == OTHER and not options.addresses)
 
 
-def test_no_login_reaches_a_server_that_only_the_option_names(world, monkeypatch):
-    """Neither the shell's token nor the document's is meant for it."""
+def test_a_server_in_neither_the_document_nor_bao_addr_gets_neither_login(world, monkeypatch):
+    """Neither the shell's token nor the document's is meant for that server, so it is an error."""
     world.spec["connection"] = {"addresses": [OWN]}
     world.configure()
     monkeypatch.setenv("BAO_ADDR", OWN)

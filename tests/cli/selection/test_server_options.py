@@ -1,4 +1,4 @@
-"""The server and the login that a person means, as OpenBao's and Vault's own tools find them."""
+"""The server and the login are found in the same way as by OpenBao's and Vault's own tools."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ URL = "https://bao-0:8200"
         ({"BAO_ADDR": URL, "BAO_TOKEN": "t"}, ServerOptions(token_file=Path("x")), URL, "--token-file"),
     ],
 )
-def test_where_it_comes_from(
+def test_server_and_token_come_from_options_then_variables_then_the_token_file(
     tmp_path: Path, environment: Mapping[str, str], options: ServerOptions, address: str, token: str
 ) -> None:
-    """Options first, then OpenBao's variables, then Vault's, then the file of `bao login`."""
+    """OpenBao's variables take precedence over Vault's. The token file is the one that `bao login` writes."""
     (tmp_path / ".vault-token").write_text("from bao login")
     server = select_server(options, environment, tmp_path)
     assert server is not None
@@ -46,8 +46,10 @@ def test_where_it_comes_from(
     ("variables", "source"),
     [({"VAULT_CAPATH": "/cas"}, "VAULT_CAPATH"), ({"BAO_CAPATH": "/x", "BAO_CACERT": "/cas"}, "BAO_CACERT")],
 )
-def test_a_file_of_cas_wins_over_a_folder(variables: Mapping[str, str], source: str, tmp_path: Path) -> None:
-    """As with `bao`."""
+def test_the_capath_variable_is_used_unless_cacert_is_set(
+    variables: Mapping[str, str], source: str, tmp_path: Path
+) -> None:
+    """`bao` has the same precedence."""
     server = select_server(ServerOptions(), {"BAO_ADDR": URL, "BAO_TOKEN": "t"} | dict(variables), tmp_path)
     assert server is not None
     assert server.settings.connection.ca_file == "/cas"
@@ -55,8 +57,10 @@ def test_a_file_of_cas_wins_over_a_folder(variables: Mapping[str, str], source: 
 
 
 @pytest.mark.parametrize(("value", "skips"), [("true", True), ("1", True), ("0", False), ("", False)])
-def test_certificates_that_nobody_verifies(value: str, skips: bool, tmp_path: Path) -> None:
-    """Only if the variable of `bao` says so, and `check` shows it."""
+def test_bao_skip_verify_disables_certificate_checks_only_when_true(
+    value: str, skips: bool, tmp_path: Path
+) -> None:
+    """The setting is then listed among the sources that `check` shows."""
     variables = {"BAO_ADDR": URL, "BAO_TOKEN": "t", "BAO_SKIP_VERIFY": value}
     server = select_server(ServerOptions(), variables, tmp_path)
     assert server is not None
@@ -64,8 +68,7 @@ def test_certificates_that_nobody_verifies(value: str, skips: bool, tmp_path: Pa
     assert (("accepted certificates", "any", "BAO_SKIP_VERIFY") in server.sources) == skips
 
 
-def test_no_server_and_no_login(tmp_path: Path) -> None:
-    """Without options and variables, there is an error."""
+def test_select_server_returns_none_without_an_address_and_raises_without_a_token(tmp_path: Path) -> None:
     assert select_server(ServerOptions(), {}, tmp_path) is None
     with pytest.raises(ConfigurationError, match="no token found"):
         select_server(ServerOptions(), {"BAO_ADDR": URL}, tmp_path)
@@ -73,14 +76,15 @@ def test_no_server_and_no_login(tmp_path: Path) -> None:
 
 @pytest.fixture
 def shell(world: World, server: DevelopmentServer, monkeypatch: pytest.MonkeyPatch) -> str:
-    """A shell in which `bao` works. Yields the target's URL."""
+    """Set the variables of a shell in which `bao` works, and return the target's URL."""
     monkeypatch.setenv("BAO_ADDR", server.address)
     monkeypatch.setenv("BAO_TOKEN", server.cluster.root_token)
     return f"file://{world.target}"
 
 
-def test_a_backup_in_one_line(command: Command, world: World, shell: str) -> None:
-    """Without any document; the token is nowhere in the result."""
+def test_backup_needs_only_a_target_when_bao_addr_and_bao_token_are_set(
+    command: Command, world: World, shell: str
+) -> None:
     answer = command("backup", "--target", shell, config=None)
     assert answer.code == 0
     key = answer.out.splitlines()[0]
@@ -88,8 +92,9 @@ def test_a_backup_in_one_line(command: Command, world: World, shell: str) -> Non
     assert world.files() == both(key)
 
 
-def test_a_check_in_one_line(command: Command, shell: str) -> None:
-    """The output shows the source of each setting."""
+def test_check_without_a_document_passes_and_shows_where_its_settings_came_from(
+    command: Command, shell: str
+) -> None:
     answer = command("check", "--target", shell, "--cluster", "vault", config=None)
     assert answer.code == 0
     assert "from BAO_ADDR" in answer.err
@@ -97,6 +102,5 @@ def test_a_check_in_one_line(command: Command, shell: str) -> None:
     assert "the login can read sys/storage/raft/snapshot" in answer.out
 
 
-def test_a_server_beside_a_document(command: Command) -> None:
-    """The document names its servers."""
+def test_the_address_option_is_refused_together_with_a_document(command: Command) -> None:
     assert "the document names the servers" in command("backup", "--address", URL).error_line

@@ -1,4 +1,4 @@
-"""The catalogue of a target without any document: the bucket and its keys are all that is left."""
+"""Commands work on a target without any document, as when only the bucket and its credentials are left."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from bao_backup.flows.storage.real_times import MAX_RECEIPTS
 
 @pytest.fixture
 def target(world: World) -> list[str]:
-    """The options for the folder. The document and the Secret are deleted."""
+    """The --target option for the folder. The document is deleted."""
     world.config.unlink()
     return ["--target", f"file://{world.target}"]
 
 
 def moved(world: World, folder: str, day: int = 0) -> str:
-    """A proven backup below another path prefix. Returns its key."""
+    """Store a backup with its receipt in another folder of the target, and return its key."""
     key = world.add(day)
     there = f"{folder}/{Path(key).name}"
     for name in both(key):
@@ -35,8 +35,9 @@ def moved(world: World, folder: str, day: int = 0) -> str:
     return there
 
 
-def test_the_only_cluster_is_taken(command: Command, world: World, target: list[str]) -> None:
-    """A single cluster needs no name."""
+def test_list_selects_a_targets_only_cluster_without_the_cluster_option(
+    command: Command, world: World, target: list[str]
+) -> None:
     key = moved(world, "security/vault")
     answer = command("list", *target, config=None)
     assert (answer.code, answer.out.split()[-1]) == (0, key)
@@ -44,8 +45,9 @@ def test_the_only_cluster_is_taken(command: Command, world: World, target: list[
     assert answer.err == f"1 backup in file://{world.target}/security/vault, {size} B\n"
 
 
-def test_every_command_takes_it(command: Command, world: World, target: list[str], tmp_path: Path) -> None:
-    """Show, verify, inspect and download, with the path prefix that the documents had."""
+def test_show_verify_inspect_and_download_work_on_a_target_url_with_a_prefix(
+    command: Command, world: World, target: list[str], tmp_path: Path
+) -> None:
     key = moved(world, "team-a/backups/security/vault")
     target[1] += "?pathPrefix=team-a/backups"
     assert command("show", "latest", *target, config=None).out.splitlines()[0].split() == ["key", key]
@@ -55,18 +57,18 @@ def test_every_command_takes_it(command: Command, world: World, target: list[str
     assert (tmp_path / "copy.snap").read_bytes() == (world.target / key).read_bytes()
 
 
-def test_verify_adopts_for_the_cluster_that_the_key_names(
+def test_verify_writes_a_missing_receipt_with_the_cluster_name_from_the_key(
     command: Command, world: World, target: list[str]
 ) -> None:
-    """The receipt that is missing is written with the names in the key."""
     key = moved(world, "security/vault")
     (world.target / receipt_key(key)).unlink()
     assert command("verify", "--unproven", *target, config=None).code == 0
     assert "security/vault" in command("show", "latest", *target, config=None).out
 
 
-def test_one_of_several_is_named(command: Command, world: World, target: list[str]) -> None:
-    """Without a name, the error lists the clusters."""
+def test_a_target_with_several_clusters_lists_them_and_requires_choosing_one(
+    command: Command, world: World, target: list[str]
+) -> None:
     keys = {name: moved(world, name, day) for day, name in enumerate(["a/x", "b/x", "default/vault"])}
     for name, key in keys.items():
         answer = command("list", *target, "--cluster", name, "--output", "json", config=None)
@@ -93,10 +95,9 @@ def test_one_of_several_is_named(command: Command, world: World, target: list[st
         ),
     ],
 )
-def test_a_cluster_that_is_not_there(
+def test_a_cluster_missing_from_the_target_exits_5_and_says_what_the_target_has(
     command: Command, world: World, target: list[str], folders: list[str], cluster: list[str], why: str
 ) -> None:
-    """An unknown cluster is an error that lists the known ones."""
     for folder in folders:
         moved(world, folder)
     answer = command("list", *target, *cluster, config=None)
@@ -104,10 +105,9 @@ def test_a_cluster_that_is_not_there(
     assert why.format(f"file://{world.target}") in answer.error_line
 
 
-def test_a_configuration_of_the_environment_gives_way(
+def test_the_target_option_overrides_a_config_variable_whose_file_is_missing(
     command: Command, world: World, target: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A variable with a missing file is ignored beside --target."""
     moved(world, "a/x")
     monkeypatch.setenv("BAO_BACKUP_CONFIG", str(world.folder / "gone.yaml"))
     assert command("list", *target, config=None).code == 0
@@ -130,18 +130,18 @@ def test_a_configuration_of_the_environment_gives_way(
         ("prune --target file:///x --max-count 0", "expected a whole number of at least 1, got 0"),
     ],
 )
-def test_options_that_do_not_go_together(command: Command, options: str, why: str) -> None:
-    """The error is one line with a hint, without secrets."""
+def test_conflicting_or_invalid_options_exit_1_with_the_reason_and_no_password(
+    command: Command, options: str, why: str
+) -> None:
     answer = command(*options.split(), config=None)
     assert (answer.code, answer.out) == (1, "")
     assert why in answer.error_line
     assert "hidden" not in answer.error_line
 
 
-def test_a_folder_of_credentials_that_holds_none(
+def test_a_credentials_folder_without_keys_exits_1_instead_of_using_aws_variables(
     command: Command, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The environment's credentials are not used instead."""
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "somebody-elses")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "secret")
     (tmp_path / "keys").mkdir()
@@ -153,10 +153,10 @@ def test_a_folder_of_credentials_that_holds_none(
 
 
 @pytest.mark.parametrize("line", ["list", "backup"])
-def test_a_secret_with_names_of_another_tool(
+def test_a_secret_with_unrecognised_keys_exits_1_instead_of_using_aws_variables(
     command: Command, world: World, monkeypatch: pytest.MonkeyPatch, line: str
 ) -> None:
-    """A document that names a Secret never means the identity of the machine."""
+    """A document that names a Secret must not fall back to the machine's identity."""
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "somebody-elses")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "secret")
     target = {
@@ -174,8 +174,10 @@ def test_a_secret_with_names_of_another_tool(
     assert "hidden" not in answer.err
 
 
-def test_all_clusters(command: Command, world: World, target: list[str]) -> None:
-    """Clusters are sorted by name, and a note mentions longer prefixes."""
+def test_list_all_clusters_sorts_by_cluster_and_mentions_longer_prefixes(
+    command: Command, world: World, target: list[str]
+) -> None:
+    """With --latest, only the newest backup of each cluster is listed and counted."""
     keys = [moved(world, "b/x", 0), moved(world, "a/y", 1), moved(world, "a/y", 2), moved(world, "a/x", 3)]
     moved(world, "team/c/z", 4)
     (world.target / "a/y/notes.txt").write_text("mine")
@@ -202,8 +204,10 @@ def test_all_clusters(command: Command, world: World, target: list[str]) -> None
     assert listed["size"] == sum(each["size"] for each in listed["backups"])
 
 
-def test_all_clusters_of_a_configuration(command: Command, world: World) -> None:
-    """All clusters of the common target are listed. With two targets, one must be selected."""
+def test_list_all_clusters_lists_the_whole_target_that_the_documents_share(
+    command: Command, world: World
+) -> None:
+    """If the documents have different targets, --cluster must select one."""
     world.configure(world.document("prod"), world.document("test"))
     keys = [world.add(0), moved(world, "other/gone", 1)]
     listed = command("list", "--all-clusters", "--output", "json").json["backups"]
@@ -230,23 +234,27 @@ def test_all_clusters_of_a_configuration(command: Command, world: World) -> None
         (["--state", "unproven", "--limit", "1"], [3]),
     ],
 )
-def test_a_part_of_the_list(command: Command, world: World, options: list[str], days: list[int]) -> None:
-    """Time, class, state and number select backups, and the total counts only those."""
+def test_list_filters_by_time_class_state_and_limit_and_counts_only_the_matches(
+    command: Command, world: World, options: list[str], days: list[int]
+) -> None:
     keys = {day: world.add(day, proven=day != 3) for day in range(4)}
     answer = command("list", *options)
     assert [row.split()[-1] for row in answer.out.splitlines()[1:]] == [keys[day] for day in days]
     assert answer.err.startswith(f"{len(days) or 'no'} backup")
 
 
-def test_a_part_is_verified(command: Command, world: World) -> None:
-    """Those of a time, as with list."""
+def test_verify_all_with_until_verifies_only_the_backups_up_to_that_date(
+    command: Command, world: World
+) -> None:
     keys = [world.add(day) for day in range(3)]
     answer = command("verify", "--all", "--until", "2020-11-02", "--output", "json")
     assert [each["key"] for each in answer.json] == [keys[1], keys[0]]
 
 
-def test_prune_by_rules_of_its_own(command: Command, world: World, target: list[str]) -> None:
-    """Without a document, or instead of its policy."""
+def test_prune_rule_options_work_without_a_document_or_replace_its_policy(
+    command: Command, world: World, target: list[str]
+) -> None:
+    """With neither a document nor a rule, prune exits 1 and deletes nothing."""
     keys = [world.add(day) for day in range(4)]
     assert command("prune", *target, config=None).code == 1
     assert world.files() == both(*keys)
@@ -261,7 +269,7 @@ PAGE = 1000
 
 
 def bucket_of(keys: list[str], allowed: str = "") -> HttpServer:
-    """A bucket with these keys. Only those below `allowed` may be listed, and none can be read."""
+    """Return a mock S3 bucket with these keys. Only those below `allowed` can be listed, and none read."""
 
     def answer(request: HttpRequest) -> HttpResponse:
         query = request.query
@@ -280,10 +288,13 @@ def bucket_of(keys: list[str], allowed: str = "") -> HttpServer:
 
 
 @pytest.mark.parametrize("options", [["--cluster", "n/c0"], ["--all-clusters"], []])
-def test_ten_thousand_backups_are_one_listing(
+def test_listing_ten_thousand_backups_takes_at_most_21_list_requests(
     command: Command, monkeypatch: pytest.MonkeyPatch, options: list[str]
 ) -> None:
-    """20,000 objects need 20 requests. They were moved here, and yet only the newest receipts are read."""
+    """The 20,000 objects fill 20 pages.
+
+    The backups look as if they were moved here, and still only the newest receipts are read.
+    """
     clusters = 4 if "--all-clusters" in options else 1
     keys = [
         backup_key(f"p/n/c{number % clusters}", FIRST + timedelta(hours=number), f"{number:08x}")
@@ -314,10 +325,14 @@ def test_ten_thousand_backups_are_one_listing(
         ([], "StorageDenied", "name the cluster with --cluster, so that only its folder is listed; or grant"),
     ],
 )
-def test_rights_that_end_at_the_clusters_folder(
+def test_list_with_access_to_only_an_empty_cluster_folder_exits_5_with_the_cause(
     command: Command, monkeypatch: pytest.MonkeyPatch, options: list[str], reason: str, why: str
 ) -> None:
-    """With the rights that `policy` prints, the error does not complain about listing other clusters."""
+    """These are the permissions that `policy` prints.
+
+    With --cluster, the error says that the cluster has no backups, not that listing the others was denied.
+    Without it, the error suggests --cluster.
+    """
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "id")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "key")
     with bucket_of([], allowed="p/n/c/") as server:
@@ -329,8 +344,9 @@ def test_rights_that_end_at_the_clusters_folder(
 
 
 @pytest.mark.parametrize("tried", ["list", "show latest", "verify --all", "check --cluster n/c"])
-def test_a_store_that_is_not_verified(command: Command, monkeypatch: pytest.MonkeyPatch, tried: str) -> None:
-    """Reading commands also print the warning, once."""
+def test_read_commands_warn_once_when_the_stores_certificate_is_not_verified(
+    command: Command, monkeypatch: pytest.MonkeyPatch, tried: str
+) -> None:
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "id")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "key")
     url = "s3://b?endpoint=http://127.0.0.1:9&insecureSkipVerify=true"
@@ -339,8 +355,10 @@ def test_a_store_that_is_not_verified(command: Command, monkeypatch: pytest.Monk
     assert answer.err.count("warning: the store's certificate is not verified") == 1
 
 
-def test_a_target_below_is_told_as_it_is_given(command: Command, monkeypatch: pytest.MonkeyPatch) -> None:
-    """With the server that it is at: without it the keys would be shown to Amazon."""
+def test_the_target_url_suggested_for_backups_below_a_prefix_works_as_printed(
+    command: Command, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The URL must keep the endpoint, or the credentials would be sent to Amazon."""
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "id")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "key")
     key = backup_key("team a/b%41/n/c", FIRST, "00000001")
@@ -351,8 +369,9 @@ def test_a_target_below_is_told_as_it_is_given(command: Command, monkeypatch: py
     assert [backup["key"] for backup in answer.json["backups"]] == [key]
 
 
-def test_latest_is_not_what_was_there_before_a_restore(command: Command, world: World) -> None:
-    """No command selects a safety backup as the latest one."""
+def test_latest_skips_a_newer_pre_restore_backup_unless_its_class_is_requested(
+    command: Command, world: World
+) -> None:
     keys = [world.add(day) for day in range(2)]
     for name in both(keys[1]):
         file = world.target / name

@@ -1,4 +1,4 @@
-"""What a command prints can be given back: IDs, keys, URLs, times and locations."""
+"""The IDs, keys, URLs, times and locations that a command prints are accepted as input."""
 
 from __future__ import annotations
 
@@ -21,20 +21,19 @@ NAME = "2020-11-22T02-00-00Z-5c7ad90e.snap"
 
 
 def printed_location(answer):
-    """The URL in the last line of `list`."""
+    """Return the URL in the last line that `list` printed."""
     return answer.err.splitlines()[-1].partition(" in ")[2].rpartition(", ")[0]
 
 
 @pytest.fixture
 def backup(command, server: DevelopmentServer, world: World):
-    """Runs `backup` into a target, without a document."""
+    """A function that runs `backup` into a target, without a document."""
     login = ("--address", server.address, "--token-file", str(world.folder / "secrets/token/token"))
     return lambda target, *more: command("backup", "--target", str(target), *login, *more, config=None)
 
 
 @pytest.mark.parametrize("line", ["show", "verify", "inspect", "pin", "diff latest"])
-def test_each_name_in_a_listing_selects_its_backup(command, world, line):
-    """The start of the ID, the time, the URL of the receipt."""
+def test_an_id_prefix_a_listed_time_or_a_receipt_url_selects_the_same_backup(command, world, line):
     key = world.add(0)
     world.add(1)
     short, day, time, *_ = command("list").out.splitlines()[2].split()
@@ -45,8 +44,8 @@ def test_each_name_in_a_listing_selects_its_backup(command, world, line):
         assert (answer.code, answer.out) == (0, by_key.out), name
 
 
-def test_an_ambiguous_prefix_changes_nothing_in_any_target(command, world):
-    """One of the two backups is only in the secondary target."""
+def test_an_id_prefix_that_matches_backups_in_two_targets_is_refused_by_pin(command, world):
+    """A longer prefix selects the backup that only the secondary target has."""
     far = world.folder / "far"
     world.configure(
         world.document(secondaryTargets=[{"name": "far", "target": {"provider": "file", "path": str(far)}}])
@@ -60,16 +59,15 @@ def test_an_ambiguous_prefix_changes_nothing_in_any_target(command, world):
     assert "5cf0090e" in command("download", "5cf", "got.snap", "--unverified", "-o", "json").json["key"]
 
 
-def test_another_tools_object_keeps_a_name_that_starts_an_id(command, world):
-    """Its name is exact."""
+def test_a_foreign_objects_exact_name_wins_over_a_matching_id_prefix(command, world):
     prefix = display_id(world.add(0))[:2]
     shutil.copy(world.target / world.add(1), world.target / prefix)
     assert command("download", prefix, "got.snap", "-o", "json").json["key"] == prefix
 
 
 @pytest.mark.parametrize("below", ["default/prod", "default/prod/", "default", "KEY"])
-def test_a_target_that_is_too_deep_reads_the_same_backups(command, world, below):
-    """The cluster's folder, the namespace's, or the backup itself."""
+def test_a_target_url_that_points_too_deep_still_finds_the_backups(command, world, below):
+    """The URL may name the cluster's folder, the namespace's folder, or the backup itself."""
     key = world.add(0)
     url = f"file://{world.target}/{below.replace('KEY', key)}"
     answer = command("show", "latest", "--target", url, "-o", "json", config=None)
@@ -77,8 +75,8 @@ def test_a_target_that_is_too_deep_reads_the_same_backups(command, world, below)
     assert key in command("list", "--all-clusters", "--target", url, config=None).out
 
 
-def test_a_url_needs_no_target_and_a_name_no_cluster(command, world):
-    """Both tell where the backup is."""
+def test_a_backups_url_needs_no_target_option_and_its_id_no_cluster_option(command, world):
+    """If the ID belongs to another cluster than the document's, the error says where the backup is."""
     key = world.add(0)
     (world.target / "default/test").mkdir()
     (world.target / "default/test" / NAME).write_bytes(b"-")
@@ -87,8 +85,11 @@ def test_a_url_needs_no_target_and_a_name_no_cluster(command, world):
     assert f"is in file://{world.target}/default/test" in command("show", "5c7ad90e").error_line
 
 
-def test_a_backup_into_the_printed_location_joins_the_others(command, world, backup):
-    """Only a receipt tells the path prefix in a folder."""
+def test_a_backup_into_the_location_that_list_prints_joins_the_existing_backups(command, world, backup):
+    """In a folder target, only a receipt reveals the path prefix.
+
+    Another cluster name, or the namespace's folder, is refused with the correct options.
+    """
     first = f"file://{world.target}?pathPrefix=team"
     assert backup(first, "--cluster", "a/b").code == 0
     location = printed_location(command("list", "--target", first, config=None))
@@ -98,8 +99,8 @@ def test_a_backup_into_the_printed_location_joins_the_others(command, world, bac
         assert f"give --target '{first}' --cluster a/b" in refused.error_line
 
 
-def test_a_nested_folder_keeps_opening_with_a_warning(command, world, backup):
-    """An earlier release made such folders."""
+def test_a_target_nested_in_a_clusters_folder_still_works_with_a_warning(command, world, backup):
+    """An earlier release created such folders."""
     folder = world.target / "default/prod"
     folder.mkdir(parents=True)
     nested = backup(folder).out.split()[0]
@@ -110,8 +111,8 @@ def test_a_nested_folder_keeps_opening_with_a_warning(command, world, backup):
 
 
 @pytest.mark.usefixtures("server")
-def test_a_document_whose_target_is_too_deep(command, world):
-    """Its backups go on, with a warning. Readers name the folder that has the others."""
+def test_a_document_whose_target_is_a_clusters_folder_backs_up_with_a_warning(command, world):
+    """`show` and `restore` find no backup at first, and their error says how to correct the path."""
     world.add(0)
     world.configure(world.document(target={"provider": "file", "path": str(world.target / "default/prod")}))
     for line in ("show latest", "restore latest --dry-run"):
@@ -121,8 +122,7 @@ def test_a_document_whose_target_is_too_deep(command, world):
         assert (answer.code, "remove default/prod from the end" in answer.err) == (0, True)
 
 
-def test_a_missing_cluster_is_found_under_its_name(command, world):
-    """In another namespace, or below a longer prefix."""
+def test_a_cluster_in_another_namespace_or_prefix_is_suggested_when_not_found(command, world):
     world.add(0)
     (world.target / "team/a/b").mkdir(parents=True)
     (world.target / "team/a/b" / NAME).write_bytes(b"-")
@@ -133,36 +133,36 @@ def test_a_missing_cluster_is_found_under_its_name(command, world):
 @pytest.mark.parametrize(
     "line", ["scrub --every-days 1 --dry-run", "scrub --every-days 1", "verify --all", "list --keys"]
 )
-def test_tables_show_the_id_and_the_key(command, world, line):
-    """People match the ID with `list`, and scripts read the key."""
+def test_scrub_verify_and_list_keys_show_both_the_id_and_the_key(command, world, line):
+    """People match the ID against `list`, and scripts read the key."""
     key = world.add(0)
     assert {display_id(key), key} <= set(command(*line.split()).out.split())
 
 
-def test_a_file_does_not_pass_for_the_backup_with_its_name(command, world):
-    """A restore refuses to guess, and readers say which one they took."""
+def test_a_local_file_named_like_a_backup_id_stops_restore_and_is_noted_by_inspect(command, world):
+    """`restore` refuses to guess which is meant. `inspect` reads the file and says so."""
     short = display_id(world.add(0))
     shutil.copy(world.target / world.add(1), short)
     assert f"give --key {short} for the stored backup" in command("restore", short, "--yes").error_line
     assert f"reading the file ./{short}" in command("inspect", short).err
 
 
-def test_loose_snapshots_do_not_make_a_folder_a_cluster(command, world):
-    """Without a receipt, the error only suggests it: `prune` could delete them."""
+def test_a_folder_of_snapshots_without_receipts_is_not_taken_for_a_cluster(command, world):
+    """The error only suggests the enclosing target, because `prune` could delete such snapshots."""
     key = world.add(0, proven=False)
     target = ("--target", str(world.target / "default/prod"))
     assert f"--target file://{world.target} --cluster" in command("list", *target, config=None).error_line
     assert command("inspect", Path(key).name, *target, config=None).code == 0
 
 
-def test_a_target_that_is_too_high_names_the_folder(command, world):
-    """As a path prefix, the folder would make the backups look moved."""
+def test_a_target_above_the_real_one_suggests_the_folder_not_a_path_prefix(command, world):
+    """Using the folder as a path prefix would make the backups look moved."""
     world.add(0)
     assert f'"file://{world.target}"' in command("list", "--target", ".", config=None).error_line
 
 
-def test_the_api_names_the_folder_with_the_backups(world):
-    """It opens a target as it is given."""
+def test_the_api_raises_an_explanatory_error_for_a_clusters_folder_as_target(world):
+    """Unlike the commands, the API opens a target exactly as it is given."""
     short = display_id(world.add(0))
     catalogue = api.open_catalogue(f"file://{world.target}", "default/prod")
     assert catalogue.find(short[:2]).id == short
@@ -176,8 +176,8 @@ def test_the_api_names_the_folder_with_the_backups(world):
 @pytest.mark.parametrize(
     "url", ["s3://bucket/team?endpoint=https://s3.example", "gs://bucket", "azure://box/a/b?account=acme"]
 )
-def test_the_location_in_a_bucket_leads_back_to_its_target(url):
-    """With the options that reach the store."""
+def test_a_clusters_location_url_in_a_bucket_resolves_back_to_its_target(url):
+    """The URL keeps the options that are needed to reach the store."""
     target, store = parse_target_url(url), MemoryStore()
     folder = f"{target.path_prefix}/default/prod".lstrip("/")
     store.create(f"{folder}/{NAME}", b"-")
@@ -186,8 +186,8 @@ def test_the_location_in_a_bucket_leads_back_to_its_target(url):
     assert (found.target, found.clusters) == (target, ("default/prod",))
 
 
-def test_verify_takes_a_file(command, world):
-    """It writes nothing. The name of a stored backup still means that backup."""
+def test_verify_checks_a_local_file_without_adding_anything_to_the_target(command, world):
+    """A stored backup's bare name still means that backup, even if a local file has the same name."""
     key = world.add(0)
     before, name = world.files(), Path(key).name
     shutil.copy(world.target / key, "vault.snap")
@@ -211,8 +211,7 @@ def test_verify_takes_a_file(command, world):
         ("prune --max-count 1 --dry-run", "nothing to prune"),
     ],
 )
-def test_a_sentence_replaces_an_empty_table(command, line, sentence):
-    """Standard output stays empty."""
+def test_an_empty_result_prints_a_sentence_to_stderr_instead_of_a_table(command, line, sentence):
     answer = command(*line.split())
     assert (answer.code, answer.out) == (0, "")
     assert sentence in answer.err

@@ -27,7 +27,9 @@ from bao_backup.flows.backup.run import RetryPolicy
         (Trigger.PRE_UPGRADE, 1, 0, inf),
     ],
 )
-def test_a_job_gives_up_early_only_if_it_will_be_retried(trigger, attempt, minutes_after_slot, seconds):
+def test_a_job_gives_up_early_on_uninitialised_servers_only_if_it_will_be_retried(
+    trigger, attempt, minutes_after_slot, seconds
+):
     """The next slot is after 240 minutes, and later attempts have a longer backoff."""
     document = document_of("service")
     job = run_objects(document, run_of(document, trigger, attempt), OPTIONS).job
@@ -39,7 +41,7 @@ def test_a_job_gives_up_early_only_if_it_will_be_retried(trigger, attempt, minut
 
 @pytest.fixture
 def empty_server(world):
-    """A server that is not initialised, and a backup."""
+    """Configure a server that is not initialised, and store one backup."""
     with DevelopmentServer(DevelopmentCluster(initialised=False)) as server:
         world.spec["connection"] = {"addresses": [server.address]}
         world.configure()
@@ -48,7 +50,7 @@ def empty_server(world):
 
 
 def announced_wait(*arguments, **variables):
-    """The line in which the program says how long it waits for a leader."""
+    """Start the program, and return the line that says how long it will wait for a leader."""
     with start(*arguments, environment=plain_environment(**variables)) as process:
         line = next(line for line in process.stderr if "waiting for a leader" in line)
         process.kill()
@@ -56,16 +58,16 @@ def announced_wait(*arguments, **variables):
 
 
 @pytest.mark.usefixtures("empty_server")
-def test_the_executor_obeys_the_jobs_variable(world):
-    """It frees the lock for a restore after ten seconds."""
+def test_a_backup_that_will_be_retried_waits_ten_seconds_for_initialisation(world):
+    """The Job's variable announces the retry. Giving up early frees the lock for a restore."""
     tomorrow = (datetime.now(UTC) + timedelta(days=1)).isoformat()
     variables = to_environment(load_settings(world.config, None, None)) | {RETRIED_UNTIL_VARIABLE: tomorrow}
     assert "(up to 10 s)" in announced_wait("backup", **variables)
 
 
 @pytest.mark.usefixtures("empty_server")
-def test_a_restore_waits_as_for_any_leader(world):
-    """Somebody may be about to initialise the servers. It names --init at once."""
+def test_a_restore_to_an_uninitialised_server_waits_300_seconds_and_suggests_init(world):
+    """The wait is the usual one for a leader, because somebody may be about to initialise the servers."""
     line = announced_wait("restore", "latest", "--yes", "--config", str(world.config))
     assert "(up to 300 s)" in line
     assert "--init" in line

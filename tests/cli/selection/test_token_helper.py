@@ -1,4 +1,4 @@
-"""The program that keeps a person's token is found and asked as by OpenBao's and Vault's own commands."""
+"""The user's token helper is found and called in the same way as by OpenBao's and Vault's own commands."""
 
 from __future__ import annotations
 
@@ -31,14 +31,16 @@ Helper = Callable[[str], Path]
         ("the password of another tool", ""),
     ],
 )
-def test_what_the_file_says(text: str, helper: str, tmp_path: Path) -> None:
-    """In HCL or JSON. A file of another tool that has the same name is no error."""
+def test_the_token_helper_is_read_from_hcl_or_json_ignoring_comments(
+    text: str, helper: str, tmp_path: Path
+) -> None:
+    """Another tool's file with the same name yields no helper, and is not an error."""
     (tmp_path / ".vault").write_text(text, encoding="utf-8")
     assert find_token_helper({}, tmp_path) == (helper, str(tmp_path / ".vault") if helper else "")
 
 
-def test_which_file_counts(tmp_path: Path) -> None:
-    """The one of the variable alone, else OpenBao's before Vault's."""
+def test_the_token_helper_comes_from_the_variables_file_else_dot_bao_else_dot_vault(tmp_path: Path) -> None:
+    """If the variable names a missing file, the default files are not used."""
     for name in (".bao", ".vault", "named"):
         (tmp_path / name).write_text(f'token_helper = "/of/{name}"', encoding="utf-8")
     assert find_token_helper({}, tmp_path)[0] == "/of/.bao"
@@ -58,7 +60,9 @@ def test_which_file_counts(tmp_path: Path) -> None:
         ("token_helper = 3", "does not name a program"),
     ],
 )
-def test_what_is_no_program(text: str, why: str, tmp_path: Path) -> None:
+def test_a_token_helper_that_is_not_a_quoted_absolute_path_is_an_error(
+    text: str, why: str, tmp_path: Path
+) -> None:
     """The error names the file, and shows what to write."""
     (tmp_path / ".bao").write_text(text, encoding="utf-8")
     with pytest.raises(ConfigurationError, match=why) as caught:
@@ -69,7 +73,7 @@ def test_what_is_no_program(text: str, why: str, tmp_path: Path) -> None:
 
 @pytest.fixture
 def helper(world: World, server: DevelopmentServer, monkeypatch: pytest.MonkeyPatch) -> Helper:
-    """Writes the script of a token helper, for a shell in which no variable and no file has the token."""
+    """A function that installs a script as the token helper. No variable or file has the token."""
     monkeypatch.setenv("HOME", str(world.folder))
     monkeypatch.setenv("BAO_ADDR", server.address)
     for name in ("BAO_TOKEN", "VAULT_TOKEN", "BAO_CONFIG_PATH", "VAULT_CONFIG_PATH"):
@@ -85,10 +89,10 @@ def helper(world: World, server: DevelopmentServer, monkeypatch: pytest.MonkeyPa
     return write
 
 
-def test_a_login_by_the_helper(
+def test_check_backup_and_restore_log_in_with_the_token_helpers_token(
     command: Command, world: World, server: DevelopmentServer, helper: Helper
 ) -> None:
-    """It is asked for the token of this server. `check` names it, and no output holds the token."""
+    """The helper is asked for this server's token. `check` names the helper, and no output has the token."""
     token = server.cluster.root_token
     program = helper(f'[ "$*" = get ] && [ "$BAO_ADDR" = {server.address} ] && echo {token}')
     (world.folder / ".vault-token").write_text("of an earlier login", encoding="utf-8")
@@ -117,10 +121,10 @@ def test_a_login_by_the_helper(
         ("echo s.secret s.secret", "contains white space", "make the helper print only the token"),
     ],
 )
-def test_a_helper_without_a_token(
+def test_a_token_helper_that_fails_or_prints_no_valid_token_exits_2(
     command: Command, world: World, helper: Helper, script: str, why: str, next_step: str
 ) -> None:
-    """The error names the program and the next step, and repeats nothing that it printed."""
+    """The error names the helper and the next step, and does not repeat the helper's output."""
     program = helper(script)
     answer = command("backup", "--target", f"file://{world.target}", config=None)
     assert answer.code == 2
@@ -130,8 +134,9 @@ def test_a_helper_without_a_token(
     assert "s.secret" not in answer.out + answer.err
 
 
-def test_a_helper_that_cannot_start(command: Command, world: World, helper: Helper) -> None:
-    """The error says where it is named."""
+def test_a_missing_token_helper_exits_2_and_names_the_file_that_configures_it(
+    command: Command, world: World, helper: Helper
+) -> None:
     helper("").unlink()
     answer = command("backup", "--target", f"file://{world.target}", config=None)
     assert answer.code == 2
@@ -139,10 +144,10 @@ def test_a_helper_that_cannot_start(command: Command, world: World, helper: Help
     assert f"in {world.folder}/.bao" in answer.error_line
 
 
-def test_a_document_has_a_login_of_its_own(
+def test_a_backup_with_a_document_does_not_run_the_token_helper(
     command: Command, world: World, server: DevelopmentServer, helper: Helper
 ) -> None:
-    """So a manager and a Job never run a program of a person."""
+    """A document has its own login, so a manager or a Job never runs a user's program."""
     helper(f"touch {world.folder}/asked; echo {server.cluster.root_token}")
     assert command("backup").code == 0
     assert not (world.folder / "asked").exists()
