@@ -31,7 +31,7 @@ MOUNTED = {
 }
 
 
-def asked(changes: Json) -> OpenBaoRestore:
+def parsed_restore(changes: Json) -> OpenBaoRestore:
     """A restore's document with these changes."""
     return parse_restore(restore_document(changes), strict=True)
 
@@ -87,11 +87,11 @@ def test_mistakes(case: str) -> None:
     changes, without, needing = MISTAKES[case]
     wrong = document(changes)
     for restore in without:
-        cluster = parse_cluster_for_restore(wrong, asked(restore))
+        cluster = parse_cluster_for_restore(wrong, parsed_restore(restore))
         assert cluster.metadata.name == "prod"
     for field, restore in needing.items():
         with pytest.raises(DocumentError) as caught:
-            parse_cluster_for_restore(wrong, asked(restore))
+            parse_cluster_for_restore(wrong, parsed_restore(restore))
         assert field in {problem.path for problem in caught.value.problems}
 
 
@@ -101,7 +101,7 @@ def test_what_it_needs_is_there(restore: Json) -> None:
     changes = {"spec.backup.target": FILE, "spec.backup.jobTemplate": MOUNTED}
     whole = parse_cluster(document(changes), strict=True).spec.backup
     read = parse_cluster_for_restore(
-        document(changes | {"spec.backup.schedule": "never"}), asked(restore)
+        document(changes | {"spec.backup.schedule": "never"}), parsed_restore(restore)
     ).spec.backup
     assert whole is not None
     assert read is not None
@@ -110,7 +110,7 @@ def test_what_it_needs_is_there(restore: Json) -> None:
 
 def test_who_needs_nothing_of_the_backups() -> None:
     """A restore with its own source and template, and without a safety backup."""
-    assert [needs_backup_settings(asked(each)) for each in (ALONE, OWN, SAFE, UNSAFE)] == [
+    assert [needs_backup_settings(parsed_restore(each)) for each in (ALONE, OWN, SAFE, UNSAFE)] == [
         False,
         True,
         True,
@@ -124,14 +124,14 @@ def test_trusted_keys_count_for_every_restore(restore: Json) -> None:
     trusted = {"spec.backup.signing": {"secretRef": {"name": "signing"}}}
     key = {"publicKey": "MCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE="}
     cluster = parse_cluster_for_restore(
-        document(trusted | {"spec.backup.trustedKeys": [key]}), asked(restore)
+        document(trusted | {"spec.backup.trustedKeys": [key]}), parsed_restore(restore)
     )
-    settings = restore_settings_from_documents(asked(restore), cluster, audience="a")
+    settings = restore_settings_from_documents(parsed_restore(restore), cluster, audience="a")
     assert [each.public_key for each in settings.trusted_keys] == [key["publicKey"]]
     assert bool(settings.signing_key) is (settings.safety is not None)
     with pytest.raises(DocumentError, match="trustedKeys"):
         parse_cluster_for_restore(
-            document(trusted | {"spec.backup.trustedKeys": [{"publicKey": "x"}]}), asked(restore)
+            document(trusted | {"spec.backup.trustedKeys": [{"publicKey": "x"}]}), parsed_restore(restore)
         )
 
 
@@ -139,7 +139,10 @@ def test_a_restore_sees_the_other_targets() -> None:
     """It may name one, and `latest` needs the fallbacks."""
     offsite = {"name": "offsite", "fallback": True, "target": {"bucket": "elsewhere"}}
     cluster = document({"spec.backup.secondaryTargets": [offsite]})
-    named, latest = asked(LOGIN | {"spec.source": {"latest": True, "targetName": "offsite"}}), asked(OWN)
+    named, latest = (
+        parsed_restore(LOGIN | {"spec.source": {"latest": True, "targetName": "offsite"}}),
+        parsed_restore(OWN),
+    )
     one, every = (
         restore_settings_from_documents(each, parse_cluster_for_restore(cluster, each), audience="a")
         for each in (named, latest)

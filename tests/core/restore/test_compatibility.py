@@ -228,12 +228,12 @@ def test_seals_that_go_together(
 )
 def test_another_seal_needs_a_word(backup: Inventory, server: Seal, server_keys: tuple[str, ...]) -> None:
     """By force the server would take it, and never start again."""
-    (told,) = compare_seals(backup, server, server_keys, LEADER, force=False, accepted=False)
-    assert "the server will refuse it" in told
+    (warning,) = compare_seals(backup, server, server_keys, LEADER, force=False, accepted=False)
+    assert "the server will refuse it" in warning
     with pytest.raises(OtherSealError, match="configure the backup's seal before the next start"):
         compare_seals(backup, server, server_keys, LEADER, force=True, accepted=False)
-    (told,) = compare_seals(backup, server, server_keys, LEADER, force=True, accepted=True)
-    assert "before the next start" in told
+    (warning,) = compare_seals(backup, server, server_keys, LEADER, force=True, accepted=True)
+    assert "before the next start" in warning
 
 
 @pytest.mark.parametrize(
@@ -252,11 +252,11 @@ def test_where_it_is_from_is_told(receipt: Receipt | None, leader: Leader, own: 
     assert (words in warnings[0]) if words else (warnings == ())
 
 
-@pytest.mark.parametrize(("force", "told"), [(False, True), (True, False)])
-def test_other_keys_are_likely_where_the_cluster_is_another(force: bool, told: bool) -> None:
+@pytest.mark.parametrize(("force", "suggests_force"), [(False, True), (True, False)])
+def test_other_keys_are_likely_where_the_cluster_is_another(force: bool, suggests_force: bool) -> None:
     """The server refuses them without force; a person can stop at the confirmation."""
     (warning,) = compare_clusters(RECEIPT, replace(LEADER, cluster_id="x"), in_own_folder=True, force=force)
-    assert ("likely to refuse it without force: true (--force)" in warning) == told
+    assert ("likely to refuse it without force: true (--force)" in warning) == suggests_force
 
 
 OWN = tuple(server.address for server in CONTENTS.meta.servers)
@@ -363,17 +363,17 @@ SAFETY: dict[str, tuple[bool, Capabilities, tuple[Node, ...], Safety | None, str
 }
 
 
-@pytest.mark.parametrize(("wanted", "rights", "nodes", "safety", "words"), SAFETY.values(), ids=SAFETY)
+@pytest.mark.parametrize(("wanted", "capabilities", "nodes", "safety", "words"), SAFETY.values(), ids=SAFETY)
 def test_what_is_there_is_backed_up_first(
-    wanted: bool, rights: Capabilities, nodes: tuple[Node, ...], safety: Safety | None, words: str
+    wanted: bool, capabilities: Capabilities, nodes: tuple[Node, ...], safety: Safety | None, words: str
 ) -> None:
     """If the server is healthy and it is requested; a missing permission is a refusal."""
     if safety is None:
         with pytest.raises(SafetyBackupError) as caught:
-            decide_safety_backup(rights, nodes, LEADER, wanted=wanted)
+            decide_safety_backup(capabilities, nodes, LEADER, wanted=wanted)
         assert '"read"' in caught.value.hint
         return
-    decision = decide_safety_backup(rights, nodes, LEADER, wanted=wanted)
+    decision = decide_safety_backup(capabilities, nodes, LEADER, wanted=wanted)
     assert decision.safety is safety
     assert (words in decision.warnings[0]) if words else (decision.warnings == ())
 
@@ -384,8 +384,8 @@ def test_what_is_there_is_backed_up_first(
 def test_a_node_that_takes_no_part_is_told() -> None:
     """Whatever keeps it."""
     listed = [node(state, f"https://{state.name}:8200") for state in NodeState]
-    told = unavailable_node_warnings(listed)
-    assert [warning.split()[0] for warning in told] == [
+    warnings = unavailable_node_warnings(listed)
+    assert [warning.split()[0] for warning in warnings] == [
         "https://SEALED:8200",
         "https://NOT_INITIALISED:8200",
         "https://OTHER:8200",
@@ -414,7 +414,7 @@ def test_without_a_leader_the_next_thing_to_do_is_said(states: list[NodeState], 
 # --- which keys open it afterwards --------------------------------------------------------------
 
 OURS = CONTENTS.inventory.key_generation
-UNTOLD_KEYS = replace(CONTENTS, inventory=replace(CONTENTS.inventory, key_generation=""))
+WITHOUT_KEY_GENERATION = replace(CONTENTS, inventory=replace(CONTENTS.inventory, key_generation=""))
 OTHER_SHARES = Seal(type="shamir", shares=9, threshold=7)
 KEYS_UNKNOWN = "the current unseal keys may not work afterwards: keep those from the time of the backup"
 KEYS_OTHER = (
@@ -430,7 +430,9 @@ def test_the_same_keys_are_no_matter(receipt: Receipt | None, accepted: bool) ->
     assert compare_keys(CONTENTS, OURS, receipt, LEADER, seal=OTHER_SHARES, accepted=accepted) == ()
 
 
-@pytest.mark.parametrize(("contents", "server"), [(CONTENTS, ""), (UNTOLD_KEYS, "other"), (UNTOLD_KEYS, "")])
+@pytest.mark.parametrize(
+    ("contents", "server"), [(CONTENTS, ""), (WITHOUT_KEY_GENERATION, "other"), (WITHOUT_KEY_GENERATION, "")]
+)
 def test_keys_that_cannot_be_compared_are_told(contents: Contents, server: str) -> None:
     """They are not assumed to be the same."""
     for accepted in (True, False):
@@ -467,6 +469,6 @@ def test_other_keys_of_this_very_cluster_need_a_word(
 
 def test_another_key_generation_may_be_a_rotated_root_key() -> None:
     """With the same shares in the same cluster, nothing shows whether the unseal keys changed."""
-    (told,) = compare_keys(CONTENTS, "other", RECEIPT, LEADER, seal=CONTENTS.inventory.seal, accepted=True)
-    assert "not today's" not in told
-    assert "only if just the root key was rotated" in told
+    (warning,) = compare_keys(CONTENTS, "other", RECEIPT, LEADER, seal=CONTENTS.inventory.seal, accepted=True)
+    assert "not today's" not in warning
+    assert "only if just the root key was rotated" in warning

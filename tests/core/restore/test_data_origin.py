@@ -41,7 +41,7 @@ def test_what_the_marker_shows(nodes: str, found: bool | None, origin: DataOrigi
 
 
 @pytest.mark.parametrize(
-    ("before", "now", "told"),
+    ("before", "now", "is_evidence"),
     [
         ("own", "other", True),
         ("own", "own", False),
@@ -50,11 +50,11 @@ def test_what_the_marker_shows(nodes: str, found: bool | None, origin: DataOrigi
         ("", "", False),
     ],
 )
-def test_what_the_cluster_id_says(before: str, now: str, told: bool) -> None:
+def test_what_the_cluster_id_says(before: str, now: str, is_evidence: bool) -> None:
     """It is part of the data; if it is the same or unknown, it proves nothing."""
     submitted = replace(ACCEPTED, leader=Leader(address=A, cluster_id=before))
     evidence = evidence_from_cluster_id(submitted, Leader(address=A, cluster_id=now))
-    if not told:
+    if not is_evidence:
         assert evidence is None
         return
     assert evidence is not None
@@ -115,22 +115,22 @@ ALONE = RecordComparison(
 )
 TIE = replace(ALONE, with_before=True, before_differences=1)
 OF_BEFORE = replace(TIE, before_witnesses_held=1)
-GONE, UNASKED = DataOrigin.BACKUP, DataOrigin.UNKNOWN
+GONE, NO_MARKER = DataOrigin.BACKUP, DataOrigin.UNKNOWN
 #: Records, marker, whether the leader has settled; the origin, and whether it is the last word on "unknown".
 COMBINED = {
-    "equal": (EQUAL, UNASKED, False, DataOrigin.BACKUP, False),
+    "equal": (EQUAL, NO_MARKER, False, DataOrigin.BACKUP, False),
     "no safety backup, marker gone": (ALONE, GONE, False, DataOrigin.BACKUP, False),
     "every witness written again, marker gone": (TIE, GONE, False, DataOrigin.BACKUP, False),
     "deleted again, marker gone": (replace(TIE, before_differences=0), GONE, False, DataOrigin.BACKUP, False),
     "a later backup, marker gone": (OF_BEFORE, GONE, False, DataOrigin.UNKNOWN, True),
     "another cluster": (replace(TIE, backup_encrypted_held=0), GONE, False, DataOrigin.UNKNOWN, True),
     "most keys lost": (replace(ALONE, backup_lost=5), GONE, False, DataOrigin.UNKNOWN, True),
-    "not applied": (OF_BEFORE, UNASKED, True, DataOrigin.BEFORE, False),
-    "may still be applied": (TIE, UNASKED, False, DataOrigin.UNKNOWN, False),
-    "cannot be applied any more": (TIE, UNASKED, True, DataOrigin.UNKNOWN, True),
+    "not applied": (OF_BEFORE, NO_MARKER, True, DataOrigin.BEFORE, False),
+    "may still be applied": (TIE, NO_MARKER, False, DataOrigin.UNKNOWN, False),
+    "cannot be applied any more": (TIE, NO_MARKER, True, DataOrigin.UNKNOWN, True),
     "a backup between": (
         replace(OF_BEFORE, backup_witnesses_held=1),
-        UNASKED,
+        NO_MARKER,
         False,
         DataOrigin.UNKNOWN,
         True,

@@ -27,7 +27,7 @@ def test_a_sealed_server_is_to_be_unsealed_unless_its_cluster_lives(other, advic
 
 
 @pytest.mark.parametrize(
-    ("seal", "cluster_id", "said", "unsaid"),
+    ("seal", "cluster_id", "expected_text", "forbidden_text"),
     [
         (SHAMIR, "old", "; unseal https://b:8200; join https://c:8200 to it", "empty their data"),
         (TRANSIT, "old", "restart every unsealed server once, and https://a:8200 last", "unseal https"),
@@ -35,7 +35,9 @@ def test_a_sealed_server_is_to_be_unsealed_unless_its_cluster_lives(other, advic
         (SHAMIR, "", "check the addresses", "already leads"),
     ],
 )
-def test_the_cluster_of_the_backup_is_to_be_completed_and_never_emptied(seal, cluster_id, said, unsaid):
+def test_the_cluster_of_the_backup_is_to_be_completed_and_never_emptied(
+    seal, cluster_id, expected_text, forbidden_text
+):
     """People repeat an interrupted command, or run it for one replaced node."""
     nodes = [
         NodeStatus(address="https://a:8200", state=NodeState.ACTIVE, initialized=True, cluster_id="old"),
@@ -44,7 +46,7 @@ def test_the_cluster_of_the_backup_is_to_be_completed_and_never_emptied(seal, cl
     ]
     with pytest.raises(AlreadyInitializedError) as refused:
         check_none_initialized(nodes, seal, cluster_id)
-    assert (said in refused.value.hint, unsaid in refused.value.hint) == (True, False)
+    assert (expected_text in refused.value.hint, forbidden_text in refused.value.hint) == (True, False)
 
 
 @pytest.mark.parametrize("state", [NodeState.ACTIVE, NodeState.STANDBY, NodeState.SEALED])

@@ -146,7 +146,7 @@ def test_what_nobody_knows_is_said_with_what_is_missing(submitted: SubmittedSnap
     )
 
 
-ASK = "the token cannot look up its own capabilities"
+NO_CAPABILITIES = "the token cannot look up its own capabilities"
 
 
 @pytest.mark.parametrize(
@@ -156,7 +156,7 @@ ASK = "the token cannot look up its own capabilities"
         (False, True, ""),
         (True, False, "the token cannot write a marker"),
         (False, False, "the token can neither read snapshots nor write a marker"),
-        (None, None, ASK),
+        (None, None, NO_CAPABILITIES),
     ],
 )
 def test_an_outcome_that_may_stay_unknown_is_foreseen(

@@ -18,7 +18,7 @@ TODAY, THEN = "the current unseal keys", "the unseal keys from the time of the b
 
 
 @pytest.mark.parametrize(
-    ("seals", "how", "says", "keys", "all_restart"),
+    ("seals", "how", "expected_text", "keys", "all_restart"),
     [
         ((ONE, ONE), "plain, same keys", "the current keys will still unseal", TODAY, False),
         ((TRANSIT, TRANSIT), "plain, same keys", "the current seal will still unseal", "", False),
@@ -58,7 +58,7 @@ TODAY, THEN = "the current unseal keys", "the unseal keys from the time of the b
         ((None, ONE), "changed keys", "does not say which seal it uses", THEN, False),
     ],
 )
-def test_which_keys_open_it_afterwards(seals, how, says, keys, all_restart):
+def test_which_keys_open_it_afterwards(seals, how, expected_text, keys, all_restart):
     """`seals` are the backup's and the server's. All but "plain" are forced."""
     inventory = replace(CONTENTS.inventory, seal=seals[0])
     proposal = Proposal(
@@ -74,7 +74,7 @@ def test_which_keys_open_it_afterwards(seals, how, says, keys, all_restart):
         force="plain" not in how,
         server_keys=inventory.key_generation if "same keys" in how else "" if "unknown" in how else "other",
     )
-    assert says in proposal.keys_in_words
+    assert expected_text in proposal.keys_in_words
     assert proposal.keys_in_words.startswith("unchanged") == ("same keys" in how)
     assert not (proposal.other_keys and "plain" in how)
     assert (describe_unseal_keys(proposal), ends_sealed(proposal)) == (keys, all_restart)

@@ -161,11 +161,13 @@ def test_what_a_restore_undid():
 def test_an_engine_whose_cache_cannot_be_read(kind, changed, gap):
     """It keeps a standby from being called fresh, if the restore changed it."""
 
-    def ask(path):
+    def read_path(path):
         return NodeResponse(200, {"e/": {"type": kind, "uuid": UUID}} if path == "sys/mounts" else {})
 
     uncompared = []
-    paths = list(paths_to_compare(ask, RestoreChanges(frozenset({"a b"}), frozenset({changed})), uncompared))
+    paths = list(
+        paths_to_compare(read_path, RestoreChanges(frozenset({"a b"}), frozenset({changed})), uncompared)
+    )
     assert uncompared == ["e/"] * gap
     assert "sys/policies/acl/a%20b" in paths
 

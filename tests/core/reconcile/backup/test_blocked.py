@@ -67,8 +67,8 @@ def test_a_blocked_slot_is_told_once_and_tried_each_minute(
     waiting = world.status.waiting
     assert waiting is not None
     assert (waiting.slot, waiting.reason) == (at("01:00"), reason)
-    (told,) = world.event_messages("BackupBlocked")
-    assert told.startswith(f"{reason}: ")
+    (message,) = world.event_messages("BackupBlocked")
+    assert message.startswith(f"{reason}: ")
     assert world.wake == at("01:31")
     assert world.status.consecutive_failures == 0
 
@@ -149,7 +149,7 @@ def test_reasons_that_change_are_each_told() -> None:
     world.until(at("01:05"))
     world.lock = UPGRADE
     world.until(at("01:10"))
-    assert [told.partition(":")[0] for told in world.event_messages("BackupBlocked")] == [
+    assert [message.partition(":")[0] for message in world.event_messages("BackupBlocked")] == [
         "Sealed",
         "OperationLocked",
     ]
@@ -163,20 +163,20 @@ def test_the_server_is_asked_only_when_all_else_is_right() -> None:
     """Its health costs a request: none while a lock is held, and none between slots."""
 
     class Counting(World):
-        asked = 0
+        probes = 0
 
         async def probe_health(self, uid: str) -> Health:
-            self.asked += 1
+            self.probes += 1
             return await super().probe_health(uid)
 
     world = Counting()
     world.health = Health(ready=True)
     world.lock = UPGRADE
     world.until(at("01:10"))
-    assert world.asked == 0
+    assert world.probes == 0
     world.lock = None
     world.until(at("01:20"))
-    assert (world.asked, len(world.started)) == (1, 1)
+    assert (world.probes, len(world.started)) == (1, 1)
 
 
 def test_a_locked_cluster_keeps_its_lock() -> None:

@@ -14,13 +14,13 @@ def test_a_wrong_document_is_an_error_at_once() -> None:
     world.edit(schedule="61 * * * *")
     world.until(at("05:00"))
     assert not world.started
-    (told,) = world.event_messages("InvalidDocument")
-    assert told.startswith("spec.backup.schedule: ")
+    (message,) = world.event_messages("InvalidDocument")
+    assert message.startswith("spec.backup.schedule: ")
     for kind in ("DocumentValid", "BackupReady"):
         condition = world.status.condition(kind)
         assert condition is not None
         assert (condition.status, condition.reason) == ("False", "InvalidDocument")
-        assert condition.message == told
+        assert condition.message == message
     assert (world.wake, world.status.next_scheduled_backup) == (None, None)
 
 
@@ -31,7 +31,7 @@ def test_another_mistake_is_told_again() -> None:
     world.settle()
     world.edit(schedule="0 2 * * *", verify="Twice")
     world.settle()
-    assert [told.partition(":")[0] for told in world.event_messages("InvalidDocument")] == [
+    assert [message.partition(":")[0] for message in world.event_messages("InvalidDocument")] == [
         "spec.backup.schedule",
         "spec.backup.verify",
     ]
@@ -45,8 +45,8 @@ def test_the_last_valid_document_stays_in_force() -> None:
     world.edit(keep_last=True, schedule="61 * * * *")
     world.until(at("02:00"))
     assert world.names[-1] == "backup-prod-20261122-020000"
-    (told,) = world.event_messages("InvalidDocument")
-    assert told.endswith("; the last valid version remains in effect")
+    (message,) = world.event_messages("InvalidDocument")
+    assert message.endswith("; the last valid version remains in effect")
     world.finish()
     world.edit(schedule="30 * * * *")
     world.until(at("02:30"))
@@ -69,10 +69,10 @@ def test_a_probable_mistake_is_told_once_and_stops_nothing() -> None:
     world.until(at("01:00"))
     world.finish()
     world.until(at("02:00"))
-    (told,) = world.event_messages("ProbableMistake")
-    assert "spec.backup.retention.maxAge: 1m is shorter" in told
+    (message,) = world.event_messages("ProbableMistake")
+    assert "spec.backup.retention.maxAge: 1m is shorter" in message
     valid = world.status.condition("DocumentValid")
-    assert (len(world.started), valid.status, valid.message) == (2, "True", told)
+    assert (len(world.started), valid.status, valid.message) == (2, "True", message)
 
 
 def test_a_field_without_effect_is_told_once_and_stops_nothing() -> None:
@@ -82,17 +82,17 @@ def test_a_field_without_effect_is_told_once_and_stops_nothing() -> None:
     world.finish()
     world.until(at("02:00"))
     assert len(world.started) == 2
-    (told,) = world.event_messages("FieldIgnored")
-    assert "spec.backup.restoreTest" in told
+    (message,) = world.event_messages("FieldIgnored")
+    assert "spec.backup.restoreTest" in message
     valid = world.status.condition("DocumentValid")
     assert valid is not None
-    assert (valid.status, valid.reason, valid.message) == ("True", "FieldIgnored", told)
+    assert (valid.status, valid.reason, valid.message) == ("True", "FieldIgnored", message)
     world.edit(restoreTest=None)
     world.settle()
     valid = world.status.condition("DocumentValid")
     assert valid is not None
     assert (valid.status, valid.reason) == ("True", "Valid")
-    assert world.event_messages("FieldIgnored") == [told]
+    assert world.event_messages("FieldIgnored") == [message]
 
 
 def test_a_field_without_effect_is_no_mistake_after_one() -> None:
@@ -199,17 +199,17 @@ def test_a_store_that_is_not_verified_is_told_once_and_shown_while_it_is_so() ->
     world.finish()
     world.until(at("02:00"))
     assert len(world.started) == 2
-    (told,) = world.event_messages("InsecureSkipVerify")
-    assert "spec.backup.target.insecureSkipVerify" in told
+    (message,) = world.event_messages("InsecureSkipVerify")
+    assert "spec.backup.target.insecureSkipVerify" in message
     world.edit(schedule="61 * * * *")
     world.settle()
     shown = world.status.condition("StoreVerified")
     assert shown is not None
-    assert (shown.status, shown.reason, shown.message) == ("False", "InsecureSkipVerify", told)
+    assert (shown.status, shown.reason, shown.message) == ("False", "InsecureSkipVerify", message)
     world.edit(spec__backup__target__insecureSkipVerify=False, schedule="0 * * * *")
     world.settle()
     assert world.status.condition("StoreVerified") is None
-    assert world.event_messages("InsecureSkipVerify") == [told]
+    assert world.event_messages("InsecureSkipVerify") == [message]
 
 
 def test_plain_http_is_shown_while_it_is_allowed() -> None:
@@ -220,9 +220,9 @@ def test_plain_http_is_shown_while_it_is_allowed() -> None:
         spec__connection={"addresses": ["http://bao:8200"], "allowInsecure": True},
     )
     world.until(at("02:00"))
-    told = world.event_messages("AllowInsecure")
-    assert len(told) == 2
-    for condition, message in zip(("StoreVerified", "ServerVerified"), told, strict=True):
+    messages = world.event_messages("AllowInsecure")
+    assert len(messages) == 2
+    for condition, message in zip(("StoreVerified", "ServerVerified"), messages, strict=True):
         shown = world.status.condition(condition)
         assert shown is not None
         assert (shown.status, shown.reason, shown.message) == ("False", "AllowInsecure", message)

@@ -11,7 +11,7 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.reconcile.backup.observed import ClearTrigger
 
 
-def asked(value: str = "please", **changes: Any) -> World:
+def world_with_request(value: str = "please", **changes: Any) -> World:
     """A world with a request made at 00:10:07."""
     world = World(**changes)
     world.settle()
@@ -22,7 +22,7 @@ def asked(value: str = "please", **changes: Any) -> World:
 
 def test_a_request_is_accepted_in_the_status_before_its_run_exists() -> None:
     """The run's time is the moment of acceptance, which is written down first."""
-    world = asked()
+    world = world_with_request()
     world.dies_at = 2  # observe, save, and then no more
     assert not world.round_or_death()
     assert not world.started
@@ -37,7 +37,7 @@ def test_a_request_is_accepted_in_the_status_before_its_run_exists() -> None:
 
 def test_a_request_is_cleared_and_told() -> None:
     """After its acceptance it is removed, its value is remembered, and an event reports it."""
-    world = asked()
+    world = world_with_request()
     world.settle()
     assert world.trigger == ""
     assert world.status.last_handled_manual_trigger == "please"
@@ -53,7 +53,7 @@ def test_a_request_is_cleared_and_told() -> None:
 
 def test_a_value_that_repeats_is_warned_of() -> None:
     """It makes its backup all the same."""
-    world, warnings = asked(), []
+    world, warnings = world_with_request(), []
     for value in ("from git", "from git", "another"):
         world.trigger = value
         world.settle()
@@ -66,7 +66,7 @@ def test_a_value_that_repeats_is_warned_of() -> None:
 
 def test_a_request_that_cannot_be_cleared_runs_once() -> None:
     """A missing right, or a crash, must not start one backup after another."""
-    world = asked()
+    world = world_with_request()
     for crash in range(1, 6):
         world.dies_at = crash
         world.round_or_death()
@@ -82,7 +82,7 @@ def test_a_request_that_cannot_be_cleared_runs_once() -> None:
 
 def test_the_same_value_may_be_asked_again_later() -> None:
     """Soon after it was cleared the manager sees that, and the next one of the same value counts."""
-    world = asked()
+    world = world_with_request()
     world.round()
     assert world.wake == at("00:10:08")
     world.until(at("00:10:10"))
@@ -95,7 +95,7 @@ def test_the_same_value_may_be_asked_again_later() -> None:
 
 def test_another_value_before_the_first_was_cleared_is_a_request_of_its_own() -> None:
     """Clearing the first leaves the second alone, and it runs after the first."""
-    world = asked("one")
+    world = world_with_request("one")
     world.dies_at = 2
     world.round_or_death()
     world.trigger = "two"
@@ -122,7 +122,7 @@ def test_a_request_during_a_run_waits_for_its_end() -> None:
 
 def test_a_request_that_is_taken_back_while_it_waits_is_forgotten() -> None:
     """No run starts for it later."""
-    world = asked(status__phase="Upgrading")
+    world = world_with_request(status__phase="Upgrading")
     world.until(at("00:20"))
     world.trigger = ""
     world.edit(status__phase="Running")
@@ -133,7 +133,7 @@ def test_a_request_that_is_taken_back_while_it_waits_is_forgotten() -> None:
 
 def test_a_request_works_while_the_schedule_is_suspended() -> None:
     """`suspend` stops the schedule, not a person."""
-    world = asked(suspend=True)
+    world = world_with_request(suspend=True)
     world.settle()
     assert world.names == ["backup-prod-20261122-001007"]
     world.finish()
@@ -143,7 +143,7 @@ def test_a_request_works_while_the_schedule_is_suspended() -> None:
 
 def test_a_request_waits_while_all_is_paused() -> None:
     """`spec.paused` stops everything, and is given as the reason."""
-    world = asked(spec__paused=True)
+    world = world_with_request(spec__paused=True)
     world.until(at("00:30"))
     assert not world.started
     assert world.event_messages("BackupBlocked") == ["Paused: spec.paused is true"]
@@ -158,16 +158,16 @@ def test_a_request_waits_while_all_is_paused() -> None:
 )
 def test_a_request_that_the_document_does_not_allow_is_told_why(wrong: dict[str, Any], reason: str) -> None:
     """Once, without a wakeup: a change of the document starts the next round."""
-    world = asked(**wrong)
+    world = world_with_request(**wrong)
     world.until(at("00:30"))
     assert not world.started
-    assert [told.partition(":")[0] for told in world.event_messages("BackupBlocked")] == [reason]
+    assert [message.partition(":")[0] for message in world.event_messages("BackupBlocked")] == [reason]
     assert world.wake is None
 
 
 def test_a_manual_run_that_fails_is_counted_and_not_repeated() -> None:
     """The person who requested it sees the failure and can request another."""
-    world = asked()
+    world = world_with_request()
     world.settle()
     world.finish(reason="NoLeader")
     world.until(at("00:59"))
@@ -226,7 +226,7 @@ def test_a_request_in_the_second_of_a_slot_leaves_the_slot_its_name() -> None:
 
 def test_two_requests_within_a_second_have_two_names() -> None:
     """A run may be that short."""
-    world = asked()
+    world = world_with_request()
     world.settle()
     world.finish(after=0 * SECOND)
     world.settle()
@@ -254,6 +254,6 @@ def test_a_request_never_gets_the_key_of_the_last_good_backup() -> None:
 
 def test_a_missed_slot_behind_a_blocked_request_says_what_blocked_both() -> None:
     """The reason is not that the manager was stopped."""
-    world = asked(status__phase="Upgrading")
+    world = world_with_request(status__phase="Upgrading")
     world.until(at("02:10"))
     assert world.status.last_failure_reason == "ClusterNotRunning"

@@ -22,7 +22,7 @@ CALLS = range(9)
 NEVER = 6
 OFTEN = {"spec.backup.schedule": "*/10 * * * *"}
 EDITS: list[dict[str, Any]] = [OFTEN, OFTEN | {"spec.paused": True}, OFTEN | {"status.upgrade": {}}]
-ASKS: list[dict[str, Any]] = [
+REQUESTS: list[dict[str, Any]] = [
     {},
     {"spec.force": True, "spec.overrideOperationLock": True},
     {"spec.source": {}},
@@ -102,20 +102,20 @@ class Life(RuleBasedStateMachine):
         super().__init__()
         self.world = RestoreWorld()
         self.world.configure(OFTEN)
-        self.asked = 0
+        self.request_count = 0
 
     @rule(seconds=st.sampled_from([1, 61, 700]))
     def time_passes(self, seconds: int) -> None:
         """Without a round."""
         self.world.time += seconds * SECOND
 
-    @rule(name=st.sampled_from(["back", "again", "third"]), changes=st.sampled_from(ASKS))
+    @rule(name=st.sampled_from(["back", "again", "third"]), changes=st.sampled_from(REQUESTS))
     def person_asks(self, name: str, changes: dict[str, Any]) -> None:
         """For a restore, also by a name that was there before."""
         if f"default/{name}" in {uid.rpartition("#")[0] for uid in self.world.restores.uids()}:
             return
-        self.asked += 1
-        uid = f"default/{name}#{self.asked}"
+        self.request_count += 1
+        uid = f"default/{name}#{self.request_count}"
         self.world.request_restore({"metadata.name": name, "metadata.uid": uid, **changes})
 
     @precondition(lambda self: self.world.restores.uids())

@@ -73,9 +73,13 @@ ENDS = [
 
 
 @pytest.mark.parametrize(
-    ("reason", "exit_code", "holds", "told", "words"), ENDS, ids=lambda each: str(each)[:20]
+    ("reason", "exit_code", "condition_status", "condition_reason", "words"),
+    ENDS,
+    ids=lambda each: str(each)[:20],
 )
-def test_failures(reason: str, exit_code: int, holds: str, told: str, words: str) -> None:
+def test_failures(
+    reason: str, exit_code: int, condition_status: str, condition_reason: str, words: str
+) -> None:
     """A failure has its reason, the way back, and what is unknown; it never runs again."""
     world = RestoreWorld()
     world.request_restore()
@@ -86,9 +90,11 @@ def test_failures(reason: str, exit_code: int, holds: str, told: str, words: str
     assert (status.phase, status.reason) == (RestorePhase.FAILED, reason)
     condition = status.condition("RestoreComplete")
     assert condition is not None
-    assert (condition.status, condition.reason) == (holds, told)
+    assert (condition.status, condition.reason) == (condition_status, condition_reason)
     assert words in status.message
-    assert ("it is unknown" in status.message) == (holds == "Unknown" and reason != "RestoreUnknown")
+    assert ("it is unknown" in status.message) == (
+        condition_status == "Unknown" and reason != "RestoreUnknown"
+    )
     assert SAFETY in status.message
     assert status.safety_backup_key == SAFETY
     assert world.event_reasons()[-1] == "RestoreFailed"
@@ -99,18 +105,18 @@ LIST = "bao-backup list --class pre-restore"
 
 
 @pytest.mark.parametrize("safety", [True, False])
-@pytest.mark.parametrize(("reason", "exit_code", "holds", "told", "words"), ENDS)
+@pytest.mark.parametrize(("reason", "exit_code", "condition_status", "condition_reason", "words"), ENDS)
 def test_the_way_back_of_a_run_that_named_none(
-    reason: str, exit_code: int, holds: str, told: str, words: str, safety: bool
+    reason: str, exit_code: int, condition_status: str, condition_reason: str, words: str, safety: bool
 ) -> None:
     """A killed run may have made it: the message says how to find it, unless none was requested."""
-    del told, words
+    del condition_reason, words
     world = RestoreWorld()
     world.request_restore({"spec.safetyBackup": safety})
     world.settle()
     world.end(reason=reason, exit_code=exit_code)
     world.settle()
-    assert (LIST in world.status().message) == (holds == "Unknown" and safety)
+    assert (LIST in world.status().message) == (condition_status == "Unknown" and safety)
 
 
 def test_the_way_back_of_a_run_that_vanished_is_told_too() -> None:
@@ -435,9 +441,9 @@ def test_stale_standbys_are_told_once(count: int) -> None:
     world.look()
     assert world.status().phase is RestorePhase.COMPLETED
     assert world.event_reasons().count("StaleStandbys") == 1
-    told = world.status().condition("RestartRequired").message
-    listed = told.count("\n    kubectl -n default delete pod")
-    assert listed == count if count < 10 else f"and {count - listed} more" in told
+    message = world.status().condition("RestartRequired").message
+    listed = message.count("\n    kubectl -n default delete pod")
+    assert listed == count if count < 10 else f"and {count - listed} more" in message
 
 
 def test_a_short_result_keeps_the_restart_of_the_leader() -> None:

@@ -184,11 +184,11 @@ def test_a_cluster_that_is_wrong_where_the_restore_needs_it() -> None:
 def test_each_reason_is_explained() -> None:
     """On the page of errors, in the section of restores."""
     section = PAGE.read_text().partition("## A restore's status")[2]
-    told = set(re.findall(r"^\| `(\w+)` \|", section, re.MULTILINE))
+    documented = set(re.findall(r"^\| `(\w+)` \|", section, re.MULTILINE))
     source = Path(str(restore_preflight_module.__file__)).read_text()
     reasons = set(re.findall(r'reason="(\w+)"', source)) | {OPERATION_LOCKED}
     assert len(reasons) > 9
-    assert reasons <= told
+    assert reasons <= documented
 
 
 def test_what_it_waits_for_may_go_on() -> None:

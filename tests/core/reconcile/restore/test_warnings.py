@@ -31,8 +31,8 @@ def test_each_warning_reaches_status_events_and_receivers(reason):
     assert status_warnings(status) == [lacks, "use spec.force: true", unchecked]
     assert "the condition RunWarning" in status.message
     assert world.event_reasons().count("RunWarning") == 3
-    *_, told = restore_findings("default", "back", status)
-    assert told.message == f"the restore back warned: {lacks}; use spec.force: true"
+    *_, finding = restore_findings("default", "back", status)
+    assert finding.message == f"the restore back warned: {lacks}; use spec.force: true"
 
 
 @pytest.mark.parametrize(("reason", "count"), [("", 1), ("RestoreSealed", 1), ("RestoreRefused", 0)])
