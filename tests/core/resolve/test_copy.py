@@ -1,4 +1,4 @@
-"""`spec.backup.copy`: copies have two targets, and on Kubernetes backups see only the first."""
+"""`spec.backup.copy`: a copy run gets both targets, while a backup Job gets only the first."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ SECOND = {"bucket": "elsewhere", "credentialsSecretRef": {"name": "other-keys"}}
 
 
 def changed(**target: Any) -> dict[str, Any]:
-    """A document whose second target has these fields."""
+    """Return a cluster document whose copy target has these fields."""
     return document(
         {
             "metadata.uid": "6f1c2d3e-0000-4000-8000-000000000007",
@@ -40,12 +40,12 @@ def changed(**target: Any) -> dict[str, Any]:
 
 
 def cluster(**target: Any) -> OpenBaoCluster:
-    """The same, read."""
+    """Return the parsed cluster whose copy target has these fields."""
     return parse_cluster(changed(**target), strict=True)
 
 
-def test_a_run_gets_both_targets_with_their_own_credentials() -> None:
-    """Copies keep their keys, so the second target has the prefix of the first."""
+def test_copy_settings_have_both_targets_each_with_its_own_credentials() -> None:
+    """A copy has the same key as its original, so the second target uses the prefix of the first."""
     settings = settings_from_document(cluster(), "/secrets")
     assert settings.credentials.folder == "/secrets/may-write"
     assert settings.copies is not None
@@ -54,8 +54,8 @@ def test_a_run_gets_both_targets_with_their_own_credentials() -> None:
     assert settings.copies.prefix == settings.prefix == "raft/default/prod"
 
 
-def test_a_run_may_take_as_long_as_a_backup() -> None:
-    """Then it ends itself, before it is killed."""
+def test_a_copy_gets_a_four_hour_timeout_that_is_shorter_than_its_deadline() -> None:
+    """A copy may take as long as a backup, and should stop by itself before it is killed."""
     backup = cluster().spec.backup
     assert backup is not None
     command = build_task_command(Task.COPY, backup)
@@ -63,8 +63,8 @@ def test_a_run_may_take_as_long_as_a_backup() -> None:
     assert command.deadline_seconds > 14400
 
 
-def test_what_the_second_place_deleted_for_its_age_is_not_copied_again() -> None:
-    """Otherwise its own retention and the copies work against each other, each night."""
+def test_a_copys_max_age_is_passed_to_the_command_as_since() -> None:
+    """Otherwise each night's copy would bring back what the second target's own retention had deleted."""
     changes = changed()
     changes["spec"]["backup"]["copy"]["maxAge"] = "48h"
     backup = parse_cluster(changes, strict=True).spec.backup
@@ -76,8 +76,8 @@ JOB = "copy-prod-20261122-003000"
 ROLE = "arn:aws:iam::123456789012:role/copies"
 
 
-def test_only_copies_see_both_secrets_on_kubernetes() -> None:
-    """And nothing else: no login, and no key that signs."""
+def test_only_the_copy_job_mounts_the_second_targets_secret() -> None:
+    """The copy Job mounts the Secrets of both targets and no others, such as the login's."""
     named = cluster()
     backup = run_objects(named, run_of(named), OPTIONS).job
     copy = task_objects(named, JOB, OPTIONS).job
@@ -94,13 +94,13 @@ def test_only_copies_see_both_secrets_on_kubernetes() -> None:
 
 
 def defaults_of(field: msgspec.structs.FieldInfo) -> dict[str, Any]:
-    """The default of a field, or what makes it."""
+    """Return a field's default or default factory, as keyword arguments for `msgspec.field`."""
     both = {"default": field.default, "default_factory": field.default_factory}
     return {name: value for name, value in both.items() if value is not msgspec.NODEFAULT}
 
 
-def test_an_executor_that_cannot_copy_refuses_the_settings() -> None:
-    """`image` may name an older release, which does not know the field. Its backups go on."""
+def test_an_older_executor_rejects_copy_settings_but_accepts_backup_settings() -> None:
+    """`image` may name an older release that does not know the field `copies`."""
     named = cluster()
     known = [
         (field.name, field.type, msgspec.field(**defaults_of(field)))
@@ -115,8 +115,8 @@ def test_an_executor_that_cannot_copy_refuses_the_settings() -> None:
         decode_settings("BACKUP_CONFIG", encode_settings(copy), older)
 
 
-def test_each_target_may_have_a_role() -> None:
-    """The settings name them. The ServiceAccount keeps that of backups."""
+def test_a_copy_targets_role_gets_a_mounted_token_and_no_account_annotation() -> None:
+    """The role is named in the settings, because the ServiceAccount is shared with backups."""
     named = cluster(roleArn=ROLE, credentialsSecretRef={})
     objects = task_objects(named, JOB, OPTIONS)
     copies = settings_of(objects.job).copies
@@ -129,8 +129,8 @@ def test_each_target_may_have_a_role() -> None:
     assert "annotations" not in objects.service_account["metadata"]
 
 
-def test_all_runs_share_account_and_network_policy() -> None:
-    """They are the same for each Job, since a backup may run beside a copy."""
+def test_backup_and_copy_jobs_share_one_service_account_and_network_policy() -> None:
+    """A backup may run alongside a copy, so the shared policy also allows the copy target's port."""
     named = cluster(endpoint="https://elsewhere.example.com:9000")
     backup, copy = run_objects(named, run_of(named), OPTIONS), task_objects(named, JOB, OPTIONS)
     assert backup[:2] == copy[:2]
@@ -149,8 +149,10 @@ def test_all_runs_share_account_and_network_policy() -> None:
         ),
     ],
 )
-def test_what_does_not_work_on_kubernetes(changes: dict[str, Any], field: str) -> None:
-    """A folder that no volume has, and a second identity for one pod."""
+def test_an_unmounted_copy_folder_or_a_conflicting_workload_identity_is_refused(
+    changes: dict[str, Any], field: str
+) -> None:
+    """A pod can have only one workload identity."""
     content = changed(**changes)
     content["spec"]["backup"]["target"]["workloadIdentity"] = {"serviceAccountAnnotations": {"a": "b"}}
     named = parse_cluster(content, strict=True)

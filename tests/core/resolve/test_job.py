@@ -1,4 +1,4 @@
-"""From a document to the settings of a run on Kubernetes, and which documents have none."""
+"""How a document becomes the settings of a backup Job, and which documents cannot run on Kubernetes."""
 
 from __future__ import annotations
 
@@ -27,18 +27,18 @@ DATA = {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
 
 
 def settings(changes: dict[str, Any] | None = None) -> RunSettings:
-    """The settings of a run of a managed cluster, with changes of its document."""
+    """Return the Job settings for an operator-managed cluster with these changes to its document."""
     parsed = parse_cluster(document(JWT | (changes or {})), strict=True)
     return job_settings(parsed, RUN, audience="by-default")
 
 
 def problems(changes: dict[str, Any]) -> list[str]:
-    """The paths of the fields that prevent a run on Kubernetes."""
+    """Return the paths of the fields that prevent a run on Kubernetes."""
     return [found.path for found in job_problems(parse_cluster(document(JWT | changes), strict=True))]
 
 
-def test_a_managed_cluster_says_by_its_name_where_its_servers_are() -> None:
-    """One address per replica; the CA is in the Secret that its operator creates."""
+def test_a_managed_cluster_gets_one_address_per_replica_and_the_mounted_ca() -> None:
+    """The addresses follow from the cluster's name. The CA is in a Secret that its operator creates."""
     found = settings({"spec.replicas": 2})
     assert found.bao.connection.addresses == (
         "https://prod-0.prod.default.svc:8200",
@@ -48,8 +48,7 @@ def test_a_managed_cluster_says_by_its_name_where_its_servers_are() -> None:
     assert len(settings().bao.connection.addresses) == 3
 
 
-def test_a_run_knows_its_key_slot_and_try() -> None:
-    """Which the manager chose."""
+def test_job_settings_carry_the_runs_key_slot_trigger_and_attempt_number() -> None:
     found = settings()
     assert (found.key, found.slot, found.trigger, found.number) == (KEY, SLOT, Trigger.MANUAL, 2)
     assert (found.namespace, found.name, found.uid) == ("default", "prod", "default/prod")
@@ -65,8 +64,10 @@ def test_a_run_knows_its_key_slot_and_try() -> None:
         ),
     ],
 )
-def test_a_connection_of_its_own(connection: dict[str, Any], ca_file: str) -> None:
-    """Without a CA the system's count."""
+def test_spec_connection_sets_the_addresses_and_a_ca_file_only_with_a_ca_secret(
+    connection: dict[str, Any], ca_file: str
+) -> None:
+    """Without a CA, the system's trust store is used."""
     found = settings({"spec.connection": connection}).bao
     assert (found.connection.addresses, found.connection.ca_file) == (("https://a:1",), ca_file)
 
@@ -86,8 +87,9 @@ def test_a_connection_of_its_own(connection: dict[str, Any], ca_file: str) -> No
         ),
     ],
 )
-def test_the_audience_is_the_nearest_that_is_said(changes: dict[str, Any], expected: str) -> None:
-    """The login's, otherwise that of selfInit, otherwise the manager's."""
+def test_the_audience_comes_from_auth_then_self_init_then_the_managers_default(
+    changes: dict[str, Any], expected: str
+) -> None:
     assert settings(changes).bao.auth.audience == expected
 
 
@@ -118,18 +120,19 @@ def test_the_audience_is_the_nearest_that_is_said(changes: dict[str, Any], expec
         ),
     ],
 )
-def test_each_login_reads_what_is_mounted_for_it(auth: dict[str, Any], expected: Auth) -> None:
-    """At the existing operator's paths if it has them."""
+def test_each_auth_method_reads_its_credentials_from_its_mount_path_in_the_job(
+    auth: dict[str, Any], expected: Auth
+) -> None:
+    """The paths are those of the OpenBao operator, for the methods that it supports."""
     assert settings({"spec.backup.jwtAuthRole": None, "spec.backup.auth": auth}).bao.auth == expected
 
 
-def test_the_identity_for_the_store() -> None:
-    """Keys from a Secret, a role with a token, or neither."""
+def test_a_targets_secret_and_role_arn_set_the_credentials_folder_and_role_token() -> None:
     by_keys = settings({"spec.backup.target.credentialsSecretRef": {"name": "keys"}})
     assert (by_keys.credentials.folder, by_keys.credentials.role_token) == ("/etc/bao/backup/credentials", "")
     by_role = settings({"spec.backup.target.roleArn": "arn:aws:iam::1:role/a"})
     assert (by_role.credentials.folder, by_role.credentials.role_token) == ("", "/var/run/secrets/aws/token")
-    # Such a Secret holds a CA; the executor refuses keys in it beside the role.
+    # A Secret next to a role holds a CA; the executor refuses access keys in it.
     both = settings(
         {
             "spec.backup.target.roleArn": "arn:aws:iam::1:role/a",
@@ -144,14 +147,14 @@ def test_the_identity_for_the_store() -> None:
     assert (ambient.credentials.folder, ambient.credentials.role_token) == ("", "")
 
 
-def test_a_unix_socket_is_of_one_machine() -> None:
-    """A pod has no such socket, so the document is refused before a run starts."""
+def test_a_unix_socket_address_is_refused_on_kubernetes() -> None:
+    """The socket exists on one machine only, and not in the Job's pod."""
     connection = {"addresses": ["https://bao:8200", "unix:///run/openbao.sock"]}
     assert problems({"spec.connection": connection}) == ["spec.connection.addresses[1]"]
 
 
-def test_a_client_certificate_comes_from_its_secret() -> None:
-    """The files of a Secret of the type kubernetes.io/tls; a file of the document is refused."""
+def test_a_client_certificate_is_read_from_its_secret_and_a_file_path_is_refused() -> None:
+    """The file names are those of a Secret of the type kubernetes.io/tls."""
     connection = {"addresses": ["https://bao:8200"], "clientCertSecretRef": {"name": "client-tls"}}
     found = settings({"spec.connection": connection}).bao
     assert found.connection.client_cert_file == "/etc/bao/client-tls/tls.crt"
@@ -161,8 +164,7 @@ def test_a_client_certificate_comes_from_its_secret() -> None:
     assert problems({"spec.connection": connection}) == ["spec.connection.clientCertFile"]
 
 
-def test_all_else_is_as_without_kubernetes() -> None:
-    """Target, verification, retention and deadline."""
+def test_target_verify_retention_and_deadline_match_those_of_a_local_run() -> None:
     changes = {
         "spec.backup.verify": "Full",
         "spec.backup.retention": {"maxCount": 3, "maxAge": "168h"},
@@ -182,7 +184,7 @@ def test_all_else_is_as_without_kubernetes() -> None:
 
 
 def template(**fields: Any) -> dict[str, Any]:
-    """The change that sets this jobTemplate."""
+    """Return the document change that sets `jobTemplate` to these fields."""
     return {"spec.backup.jobTemplate": fields}
 
 
@@ -281,8 +283,9 @@ REFUSED: dict[str, tuple[dict[str, Any], str]] = {
 
 
 @pytest.mark.parametrize(("changes", "path"), REFUSED.values(), ids=REFUSED)
-def test_what_cannot_run_on_kubernetes_is_named(changes: dict[str, Any], path: str) -> None:
-    """Exactly the field is named, and no run is created."""
+def test_a_setting_unusable_in_a_backup_job_is_refused_with_its_field_path(
+    changes: dict[str, Any], path: str
+) -> None:
     assert problems(changes) == [path]
     with pytest.raises(DocumentError) as caught:
         settings(changes)
@@ -303,8 +306,10 @@ def test_what_cannot_run_on_kubernetes_is_named(changes: dict[str, Any], path: s
         {"spec.backup.jwtAuthRole": None},
     ],
 )
-def test_what_can_run_has_no_problem(changes: dict[str, Any]) -> None:
-    """A document without backups or login has none either: preflight reports those."""
+def test_harmless_job_templates_and_mounted_folder_targets_have_no_job_problems(
+    changes: dict[str, Any],
+) -> None:
+    """Neither has a document without `spec.backup` or without a login, since preflight reports those."""
     assert problems(changes) == []
 
 
@@ -312,8 +317,9 @@ def test_what_can_run_has_no_problem(changes: dict[str, Any]) -> None:
     ("changes", "path"),
     [({"spec.backup": None}, "spec.backup"), ({"spec.backup.jwtAuthRole": None}, "spec.backup.auth")],
 )
-def test_no_run_without_backups_or_login(changes: dict[str, Any], path: str) -> None:
-    """The error names the missing part."""
+def test_job_settings_without_spec_backup_or_a_login_fail_naming_the_missing_field(
+    changes: dict[str, Any], path: str
+) -> None:
     with pytest.raises(DocumentError) as caught:
         settings(changes)
     assert [problem.path for problem in caught.value.problems] == [path]

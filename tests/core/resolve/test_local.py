@@ -1,4 +1,4 @@
-"""From a document to a run's settings, with folders on this machine as Secrets."""
+"""How a document becomes a run's settings outside Kubernetes, where each Secret is a local folder."""
 
 from __future__ import annotations
 
@@ -27,18 +27,17 @@ RUNNABLE = {
 
 
 def settings(**changes: Any) -> RunSettings:
-    """The settings of a document that can run; `changes` apply to spec.backup."""
+    """Return the settings of a runnable document, with `changes` applied to spec.backup."""
     paths = {f"spec.backup.{name}": value for name, value in changes.items()}
     return settings_from_document(parse_cluster(document({**RUNNABLE, **paths}), strict=True), "/secrets")
 
 
 def auth(login: dict[str, Any]) -> Auth:
-    """The login of `spec.backup.auth`."""
+    """Return the resolved login for this value of `spec.backup.auth`."""
     return settings(auth=login, tokenSecretRef=None).bao.auth
 
 
-def test_the_least_document_that_can_run() -> None:
-    """All other fields have their defaults."""
+def test_a_minimal_document_resolves_to_its_addresses_token_and_the_defaults() -> None:
     found = settings()
     assert (found.namespace, found.name, found.uid) == ("default", "prod", "default/prod")
     assert found.prefix == "default/prod"
@@ -51,8 +50,7 @@ def test_the_least_document_that_can_run() -> None:
     assert (found.key, found.slot) == ("", None)
 
 
-def test_all_of_the_target_arrives() -> None:
-    """Each field that a store of this kind can use."""
+def test_the_fields_of_an_s3_target_are_carried_into_the_settings() -> None:
     found = settings(
         target={
             "bucket": "backups",
@@ -92,15 +90,13 @@ def test_all_of_the_target_arrives() -> None:
 
 
 @pytest.mark.parametrize(("container", "bucket"), [("snapshots", "snapshots"), ("", "backups")])
-def test_azure_as_target(container: str, bucket: str) -> None:
-    """The account, and the container; without one it is called as the bucket is."""
+def test_an_azure_target_uses_its_container_or_else_the_bucket_name(container: str, bucket: str) -> None:
     azure = {"storageAccount": "acme", "container": container}
     found = settings(target={"provider": "azure", "bucket": "backups", "azure": azure}).target
     assert (found.provider, found.account, found.bucket) == ("azure", "acme", bucket)
 
 
-def test_a_folder_as_target() -> None:
-    """Its path is the store's."""
+def test_a_file_target_keeps_its_provider_and_path_in_the_settings() -> None:
     found = settings(target={"provider": "file", "path": "/srv/backups"})
     assert (found.target.provider, found.target.path) == ("file", "/srv/backups")
 
@@ -134,13 +130,13 @@ LOGINS: dict[str, tuple[dict[str, Any], Auth]] = {
 
 
 @pytest.mark.parametrize(("login", "expected"), LOGINS.values(), ids=LOGINS)
-def test_each_login_reads_its_own_files(login: dict[str, Any], expected: Auth) -> None:
-    """A Secret is its folder, and only the method's own file is named."""
+def test_each_auth_method_resolves_to_its_file_or_its_secrets_folder(
+    login: dict[str, Any], expected: Auth
+) -> None:
     assert auth(login) == expected
 
 
-def test_the_short_form_of_jwt() -> None:
-    """`jwtAuthRole` alone, with the audience of selfInit."""
+def test_jwt_auth_role_alone_gives_a_jwt_login_with_the_self_init_audience() -> None:
     changes = {
         **RUNNABLE,
         "spec.backup.tokenSecretRef": None,
@@ -168,15 +164,15 @@ def test_the_short_form_of_jwt() -> None:
         ),
     ],
 )
-def test_ways_to_the_servers(connection: dict[str, Any], addresses: tuple[str, ...], ca: str) -> None:
-    """Addresses or a Service; the CA from a file or a Secret."""
+def test_a_connection_resolves_its_service_to_an_address_and_its_ca_to_a_file(
+    connection: dict[str, Any], addresses: tuple[str, ...], ca: str
+) -> None:
     parsed = parse_cluster(document({**RUNNABLE, "spec.connection": connection}), strict=True)
     found = settings_from_document(parsed, "/secrets").bao
     assert (found.connection.addresses, found.connection.ca_file) == (addresses, ca)
 
 
-def test_retention_and_verification() -> None:
-    """Under either of its names."""
+def test_retention_under_either_field_name_and_verify_reach_the_settings() -> None:
     for name in ("retention", "retentionPolicy"):
         found = settings(**{name: {"maxCount": 3, "maxAge": "168h"}}, verify="Full")
         assert found.retention == RetentionPolicy(max_count=3, max_age=timedelta(days=7))
@@ -184,13 +180,13 @@ def test_retention_and_verification() -> None:
 
 
 @pytest.mark.parametrize(("given", "own"), [(14_400, 14_340), (240, 180), (100, 75), (10, 7.5)])
-def test_a_run_ends_itself_before_it_is_ended(given: int, own: float) -> None:
-    """A minute before its deadline, or a quarter of the time if that is short."""
+def test_a_runs_own_deadline_is_shorter_than_active_deadline_seconds(given: int, own: float) -> None:
+    """The run stops before it is killed. The margin is a minute or a quarter of the time, if that is less."""
     assert settings(activeDeadlineSeconds=given).deadline_seconds == own
 
 
-def test_everything_that_a_run_lacks_is_named_at_once() -> None:
-    """Without Kubernetes the document itself must give the addresses and the login."""
+def test_a_missing_connection_and_login_or_backup_are_reported_in_one_error() -> None:
+    """Outside Kubernetes, the document itself must give the addresses and the login."""
     with pytest.raises(DocumentError) as caught:
         settings_from_document(parse_cluster(document(), strict=True), "/secrets")
     assert [problem.path for problem in caught.value.problems] == ["spec.connection", "spec.backup.auth"]
@@ -199,8 +195,7 @@ def test_everything_that_a_run_lacks_is_named_at_once() -> None:
     assert [problem.path for problem in caught.value.problems] == ["spec.connection", "spec.backup"]
 
 
-def test_what_a_document_says_reaches_the_executor() -> None:
-    """Through its environment, unchanged."""
+def test_settings_survive_a_round_trip_through_the_executors_environment() -> None:
     found = settings(
         retention={"keepDaily": 7, "preUpgrade": {"maxCount": 2}}, verify="Full", activeDeadlineSeconds=99
     )

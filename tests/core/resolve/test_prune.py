@@ -1,4 +1,4 @@
-"""`spec.backup.prune`: backups have credentials that cannot delete; pruning has others."""
+"""`spec.backup.prune`: backups use credentials that cannot delete, and pruning uses separate ones."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ PRUNE = {"schedule": "@daily", "credentialsSecretRef": {"name": "may-delete"}}
 
 
 def cluster(**changes: Any) -> OpenBaoCluster:
-    """A cluster whose backups use the Secret `may-write`."""
+    """Return a cluster whose backups use the Secret `may-write`, and whose prunes use `may-delete`."""
     paths = {
         "metadata.uid": "6f1c2d3e-0000-4000-8000-000000000007",
         "spec.connection": {"addresses": ["https://bao:8200"]},
@@ -32,20 +32,19 @@ def cluster(**changes: Any) -> OpenBaoCluster:
 
 
 def secrets_of(job: dict[str, Any]) -> set[str]:
-    """The Secrets that the pod mounts."""
+    """Return the names of the Secrets that the Job's pod mounts."""
     volumes = job["spec"]["template"]["spec"]["volumes"]
     return {volume["secret"]["secretName"] for volume in volumes if "secret" in volume}
 
 
 def settings_of(job: dict[str, Any]) -> RunSettings:
-    """The settings that the program in the pod gets."""
+    """Return the settings that the executor reads from the Job's environment."""
     (container,) = job["spec"]["template"]["spec"]["containers"]
     variables = {each["name"]: each.get("value", "").replace("$$", "$") for each in container["env"]}
     return from_environment(variables)
 
 
-def test_on_kubernetes_each_has_a_job_with_its_own_secret() -> None:
-    """The pod of a backup never sees the other Secret, and deletes nothing."""
+def test_backup_and_prune_jobs_mount_separate_secrets_and_only_prune_has_retention() -> None:
     named = cluster()
     backup = run_objects(named, run_of(named), OPTIONS).job
     prune = task_objects(named, "prune-prod-20261122-000000", OPTIONS).job
@@ -61,8 +60,7 @@ def test_on_kubernetes_each_has_a_job_with_its_own_secret() -> None:
     assert container["args"][0] == "prune"
 
 
-def test_without_kubernetes_too() -> None:
-    """The folders of the Secrets differ."""
+def test_local_backup_and_prune_use_separate_secrets_and_only_prune_has_retention() -> None:
     backup = settings_from_document(cluster(), "/secrets")
     prune = settings_from_document(document_for_run(Task.PRUNE, cluster()), "/secrets")
     assert (backup.credentials.folder, backup.retention) == ("/secrets/may-write", None)
@@ -70,14 +68,13 @@ def test_without_kubernetes_too() -> None:
     assert prune.retention is not None
 
 
-def test_without_rules_there_is_nothing_to_apply() -> None:
-    """A document that requests pruning without rules is invalid."""
+def test_a_document_with_prune_but_no_retention_is_invalid() -> None:
     changed = document({"spec.backup.prune": PRUNE})
     assert problems_of(changed)["spec.backup.prune"].startswith("expected retention to be set too")
 
 
-def test_a_scrub_learns_of_the_retention_without_applying_it() -> None:
-    """An older executor refuses unknown settings, so the policy travels beside them."""
+def test_a_scrub_job_is_given_the_retention_policy_for_information_only() -> None:
+    """An older executor rejects unknown settings, so the policy is passed outside BACKUP_CONFIG."""
     named = cluster(**{"spec.backup.scrub": {"schedule": "@daily"}})
     job = task_objects(named, "scrub-bao-20260101-000000", OPTIONS).job
     settings = settings_of(job)

@@ -1,4 +1,4 @@
-"""From the documents of a restore and its cluster to the settings of its Job, and which have none."""
+"""How the documents of a restore and its cluster become a Job's settings, and which are refused."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ OIDC = {"spec.selfInit": {"oidc": {"enabled": True, "audience": "of-oidc"}}}
 
 
 def documents(restore: Changes, cluster: Changes) -> tuple[OpenBaoRestore, OpenBaoCluster]:
-    """Both, with changes; the restore's own jobs are the least that are right."""
+    """Return a minimal valid restore and its cluster, each parsed with the given changes."""
     return (
         parse_restore(restore_document(JWT | restore), strict=True),
         parse_cluster(document({"spec.backup.target": OWN} | cluster), strict=True),
@@ -42,12 +42,11 @@ def documents(restore: Changes, cluster: Changes) -> tuple[OpenBaoRestore, OpenB
 
 
 def settings(restore: Changes | None = None, cluster: Changes | None = None) -> RestoreSettings:
-    """The settings of the restore's Job."""
+    """Return the settings of the restore's Job."""
     return restore_settings_from_documents(*documents(restore or {}, cluster or {}), audience="by-default")
 
 
-def test_a_restore_from_the_clusters_own_target() -> None:
-    """Source and place of the safety backup are one, with one folder of credentials."""
+def test_by_default_source_and_safety_backup_both_use_the_clusters_own_target() -> None:
     found = settings({"spec.source": {"latest": True}})
     assert found.source == found.safety
     assert found.source is not None
@@ -55,8 +54,8 @@ def test_a_restore_from_the_clusters_own_target() -> None:
     assert found.source.credentials.folder == "/etc/bao/backup/credentials"
 
 
-def test_a_restore_from_another_target() -> None:
-    """The safety backup goes to the cluster's own target, with separate credentials."""
+def test_with_another_source_the_safety_backup_uses_the_clusters_own_target() -> None:
+    """Each of the two targets has its own credentials folder."""
     found = settings({"spec.source": {"target": OTHER, "key": KEY}})
     assert found.source is not None
     assert found.safety is not None
@@ -66,25 +65,22 @@ def test_a_restore_from_another_target() -> None:
     assert (found.source.prefix, found.safety.prefix) == ("default/prod", "p/default/prod")
 
 
-def test_a_cluster_without_backups_is_saved_at_the_source() -> None:
-    """No other target is configured."""
+def test_without_spec_backup_the_safety_backup_is_stored_in_the_source_target() -> None:
     found = settings({"spec.source": {"target": OTHER, "key": KEY}}, {"spec.backup": None})
     assert found.safety == found.source
 
 
-def test_no_safety_backup_where_it_is_not_wanted() -> None:
-    """Then nothing is mounted for it."""
+def test_safety_backup_false_leaves_the_safety_target_unset() -> None:
     assert settings({"spec.safetyBackup": False}).safety is None
 
 
-def test_each_start_of_a_restore_has_the_same_moment() -> None:
-    """The creation time of its document, by which a second start finds the first one's safety backup."""
+def test_a_restores_accepted_time_is_its_documents_creation_time() -> None:
+    """The time is the same at every start, so a second start can find the first one's safety backup."""
     found = settings({"metadata.creationTimestamp": "2026-11-22T03:00:17Z"})
     assert found.accepted == datetime(2026, 11, 22, 3, 0, 17, tzinfo=UTC)
 
 
-def test_what_is_wanted_and_expected_reaches_the_executor() -> None:
-    """Through its environment, unchanged."""
+def test_the_chosen_key_expectations_and_force_reach_the_executors_environment() -> None:
     source = {
         "key": KEY,
         "expectedDigest": "sha256:" + "ab" * 32,
@@ -160,15 +156,17 @@ LOGINS: dict[str, tuple[Changes, Changes, Auth]] = {
 
 
 @pytest.mark.parametrize(("restore", "cluster", "expected"), LOGINS.values(), ids=LOGINS)
-def test_the_login_is_the_nearest_that_is_said(restore: Changes, cluster: Changes, expected: Auth) -> None:
-    """Never the login for backups, which may only read."""
+def test_the_login_comes_from_the_restore_then_spec_restore_then_self_init(
+    restore: Changes, cluster: Changes, expected: Auth
+) -> None:
+    """A restore never uses the login for backups, which may only read."""
     found = settings(restore, cluster | {"spec.backup.jwtAuthRole": "backup"}).bao.auth
     assert (found.method, found.role, found.audience) == (expected.method, expected.role, expected.audience)
     assert (found.file, found.mount, found.secret) == (expected.file, expected.mount, "")
 
 
-def test_the_template_of_backups_counts_where_there_is_no_other() -> None:
-    """Except its ServiceAccount, whose role may only read."""
+def test_a_restore_without_a_job_template_inherits_the_backups_except_its_account() -> None:
+    """The role of the backups' ServiceAccount may only read."""
     borrowed = {"spec.backup.jobTemplate": MOUNTED | {"serviceAccountName": "backups"}}
     found = restore_template(*documents({}, borrowed))
     assert (found.volumes, found.service_account_name) == ((DATA,), "")
@@ -225,8 +223,9 @@ REFUSED: dict[str, tuple[Changes, Changes, str]] = {
 
 
 @pytest.mark.parametrize(("restore", "cluster", "path"), REFUSED.values(), ids=REFUSED)
-def test_what_cannot_run_on_kubernetes_is_named(restore: Changes, cluster: Changes, path: str) -> None:
-    """Exactly the field is named, and no Job is created."""
+def test_a_restore_that_cannot_run_as_a_job_is_refused_with_the_field_path(
+    restore: Changes, cluster: Changes, path: str
+) -> None:
     assert [problem.path for problem in restore_problems(*documents(restore, cluster))] == [path]
     with pytest.raises(DocumentError) as caught:
         settings(restore, cluster)
@@ -248,6 +247,8 @@ def test_what_cannot_run_on_kubernetes_is_named(restore: Changes, cluster: Chang
         ({}, {"spec.backup.auth": {"method": "token", "file": "/token"}}),
     ],
 )
-def test_what_can_run_has_no_problem(restore: Changes, cluster: Changes) -> None:
-    """Mistakes that concern only the cluster's backups do not matter."""
+def test_usable_mounts_and_identities_cause_no_restore_job_problems(
+    restore: Changes, cluster: Changes
+) -> None:
+    """Mistakes that affect only the cluster's backups are ignored."""
     assert restore_problems(*documents(restore, cluster)) == ()

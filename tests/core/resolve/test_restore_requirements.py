@@ -1,4 +1,4 @@
-"""What a restore needs from its cluster's document; mistakes elsewhere do not block it."""
+"""A restore needs only parts of its cluster's document, and errors in other parts do not block it."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from bao_backup.core.resolve.restore_job import (
 Json = dict[str, Any]
 ELSEWHERE = {"target": {"provider": "s3", "bucket": "elsewhere"}, "latest": True}
 LOGIN: Json = {"spec.jwtAuthRole": "restore"}
-#: It takes nothing from the cluster's backups, or all that it can, or what lies between.
+#: Restores that use none (ALONE), all (OWN) or some (SAFE, UNSAFE) of the cluster's backup settings.
 ALONE = LOGIN | {"spec.source": ELSEWHERE, "spec.safetyBackup": False, "spec.jobTemplate": {}}
 OWN = LOGIN | {"spec.source": {"latest": True}}
 SAFE = LOGIN | {"spec.source": ELSEWHERE}
@@ -32,11 +32,11 @@ MOUNTED = {
 
 
 def parsed_restore(changes: Json) -> OpenBaoRestore:
-    """A restore's document with these changes."""
+    """Return the parsed restore document with these changes."""
     return parse_restore(restore_document(changes), strict=True)
 
 
-# what is wrong with the cluster -> for whom that does not matter, and for whom it does: which fields
+# For each error in the cluster: the restores that ignore it, and by reported field those that it blocks.
 MISTAKES: dict[str, tuple[Json, list[Json], dict[str, Json]]] = {
     "a schedule": ({"spec.backup.schedule": "0 0 30 2 *"}, [ALONE, OWN, SAFE, UNSAFE], {}),
     "no schedule": ({"spec.backup.schedule": None}, [ALONE, OWN, SAFE, UNSAFE], {}),
@@ -82,8 +82,7 @@ MISTAKES: dict[str, tuple[Json, list[Json], dict[str, Json]]] = {
 
 
 @pytest.mark.parametrize("case", MISTAKES)
-def test_mistakes(case: str) -> None:
-    """A mistake that the restore does not depend on is ignored; others are named."""
+def test_an_error_in_the_cluster_blocks_only_restores_that_need_that_field(case: str) -> None:
     changes, without, needing = MISTAKES[case]
     wrong = document(changes)
     for restore in without:
@@ -96,8 +95,7 @@ def test_mistakes(case: str) -> None:
 
 
 @pytest.mark.parametrize("restore", [OWN, SAFE, UNSAFE])
-def test_what_it_needs_is_there(restore: Json) -> None:
-    """The target and the template of the backups are those of the document."""
+def test_a_restore_gets_the_backup_target_and_template_despite_a_bad_schedule(restore: Json) -> None:
     changes = {"spec.backup.target": FILE, "spec.backup.jobTemplate": MOUNTED}
     whole = parse_cluster(document(changes), strict=True).spec.backup
     read = parse_cluster_for_restore(
@@ -108,8 +106,8 @@ def test_what_it_needs_is_there(restore: Json) -> None:
     assert (read.target, read.job_template) == (whole.target, whole.job_template)
 
 
-def test_who_needs_nothing_of_the_backups() -> None:
-    """A restore with its own source and template, and without a safety backup."""
+def test_only_a_self_contained_restore_needs_no_backup_settings() -> None:
+    """Such a restore has its own source and Job template, and takes no safety backup."""
     assert [needs_backup_settings(parsed_restore(each)) for each in (ALONE, OWN, SAFE, UNSAFE)] == [
         False,
         True,
@@ -119,8 +117,8 @@ def test_who_needs_nothing_of_the_backups() -> None:
 
 
 @pytest.mark.parametrize("restore", [ALONE, OWN, SAFE, UNSAFE])
-def test_trusted_keys_count_for_every_restore(restore: Json) -> None:
-    """Even if it uses nothing else of the cluster's backups; a wrong key is never ignored."""
+def test_the_clusters_trusted_keys_apply_to_every_kind_of_restore(restore: Json) -> None:
+    """This includes a restore that uses no other backup setting. An invalid key is an error for all."""
     trusted = {"spec.backup.signing": {"secretRef": {"name": "signing"}}}
     key = {"publicKey": "MCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE="}
     cluster = parse_cluster_for_restore(
@@ -135,8 +133,7 @@ def test_trusted_keys_count_for_every_restore(restore: Json) -> None:
         )
 
 
-def test_a_restore_sees_the_other_targets() -> None:
-    """It may name one, and `latest` needs the fallbacks."""
+def test_a_restore_can_name_a_secondary_target_and_latest_includes_fallbacks() -> None:
     offsite = {"name": "offsite", "fallback": True, "target": {"bucket": "elsewhere"}}
     cluster = document({"spec.backup.secondaryTargets": [offsite]})
     named, latest = (

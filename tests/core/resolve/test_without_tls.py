@@ -1,4 +1,4 @@
-"""The official chart has no TLS by default. The guide and the error give the same edit, and it is enough."""
+"""The official chart has no TLS by default. The guide and the error's hint give the same, sufficient edit."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from bao_backup.core.server.connection import parse_address, plain_http_hint
 PAGE = (ROOT / "docs/start/kubernetes.md").read_text(encoding="utf-8")
 
 
-def test_one_edit_of_the_guides_document():
-    """The result is valid with the chart's default values, and needs no CA."""
+def test_the_plain_http_hint_matches_the_guide_and_gives_a_valid_document():
+    """The edited document passes the default allowlist, and needs no CA."""
     (text,) = re.findall(r"^```yaml\n(.*?)^```$", PAGE, re.DOTALL | re.MULTILINE)
     body = yaml.safe_load(text)
     addresses = connection_addresses(parse_cluster(body, strict=True).spec.connection, "openbao")

@@ -1,4 +1,4 @@
-"""Health samples of three nodes, written as one letter a node."""
+"""Health samples of three nodes, written with one letter per node."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ STATES = {
 
 
 def sample(states: str, *, since: str = "1", index: int = 76, led_by: str = "") -> HealthSample:
-    """One letter per node: "ass" is A active, B and C standby; "-" is no answer.
+    """Return a health sample: "ass" means A is active, B and C are standbys; "-" is unreachable.
 
-    `led_by` is what they report.
+    `led_by` is the leader address that the standbys report.
     """
     nodes = []
     for address, letter in zip((A, B, C), states, strict=False):

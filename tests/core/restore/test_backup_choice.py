@@ -1,4 +1,4 @@
-"""Which backup a restore uses: tables of existing and requested backups."""
+"""Which backup a restore selects, given the stored backups and the user's choice."""
 
 from __future__ import annotations
 
@@ -33,14 +33,14 @@ LATEST = BackupChoice(latest=True)
 
 
 def backup(hour: int, *, kind: str = "", proven: bool = True) -> StoredBackup:
-    """A backup from this many hours after noon."""
+    """Return a backup taken this many hours after noon."""
     taken = NOON + timedelta(hours=hour)
     key = backup_key(PREFIX, taken, f"{hour:08x}", kind)
     return StoredBackup(key=key, taken=taken, size=1, modified=taken, proven=proven, kind=kind)
 
 
 def before(hour: int) -> BackupChoice:
-    """The newest until then."""
+    """Return the choice of the newest backup up to this many hours after noon."""
     return BackupChoice(before=NOON + timedelta(hours=hour))
 
 
@@ -57,10 +57,9 @@ CHOICES: dict[str, tuple[tuple[StoredBackup, ...], BackupChoice, list[int]]] = {
 
 
 @pytest.mark.parametrize(("backups", "wanted", "hours"), CHOICES.values(), ids=CHOICES)
-def test_the_newest_good_one_is_meant(
+def test_eligible_backups_are_newest_first_without_unproven_late_or_safety_ones(
     backups: tuple[StoredBackup, ...], wanted: BackupChoice, hours: list[int]
 ) -> None:
-    """Of every class except safety backups."""
     found = require_eligible_backups(wanted, PREFIX, backups)
     assert [(each.taken - NOON) // timedelta(hours=1) for each in found] == hours
 
@@ -87,10 +86,10 @@ NOTHING: dict[str, tuple[tuple[StoredBackup, ...], BackupChoice, str]] = {
 
 
 @pytest.mark.parametrize(("backups", "wanted", "why"), NOTHING.values(), ids=NOTHING)
-def test_where_none_is_meant_what_is_there_is_told(
+def test_with_no_eligible_backup_the_error_describes_the_backups_that_exist(
     backups: tuple[StoredBackup, ...], wanted: BackupChoice, why: str
 ) -> None:
-    """So that a person knows what to request instead."""
+    """The description tells the user what to request instead."""
     with pytest.raises(ObjectNotFoundError) as caught:
         require_eligible_backups(wanted, PREFIX, backups)
     assert caught.value.why == why
@@ -106,10 +105,9 @@ backups = st.builds(
 
 
 @given(st.lists(backups, max_size=8), st.none() | st.integers(0, 10))
-def test_what_is_meant_is_proven_early_enough_and_ordered(
+def test_exactly_the_proven_non_safety_backups_up_to_the_cutoff_are_eligible(
     found: list[StoredBackup], hour: int | None
 ) -> None:
-    """For any backups; and no matching one is left out."""
     wanted = LATEST if hour is None else before(hour)
     try:
         meant = require_eligible_backups(wanted, PREFIX, found)
@@ -130,10 +128,10 @@ def test_what_is_meant_is_proven_early_enough_and_ordered(
         (LATEST, NOON, False),
     ],
 )
-def test_a_run_that_caught_up_is_of_when_it_ran(
+def test_a_backup_is_too_late_if_its_run_or_stream_started_after_the_cutoff(
     wanted: BackupChoice, started: datetime | None, late: bool
 ) -> None:
-    """Its slot is not the time of its data; an adopted one has no other time."""
+    """A caught-up backup has newer data than its slot suggests. An adopted backup has no start time."""
     assert taken_too_late(wanted, replace(genuine(), started=started)) == late
     early = replace(genuine(), started=NOON, stream_started=started)
     assert taken_too_late(wanted, early) == late, "a run that waited is of when its stream began"
@@ -161,8 +159,7 @@ SETTINGS = RestoreSettings(
         {"choice": BackupChoice(file="/x.snap"), "source": None},
     ],
 )
-def test_one_thing_is_wanted(changes: dict[str, object]) -> None:
-    """With a place where it can be."""
+def test_a_single_backup_choice_with_a_matching_source_is_accepted(changes: dict[str, object]) -> None:
     check_backup_choice(replace(SETTINGS, **changes))
 
 
@@ -176,14 +173,14 @@ def test_one_thing_is_wanted(changes: dict[str, object]) -> None:
         ({"source": None}, "no target was given"),
     ],
 )
-def test_anything_else_is_refused(changes: dict[str, object], why: str) -> None:
-    """As a mistake of the configuration."""
+def test_no_choice_two_choices_or_a_mismatched_source_is_a_configuration_error(
+    changes: dict[str, object], why: str
+) -> None:
     with pytest.raises(ConfigurationError, match=why):
         check_backup_choice(replace(SETTINGS, **changes))
 
 
-def test_a_backup_is_of_the_folder_that_it_is_directly_in() -> None:
-    """Not of one above, nor with a name that is not ours."""
+def test_is_in_folder_requires_the_direct_parent_and_a_valid_backup_name() -> None:
     key = backup(1).key
     assert is_in_folder(key, PREFIX)
     assert not is_in_folder(key, "default")

@@ -1,4 +1,4 @@
-"""Whether a backup is the expected one, fits the server, and may be restored there: tables."""
+"""The checks before a restore: is the backup the expected one, does it fit the server, is it permitted?"""
 
 from __future__ import annotations
 
@@ -52,12 +52,12 @@ LEADER = Leader(address="https://a:8200", version="2.4.4", cluster_id=RECEIPT.cl
 
 
 def node(state: NodeState, address: str = "https://a:8200") -> Node:
-    """A node in that state."""
+    """Return a node in the given state."""
     leader = LEADER if state is NodeState.ACTIVE else None
     return Node(address=address, state=state, description=state.value, leader=leader)
 
 
-# --- the expected one ---------------------------------------------------------------------------
+# --- the expected backup ------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -70,8 +70,7 @@ def node(state: NodeState, address: str = "https://a:8200") -> Node:
         BackupChoice(version="v2.4.4"),
     ],
 )
-def test_what_is_as_expected_passes(wanted: BackupChoice) -> None:
-    """Without an expectation everything passes."""
+def test_a_backup_passes_if_expectations_are_absent_or_all_match(wanted: BackupChoice) -> None:
     check_expected_backup("it", wanted, CONTENTS, RECEIPT)
 
 
@@ -86,14 +85,15 @@ def test_what_is_as_expected_passes(wanted: BackupChoice) -> None:
         (BackupChoice(version="2.4.3"), RECEIPT, "its version is 2.4.4, expected 2.4.3"),
     ],
 )
-def test_another_one_is_refused(wanted: BackupChoice, receipt: Receipt | None, why: str) -> None:
-    """The error says what it is instead."""
+def test_a_backup_with_an_unexpected_digest_size_cluster_or_version_is_refused(
+    wanted: BackupChoice, receipt: Receipt | None, why: str
+) -> None:
     with pytest.raises(BackupUnexpectedError, match=why):
         check_expected_backup("it", wanted, CONTENTS, receipt)
 
 
-def test_the_newest_version_that_is_named_counts() -> None:
-    """By the snapshot, or by its receipt: a server that was upgraded names all that it was."""
+def test_the_snapshot_version_is_the_receipts_if_newer_and_else_the_inventorys() -> None:
+    """The snapshot of an upgraded server lists every version that it has run, so the newest one counts."""
     receipt = replace(RECEIPT, cluster=replace(RECEIPT.cluster, server_version="2.10.0"))
     assert snapshot_version(CONTENTS, receipt) == "2.10.0"
     assert snapshot_version(CONTENTS, None) == CONTENTS.inventory.server_version
@@ -123,8 +123,13 @@ VERSIONS: dict[str, tuple[str, str, bool, list[str]]] = {
 
 
 @pytest.mark.parametrize(("snapshot", "server", "newer", "words"), VERSIONS.values(), ids=VERSIONS)
-def test_versions_are_compared_as_numbers(snapshot: str, server: str, newer: bool, words: list[str]) -> None:
-    """A newer one is refused without force; one of a later series with it, too: it would end the server."""
+def test_a_newer_patch_release_needs_force_and_a_newer_series_is_always_refused(
+    snapshot: str, server: str, newer: bool, words: list[str]
+) -> None:
+    """A server that accepts the data of a later series never becomes active again.
+
+    Versions are compared as numbers. Other differences, such as an Enterprise snapshot, only cause warnings.
+    """
     later = version_sort_key(snapshot.strip("v"))[:2] > version_sort_key(server.strip("v"))[:2]
     if newer:
         with pytest.raises(SnapshotNewerError):
@@ -151,16 +156,17 @@ def test_versions_are_compared_as_numbers(snapshot: str, server: str, newer: boo
         (" 2.0.1", "OpenBao 2.7.2", False),
     ],
 )
-def test_another_product_is_a_warning(snapshot: str, server: str, warned: bool) -> None:
-    """Whatever the versions are. An upgrade of one product is none."""
+def test_restoring_between_vault_and_openbao_warns_but_an_upgrade_does_not(
+    snapshot: str, server: str, warned: bool
+) -> None:
     (ours, old), (theirs, new) = snapshot.split(" "), server.split(" ")
     warnings = compare_versions("it", old, new, force=False, products=(ours, theirs))
     expected = [f"the backup is from {ours}, and the server is {theirs}"] if warned else []
     assert [warning.partition(":")[0] for warning in warnings] == expected
 
 
-def test_a_later_version_of_another_product_is_refused_by_name() -> None:
-    """Nobody is sent to look for Vault 2.7.2."""
+def test_a_newer_backup_of_another_product_is_refused_naming_both_products() -> None:
+    """The hint must not send the user looking for a Vault 2.7.2."""
     with pytest.raises(SnapshotNewerError, match=r"from OpenBao 2\.7\.2, and the server is Vault") as caught:
         compare_versions("it", "2.7.2", "2.0.1", force=True, products=("OpenBao", "Vault"))
     assert caught.value.hint == "restore into OpenBao 2.7.2"
@@ -170,8 +176,9 @@ numbers = st.tuples(st.integers(0, 20), st.integers(0, 20), st.integers(0, 20))
 
 
 @given(numbers, numbers)
-def test_only_a_newer_one_is_refused(ours: tuple[int, int, int], theirs: tuple[int, int, int]) -> None:
-    """For any two releases."""
+def test_without_force_a_snapshot_is_refused_exactly_if_newer_than_the_server(
+    ours: tuple[int, int, int], theirs: tuple[int, int, int]
+) -> None:
     texts = [".".join(map(str, each)) for each in (ours, theirs)]
     try:
         compare_versions("it", texts[0], texts[1], force=False)
@@ -187,13 +194,13 @@ SHAMIR = Seal(type="shamir", shares=5, threshold=3)
 
 
 STATIC = Seal(type="static", shares=1, threshold=1)
-#: As `sys/seal-status` counts: the recovery shares.
+#: For an automatic seal, `sys/seal-status` reports the recovery shares.
 STATIC_SERVER = replace(STATIC, shares=3, threshold=2)
 TRANSIT = replace(STATIC, type="transit")
 
 
 def sealed(seal: Seal | None, *keys: str) -> Inventory:
-    """The inventory of a backup with this seal, and these names of its keys."""
+    """Return the inventory of a backup with this seal and these seal key names."""
     return Inventory(entries=0, size=0, seal=seal, seal_keys=keys)
 
 
@@ -208,10 +215,13 @@ def sealed(seal: Seal | None, *keys: str) -> Inventory:
         (sealed(None), SHAMIR, (), "does not name its seal"),
     ],
 )
-def test_seals_that_go_together(
+def test_compatible_seals_warn_only_about_other_shamir_shares_or_an_unnamed_seal(
     backup: Inventory, server: Seal, server_keys: tuple[str, ...], words: str
 ) -> None:
-    """Recovery shares are not compared with stored keys; equal shares do not prove equal keys."""
+    """An automatic seal's recovery shares are not compared with the backup's stored keys.
+
+    Equal shares do not prove equal keys, which `compare_keys` checks.
+    """
     for force in (True, False):
         found = compare_seals(backup, server, server_keys, LEADER, force=force, accepted=False)
         assert (words in found[0]) if words else (found == ())
@@ -226,8 +236,10 @@ def test_seals_that_go_together(
         (sealed(TRANSIT, "v1"), STATIC_SERVER, ("b",)),
     ],
 )
-def test_another_seal_needs_a_word(backup: Inventory, server: Seal, server_keys: tuple[str, ...]) -> None:
-    """By force the server would take it, and never start again."""
+def test_another_seal_warns_and_a_forced_restore_of_it_needs_explicit_acceptance(
+    backup: Inventory, server: Seal, server_keys: tuple[str, ...]
+) -> None:
+    """With force, the server would accept the backup and then fail to start with its current seal."""
     (warning,) = compare_seals(backup, server, server_keys, LEADER, force=False, accepted=False)
     assert "the server will refuse it" in warning
     with pytest.raises(OtherSealError, match="configure the backup's seal before the next start"):
@@ -246,15 +258,21 @@ def test_another_seal_needs_a_word(backup: Inventory, server: Seal, server_keys:
         (None, LEADER, True, "no receipt"),
     ],
 )
-def test_where_it_is_from_is_told(receipt: Receipt | None, leader: Leader, own: bool, words: str) -> None:
-    """If it comes from another cluster."""
+def test_a_backup_from_another_cluster_or_folder_or_without_a_receipt_warns(
+    receipt: Receipt | None, leader: Leader, own: bool, words: str
+) -> None:
     warnings = compare_clusters(receipt, leader, in_own_folder=own, force=True)
     assert (words in warnings[0]) if words else (warnings == ())
 
 
 @pytest.mark.parametrize(("force", "suggests_force"), [(False, True), (True, False)])
-def test_other_keys_are_likely_where_the_cluster_is_another(force: bool, suggests_force: bool) -> None:
-    """The server refuses them without force; a person can stop at the confirmation."""
+def test_the_other_cluster_warning_suggests_force_unless_it_is_already_set(
+    force: bool, suggests_force: bool
+) -> None:
+    """Another cluster probably has other keys, which the server refuses without force.
+
+    The warning lets the user stop at the confirmation prompt.
+    """
     (warning,) = compare_clusters(RECEIPT, replace(LEADER, cluster_id="x"), in_own_folder=True, force=force)
     assert ("likely to refuse it without force: true (--force)" in warning) == suggests_force
 
@@ -274,14 +292,18 @@ OWN = tuple(server.address for server in CONTENTS.meta.servers)
         (None, LEADER, None, "", True),
     ],
 )
-def test_whether_a_backup_is_from_other_nodes(receipt, leader, members, keys, other) -> None:
-    """By the cluster's id and its members; without a receipt, by its keys."""
+def test_another_cluster_id_or_other_members_mark_a_backup_as_from_other_nodes(
+    receipt, leader, members, keys, other
+) -> None:
+    """Without a receipt the cluster id is unknown, so the key generation decides."""
     assert may_be_from_other_nodes(CONTENTS, receipt, leader, members, keys) is other
 
 
 @pytest.mark.parametrize(("members", "warned"), [(("a", "b", "c"), True), (None, True), (("a",), False)])
-def test_nodes_of_a_source_that_lives_turn_others_away(members, warned: bool) -> None:
-    """Only a cluster that is known to be one node is safe from that."""
+def test_a_warning_names_the_snapshots_nodes_unless_the_cluster_is_a_single_node(
+    members, warned: bool
+) -> None:
+    """A source node that is still running can permanently remove a standby that reaches it."""
     assert [OWN[0] in warning for warning in compare_members(CONTENTS, members)] == [True] * warned
 
 
@@ -294,13 +316,13 @@ def test_nodes_of_a_source_that_lives_turn_others_away(members, warned: bool) ->
         (Trigger.SCHEDULED, ("elsewhere:8201",), False),
     ],
 )
-def test_a_safety_backup_of_other_servers(trigger, members, warned):
-    """That of a restored copy differs from the cluster's own only in its nodes."""
+def test_a_safety_backup_warns_if_its_nodes_are_not_the_current_members(trigger, members, warned):
+    """The safety backup of a restored copy differs from the cluster's own only in its nodes."""
     warnings = safety_backup_warnings(CONTENTS, replace(RECEIPT, trigger=trigger), members)
     assert [OWN[0] in warning for warning in warnings] == [True] * warned
 
 
-# --- rights -------------------------------------------------------------------------------------
+# --- permissions --------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -317,8 +339,10 @@ def test_a_safety_backup_of_other_servers(trigger, members, warned):
     ],
 )
 @pytest.mark.parametrize(("force", "path"), [(False, SNAPSHOT_PATH), (True, FORCE_PATH)])
-def test_the_very_path_must_be_allowed(words: set[str], allowed: bool, force: bool, path: str) -> None:
-    """The other path is not enough; the hint leads to a separate login that has it."""
+def test_a_restore_needs_update_or_root_on_the_exact_snapshot_or_force_path(
+    words: set[str], allowed: bool, force: bool, path: str
+) -> None:
+    """Permission on the other path is not enough. The hint points to a separate login for restores."""
     other = SNAPSHOT_PATH if force else FORCE_PATH
     capabilities = {path: frozenset(words), other: frozenset({"update"})}
     if allowed:
@@ -330,8 +354,7 @@ def test_the_very_path_must_be_allowed(words: set[str], allowed: bool, force: bo
     assert ("--for restore" in caught.value.hint, "--force" in caught.value.hint) == (True, force)
 
 
-def test_who_may_not_ask_may_try() -> None:
-    """And is warned."""
+def test_unknown_capabilities_allow_the_restore_with_a_warning() -> None:
     (warning,) = check_may_restore(None, LEADER, force=False)
     assert SNAPSHOT_PATH in warning
 
@@ -364,10 +387,13 @@ SAFETY: dict[str, tuple[bool, Capabilities, tuple[Node, ...], Safety | None, str
 
 
 @pytest.mark.parametrize(("wanted", "capabilities", "nodes", "safety", "words"), SAFETY.values(), ids=SAFETY)
-def test_what_is_there_is_backed_up_first(
+def test_a_safety_backup_is_taken_if_wanted_and_the_server_is_healthy(
     wanted: bool, capabilities: Capabilities, nodes: tuple[Node, ...], safety: Safety | None, words: str
 ) -> None:
-    """If the server is healthy and it is requested; a missing permission is a refusal."""
+    """Otherwise there is a warning.
+
+    If one is wanted but the token may not read it, the restore is refused.
+    """
     if safety is None:
         with pytest.raises(SafetyBackupError) as caught:
             decide_safety_backup(capabilities, nodes, LEADER, wanted=wanted)
@@ -381,8 +407,7 @@ def test_what_is_there_is_backed_up_first(
 # --- nodes --------------------------------------------------------------------------------------
 
 
-def test_a_node_that_takes_no_part_is_told() -> None:
-    """Whatever keeps it."""
+def test_each_node_that_is_neither_active_nor_standby_gets_a_warning() -> None:
     listed = [node(state, f"https://{state.name}:8200") for state in NodeState]
     warnings = unavailable_node_warnings(listed)
     assert [warning.split()[0] for warning in warnings] == [
@@ -403,15 +428,17 @@ def test_a_node_that_takes_no_part_is_told() -> None:
         ([], "check that the cluster is running"),
     ],
 )
-def test_without_a_leader_the_next_thing_to_do_is_said(states: list[NodeState], words: str) -> None:
-    """Depending on what the nodes wait for; the type of the failure stays the same."""
+def test_without_a_leader_the_hint_suggests_init_only_for_uninitialised_nodes(
+    states: list[NodeState], words: str
+) -> None:
+    """The error keeps its type."""
     error = explain_no_leader([node(state) for state in states], LeaderError("find", "none"))
     assert words in error.hint
     kind = type(explain_no_leader([node(state) for state in states], ServerUntrustedError("find", "none")))
     assert kind is ServerUntrustedError
 
 
-# --- which keys open it afterwards --------------------------------------------------------------
+# --- which keys unseal the server afterwards ----------------------------------------------------
 
 OURS = CONTENTS.inventory.key_generation
 WITHOUT_KEY_GENERATION = replace(CONTENTS, inventory=replace(CONTENTS.inventory, key_generation=""))
@@ -424,8 +451,10 @@ KEYS_OTHER = (
 
 @pytest.mark.parametrize("accepted", [True, False])
 @pytest.mark.parametrize("receipt", [RECEIPT, None])
-def test_the_same_keys_are_no_matter(receipt: Receipt | None, accepted: bool) -> None:
-    """By the digest of the stored seal blob, which needs no key."""
+def test_a_backup_with_the_servers_key_generation_causes_no_key_warning(
+    receipt: Receipt | None, accepted: bool
+) -> None:
+    """The generation is a digest of the stored seal blob, so comparing it needs no key."""
     assert OURS
     assert compare_keys(CONTENTS, OURS, receipt, LEADER, seal=OTHER_SHARES, accepted=accepted) == ()
 
@@ -433,8 +462,9 @@ def test_the_same_keys_are_no_matter(receipt: Receipt | None, accepted: bool) ->
 @pytest.mark.parametrize(
     ("contents", "server"), [(CONTENTS, ""), (WITHOUT_KEY_GENERATION, "other"), (WITHOUT_KEY_GENERATION, "")]
 )
-def test_keys_that_cannot_be_compared_are_told(contents: Contents, server: str) -> None:
-    """They are not assumed to be the same."""
+def test_an_unknown_key_generation_warns_that_the_current_keys_may_not_work(
+    contents: Contents, server: str
+) -> None:
     for accepted in (True, False):
         assert compare_keys(contents, server, RECEIPT, LEADER, seal=OTHER_SHARES, accepted=accepted) == (
             KEYS_UNKNOWN,
@@ -450,10 +480,13 @@ def test_keys_that_cannot_be_compared_are_told(contents: Contents, server: str) 
         (None, LEADER, False),
     ],
 )
-def test_other_keys_of_this_very_cluster_need_a_word(
+def test_a_backup_from_before_this_clusters_rekey_is_refused_unless_accepted(
     receipt: Receipt | None, leader: Leader, refused: bool
 ) -> None:
-    """It would work until its next start; another cluster is sealed at once."""
+    """The server would keep working until its next start, and only then need the old keys.
+
+    Another cluster's backup seals it at once, so that case only warns.
+    """
     assert compare_keys(CONTENTS, "other", receipt, leader, seal=OTHER_SHARES, accepted=True) == (KEYS_OTHER,)
     if not refused:
         assert compare_keys(CONTENTS, "other", receipt, leader, seal=OTHER_SHARES, accepted=False) == (
@@ -467,8 +500,8 @@ def test_other_keys_of_this_very_cluster_need_a_word(
     assert caught.value.exit_code == 4
 
 
-def test_another_key_generation_may_be_a_rotated_root_key() -> None:
-    """With the same shares in the same cluster, nothing shows whether the unseal keys changed."""
+def test_another_key_generation_with_equal_shares_may_be_a_root_key_rotation() -> None:
+    """The warning says so, because nothing shows whether the unseal keys have changed."""
     (warning,) = compare_keys(CONTENTS, "other", RECEIPT, LEADER, seal=CONTENTS.inventory.seal, accepted=True)
     assert "not today's" not in warning
     assert "only if just the root key was rotated" in warning

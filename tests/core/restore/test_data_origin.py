@@ -1,4 +1,4 @@
-"""What is concluded from evidence about the origin of a server's data."""
+"""How evidence shows whether a server holds the backup's data, or still its data from before the restore."""
 
 from __future__ import annotations
 
@@ -32,8 +32,10 @@ from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordCompari
         ("sss", None, DataOrigin.UNKNOWN),
     ],
 )
-def test_what_the_marker_shows(nodes: str, found: bool | None, origin: DataOrigin) -> None:
-    """Only other data lacks it; a standby may not have received it yet."""
+def test_a_found_marker_means_old_data_and_one_missing_on_a_leader_the_backup(
+    nodes: str, found: bool | None, origin: DataOrigin
+) -> None:
+    """Only replaced data lacks the marker, but a standby may simply not have received it yet."""
     evidence = evidence_from_marker(sample(nodes, led_by=D), found=found)
     assert evidence.origin is origin
     assert (evidence.basis is Basis.MARKER) == (origin is not DataOrigin.UNKNOWN)
@@ -50,8 +52,8 @@ def test_what_the_marker_shows(nodes: str, found: bool | None, origin: DataOrigi
         ("", "", False),
     ],
 )
-def test_what_the_cluster_id_says(before: str, now: str, is_evidence: bool) -> None:
-    """It is part of the data; if it is the same or unknown, it proves nothing."""
+def test_only_a_changed_cluster_id_is_evidence_of_a_restore(before: str, now: str, is_evidence: bool) -> None:
+    """The id is part of the data. An unchanged or unknown id proves nothing."""
     submitted = replace(ACCEPTED, leader=Leader(address=A, cluster_id=before))
     evidence = evidence_from_cluster_id(submitted, Leader(address=A, cluster_id=now))
     if not is_evidence:
@@ -76,8 +78,9 @@ def test_what_the_cluster_id_says(before: str, now: str, is_evidence: bool) -> N
         ),
     ],
 )
-def test_what_records_say(comparison: RecordComparison, origin: DataOrigin) -> None:
-    """In their own words."""
+def test_a_record_comparison_becomes_evidence_with_its_origin_and_description(
+    comparison: RecordComparison, origin: DataOrigin
+) -> None:
     assert evidence_from_records(comparison) == Evidence(
         origin=origin, basis=Basis.RECORDS, text=f"holds {comparison.describe()}"
     )
@@ -102,10 +105,10 @@ VERDICTS = [
 @pytest.mark.parametrize(("origin", "seen", "verdict"), VERDICTS)
 @pytest.mark.parametrize("basis", Basis)
 @pytest.mark.parametrize("submitted", [ACCEPTED, LOST])
-def test_evidence_leads_to_a_verdict(
+def test_backup_data_means_restored_and_old_data_under_a_new_leader_not_restored(
     origin: DataOrigin, seen: HealthSample, verdict: Verdict, basis: Basis, submitted: SubmittedSnapshot
 ) -> None:
-    """Old data proves that nothing was restored only under another leadership."""
+    """Anything else is undecided, since the leader that received the snapshot may still apply it."""
     assert decide_verdict(submitted, seen, Evidence(origin=origin, basis=basis, text="holds it")) is verdict
 
 
@@ -116,7 +119,8 @@ ALONE = RecordComparison(
 TIE = replace(ALONE, with_before=True, before_differences=1)
 OF_BEFORE = replace(TIE, before_witnesses_held=1)
 GONE, NO_MARKER = DataOrigin.BACKUP, DataOrigin.UNKNOWN
-#: Records, marker, whether the leader has settled; the origin, and whether it is the last word on "unknown".
+#: Inputs: the records, the marker's evidence, and whether the leader has settled. Expected: the origin, and
+#: whether an unknown origin is final.
 COMBINED = {
     "equal": (EQUAL, NO_MARKER, False, DataOrigin.BACKUP, False),
     "no safety backup, marker gone": (ALONE, GONE, False, DataOrigin.BACKUP, False),
@@ -139,10 +143,10 @@ COMBINED = {
 
 
 @pytest.mark.parametrize(("records", "marker", "settled", "origin", "final"), COMBINED.values(), ids=COMBINED)
-def test_records_and_marker_together(
+def test_a_missing_marker_settles_unclear_records_unless_they_are_another_backups(
     records: RecordComparison, marker: DataOrigin, settled: bool, origin: DataOrigin, final: bool
 ) -> None:
-    """A marker that is gone decides what the records leave open, unless they are another backup's."""
+    """A final unknown origin gives the verdict UNKNOWN."""
     found = combine_evidence(
         records, Evidence(origin=marker, basis=Basis.MARKER, text="is gone"), settled=settled
     )

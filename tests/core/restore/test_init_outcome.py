@@ -41,13 +41,13 @@ PROPOSAL = InitProposal(
     ("stage", "exit_code", "commands"),
     [(InitStage.SENT, 9, 5), (InitStage.RESTORED, 7, 5), (InitStage.SERVING, 7, 4)],
 )
-def test_each_command_has_a_line_of_its_own(capsys, stage, exit_code, commands):
-    """The message, which the result and the API have, keeps them all."""
+def test_a_failed_init_prints_each_remaining_bao_command_on_its_own_line(capsys, stage, exit_code, commands):
+    """The error's message, which goes into the result and the API, also has all the commands."""
     error = explain_init_failure(InterruptedRunError("restore", "interrupted"), stage, PROPOSAL, JOINS)
     assert print_error(error) == exit_code
     counts = [line.count("`bao operator") for line in capsys.readouterr().err.splitlines()]
     assert (max(counts), sum(counts), error.message.count("`bao operator")) == (1, commands, commands)
-    # A cluster from before Vault 1.3 ends at this stage, and takes its keys only after a restart.
+    # A cluster from before Vault 1.3 stops at this stage, and accepts its keys only after a restart.
     assert ("restart" in error.hint) == (stage is InitStage.SENT)
 
 
@@ -64,8 +64,8 @@ def test_each_command_has_a_line_of_its_own(capsys, stage, exit_code, commands):
         ),
     ],
 )
-def test_each_command_reaches_its_own_node_behind_a_shared_name(ips, flags):
-    """By the name, the keys would go to any of them."""
+def test_unseal_commands_address_nodes_by_ip_when_they_share_a_host_name(ips, flags):
+    """With the shared name, the unseal keys could reach any of the nodes."""
     nodes = tuple(
         NodeStatus(address="https://all:8200", ip=ip, state=NodeState.NOT_INITIALISED) for ip in ips
     )

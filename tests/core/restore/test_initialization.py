@@ -1,4 +1,4 @@
-"""The refusals before a restore into new servers."""
+"""A restore into new servers refuses initialised ones, with a hint that fits their state."""
 
 import pytest
 
@@ -15,8 +15,8 @@ TRANSIT = Seal(type="transit", shares=1, threshold=1)
 @pytest.mark.parametrize(
     ("other", "advice"), [(NodeState.NOT_INITIALISED, "unseal it"), (NodeState.ACTIVE, "without --init")]
 )
-def test_a_sealed_server_is_to_be_unsealed_unless_its_cluster_lives(other, advice):
-    """A run without keys leaves the first server sealed, and people then run it again with them."""
+def test_init_refuses_a_sealed_server_and_advises_unsealing_unless_one_is_active(other, advice):
+    """A run without unseal keys leaves the first server sealed, and users then rerun it with the keys."""
     nodes = [
         NodeStatus(address="https://a:8200", state=NodeState.SEALED, initialized=True),
         NodeStatus(address="https://b:8200", state=other, initialized=other is NodeState.ACTIVE),
@@ -35,10 +35,13 @@ def test_a_sealed_server_is_to_be_unsealed_unless_its_cluster_lives(other, advic
         (SHAMIR, "", "check the addresses", "already leads"),
     ],
 )
-def test_the_cluster_of_the_backup_is_to_be_completed_and_never_emptied(
+def test_init_on_the_backups_running_cluster_advises_completing_not_emptying_it(
     seal, cluster_id, expected_text, forbidden_text
 ):
-    """People repeat an interrupted command, or run it for one replaced node."""
+    """Users repeat an interrupted command, or run it for one replaced node.
+
+    A cluster with another id, or a backup without one, does not get this advice.
+    """
     nodes = [
         NodeStatus(address="https://a:8200", state=NodeState.ACTIVE, initialized=True, cluster_id="old"),
         NodeStatus(address="https://b:8200", state=NodeState.SEALED, initialized=True),
@@ -51,8 +54,8 @@ def test_the_cluster_of_the_backup_is_to_be_completed_and_never_emptied(
 
 @pytest.mark.parametrize("state", [NodeState.ACTIVE, NodeState.STANDBY, NodeState.SEALED])
 @pytest.mark.parametrize("seal", [SHAMIR, TRANSIT])
-def test_a_server_at_a_wrong_address_is_never_to_be_emptied(state, seal):
-    """It may be production, and the backup does not have its data."""
+def test_init_on_another_cluster_advises_checking_addresses_not_emptying_it(state, seal):
+    """The server may be a production one, whose data is not in the backup."""
     node = NodeStatus(address="https://a:8200", state=state, initialized=True, cluster_id="production")
     with pytest.raises(AlreadyInitializedError) as refused:
         check_none_initialized([node], seal, "staging")

@@ -1,4 +1,4 @@
-"""Which restores are warned that their Job cannot decrypt the backup."""
+"""Predicting whether a restore's Job will lack the identity to decrypt its backup."""
 
 import msgspec
 import pytest
@@ -28,8 +28,10 @@ ENCRYPTION = {"encryption": {"recipients": [str(x25519.Identity.generate().to_pu
         ("primary", {"latest": True, "targetName": "far"}, None, True),
     ],
 )
-def test_the_key_decides_before_the_recipients(encrypting, source, last_key, expected):
-    """With an identity there is never a warning."""
+def test_a_missing_identity_is_predicted_from_the_key_suffix_else_the_recipients(
+    encrypting, source, last_key, expected
+):
+    """A restore that names an identity Secret is never flagged."""
     primary, far = (
         {"bucket": name} | (ENCRYPTION if name == encrypting else {}) for name in ("primary", "far")
     )

@@ -1,4 +1,4 @@
-"""The commands that restart a node. `servers/restore/test_standbys` runs them on real ones."""
+"""The shell commands that restart a node. `servers/restore/test_standbys` runs them on real servers."""
 
 import subprocess
 
@@ -10,8 +10,8 @@ from bao_backup.core.server.client_tls import ClientTls
 
 
 @pytest.mark.parametrize(("product", "program"), [(OPENBAO, "bao"), (VAULT, "vault")])
-def test_a_node_without_the_restores_ca_file_uses_its_own(tmp_path, product, program):
-    """The file may be in a safe, which is not on the nodes."""
+def test_restart_commands_use_the_restores_ca_file_only_if_the_node_has_it(tmp_path, product, program):
+    """The file may be in the safe, which is not on the nodes. A node then uses its own CA setting."""
     file, variable = tmp_path / "my safe.crt", f"{program.upper()}_CACERT"
     commands = restart_service_commands("", product, ClientTls(ca_file=str(file)), needs_keys=False)
     programs = f'systemctl() {{ :; }}; sleep() {{ :; }}; {program}() {{ echo "${variable}" "$@"; }}'
@@ -21,8 +21,8 @@ def test_a_node_without_the_restores_ca_file_uses_its_own(tmp_path, product, pro
     assert subprocess.check_output(script, env={}, text=True) == f"{file} status\n"
 
 
-def test_a_node_that_its_shell_does_not_trust_keeps_running():
-    """It would stay sealed, and the next one would cost the quorum."""
+def test_restart_commands_skip_the_restart_if_the_nodes_certificate_is_untrusted():
+    """The node could not be unsealed afterwards, and restarting the next one would cost the quorum."""
     commands = restart_service_commands("", OPENBAO, ClientTls(ca_file="/nowhere"), needs_keys=True)
     error = "tls: failed to verify certificate: x509: certificate signed by unknown authority"
     programs = f"systemctl() {{ echo restarted; }}; sleep() {{ :; }}; bao() {{ echo {error} >&2; return 1; }}"

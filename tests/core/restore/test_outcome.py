@@ -26,8 +26,7 @@ from bao_backup.core.restore.settling import Stability, SubmittedSnapshot, asses
 from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordComparison
 
 
-def test_what_a_person_does_next_is_said() -> None:
-    """What was replaced, what must be unsealed, and which keys are valid from now on."""
+def test_steps_after_a_restore_name_sealed_nodes_changed_keys_and_lost_tokens() -> None:
     (gone,) = steps_after_restore(WELL, other_keys=False)
     assert "tokens and leases issued since the backup are gone" in gone
     unseal, gone = steps_after_restore(sample("axx"), other_keys=False)
@@ -42,8 +41,8 @@ def test_what_a_person_does_next_is_said() -> None:
     assert steps_after_restore(WELL, other_keys=True) == (keys, gone)
 
 
-def test_a_doubt_is_told_where_the_records_do_not_decide() -> None:
-    """And only then."""
+def test_evidence_causes_a_warning_only_if_the_records_do_not_fully_match() -> None:
+    """The warning says that the records were not compared, or how many of them differ."""
     records = evidence_from_records(RecordComparison(backup=9, backup_held=9))
     assert evidence_warnings(records) == ()
     marker = evidence_from_marker(BEFORE, found=False)
@@ -76,10 +75,13 @@ def test_a_doubt_is_told_where_the_records_do_not_decide() -> None:
         (LOST, RestoreUnknownError, "it is unknown which data it has", "its log says why; remove the cause"),
     ],
 )
-def test_a_seal_is_of_the_restore_only_where_it_leads_to_one(
+def test_a_sealed_server_is_restore_sealed_only_if_accepted_and_expected_to_seal(
     submitted: SubmittedSnapshot, kind: type[Exception], why: str, hint: str
 ) -> None:
-    """With force and other keys; the next step depends on whose keys it may have."""
+    """Only a forced restore with other keys is expected to seal it. Otherwise the outcome is unknown.
+
+    The hint depends on whose keys the server may now need.
+    """
     error = sealed_error("restore", submitted, sample("xxx"))
     assert type(error) is kind
     assert why in error.why
@@ -91,8 +93,9 @@ def test_a_seal_is_of_the_restore_only_where_it_leads_to_one(
 
 
 @pytest.mark.parametrize(("sent", "kind"), [(ACCEPTED, RestoreSealedError), (LOST, RestoreUnknownError)])
-def test_an_automatic_seal_has_no_unseal_keys(sent: SubmittedSnapshot, kind: type[Exception]) -> None:
-    """The error names the seal and its key."""
+def test_the_sealed_error_for_an_automatic_seal_names_it_and_no_unseal_keys(
+    sent: SubmittedSnapshot, kind: type[Exception]
+) -> None:
     error = sealed_error(
         "restore", replace(sent, may_seal=True, automatic_seal="awskms, key k"), sample("xxx")
     )
@@ -104,8 +107,8 @@ def test_an_automatic_seal_has_no_unseal_keys(sent: SubmittedSnapshot, kind: typ
     )
 
 
-def test_a_server_that_fails_for_another_kind_of_seal_ends_the_wait() -> None:
-    """It answers 500 until it starts with the backup's seal. With the same kind, a 500 ends nothing."""
+def test_a_failing_server_counts_as_sealed_only_if_the_backup_has_another_seal() -> None:
+    """Such a server responds with 500 until it is started with the backup's seal."""
     sent, failing = replace(ACCEPTED, may_seal=True, other_seal=True), [sample("ooo")] * 3
     assert assess_stability(sent, failing).stability is Stability.SEALED
     assert assess_stability(replace(sent, other_seal=False), failing).stability is Stability.NOT_YET
@@ -114,8 +117,7 @@ def test_a_server_that_fails_for_another_kind_of_seal_ends_the_wait() -> None:
     assert "configure the backup's seal" in error.hint
 
 
-def test_nothing_was_restored_is_said_with_what_shows_it() -> None:
-    """And which node leads."""
+def test_the_not_applied_error_names_the_new_leader_and_the_evidence_and_exits_4() -> None:
     evidence = Evidence(
         origin=DataOrigin.BEFORE, basis=Basis.RECORDS, text="holds 1 of the 9 records of the backup"
     )
@@ -129,8 +131,10 @@ def test_nothing_was_restored_is_said_with_what_shows_it() -> None:
 @pytest.mark.parametrize(
     ("submitted", "began"), [(ACCEPTED, " accepted the snapshot"), (LOST, "'s response was lost")]
 )
-def test_what_nobody_knows_is_said_with_what_is_missing(submitted: SubmittedSnapshot, began: str) -> None:
-    """Each missing fact, and that the restore must not be repeated."""
+def test_the_unknown_outcome_error_lists_what_was_missing_and_exits_9(
+    submitted: SubmittedSnapshot, began: str
+) -> None:
+    """Its hint suggests `--find-out`, and warns against restoring again."""
     error = unknown_outcome_error(
         "restore", submitted, "it leads", "after 600 s", missing=("no right", "no login")
     )
@@ -159,10 +163,10 @@ NO_CAPABILITIES = "the token cannot look up its own capabilities"
         (None, None, NO_CAPABILITIES),
     ],
 )
-def test_an_outcome_that_may_stay_unknown_is_foreseen(
+def test_a_token_that_may_be_unable_to_write_a_marker_gets_a_policy_warning(
     may_read: bool | None, may_mark: bool | None, why: str
 ) -> None:
-    """The right that is missing is named."""
+    """Without a marker, the outcome of the restore may stay unknown."""
     found = unverifiable_outcome_warnings(may_read=may_read, may_mark=may_mark)
     assert len(found) == bool(why)
     for doubt in found:

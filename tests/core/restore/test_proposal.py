@@ -1,4 +1,4 @@
-"""What the summary says of keys and restarts, for each kind of seal and change of keys."""
+"""How a restore's summary describes keys and restarts, for each kind of seal and key change."""
 
 from __future__ import annotations
 
@@ -58,8 +58,10 @@ TODAY, THEN = "the current unseal keys", "the unseal keys from the time of the b
         ((None, ONE), "changed keys", "does not say which seal it uses", THEN, False),
     ],
 )
-def test_which_keys_open_it_afterwards(seals, how, expected_text, keys, all_restart):
-    """`seals` are the backup's and the server's. All but "plain" are forced."""
+def test_the_summary_names_the_keys_needed_afterwards_for_each_seal_and_key_change(
+    seals, how, expected_text, keys, all_restart
+):
+    """`seals` holds the backup's seal and the server's. All cases but the "plain" ones use force."""
     inventory = replace(CONTENTS.inventory, seal=seals[0])
     proposal = Proposal(
         namespace="default",

@@ -1,4 +1,4 @@
-"""To which addresses a snapshot may be sent."""
+"""A snapshot may be sent only over a route that is certain to reach the leader."""
 
 from __future__ import annotations
 
@@ -26,6 +26,8 @@ ROWS = {
 
 
 @pytest.mark.parametrize(("route", "nodes", "members", "certain"), ROWS.values(), ids=ROWS)
-def test_addresses(route, nodes, members, certain) -> None:
-    """Only to those that cannot give it to a standby."""
+def test_a_route_always_reaches_the_leader_unless_it_may_balance_to_a_standby(
+    route, nodes, members, certain
+) -> None:
+    """Per-request balancing is unsafe, and so is one proxy for several nodes that is not the api_addr."""
     assert always_reaches_leader(route, nodes, members) == certain

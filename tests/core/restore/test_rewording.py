@@ -1,4 +1,4 @@
-"""Hints name the fields of an OpenBaoRestore to its author, and options to the user of the command."""
+"""Hints name an OpenBaoRestore's fields for its author, and options for a command-line user."""
 
 import re
 
@@ -11,32 +11,32 @@ from bao_backup.core.restore.rewording import FIELD_BY_OPTION, fields_to_options
 
 
 def errors_of(*modules):
-    """The errors of these modules, but the base class: its hint is for a defect."""
+    """Return the error classes of these modules, except the base class, whose hint is for bugs."""
     kinds = {kind for module in modules for kind in vars(module).values() if isinstance(kind, type)}
     return sorted((kind for kind in kinds - {BaoBackupError} if issubclass(kind, BaoBackupError)), key=str)
 
 
 def options_outside_commands(message):
-    """The options that the message asks its reader to give."""
+    """Return the options that the message mentions outside complete bao-backup commands."""
     return re.findall(r"--[a-z-]+", re.sub(r"bao-backup [^;]*", "", message))
 
 
 @pytest.mark.parametrize("kind", errors_of(keys, restore, server, storage, verification))
-def test_no_hint_names_an_option_to_the_author_of_a_document(kind):
-    """The manager words a Job's message once more, which changes nothing."""
+def test_a_hint_reworded_for_a_restore_document_has_no_command_line_option(kind):
+    """Rewording must be idempotent, because the manager rewords a Job's message a second time."""
     hint = options_to_fields(kind.default_hint)
     assert (options_outside_commands(hint), options_to_fields(hint)) == ([], hint)
 
 
 @pytest.mark.parametrize("kind", errors_of(drill, keys, server, storage, verification))
-def test_no_hint_of_a_scheduled_run_names_an_option(kind):
-    """Under `serve` and on Kubernetes, only the cluster's document configures it."""
+def test_a_hint_reworded_for_a_cluster_document_has_no_command_line_option(kind):
+    """Under `serve` and on Kubernetes, a scheduled run is configured only by the cluster's document."""
     assert options_outside_commands(reword_for_cluster_document(kind.default_hint)) == []
 
 
 @pytest.mark.parametrize("option", FIELD_BY_OPTION)
-def test_each_option_comes_back(option):
-    """For `restore --kubernetes`."""
+def test_each_option_survives_a_round_trip_through_its_field_name(option):
+    """`restore --kubernetes` converts the fields back to options."""
     message = f"it failed; try again with {option}, or not"
     assert option not in options_to_fields(message)
     assert fields_to_options(options_to_fields(message)) == message
@@ -58,12 +58,11 @@ def test_each_option_comes_back(option):
         ),
     ],
 )
-def test_wording(message, fields, options):
-    """A command keeps its options."""
+def test_options_are_reworded_to_fields_except_inside_a_bao_backup_command(message, fields, options):
     assert (options_to_fields(message), fields_to_options(options_to_fields(message))) == (fields, options)
 
 
-def test_a_failed_login_names_that_of_restores():
-    """A restore's Job never uses the login of backups."""
+def test_a_restores_login_hint_names_spec_restore_instead_of_spec_backup_auth():
+    """A restore's Job never uses the login for backups."""
     hint = options_to_fields(server.LoginError.default_hint)
     assert ("spec.backup.auth" in hint, "spec.restore" in hint) == (False, True)

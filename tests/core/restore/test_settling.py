@@ -1,4 +1,4 @@
-"""What health samples mean after a snapshot was sent: tables of real servers' answers."""
+"""How health samples are interpreted after a snapshot was sent, in cases modelled on real servers."""
 
 from __future__ import annotations
 
@@ -124,10 +124,10 @@ STABILITY: dict[str, tuple[SubmittedSnapshot, list[HealthSample], Stability, boo
 
 
 @pytest.mark.parametrize(("submitted", "samples", "stability", "complete"), STABILITY.values(), ids=STABILITY)
-def test_samples_tell_whether_a_leader_has_settled(
+def test_a_cluster_is_settled_or_sealed_only_after_enough_consistent_samples(
     submitted: SubmittedSnapshot, samples: list[HealthSample], stability: Stability, complete: bool
 ) -> None:
-    """Or a seal; only when it holds."""
+    """`complete` means that the nodes that were healthy before are back, or the wait for them is over."""
     found = assess_stability(submitted, samples)
     assert (found.stability, found.complete) == (stability, complete)
     assert found.why
@@ -145,10 +145,9 @@ any_sample = st.builds(
 @example([sample("ass"), *[sample("xxx")] * SETTLED_SAMPLES], ACCEPTED)
 @example([SILENT, *[WELL] * SETTLED_SAMPLES], ACCEPTED)
 @example([sample("ass"), sample("sas")] * SETTLED_SAMPLES, ACCEPTED)
-def test_nothing_settles_that_does_not_hold(
+def test_settled_needs_a_stable_leader_and_sealed_a_sealed_node_in_recent_samples(
     samples: list[HealthSample], submitted: SubmittedSnapshot
 ) -> None:
-    """One leadership in all last samples; or a sealed node in all of them, and no leader."""
     found, last = assess_stability(submitted, samples), samples[-SETTLED_SAMPLES:]
     if found.stability is not NOT_YET:
         assert len(last) == SETTLED_SAMPLES
@@ -161,8 +160,8 @@ def test_nothing_settles_that_does_not_hold(
     assert not found.complete or found.stability is SETTLED
 
 
-def test_a_leader_of_two_addresses_is_one() -> None:
-    """As of a name that has an IPv4 and an IPv6 address; two that lead are two."""
+def test_two_active_addresses_count_as_one_leader_only_with_the_same_leadership() -> None:
+    """One node appears twice if its name has both an IPv4 and an IPv6 address."""
 
     def pair(*leaderships: str) -> HealthSample:
         plain = sample("aa")
@@ -192,8 +191,10 @@ def test_a_leader_of_two_addresses_is_one() -> None:
         (sample("ass"), sample("-ss"), False),
     ],
 )
-def test_a_changed_leadership(before: HealthSample, now: HealthSample, changed: bool) -> None:
-    """If both samples have a start time."""
+def test_leadership_changed_only_if_both_samples_know_it_and_it_differs(
+    before: HealthSample, now: HealthSample, changed: bool
+) -> None:
+    """A leadership consists of the leader's address and the time since which it has led."""
     assert leadership_changed(before, now) is changed
 
 
@@ -212,8 +213,8 @@ def test_a_changed_leadership(before: HealthSample, now: HealthSample, changed: 
         (BEFORE, SILENT, False),
     ],
 )
-def test_an_index_that_did_not_move_shows_that_nothing_was_applied(
+def test_a_barely_moved_raft_index_under_the_same_leader_rules_out_a_restore(
     before: HealthSample, now: HealthSample, impossible: bool
 ) -> None:
-    """Under this leadership. An index that moved proves nothing."""
+    """A larger increase proves nothing, because other writes also advance the index."""
     assert index_rules_out_restore(replace(ACCEPTED, before=before), now) is impossible

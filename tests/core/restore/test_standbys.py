@@ -1,4 +1,4 @@
-"""Which standbys need a restart, in which order, by which commands; and what shows that one is fresh."""
+"""Which standbys need a restart, in which order and by which commands, and how to tell that one is fresh."""
 
 from __future__ import annotations
 
@@ -40,8 +40,7 @@ UUID = "0" * 36
         ("", "", False),
     ],
 )
-def test_the_affected_servers(product, version, serves):
-    """Standby reads came with OpenBao 2.5."""
+def test_standbys_serve_reads_only_on_openbao_2_5_and_later(product, version, serves):
     assert standbys_serve_reads(Leader(address=A, product=product, version=version)) is serves
 
 
@@ -57,8 +56,10 @@ def test_the_affected_servers(product, version, serves):
         ("as", THREE, [B], "c"),
     ],
 )
-def test_who_needs_a_restart(states, members, forwarding, names):
-    """Members without a given address too. Absent ones come first, then non-voters."""
+def test_non_forwarding_standbys_restart_in_the_order_absent_non_voters_voters(
+    states, members, forwarding, names
+):
+    """This includes Raft members whose addresses were not given."""
     standbys, spare = find_standbys(members, sample(states).nodes, "https://a:8201", {})
     found = standbys_needing_restart(standbys, spare, {(address, "") for address in forwarding})
     assert "".join(each.name for each in found) == names
@@ -67,8 +68,8 @@ def test_who_needs_a_restart(states, members, forwarding, names):
 @pytest.mark.parametrize(
     ("states", "forwarding", "count"), [("ass", [B, C], 0), ("ass", [B], 2), ("as", [B], 2)]
 )
-def test_nodes_that_match_no_member(states, forwarding, count):
-    """A member is left out only if every candidate for it forwards."""
+def test_unmatched_members_skip_the_restart_only_if_all_candidate_nodes_forward(states, forwarding, count):
+    """The members share one host, so it is unknown which node is which member."""
     members = [Server(id=str(port), address=f"host:{port}") for port in (1, 2, 3)]
     standbys, spare = find_standbys(members, sample(states).nodes, "https://host:1", {})
     assert len(standbys_needing_restart(standbys, spare, {(address, "") for address in forwarding})) == count
@@ -85,8 +86,9 @@ def test_nodes_that_match_no_member(states, forwarding, count):
     ],
 )
 @pytest.mark.parametrize("keys", ["the current unseal keys", ""])
-def test_the_commands(name, host, namespace, restart, keys):
-    """For pods and for machines. Nobody is told to unseal a node that unseals itself."""
+def test_a_pod_restarts_by_kubectl_and_a_machine_by_systemctl_with_unseal_if_needed(
+    name, host, namespace, restart, keys
+):
     node = Standby(name=name, raft_address=f"{host}:8201", voter=False)
     stale = StaleStandbys(nodes=(node,), unseal_with=keys, namespace=namespace)
     order, commands = restart_steps(stale)
@@ -101,8 +103,8 @@ def test_the_commands(name, host, namespace, restart, keys):
 @pytest.mark.parametrize(
     ("more", "between"), [(0, []), (None, ["restart each further standby in the same way"])]
 )
-def test_the_leader_restarts_last(more, between):
-    """Also after the standbys that are not named. Vault's commands name its own program."""
+def test_the_leader_restarts_last_after_named_and_unnamed_standbys(more, between):
+    """For Vault, the commands use its own program, and the texts do not mention stale policies."""
     nodes = (Standby(name="b", address=B),)
     stale = StaleStandbys(nodes=nodes, more=more, leader=Standby(name="a", address=A), product="Vault")
     order, first, *others, last = restart_steps(stale)
@@ -116,21 +118,21 @@ def test_the_leader_restarts_last(more, between):
 @pytest.mark.parametrize(
     ("voters", "votes", "pauses"), [(2, True, True), (2, False, False), (3, True, False), (None, True, False)]
 )
-def test_only_a_restart_of_one_of_two_voters_pauses_the_cluster(voters, votes, pauses):
-    """The voters that need no restart count, too."""
+def test_restart_steps_warn_of_a_pause_only_for_one_of_exactly_two_voters(voters, votes, pauses):
+    """The total includes the voters that need no restart."""
     order, _ = restart_steps(StaleStandbys(nodes=(Standby(name="b", voter=votes),), voters=voters))
     assert ("two voters" in order) is pauses
 
 
-def test_a_member_that_the_leader_does_not_hear_from_comes_first():
-    """Its address need not be given: a restart of the other standby would end the quorum."""
+def test_a_member_that_the_leader_does_not_hear_from_is_restarted_first():
+    """Restarting the other standby first would cost the quorum. The member's address need not be given."""
     standbys, spare = find_standbys(THREE, sample("a").nodes, "https://a:8201", {"a:8201": A, "b:8201": B})
     found = standbys_needing_restart(standbys, spare, ())
     assert [(each.name, each.available) for each in found] == [("c", False), ("b", True)]
 
 
-def test_an_absent_node_catches_up_first():
-    """It loads its old data at its start. The server's text stays one word of a command."""
+def test_an_unavailable_node_must_catch_up_before_its_restart():
+    """A node loads its old data when it starts. Its address, which comes from a server, is shell-quoted."""
     node = Standby(name="b", address="https://b;reboot", available=False)
     _, commands = restart_steps(StaleStandbys(nodes=(node,)))
     assert commands.index("catch up") < commands.index("restart")
@@ -140,8 +142,8 @@ def test_an_absent_node_catches_up_first():
     )
 
 
-def test_what_a_restore_undid():
-    """Changed, added and removed records count, in every namespace."""
+def test_restore_changes_list_the_differing_policies_mounts_and_cluster_identity():
+    """Changed, added and removed records all count, including those in namespaces."""
 
     def records(values):
         return [Record(key.encode(), 1, value, encrypted=True) for key, value in sorted(values.items())]
@@ -158,8 +160,8 @@ def test_what_a_restore_undid():
 @pytest.mark.parametrize(
     ("kind", "changed", "gap"), [("pki", UUID, True), ("pki", "", False), ("kv", UUID, False)]
 )
-def test_an_engine_whose_cache_cannot_be_read(kind, changed, gap):
-    """It keeps a standby from being called fresh, if the restore changed it."""
+def test_a_changed_pki_mount_is_listed_as_uncompared_but_a_kv_mount_is_not(kind, changed, gap):
+    """The PKI engine's cache cannot be read, so a standby cannot be shown to be fresh."""
 
     def read_path(path):
         return NodeResponse(200, {"e/": {"type": kind, "uuid": UUID}} if path == "sys/mounts" else {})
@@ -172,8 +174,7 @@ def test_an_engine_whose_cache_cannot_be_read(kind, changed, gap):
     assert "sys/policies/acl/a%20b" in paths
 
 
-def test_the_order_of_lists_is_no_difference():
-    """But a status is, and so is a value."""
+def test_responses_match_despite_list_order_but_not_with_another_status_or_value():
     one = NodeResponse(200, {"members": ["a", "b"], "running_sha256": "1"})
     assert responses_match(one, NodeResponse(200, {"members": ["b", "a"]}))
     assert not responses_match(one, NodeResponse(200, {"members": ["a"]}))

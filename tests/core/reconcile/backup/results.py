@@ -1,4 +1,4 @@
-"""Results of executors, for tests of the manager's decisions."""
+"""Builds executor results for the tests of the manager's decisions."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ SECOND = timedelta(seconds=1)
 
 
 def result_of(run: StartRun, began: datetime, took: timedelta, reason: str = "", **more: Any) -> Result:
-    """The result of a run that began 5 s late, and ended 5 s before it was observed."""
+    """Return a run's result, which is a failure if `reason` is given.
+
+    The executor started 5 s after `began`, and finished 5 s before `began + took`.
+    """
     result = Result(
         outcome=Outcome.FAILED if reason else Outcome.SUCCEEDED,
         reason=reason or "BackupSucceeded",
@@ -33,5 +36,5 @@ def result_of(run: StartRun, began: datetime, took: timedelta, reason: str = "",
 
 
 def retention(dropped: tuple[str, ...] = (), failed: tuple[str, ...] = ()) -> RetentionOutcome:
-    """The result of retention, with two backups kept."""
+    """Return a retention outcome that kept two backups."""
     return RetentionOutcome(kept=2, dropped=dropped, failed=failed)

@@ -1,4 +1,4 @@
-"""Slots that may not start yet: each has a reason, is tried again, and is counted at its end."""
+"""A blocked slot reports its reason, is retried, and counts as a failure once its deadline passes."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ UPGRADE = OperationLock(operation="Upgrade", holder="openbaocluster/upgrade", me
 
 
 def lock(world: World, held: OperationLock | None) -> None:
-    """Another holder takes or releases the operation lock."""
+    """Take or release the operation lock as another holder."""
     world.lock = held
 
 
 def end_of_theirs(world: World) -> None:
-    """The other manager's run ends."""
+    """Finish the other manager's run."""
     world.theirs("backup-prod-x", RunState.FINISHED)
 
 
@@ -53,10 +53,9 @@ cases = pytest.mark.parametrize(("reason", "changes"), BLOCKED.items(), ids=BLOC
 
 
 @cases
-def test_a_blocked_slot_is_told_once_and_tried_each_minute(
+def test_a_blocked_slot_reports_its_reason_once_and_is_retried_in_a_minute(
     reason: str, changes: tuple[Change, Change]
 ) -> None:
-    """Nothing starts; a condition and one event give the reason; the manager tries again after 60 s."""
     world = World()
     changes[0](world)
     world.until(at("01:30"))
@@ -74,8 +73,10 @@ def test_a_blocked_slot_is_told_once_and_tried_each_minute(
 
 
 @cases
-def test_the_slot_runs_soon_after_what_blocked_it_clears(reason: str, changes: tuple[Change, Change]) -> None:
-    """The manager need not be notified: within a minute the slot runs, under its own name."""
+def test_a_blocked_slot_starts_within_a_minute_of_being_unblocked(
+    reason: str, changes: tuple[Change, Change]
+) -> None:
+    """The manager's own wake-up is enough: it needs no notification of the change."""
     world = World()
     changes[0](world)
     world.until(at("01:58:30"))
@@ -88,10 +89,10 @@ def test_the_slot_runs_soon_after_what_blocked_it_clears(reason: str, changes: t
 
 
 @cases
-def test_a_slot_that_was_blocked_to_its_end_is_one_failure(
+def test_a_slot_blocked_until_its_deadline_counts_as_one_failure(
     reason: str, changes: tuple[Change, Change]
 ) -> None:
-    """It is missed once at its deadline, for the reason that blocked it; then the next slot follows."""
+    """The failure has the blocking reason, and the next successful backup resets the count."""
     world = World()
     changes[0](world)
     world.until(at("02:30"))
@@ -109,8 +110,7 @@ def test_a_slot_that_was_blocked_to_its_end_is_one_failure(
     assert world.status.consecutive_failures == 0
 
 
-def test_every_missed_slot_counts() -> None:
-    """Three slots without a backup are three failures."""
+def test_three_missed_slots_count_as_three_failures() -> None:
     world = World()
     world.edit(status__phase="Failed")
     world.until(at("04:00"))
@@ -118,8 +118,7 @@ def test_every_missed_slot_counts() -> None:
     assert len(world.event_messages("BackupMissed")) == 3
 
 
-def test_the_starting_deadline_ends_the_waiting() -> None:
-    """After this many seconds a slot is missed, and not tried again."""
+def test_a_slot_blocked_past_its_starting_deadline_is_missed_and_not_retried() -> None:
     world = World(startingDeadlineSeconds=90)
     world.edit(status__phase="Upgrading")
     world.until(at("01:01"))
@@ -132,8 +131,7 @@ def test_the_starting_deadline_ends_the_waiting() -> None:
     assert not world.started
 
 
-def test_a_slot_of_yesterday_is_caught_up_within_its_deadline_and_not_after() -> None:
-    """A daily slot that did not start stays open until its starting deadline."""
+def test_a_late_slot_is_caught_up_only_within_its_starting_deadline() -> None:
     for late, expected in [(5 * HOUR, ["backup-prod-20261122-020000"]), (7 * HOUR, [])]:
         world = World(schedule="0 2 * * *", startingDeadlineSeconds=6 * 3600)
         world.settle()
@@ -142,8 +140,7 @@ def test_a_slot_of_yesterday_is_caught_up_within_its_deadline_and_not_after() ->
         assert world.names == expected
 
 
-def test_reasons_that_change_are_each_told() -> None:
-    """First sealed, then locked: two events, and the status names the newest."""
+def test_a_changed_blocking_reason_emits_a_new_event_and_updates_the_condition() -> None:
     world = World()
     world.health = Health(ready=False, reason="Sealed", message="sealed")
     world.until(at("01:05"))
@@ -159,8 +156,8 @@ def test_reasons_that_change_are_each_told() -> None:
     assert ready.last_transition_time == at("01:00")
 
 
-def test_the_server_is_asked_only_when_all_else_is_right() -> None:
-    """Its health costs a request: none while a lock is held, and none between slots."""
+def test_health_is_probed_only_when_a_due_slot_is_otherwise_unblocked() -> None:
+    """Each probe costs a request, so none is sent between slots or while another holder has the lock."""
 
     class Counting(World):
         probes = 0
@@ -179,8 +176,7 @@ def test_the_server_is_asked_only_when_all_else_is_right() -> None:
     assert (world.probes, len(world.started)) == (1, 1)
 
 
-def test_a_locked_cluster_keeps_its_lock() -> None:
-    """Another holder's lock is as it was, however long it stays and whatever its age."""
+def test_another_holders_month_old_lock_is_left_intact_and_blocks_backups() -> None:
     world = World()
     world.lock = OperationLock(
         operation="Restore", holder="openbaorestore/x", acquired_at=at("00:00") - 30 * DAY
@@ -191,8 +187,8 @@ def test_a_locked_cluster_keeps_its_lock() -> None:
     assert not world.started
 
 
-def test_the_existing_operators_lock_is_kept_while_its_run_is_under_way() -> None:
-    """It uses the same holder name; while its run exists, the lock belongs to it."""
+def test_the_openbao_operators_backup_lock_is_kept_until_its_run_finishes() -> None:
+    """The OpenBao operator uses the same holder name as we do, so only its run shows who owns the lock."""
     world = World()
     world.theirs("backup-prod-20261122-003000")
     world.lock = OperationLock(operation="Backup", holder="openbaocluster/backup")
@@ -206,8 +202,8 @@ def test_the_existing_operators_lock_is_kept_while_its_run_is_under_way() -> Non
     assert world.lock.message == world.unfinished
 
 
-def test_a_stale_lock_of_ours_is_released() -> None:
-    """Without a running attempt it has no meaning, whatever the clock says."""
+def test_our_lock_is_released_when_no_attempt_is_running() -> None:
+    """The lock is stale even though it was just renewed."""
     world = World()
     world.lock = OperationLock(
         operation="Backup", holder="openbaocluster/backup", message="x", renewed_at=world.now
@@ -216,8 +212,8 @@ def test_a_stale_lock_of_ours_is_released() -> None:
     assert world.lock is None
 
 
-def test_a_run_of_ours_that_the_status_does_not_know_still_blocks() -> None:
-    """A status that was restored from an older one must not let two runs work at the same time."""
+def test_our_running_backup_blocks_a_new_run_even_if_the_status_omits_it() -> None:
+    """Restoring an older status must not lead to two concurrent runs."""
     world = World()
     world.until(at("01:00"))
     status = world.status

@@ -1,12 +1,11 @@
-"""Schedules that are suspended, resumed, changed, removed and added again create no extra slots."""
+"""Suspending, resuming, changing or removing a schedule creates no extra slots, nor does a wrong clock."""
 
 from __future__ import annotations
 
 from tests.core.reconcile.backup.world import DAY, HOUR, World, at
 
 
-def test_while_suspended_no_slot_counts_and_none_is_caught_up() -> None:
-    """After resuming, the next slot is the first one, and none was missed."""
+def test_slots_during_a_suspension_are_neither_missed_nor_caught_up() -> None:
     world = World()
     world.edit(suspend=True)
     world.until(at("05:30"))
@@ -25,8 +24,7 @@ def test_while_suspended_no_slot_counts_and_none_is_caught_up() -> None:
     assert world.names == ["backup-prod-20261122-060000"]
 
 
-def test_a_run_goes_on_while_the_schedule_is_suspended() -> None:
-    """A run that began is finished, and counts."""
+def test_a_running_backup_still_succeeds_after_the_schedule_is_suspended() -> None:
     world = World()
     world.until(at("01:00"))
     world.edit(suspend=True)
@@ -37,8 +35,8 @@ def test_a_run_goes_on_while_the_schedule_is_suspended() -> None:
     assert world.lock is None
 
 
-def test_a_changed_schedule_invents_no_slot() -> None:
-    """At 05:30 the schedule gets a slot at 05:15: that one was never due."""
+def test_a_changed_schedule_does_not_catch_up_slots_from_before_the_change() -> None:
+    """The schedule changes at 05:30, so its slot at 05:15 was never due."""
     world = World(schedule="0 2 * * *")
     world.until(at("02:00"))
     world.finish()
@@ -51,8 +49,8 @@ def test_a_changed_schedule_invents_no_slot() -> None:
     assert world.names[-1] == "backup-prod-20261122-061500"
 
 
-def test_a_slot_that_waits_when_the_schedule_changes_is_told_as_missed() -> None:
-    """It belongs to no schedule any more; it is reported with the reason for its wait."""
+def test_a_blocked_slot_counts_as_missed_when_the_schedule_changes() -> None:
+    """The slot no longer belongs to any schedule. The failure has the reason that blocked it."""
     world = World()
     world.edit(status__phase="Upgrading")
     world.until(at("01:10"))
@@ -63,8 +61,8 @@ def test_a_slot_that_waits_when_the_schedule_changes_is_told_as_missed() -> None
     assert world.status.consecutive_failures == 1
 
 
-def test_a_time_zone_that_changes_is_a_change_of_the_schedule() -> None:
-    """02:00 in Tokyo was nine hours ago: it is not due now."""
+def test_a_changed_time_zone_does_not_catch_up_slots_from_before_the_change() -> None:
+    """02:00 in Tokyo is 17:00 UTC, so the previous such slot was before the change at 12:00 UTC."""
     world = World(schedule="0 2 * * *")
     world.until(at("12:00"))
     world.finish()
@@ -76,8 +74,7 @@ def test_a_time_zone_that_changes_is_a_change_of_the_schedule() -> None:
     assert world.names[-1] == "backup-prod-20261122-170000"
 
 
-def test_backups_that_are_taken_out_and_put_back_invent_no_slot() -> None:
-    """A document without spec.backup counts no slots, as a suspended one."""
+def test_no_slots_are_run_or_missed_for_the_time_without_spec_backup() -> None:
     world = World()
     world.until(at("01:00"))
     world.finish()
@@ -91,8 +88,8 @@ def test_backups_that_are_taken_out_and_put_back_invent_no_slot() -> None:
     assert (len(world.started), world.status.consecutive_failures) == (1, 0)
 
 
-def test_a_clock_that_was_wrong_once_does_not_stop_the_backups() -> None:
-    """A status from the far future does not count as handled until then."""
+def test_backups_continue_after_a_clock_70_years_ahead_is_corrected() -> None:
+    """A status written in the far future must not mark all slots until then as handled."""
     world = World(start=at("00:00") + 70 * 365 * DAY)
     world.settle()
     world.now += 2 * HOUR
@@ -107,13 +104,16 @@ def test_a_clock_that_was_wrong_once_does_not_stop_the_backups() -> None:
     assert world.names[-1] == "backup-prod-20261122-010000-r2"
 
 
-def test_after_a_clock_that_was_ahead_the_slots_come_again() -> None:
-    """Two hours ahead for some seconds: the slots in between count, and the newest one is caught up."""
+def test_correcting_a_fast_clock_fixes_status_times_and_reruns_the_skipped_slots() -> None:
+    """The clock is briefly two hours ahead.
+
+    The slots of these hours run when really due, with `-r2` names.
+    """
     world = World()
     world.until(at("01:00"))
     world.finish()
     world.settle()
-    world.now = at("03:10")  # it is 01:10
+    world.now = at("03:10")  # the real time is 01:10
     world.settle()
     world.finish()
     world.settle()
@@ -140,8 +140,8 @@ def test_after_a_clock_that_was_ahead_the_slots_come_again() -> None:
     assert len(world.event_messages("ClockWasAhead")) == 1
 
 
-def test_slots_that_nobody_started_because_of_a_wrong_clock_are_counted() -> None:
-    """A manager that waited for the wrong time, or was stopped, counts them afterwards."""
+def test_slots_that_passed_unstarted_during_a_clock_error_are_reported_missed() -> None:
+    """The manager may have slept until a wrong time, or been stopped. The newest slot still runs."""
     world = World()
     world.until(at("01:00"))
     world.finish()

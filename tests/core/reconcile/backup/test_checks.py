@@ -1,4 +1,4 @@
-"""The manager checks a configuration once, reports the result, and lets it block nothing."""
+"""The manager checks a configuration once and reports the result, without blocking backups."""
 
 from __future__ import annotations
 
@@ -15,26 +15,26 @@ from bao_backup.core.run.outcome import Outcome, Result
 
 
 def checking(**changes: Any) -> World:
-    """A world whose document requests checks."""
+    """Return a settled world whose document sets `checkOnCreate`."""
     world = World(checkOnCreate=True, **changes)
     world.settle()
     return world
 
 
 def condition(world: World) -> Condition:
-    """The condition about the configuration."""
+    """Return the ConfigurationProven condition, which must exist."""
     found = world.status.condition(CONFIGURATION_PROVEN)
     assert found is not None
     return found
 
 
 def holder(world: World) -> str:
-    """The holder of the lock; empty if it is free."""
+    """Return the operation that holds the lock, or an empty string if the lock is free."""
     return world.lock.operation if world.lock is not None else ""
 
 
 def end(world: World, reason: str = "", exit_code: int = 0, message: str = "all is proven") -> None:
-    """The running check ends, and the manager observes its end."""
+    """Finish the running check, as a failure if `reason` is given, and let the manager settle."""
     (name,) = (
         run.name
         for run in world.checks.values()
@@ -52,8 +52,7 @@ def end(world: World, reason: str = "", exit_code: int = 0, message: str = "all 
     world.settle()
 
 
-def test_nobody_asks() -> None:
-    """Without checkOnCreate there is neither a check nor a condition."""
+def test_without_check_on_create_there_is_no_check_and_no_condition() -> None:
     world = World()
     world.settle()
     assert (world.checks, world.status.check, world.status.condition(CONFIGURATION_PROVEN)) == (
@@ -63,8 +62,7 @@ def test_nobody_asks() -> None:
     )
 
 
-def test_a_new_document_is_checked_once() -> None:
-    """It runs first, and is then proven permanently; one event reports it."""
+def test_a_new_document_is_checked_once_and_a_pass_sets_configuration_proven() -> None:
     world = checking()
     (name,) = world.checks
     assert name.startswith("check-prod-")
@@ -88,8 +86,10 @@ def test_a_new_document_is_checked_once() -> None:
         ("NoResult", 8, "Unknown"),
     ],
 )
-def test_what_a_check_finds(reason: str, exit_code: int, verdict: str) -> None:
-    """A failed line makes the condition False, with the remedy; a check that failed itself does not."""
+def test_a_failed_check_sets_the_condition_false_and_an_aborted_one_unknown(
+    reason: str, exit_code: int, verdict: str
+) -> None:
+    """Either way, the condition and an event carry the check's message, which includes the remedy."""
     world = checking()
     end(world, reason, exit_code, "write: denied; allow it")
     found = condition(world)
@@ -97,8 +97,7 @@ def test_what_a_check_finds(reason: str, exit_code: int, verdict: str) -> None:
     assert world.event_messages("ConfigurationNotProven") == [f"{reason}: write: denied; allow it"]
 
 
-def test_it_hinders_no_backup() -> None:
-    """Slots start while it runs and after it failed; it holds no lock."""
+def test_a_running_or_failed_check_holds_no_lock_and_blocks_no_backup() -> None:
     world = checking()
     assert holder(world) == ""
     world.until(at("01:00:30"))
@@ -114,8 +113,7 @@ def test_it_hinders_no_backup() -> None:
     "changes",
     [{"schedule": "0 3 * * *"}, {"spec__connection": {"addresses": ["https://bao:8200"]}}],
 )
-def test_a_changed_configuration_is_checked_anew(changes: dict[str, Any]) -> None:
-    """The earlier proof no longer applies."""
+def test_a_changed_schedule_or_connection_starts_a_new_check(changes: dict[str, Any]) -> None:
     world = checking()
     end(world)
     world.edit(**changes)
@@ -126,8 +124,8 @@ def test_a_changed_configuration_is_checked_anew(changes: dict[str, Any]) -> Non
     assert condition(world).status == "True"
 
 
-def test_another_change_needs_no_check() -> None:
-    """Changes outside spec.backup and spec.connection do not matter."""
+def test_changing_spec_replicas_starts_no_new_check() -> None:
+    """Only changes to spec.backup and spec.connection invalidate a check."""
     world = checking()
     end(world)
     world.edit(spec__replicas=3)
@@ -136,8 +134,8 @@ def test_another_change_needs_no_check() -> None:
     assert condition(world).status == "True"
 
 
-def test_back_to_what_it_was() -> None:
-    """A document that is changed back is checked by a new run: names are used only once."""
+def test_reverting_a_configuration_change_starts_a_new_check() -> None:
+    """Run names are used only once, so the new check needs another name than the first."""
     world = checking()
     end(world)
     for schedule in ("0 3 * * *", "0 * * * *"):
@@ -147,8 +145,7 @@ def test_back_to_what_it_was() -> None:
     assert len(world.checks) == 3
 
 
-def test_switched_off_and_on() -> None:
-    """The condition is removed with the option, and returns with a new check."""
+def test_disabling_checks_removes_the_condition_and_reenabling_checks_again() -> None:
     world = checking()
     end(world)
     world.edit(checkOnCreate=False)
@@ -159,8 +156,7 @@ def test_switched_off_and_on() -> None:
     assert len(world.checks) == 2
 
 
-def test_an_end_after_it_was_switched_off() -> None:
-    """The run is forgotten without a report."""
+def test_a_check_finishing_after_checks_are_disabled_is_deleted_without_a_condition() -> None:
     world = checking()
     world.edit(checkOnCreate=False)
     world.settle()
@@ -172,8 +168,7 @@ def test_an_end_after_it_was_switched_off() -> None:
 
 
 @pytest.mark.parametrize("changes", [{"spec__paused": True}, {"schedule": "nonsense"}])
-def test_not_now(changes: dict[str, Any]) -> None:
-    """A paused or invalid document starts no check; a corrected one does."""
+def test_a_paused_or_invalid_document_is_not_checked_until_it_is_corrected(changes: dict[str, Any]) -> None:
     world = World(checkOnCreate=True, **changes)
     world.settle()
     assert world.checks == {}
@@ -182,8 +177,7 @@ def test_not_now(changes: dict[str, Any]) -> None:
     assert len(world.checks) == 1
 
 
-def test_no_room() -> None:
-    """It waits for the manager's limit on runs as a backup does."""
+def test_a_check_waits_while_the_concurrency_limit_is_reached() -> None:
     world = World(checkOnCreate=True)
     world.room = False
     world.settle()
@@ -193,13 +187,12 @@ def test_no_room() -> None:
     assert len(world.checks) == 1
 
 
-def test_a_suspended_schedule_is_checked() -> None:
-    """Before the first slot is just when to check."""
+def test_a_check_starts_even_if_the_schedule_is_suspended() -> None:
+    """A check is most useful before the first slot."""
     assert len(checking(suspend=True).checks) == 1
 
 
-def test_a_lost_start_is_repeated() -> None:
-    """A check that never appears is abandoned without a verdict."""
+def test_a_lost_check_start_is_retried_and_eventually_reported_as_run_lost() -> None:
     world = World(checkOnCreate=True)
     world.lost = (StartTask,)
     world.round()
@@ -216,8 +209,7 @@ def test_a_lost_start_is_repeated() -> None:
 
 
 @pytest.mark.parametrize("dies_at", range(8))
-def test_a_manager_that_dies(dies_at: int) -> None:
-    """At any call, in any round: one check begins, and its end is reported."""
+def test_one_check_runs_and_is_recorded_wherever_the_manager_crashes(dies_at: int) -> None:
     world = World(checkOnCreate=True)
     world.dies_at = dies_at
     world.round_or_death()
@@ -240,8 +232,7 @@ def test_a_manager_that_dies(dies_at: int) -> None:
 
 
 @pytest.mark.parametrize(("reason", "verdict"), [("", "True"), ("StorageDenied", "False")])
-def test_each_target_is_checked_in_turn(reason, verdict):
-    """The configuration is proven by the last of them, and a failure names its target."""
+def test_targets_are_checked_in_turn_and_the_condition_is_set_after_the_last(reason, verdict):
     world = checking(secondaryTargets=[{"name": name, "target": {"bucket": name}} for name in ("one", "two")])
     for name in ("", "one"):
         assert (world.status.check.target, condition(world).status) == (name, "Unknown")
@@ -252,15 +243,15 @@ def test_each_target_is_checked_in_turn(reason, verdict):
 
 
 def back_up(world, hour, **outcome):
-    """The backup of this hour runs to its end."""
+    """Run the backup of this hour to completion."""
     world.until(at(f"{hour:02}:00:30"))
     world.finish(**outcome)
     world.settle()
 
 
 @pytest.mark.parametrize(("reason", "exit_code"), [("LoginFailed", 2), ("NoResult", 8)])
-def test_a_good_backup_repeats_a_check_that_did_not_pass(reason, exit_code):
-    """Only the check proves the configuration, and then the repeats end."""
+def test_a_successful_backup_reruns_a_failed_check_until_it_passes(reason, exit_code):
+    """The backup itself does not prove the configuration: only a check can."""
     world = checking()
     end(world, reason, exit_code)
     back_up(world, 1)
@@ -270,16 +261,16 @@ def test_a_good_backup_repeats_a_check_that_did_not_pass(reason, exit_code):
     assert (condition(world).status, len(world.checks)) == ("True", 2)
 
 
-def test_a_failed_backup_repeats_no_check():
-    """Nothing suggests a repair."""
+def test_a_failed_backup_does_not_rerun_a_failed_check():
+    """A failed backup gives no sign that the problem was fixed."""
     world = checking()
     end(world, "LoginFailed", 2)
     back_up(world, 1, reason="LoginFailed")
     assert len(world.checks) == 1
 
 
-def test_a_fault_that_backups_do_not_meet_stays():
-    """Each backup repeats the check once. The condition does not flap, which would notify each time."""
+def test_the_condition_is_unchanged_while_rechecks_of_a_secondary_keep_failing():
+    """Each successful backup reruns the check once. A flapping condition would notify every time."""
     world = checking(secondaryTargets=[{"name": "far", "target": {"bucket": "far"}}])
     end(world)
     end(world, "StorageDenied", 5)

@@ -1,4 +1,4 @@
-"""The limit on parallel runs is never exceeded, and is first come, first served."""
+"""The limit on concurrent runs is never exceeded, and waiting clusters are served in order of arrival."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ WAITS_ELSE = BackupStatus(waiting=WaitingSlot(slot=NOW, reason="OperationLocked"
 
 
 def full(most: int, *waiting: str) -> ConcurrencyLimit:
-    """A limit that is reached, by clusters called 0, 1 and so on; others wait, in this order."""
+    """Return a limit that is filled by the clusters "0", "1" and so on, with `waiting` queued in order."""
     limit = ConcurrencyLimit(most)
     for number in range(most):
         assert limit.try_track(str(number), RUNS)
@@ -34,8 +34,7 @@ def full(most: int, *waiting: str) -> ConcurrencyLimit:
     return limit
 
 
-def test_without_a_limit_every_run_may_start() -> None:
-    """0 means no limit."""
+def test_a_limit_of_zero_admits_a_thousand_concurrent_runs() -> None:
     limit = ConcurrencyLimit(0)
     for number in range(1000):
         assert limit.admits("new")
@@ -43,8 +42,7 @@ def test_without_a_limit_every_run_may_start() -> None:
 
 
 @pytest.mark.parametrize("end", [NOTHING, OVER, TO_RETRY, WAITS_ELSE])
-def test_a_run_counts_until_its_end_is_written(end: BackupStatus) -> None:
-    """It continues although the limit is reached; another cluster's run is refused until then."""
+def test_a_run_counts_against_the_limit_until_its_status_shows_it_finished(end: BackupStatus) -> None:
     limit = full(1)
     assert limit.admits("0")
     assert limit.try_track("0", RUNS)
@@ -54,8 +52,7 @@ def test_a_run_counts_until_its_end_is_written(end: BackupStatus) -> None:
     assert limit.try_track("b", RUNS)
 
 
-def test_first_come_first_served() -> None:
-    """The cluster that has waited longest is next, and no other cluster passes it."""
+def test_the_longest_waiting_cluster_is_woken_first_and_cannot_be_overtaken() -> None:
     limit = full(1, "z", "m", "a")
     assert limit.wake_next(0.0) == set()
     limit.try_track("0", OVER)
@@ -70,8 +67,8 @@ def test_first_come_first_served() -> None:
     assert limit.wake_next(4.0) == {"m"}
 
 
-def test_a_slow_cluster_passes_its_place_on() -> None:
-    """One decision records the end of its run and finds its next slot due."""
+def test_a_cluster_with_back_to_back_runs_yields_to_a_waiting_cluster() -> None:
+    """For a slow cluster, a single decision records the end of one run and finds the next slot due."""
     limit = full(1, "waits")
     assert not limit.admits("0")
     assert limit.try_track("0", RUNS)
@@ -79,16 +76,15 @@ def test_a_slow_cluster_passes_its_place_on() -> None:
     assert limit.wake_next(0.0) == {"waits"}
 
 
-def test_waiting_on_changes_no_place_in_the_queue() -> None:
-    """A cluster writes its status again and again while it waits."""
+def test_a_cluster_that_reports_waiting_again_keeps_its_place_in_the_queue() -> None:
+    """A cluster writes its status repeatedly while it waits."""
     limit = full(2, "a", "b", "c", "a")
     for uid in ("0", "1"):
         limit.try_track(uid, OVER)
     assert limit.wake_next(0.0) == {"a", "b"}
 
 
-def test_a_cluster_that_does_not_start_delays_the_others_for_a_moment_only() -> None:
-    """It goes to the end of the queue."""
+def test_a_woken_cluster_that_starts_no_run_loses_its_turn_after_a_timeout() -> None:
     limit = full(1, "broken", "well")
     limit.try_track("0", OVER)
     assert limit.wake_next(0.0) == {"broken"}
@@ -98,8 +94,7 @@ def test_a_cluster_that_does_not_start_delays_the_others_for_a_moment_only() -> 
     assert not limit.admits("broken")
 
 
-def test_a_removed_cluster_needs_nothing() -> None:
-    """Neither for its run nor for its turn."""
+def test_removing_a_cluster_frees_its_capacity_and_its_place_in_the_queue() -> None:
     limit = full(1, "b", "c")
     limit.remove("b")
     limit.remove("0")
@@ -107,8 +102,7 @@ def test_a_removed_cluster_needs_nothing() -> None:
     assert limit.wake_next(0.0) == {"c"}
 
 
-def test_a_lower_limit_ends_no_run() -> None:
-    """Both running runs continue, and their statuses can be written; a third one waits for both."""
+def test_a_lowered_limit_lets_active_runs_finish_but_admits_no_new_one() -> None:
     limit = ConcurrencyLimit(1)
     limit.running |= {"a", "b"}
     assert limit.try_track("a", RUNS)
@@ -124,8 +118,9 @@ def test_a_lower_limit_ends_no_run() -> None:
     st.integers(1, 3),
     st.lists(st.tuples(st.sampled_from("abcdef"), st.sampled_from([RUNS, OVER, TO_RETRY, WAITS, None]))),
 )
-def test_never_more_than_the_limit(most: int, steps: list[tuple[str, BackupStatus | None]]) -> None:
-    """Whatever is written in whatever order, and whichever cluster is removed."""
+def test_any_sequence_of_statuses_and_removals_respects_the_limit_and_the_queue(
+    most: int, steps: list[tuple[str, BackupStatus | None]]
+) -> None:
     limit = ConcurrencyLimit(most)
     running: set[str] = set()
     queue: list[str] = []

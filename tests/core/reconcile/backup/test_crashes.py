@@ -1,4 +1,4 @@
-"""For any order of events: no slot is lost, no run begins twice, no success is false."""
+"""For any order of events, no slot is lost, no run starts twice, and no false success is recorded."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ EDITS = [
 
 
 class Watched(World):
-    """A world that reckons by itself how many slots failed one after the other."""
+    """A world that independently counts successes and consecutive failed slots from the decided events."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -66,7 +66,7 @@ class Watched(World):
 
 
 class Life(RuleBasedStateMachine):
-    """A cluster's life: time passes, runs end, people change things, the manager dies anywhere."""
+    """A cluster's lifetime: time passes, runs finish, users make changes, and the manager crashes."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -76,7 +76,7 @@ class Life(RuleBasedStateMachine):
 
     @rule(seconds=st.sampled_from([1, 19, 60, 61, 300, 900, 3600, 40_000, 400_000]), rounds=st.booleans())
     def time_passes(self, seconds: int, rounds: bool) -> None:
-        """With the manager awake at each wake, or busy elsewhere until the end."""
+        """Advance the clock, with or without the manager reconciling at each wake-up."""
         later = self.world.now + timedelta(seconds=seconds)
         if rounds and seconds < 4000:
             self.world.until(later)
@@ -84,13 +84,13 @@ class Life(RuleBasedStateMachine):
 
     @rule(call=st.integers(0, 8))
     def manager_dies(self, call: int) -> None:
-        """At any call of one round, or not at all if there are fewer calls."""
+        """Crash the manager at this runtime call of a round, if the round makes that many calls."""
         self.world.dies_at = call
         self.world.round_or_death()
 
     @rule(lost=st.sampled_from([StartRun, DeleteRun, ClearTrigger]))
     def action_is_lost(self, lost: type[StartRun]) -> None:
-        """Without an error."""
+        """Run one round in which actions of this type are silently dropped."""
         self.world.lost = (lost,)
         self.world.round()
         self.world.lost = ()
@@ -98,7 +98,7 @@ class Life(RuleBasedStateMachine):
     @precondition(lambda self: self.unfinished())
     @rule(reason=st.sampled_from(["", "", "NoLeader", "NoResult"]), seconds=st.integers(10, 5000))
     def run_ends(self, reason: str, seconds: int) -> None:
-        """Successfully, with a failure, or without a result."""
+        """Finish the run with a success, with a failure, or without a result."""
         name = self.world.unfinished
         self.world.finish(reason=reason, after=timedelta(seconds=seconds), said=reason != "NoResult")
         if not reason:
@@ -107,25 +107,25 @@ class Life(RuleBasedStateMachine):
     @precondition(lambda self: self.unfinished())
     @rule()
     def run_is_removed(self) -> None:
-        """By a person."""
+        """Delete the unfinished run, as a user might."""
         self.world.runs.pop(self.world.unfinished)
-        self.world.started.pop()  # it may begin again
+        self.world.started.pop()  # the manager may start it again
 
     @rule(change=st.sampled_from(EDITS), keep=st.booleans())
     def person_edits(self, change: dict[str, object], keep: bool) -> None:
-        """Rightly or wrongly."""
+        """Make a valid or invalid change to the document."""
         if self.world.content["spec"].get("backup") is None and "spec__backup" not in change:
             return
         self.world.edit(keep_last=keep, **change)
 
     @rule(value=st.sampled_from(["a", "b", ""]))
     def person_asks(self, value: str) -> None:
-        """For a run now, or not any more."""
+        """Request a manual backup, or withdraw the request."""
         self.world.trigger = value
 
     @rule(lock=st.sampled_from([OTHERS, None]))
     def another_holder_locks(self, lock: OperationLock | None) -> None:
-        """Only a free lock is taken, and only its holder releases it."""
+        """Take or release the lock as another holder, unless we hold it."""
         held = self.world.lock
         if held is None or held.holder != LOCK_HOLDER:
             self.world.lock = lock
@@ -133,7 +133,7 @@ class Life(RuleBasedStateMachine):
 
     @rule(state=st.sampled_from(RunState))
     def another_manager_runs(self, state: RunState) -> None:
-        """Under a name that might be ours."""
+        """Add another manager's run, under a name that ours could also have."""
         name = f"backup-prod-{self.world.now:%Y%m%d-%H%M%S}"
         if name not in self.world.runs:
             self.world.theirs(name, state)
@@ -141,17 +141,17 @@ class Life(RuleBasedStateMachine):
 
     @rule(ready=st.sampled_from([None, True, False]), room=st.booleans())
     def server_and_manager_change(self, ready: bool | None, room: bool) -> None:
-        """Sealed and unsealed; too many runs, or not."""
+        """Seal or unseal the server, and fill or free the concurrency limit."""
         self.world.health = None if ready is None else Health(ready=ready, reason="Sealed")
         self.world.room = room
 
     def unfinished(self) -> bool:
-        """Whether one of our runs is unfinished."""
+        """Return whether one of our runs is unfinished."""
         return any(r.is_managed and r.state is RunState.UNFINISHED for r in self.world.runs.values())
 
     @invariant()
     def it_settles_into_what_must_hold(self) -> None:
-        """At any time the manager reaches a stable state in which all guarantees hold."""
+        """Assert that the manager settles, with correct counts, no false success and no duplicate run."""
         world = self.world
         world.settle()
         status = world.status
@@ -164,7 +164,7 @@ class Life(RuleBasedStateMachine):
         assert len(set(numbers)) == len(numbers)
 
     def teardown(self) -> None:
-        """After all obstacles are removed, the next slots run normally."""
+        """Remove all obstacles, and assert that the next slots run normally."""
         world = self.world
         world.edit(spec__backup=None)
         world.edit(spec__backup={**BACKUP, "schedule": "0 * * * *"}, spec__paused=False)
@@ -175,7 +175,7 @@ class Life(RuleBasedStateMachine):
         for name in self.others:
             world.theirs(name, RunState.FINISHED)
         world.settle()
-        for _ in range(15):  # what is left over: its run, a retry, a slot
+        for _ in range(15):  # drain any leftover run, retry or slot
             world.until(world.now + 4 * MINUTE)
             if self.unfinished():
                 world.finish(after=20 * SECOND)

@@ -1,4 +1,4 @@
-"""Invalid documents: reported at once and only once, never a crash, and nothing is lost."""
+"""Invalid and questionable documents are reported promptly and once, without a crash or a lost result."""
 
 from __future__ import annotations
 
@@ -7,8 +7,7 @@ from tests.core.reconcile.backup.world import MINUTE, World, at
 from bao_backup.core.documents.status import StartRun
 
 
-def test_a_wrong_document_is_an_error_at_once() -> None:
-    """A condition and one event name the field; nothing starts, and no wakeup is set for it."""
+def test_an_invalid_document_starts_no_run_and_is_reported_once_with_its_field() -> None:
     world = World()
     world.settle()
     world.edit(schedule="61 * * * *")
@@ -24,8 +23,7 @@ def test_a_wrong_document_is_an_error_at_once() -> None:
     assert (world.wake, world.status.next_scheduled_backup) == (None, None)
 
 
-def test_another_mistake_is_told_again() -> None:
-    """The report always shows the current mistakes."""
+def test_a_different_validation_error_emits_a_second_event() -> None:
     world = World()
     world.edit(schedule="61 * * * *")
     world.settle()
@@ -37,8 +35,8 @@ def test_another_mistake_is_told_again() -> None:
     ]
 
 
-def test_the_last_valid_document_stays_in_force() -> None:
-    """If it is known (in the embedded mode), backups continue with it, and the mistake is reported."""
+def test_backups_continue_with_the_last_valid_document_after_an_invalid_edit() -> None:
+    """This requires a runtime that remembers the last valid version, as the embedded mode does."""
     world = World()
     world.until(at("01:00"))
     world.finish()
@@ -56,15 +54,13 @@ def test_the_last_valid_document_stays_in_force() -> None:
     assert (valid.status, valid.message) == ("True", "the document is valid")
 
 
-def test_a_document_that_was_always_right_has_no_condition_for_it() -> None:
-    """No unnecessary condition is written."""
+def test_a_document_that_was_never_invalid_gets_no_document_valid_condition() -> None:
     world = World()
     world.until(at("01:00"))
     assert world.status.condition("DocumentValid") is None
 
 
-def test_a_probable_mistake_is_told_once_and_stops_nothing() -> None:
-    """As an event, and in the condition."""
+def test_a_suspiciously_short_max_age_is_reported_once_and_backups_continue() -> None:
     world = World(retention={"maxAge": "1m"})
     world.until(at("01:00"))
     world.finish()
@@ -75,8 +71,8 @@ def test_a_probable_mistake_is_told_once_and_stops_nothing() -> None:
     assert (len(world.started), valid.status, valid.message) == (2, "True", message)
 
 
-def test_a_field_without_effect_is_told_once_and_stops_nothing() -> None:
-    """A field of a later version is named in a condition until it is removed."""
+def test_an_ignored_field_is_reported_until_removed_and_backups_continue() -> None:
+    """The field belongs to a later version. It gets one event, and is named in the condition."""
     world = World(restoreTest={"schedule": "@weekly"})
     world.until(at("01:00"))
     world.finish()
@@ -95,8 +91,7 @@ def test_a_field_without_effect_is_told_once_and_stops_nothing() -> None:
     assert world.event_messages("FieldIgnored") == [message]
 
 
-def test_a_field_without_effect_is_no_mistake_after_one() -> None:
-    """A corrected document that still has such a field reports both, each once."""
+def test_a_corrected_document_is_valid_and_reports_its_ignored_field_once() -> None:
     world = World(schedule="61 * * * *", restoreTest={"schedule": "@weekly"})
     world.settle()
     world.edit(schedule="0 2 * * *")
@@ -107,8 +102,8 @@ def test_a_field_without_effect_is_no_mistake_after_one() -> None:
     assert ready.reason == "Valid"
 
 
-def test_slots_of_a_time_with_a_wrong_document_are_missed_because_of_it() -> None:
-    """After the correction the newest slot runs, and earlier ones give that reason."""
+def test_slots_missed_while_the_document_was_invalid_fail_as_invalid_document() -> None:
+    """The newest slot still runs once the document is corrected."""
     world = World()
     world.settle()
     world.edit(verify="Twice")
@@ -123,8 +118,8 @@ def test_slots_of_a_time_with_a_wrong_document_are_missed_because_of_it() -> Non
     assert ready.reason == "InvalidDocument"
 
 
-def test_a_document_that_is_right_again_does_not_look_wrong() -> None:
-    """Though no backup was tried since."""
+def test_correcting_the_document_resets_backup_ready_to_unknown() -> None:
+    """The condition must stop showing the error even though no backup has run since."""
     world = World(schedule="0 2 * * *")
     world.edit(verify="Twice")
     world.settle()
@@ -135,8 +130,8 @@ def test_a_document_that_is_right_again_does_not_look_wrong() -> None:
     assert (ready.status, ready.reason) == ("Unknown", "Valid")
 
 
-def test_a_run_that_ends_while_the_document_is_wrong_counts() -> None:
-    """Its success is in the status; after a failure its slot is tried again when it can be."""
+def test_a_run_that_finishes_while_the_document_is_invalid_is_still_recorded() -> None:
+    """A success is counted, and a failure is retried once the document is corrected."""
     for reason, names in [("", 1), ("NoLeader", 2)]:
         world = World()
         world.until(at("01:00"))
@@ -150,8 +145,8 @@ def test_a_run_that_ends_while_the_document_is_wrong_counts() -> None:
         assert len(world.started) == names
 
 
-def test_nothing_starts_by_a_document_that_is_wrong() -> None:
-    """Not even a run whose start was lost: it ends, its lock is released, and its slot is tried later."""
+def test_a_lost_start_is_not_repeated_while_the_document_is_invalid() -> None:
+    """The attempt eventually fails and releases the lock. Its slot is retried after the correction."""
     world = World(schedule="0 2 * * *")
     world.lost = (StartRun,)
     world.until(at("02:00"))
@@ -169,8 +164,7 @@ def test_nothing_starts_by_a_document_that_is_wrong() -> None:
     assert world.names == ["backup-prod-20261122-020000-r2"]
 
 
-def test_an_attempt_that_never_began_ends_with_the_wish_for_backups() -> None:
-    """A document without spec.backup leaves no lock."""
+def test_removing_spec_backup_abandons_an_unstarted_attempt_and_frees_the_lock() -> None:
     world = World()
     world.lost = (StartRun,)
     world.until(at("01:00"))
@@ -181,8 +175,8 @@ def test_an_attempt_that_never_began_ends_with_the_wish_for_backups() -> None:
     assert not world.started
 
 
-def test_the_status_names_the_generation_that_it_is_about() -> None:
-    """As conditions and controllers on Kubernetes do."""
+def test_status_and_condition_record_the_documents_observed_generation() -> None:
+    """This is the convention for controllers on Kubernetes."""
     world = World()
     world.until(at("01:00"))
     world.finish()
@@ -192,8 +186,8 @@ def test_the_status_names_the_generation_that_it_is_about() -> None:
     assert (world.status.observed_generation, ready.observed_generation) == (1, 1)
 
 
-def test_a_store_that_is_not_verified_is_told_once_and_shown_while_it_is_so() -> None:
-    """In a condition that other mistakes do not change, and one event; it blocks nothing."""
+def test_insecure_skip_verify_emits_one_event_and_a_condition_until_disabled() -> None:
+    """Backups still run, and an unrelated error in the document leaves the condition unchanged."""
     world = World(spec__backup__target__insecureSkipVerify=True)
     world.until(at("01:00"))
     world.finish()
@@ -212,8 +206,7 @@ def test_a_store_that_is_not_verified_is_told_once_and_shown_while_it_is_so() ->
     assert world.event_messages("InsecureSkipVerify") == [message]
 
 
-def test_plain_http_is_shown_while_it_is_allowed() -> None:
-    """For the server and for the store, each by a condition and one event."""
+def test_plain_http_to_server_and_store_sets_a_condition_and_an_event_for_each() -> None:
     world = World(
         spec__backup__target__endpoint="http://minio:9000",
         spec__backup__target__allowInsecure=True,

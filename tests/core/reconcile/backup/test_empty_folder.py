@@ -1,4 +1,4 @@
-"""The backup that a run must find in the target: a folder that became empty is an unmounted disk."""
+"""A run must find the previous backup in a folder target: an emptied folder suggests an unmounted disk."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ BUCKET = {"provider": "s3", "bucket": "backups"}
 
 
 def second_run(first: dict[str, Any], second: dict[str, Any], trigger: str = "") -> tuple[str, StartRun]:
-    """The key of a good backup in the first target, and the next run, which goes to the second one."""
+    """Back up to `first`, switch to `second`, and return the backup's key and the next run."""
     world = World(target=first)
     world.until(at("01:00"))
     world.finish()
@@ -26,8 +26,7 @@ def second_run(first: dict[str, Any], second: dict[str, Any], trigger: str = "")
     return world.started[0].key, world.started[1]
 
 
-def test_a_scheduled_run_must_find_the_last_backup_in_its_folder() -> None:
-    """The run gets the key of the last good backup."""
+def test_a_scheduled_run_to_the_same_folder_is_given_the_last_backup_to_find() -> None:
     key, run = second_run(FOLDER, FOLDER)
     assert run.earlier == key
 
@@ -36,20 +35,21 @@ def test_a_scheduled_run_must_find_the_last_backup_in_its_folder() -> None:
     ("first", "second"),
     [(FOLDER, {**FOLDER, "path": "/mnt/larger"}), (BUCKET, BUCKET), (BUCKET, FOLDER), (FOLDER, BUCKET)],
 )
-def test_nothing_must_be_in_another_target(first: dict[str, Any], second: dict[str, Any]) -> None:
-    """A new folder may be empty, and a bucket always may: it only needs new backups."""
+def test_a_run_to_a_bucket_or_a_new_folder_expects_no_earlier_backup(
+    first: dict[str, Any], second: dict[str, Any]
+) -> None:
+    """A new folder may be empty, and so may any bucket: it simply needs new backups."""
     _, run = second_run(first, second)
     assert run.earlier == ""
 
 
-def test_whoever_asks_for_a_backup_accepts_an_empty_folder() -> None:
-    """So backups continue after a person deleted all of them on purpose."""
+def test_a_manual_backup_expects_no_earlier_backup_in_the_folder() -> None:
+    """This lets backups resume after a user has deleted all of them on purpose."""
     _, run = second_run(FOLDER, FOLDER, trigger="now")
     assert run.earlier == ""
 
 
-def test_a_check_must_find_the_last_backup_too() -> None:
-    """The check of a changed document knows which backup was stored."""
+def test_the_check_of_a_changed_document_is_given_the_last_backup_to_find() -> None:
     world = World(target=FOLDER, checkOnCreate=True)
     world.until(at("01:00"))
     world.finish()

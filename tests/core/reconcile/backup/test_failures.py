@@ -1,4 +1,4 @@
-"""Runs that fail: counted by slot, tried again with growing pauses, superseded by the next slot."""
+"""Failed runs are counted per slot, retried with backoff, and superseded by the next slot."""
 
 from __future__ import annotations
 
@@ -12,8 +12,7 @@ from bao_backup.core.reconcile.backup.observed import RunState
 from bao_backup.core.reconcile.backup.run_status import retry_delay
 
 
-def test_a_failure_is_told_from_the_result() -> None:
-    """Reason, message and time are the run's own."""
+def test_a_failed_runs_reason_message_and_times_are_recorded_in_the_status() -> None:
     world = World(schedule="0 2 * * *")
     world.until(at("02:00"))
     world.finish(reason="StorageDenied", after=2 * MINUTE)
@@ -34,8 +33,7 @@ def test_a_failure_is_told_from_the_result() -> None:
     ]
 
 
-def test_a_run_that_ends_without_a_result_is_a_failure_of_its_own() -> None:
-    """A missing result never counts as a success."""
+def test_a_run_that_finishes_without_a_result_fails_as_no_result() -> None:
     world = World()
     world.until(at("01:00"))
     world.finish(said=False)
@@ -46,8 +44,7 @@ def test_a_run_that_ends_without_a_result_is_a_failure_of_its_own() -> None:
     assert world.status.successful_backups == 0
 
 
-def test_the_same_slot_is_tried_again_under_a_name_of_its_own() -> None:
-    """`-r2`, another key, the same slot; a success clears the failure."""
+def test_a_failed_slot_is_retried_with_an_r2_name_and_a_new_key() -> None:
     world = World()
     world.until(at("01:00"))
     world.finish(reason="LeaderLost")
@@ -64,8 +61,8 @@ def test_the_same_slot_is_tried_again_under_a_name_of_its_own() -> None:
     assert len(world.started) == 2
 
 
-def test_pauses_between_tries_grow_to_a_limit() -> None:
-    """From the end of the try: 1, 2, 4, 8, then 15 minutes."""
+def test_the_retry_delay_doubles_from_one_minute_and_is_capped_at_fifteen() -> None:
+    """The delay is measured from the end of the failed run."""
     world = World(schedule="0 2 * * *")
     world.until(at("02:00"))
     pauses: list[timedelta] = []
@@ -82,8 +79,7 @@ def test_pauses_between_tries_grow_to_a_limit() -> None:
     assert [retry_delay(n) for n in (1, 5, 99)] == [MINUTE, 15 * MINUTE, 15 * MINUTE]
 
 
-def test_consecutive_failures_count_slots_and_not_tries() -> None:
-    """Two slots that failed many times each are two."""
+def test_consecutive_failures_count_failed_slots_rather_than_attempts() -> None:
     world = World()
     for hour in (1, 2):
         world.until(at(f"{hour:02}:00"))
@@ -96,8 +92,7 @@ def test_consecutive_failures_count_slots_and_not_tries() -> None:
     assert world.status.consecutive_failures == 2
 
 
-def test_the_next_slot_supersedes_a_retry() -> None:
-    """An old slot need not be filled if the next one is due."""
+def test_a_pending_retry_is_dropped_when_the_next_slot_is_due() -> None:
     world = World(schedule="*/10 * * * *")
     world.until(at("00:10"))
     world.finish(reason="NoLeader", after=9 * MINUTE + 30 * SECOND)
@@ -108,8 +103,7 @@ def test_the_next_slot_supersedes_a_retry() -> None:
     assert len(world.started) == 2
 
 
-def test_no_retry_after_the_starting_deadline() -> None:
-    """It bounds the retries of a slot; the attempt is settled then."""
+def test_a_failed_slot_is_not_retried_after_its_starting_deadline() -> None:
     world = World(startingDeadlineSeconds=300)
     world.until(at("01:00"))
     world.finish(reason="NoLeader", after=4 * MINUTE + 30 * SECOND)
@@ -121,8 +115,7 @@ def test_no_retry_after_the_starting_deadline() -> None:
     assert world.event_messages("BackupFailed") == ["NoLeader: it failed: NoLeader"]
 
 
-def test_a_retry_that_is_blocked_waits_and_is_not_forgotten() -> None:
-    """The manager tries once a minute, and the retry starts as soon as it may."""
+def test_a_blocked_retry_waits_and_starts_within_a_minute_of_being_unblocked() -> None:
     world = World()
     world.until(at("01:00"))
     world.finish(reason="NoLeader")
@@ -139,8 +132,7 @@ def test_a_retry_that_is_blocked_waits_and_is_not_forgotten() -> None:
     assert world.names[1:] == ["backup-prod-20261122-010000-r2"]
 
 
-def test_a_retry_that_is_blocked_to_the_end_is_not_counted_again() -> None:
-    """Its slot already counted as failed."""
+def test_a_retry_blocked_until_the_deadline_does_not_count_as_a_second_failure() -> None:
     world = World()
     world.until(at("01:00"))
     world.finish(reason="NoLeader")
@@ -152,8 +144,8 @@ def test_a_retry_that_is_blocked_to_the_end_is_not_counted_again() -> None:
     assert (world.status.consecutive_failures, world.event_messages("BackupMissed")) == (1, [])
 
 
-def test_a_failure_that_was_long_ago_is_tried_again_at_once() -> None:
-    """The pause starts at the end of the run, even if it was observed later."""
+def test_a_failure_observed_hours_later_is_retried_immediately() -> None:
+    """The retry delay starts when the run ends, not when the manager observes it."""
     world = World(schedule="0 2 * * *")
     world.until(at("02:00"))
     world.finish(reason="NoLeader")
@@ -163,8 +155,7 @@ def test_a_failure_that_was_long_ago_is_tried_again_at_once() -> None:
     assert world.event_messages("BackupFailed")[0].endswith("; retrying at 07:00:00 UTC")
 
 
-def test_a_failure_is_looked_at_only_after_the_deadline_of_its_slot() -> None:
-    """The slot is over: it is not tried again, and the next one runs."""
+def test_a_failure_observed_after_the_slots_deadline_is_not_retried() -> None:
     world = World()
     world.until(at("01:00"))
     world.finish(reason="NoLeader")
@@ -174,8 +165,8 @@ def test_a_failure_is_looked_at_only_after_the_deadline_of_its_slot() -> None:
     assert world.status.consecutive_failures == 1
 
 
-def test_a_run_that_is_nowhere_is_started_again() -> None:
-    """Its start was lost, or a person removed it: it has the same name, while its slot is open."""
+def test_a_missing_run_is_started_again_under_the_same_name_while_its_slot_is_open() -> None:
+    """A run is missing if its start was lost, or if a user deleted it."""
     world = World(schedule="0 2 * * *")
     world.lost = (StartRun,)
     world.until(at("02:30"))
@@ -185,8 +176,8 @@ def test_a_run_that_is_nowhere_is_started_again() -> None:
     assert world.names == ["backup-prod-20261122-020000"]
 
 
-def test_a_run_that_is_nowhere_when_its_slot_is_over_is_a_failure() -> None:
-    """After a long downtime the newest slot runs, not the one whose start was lost."""
+def test_a_run_still_missing_after_its_slot_expired_fails_as_run_lost() -> None:
+    """After a long downtime the newest slot runs, instead of the one whose start was lost."""
     world = World()
     world.lost = (StartRun,)
     world.until(at("01:00"))
@@ -200,8 +191,8 @@ def test_a_run_that_is_nowhere_when_its_slot_is_over_is_a_failure() -> None:
     ]
 
 
-def test_a_name_that_another_manager_has_taken_is_not_ours() -> None:
-    """The existing operator names its Jobs the same; its ended run neither blocks nor counts as ours."""
+def test_a_run_uses_an_r2_name_if_another_managers_finished_run_has_its_name() -> None:
+    """The OpenBao operator gives its Jobs the same names as we do."""
     world = World()
     world.theirs("backup-prod-20261122-010000", RunState.FINISHED)
     world.until(at("01:00"))
@@ -211,8 +202,8 @@ def test_a_name_that_another_manager_has_taken_is_not_ours() -> None:
     assert world.status.successful_backups == 1
 
 
-def test_another_manager_takes_the_name_between_look_and_start() -> None:
-    """The attempt fails with that reason and does not wait for a run that does not exist."""
+def test_an_attempt_fails_if_another_manager_takes_its_name_before_it_starts() -> None:
+    """The attempt must not keep the lock and wait for a run that does not exist."""
     world = World()
     world.lost = (StartRun,)
     world.until(at("01:00"))
@@ -224,8 +215,7 @@ def test_another_manager_takes_the_name_between_look_and_start() -> None:
 
 
 @pytest.mark.parametrize("change", ["suspend", "spec__paused"])
-def test_a_failed_run_is_not_tried_again_when_the_schedule_was_stopped(change: str) -> None:
-    """Suspending a schedule also ends its retries."""
+def test_a_failed_run_is_not_retried_while_suspended_or_paused(change: str) -> None:
     world = World()
     world.until(at("01:00"))
     world.edit(**{change: True})

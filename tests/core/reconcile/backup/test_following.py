@@ -1,4 +1,4 @@
-"""Whoever waits for a request learns how its own run ended: no other backup ever answers for it."""
+"""A client that tracks a backup request gets the outcome of its own run, never that of another backup."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ BEFORE_UPGRADE = "pre-upgrade-1"
 
 
 class Author:
-    """Asks for a backup, and looks at the status now and then."""
+    """A client that requests a backup and polls the status for its outcome."""
 
     def __init__(self, world, request=BEFORE_UPGRADE):
         self.world, self.request, self.run = world, request, None
@@ -28,20 +28,19 @@ class Author:
 
 
 def world_at(clock):
-    """A world at this time. Its first slot is at 01:00."""
+    """Return a world advanced to this time. Its first slot is at 01:00."""
     world = World()
     world.until(at(clock))
     return world
 
 
 def end(world, reason=""):
-    """End the run that is under way."""
+    """Finish the current run, as a failure if `reason` is given, and let the manager settle."""
     world.finish(reason=reason)
     world.settle()
 
 
-def test_the_request_names_the_class() -> None:
-    """The key and the trigger have it, also while the schedule is suspended."""
+def test_a_pre_upgrade_request_makes_a_pre_upgrade_backup_even_while_suspended() -> None:
     world = World(suspend=True)
     author = Author(world)
     assert author.look() is RequestState.OPEN
@@ -53,8 +52,8 @@ def test_the_request_names_the_class() -> None:
 
 
 @pytest.mark.parametrize("earlier", ["", "by hand", "pre-upgrade-0"], ids=["slot", "manual", "same class"])
-def test_a_backup_that_began_earlier_does_not_count(earlier) -> None:
-    """It succeeds after the request, and the request's own run fails."""
+def test_a_backup_started_before_the_request_does_not_satisfy_it(earlier) -> None:
+    """The earlier backup succeeds after the request is made, and then the request's own run fails."""
     world = world_at("00:10" if earlier else "01:00")
     world.trigger = earlier
     world.settle()
@@ -67,8 +66,8 @@ def test_a_backup_that_began_earlier_does_not_count(earlier) -> None:
     assert author.look() is RequestState.FAILED
 
 
-def test_the_retry_of_a_slot_is_not_the_requests_run() -> None:
-    """The slot's attempt is back in the status before the author has seen its own run, which failed."""
+def test_a_slots_successful_retry_is_not_mistaken_for_the_requested_run() -> None:
+    """The requested run fails, and the slot's attempt replaces it in the status before the client polls."""
     world = world_at("01:00")
     end(world, "StorageFull")
     author = Author(world)
@@ -80,8 +79,8 @@ def test_the_retry_of_a_slot_is_not_the_requests_run() -> None:
     assert author.look() is RequestState.LOST
 
 
-def test_a_request_that_another_one_replaced_is_lost() -> None:
-    """The annotation has room for one. Asking again too early would replace the other."""
+def test_a_request_overwritten_by_another_is_reported_as_lost() -> None:
+    """The annotation holds one request, so repeating the first too early would overwrite the second."""
     world = world_at("01:00")
     first, second = Author(world), Author(world, "by hand")
     assert (first.look(), second.look()) == (RequestState.OPEN, RequestState.OPEN)
@@ -92,8 +91,8 @@ def test_a_request_that_another_one_replaced_is_lost() -> None:
 @pytest.mark.parametrize(
     ("reason", "state"), [("", RequestState.SUCCEEDED), ("StorageFull", RequestState.FAILED)]
 )
-def test_the_next_run_starts_in_the_same_round(reason, state) -> None:
-    """The status still says how the request's run ended, until the next one has succeeded."""
+def test_a_requests_outcome_stays_readable_until_the_next_run_succeeds(reason, state) -> None:
+    """The next run starts in the same round that records the outcome."""
     world = world_at("00:10")
     author = Author(world)
     author.look()
@@ -104,15 +103,14 @@ def test_the_next_run_starts_in_the_same_round(reason, state) -> None:
     assert author.look() is RequestState.LOST
 
 
-def test_a_manager_that_knows_no_classes() -> None:
-    """Its ordinary backup does not answer the request: retention would delete it like any other."""
+def test_an_ordinary_run_for_a_pre_upgrade_request_raises_manager_too_old() -> None:
+    """An old manager knows no classes, and retention would delete its backup like any other."""
     check_requested_class(BEFORE_UPGRADE, Trigger.PRE_UPGRADE)
     with pytest.raises(ConfigurationError, match="the manager is too old"):
         check_requested_class(BEFORE_UPGRADE, Trigger.MANUAL)
 
 
 @pytest.mark.parametrize("name", ["", "pre-restore", "break-glass", "pre-upgrade-2"])
-def test_other_classes_cannot_be_requested(name) -> None:
-    """The error names those that can."""
+def test_requesting_a_class_other_than_ordinary_or_pre_upgrade_is_refused(name) -> None:
     with pytest.raises(ConfigurationError, match="expected ordinary or pre-upgrade"):
         trigger_for_class(name)

@@ -1,4 +1,4 @@
-"""The request of a gate starts a run only while the gate waits."""
+"""An upgrade gate's backup request starts a run only while the gate is still waiting."""
 
 import pytest
 from msgspec.structs import replace
@@ -13,7 +13,7 @@ REQUEST = f"pre-upgrade-1{GATE_SUFFIX}"
 
 
 def after_the_upgrade(**seen):
-    """The decision about a request that an upgrade has blocked."""
+    """Return the decision on a gate's request once an upgrade has released the lock, and the time."""
     world = World()
     world.until(at("00:10"))
     world.lock, world.trigger = OperationLock(operation="Upgrade", holder="somebody"), REQUEST
@@ -22,22 +22,19 @@ def after_the_upgrade(**seen):
     return decide(replace(world._observe(), lock=None, **seen), world.now), world.now
 
 
-def test_a_gate_that_waits_gets_its_run():
-    """With its class in the key."""
+def test_a_waiting_gates_request_starts_a_pre_upgrade_backup():
     decision, _ = after_the_upgrade(gate=Gate.WAITS)
     assert "/pre-upgrade-" in decision.status.attempt.key
 
 
-def test_a_silent_gate_is_looked_at_again():
-    """Nothing starts, and nothing is cleared yet."""
+def test_a_silent_gates_request_is_left_pending_and_rechecked_within_5_seconds():
     decision, now = after_the_upgrade(gate=Gate.SILENT)
     assert (decision.status.attempt, decision.actions) == (None, ())
     assert 0 < (decision.requeue_at - now).total_seconds() <= 5
 
 
 @pytest.mark.parametrize("seen", [{"gate": Gate.ENDED}, {"trigger": ""}], ids=["killed", "withdrawn"])
-def test_an_ended_request_leaves_nothing(seen):
-    """No run, and no word of waiting in the status."""
+def test_a_killed_or_withdrawn_gate_request_starts_no_run_and_clears_the_wait(seen):
     decision, _ = after_the_upgrade(**seen)
     assert (decision.status.attempt, decision.status.waiting) == (None, None)
     assert decision.status.condition("BackupReady").status == "Unknown"
@@ -45,8 +42,8 @@ def test_an_ended_request_leaves_nothing(seen):
     assert decision.actions[-1].reason == "BackupRequestEnded"
 
 
-def test_a_request_by_hand_has_no_gate():
-    """People may choose any value that begins with the class."""
+def test_only_a_class_request_with_the_gate_suffix_is_a_gate_request():
+    """Users may choose any value that begins with the class for a manual request."""
     assert [is_gate_request(each) for each in (REQUEST, "pre-upgrade-gate-1", GATE_SUFFIX)] == [
         True,
         False,

@@ -1,12 +1,12 @@
-"""Every slot that ends goes into the history once."""
+"""Each finished slot is recorded in the history once."""
 
 from tests.core.reconcile.backup.world import World, at
 
 from bao_backup.core.documents.slot_history import parse_slot_history
 
 
-def test_done_failed_and_missed() -> None:
-    """A retry that succeeds makes its slot done, and slots that are missed in a row share an entry."""
+def test_the_history_records_done_failed_and_missed_slots_in_order() -> None:
+    """A successful retry changes its slot to done, and consecutive missed slots share one entry."""
     world = World()
     world.until(at("01:00"))
     world.finish(reason="LeaderLost")
@@ -14,7 +14,7 @@ def test_done_failed_and_missed() -> None:
     assert [each.state for each in parse_slot_history(world.status.history)] == ["failed"]
     world.finish()
     world.settle()
-    world.now = at("05:00")  # no manager ran meanwhile
+    world.now = at("05:00")  # no manager ran in the meantime
     world.settle()
     world.finish(reason="StorageDenied")
     world.settle()

@@ -1,4 +1,4 @@
-"""No slot fails for an old answer of the server."""
+"""A slot is never missed because of an outdated health probe."""
 
 import pytest
 from tests.core.reconcile.backup.world import READY, SECOND, World, at
@@ -9,7 +9,7 @@ SEALED = Health(ready=False, reason="NoLeader", message="it is sealed")
 
 
 def waiting():
-    """A world whose slot at 01:00 waits for a sealed server, until 01:01:30 at most."""
+    """Return a world whose 01:00 slot is blocked by a sealed server, and expires at 01:01:30."""
     world = World(startingDeadlineSeconds=90)
     world.health = SEALED
     world.until(at("01:01:10"))
@@ -17,7 +17,7 @@ def waiting():
 
 
 def test_a_slot_starts_if_the_server_is_unsealed_after_the_last_regular_probe():
-    """Nothing but the manager's own wake-up notices it."""
+    """Only the manager's own wake-up can notice the change."""
     world = waiting()
     world.health, world.now = READY, world.wake
     world.until(at("01:01:31"))
@@ -32,8 +32,7 @@ def test_a_slot_starts_if_the_server_is_unsealed_after_the_last_regular_probe():
         (Health(ready=False, reason="ServerUntrusted", message="a new CA"), "ServerUntrusted", "a new CA"),
     ],
 )
-def test_a_manager_that_wakes_late_asks_again(health, reason, words):
-    """The slot is missed, for what is true now."""
+def test_a_manager_waking_after_the_deadline_probes_again_for_the_failure_reason(health, reason, words):
     world = waiting()
     world.health, world.now = health, world.now + 60 * SECOND
     world.settle()

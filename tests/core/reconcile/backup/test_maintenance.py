@@ -1,4 +1,4 @@
-"""Scheduled work besides backups: it starts when due, reports its end, and blocks no backup."""
+"""Scheduled maintenance (scrubs, prunes, copies) starts when due, reports results, and blocks no backup."""
 
 from __future__ import annotations
 
@@ -12,31 +12,31 @@ from bao_backup.core.documents.status import MaintenanceStatus
 from bao_backup.core.reconcile.backup.observed import Run, RunState, StartTask
 from bao_backup.core.run.outcome import Outcome, Result
 
-#: Backups come at each full hour.
+#: Scrubs run at half past the hour, between the hourly backups.
 SCRUB = {"schedule": "30 * * * *", "everyDays": 2}
 
 
 def scrubbing(**changes: Any) -> World:
-    """A world whose document requests a scrub at half past each hour."""
+    """Return a settled world whose document schedules a scrub at half past each hour."""
     world = World(**{"scrub": SCRUB, **changes})
     world.settle()
     return world
 
 
 def status(world: World) -> MaintenanceStatus:
-    """The status of scrubs."""
+    """Return the scrub status, which must exist."""
     assert world.status.scrub is not None
     return world.status.scrub
 
 
 def verdict(world: World, condition: str = "BackupsVerified") -> tuple[str, str]:
-    """Status and reason of the condition; empty if there is none."""
+    """Return the condition's status and reason, or empty strings if the condition is missing."""
     found = world.status.condition(condition)
     return (found.status, found.reason) if found else ("", "")
 
 
 def end(world: World, reason: str = "", exit_code: int = 6, **more: Any) -> None:
-    """The running scrub ends."""
+    """Finish the only running task, as a failure if `reason` is given, and let the manager settle."""
     (name,) = (run.name for run in world.checks.values() if run.state is RunState.UNFINISHED)
     result = Result(
         outcome=Outcome.FAILED if reason else Outcome.SUCCEEDED,
@@ -51,8 +51,7 @@ def end(world: World, reason: str = "", exit_code: int = 6, **more: Any) -> None
     world.settle()
 
 
-def test_it_starts_at_its_slots() -> None:
-    """Not when the document is created, and once for each slot."""
+def test_a_scrub_starts_once_per_slot_and_its_result_is_recorded() -> None:
     world = scrubbing()
     assert world.checks == {}
     world.until(at("00:45"))
@@ -71,8 +70,7 @@ def test_it_starts_at_its_slots() -> None:
     assert len(world.event_messages("ScrubStarted")) == 2
 
 
-def test_backups_go_on_beside_it() -> None:
-    """It holds no lock, and a backup neither waits for it nor stops it."""
+def test_backups_run_on_schedule_while_a_scrub_is_running() -> None:
     world = scrubbing()
     world.until(at("00:30"))
     assert world.lock is None
@@ -84,8 +82,7 @@ def test_backups_go_on_beside_it() -> None:
     assert status(world).active is not None
 
 
-def test_one_at_a_time() -> None:
-    """A scrub that takes hours is followed by one more, not by all missed ones."""
+def test_a_scrub_lasting_hours_is_followed_by_only_the_newest_missed_slot() -> None:
     world = scrubbing(suspend=True)
     world.until(at("05:45"))
     assert len(world.checks) == 1
@@ -101,8 +98,10 @@ def test_one_at_a_time() -> None:
         ("Interrupted", 7, ("True", "BackupsVerified")),
     ],
 )
-def test_a_failure(reason: str, exit_code: int, after: tuple[str, str]) -> None:
-    """It is reported, and changes the condition unless it says nothing about the backups."""
+def test_a_failed_scrub_sets_backups_verified_false_unless_it_was_interrupted(
+    reason: str, exit_code: int, after: tuple[str, str]
+) -> None:
+    """An interrupted scrub says nothing about the backups. A ScrubFailed event is emitted in either case."""
     world = scrubbing(suspend=True)
     world.until(at("00:30"))
     end(world)
@@ -116,8 +115,7 @@ def test_a_failure(reason: str, exit_code: int, after: tuple[str, str]) -> None:
     assert verdict(world) == ("True", "BackupsVerified")
 
 
-def test_a_success_does_not_speak_for_ever() -> None:
-    """If none follows within `everyDays`, the condition reports it."""
+def test_backups_verified_becomes_overdue_without_a_scrub_within_every_days() -> None:
     world = scrubbing(suspend=True)
     world.until(at("00:30"))
     end(world)
@@ -129,8 +127,7 @@ def test_a_success_does_not_speak_for_ever() -> None:
     assert len(world.event_messages("ScrubOverdue")) == 1
 
 
-def test_it_waits_for_room_and_while_paused() -> None:
-    """Then the newest slot is caught up."""
+def test_a_scrub_waits_for_capacity_and_unpausing_then_runs_its_newest_slot() -> None:
     world = scrubbing(suspend=True)
     world.upkeep_room = False
     world.until(at("01:45"))
@@ -143,8 +140,8 @@ def test_it_waits_for_room_and_while_paused() -> None:
     assert list(world.checks) == ["scrub-prod-20261122-013000"]
 
 
-def test_it_waits_during_a_restore_hold() -> None:
-    """As the OpenBao operator's retention and restore tests do."""
+def test_a_scrub_does_not_start_until_the_restore_hold_is_removed() -> None:
+    """The OpenBao operator's retention and restore tests also wait during a restore hold."""
     world = scrubbing(suspend=True)
     world.edit(metadata__annotations={"openbao.org/restore-hold": "uid"})
     world.until(at("02:10"))
@@ -154,8 +151,8 @@ def test_it_waits_during_a_restore_hold() -> None:
     assert list(world.checks) == ["scrub-prod-20261122-013000"]
 
 
-def test_a_lost_run_is_started_again_and_then_given_up() -> None:
-    """A manager may be killed before it starts the run."""
+def test_a_lost_scrub_start_is_retried_and_eventually_recorded_as_run_lost() -> None:
+    """The manager may be killed before it starts the run."""
     world = scrubbing(suspend=True)
     world.lost = (StartTask,)
     world.until(at("00:32"))
@@ -173,8 +170,8 @@ def test_a_lost_run_is_started_again_and_then_given_up() -> None:
     assert (last.reason, verdict(world)) == ("RunLost", ("", ""))
 
 
-def test_nobody_asks_any_more() -> None:
-    """Status and condition are removed; the running scrub is cleaned up after its end."""
+def test_removing_the_scrub_schedule_clears_its_status_and_condition() -> None:
+    """A scrub that is still running is deleted after it finishes."""
     world = scrubbing(suspend=True)
     world.until(at("00:30"))
     end(world)
@@ -188,8 +185,7 @@ def test_nobody_asks_any_more() -> None:
     assert name in world.forgotten
 
 
-def test_a_clock_that_was_ahead() -> None:
-    """Slots count again from the right time on."""
+def test_scrubs_resume_on_schedule_after_a_clock_days_ahead_is_corrected() -> None:
     world = scrubbing(suspend=True, start=at("00:00", 25))
     world.until(at("00:30", 25))
     end(world)
@@ -200,8 +196,7 @@ def test_a_clock_that_was_ahead() -> None:
 
 
 @pytest.mark.parametrize("call", range(6))
-def test_a_manager_that_dies(call: int) -> None:
-    """At any time: the scrub runs once."""
+def test_a_due_scrub_starts_exactly_once_wherever_the_manager_crashes(call: int) -> None:
     world = scrubbing(suspend=True)
     world.now = at("00:30") + timedelta(seconds=1)
     world.dies_at = call
@@ -210,8 +205,8 @@ def test_a_manager_that_dies(call: int) -> None:
     assert len(world.started_checks) == 1
 
 
-def test_retention_by_other_credentials_is_a_run_of_its_own() -> None:
-    """With its own condition; no backup waits for it."""
+def test_a_prune_with_its_own_credentials_has_a_separate_run_and_condition() -> None:
+    """The running prune does not delay a backup."""
     secret = {"credentialsSecretRef": {"name": "may-delete"}}
     world = World(retention={"maxCount": 3}, prune={"schedule": "30 * * * *", **secret})
     world.until(at("00:45"))
@@ -228,8 +223,10 @@ def test_retention_by_other_credentials_is_a_run_of_its_own() -> None:
     ("schedule", "valid", "over"),
     [("30 * * * *", at("00:29", 23), at("00:31", 23)), ("30 0 * * *", at("00:29", 24), at("00:31", 24))],
 )
-def test_copies_are_overdue_after_two_slots_and_a_day(schedule: str, valid: datetime, over: datetime) -> None:
-    """Nobody has to say how old the last copy may be."""
+def test_a_copy_is_overdue_after_two_slots_or_one_day_whichever_is_later(
+    schedule: str, valid: datetime, over: datetime
+) -> None:
+    """This default spares users from configuring a maximum age for the last copy."""
     elsewhere = {"provider": "file", "path": "/mnt/elsewhere"}
     world = World(copy={"schedule": schedule, "target": elsewhere}, suspend=True)
     world.settle()
@@ -244,8 +241,8 @@ def test_copies_are_overdue_after_two_slots_and_a_day(schedule: str, valid: date
     assert len(world.event_messages("CopyOverdue")) == 1
 
 
-def test_kinds_that_are_due_together_take_turns():
-    """Never two at once, and a scrub that is always due keeps no copy out."""
+def test_a_scrub_and_a_copy_that_are_both_always_due_run_alternately():
+    """Only one of them runs at a time, and neither may starve the other."""
     world = scrubbing(
         suspend=True,
         scrub={"schedule": "* * * * *"},
@@ -253,5 +250,5 @@ def test_kinds_that_are_due_together_take_turns():
     )
     for minute in ("00:20", "00:30", "00:40", "00:50"):
         world.until(at(minute))
-        end(world)  # it fails unless exactly one is under way
+        end(world)  # raises unless exactly one task is running
     assert [name.partition("-")[0] for name in world.checks] == ["scrub", "copy", "scrub", "copy", "scrub"]

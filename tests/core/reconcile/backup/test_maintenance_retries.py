@@ -1,4 +1,4 @@
-"""Work that failed is repeated when its cause seems gone, and only the repeat ends its finding."""
+"""Failed maintenance is retried when its cause seems fixed, and only the retry clears its finding."""
 
 import pytest
 from tests.core.reconcile.backup.test_targets import VAULTED, end_task, findings
@@ -16,7 +16,7 @@ DAMAGE = "StoredDiffers"
 
 
 def failed(work, reason):
-    """A world in which the daily work has failed at 00:30."""
+    """Return a world in which the daily scrub, drill or copy failed at 00:30 with `reason`."""
     world = World(**WORK[work])
     world.until(at("00:30"))
     end_task(world, reason)
@@ -25,7 +25,7 @@ def failed(work, reason):
 
 
 def back_up(world, *, manual=False, **result):
-    """The next backup succeeds."""
+    """Run the next scheduled backup, or a manual one, to a success with the given result fields."""
     if manual:
         world.now += MINUTE
         world.trigger = f"request-{len(world.started)}"
@@ -37,7 +37,7 @@ def back_up(world, *, manual=False, **result):
 
 
 def runs_a_task(world):
-    """Whether a scrub, drill or copy is under way."""
+    """Return whether a scrub, drill or copy is running."""
     return any(run.state is RunState.UNFINISHED for run in world.checks.values())
 
 
@@ -52,7 +52,7 @@ def runs_a_task(world):
         ("scrub", DAMAGE, {"damaged": 1, "manual": True}, True),
         ("scrub", "StorageDenied", {"damaged": 0}, False),
         ("scrub", "StorageDenied", {"last_verified": at("00:45")}, True),
-        ("scrub", "StorageDenied", {"last_verified": at("01:00:30")}, False),  # the backup's own reading
+        ("scrub", "StorageDenied", {"last_verified": at("01:00:30")}, False),  # read by the backup itself
         ("drill", "CanaryDiffers", {"damaged": 0, "last_drilled": at("00:15")}, False),
         ("drill", "CanaryDiffers", {"last_drilled": at("00:45")}, True),
         ("drill", "CanaryDiffers", {"manual": True}, True),
@@ -63,8 +63,13 @@ def runs_a_task(world):
         ("copy", "StorageUnreachable", {"manual": True}, True),
     ],
 )
-def test_what_prompts_a_repeat(work, reason, backup, repeated):
-    """The finding stays until the repeat has passed."""
+def test_failed_maintenance_is_retried_after_a_manual_backup_or_signs_of_a_fix(
+    work, reason, backup, repeated
+):
+    """The signs come from a backup's result: the damage is gone, or a manual verify or drill has passed.
+
+    The finding remains until the retry passes.
+    """
     world = failed(work, reason)
     back_up(world, **backup)
     assert (runs_a_task(world), len(findings(world))) == (repeated, 1)
@@ -73,8 +78,8 @@ def test_what_prompts_a_repeat(work, reason, backup, repeated):
         assert (runs_a_task(world), findings(world)) == (False, set())
 
 
-def test_a_repeat_that_fails_keeps_the_finding_and_the_schedule():
-    """The same drill by hand does not prompt a second repeat."""
+def test_a_failed_drill_retry_keeps_the_finding_and_waits_for_the_next_slot():
+    """The manual drill that prompted the retry must not prompt a second one."""
     world = failed("drill", "CanaryDiffers")
     back_up(world, last_drilled=at("00:45"))
     end_task(world, "CanaryDiffers")
@@ -85,8 +90,7 @@ def test_a_repeat_that_fails_keeps_the_finding_and_the_schedule():
     assert list(world.checks)[-1] == "drill-prod-20261123-003000"
 
 
-def test_a_trigger_repeats_no_work_that_passed():
-    """It is no way to start a scrub."""
+def test_a_manual_backup_does_not_rerun_a_scrub_that_passed():
     world = World(**WORK["scrub"])
     world.until(at("00:30"))
     end_task(world)
@@ -95,8 +99,8 @@ def test_a_trigger_repeats_no_work_that_passed():
 
 
 @pytest.mark.parametrize("left", [0, 1])
-def test_only_a_copy_tells_of_damage_in_its_target(left):
-    """The primary target's listing says nothing about a secondary one."""
+def test_a_secondarys_failed_scrub_is_retried_only_once_a_copy_finds_no_damage(left):
+    """A backup lists the primary target, which says nothing about damage in a secondary one."""
     world = World(secondaryTargets=[VAULTED], **WORK["scrub"])
     world.until(at("00:30"))
     assert [end_task(world), end_task(world, DAMAGE)] == [("scrub", ""), ("scrub", "vaulted")]
@@ -105,8 +109,8 @@ def test_only_a_copy_tells_of_damage_in_its_target(left):
     assert runs_a_task(world) is (left == 0)
 
 
-def test_a_trigger_looks_for_an_accepted_hold_in_a_target_with_a_schedule():
-    """Its next copy may be a week away."""
+def test_a_manual_backup_starts_a_scheduled_copy_early_to_clear_an_accepted_hold():
+    """Only a copy can see that the hold in its target was accepted, and the next one may be a week away."""
     world = World(**WORK["copy"])
     world.until(at("00:30"))
     end_task(world, shrunk="2026-11-22T00-00-00Z-5c7ad90e.snap")

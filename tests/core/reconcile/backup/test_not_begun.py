@@ -1,4 +1,4 @@
-"""Runs that were accepted and never began, or were removed: started again, but not against preflight."""
+"""An accepted run that never started, or was deleted, is started again unless preflight now forbids it."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ from bao_backup.core.reconcile.backup.observed import Blocked
         ({"status__blueGreen": {"phase": "Promoting"}}, "UpgradeInProgress"),
     ],
 )
-def test_a_run_that_was_removed_is_not_started_again_against_preflight(
+def test_a_missing_run_fails_instead_of_restarting_if_preflight_now_blocks_it(
     change: dict[str, Any], reason: str
 ) -> None:
-    """Pausing a cluster and deleting its Job stops the run; the lock is free."""
+    """This is how a user stops a run and frees the lock: pause the cluster, then delete the Job."""
     world = World()
     world.lost = (StartRun,)
     world.until(at("01:00"))
@@ -37,8 +37,7 @@ def test_a_run_that_was_removed_is_not_started_again_against_preflight(
     assert world.status.last_failure_reason == reason
 
 
-def test_a_run_does_not_start_again_under_the_lock_of_another() -> None:
-    """A restore that took the lock is not disturbed; the slot is tried again after it."""
+def test_a_missing_run_is_retried_only_after_a_restore_releases_the_lock() -> None:
     world = World()
     world.lost = (StartRun,)
     world.until(at("01:00"))
@@ -53,8 +52,7 @@ def test_a_run_does_not_start_again_under_the_lock_of_another() -> None:
     assert world.names == ["backup-prod-20261122-010000-r2"]
 
 
-def test_a_request_whose_run_is_nowhere_is_given_up() -> None:
-    """It holds the lock for minutes, not for ever."""
+def test_a_manual_run_that_never_starts_fails_as_run_lost_and_frees_the_lock() -> None:
     world = World()
     world.lost = (StartRun,)
     world.trigger = "now"
@@ -63,8 +61,8 @@ def test_a_request_whose_run_is_nowhere_is_given_up() -> None:
     assert world.status.last_failure_reason == "RunLost"
 
 
-def test_a_run_that_cannot_be_created_waits_for_the_reason() -> None:
-    """For example while an admission webhook is down: reported at once, and as a failure if it lasts."""
+def test_an_error_creating_a_run_is_reported_and_fails_the_slot_if_it_persists() -> None:
+    """This happens, for example, while an admission webhook is down."""
     world = World()
     world.lost = (StartRun,)
     world.start_error = Blocked(reason="KubernetesFailed", message="failed calling webhook jobs.example")
@@ -82,8 +80,8 @@ def test_a_run_that_cannot_be_created_waits_for_the_reason() -> None:
     assert world.status.waiting is None
 
 
-def test_in_a_namespace_that_is_being_deleted_no_run_starts() -> None:
-    """Nothing can be created in it; each slot is missed for that reason."""
+def test_in_a_terminating_namespace_no_run_starts_and_the_slot_fails() -> None:
+    """Kubernetes allows no new objects in a namespace that is being deleted."""
     world = World()
     world.terminating = True
     world.until(at("02:30"))

@@ -1,4 +1,4 @@
-"""The checks before a run: a table of obstacles, their reasons, and their order."""
+"""The preflight checks before a run: which states block it, with which reason, and in which order."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ SEALED = Health(ready=False, reason="Sealed", message="every node is sealed")
 
 
 def observed(changes: Mapping[str, Any] | None = None, **more: Any) -> Observed:
-    """A cluster with a login and no obstacle except the given ones."""
+    """Return an observation of a running cluster with a login, blocked by nothing but the given changes."""
     parsed = parse_cluster(document({**RUNNING, **(changes or {})}), strict=True)
     return Observed(**{"namespace": "default", "name": "prod", "uid": "uid", "document": parsed, **more})
 
@@ -73,15 +73,13 @@ BLOCKED: dict[str, Observed] = {
 
 
 @pytest.mark.parametrize("case", READY.values(), ids=READY)
-def test_a_run_may_start(case: Observed) -> None:
-    """There is no obstacle."""
+def test_scheduled_and_manual_runs_pass_preflight_when_nothing_blocks_them(case: Observed) -> None:
     assert preflight(case, Trigger.SCHEDULED) is None
     assert preflight(case, Trigger.MANUAL) is None
 
 
 @pytest.mark.parametrize(("reason", "case"), BLOCKED.items(), ids=BLOCKED)
-def test_a_run_may_not_start(reason: str, case: Observed) -> None:
-    """Each obstacle has its own reason and message."""
+def test_each_obstacle_blocks_a_scheduled_run_with_its_own_reason(reason: str, case: Observed) -> None:
     blocked = preflight(case, Trigger.SCHEDULED)
     assert blocked is not None
     assert blocked.reason == reason
@@ -89,8 +87,7 @@ def test_a_run_may_not_start(reason: str, case: Observed) -> None:
 
 
 @pytest.mark.parametrize("reason", BLOCKED)
-def test_only_suspend_lets_a_person_pass(reason: str) -> None:
-    """It stops the schedule; every other obstacle stops a manual run, too."""
+def test_a_manual_run_is_blocked_by_every_obstacle_except_suspend(reason: str) -> None:
     blocked = preflight(BLOCKED[reason], Trigger.MANUAL)
     assert (blocked is None) == (reason == "Suspended")
 
@@ -104,13 +101,11 @@ def test_only_suspend_lets_a_person_pass(reason: str) -> None:
         ({"metadata.annotations": {"kubebao.org/restore-hold": "uid"}}, "RestoreHold"),
     ],
 )
-def test_other_forms_of_the_operator_s_holds(changes, reason):
-    """A manual run waits, too."""
+def test_blue_green_phases_break_glass_and_a_kubebao_hold_block_a_manual_run(changes, reason):
     assert preflight(observed(changes), Trigger.MANUAL).reason == reason
 
 
-def test_messages_name_what_is_in_the_way() -> None:
-    """The holder of the lock, the run, the phase, the field."""
+def test_a_blocking_message_names_the_field_phase_lock_holder_or_run_at_fault() -> None:
     words = {
         "InvalidDocument": "spec.backup.schedule: expected it",
         "ClusterNotRunning": "status.phase is BackingUp, not Running",
@@ -126,8 +121,8 @@ def test_messages_name_what_is_in_the_way() -> None:
 
 
 @pytest.mark.parametrize("phase", ["Failed", "Upgrading", "Initializing"])
-def test_a_described_server_whose_phase_somebody_writes(phase: str) -> None:
-    """With `spec.connection` a missing phase is accepted, but not a phase that forbids backups."""
+def test_with_spec_connection_a_phase_other_than_running_still_blocks_a_run(phase: str) -> None:
+    """`spec.connection` only makes an empty phase acceptable."""
     connection = {"spec.connection": {"addresses": ["https://bao:8200"]}}
     blocked = preflight(observed({**connection, "status.phase": phase}), Trigger.SCHEDULED)
     assert blocked is not None
@@ -135,8 +130,8 @@ def test_a_described_server_whose_phase_somebody_writes(phase: str) -> None:
     assert preflight(observed({**connection, "status.phase": "Running"}), Trigger.SCHEDULED) is None
 
 
-def test_a_cluster_without_a_phase_was_never_started() -> None:
-    """Its operator writes the phase as soon as it runs; an unfinished restore blocks by itself."""
+def test_an_empty_phase_and_an_unfinished_restore_each_block_a_run() -> None:
+    """The OpenBao operator writes the phase as soon as a cluster runs, so an empty one never started."""
     blocked = preflight(observed({"status.phase": ""}), Trigger.SCHEDULED)
     assert blocked is not None
     assert (blocked.reason, blocked.message) == ("ClusterNotRunning", "status.phase is empty, not Running")
@@ -147,8 +142,8 @@ def test_a_cluster_without_a_phase_was_never_started() -> None:
     assert "back-to-monday" in blocked.message
 
 
-def test_a_restores_run_blocks_without_its_document() -> None:
-    """It continues if its document is deleted, and no backup starts before its end."""
+def test_a_restore_run_blocks_backups_until_it_finishes_even_without_its_document() -> None:
+    """A restore keeps running when its document is deleted."""
     run = Run(name="restore-gone", state=RunState.UNFINISHED)
     blocked = preflight(observed(restores=(), restore_runs=(run,)), Trigger.SCHEDULED)
     assert blocked is not None
@@ -160,8 +155,8 @@ def test_a_restores_run_blocks_without_its_document() -> None:
     assert preflight(observed(restores=(), restore_runs=(over,)), Trigger.SCHEDULED) is None
 
 
-def test_the_first_reason_is_the_one_to_act_on() -> None:
-    """The configuration comes before the cluster's state, and that before other runs."""
+def test_of_several_obstacles_the_configuration_is_reported_first_then_the_phase() -> None:
+    """The reported reason should be the one to act on first."""
     blocked = preflight(
         observed({"spec.backup.suspend": True, "status.phase": "Failed"}, lock=UPGRADE, runs=(THEIRS,)),
         Trigger.SCHEDULED,
@@ -175,8 +170,7 @@ def test_the_first_reason_is_the_one_to_act_on() -> None:
     assert blocked.reason == "ClusterNotRunning"
 
 
-def test_a_lock_whose_form_nobody_knows_is_somebodys() -> None:
-    """It blocks as any other's does."""
+def test_a_malformed_operation_lock_blocks_a_run_like_another_holders_lock() -> None:
     parsed = parse_cluster(document({**RUNNING, "status.operationLock": "held"}), strict=True)
     blocked = preflight(observed(document=parsed, lock=parsed.status.operation_lock), Trigger.SCHEDULED)
     assert blocked is not None

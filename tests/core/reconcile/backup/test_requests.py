@@ -1,4 +1,4 @@
-"""Manual runs: each request runs once, as soon as it may, and replaces no slot."""
+"""Each manual request runs once, as soon as it is allowed to, and replaces no scheduled slot."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from bao_backup.core.reconcile.backup.observed import ClearTrigger
 
 
 def world_with_request(value: str = "please", **changes: Any) -> World:
-    """A world with a request made at 00:10:07."""
+    """Return a world with a manual request made at 00:10:07, which the manager has not seen yet."""
     world = World(**changes)
     world.settle()
     world.now = at("00:10:07")
@@ -21,9 +21,9 @@ def world_with_request(value: str = "please", **changes: Any) -> World:
 
 
 def test_a_request_is_accepted_in_the_status_before_its_run_exists() -> None:
-    """The run's time is the moment of acceptance, which is written down first."""
+    """After a crash in between, the run is still named after the time of acceptance."""
     world = world_with_request()
-    world.dies_at = 2  # observe, save, and then no more
+    world.dies_at = 2  # crash after observe and save
     assert not world.round_or_death()
     assert not world.started
     attempt = world.status.attempt
@@ -35,8 +35,7 @@ def test_a_request_is_accepted_in_the_status_before_its_run_exists() -> None:
     assert world.names == ["backup-prod-20261122-001007"]
 
 
-def test_a_request_is_cleared_and_told() -> None:
-    """After its acceptance it is removed, its value is remembered, and an event reports it."""
+def test_an_accepted_request_is_cleared_recorded_in_the_status_and_run_once() -> None:
     world = world_with_request()
     world.settle()
     assert world.trigger == ""
@@ -51,8 +50,7 @@ def test_a_request_is_cleared_and_told() -> None:
     assert len(world.started) == 1
 
 
-def test_a_value_that_repeats_is_warned_of() -> None:
-    """It makes its backup all the same."""
+def test_a_repeated_trigger_value_warns_but_still_starts_a_backup() -> None:
     world, warnings = world_with_request(), []
     for value in ("from git", "from git", "another"):
         world.trigger = value
@@ -65,7 +63,7 @@ def test_a_value_that_repeats_is_warned_of() -> None:
 
 
 def test_a_request_that_cannot_be_cleared_runs_once() -> None:
-    """A missing right, or a crash, must not start one backup after another."""
+    """A missing permission or a crash must not start one backup after another."""
     world = world_with_request()
     for crash in range(1, 6):
         world.dies_at = crash
@@ -80,8 +78,8 @@ def test_a_request_that_cannot_be_cleared_runs_once() -> None:
     assert (world.trigger, len(world.started)) == ("", 1)
 
 
-def test_the_same_value_may_be_asked_again_later() -> None:
-    """Soon after it was cleared the manager sees that, and the next one of the same value counts."""
+def test_a_trigger_value_reused_after_it_was_cleared_starts_another_backup() -> None:
+    """The manager wakes a second after clearing the request, to observe that it is gone."""
     world = world_with_request()
     world.round()
     assert world.wake == at("00:10:08")
@@ -93,8 +91,7 @@ def test_the_same_value_may_be_asked_again_later() -> None:
     assert len(world.started) == 2
 
 
-def test_another_value_before_the_first_was_cleared_is_a_request_of_its_own() -> None:
-    """Clearing the first leaves the second alone, and it runs after the first."""
+def test_a_second_request_made_before_the_first_is_cleared_runs_afterwards() -> None:
     world = world_with_request("one")
     world.dies_at = 2
     world.round_or_death()
@@ -107,8 +104,7 @@ def test_another_value_before_the_first_was_cleared_is_a_request_of_its_own() ->
     assert world.status.last_handled_manual_trigger == "two"
 
 
-def test_a_request_during_a_run_waits_for_its_end() -> None:
-    """It is kept, reported once, and runs next."""
+def test_a_request_during_a_run_is_reported_as_blocked_once_and_runs_next() -> None:
     world = World()
     world.until(at("01:00"))
     world.trigger = "now"
@@ -120,8 +116,7 @@ def test_a_request_during_a_run_waits_for_its_end() -> None:
     assert [run.trigger for run in world.started] == [Trigger.SCHEDULED, Trigger.MANUAL]
 
 
-def test_a_request_that_is_taken_back_while_it_waits_is_forgotten() -> None:
-    """No run starts for it later."""
+def test_a_request_withdrawn_while_blocked_starts_no_run() -> None:
     world = world_with_request(status__phase="Upgrading")
     world.until(at("00:20"))
     world.trigger = ""
@@ -131,8 +126,7 @@ def test_a_request_that_is_taken_back_while_it_waits_is_forgotten() -> None:
     assert world.status.waiting is None
 
 
-def test_a_request_works_while_the_schedule_is_suspended() -> None:
-    """`suspend` stops the schedule, not a person."""
+def test_a_request_starts_a_backup_while_the_schedule_is_suspended() -> None:
     world = world_with_request(suspend=True)
     world.settle()
     assert world.names == ["backup-prod-20261122-001007"]
@@ -141,8 +135,7 @@ def test_a_request_works_while_the_schedule_is_suspended() -> None:
     assert len(world.started) == 1
 
 
-def test_a_request_waits_while_all_is_paused() -> None:
-    """`spec.paused` stops everything, and is given as the reason."""
+def test_a_request_is_blocked_as_paused_and_runs_once_the_cluster_is_unpaused() -> None:
     world = world_with_request(spec__paused=True)
     world.until(at("00:30"))
     assert not world.started
@@ -156,8 +149,10 @@ def test_a_request_waits_while_all_is_paused() -> None:
     ("wrong", "reason"),
     [({"schedule": "never"}, "InvalidDocument"), ({"spec__backup": None}, "NotConfigured")],
 )
-def test_a_request_that_the_document_does_not_allow_is_told_why(wrong: dict[str, Any], reason: str) -> None:
-    """Once, without a wakeup: a change of the document starts the next round."""
+def test_a_request_with_an_invalid_or_unconfigured_document_is_reported_blocked(
+    wrong: dict[str, Any], reason: str
+) -> None:
+    """No wake-up is scheduled, because a change to the document triggers the next round."""
     world = world_with_request(**wrong)
     world.until(at("00:30"))
     assert not world.started
@@ -165,8 +160,8 @@ def test_a_request_that_the_document_does_not_allow_is_told_why(wrong: dict[str,
     assert world.wake is None
 
 
-def test_a_manual_run_that_fails_is_counted_and_not_repeated() -> None:
-    """The person who requested it sees the failure and can request another."""
+def test_a_failed_manual_run_counts_as_a_failure_and_is_not_retried() -> None:
+    """The user who requested it sees the failure and can request another."""
     world = world_with_request()
     world.settle()
     world.finish(reason="NoLeader")
@@ -174,8 +169,7 @@ def test_a_manual_run_that_fails_is_counted_and_not_repeated() -> None:
     assert (len(world.started), world.status.consecutive_failures) == (1, 1)
 
 
-def test_a_request_while_a_slot_waits_for_its_retry_goes_first_and_loses_nothing() -> None:
-    """The slot's retry follows after the manual run."""
+def test_a_request_runs_before_a_slots_pending_retry_which_still_follows() -> None:
     world = World(schedule="0 2 * * *")
     world.until(at("02:00"))
     world.finish(reason="NoLeader")
@@ -194,8 +188,8 @@ def test_a_request_while_a_slot_waits_for_its_retry_goes_first_and_loses_nothing
     assert world.status.successful_backups == 1
 
 
-def test_a_retry_that_fails_after_a_manual_success_is_a_failure_again() -> None:
-    """The row of failures ended with the success; the newest run failed."""
+def test_a_retry_that_fails_after_a_manual_success_counts_as_a_new_failure() -> None:
+    """The success reset the count of consecutive failures, and the newest run has failed."""
     world = World(schedule="0 2 * * *")
     world.until(at("02:00"))
     world.finish(reason="NoLeader")
@@ -210,8 +204,8 @@ def test_a_retry_that_fails_after_a_manual_success_is_a_failure_again() -> None:
     assert world.status.consecutive_failures == 1
 
 
-def test_a_request_in_the_second_of_a_slot_leaves_the_slot_its_name() -> None:
-    """Both run, one after the other, each under its own name."""
+def test_a_request_in_the_same_second_as_a_slot_is_named_one_second_later() -> None:
+    """The slot keeps its own name, and runs after the request."""
     world = World()
     world.settle()
     world.now, world.trigger = at("01:00"), "now"
@@ -224,8 +218,8 @@ def test_a_request_in_the_second_of_a_slot_leaves_the_slot_its_name() -> None:
     assert world.status.successful_backups == 2
 
 
-def test_two_requests_within_a_second_have_two_names() -> None:
-    """A run may be that short."""
+def test_a_second_request_within_the_same_second_gets_an_r2_name() -> None:
+    """A run can take less than a second."""
     world = world_with_request()
     world.settle()
     world.finish(after=0 * SECOND)
@@ -235,8 +229,8 @@ def test_two_requests_within_a_second_have_two_names() -> None:
     assert world.names == ["backup-prod-20261122-001007", "backup-prod-20261122-001007-r2"]
 
 
-def test_a_request_never_gets_the_key_of_the_last_good_backup() -> None:
-    """Its run would find that backup, and report it as its own. The earlier run is forgotten already."""
+def test_a_request_does_not_reuse_the_name_of_the_last_good_backups_deleted_run() -> None:
+    """With the same name and key, the new run would find that backup and report it as its own."""
     world = World()
     world.settle()
     world.now, world.trigger = at("01:00"), "now"
@@ -252,8 +246,8 @@ def test_a_request_never_gets_the_key_of_the_last_good_backup() -> None:
     assert world.names[-1] == "backup-prod-20261122-010001-r2"
 
 
-def test_a_missed_slot_behind_a_blocked_request_says_what_blocked_both() -> None:
-    """The reason is not that the manager was stopped."""
+def test_a_slot_missed_behind_a_blocked_request_fails_with_the_blocking_reason() -> None:
+    """The failure must not suggest that no manager was running."""
     world = world_with_request(status__phase="Upgrading")
     world.until(at("02:10"))
     assert world.status.last_failure_reason == "ClusterNotRunning"

@@ -1,4 +1,4 @@
-"""How a cluster's own round handles restores: it releases their stale locks, and waits for them."""
+"""A cluster's backup reconciliation waits for restores, and releases their stale locks."""
 
 from __future__ import annotations
 
@@ -15,16 +15,15 @@ from bao_backup.core.reconcile.backup.observed import DeleteRun, Observed, Run, 
 LOCK = OperationLock(operation="Restore", holder="openbaorestore/back", message="restore-back")
 
 
-def test_a_lock_that_a_restore_left_is_given_back() -> None:
-    """There is no document or run of that name, so the lock has no meaning at any time."""
+def test_a_restores_lock_is_released_when_it_has_no_document_and_no_run() -> None:
     world = RestoreWorld()
     world.lock(LOCK)
     world.look_at_cluster()
     assert world.holder == ""
 
 
-def test_a_restore_that_is_not_known_to_be_over_keeps_its_lock() -> None:
-    """Its document or its run is unfinished, or documents cannot be read."""
+def test_a_restore_keeps_its_lock_while_it_may_still_be_unfinished() -> None:
+    """The cases are an unfinished document, an unfinished run, and a runtime that cannot see restores."""
     world = RestoreWorld()
     world.request_restore()
     world.lock(LOCK)
@@ -44,8 +43,8 @@ def test_a_restore_that_is_not_known_to_be_over_keeps_its_lock() -> None:
     assert without.lock == LOCK, "a runtime without documents of restores"
 
 
-def test_another_kind_of_lock_is_never_given_back() -> None:
-    """Not an upgrade's, and not one whose holder only starts like a restore's."""
+def test_a_lock_whose_holder_is_not_a_restore_is_not_released_as_stale() -> None:
+    """The holders include an upgrade, and names that merely resemble a restore's."""
     for holder in ("openbaocluster/upgrade", "openbaorestore", "another/openbaorestore/back"):
         world = RestoreWorld()
         world.lock(OperationLock(operation="Restore", holder=holder))
@@ -53,15 +52,14 @@ def test_another_kind_of_lock_is_never_given_back() -> None:
         assert world.holder == holder
 
 
-def test_an_end_is_written_before_the_lock_goes() -> None:
-    """Neither round releases the lock before the end is in the status."""
+def test_a_restores_lock_is_released_only_after_its_final_phase_is_saved() -> None:
     world = RestoreWorld()
     world.request_restore()
     world.settle()
     world.end()
     world.look_at_cluster()
     assert world.holder == LOCK.holder
-    world.dies_at = 2  # the end is written, the lock is not
+    world.dies_at = 2  # crash after saving the final phase, before releasing the lock
     assert not world.survived(world.look)
     assert (world.status().phase, world.holder) == (RestorePhase.COMPLETED, LOCK.holder)
     world.look_at_cluster()
@@ -69,8 +67,8 @@ def test_an_end_is_written_before_the_lock_goes() -> None:
 
 
 @pytest.mark.parametrize("deleted", [False, True])
-def test_a_slot_waits_for_a_restore(*, deleted: bool) -> None:
-    """Even for one whose document is deleted; the slot runs as soon as the restore ended."""
+def test_a_slot_waits_for_a_running_restore_and_starts_when_it_finishes(*, deleted: bool) -> None:
+    """This holds even if the restore's document is deleted in the meantime."""
     world = RestoreWorld()
     world.configure({"spec.backup.schedule": "5 12 * * *"})
     world.look_at_cluster()
@@ -95,8 +93,8 @@ def test_a_slot_waits_for_a_restore(*, deleted: bool) -> None:
     assert world.cluster_seen().restore_runs == ()
 
 
-def test_a_run_of_a_restore_that_is_gone_is_forgotten() -> None:
-    """Only the cluster reports its end; a run with an unfinished document is left to that document."""
+def test_the_cluster_deletes_a_finished_restore_run_once_its_document_is_gone() -> None:
+    """While the document is unfinished, the run is left for the restore's own reconciliation."""
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -108,8 +106,8 @@ def test_a_run_of_a_restore_that_is_gone_is_forgotten() -> None:
     assert (world.cluster_seen().restore_runs, world.holder) == ((), "")
 
 
-def test_another_managers_restore_is_not_touched() -> None:
-    """Its lock has the same form: it stays while its run exists, and its run is not forgotten."""
+def test_another_managers_restore_keeps_its_lock_while_running_and_is_not_deleted() -> None:
+    """Its lock looks like one of ours, and is released once its run has finished."""
     world = World()
     world.restores = ()
     world.restore_runs = (Run(name="restore-back", state=RunState.UNFINISHED, is_managed=False),)
@@ -122,8 +120,7 @@ def test_another_managers_restore_is_not_touched() -> None:
     assert world.forgotten == set()
 
 
-def test_a_lost_start_of_a_backup_is_not_made_up_for_beside_a_restore() -> None:
-    """If a restore started in between, the attempt is reported as not begun."""
+def test_a_lost_backup_start_is_not_repeated_once_a_restore_is_running() -> None:
     world = World()
     world.settle()
     world.lost = (StartRun,)
@@ -139,8 +136,8 @@ def test_a_lost_start_of_a_backup_is_not_made_up_for_beside_a_restore() -> None:
     assert world.status.last_failure_reason == "RestoreInProgress"
 
 
-def test_no_end_is_forgotten_while_nobody_can_see_documents() -> None:
-    """Its document may return without its end: it would start again after its Job is deleted."""
+def test_a_finished_restore_run_is_kept_while_restore_documents_cannot_be_read() -> None:
+    """Its document may reappear without a final status, and would then run again if the Job were gone."""
     over = Run(name="restore-back", state=RunState.FINISHED)
     seen = Observed(namespace="default", name="prod", uid="uid", restore_runs=(over,))
     assert DeleteRun(name=over.name) not in decide(seen, at("01:00")).actions

@@ -1,4 +1,4 @@
-"""From a slot to a good backup in the status, and what is said of it."""
+"""How a slot becomes a successful backup, and what the status and the events report about it."""
 
 from __future__ import annotations
 
@@ -18,8 +18,7 @@ from bao_backup.core.run.result import decode_result, encode_result
 from bao_backup.core.targets.emptied import Holdings
 
 
-def test_no_run_before_a_slot() -> None:
-    """A cluster that is new waits for its first slot, and says when that is."""
+def test_a_new_cluster_waits_for_its_first_slot_and_shows_it_in_the_status() -> None:
     world = World(schedule="0 2 * * *")
     world.until(at("01:59:59"))
     assert not world.started
@@ -27,8 +26,7 @@ def test_no_run_before_a_slot() -> None:
     assert world.wake == at("02:00")
 
 
-def test_a_slot_starts_a_run_named_after_it() -> None:
-    """The run's name and key are those of the slot, however late the manager looked."""
+def test_a_run_and_its_key_are_named_after_the_slot_even_if_started_late() -> None:
     world = World(schedule="0 2 * * *")
     world.settle()
     world.now = at("02:00:07")
@@ -42,8 +40,7 @@ def test_a_slot_starts_a_run_named_after_it() -> None:
     assert world.event_messages("BackupStarted") == [f"{run.name}, into {run.key}"]
 
 
-def test_while_a_run_is_under_way_the_lock_is_ours() -> None:
-    """The lock names the run, is taken with the run, and is free after it."""
+def test_the_operation_lock_names_the_running_backup_and_is_released_afterwards() -> None:
     world = World()
     world.until(at("01:00"))
     assert world.lock is not None
@@ -54,8 +51,7 @@ def test_while_a_run_is_under_way_the_lock_is_ours() -> None:
     assert world.lock is None
 
 
-def test_a_success_fills_the_status_from_the_result() -> None:
-    """Times, sizes and names come from the run, even if it was observed hours later."""
+def test_a_success_fills_the_status_from_the_result_even_if_observed_hours_later() -> None:
     world = World(schedule="0 2 * * *")
     world.until(at("02:00"))
     world.finish(after=3 * MINUTE)
@@ -83,8 +79,8 @@ def test_a_success_fills_the_status_from_the_result() -> None:
     assert world.event_messages("BackupCompleted") == [f"{run.key}, 121 KiB in 2m 50s"]
 
 
-def test_the_warnings_of_a_good_run_are_in_its_event() -> None:
-    """Otherwise only the run's own log has them, which nobody reads after a success."""
+def test_a_successful_runs_warnings_are_appended_to_its_completed_event() -> None:
+    """Otherwise they would appear only in the run's log, which nobody reads after a success."""
     world = World()
     world.until(at("01:00"))
     world.finish(warnings=("two managers back up this cluster",))
@@ -93,12 +89,12 @@ def test_the_warnings_of_a_good_run_are_in_its_event() -> None:
     assert message.endswith("; two managers back up this cluster")
 
 
-def test_a_run_that_ended_is_forgotten_only_after_its_result_is_in_the_status() -> None:
-    """A manager that dies before the result is written finds the run again."""
+def test_a_finished_run_is_deleted_only_after_its_result_is_saved() -> None:
+    """A manager that crashes before saving the result must be able to find the run again."""
     world = World()
     world.until(at("01:00"))
     world.finish()
-    world.dies_at = 1  # at the save
+    world.dies_at = 1  # crash at the save
     assert not world.round_or_death()
     assert not world.forgotten
     world.settle()
@@ -106,8 +102,7 @@ def test_a_run_that_ended_is_forgotten_only_after_its_result_is_in_the_status() 
     assert world.status.successful_backups == 1
 
 
-def test_slots_follow_one_another() -> None:
-    """A day of hourly slots is a day of runs, each once."""
+def test_a_day_of_hourly_slots_runs_one_backup_per_slot() -> None:
     world = World()
     for hour in range(1, 24):
         world.until(at(f"{hour:02}:00"))
@@ -117,8 +112,7 @@ def test_slots_follow_one_another() -> None:
     assert world.status.successful_backups == 23
 
 
-def test_a_slot_that_comes_during_a_run_waits_for_its_end() -> None:
-    """A run longer than the interval delays the next one; it starts as soon as it may."""
+def test_a_slot_due_during_a_long_run_starts_as_soon_as_that_run_finishes() -> None:
     world = World()
     world.until(at("02:30", 22) - HOUR - 30 * MINUTE)
     world.until(at("02:10"))
@@ -132,8 +126,7 @@ def test_a_slot_that_comes_during_a_run_waits_for_its_end() -> None:
     assert world.status.waiting is None
 
 
-def test_jitter_delays_the_start_and_not_the_name() -> None:
-    """The run starts within the jitter after the slot, and is named after the slot."""
+def test_jitter_delays_a_runs_start_but_the_run_is_named_after_its_slot() -> None:
     world = World(jitterSeconds=600)
     world.until(at("01:10"))
     (name,) = world.names
@@ -141,8 +134,8 @@ def test_jitter_delays_the_start_and_not_the_name() -> None:
     assert timedelta() < world.began[name] - at("01:00") <= timedelta(seconds=600)
 
 
-def test_after_a_year_of_downtime_one_slot_is_caught_up() -> None:
-    """The newest slot runs; earlier ones are counted, up to a limit, and reported once."""
+def test_after_a_year_of_downtime_only_the_newest_slot_is_caught_up() -> None:
+    """The earlier slots are reported in one event, and counted as failures up to a limit of 1000."""
     world = World()
     world.settle()
     world.now += 365 * DAY + 30 * MINUTE
@@ -157,8 +150,7 @@ def test_after_a_year_of_downtime_one_slot_is_caught_up() -> None:
     assert world.status.consecutive_failures == 1000
 
 
-def test_each_slot_of_a_downtime_is_counted() -> None:
-    """Three slots pass while no manager runs, and the fourth is caught up."""
+def test_downtime_over_four_slots_counts_three_as_missed_and_runs_the_newest() -> None:
     world = World()
     world.until(at("01:00"))
     world.finish()
@@ -175,8 +167,7 @@ def test_each_slot_of_a_downtime_is_counted() -> None:
     assert world.names[-1] == "backup-prod-20261122-050000"
 
 
-def test_downtime_over_no_slot_changes_nothing() -> None:
-    """Between two slots the manager is not needed."""
+def test_downtime_between_two_slots_causes_no_run_and_no_status_write() -> None:
     world = World(schedule="0 2 * * *")
     world.until(at("02:00"))
     world.finish()
@@ -197,8 +188,10 @@ def test_downtime_over_no_slot_changes_nothing() -> None:
         (replace(retention(), more_failed=3), "False", "RetentionFailed", "3 not dropped"),
     ],
 )
-def test_retention_is_told(outcome: object, status: str, reason: str, words: str) -> None:
-    """The result of retention is a condition; a refused deletion is a warning besides the success."""
+def test_the_retention_outcome_sets_the_retention_enforced_condition(
+    outcome: object, status: str, reason: str, words: str
+) -> None:
+    """A failed deletion makes the condition False, but the backup still counts as a success."""
     world = World()
     world.until(at("01:00"))
     world.finish(retention=outcome)
@@ -209,8 +202,8 @@ def test_retention_is_told(outcome: object, status: str, reason: str, words: str
     assert world.status.successful_backups == 1
 
 
-def test_more_backups_were_dropped_than_the_result_has_room_to_name() -> None:
-    """The reported number counts the deletions, not the names that fit."""
+def test_the_retention_event_counts_all_500_deletions_of_a_truncated_result() -> None:
+    """The encoded result has room for only some of the deleted backups' names."""
     world = World()
     world.until(at("01:00"))
 
@@ -223,8 +216,7 @@ def test_more_backups_were_dropped_than_the_result_has_room_to_name() -> None:
     assert world.event_messages("RetentionApplied") == ["2 kept, 500 dropped"]
 
 
-def test_drops_that_a_result_had_no_room_to_name_are_told() -> None:
-    """No name fitted, but their number is reported."""
+def test_the_retention_event_counts_deletions_even_if_the_result_names_none() -> None:
     world = World()
     world.until(at("01:00"))
     world.finish(retention=replace(retention(), more_dropped=7))
@@ -232,8 +224,8 @@ def test_drops_that_a_result_had_no_room_to_name_are_told() -> None:
     assert world.event_messages("RetentionApplied") == ["2 kept, 7 dropped"]
 
 
-def test_a_run_is_looked_for_soon_after_its_start() -> None:
-    """A start that was lost without anybody noticing is repeated within a minute, and only then."""
+def test_the_manager_wakes_a_minute_after_a_start_unless_it_has_seen_the_run() -> None:
+    """The wake-up lets it repeat a start that was silently lost."""
     world = World(schedule="0 2 * * *")
     world.until(at("02:00") - SECOND)
     world.now = at("02:00")
@@ -252,10 +244,10 @@ def test_a_run_is_looked_for_soon_after_its_start() -> None:
         (None, None),
     ],
 )
-def test_a_condition_says_whether_the_proven_keys_open_the_backup(
+def test_the_keys_state_in_a_runs_result_sets_the_keys_proven_condition(
     state: KeysState | None, expected: tuple[str, str] | None
 ) -> None:
-    """From the run's result; there is no condition before a backup was decrypted with its keys."""
+    """The condition is absent until a backup has been opened with its unseal keys."""
     world = World(schedule="0 2 * * *")
     world.until(at("02:00"))
     world.finish(keys=None if state is None else KeysProof(state=state, time=at("01:00"), key="k"))
@@ -264,8 +256,8 @@ def test_a_condition_says_whether_the_proven_keys_open_the_backup(
     assert (None if condition is None else (condition.status, condition.reason)) == expected
 
 
-def test_a_backup_that_holds_far_less() -> None:
-    """One event reports it; the condition stays until a backup finds the loss accepted."""
+def test_a_shrunk_backup_emits_one_event_and_keeps_a_condition_while_reported() -> None:
+    """The InventoryDropped condition is removed when a later backup finds that the loss was accepted."""
     world = World()
     for hour, shrunk in ((1, ""), (2, "x.snap"), (3, "x.snap"), (4, "")):
         world.until(at(f"0{hour}:00"))
@@ -278,8 +270,8 @@ def test_a_backup_that_holds_far_less() -> None:
     assert len(world.event_messages("InventoryDropped")) == 1
 
 
-def test_a_backup_that_did_not_list_its_target_ends_nothing() -> None:
-    """The next one that does, ends all three."""
+def test_shrunk_fork_and_encryption_findings_survive_a_backup_that_cannot_list() -> None:
+    """The next backup that does list its target, and finds no problem, clears all three."""
     world = World()
     codes = {"InventoryDropped", "ClusterForked", "EncryptionStopped"}
     for hour, fields, expected in (
@@ -293,8 +285,8 @@ def test_a_backup_that_did_not_list_its_target_ends_nothing() -> None:
         assert {each.code for each in backup_findings(None, world.status, at("00:00"))} == expected
 
 
-def test_a_plain_backup_after_encrypted_ones() -> None:
-    """It is a finding for as long as runs report it."""
+def test_encryption_stopped_is_a_finding_only_while_the_last_run_reports_it() -> None:
+    """A run reports this when it stores a plain backup after encrypted ones."""
     world = World()
     for hour, stopped in ((1, False), (2, True), (3, False)):
         world.until(at(f"0{hour}:00"))
@@ -305,8 +297,8 @@ def test_a_plain_backup_after_encrypted_ones() -> None:
 
 
 @pytest.mark.parametrize(("folder", "is_lost"), [("old", True), ("new", False)])
-def test_a_backup_finds_its_target_empty(folder, is_lost) -> None:
-    """Something else deleted the earlier backups, unless the target was moved."""
+def test_finding_the_target_empty_reports_backups_missing_unless_it_was_moved(folder, is_lost) -> None:
+    """If the folder is the same as before, something else has deleted the earlier backups."""
     world = World()
     for hour, where in ((1, "old"), (2, folder)):
         now = at(f"0{hour}:00")
@@ -322,8 +314,8 @@ def test_a_backup_finds_its_target_empty(folder, is_lost) -> None:
 
 
 @pytest.mark.parametrize("unfit", [{"size": 8 * 2**30 + 1}, {"cluster_id": ""}, {"server_version": "v" * 65}])
-def test_latest_snapshot_is_of_the_last_backup_or_absent(unfit) -> None:
-    """The OpenBao operator's schema would refuse the whole status for a value beyond its limits."""
+def test_latest_snapshot_is_omitted_if_the_last_backup_violates_the_schema(unfit) -> None:
+    """The OpenBao operator's schema would reject the whole status for one value outside its limits."""
     world, fit = (
         World(schedule="0 * * * *"),
         {"cluster_id": "c", "server_version": "2.7.2", "size": 8 * 2**30},

@@ -1,4 +1,4 @@
-"""Several targets: a slot goes on to a fallback, and each target gets its own scheduled work."""
+"""With several targets, a slot can fall back to another one, and each target has its own maintenance."""
 
 import pytest
 from msgspec.structs import replace
@@ -16,7 +16,7 @@ VAULTED = {"name": "vaulted", "target": {"bucket": "vaulted"}}
 
 
 def finish(world, reason="", exit_code=5):
-    """The backup ends at once."""
+    """Finish the running backup after one second, as a failure if `reason` is given, and settle."""
     name = world.unfinished
     world.finish(reason=reason, after=MINUTE / 60)
     if reason:
@@ -27,7 +27,7 @@ def finish(world, reason="", exit_code=5):
 
 
 def end_task(world, reason="", **fields):
-    """The one task ends. Returns its kind and its target."""
+    """Finish the only running task, and return its kind and its target."""
     (name,) = (run.name for run in world.checks.values() if run.state is RunState.UNFINISHED)
     result = Result(
         outcome=Outcome.FAILED if reason else Outcome.SUCCEEDED,
@@ -45,20 +45,23 @@ def end_task(world, reason="", **fields):
 
 
 def findings(world):
-    """Code, subject and severity of each."""
+    """Return the code, subject and severity of each of the cluster's health findings."""
     found = assess(world.document, world.status, world.now).findings
     return {(each.code, each.subject, each.severity) for each in found}
 
 
 def at_the_first_slot(*targets, **changes):
-    """A world whose first backup is under way."""
+    """Return a world with these secondary targets, whose first backup is running."""
     world = World(secondaryTargets=list(targets), **changes)
     world.until(at("01:00"))
     return world
 
 
-def test_the_slot_goes_on_until_a_target_takes_it():
-    """At once, in the document's order. That counts as a backup, and the primary target is a warning."""
+def test_a_slot_tries_the_fallbacks_in_order_until_one_stores_the_backup():
+    """The backup counts as a success, with a warning about the primary target.
+
+    Copies then read from the fallback, until the primary target has stored a backup again.
+    """
     world = at_the_first_slot(VAULTED, NEAR, FAR)
     finish(world, "StorageUnreachable")
     finish(world, "VolumeNotMounted", 1)
@@ -83,15 +86,15 @@ def test_the_slot_goes_on_until_a_target_takes_it():
 @pytest.mark.parametrize(
     ("reason", "code"), [("LoginFailed", 2), ("NoLeader", 3), ("SnapshotFailed", 4), ("Interrupted", 7)]
 )
-def test_another_target_cures_no_server(reason, code):
-    """Nor a run that somebody ended."""
+def test_a_server_failure_or_an_interruption_does_not_try_the_fallback(reason, code):
+    """Another target cannot help if the store was not at fault."""
     world = at_the_first_slot(NEAR)
     finish(world, reason, code)
     assert (len(world.started), world.status.last_failure_reason) == (1, reason)
 
 
-def test_all_targets_fail():
-    """The slot fails once, for the primary target's reason, and its retry begins there."""
+def test_if_all_targets_fail_the_slot_fails_once_with_the_primarys_reason():
+    """The slot's retry starts with the primary target again."""
     world = at_the_first_slot(NEAR)
     finish(world, "StorageUnreachable")
     finish(world, "StorageFull")
@@ -103,8 +106,7 @@ def test_all_targets_fail():
 
 
 @pytest.mark.parametrize("dies_at", range(6))
-def test_a_manager_that_dies_falls_back_once(dies_at):
-    """At each of its calls."""
+def test_the_fallback_run_starts_exactly_once_wherever_the_manager_crashes(dies_at):
     world = at_the_first_slot(NEAR)
     world.finish(said=False)
     world.dies_at = dies_at
@@ -113,8 +115,8 @@ def test_a_manager_that_dies_falls_back_once(dies_at):
     assert [run.target for run in world.started] == ["", "near"]
 
 
-def test_an_empty_disk_is_still_noticed_after_a_fallback():
-    """The primary target's last backup is remembered."""
+def test_the_primary_folder_must_still_hold_its_last_backup_after_a_fallback():
+    """Runs to the primary target keep expecting that backup, so an unmounted disk is still detected."""
     world = at_the_first_slot(NEAR, target={"provider": "file", "path": "/backups"})
     finish(world)
     known = world.status.last_backup_name
@@ -126,8 +128,8 @@ def test_an_empty_disk_is_still_noticed_after_a_fallback():
         finish(world)
 
 
-def test_a_request_waits_for_the_fallback():
-    """`trigger --wait` gets the backup that was made."""
+def test_a_tracked_request_stays_open_during_the_fallback_and_then_succeeds():
+    """`trigger --wait` must report the backup that was actually made."""
     world = World(secondaryTargets=[NEAR])
     world.now, world.trigger = at("00:10"), "now"
     world.settle()
@@ -139,8 +141,8 @@ def test_a_request_waits_for_the_fallback():
     assert track_request("now", run, world.status, "")[0] is RequestState.SUCCEEDED
 
 
-def test_a_fallback_with_a_schedule_hands_over_at_once():
-    """Its copy is due when the primary target is back, and after each further backup until it succeeds."""
+def test_a_fallbacks_copy_ignores_its_schedule_when_the_primary_recovers():
+    """The copy hands the fallback's backups over. It runs after each backup until it succeeds."""
     world = at_the_first_slot(NEAR | {"schedule": "0 0 1 1 *"})
     finish(world, "StorageUnreachable")
     finish(world)
@@ -155,8 +157,8 @@ def test_a_fallback_with_a_schedule_hands_over_at_once():
 
 
 @pytest.mark.parametrize(("field", "code"), [("shrunk", "InventoryDropped"), ("forked", "ClusterForked")])
-def test_a_hold_that_only_a_secondary_target_has_is_a_finding(field, code):
-    """A copy that fails does not end it. One that finds no mark does, and so does the target's removal."""
+def test_a_shrunk_or_forked_mark_in_a_secondary_target_is_a_finding(field, code):
+    """A failed copy keeps the finding. A copy that finds no mark clears it, as does removing the target."""
     world = at_the_first_slot(VAULTED)
     held = (code, "vaulted", "warning")
     for hour, reason, mark, expected in (
@@ -177,8 +179,7 @@ def test_a_hold_that_only_a_secondary_target_has_is_a_finding(field, code):
     assert held not in findings(world)
 
 
-def test_a_copy_catches_up_after_an_outage():
-    """Without waiting for the next backup. The finding names the target."""
+def test_a_failed_copy_is_a_finding_and_is_retried_before_the_next_backup():
     world = at_the_first_slot(VAULTED, NEAR)
     finish(world)
     assert [end_task(world, "StorageUnreachable"), end_task(world)] == [("copy", "vaulted"), ("copy", "near")]
@@ -190,8 +191,8 @@ def test_a_copy_catches_up_after_an_outage():
     assert len(world.started_checks) == 3
 
 
-def test_each_target_has_its_own_work_until_it_is_removed():
-    """A copy by its schedule, the cluster's scrub, and its own prune."""
+def test_a_secondary_target_gets_its_own_copy_scrub_and_prune_runs():
+    """Removing the target also removes its status and conditions."""
     prune = {"schedule": "40 * * * *", "credentialsSecretRef": {"name": "deletes"}}
     own = VAULTED | {"schedule": "10 * * * *", "retention": {"maxCount": 3}, "prune": prune}
     world = World(secondaryTargets=[own], scrub={"schedule": "20 * * * *"})
@@ -207,7 +208,7 @@ def test_each_target_has_its_own_work_until_it_is_removed():
 
 
 def live(world, days):
-    """Let every run succeed for so many days."""
+    """Advance the world by `days`, letting every run succeed, and return it."""
     end = world.now + days * DAY
     while world.now < end:
         world.settle()
@@ -222,8 +223,8 @@ def live(world, days):
 
 @pytest.mark.parametrize("schedule", ["0 2 * * *", "0 2 * * 1"])
 @pytest.mark.parametrize("targets", [[VAULTED, NEAR], [VAULTED | {"name": "renamed"}]])
-def test_a_new_target_has_time_for_its_first_copy(schedule, targets):
-    """However old the cluster and its last backup are. The time ends, too."""
+def test_a_new_target_gets_a_grace_period_before_its_first_copy_is_overdue(schedule, targets):
+    """The period does not depend on the age of the cluster or of its last backup."""
     world = live(World(schedule=schedule, secondaryTargets=[VAULTED]), 4)
     world.edit(secondaryTargets=targets)
     world.settle()
@@ -233,7 +234,7 @@ def test_a_new_target_has_time_for_its_first_copy(schedule, targets):
 
 
 def test_a_scrub_is_not_overdue_in_a_target_that_waits_for_its_first_copy():
-    """It runs, and has nothing to read."""
+    """The scrub runs every day, but finds nothing to read."""
     world = World(
         schedule="0 0 1 1 *",
         scrub={"schedule": "0 5 * * *"},
@@ -265,7 +266,7 @@ def test_a_scrub_is_not_overdue_in_a_target_that_waits_for_its_first_copy():
     ],
 )
 def test_copies_wait_for_the_first_backup_in_a_moved_primary_target(target):
-    """It is empty until then."""
+    """The new primary target is empty until that backup, so there is nothing to copy."""
     world = live(World(schedule="0 2 * * *", target={"bucket": "old"}), 1)
     world.edit(target=target, secondaryTargets=[VAULTED])
     world.until(at("02:00", 23))
@@ -274,8 +275,8 @@ def test_copies_wait_for_the_first_backup_in_a_moved_primary_target(target):
     assert end_task(world) == ("copy", "vaulted")
 
 
-def test_a_new_prefix_in_a_folder_is_expected_to_be_empty():
-    """Otherwise every scheduled backup would take it for an unmounted disk."""
+def test_a_run_expects_no_earlier_backup_after_a_folders_prefix_changes():
+    """Otherwise every scheduled backup would mistake the empty prefix for an unmounted disk."""
     folder = {"provider": "file", "path": "/backups"}
     world = live(World(schedule="0 2 * * *", target=folder), 1)
     world.edit(target=folder | {"pathPrefix": "new"})
@@ -286,8 +287,8 @@ def test_a_new_prefix_in_a_folder_is_expected_to_be_empty():
 @pytest.mark.parametrize(
     ("targets", "events"), [([], 1), ([{"name": "old", "target": {"bucket": "old"}}], 0)]
 )
-def test_a_former_primary_target_that_is_a_secondary_one_is_not_left_behind(targets, events):
-    """Its backups are still pruned and checked."""
+def test_moving_the_primary_warns_of_backups_left_behind_unless_kept_as_secondary(targets, events):
+    """The backups in a secondary target are still pruned and checked."""
     world = World(target={"bucket": "old"})
     for hour, bucket in (("01:00", "old"), ("02:00", "new")):
         world.until(at(hour))

@@ -1,8 +1,8 @@
-"""One cluster in memory, for tests of the manager's decisions, which it carries out.
+"""An in-memory cluster that carries out the manager's decisions, for testing them.
 
-It is a full `Runtime` for the real `reconcile`: it saves by version, starts runs once by name, and forgets
-them. On demand an action is lost, or the manager dies at any point. After each complete round it checks the
-invariants.
+`World` is a complete `Runtime` for the real `reconcile`: it saves the status with optimistic locking, starts
+each run name only once, and deletes runs. A test can drop actions, or crash the manager at any runtime call.
+The invariants are checked whenever the manager has settled.
 """
 
 from __future__ import annotations
@@ -47,16 +47,16 @@ LOGIN = {"spec.backup.tokenSecretRef": {"name": "token"}}
 
 
 def at(clock: str, day: int = 22) -> datetime:
-    """A time of 22 November 2026, or of another day of that month: "02:00", "02:00:30"."""
+    """Return a UTC time such as "02:00" or "02:00:30" on the given day of November 2026."""
     return datetime.fromisoformat(f"2026-11-{day:02}T{clock}+00:00")
 
 
-class Died(Exception):  # noqa: N818 - what happened to the manager
-    """The manager was killed at this point."""
+class Died(Exception):  # noqa: N818 - a simulated crash, not an error
+    """Simulates a crash of the manager."""
 
 
 class World:
-    """One cluster, its runs, and a manager that may die. Its schedule is hourly by default."""
+    """One cluster, its runs, and a manager that can crash. The schedule is hourly by default."""
 
     def __init__(self, *, start: datetime = MIDNIGHT, **changes: Any) -> None:
         self.now = start
@@ -68,37 +68,37 @@ class World:
         self.runs: dict[str, Run] = {}
         self.checks: dict[str, Run] = {}
         self.generation = 0
-        #: None: nobody knows of restores.
+        #: The unfinished restores; None if the runtime has no information about restores.
         self.restores: tuple[UnfinishedRestore, ...] | None = None
         self.restore_runs: tuple[Run, ...] = ()
         self.forgotten: set[str] = set()
         self.began: dict[str, datetime] = {}
-        #: Every run that really began, in order.
+        #: The backup runs that were actually started, in order.
         self.started: list[StartRun] = []
-        #: Every check that really began, in order.
+        #: The checks and other tasks that were actually started, in order.
         self.started_checks: list[StartTask] = []
         self.events: list[RecordEvent] = []
         self.trigger = ""
         self.room = self.upkeep_room = True
         self.terminating = False
-        #: Why no run can be created; None: they can.
+        #: Why runs cannot be created, or None if they can.
         self.start_error: Blocked | None = None
         self.health: Health | None = None
         self.wake: datetime | None = None
-        #: The manager dies at this call of the world in its next round, from 0; None: it lives.
+        #: The zero-based index of the runtime call at which the manager crashes in a round, or None.
         self.dies_at: int | None = None
-        #: Actions of these types do not happen.
+        #: Actions of these types are silently dropped.
         self.lost: tuple[type[Action], ...] = ()
         self._calls = 0
         self._answered: Health | None = None
         self.edit(**changes)
 
-    # --- what people and the outer world do ----------------------------------------------------
+    # --- changes made by users and other programs ----------------------------------------------
 
     def edit(self, *, keep_last: bool = False, **changes: Any) -> None:
-        """Change the document: `suspend=True` is spec.backup.suspend, `spec__paused=True` spec.paused.
+        """Edit the document: `suspend=True` sets spec.backup.suspend, `spec__paused=True` spec.paused.
 
-        An invalid document is missing afterwards, or with `keep_last` replaced by the previous one.
+        If the result is invalid, `document` becomes None, or with `keep_last` remains the last valid version.
         """
         self.generation += 1
         paths = {
@@ -118,7 +118,10 @@ class World:
             self.document = self.document if keep_last else None
 
     def finish(self, *, reason: str = "", after: timedelta = MINUTE, said: bool = True, **more: Any) -> None:
-        """Our unfinished run ends `after` its start: successfully, for a `reason`, or without a result."""
+        """Finish our unfinished run `after` its start, as a failure if `reason` is given.
+
+        With `said=False` the run leaves no result.
+        """
         name = self.unfinished
         began = self.began[name]
         self.now = max(self.now, began + after)
@@ -126,14 +129,14 @@ class World:
         self.runs[name] = Run(name=name, state=RunState.FINISHED, result=result if said else None)
 
     def theirs(self, name: str, state: RunState = RunState.UNFINISHED) -> None:
-        """A run of another manager."""
+        """Add or update a run that belongs to another manager."""
         self.runs[name] = Run(name=name, state=state, is_managed=False)
 
-    # --- what tests look at --------------------------------------------------------------------
+    # --- accessors for assertions --------------------------------------------------------------
 
     @property
     def unfinished(self) -> str:
-        """The name of the one unfinished run of ours."""
+        """The name of our only unfinished run."""
         (name,) = (
             run.name for run in self.runs.values() if run.is_managed and run.state is RunState.UNFINISHED
         )
@@ -141,17 +144,17 @@ class World:
 
     @property
     def names(self) -> list[str]:
-        """The names of all runs that began."""
+        """The names of all backup runs that were started, in order."""
         return [run.name for run in self.started]
 
     def event_messages(self, reason: str) -> list[str]:
-        """The messages of all events of this reason."""
+        """Return the messages of all events with this reason."""
         return [event.message for event in self.events if event.reason == reason]
 
     # --- the manager ---------------------------------------------------------------------------
 
     def until(self, moment: datetime) -> None:
-        """Let time pass, with a round now, at each wake, and at the end."""
+        """Advance the clock to `moment`, reconciling now, at each requested wake-up, and at the end."""
         self.settle()
         for _ in range(100_000):
             if self.wake is None or self.wake > moment:
@@ -164,7 +167,7 @@ class World:
         self.settle()
 
     def settle(self) -> None:
-        """Run rounds until nothing changes, as if each change were noticed at once."""
+        """Reconcile until nothing changes, as if every change were noticed at once, then run `check`."""
         for _ in range(5):
             before = self._counts()
             self.round()
@@ -177,13 +180,13 @@ class World:
         return self.version, len(self.started), len(self.checks), len(self.forgotten), self.trigger
 
     def round(self) -> None:
-        """One round of the manager, which may die in it."""
+        """Reconcile once. Raises `Died` if the round reaches the call `dies_at`."""
         self._calls, self._answered = 0, None
         self.wake = _finish(reconcile(self, _Clock(self), "uid"))
         assert self.wake is None or self.wake > self.now, "a wake that is not in the future never ends"
 
     def round_or_death(self) -> bool:
-        """One round; whether the manager lived through it. It lives again afterwards."""
+        """Reconcile once, and return whether the manager survived. Later rounds do not crash."""
         try:
             self.round()
         except Died:
@@ -193,7 +196,7 @@ class World:
         return True
 
     def check(self) -> None:
-        """The invariants after the manager has done all its work."""
+        """Assert the invariants that must hold once the manager has settled."""
         mine = [run for run in self.runs.values() if run.is_managed and run.name not in self.forgotten]
         assert sum(run.state is RunState.UNFINISHED for run in mine) <= 1, "two runs at once"
         assert len(set(self.names)) == len(self.started), "a run began twice"
@@ -209,12 +212,12 @@ class World:
             needed = [a for a in again.actions if not isinstance(a, self.lost)]
             assert not needed, "nothing is left to do"
 
-    # --- what the port promises ----------------------------------------------------------------
+    # --- the Runtime interface -----------------------------------------------------------------
 
     async def observe(self, _uid: str) -> tuple[Observed, str]:
         self._call()
         observed = self._observe()
-        #: What the round decides from; when it asked the health, it observes again after that.
+        #: The input of the round's decision. After a health probe, the round observes again.
         self.seen = replace(observed, health=self._answered)
         return observed, str(self.version)
 
@@ -268,7 +271,7 @@ class World:
             case RecordEvent():
                 self.events.append(action)
             case _:
-                pass  # it happened before
+                pass  # the action has already been carried out
 
     def _call(self) -> None:
         if self._calls == self.dies_at:
@@ -299,7 +302,7 @@ class World:
 
 
 class _Clock:
-    """The time of a world."""
+    """A clock that shows the world's simulated time."""
 
     def __init__(self, world: World) -> None:
         self._world = world
@@ -312,7 +315,7 @@ class _Clock:
 
 
 def _finish(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine that never waits."""
+    """Run a coroutine that never suspends, and return its result."""
     try:
         coroutine.send(None)
     except StopIteration as end:

@@ -1,4 +1,4 @@
-"""A restore with an unknown outcome ends its message with the whole command that finds out."""
+"""The message of a restore with an unknown outcome ends with a complete `restore --find-out` command."""
 
 import shlex
 
@@ -11,13 +11,12 @@ from bao_backup.core.reconcile.restore.next_steps import FIND_OUT_PREFIX
 
 
 def options_of(world):
-    """The options of the printed command, as the program parses them."""
+    """Parse the command in the restore's message with the real CLI, and return its options."""
     _, _, *words = shlex.split(world.status().message.partition(FIND_OUT_PREFIX)[2])
     return restore_command.make_context("restore", words).params
 
 
-def test_it_names_the_backup_the_safety_backup_and_their_place():
-    """The run reported both keys."""
+def test_the_find_out_command_names_backup_safety_backup_cluster_and_target():
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -30,7 +29,7 @@ def test_it_names_the_backup_the_safety_backup_and_their_place():
 
 
 @pytest.mark.parametrize(("holder", "former"), [("far", SAFETY), ("", "")])
-def test_it_names_the_target_that_supplied_the_backup(holder, former):
+def test_the_find_out_command_names_the_secondary_target_that_supplied_the_backup(holder, former):
     """The primary target may be lost. The safety backup is named only if it is in the same target."""
     world = RestoreWorld()
     far = {"bucket": "far"}
@@ -45,8 +44,8 @@ def test_it_names_the_target_that_supplied_the_backup(holder, former):
 
 
 @pytest.mark.parametrize("key", ["", "their backups/it's mine.snap"])
-def test_a_run_that_reported_nothing(key):
-    """A backup that was made since must not count as the latest one."""
+def test_find_out_for_a_lost_run_uses_the_requested_key_or_the_start_time(key):
+    """With `--latest`, the command could select a backup that was made after the restore."""
     world = RestoreWorld()
     world.request_restore({"spec.source": {"key": key} if key else {"latest": True}})
     world.settle()
@@ -58,8 +57,8 @@ def test_a_run_that_reported_nothing(key):
 
 
 @pytest.mark.parametrize("field", ["roleArn", "s3.roleArn"])
-def test_no_command_has_the_role_of_the_pods(field):
-    """Neither the one that finds out, nor the one that lists safety backups."""
+def test_suggested_commands_omit_the_pods_role_arn_from_the_target_url(field):
+    """The message has two commands: `restore --find-out`, and one that lists the safety backups."""
     world = RestoreWorld()
     world.configure({f"spec.backup.target.{field}": "arn:aws:iam::111122223333:role/pods"})
     world.request_restore()
@@ -70,8 +69,7 @@ def test_no_command_has_the_role_of_the_pods(field):
     assert "roleArn" not in world.status().message
 
 
-def test_a_known_outcome_has_no_such_command():
-    """There is nothing to find out."""
+def test_a_refused_restore_suggests_no_find_out_command():
     world = RestoreWorld()
     world.request_restore()
     world.settle()

@@ -1,4 +1,4 @@
-"""For any crash of the manager and any deletion: a restore begins at most once, and leaves no lock."""
+"""Whatever crashes and deletions occur, a restore starts at most once and leaves no lock behind."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ from bao_backup.core.documents.status import OperationLock
 from bao_backup.core.reconcile.backup.observed import RunState
 
 UPGRADE = OperationLock(operation="Upgrade", holder="openbaocluster/upgrade")
-#: More calls than any round makes.
+#: The calls at which to crash; the range is longer than any round.
 CALLS = range(9)
-#: Of so many rounds no one is before the document, or the run, goes.
+#: The number of rounds in `live`. A deletion after this many rounds never happens.
 NEVER = 6
 OFTEN = {"spec.backup.schedule": "*/10 * * * *"}
 EDITS: list[dict[str, Any]] = [OFTEN, OFTEN | {"spec.paused": True}, OFTEN | {"status.upgrade": {}}]
@@ -32,8 +32,10 @@ REQUESTS: list[dict[str, Any]] = [
 
 @pytest.mark.parametrize("first", CALLS)
 @pytest.mark.parametrize("deleted_after", range(NEVER + 1))
-def test_two_deaths_and_a_deletion(first: int, deleted_after: int) -> None:
-    """The manager dies in two rounds at any calls, and the document goes at any time, or never."""
+def test_two_crashes_and_a_deleted_document_leave_no_lock_and_no_second_run(
+    first: int, deleted_after: int
+) -> None:
+    """If the document is never deleted, the restore completes."""
     for second, early in product(CALLS, (False, True)):
         world = live(first, second, early=early, deleted_after=deleted_after)
         if world.under_way:
@@ -49,8 +51,8 @@ def test_two_deaths_and_a_deletion(first: int, deleted_after: int) -> None:
 
 @pytest.mark.parametrize("first", CALLS)
 @pytest.mark.parametrize("lost_after", range(NEVER))
-def test_two_deaths_and_a_run_that_is_removed(first: int, lost_after: int) -> None:
-    """For any time of the removal: the run began at most once, and is never repeated."""
+def test_two_crashes_and_a_deleted_run_leave_no_lock_and_no_second_run(first: int, lost_after: int) -> None:
+    """The restore either completes, or fails as RestoreUnknown."""
     for second, early, dead in product(CALLS, (False, True), (False, True)):
         world = live(first, second, early=early, lost_after=lost_after, dead=dead)
         if world.under_way:
@@ -75,7 +77,12 @@ def live(
     lost_after: int = NEVER,
     dead: bool = False,
 ) -> RestoreWorld:
-    """Rounds in which the manager dies at these calls; `dead`: the run goes before anybody lives again."""
+    """Run six rounds of a restore, crashing at the calls `first` and `second` of the first two.
+
+    The document is deleted after `deleted_after` rounds, and the run after `lost_after`. With `early`, the
+    run finishes as soon as it has started. With `dead`, a crash just before the run's deletion also skips the
+    cluster's round in between. Returns the world.
+    """
     world = RestoreWorld()
     world.request_restore()
     for number, call in enumerate((first, second, None, None, None, None)):
@@ -96,7 +103,7 @@ def live(
 
 
 class Life(RuleBasedStateMachine):
-    """A cluster with restores: people ask, delete and change things, and the manager dies anywhere."""
+    """A cluster's lifetime: users create and delete restores and make changes, and the manager crashes."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -106,12 +113,12 @@ class Life(RuleBasedStateMachine):
 
     @rule(seconds=st.sampled_from([1, 61, 700]))
     def time_passes(self, seconds: int) -> None:
-        """Without a round."""
+        """Advance the clock without reconciling."""
         self.world.time += seconds * SECOND
 
     @rule(name=st.sampled_from(["back", "again", "third"]), changes=st.sampled_from(REQUESTS))
     def person_asks(self, name: str, changes: dict[str, Any]) -> None:
-        """For a restore, also by a name that was there before."""
+        """Request a restore, possibly under the name of a deleted one."""
         if f"default/{name}" in {uid.rpartition("#")[0] for uid in self.world.restores.uids()}:
             return
         self.request_count += 1
@@ -121,68 +128,68 @@ class Life(RuleBasedStateMachine):
     @precondition(lambda self: self.world.restores.uids())
     @rule(data=st.data(), at_once=st.booleans())
     def person_deletes(self, data: st.DataObject, *, at_once: bool) -> None:
-        """A restore, at any time of its life."""
+        """Delete a restore in any phase, either at once or by marking it for deletion."""
         uid = data.draw(st.sampled_from(self.world.restores.uids()))
         (self.world.restores.remove_document if at_once else self.world.restores.begin_removal)(uid)
 
     @precondition(lambda self: self.world.restores.uids())
     @rule(data=st.data(), call=st.sampled_from([None, None, None, *CALLS]))
     def restore_is_looked_at(self, data: st.DataObject, call: int | None) -> None:
-        """By a manager that dies in any call, or lives."""
+        """Reconcile one restore, with or without a crash at some call."""
         uid = data.draw(st.sampled_from(self.world.restores.uids()))
         self.world.dies_at = call
         self.world.survived(lambda: self.world.look(uid))
 
     @rule(call=st.sampled_from([None, None, None, *CALLS]))
     def cluster_is_looked_at(self, call: int | None) -> None:
-        """By a manager that dies in any call, or lives."""
+        """Reconcile the cluster, with or without a crash at some call."""
         self.world.dies_at = call
         self.world.survived(self.world.look_at_cluster)
 
     @precondition(lambda self: self.world.under_way)
     @rule(well=st.booleans())
     def restore_ends(self, *, well: bool) -> None:
-        """Successfully, or without a result."""
+        """Finish the restore's run, with a success or without a result."""
         self.world.clusters.end_restore(CLUSTER, self.world.under_way, self.world.good() if well else None)
 
     @precondition(lambda self: self.world.clusters.under_way())
     @rule()
     def backup_ends(self) -> None:
-        """Without a word."""
+        """Finish the running backup without a result."""
         self.world.clusters.end(*self.world.clusters.under_way()[0], None)
 
     @precondition(lambda self: self.there())
     @rule(data=st.data())
     def run_is_removed(self, data: st.DataObject) -> None:
-        """Of any restore, at any time of its life."""
+        """Delete the run of any restore, in any phase."""
         self.world.restores.lose_run(data.draw(st.sampled_from(self.there())))
 
     @precondition(lambda self: self.world.restores.uids())
     @rule(data=st.data())
     def an_earlier_leader_makes_a_run(self, data: st.DataObject) -> None:
-        """It decided to before a long pause, and does not know that it lost leadership."""
+        """Create a run as a former leader would, which was paused and does not know it lost leadership."""
         uid = data.draw(st.sampled_from(self.world.restores.uids()))
         if self.world.seen(uid).cluster is not None:
             self.world.make_again(uid)
 
     @rule(changes=st.sampled_from(EDITS))
     def person_edits(self, changes: dict[str, Any]) -> None:
-        """The cluster."""
+        """Change the cluster's document."""
         self.world.configure(changes)
 
     @rule(taken=st.booleans())
     def another_holder(self, *, taken: bool) -> None:
-        """Takes a free lock, and releases its own."""
+        """Take the lock as an upgrade if it is free, or release the upgrade's lock."""
         if self.world.holder in {"", UPGRADE.holder}:
             self.world.lock(UPGRADE if taken else None)
 
     def there(self) -> list[str]:
-        """The restores whose runs exist."""
+        """Return the uids of the restores whose runs exist."""
         return [uid for uid in self.world.restores.uids() if self.world.seen(uid).run is not None]
 
     @invariant()
     def never_twice_and_never_beside_another(self) -> None:
-        """A document's run begins once; at most one backup or restore runs at a time."""
+        """Assert that no restore starts twice, and that at most one backup or restore runs at a time."""
         world = self.world
         begun = [uid for uid, _ in world.restores.started]
         assert len(set(begun)) == len(begun), "a restore began twice"
@@ -195,7 +202,7 @@ class Life(RuleBasedStateMachine):
         assert len(unfinished) <= 1, "two operations at once"
 
     def teardown(self) -> None:
-        """After all obstacles are removed, everything ends, and the lock is free."""
+        """Remove all obstacles, and assert that the restores finish and release the lock."""
         world = self.world
         world.configure()
         if world.holder == UPGRADE.holder:

@@ -1,4 +1,4 @@
-"""A restore from its document to its end: phases, conditions, events, and the lock."""
+"""The lifecycle of a restore: its phases, conditions and events, and the operation lock."""
 
 from __future__ import annotations
 
@@ -17,8 +17,7 @@ from bao_backup.core.server.nodes import StaleStandbys, Standby
 UPGRADE = OperationLock(operation="Upgrade", holder="openbaocluster/upgrade")
 
 
-def test_a_whole_restore() -> None:
-    """It takes the lock, runs once, ends with its run's result, and releases the lock."""
+def test_a_successful_restore_takes_the_lock_runs_once_completes_and_unlocks() -> None:
     world = RestoreWorld()
     world.request_restore({"spec.source": {"key": KEY}})
     world.look()
@@ -60,7 +59,7 @@ def test_a_whole_restore() -> None:
     assert world.event_reasons() == ["RestoreValidationStarted", "RestoreStarted", "RestoreCompleted"]
 
 
-# reason, exit code -> the condition's status and reason, and what the message has
+# The run's reason and exit code, then the condition's expected status and reason, and a part of the message.
 ENDS = [
     ("RestoreRefused", 4, "False", "RestoreFailed", "it failed: RestoreRefused"),
     ("InvalidDocument", 1, "False", "RestoreFailed", "it failed"),
@@ -77,10 +76,10 @@ ENDS = [
     ENDS,
     ids=lambda each: str(each)[:20],
 )
-def test_failures(
+def test_each_run_failure_maps_to_a_condition_and_names_the_safety_backup(
     reason: str, exit_code: int, condition_status: str, condition_reason: str, words: str
 ) -> None:
-    """A failure has its reason, the way back, and what is unknown; it never runs again."""
+    """The restore fails with the run's reason, releases the lock, and is not run again."""
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -106,10 +105,10 @@ LIST = "bao-backup list --class pre-restore"
 
 @pytest.mark.parametrize("safety", [True, False])
 @pytest.mark.parametrize(("reason", "exit_code", "condition_status", "condition_reason", "words"), ENDS)
-def test_the_way_back_of_a_run_that_named_none(
+def test_an_unknown_outcome_explains_how_to_find_an_unreported_safety_backup(
     reason: str, exit_code: int, condition_status: str, condition_reason: str, words: str, safety: bool
 ) -> None:
-    """A killed run may have made it: the message says how to find it, unless none was requested."""
+    """A killed run may have taken a safety backup without reporting it, unless none was requested."""
     del condition_reason, words
     world = RestoreWorld()
     world.request_restore({"spec.safetyBackup": safety})
@@ -119,8 +118,7 @@ def test_the_way_back_of_a_run_that_named_none(
     assert (LIST in world.status().message) == (condition_status == "Unknown" and safety)
 
 
-def test_the_way_back_of_a_run_that_vanished_is_told_too() -> None:
-    """Unless the status already names one."""
+def test_a_lost_run_suggests_listing_safety_backups_unless_one_is_known() -> None:
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -135,8 +133,8 @@ def test_the_way_back_of_a_run_that_vanished_is_told_too() -> None:
     assert LIST not in named.status().message
 
 
-def test_a_run_that_is_gone() -> None:
-    """A run that was seen and vanished is never repeated: what the server applied is unknown."""
+def test_a_running_restore_whose_run_vanishes_fails_as_unknown_without_a_rerun() -> None:
+    """Nobody knows whether the server applied the snapshot."""
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -150,8 +148,7 @@ def test_a_run_that_is_gone() -> None:
     assert (world.names, world.holder) == (["restore-back"], "")
 
 
-def test_an_end_that_was_never_seen_running() -> None:
-    """A run that ended while the manager was stopped is reported with its own times."""
+def test_a_run_that_finished_while_the_manager_was_down_keeps_its_own_times() -> None:
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -164,8 +161,8 @@ def test_an_end_that_was_never_seen_running() -> None:
 
 
 @pytest.mark.parametrize("phase", ["Completed", "Failed", "Unknown"])
-def test_one_that_is_over_never_runs(phase: str) -> None:
-    """Also when everything would allow it; Unknown is a later version's, and left to it."""
+def test_a_restore_in_phase_completed_failed_or_unknown_is_left_untouched(phase: str) -> None:
+    """The phase Unknown is written by a later version, and is left for that version to handle."""
     world = RestoreWorld()
     world.request_restore({"status": {"phase": phase, "message": "as it was"}})
     before = world.status()
@@ -174,8 +171,8 @@ def test_one_that_is_over_never_runs(phase: str) -> None:
     assert world.wake is None
 
 
-def test_a_wrong_document() -> None:
-    """It fails at once with all problems, even without its cluster, and never runs."""
+def test_an_invalid_restore_fails_at_once_with_all_its_problems_and_never_runs() -> None:
+    """The restore does not first wait for its cluster, which is missing here."""
     world = RestoreWorld()
     world.request_restore({"spec.source": {}, "spec.overrideOperationLock": True, "spec.cluster": "nowhere"})
     world.settle()
@@ -197,8 +194,7 @@ def test_a_wrong_document() -> None:
     assert (world.names, world.holder, world.event_reasons()) == ([], "", ["RestoreFailed"])
 
 
-def test_fields_without_effect() -> None:
-    """They are reported once, and the restore runs."""
+def test_an_ignored_field_is_reported_once_and_the_restore_still_runs() -> None:
     world = RestoreWorld()
     world.request_restore({"spec.targetLifecycle": "Retain"})
     world.settle()
@@ -210,8 +206,7 @@ def test_fields_without_effect() -> None:
     assert world.names == ["restore-back"]
 
 
-def test_a_lock_that_somebody_took_away_is_taken_again() -> None:
-    """While the run is active; another holder's lock is not touched."""
+def test_a_running_restore_retakes_a_removed_lock_but_leaves_another_holders() -> None:
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -224,8 +219,8 @@ def test_a_lock_that_somebody_took_away_is_taken_again() -> None:
     assert (world.is_over(), world.holder) == (True, "openbaocluster/upgrade")
 
 
-def test_an_end_is_told_though_the_lock_cannot_be_given_back_yet() -> None:
-    """The cluster changed in between: the next round, at once, releases the lock."""
+def test_a_conflict_on_unlocking_is_retried_at_once_and_completion_reported_once() -> None:
+    """The cluster changes between the manager's read and its attempt to release the lock."""
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -239,11 +234,11 @@ def test_an_end_is_told_though_the_lock_cannot_be_given_back_yet() -> None:
     assert (world.holder, world.event_reasons().count("RestoreCompleted")) == ("", 1)
 
 
-def test_a_lost_start_is_repeated() -> None:
-    """Until a run is seen, the start is decided again, with the same name."""
+def test_a_restore_run_is_still_started_after_a_crash_just_before_its_creation() -> None:
+    """Until the manager sees the run, it decides again to start it, under the same name."""
     world = RestoreWorld()
     world.request_restore()
-    world.dies_at = 4  # after observing, saving, telling and locking
+    world.dies_at = 4  # crash after observing, saving, recording the event and locking
     assert not world.survived(world.look)
     assert (world.names, world.holder) == ([], "openbaorestore/back")
     decision = decide_restore(world.seen(), world.time)
@@ -252,11 +247,11 @@ def test_a_lost_start_is_repeated() -> None:
     assert world.names == ["restore-back"]
 
 
-# --- a run that is made, and held ---------------------------------------------------------------
+# --- runs that are created but still held -------------------------------------------------------
 
 
-def test_a_held_run_that_somebody_removes_is_made_again() -> None:
-    """Nothing of it had begun, so the restore continues as if it had never existed."""
+def test_a_held_run_that_is_deleted_is_created_again_and_starts_once() -> None:
+    """A held run has done nothing yet, so recreating it is safe."""
     world = RestoreWorld()
     world.request_restore()
     for _ in range(3):
@@ -268,12 +263,12 @@ def test_a_held_run_that_somebody_removes_is_made_again() -> None:
     assert (len(world.restores.made), world.names) == (4, ["restore-back"])
 
 
-def test_a_lost_release_is_repeated() -> None:
-    """The status names the run before its release, so that the next manager releases the same one."""
+def test_a_held_run_is_still_released_after_a_crash_just_before_its_release() -> None:
+    """The status records the run before its release, so the next manager releases the same one."""
     world = RestoreWorld()
     world.request_restore()
     world.look()
-    world.dies_at = 3  # after observing, saving and telling
+    world.dies_at = 3  # crash after observing, saving and recording the event
     assert not world.survived(world.look)
     assert (world.status().phase, world.names) == (RestorePhase.RUNNING, [])
     world.look()
@@ -281,8 +276,7 @@ def test_a_lost_release_is_repeated() -> None:
     assert world.event_reasons().count("RestoreStarted") == 1
 
 
-def test_a_second_run_is_never_released() -> None:
-    """A former leader created it: it is removed, not started."""
+def test_a_second_run_created_by_a_former_leader_is_deleted_without_starting() -> None:
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -296,8 +290,8 @@ def test_a_second_run_is_never_released() -> None:
     assert (world.names, world.seen().run, world.holder) == (["restore-back"], None, "")
 
 
-def test_a_held_run_without_its_document_is_removed() -> None:
-    """It would never be released, and backups would wait for it for ever."""
+def test_a_held_run_whose_document_is_deleted_is_removed_and_the_lock_freed() -> None:
+    """Nothing would ever release the run, and backups would wait for it forever."""
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -309,8 +303,7 @@ def test_a_held_run_without_its_document_is_removed() -> None:
     assert [uid for uid, _ in world.restores.started] == ["another"]
 
 
-def test_a_held_run_of_an_earlier_document_of_the_name_makes_room() -> None:
-    """It is replaced by the new document's own run."""
+def test_a_new_restore_replaces_the_held_run_of_a_deleted_one_with_the_same_name() -> None:
     world = RestoreWorld()
     world.request_restore({"metadata.uid": "one"})
     world.look("one")
@@ -322,8 +315,8 @@ def test_a_held_run_of_an_earlier_document_of_the_name_makes_room() -> None:
     assert [uid for uid, _ in world.restores.started] == ["two"]
 
 
-def test_what_comes_before_the_release_is_waited_for() -> None:
-    """The created run is removed, and the lock is released in the meantime."""
+def test_an_upgrade_before_the_release_discards_the_held_run_and_frees_the_lock() -> None:
+    """The restore waits, and starts once the upgrade is over."""
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -336,8 +329,7 @@ def test_what_comes_before_the_release_is_waited_for() -> None:
     assert (world.names, world.holder) == (["restore-back"], "openbaorestore/back")
 
 
-def test_nothing_is_released_without_the_lock() -> None:
-    """The lock was taken away: it is taken again first, and the run begins one round later."""
+def test_a_held_run_is_released_only_after_a_removed_lock_is_taken_again() -> None:
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -348,12 +340,11 @@ def test_nothing_is_released_without_the_lock() -> None:
     assert world.names == ["restore-back"]
 
 
-def test_what_was_to_be_released_waits_for_another_holder() -> None:
-    """The manager died before the release, and another holder took the lock in the meantime."""
+def test_a_held_run_waits_if_another_holder_took_the_lock_during_a_crash() -> None:
     world = RestoreWorld()
     world.request_restore()
     world.look()
-    world.dies_at = 3  # after observing, saving and telling
+    world.dies_at = 3  # crash after observing, saving and recording the event
     assert not world.survived(world.look)
     world.lock(UPGRADE)
     world.look()
@@ -364,8 +355,8 @@ def test_what_was_to_be_released_waits_for_another_holder() -> None:
     assert (world.names, world.holder) == (["restore-back"], "openbaorestore/back")
 
 
-def test_a_run_of_an_earlier_version_is_followed() -> None:
-    """It was never held, and its uid is in no status."""
+def test_a_running_run_with_no_uid_in_the_status_is_tracked_as_running() -> None:
+    """Earlier versions neither held their runs nor recorded their uids."""
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -377,8 +368,8 @@ def test_a_run_of_an_earlier_version_is_followed() -> None:
     assert (decision.status.phase, decision.actions) == (RestorePhase.RUNNING, ())
 
 
-def test_a_run_that_somebody_suspends_is_told() -> None:
-    """It would keep the lock for ever without a reason: the status says what to do."""
+def test_a_job_suspended_by_someone_else_is_reported_with_advice_to_delete_it() -> None:
+    """Otherwise the restore would keep the lock forever without an explanation."""
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -392,11 +383,11 @@ def test_a_run_that_somebody_suspends_is_told() -> None:
     assert again.status.message == "the run restore-back is under way"
 
 
-# --- what is told ---------------------------------------------------------------------------------
+# --- events ---------------------------------------------------------------------------------------
 
 
-def test_what_the_status_says_is_told_though_the_lock_is_refused() -> None:
-    """Each event once: the next round finds the status written, and has nothing new to report."""
+def test_status_events_are_emitted_once_even_if_taking_the_lock_conflicts() -> None:
+    """The next round finds the status already saved, and would not emit these events."""
     world = RestoreWorld()
     world.request_restore({"spec.targetLifecycle": "Retain"})
     world.meanwhile["save_lock"] = lambda: world.lock(None)
@@ -407,8 +398,7 @@ def test_what_the_status_says_is_told_though_the_lock_is_refused() -> None:
     assert world.event_reasons() == ["RestoreValidationStarted", "FieldIgnored", "RestoreStarted"]
 
 
-def test_a_lock_that_was_refused_is_not_told_to_be_taken() -> None:
-    """An override is reported only when it takes effect."""
+def test_the_lock_override_event_is_emitted_only_once_the_lock_is_really_taken() -> None:
     world = RestoreWorld()
     world.lock(UPGRADE)
     world.request_restore({"spec.force": True, "spec.overrideOperationLock": True})
@@ -420,8 +410,8 @@ def test_a_lock_that_was_refused_is_not_told_to_be_taken() -> None:
 
 
 @pytest.mark.parametrize("count", [2, 6, 40])
-def test_stale_standbys_are_told_once(count: int) -> None:
-    """In a condition with every command, and in one warning that an event has room for. The phase stays."""
+def test_stale_standbys_get_one_short_warning_and_a_condition_with_commands(count: int) -> None:
+    """The restore still completes. The warning must fit into an event, and a long list is truncated."""
     hosts = [f"prod-{number}.prod.default.svc" for number in range(count)]
     nodes = tuple(Standby(name=h[:7], address=f"https://{h}:8200", raft_address=f"{h}:8201") for h in hosts)
     stale = StaleStandbys(nodes=nodes, unseal_with="the current unseal keys", namespace="default")
@@ -446,8 +436,8 @@ def test_stale_standbys_are_told_once(count: int) -> None:
     assert listed == count if count < 10 else f"and {count - listed} more" in message
 
 
-def test_a_short_result_keeps_the_restart_of_the_leader() -> None:
-    """However long its name is: restarting only the standbys would cut it off."""
+def test_a_truncated_result_keeps_the_leaders_restart_despite_a_very_long_name() -> None:
+    """Restarting only the standbys would cut the leader off from them."""
     stale = StaleStandbys(nodes=(Standby(name="b"),), leader=Standby(name="a" * 4000))
     sent = encode_result(replace(RestoreWorld().good(), stale_standbys=stale))
     assert len(sent) <= MAX_RESULT_BYTES

@@ -1,4 +1,4 @@
-"""A restore with `spec.initialize`: it waits like any other, and ends with the next step for pods."""
+"""A restore with `spec.initialize` waits like any other, and reports the next step for the pods."""
 
 import re
 
@@ -24,7 +24,7 @@ NODE = Standby(
 
 
 def running(cluster=None, restore=INITIALIZE):
-    """A world in which the restore's run has begun."""
+    """Return a world in which the restore's run has started."""
     world = RestoreWorld()
     world.configure(cluster)
     world.request_restore(restore)
@@ -34,7 +34,7 @@ def running(cluster=None, restore=INITIALIZE):
 
 
 def completed(**result):
-    """The status after a run that succeeded with this result."""
+    """Return the world after the restore has completed with these result fields."""
     world = running()
     world.restores.end("default/back", replace(world.good(), **{"restored_node": NODE} | result))
     world.settle()
@@ -43,8 +43,8 @@ def completed(**result):
     return world
 
 
-def test_it_holds_the_lock_while_the_cluster_is_not_running():
-    """Empty servers never are."""
+def test_an_init_restore_takes_the_lock_although_the_cluster_is_initializing():
+    """A cluster of empty servers is never in the phase Running."""
     assert running({"status.phase": "Initializing"}).holder == "openbaorestore/back"
 
 
@@ -52,8 +52,8 @@ def test_it_holds_the_lock_while_the_cluster_is_not_running():
     ("obstacle", "reason"),
     [(backup, "BackupRunning"), (lambda world: world.lock(UPGRADE), "OperationLocked")],
 )
-def test_it_waits_for_other_operations(obstacle, reason):
-    """They show that the servers may be in use."""
+def test_an_init_restore_waits_for_a_running_backup_or_another_holders_lock(obstacle, reason):
+    """Either is a sign that the servers may be in use."""
     world = RestoreWorld()
     obstacle(world)
     world.request_restore(INITIALIZE)
@@ -61,8 +61,8 @@ def test_it_waits_for_other_operations(obstacle, reason):
     assert (world.status().reason, world.restores.made) == (reason, [])
 
 
-def test_a_document_that_lost_the_field_never_begins():
-    """It would be an ordinary restore."""
+def test_a_restore_whose_initialize_field_was_pruned_fails_without_starting():
+    """An older CRD drops the field, which would turn the document into an ordinary restore."""
     world = RestoreWorld()
     world.request_restore()
     decision = decide_restore(replace(world.seen(), initialize_pruned=True), NOON)
@@ -71,8 +71,11 @@ def test_a_document_that_lost_the_field_never_begins():
 
 
 @pytest.mark.parametrize(("product", "program"), [(OPENBAO, "bao"), (VAULT, "vault")])
-def test_a_server_that_waits_for_its_keys(product, program):
-    """The commands name its pod, in the namespace of the servers. Message and event lead to them."""
+def test_a_server_awaiting_keys_gets_a_kubectl_unseal_command_for_its_pod(product, program):
+    """The command uses the servers' namespace, and is in the ActionRequired condition.
+
+    The one-line message names the step, and an event reports it.
+    """
     world = completed(reason="RestoreAwaitingKeys", awaiting_keys=True, server_product=product)
     status = world.status()
     action = status.condition("ActionRequired")
@@ -86,8 +89,8 @@ def test_a_server_that_waits_for_its_keys(product, program):
     assert counts == RestoreCounts(succeeded=1, sealed=1)
 
 
-def test_servers_outside_kubernetes_get_the_runs_own_step():
-    """No pod is invented."""
+def test_for_a_server_outside_kubernetes_the_runs_own_next_step_is_shown():
+    """The manager must not invent a pod for the server."""
     machine = Standby(name="a", address="https://a.example:8200", raft_address="a.example:8201")
     step = "unseal https://a.example:8200"
     status = completed(awaiting_keys=True, restored_node=machine, next_step=step).status()
@@ -95,8 +98,8 @@ def test_servers_outside_kubernetes_get_the_runs_own_step():
     assert status.message.endswith(f"next: {step}; next: {revocations_reminder('')}")
 
 
-def test_the_condition_has_a_pin_for_each_backup():
-    """The message and the event stay on one line."""
+def test_action_required_lists_a_pin_command_for_each_backup_to_pin():
+    """The status message stays on one line."""
     status = completed(awaiting_keys=True, to_pin=("5c7ad90e", "950b01fb")).status()
     commands = re.findall(
         r"bao-backup pin --target \S+ --cluster \S+ (.*)", status.condition("ActionRequired").message
@@ -105,8 +108,8 @@ def test_the_condition_has_a_pin_for_each_backup():
     assert "\n" not in status.message
 
 
-def test_an_automatic_seal_needs_a_restart():
-    """Only of the unsealed pods of the StatefulSet: a sealed one would never get the data."""
+def test_a_required_restart_gets_a_command_that_deletes_only_unsealed_pods():
+    """An automatic seal needs this restart. A pod that is restarted while sealed would never get the data."""
     action = completed(restart_required=True).status().condition("ActionRequired")
     assert action.reason == "RestartRequired"
     assert "bao status >/dev/null 2>&1; then kubectl -n bao delete $pod" in action.message
@@ -123,8 +126,7 @@ def test_an_automatic_seal_needs_a_restart():
         ("OutOfMemory", 9, "whether a server was initialised"),
     ],
 )
-def test_a_failure_says_what_to_do_on_kubernetes(reason, exit_code, advice):
-    """Ordinary restores do not get that advice."""
+def test_only_a_failed_init_restore_gets_kubernetes_advice_for_its_reason(reason, exit_code, advice):
     for restore, expected in ((INITIALIZE, True), ({}, False)):
         world = running(SERVICE, restore)
         world.end(reason=reason, exit_code=exit_code)
@@ -133,8 +135,8 @@ def test_a_failure_says_what_to_do_on_kubernetes(reason, exit_code, advice):
         assert (advice in world.status().message) is expected
 
 
-def test_a_lost_run_needs_neither_a_login_nor_a_safety_backup():
-    """It has neither, so the advice must do without them."""
+def test_advice_after_a_lost_init_run_mentions_no_find_out_and_no_safety_backup():
+    """An init restore has no safety backup, and no login for `--find-out`."""
     world = running()
     world.remove_run()
     world.settle()

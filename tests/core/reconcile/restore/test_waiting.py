@@ -1,4 +1,4 @@
-"""What a restore waits for: it waits without the lock, and begins afterwards."""
+"""A blocked restore waits without holding the lock, and starts once the obstacle is gone."""
 
 from __future__ import annotations
 
@@ -30,11 +30,11 @@ A_BACKUP = StartRun(
 
 
 def backup(world: RestoreWorld) -> None:
-    """A backup's run is active."""
+    """Start a backup run, and leave it running."""
     world._do(world.clusters.start(CLUSTER, A_BACKUP))
 
 
-# what is in the way -> reason, a part of the message, and how it goes away
+# For each obstacle: how to cause it, the expected reason, a part of the message, and how to remove it.
 WAITS: dict[str, tuple[Callable[[RestoreWorld], object], str, str, Callable[[RestoreWorld], object]]] = {
     "no cluster": (
         lambda w: w.clusters.remove_document(CLUSTER),
@@ -83,8 +83,7 @@ WAITS: dict[str, tuple[Callable[[RestoreWorld], object], str, str, Callable[[Res
 
 
 @pytest.mark.parametrize("case", WAITS)
-def test_waiting(case: str) -> None:
-    """It reports the obstacle, tries again after a minute, and begins after the obstacle is gone."""
+def test_a_blocked_restore_reports_why_retries_each_minute_and_starts_when_clear(case: str) -> None:
     come, reason, words, go = WAITS[case]
     world = RestoreWorld()
     come(world)
@@ -111,8 +110,8 @@ def test_waiting(case: str) -> None:
 
 
 @pytest.mark.parametrize("case", WAITS)
-def test_a_forgotten_restore(case: str) -> None:
-    """It never begins a day later: that would overwrite what was written since. Backups go on."""
+def test_a_restore_blocked_for_a_day_fails_as_waited_too_long_and_never_starts(case: str) -> None:
+    """A late start would overwrite the data written since. The failed restore no longer blocks backups."""
     come, reason, words, go = WAITS[case]
     world = RestoreWorld()
     come(world)
@@ -130,8 +129,8 @@ def test_a_forgotten_restore(case: str) -> None:
     assert world.cluster_seen().restores == ()
 
 
-def test_a_restore_from_before_the_manager() -> None:
-    """A manager that begins to look after a namespace does not carry out old documents."""
+def test_a_restore_first_seen_a_day_after_its_creation_fails_as_waited_too_long() -> None:
+    """A manager that starts watching a namespace must not carry out old documents."""
     world = RestoreWorld()
     world.request_restore()
     world.time += DAY
@@ -140,8 +139,8 @@ def test_a_restore_from_before_the_manager() -> None:
     assert world.status().message.startswith("the restore could not start")
 
 
-def test_a_document_from_a_backup_of_kubernetes() -> None:
-    """It has lost its status: it may be a finished one, and never begins. One that was accepted goes on."""
+def test_a_restore_copied_from_a_kubernetes_backup_fails_unless_already_accepted() -> None:
+    """The copy has lost its status, so the restore may have finished long ago."""
     world = RestoreWorld()
     world.request_restore()
     copied = replace(world.seen(), copied=True)
@@ -154,8 +153,8 @@ def test_a_document_from_a_backup_of_kubernetes() -> None:
     assert decide_restore(accepted, NOON).status.phase is RestorePhase.RUNNING
 
 
-def test_a_held_run_that_nobody_released_for_a_day() -> None:
-    """The manager died after it created the run: the next one, a day later, removes it."""
+def test_a_run_still_held_after_a_day_is_discarded_as_waited_too_long() -> None:
+    """This happens if the manager crashes after creating the run, and the next one starts a day later."""
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -167,8 +166,7 @@ def test_a_held_run_that_nobody_released_for_a_day() -> None:
     assert decision.actions == (DiscardRun(name="restore-back"),)
 
 
-def test_a_cluster_that_is_wrong_where_the_restore_needs_it() -> None:
-    """It names the mistake and waits for the correction; other mistakes do not matter."""
+def test_an_invalid_cluster_blocks_a_restore_only_if_it_needs_the_invalid_field() -> None:
     world = RestoreWorld()
     world.request_restore()
     seen = world.seen()
@@ -181,8 +179,7 @@ def test_a_cluster_that_is_wrong_where_the_restore_needs_it() -> None:
     assert "spec.backup.target.bucket: expected it" in decision.status.message
 
 
-def test_each_reason_is_explained() -> None:
-    """On the page of errors, in the section of restores."""
+def test_each_restore_preflight_reason_is_listed_in_the_errors_reference() -> None:
     section = PAGE.read_text().partition("## A restore's status")[2]
     documented = set(re.findall(r"^\| `(\w+)` \|", section, re.MULTILINE))
     source = Path(str(restore_preflight_module.__file__)).read_text()
@@ -191,8 +188,8 @@ def test_each_reason_is_explained() -> None:
     assert reasons <= documented
 
 
-def test_what_it_waits_for_may_go_on() -> None:
-    """A restore whose start was lost releases the lock if an obstacle appeared."""
+def test_a_restore_that_locked_but_did_not_start_unlocks_when_an_upgrade_begins() -> None:
+    """The operation that the restore now waits for must be able to proceed."""
     world = RestoreWorld()
     world.request_restore()
     world.dies_at = 4
@@ -203,8 +200,7 @@ def test_what_it_waits_for_may_go_on() -> None:
     assert (world.names, world.holder) == ([], "")
 
 
-def test_who_comes_too_late_for_the_lock_does_not_begin() -> None:
-    """Another holder took it in between: nothing starts, and the next round waits for it."""
+def test_a_restore_that_loses_the_race_for_the_lock_waits_without_starting() -> None:
     world = RestoreWorld()
     world.request_restore()
     world.meanwhile["save_lock"] = lambda: world.lock(UPGRADE)
@@ -214,8 +210,7 @@ def test_who_comes_too_late_for_the_lock_does_not_begin() -> None:
     assert (world.status().reason, world.names) == ("OperationLocked", [])
 
 
-def test_one_at_a_time() -> None:
-    """The older one first; for the same second, the first by name."""
+def test_restores_run_one_at_a_time_ordered_by_creation_time_then_name() -> None:
     world = RestoreWorld()
     late, first, second = (
         world.request_restore({"metadata.name": name, "metadata.uid": f"u-{name}"})
@@ -240,8 +235,7 @@ def test_one_at_a_time() -> None:
     assert world.holder == ""
 
 
-def test_a_run_without_its_document_is_waited_for() -> None:
-    """One restore at a time, even if the document of the running one was deleted."""
+def test_a_restore_waits_for_a_running_one_whose_document_was_deleted() -> None:
     world = RestoreWorld()
     first = world.request_restore({"metadata.name": "first"})
     world.settle()
@@ -252,8 +246,8 @@ def test_a_run_without_its_document_is_waited_for() -> None:
     assert "restore-first" in world.status().message
 
 
-def test_the_same_name_again() -> None:
-    """A new document does not take an earlier one's run for its own: it waits, and then runs itself."""
+def test_a_recreated_restore_waits_for_the_old_run_of_its_name_then_starts_its_own() -> None:
+    """The new document must not mistake the earlier document's run for its own."""
     world = RestoreWorld()
     world.request_restore({"metadata.uid": "one"})
     world.settle()
@@ -274,8 +268,7 @@ def test_the_same_name_again() -> None:
     assert world.status("two").phase is RestorePhase.RUNNING
 
 
-def test_a_document_that_is_being_deleted_does_not_begin() -> None:
-    """It does not take the lock, and releases it if it had it."""
+def test_a_restore_being_deleted_does_not_start_and_releases_its_lock() -> None:
     world = RestoreWorld()
     world.request_restore()
     world.dies_at = 4
@@ -285,11 +278,11 @@ def test_a_document_that_is_being_deleted_does_not_begin() -> None:
     assert (world.status().reason, world.names, world.holder) == ("BeingDeleted", [], "")
 
 
-# --- by force ----------------------------------------------------------------------------------
+# --- overriding the lock -----------------------------------------------------------------------
 
 
-def test_an_override() -> None:
-    """It takes another holder's lock after a dead upgrade, and reports it by event and condition."""
+def test_an_override_takes_an_upgrades_lock_and_reports_it_in_event_and_condition() -> None:
+    """The option exists for locks that a dead operation has left behind."""
     world = RestoreWorld()
     world.configure({"status.upgrade": {}})
     world.lock(UPGRADE)
@@ -304,12 +297,12 @@ def test_an_override() -> None:
     assert next(e for e in world.restores.events(BACK) if e.reason == "OperationLockOverride").warning
 
 
-def test_an_override_of_a_free_lock_is_none() -> None:
-    """Neither at first, nor when the lock went between its writing down and the taking."""
+def test_no_override_is_reported_if_the_lock_was_released_before_it_was_taken() -> None:
+    """The manager saves the override condition and crashes, and then the other holder releases the lock."""
     world = RestoreWorld()
     world.lock(UPGRADE)
     world.request_restore(FORCE)
-    world.dies_at = 3  # before the lock
+    world.dies_at = 3  # crash before taking the lock
     assert not world.survived(world.look)
     assert world.status().condition("OperationLockOverride") is not None
     world.lock(None)
@@ -319,8 +312,8 @@ def test_an_override_of_a_free_lock_is_none() -> None:
     assert "OperationLockOverride" not in world.event_reasons()
 
 
-def test_an_override_does_not_break_into_what_is_alive() -> None:
-    """It still waits for a running backup or restore: the override is for dead holders."""
+def test_an_override_still_waits_for_a_live_backup_or_restore() -> None:
+    """The override is only meant for locks whose holders are dead."""
     world = RestoreWorld()
     backup(world)
     world.lock(OperationLock(operation="Backup", holder="openbaocluster/backup"))
@@ -332,7 +325,7 @@ def test_an_override_does_not_break_into_what_is_alive() -> None:
     world.configure({"spec.backup.schedule": "5 12 * * *"})
     world.look_at_cluster()
     world.time += 6 * MINUTE
-    world.dies_at = 2  # the attempt is in the status, and its run is not there
+    world.dies_at = 2  # crash after saving the attempt, before creating its run
     assert not world.survived(world.look_at_cluster)
     assert (world.clusters.started, world.holder) == ([], "openbaocluster/backup")
     world.request_restore(FORCE)
@@ -358,12 +351,12 @@ def test_an_override_does_not_break_into_what_is_alive() -> None:
     assert blocked.reason == "OperationLocked"
 
 
-# --- beside another manager --------------------------------------------------------------------
+# --- alongside another manager -----------------------------------------------------------------
 
 
 @pytest.mark.parametrize("state", RunState)
-def test_another_managers_run_of_that_name(state: RunState) -> None:
-    """It is left alone, and so is a restore that it carries out."""
+def test_another_managers_run_of_the_same_name_blocks_and_is_left_alone(state: RunState) -> None:
+    """If that manager is already carrying out the restore, its status is not changed either."""
     world = RestoreWorld()
     world.request_restore()
     theirs = replace(world.seen(), conflicting_run=Run(name="restore-back", state=state, is_managed=False))
@@ -379,11 +372,10 @@ def test_another_managers_run_of_that_name(state: RunState) -> None:
     assert (decision.status, decision.actions) == (running.status, ())
 
 
-# --- a document that changes, as the other operator's CRD lets it -----------------------------------
+# --- edited documents, which the OpenBao operator's CRD allows --------------------------------------
 
 
-def test_a_document_that_is_changed_while_it_waits() -> None:
-    """Neither version runs: it fails, takes no lock, and a held run is removed."""
+def test_a_restore_edited_while_waiting_fails_and_its_held_run_is_discarded() -> None:
     world = RestoreWorld()
     world.lock(UPGRADE)
     world.request_restore()
@@ -399,8 +391,7 @@ def test_a_document_that_is_changed_while_it_waits() -> None:
     assert decide_restore(held, NOON).actions == (DiscardRun(name="restore-back"),)
 
 
-def test_a_document_that_is_changed_while_it_runs() -> None:
-    """The run continues with its original settings, and its end is the restore's end."""
+def test_a_restore_edited_while_running_keeps_running_undisturbed() -> None:
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -410,8 +401,8 @@ def test_a_document_that_is_changed_while_it_runs() -> None:
     assert (decision.status.phase, decision.actions) == (RestorePhase.RUNNING, ())
 
 
-def test_a_document_that_is_deleted_while_it_waits_is_not_a_changed_one() -> None:
-    """Kubernetes counts that as a generation, too."""
+def test_deleting_a_waiting_restore_is_reported_as_being_deleted_not_as_changed() -> None:
+    """Kubernetes also increments the generation when it marks an object for deletion."""
     world = RestoreWorld()
     world.lock(UPGRADE)
     world.request_restore()
@@ -420,8 +411,8 @@ def test_a_document_that_is_deleted_while_it_waits_is_not_a_changed_one() -> Non
     assert decide_restore(leaving, NOON).status.reason == "BeingDeleted"
 
 
-def test_a_document_that_is_deleted_before_its_run_lets_others_go_on() -> None:
-    """However long something keeps it: it is not the next in line, and holds neither run nor lock."""
+def test_a_waiting_restore_marked_for_deletion_does_not_block_a_later_restore() -> None:
+    """A finalizer may keep such a document around for a long time."""
     world = RestoreWorld()
     world.lock(UPGRADE)
     world.request_restore()

@@ -1,4 +1,4 @@
-"""What the status and the events of an ended restore say of its warnings and of the way back."""
+"""How a finished restore's status and events report its warnings and how to undo it."""
 
 import pytest
 from msgspec.structs import replace
@@ -13,7 +13,7 @@ from bao_backup.core.server.nodes import StaleStandbys, Standby
 
 
 def ended(source=None, **result):
-    """The world after a restore whose run had this result."""
+    """Return the world after a restore whose run finished with these result fields."""
     world = RestoreWorld()
     world.request_restore({"spec.source": source} if source else None)
     world.settle()
@@ -23,8 +23,8 @@ def ended(source=None, **result):
 
 
 @pytest.mark.parametrize("reason", ["", "RestoreSealed"])
-def test_each_warning_reaches_status_events_and_receivers(reason):
-    """Also of a run that failed. What was only not checked alerts nobody."""
+def test_run_warnings_reach_the_status_events_and_findings_even_after_a_failure(reason):
+    """A warning that something was merely not checked is left out of the finding, so it alerts nobody."""
     lacks, unchecked = f"{KEY} lacks 88 records", f"{NOT_CHECKED_PREFIX}the standbys"
     world = ended(reason=reason, warnings=(lacks, "use force: true (--force)", unchecked))
     status = world.status()
@@ -36,21 +36,20 @@ def test_each_warning_reaches_status_events_and_receivers(reason):
 
 
 @pytest.mark.parametrize(("reason", "count"), [("", 1), ("RestoreSealed", 1), ("RestoreRefused", 0)])
-def test_the_message_leads_to_the_remedies_if_data_was_replaced(reason, count):
-    """That is neither a warning nor a required action."""
+def test_the_message_has_the_revocations_reminder_only_if_data_was_replaced(reason, count):
+    """The reminder is neither a warning nor a required action."""
     status = ended(reason=reason, safety_key=SAFETY).status()
     assert status.message.count(revocations_reminder(SAFETY)) == count
     assert (status_warnings(status), status.condition("ActionRequired")) == ([], None)
 
 
-def test_the_restarts_wait_for_every_node():
-    """Also without a warning: the Job may not have the address of a node that is down."""
+def test_restart_instructions_begin_with_waiting_for_every_node():
+    """This applies even without a warning, since the Job may not know the address of a node that is down."""
     status = ended(stale_standbys=StaleStandbys(nodes=(Standby(name="b"),))).status()
     assert status.condition("RestartRequired").message.startswith("wait until every node")
 
 
-def test_without_warnings_nothing_is_told():
-    """No condition, no event."""
+def test_a_restore_without_warnings_has_no_finding_and_no_warning_event():
     world = ended()
     assert (
         [*restore_findings("default", "back", world.status())],
@@ -61,8 +60,8 @@ def test_without_warnings_nothing_is_told():
     )
 
 
-def test_warnings_beyond_the_termination_message_lead_to_the_log():
-    """The first ones are whole."""
+def test_truncated_warnings_end_with_a_count_and_a_kubectl_logs_command():
+    """The result must fit into a termination message. The warnings that fit are kept whole."""
     warnings = tuple(f"warning {number} {'w' * 200}" for number in range(30))
     short = decode_result(encode_result(replace(RestoreWorld().good(), warnings=warnings)))
     *kept, more, log = status_warnings(ended(warnings=short.warnings).status())
@@ -78,8 +77,8 @@ def test_warnings_beyond_the_termination_message_lead_to_the_log():
         (f"{SAFETY}.age", "", "primary", "and with spec.identitySecretRef to decrypt it"),
     ],
 )
-def test_the_status_says_where_the_safety_backup_is(key, reported, target, way):
-    """A fallback takes it while the primary target is silent."""
+def test_the_status_names_the_safety_backups_key_and_target_and_how_to_restore_it(key, reported, target, way):
+    """A fallback stores the safety backup if the primary target does not respond."""
     status = ended(safety_key=key, target=reported).status()
     assert (status.safety_backup_key, status.safety_backup_target) == (key, target)
     assert status.message.endswith(way)

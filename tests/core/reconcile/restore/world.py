@@ -1,4 +1,4 @@
-"""Clusters and restores in memory, with the real rounds of a manager that may die in any call."""
+"""In-memory clusters and restores, reconciled by the real code of a manager that can crash at any call."""
 
 from __future__ import annotations
 
@@ -29,25 +29,25 @@ SAFETY = "default/prod/pre-restore-2026-11-22T12-00-00Z-0123abcd.snap"
 KEY = "default/prod/2026-11-21T02-00-00Z-0123abcd.snap"
 
 
-class Died(Exception):  # noqa: N818 - what happened to the manager
-    """The manager was killed at this point."""
+class Died(Exception):  # noqa: N818 - a simulated crash, not an error
+    """Simulates a crash of the manager."""
 
 
 class RestoreWorld:
-    """One cluster `prod`, which is backed up at two o'clock, and no restore yet."""
+    """One cluster, `prod`, which is backed up daily at 02:00 and has no restore yet."""
 
     def __init__(self) -> None:
         self.time = NOON
         self.clusters = MemoryRuntime(self)
         self.restores = MemoryRestores(self.clusters, self)
-        #: The manager dies at this call of a runtime, from 0 on; None: it lives.
+        #: The zero-based index of the runtime call at which the manager crashes in a round, or None.
         self.dies_at: int | None = None
-        #: What somebody does just before a call of this name, once.
+        #: Concurrent changes by method name: each runs once, just before the manager calls that method.
         self.meanwhile: dict[str, Callable[[], object]] = {}
         self.wake: datetime | None = None
         self.configure()
 
-    # --- what people and the outer world do ----------------------------------------------------
+    # --- changes made by users and other programs ----------------------------------------------
 
     def configure(self, changes: dict[str, Any] | None = None) -> None:
         """Create or change the cluster's document."""
@@ -59,11 +59,11 @@ class RestoreWorld:
         self.clusters.put_document(parse_cluster(document(given), strict=True))
 
     def request_restore(self, changes: dict[str, Any] | None = None) -> str:
-        """Request the restore `back`; return its uid."""
+        """Create a restore document, named `back` by default, and return its uid."""
         return self.restores.put_document(restore_document(changes))
 
     def end(self, uid: str = BACK, reason: str = "", **more: Any) -> None:
-        """The restore's run ends, well or for a reason."""
+        """Finish the restore's run a minute from now, as a failure if `reason` is given."""
         result = self.good()
         if reason:
             failed = {"outcome": Outcome.FAILED, "reason": reason, "message": f"it failed: {reason}"}
@@ -72,21 +72,21 @@ class RestoreWorld:
         self.restores.end(uid, replace(result, **more))
 
     def let_go(self, uid: str = BACK) -> None:
-        """A person, not the manager, releases the restore's run."""
+        """Release the restore's held run as a user would, bypassing the manager."""
         run = self.seen(uid).run
         assert run is not None
         self._do(self.restores.release(uid, ReleaseRun(name=run.name, uid=run.uid)))
 
     def make_again(self, uid: str = BACK) -> None:
-        """A former leader creates the restore's run."""
+        """Create the restore's run as a former leader of the managers would."""
         self._do(self.restores.start(uid, StartRestore(name=restore_run_name(self.seen(uid).name))))
 
     def remove_run(self) -> None:
-        """Remove the run `restore-back`, if it exists, in any state."""
+        """Remove the run `restore-back`, whatever its state, if it exists."""
         self.clusters.restore_runs("default", "prod").pop("restore-back", None)
 
     def good(self) -> Result:
-        """The result of a run that began a second ago, and ends successfully in a minute."""
+        """Return the result of a successful run that starts in a second and finishes in a minute."""
         return Result(
             outcome=Outcome.SUCCEEDED,
             reason="RestoreSucceeded",
@@ -99,11 +99,11 @@ class RestoreWorld:
         )
 
     def lock(self, lock: OperationLock | None) -> None:
-        """Another holder takes or releases the cluster's lock."""
+        """Take or release the cluster's lock as another holder."""
         _, version = self._do(self.clusters.observe(CLUSTER))
         assert self._do(self.clusters.save_lock(CLUSTER, version, lock))
 
-    # --- what tests look at --------------------------------------------------------------------
+    # --- accessors for assertions --------------------------------------------------------------
 
     @property
     def holder(self) -> str:
@@ -113,52 +113,52 @@ class RestoreWorld:
 
     @property
     def under_way(self) -> str:
-        """The name of the restore's active run, if it is not held; otherwise empty."""
+        """The name of the restore run that is unfinished and not held, or an empty string."""
         runs = self.cluster_seen().restore_runs
         return next((r.name for r in runs if r.state is RunState.UNFINISHED and not r.held), "")
 
     @property
     def names(self) -> list[str]:
-        """The runs that really began, in order."""
+        """The names of the restore runs that actually started, in order."""
         return [run.name for _, run in self.restores.started]
 
     def status(self, uid: str = BACK) -> RestoreStatus:
-        """The restore's status as it was saved last."""
+        """Return the restore's last saved status."""
         return self.restores.status(uid)
 
     def event_reasons(self, uid: str = BACK) -> list[str]:
-        """The reasons of the restore's events."""
+        """Return the reasons of the restore's events."""
         return [event.reason for event in self.restores.events(uid)]
 
     def seen(self, uid: str = BACK) -> ObservedRestore:
-        """What a round would observe of the restore."""
+        """Return the restore's state as the manager would observe it."""
         return self._do(self.restores.observe(uid))[0]
 
     def cluster_seen(self) -> Observed:
-        """What a round would observe of the cluster."""
+        """Return the cluster's state as the manager would observe it."""
         return self._do(self.clusters.observe(CLUSTER))[0]
 
     # --- the manager ---------------------------------------------------------------------------
 
     def now(self) -> datetime:
-        """The time: the world is its own clock."""
+        """Return the simulated time. The world also serves as the manager's clock."""
         return self.time
 
     def monotonic(self) -> float:
-        """Seconds."""
+        """Return the simulated time in seconds."""
         return self.time.timestamp()
 
     def look(self, uid: str = BACK) -> None:
-        """One round for a restore."""
+        """Reconcile a restore once."""
         runtime = cast("RestoreRuntime", _Mortal(self, self.restores))
         self.wake = self._do(reconcile_restore(runtime, self, uid))
 
     def look_at_cluster(self) -> None:
-        """One round for the cluster."""
+        """Reconcile the cluster once."""
         self._do(reconcile(cast("Runtime", _Mortal(self, self.clusters)), self, CLUSTER))
 
     def settle(self) -> None:
-        """Rounds for everything, one second apart, until nothing changes."""
+        """Reconcile all restores and the cluster, once a second, until nothing changes."""
         for _ in range(12):
             before = self._all()
             for uid in self.restores.uids():
@@ -170,7 +170,7 @@ class RestoreWorld:
         raise AssertionError("it does not settle")
 
     def survived(self, look: Callable[[], None]) -> bool:
-        """Whether the manager lived through a round; it lives again afterwards."""
+        """Run the round `look`, and return whether the manager survived. Later rounds do not crash."""
         try:
             look()
         except Died:
@@ -180,7 +180,7 @@ class RestoreWorld:
         return True
 
     def is_over(self, uid: str = BACK) -> bool:
-        """Whether the restore has an end."""
+        """Return whether the restore is in a final phase."""
         return self.status(uid).phase in FINAL_PHASES
 
     def _all(self) -> object:
@@ -189,7 +189,7 @@ class RestoreWorld:
 
     @staticmethod
     def _do(coroutine: Coroutine[Any, Any, T]) -> T:
-        """Run a coroutine that never waits."""
+        """Run a coroutine that never suspends, and return its result."""
         try:
             coroutine.send(None)
         except StopIteration as end:
@@ -198,7 +198,7 @@ class RestoreWorld:
 
 
 class _Mortal:
-    """A runtime whose manager is dead from the call `dies_at` on."""
+    """Wraps a runtime, to crash the manager at the call `dies_at` and to apply the `meanwhile` changes."""
 
     def __init__(self, world: RestoreWorld, runtime: object) -> None:
         self._world = world
