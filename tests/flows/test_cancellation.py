@@ -147,20 +147,20 @@ def test_no_alarm_is_left_behind() -> None:
     assert not alarm.is_alive()
 
 
-@pytest.mark.parametrize("ask", ["error", "raise_if_cancelled", "peek_error"])
-def test_work_that_asks_makes_progress(monkeypatch, ask):
+@pytest.mark.parametrize("method", ["error", "raise_if_cancelled", "peek_error"])
+def test_work_that_asks_makes_progress(monkeypatch, method):
     """A prune only asks for the error. A thread that waits for a blocked one must not keep the run alive."""
     stop, now, ended = Cancellation(Time()), [0.0], threading.Event()
 
     def work():
         for _ in range(4):
             now[0] += 40
-            getattr(stop, ask)()
-        ended.wait(60 if ask == "peek_error" else 0.3)  # the waiting thread looks meanwhile
+            getattr(stop, method)()
+        ended.wait(60 if method == "peek_error" else 0.3)  # the waiting thread looks meanwhile
         return "done"
 
     monkeypatch.setattr(cancellation, "time", SimpleNamespace(monotonic=lambda: now[0]))
     stop.set_stall_timeout(100)
-    with pytest.raises(DeadlineError, match="no progress") if ask == "peek_error" else nullcontext():
+    with pytest.raises(DeadlineError, match="no progress") if method == "peek_error" else nullcontext():
         assert stop.wait_for(work, 0) == "done"
     ended.set()

@@ -170,8 +170,10 @@ def test_damage_stays_on_record_after_its_repair(site):
 def test_a_discarded_backup_is_shown_with_who_and_why(site):
     """It is not good, so the gap spans it."""
     site.damage(6)
-    said = DiscardedBackup(time=site.clock.now(), by="al", reason="rot", damage="D", message="m", tool="t")
-    site.say(6, AttestationKind.DISCARDED, said, None)
+    discarded = DiscardedBackup(
+        time=site.clock.now(), by="al", reason="rot", damage="D", message="m", tool="t"
+    )
+    site.say(6, AttestationKind.DISCARDED, discarded, None)
     backup = site.stored(6)
     write_history_entries(site.store, [collect_history_entry(site.store, backup)[0]], site.clock.now(), 400)
     site.lose(backup.key)

@@ -139,8 +139,8 @@ def test_a_signal_between_two_leaders_revokes_the_token_at_the_new_one() -> None
     assert site.bao.calls[-1] == ("revoke", NODES[1])
 
 
-@pytest.mark.parametrize("asking", [100, 1], ids=["while it asks", "while it pauses"])
-def test_the_deadline_while_there_is_no_leader_is_the_lack_of_a_leader(asking: float) -> None:
+@pytest.mark.parametrize("lookup_seconds", [100, 1], ids=["while it asks", "while it pauses"])
+def test_the_deadline_while_there_is_no_leader_is_the_lack_of_a_leader(lookup_seconds: float) -> None:
     """Exit code 3 names the cause; 7 would not."""
     site = Site()
     site.stop = Cancellation(site.clock, seconds=100)
@@ -149,7 +149,7 @@ def test_the_deadline_while_there_is_no_leader_is_the_lack_of_a_leader(asking: f
 
     class Slow(MemoryBao):
         def find_leader(self) -> Leader:
-            site.clock.pass_(asking)
+            site.clock.pass_(lookup_seconds)
             return super().find_leader()
 
     flow = site.flow(bao=Slow(site.cluster), retry=RetryPolicy(pause=0.001, leader_wait=10_000))

@@ -63,8 +63,8 @@ def test_a_lock_that_the_document_does_not_know_any_more() -> None:
     """The receipt shows it: no deletion is tried, both objects stay, and the time is reported."""
     site = LockingSite()
     assert site.pruned(RetentionPolicy(max_count=1)) == ((), ())
-    (told,) = site.locked
-    assert f"{KEY}: the backup is locked until 2020-11-25 02:00:07 UTC" in told
+    (message,) = site.locked
+    assert f"{KEY}: the backup is locked until 2020-11-25 02:00:07 UTC" in message
     assert site.proven() == {KEY, LATER}
 
 

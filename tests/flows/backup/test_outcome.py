@@ -129,11 +129,11 @@ def test_a_store_that_hangs_does_not_hold_up_a_signal() -> None:
     store = Hanging()
     flow = site.flow(store=store, retry=replace(QUICK, abort=0.5))
 
-    def ask() -> None:
+    def cancel_when_blocked() -> None:
         store.reached.wait(30)
         site.stop.cancel("SIGTERM")
 
-    threading.Thread(target=ask, daemon=True).start()
+    threading.Thread(target=cancel_when_blocked, daemon=True).start()
     begun = time.monotonic()
     try:
         with pytest.raises(InterruptedRunError):

@@ -165,8 +165,8 @@ def test_the_leader_dies_in_mid_stream_and_another_takes_over(offset: int) -> No
     taken = site.flow((), [dies]).take()
     assert taken.attempts == 2
     assert isinstance(site.bao, MemoryBao)
-    asked = [(method, address) for method, address in site.bao.calls if method != "find_leader"]
-    assert asked == [
+    requests = [(method, address) for method, address in site.bao.calls if method != "find_leader"]
+    assert requests == [
         ("login", NODES[0]),
         ("snapshot", NODES[0]),
         ("snapshot", NODES[2]),

@@ -173,12 +173,12 @@ def test_faults_of_the_server(fault: BaoFault, expected: dict[str, LineState], e
     assert all(line.remedy for line in report.failed)
 
 
-@pytest.mark.parametrize(("method", "told"), [(AuthMethod.APPROLE, True), (AuthMethod.JWT, False)])
-def test_a_secret_id_is_used(method: AuthMethod, told: bool) -> None:
+@pytest.mark.parametrize(("method", "mentions_use"), [(AuthMethod.APPROLE, True), (AuthMethod.JWT, False)])
+def test_a_secret_id_is_used(method: AuthMethod, mentions_use: bool) -> None:
     """A secret id may have few uses, and the check takes one, which it reports."""
     report = Checked().report(method=method)
     [line] = [line for line in report.lines if line.name == "login"]
-    assert ("this check consumed one" in line.words) == told
+    assert ("this check consumed one" in line.words) == mentions_use
 
 
 def test_a_token_that_stays() -> None:
@@ -422,8 +422,8 @@ def test_the_stores_clock(minutes: float, state: LineState) -> None:
 def test_a_store_that_does_not_describe_itself() -> None:
     """If the question fails, the first of these lines reports it, and the others are skipped."""
     report = Checked().report([Fault("describe", StorageUnreachableError("look", "gone"))])
-    told = {line.name: line.state for line in report.lines if line.name in FACT_LINE_NAMES}
-    assert told == {FACT_LINE_NAMES[0]: F} | dict.fromkeys(FACT_LINE_NAMES[1:], S)
+    fact_states = {line.name: line.state for line in report.lines if line.name in FACT_LINE_NAMES}
+    assert fact_states == {FACT_LINE_NAMES[0]: F} | dict.fromkeys(FACT_LINE_NAMES[1:], S)
 
 
 # --- what is left ------------------------------------------------------------------------------
@@ -490,8 +490,8 @@ def test_a_signal_at_any_call(call: tuple[str, int]) -> None:
     method, count = call
 
     class Ended(FaultyStore):
-        def _due(self, asked: Method, key: str) -> Fault | None:
-            fault = super()._due(asked, key)
+        def _due(self, called: Method, key: str) -> Fault | None:
+            fault = super()._due(called, key)
             if sum(each == method for each, _ in self.calls) == count:
                 site.stop.cancel("ended by SIGTERM")
             return fault

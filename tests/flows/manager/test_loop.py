@@ -135,10 +135,14 @@ def test_idle(stage: Stage) -> None:
     async def play(manager: Manager) -> None:
         await until(lambda: all(stage.runtime.status(uid).next_scheduled_backup for uid in uids))
         await asyncio.sleep(0.1)
-        rounds, saves, asked = manager.iterations, stage.runtime.saves, len(stage.runtime.requested_uids)
+        rounds, saves, observations = (
+            manager.iterations,
+            stage.runtime.saves,
+            len(stage.runtime.requested_uids),
+        )
         await asyncio.sleep(1.5)
         assert manager.iterations - rounds <= 3
-        assert (stage.runtime.saves, len(stage.runtime.requested_uids)) == (saves, asked)
+        assert (stage.runtime.saves, len(stage.runtime.requested_uids)) == (saves, observations)
 
     stage.run(play, *uids, rest=1.0)
 
@@ -149,9 +153,9 @@ def test_every_five_minutes(stage: Stage) -> None:
 
     async def play(_: Manager) -> None:
         await until(lambda: stage.runtime.status(uid).next_scheduled_backup)
-        asked, saves = len(stage.runtime.requested_uids), stage.runtime.saves
+        observations, saves = len(stage.runtime.requested_uids), stage.runtime.saves
         stage.clock.time += timedelta(minutes=5)
-        await until(lambda: len(stage.runtime.requested_uids) > asked)
+        await until(lambda: len(stage.runtime.requested_uids) > observations)
         assert stage.runtime.saves == saves
 
     stage.run(play, uid)

@@ -407,11 +407,11 @@ class Scene(MemoryLedgerStore):
         for code, true in truth.items():
             self._expect(receiver, cluster.place, code, true)
         if truth.get("BackupFailing"):
-            told = receiver.believes[cluster.place, "BackupFailing"]
-            assert cluster.reason in {each.reason for each in told}, "a new reason is news"
+            notices = receiver.believes[cluster.place, "BackupFailing"]
+            assert cluster.reason in {each.reason for each in notices}, "a new reason is news"
         if truth.get("ScrubFailed") and "denied" not in cluster.faults:
-            told = receiver.believes[cluster.place, "ScrubFailed"]
-            assert told[-1].severity == "critical", "damage is news"
+            notices = receiver.believes[cluster.place, "ScrubFailed"]
+            assert notices[-1].severity == "critical", "damage is news"
 
     def _expect(self, receiver, about, code, true):
         if true is not None:

@@ -208,14 +208,14 @@ def test_a_dead_receiver_is_a_finding_and_misses_nothing():
 
 
 @pytest.mark.parametrize(
-    ("notify", "told", "unknown"),
+    ("notify", "notified", "unknown"),
     [((), ["default"], []), (("team",), ["team"], []), (("taem", "ping"), ["default"], ["ping", "taem"])],
 )
-def test_documents_choose_by_name(notify, told, unknown):
+def test_documents_choose_by_name(notify, notified, unknown):
     """A wrong name silences nothing."""
     scene = Scene("default", "team")
     scene.run({"a": (WARNING,)}, notify=notify)
-    assert [name for name, inbox in scene.inboxes.items() if inbox] == told
+    assert [name for name, inbox in scene.inboxes.items() if inbox] == notified
     assert [each.subject for each in scene.own if each.code is Code.RECEIVER_UNKNOWN] == unknown
 
 

@@ -38,10 +38,10 @@ def happen(scene, rng):
     if roll < 0.82:
         cluster.lose_status()
         return f"{cluster.name}: the status is lost"
-    return befall_the_manager(scene, rng)
+    return disturb_the_manager(scene, rng)
 
 
-def befall_the_manager(scene, rng):
+def disturb_the_manager(scene, rng):
     """A crash may lose what an unwritable ledger could not keep, so the two never meet."""
     fault = min(scene.faults, default="") or rng.choice(("down", "state", "ledger", "before", "after"))
     if fault in {"before", "after"}:
@@ -70,7 +70,7 @@ def test_receivers_believe_what_is_true(seed):
         print(f"{scene.now:%H:%M:%S} {happen(scene, rng)}")
         wait(scene, *rng.choice(PAUSES))
         if scene.faults and rng.random() < 0.5:
-            print(f"{scene.now:%H:%M:%S} {befall_the_manager(scene, rng)}")
+            print(f"{scene.now:%H:%M:%S} {disturb_the_manager(scene, rng)}")
     scene.faults, scene.crash = set(), ""
     for cluster in scene.clusters:
         for fault in sorted(cluster.faults):
@@ -84,19 +84,19 @@ def test_receivers_believe_what_is_true(seed):
 
 
 @pytest.mark.parametrize("fault", ["sealed", "denied"])
-@pytest.mark.parametrize(("lasts", "told"), [(30 * SECOND, False), (130 * SECOND, True)])
-def test_what_the_slots_retry_repairs_pages_nobody(fault, lasts, told):
+@pytest.mark.parametrize(("lasts", "notifies"), [(30 * SECOND, False), (130 * SECOND, True)])
+def test_what_the_slots_retry_repairs_pages_nobody(fault, lasts, notifies):
     """The slot is at 00:05. What is not repaired is told within two minutes."""
     scene = Scene()
     cluster, team = scene.clusters[0], scene.receivers["team"]
     for each in ("no scrub", fault):
         cluster.switch(each)
     wait(scene, 5 * MINUTE + lasts, 10 * SECOND)
-    assert bool(team.believes) == told
+    assert bool(team.believes) == notifies
     cluster.switch(fault)
     wait(scene, 4 * MINUTE, 10 * SECOND)
     assert cluster.world.status.successful_backups
-    assert (team.believes, bool(team.told_at)) == ({}, told)
+    assert (team.believes, bool(team.told_at)) == ({}, notifies)
 
 
 def test_a_failed_request_is_told_at_once():

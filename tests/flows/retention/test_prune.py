@@ -127,17 +127,17 @@ def test_large_batches_run_side_by_side(monkeypatch, refused):
 def test_a_batch_is_two_requests() -> None:
     """All receipts, then all backups; a thousand backups do not take a thousand requests."""
     site = crowded()
-    asked: list[list[str]] = []
+    requests: list[list[str]] = []
 
     class Counting(FaultyStore):
         def delete_many(self, keys: Sequence[str]) -> Mapping[str, StorageError]:
-            asked.append(list(keys))
+            requests.append(list(keys))
             return super().delete_many(keys)
 
     dropped = pruned(site, NEWEST_ONLY, Counting(site.store), batch=3).dropped
     assert dropped == (EARLIER, KEY, *KEYS[:3])
     batches = [list(dropped[:3]), list(dropped[3:])]
-    assert [each for each in asked if each] == [
+    assert [each for each in requests if each] == [
         wanted for batch in batches for wanted in ([receipt_key(key) for key in batch], batch)
     ]
 
@@ -206,12 +206,12 @@ def test_a_body_that_may_not_go_gets_its_receipt_back() -> None:
     before = b"".join(site.store.get(receipt_key(EARLIER)))
     denied = StorageDeniedError("delete", "no")
     store = FaultyStore(site.store, [Fault("delete", denied, key=EARLIER)])
-    told: list[BaoBackupError] = []
+    failures: list[BaoBackupError] = []
     plan = plan_of(store, RetentionPolicy(max_count=4), site.clock.now())
-    outcome = prune.execute_plan(store, plan, on_failure=told.append)
+    outcome = prune.execute_plan(store, plan, on_failure=failures.append)
     assert outcome.failed == (f"{EARLIER}: no",)
     assert (outcome.kept, outcome.dropped) == (5, (KEY,))
-    assert told == [denied]
+    assert failures == [denied]
     assert b"".join(site.store.get(receipt_key(EARLIER))) == before
     assert pruned(site, RetentionPolicy(max_count=4)).dropped == (EARLIER,)
 
@@ -258,12 +258,12 @@ def test_a_receipt_that_cannot_be_written_back_is_told() -> None:
         Fault("delete", StorageDeniedError("delete", "no"), key=EARLIER),
         Fault("create", StorageUnavailableError("create", "503"), key=receipt_key(EARLIER)),
     ]
-    told: list[BaoBackupError] = []
+    failures: list[BaoBackupError] = []
     plan = plan_of(site.store, RetentionPolicy(max_count=5), site.clock.now())
-    outcome = prune.execute_plan(FaultyStore(site.store, faults), plan, on_failure=told.append)
+    outcome = prune.execute_plan(FaultyStore(site.store, faults), plan, on_failure=failures.append)
     assert outcome.failed == (f"{EARLIER}: no; restoring its receipt also failed: 503",)
-    assert isinstance(told[0], StorageDeniedError)
-    assert "bao-backup verify" in told[0].hint
+    assert isinstance(failures[0], StorageDeniedError)
+    assert "bao-backup verify" in failures[0].hint
     assert EARLIER in site.visible()
     assert EARLIER not in site.proven()
 
@@ -354,14 +354,14 @@ def test_a_run_that_must_end_leaves_the_rest_for_the_next_time() -> None:
     """It reports each backup that it left."""
     site = crowded()
 
-    class Asking(FaultyStore):
+    class Cancelling(FaultyStore):
         def delete(self, key: str) -> None:
             super().delete(key)
             if key == KEY:
                 site.stop.cancel("ended by SIGTERM")
 
     plan = plan_of(site.store, NEWEST_ONLY, site.clock.now())
-    outcome = prune.execute_plan(Asking(site.store), plan, site.stop, batch_size=2)
+    outcome = prune.execute_plan(Cancelling(site.store), plan, site.stop, batch_size=2)
     assert outcome.dropped == (EARLIER, KEY)
     assert outcome.failed == tuple(f"{key}: ended by SIGTERM" for key in KEYS[:3])
     assert site.proven() == set(KEYS)
@@ -386,12 +386,12 @@ def test_a_run_that_must_end_while_receipts_are_read_deletes_nothing_more() -> N
     """A batch of hundreds, at a store that hangs, is not waited for."""
     site = crowded()
 
-    class Asking(FaultyStore):
+    class Cancelling(FaultyStore):
         def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
             site.stop.cancel("ended by SIGTERM")
             return super().get(key, etag=etag)
 
-    store = Asking(site.store)
+    store = Cancelling(site.store)
     plan = plan_of(site.store, NEWEST_ONLY, site.clock.now())
     outcome = prune.execute_plan(store, plan, site.stop)
     assert outcome.dropped == ()

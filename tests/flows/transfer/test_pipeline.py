@@ -72,12 +72,12 @@ def test_source_may_use_the_store() -> None:
     """The source is not read inside the store's own call, so it may use the store."""
     store = OneAtATime()
 
-    def asking() -> VerifiedStream:
+    def listing_source() -> VerifiedStream:
         yield from CHUNKS
         assert list(store.list("")) == []
         yield PROOF
 
-    transfer(store, KEY, asking(), Cancellation(SystemClock()))
+    transfer(store, KEY, listing_source(), Cancellation(SystemClock()))
     assert store.head(KEY).size == 50_000
 
 
@@ -194,13 +194,13 @@ def test_a_request_to_end_is_answered_while_an_upload_waits_for_its_limit() -> N
         waiting.set()
         stop.wait(seconds)
 
-    def ask() -> None:
+    def cancel_when_waiting() -> None:
         waiting.wait(10)
         stop.cancel("ended by SIGTERM")
 
-    asking = threading.Thread(target=ask)
-    asking.start()
+    canceller = threading.Thread(target=cancel_when_waiting)
+    canceller.start()
     with pytest.raises(InterruptedRunError):
         transfer(store, KEY, proven(), stop, limit=create_throttle(1000, 10 * MIB, clock, wait))
-    asking.join()
+    canceller.join()
     assert list(store.list("")) == []
