@@ -1,4 +1,4 @@
-"""Stores that keep objects well, and lack something that others have."""
+"""Fake stores that keep objects intact, but each lack one feature or guarantee of a normal store."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from bao_backup.ports import Store
 
 
 class MisreadStore(FaultyStore):
-    """The first readings of one object arrive with a wrong last byte. The object itself stays whole."""
+    """Corrupts the last byte in the first `times` reads of one object. The stored object stays intact."""
 
     def __init__(self, store: Store, key: str, *, times: int) -> None:
         super().__init__(store)
@@ -27,7 +27,7 @@ class MisreadStore(FaultyStore):
 
 
 class OverwritingStore(MemoryStore):
-    """It ignores conditions: a second object with the same key replaces the first."""
+    """Ignores write conditions: a second object with the same key replaces the first."""
 
     def create(self, key: str, body: bytes) -> Stored:
         self.delete(key)
@@ -35,7 +35,7 @@ class OverwritingStore(MemoryStore):
 
 
 class UnconditionalStore(MemoryStore):
-    """It has refused a condition, so that objects are looked for before they are written."""
+    """Reports that it has no conditional writes, so callers check for an object before they write it."""
 
     @property
     def conditional(self) -> bool:
@@ -43,14 +43,14 @@ class UnconditionalStore(MemoryStore):
 
 
 class RenamingStore(MemoryStore):
-    """The ETag at the end of an upload differs from the object's ETag afterwards."""
+    """Returns an ETag for an upload that differs from the stored object's ETag."""
 
     def put(self, key: str, chunks: Iterator[bytes]) -> Stored:
         return replace(super().put(key, chunks), etag='"of-the-upload"')
 
 
 class ReceiptlessStore(MemoryStore):
-    """It refuses to create small objects after a test requests it."""
+    """Denies the creation of small objects, such as receipts, while `refusing` is true."""
 
     refusing = True
 

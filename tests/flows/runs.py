@@ -1,4 +1,4 @@
-"""The settings of runs for tests of their flow, which receives its server and store from the test."""
+"""Run settings for flow tests, which pass the server and the store to the flow directly."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ NO_SERVER = ServerAccess(connection=ConnectionSpec(), auth=Auth(method=AuthMetho
 
 
 def run_to(key: str, **changes: Any) -> RunSettings:
-    """The settings of a run that makes the backup at `key`, which names the cluster."""
+    """Return the settings of a run that writes the backup at `key`. The key determines the cluster."""
     *above, namespace, name, _ = key.split("/")
     target = Target(path_prefix="/".join(above))
     settings = RunSettings(namespace=namespace, name=name, key=key, bao=NO_SERVER, target=target)

@@ -1,4 +1,4 @@
-"""A cluster, a bucket with an earlier backup in it, and runs of the flow between them."""
+"""A fake cluster, a bucket that holds an earlier backup, and helpers to run the backup flow on them."""
 
 from __future__ import annotations
 
@@ -33,13 +33,13 @@ KEY = f"{PREFIX}/2020-11-22T02-00-00Z-00000002.snap"
 SLOT = datetime(2020, 11, 22, 2, tzinfo=UTC)
 NODES = ("https://bao-0:8200", "https://bao-1:8200", "https://bao-2:8200")
 QUICK = RetryPolicy(attempts=3, pause=0.001, leader_wait=5)
-#: Bytes of each chunk of a stream.
+#: The size in bytes of each chunk of a snapshot stream.
 PIECE = 512
 
 
 @cache
 def snapshot(number: int) -> bytes:
-    """A genuine archive of some kilobytes, another one for each number."""
+    """Return a valid snapshot archive of a few kilobytes, different for each number."""
     rng = random.Random(number)
     records = [(b"logical/x/%d" % each, rng.randbytes(40)) for each in range(300)]
     return b"".join(build_archive(records, index=number, term=2, level=1))
@@ -52,7 +52,7 @@ class Time:
         self._passed = timedelta()
 
     def pass_(self, seconds: float) -> None:
-        """So many seconds later."""
+        """Advance the clock by `seconds`."""
         self._passed += timedelta(seconds=seconds)
 
     def now(self) -> datetime:
@@ -63,7 +63,7 @@ class Time:
 
 
 class Listener:
-    """Records messages, and acts at a named point: after this many bytes, or at certain words."""
+    """Records progress messages, and can run a callback at a given byte count or message prefix."""
 
     def __init__(self) -> None:
         self.words: list[str] = []
@@ -81,14 +81,14 @@ class Listener:
             act()
 
     def waiting(self, peer: str) -> None:
-        """The messages are enough."""
+        """Do nothing, since the tests need only the messages."""
 
 
 class Site:
-    """Three nodes, one bucket in which the backup of an hour ago is whole and proven."""
+    """Three nodes, and a bucket that holds a good backup from an hour ago."""
 
     def __init__(self, *, earlier: bool = True) -> None:
-        """`earlier` False: the bucket is empty."""
+        """With `earlier=False`, the bucket starts empty."""
         self.clock = Time()
         self.archive = snapshot(1)
         self.cluster = MemoryCluster(lambda: _pieces(self.archive), NODES)
@@ -96,7 +96,7 @@ class Site:
         self.reporter = Listener()
         self.stop = Cancellation(self.clock)
         self.bao: Bao = MemoryBao(self.cluster)
-        #: Runs sign their receipts with it.
+        #: The key with which runs sign their receipts.
         self.signing_key: SigningKey | None = None
         self.faulty = FaultyStore(self.store)
         if earlier:
@@ -119,7 +119,7 @@ class Site:
         known_backup: str = "",
         recipients: tuple[str, ...] = (),
     ) -> BackupFlow:
-        """A run that has not begun."""
+        """Return a backup flow with the given faults, ready to start."""
         self.faulty = FaultyStore(store or self.store, store_faults)
         self.bao = bao or MemoryBao(self.cluster, bao_faults, stall_seconds=0.05)
         name = parse_key(key, PREFIX)
@@ -142,36 +142,36 @@ class Site:
 
     @property
     def context(self) -> RunContext:
-        """For each run; `stop` may be replaced in the meantime."""
+        """Build a new context for each run, since a test may replace `stop` between runs."""
         return RunContext(self.clock, self.stop, self.reporter)
 
     def run(self, **more: object) -> CompletedBackup:
-        """A run without any fault."""
+        """Take a backup without any injected fault."""
         return self.flow(**more).take()  # type: ignore[arg-type] # the same as flow takes
 
-    # --- what is there -------------------------------------------------------------------------
+    # --- inspecting the store ------------------------------------------------------------------
 
     def visible(self) -> list[str]:
-        """All that is visible, outside the history."""
+        """Return the keys of all visible objects except history records."""
         return [stored.key for stored in self.store.list("") if not parse_history_key(stored.key, PREFIX)]
 
     def history(self) -> list[str]:
-        """The keys of the history's records."""
+        """Return the keys of the history records."""
         return [stored.key for stored in self.store.list("") if parse_history_key(stored.key, PREFIX)]
 
     def body(self, key: str) -> bytes:
-        """An object."""
+        """Return the contents of an object."""
         return b"".join(self.store.get(key))
 
     def lose(self, key: str) -> None:
-        """An object and its receipt go."""
+        """Delete a snapshot and its receipt."""
         self.store.delete(receipt_key(key))
         self.store.delete(key)
 
     def check(self) -> None:
-        """The invariants: every visible object is complete, and each receipt is correct.
+        """Assert that every visible snapshot is complete, and that each receipt matches its snapshot.
 
-        The earlier backup is unchanged, and there are no foreign objects.
+        Also assert that the earlier backup is unchanged, and that there are no foreign objects.
         """
         assert self.body(EARLIER) == self.earlier
         bodies = {}
@@ -188,17 +188,17 @@ class Site:
             assert (receipt.size, receipt.sha256, receipt.members) == (body.size, body.sha256, body.members)
 
     def catalogue(self) -> tuple[StoredBackup, ...]:
-        """The cluster's backups, newest first."""
+        """Return the cluster's backups, newest first."""
         return build_catalog(self.store.list(PREFIX), PREFIX)
 
     def proven(self) -> set[str]:
-        """The backups with a receipt."""
+        """Return the keys of the backups that have a receipt."""
         return {backup.key for backup in self.catalogue() if backup.proven}
 
 
 @cache
 def _earlier_backup() -> Mapping[str, bytes]:
-    """The objects of the run an hour ago: created once for all sites."""
+    """Return the objects that the run an hour ago wrote. They are built once and shared by all sites."""
     site = Site(earlier=False)
     site.run(key=EARLIER)
     return {key: site.body(key) for key in site.visible()}
@@ -209,5 +209,5 @@ def _pieces(data: bytes) -> Iterator[bytes]:
 
 
 def plan_of(store: Store, policy: RetentionPolicy, now: datetime) -> Plan:
-    """The justified plan for the backups of the site's cluster."""
+    """Return the justified retention plan for the backups of the site's cluster."""
     return build_justified_plan(store, build_catalog(store.list(PREFIX), PREFIX), policy, now).plan

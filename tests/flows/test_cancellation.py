@@ -1,4 +1,4 @@
-"""How a run is interrupted: at once, during any wait, and from a signal handler."""
+"""Cancelling a run: by request, by deadline, during a wait, and from a signal handler."""
 
 from __future__ import annotations
 
@@ -17,16 +17,14 @@ from bao_backup.flows import cancellation
 from bao_backup.flows.cancellation import Cancellation
 
 
-def test_nothing_ends_a_run_that_nobody_asks_to_end() -> None:
-    """Neither an error nor a remaining time."""
+def test_without_cancellation_or_deadline_there_is_no_error_and_no_time_limit() -> None:
     stop = Cancellation(Time())
     assert (stop.error(), stop.remaining) == (None, None)
     stop.raise_if_cancelled()
     stop.wait(0.001)
 
 
-def test_the_first_reason_stays() -> None:
-    """A second signal is not why it ended."""
+def test_a_run_that_is_cancelled_twice_reports_the_first_reason() -> None:
     stop = Cancellation(Time(), seconds=10)
     stop.cancel("ended by SIGTERM")
     stop.cancel("ended by SIGINT")
@@ -35,8 +33,7 @@ def test_the_first_reason_stays() -> None:
     assert caught.value.why == "ended by SIGTERM"
 
 
-def test_the_deadline_is_reckoned_from_the_beginning() -> None:
-    """The run must end exactly at that second."""
+def test_a_deadline_of_ten_seconds_expires_exactly_ten_seconds_after_the_start() -> None:
     clock = Time()
     stop = Cancellation(clock, seconds=10)
     clock.pass_(9.5)
@@ -50,8 +47,8 @@ def test_the_deadline_is_reckoned_from_the_beginning() -> None:
     assert stop.remaining == 0
 
 
-def test_the_time_that_a_person_takes_does_not_count() -> None:
-    """However long it is, the remaining time stays the same; a signal still ends the run."""
+def test_a_paused_deadline_keeps_its_remaining_time_but_still_allows_cancelling() -> None:
+    """The deadline is paused while a user answers a prompt, however long that takes."""
     clock = Time()
     stop = Cancellation(clock, seconds=10)
     clock.pass_(4)
@@ -67,8 +64,7 @@ def test_the_time_that_a_person_takes_does_not_count() -> None:
         assert isinstance(stop.error(), InterruptedRunError)
 
 
-def test_what_has_no_deadline_has_none_after_a_person_was_asked() -> None:
-    """And continues."""
+def test_pausing_a_run_without_a_deadline_leaves_it_without_deadline_or_error() -> None:
     clock = Time()
     stop = Cancellation(clock)
     with stop.deadline_paused():
@@ -76,23 +72,20 @@ def test_what_has_no_deadline_has_none_after_a_person_was_asked() -> None:
     assert (stop.remaining, stop.error()) == (None, None)
 
 
-def test_a_wait_ends_with_the_deadline() -> None:
-    """And reports it."""
+def test_a_wait_beyond_the_deadline_raises_a_deadline_error() -> None:
     stop = Cancellation(SystemClock(), seconds=0.05)
     with pytest.raises(DeadlineError):
         stop.wait(60)
 
 
-def test_a_wait_ends_when_another_thread_asks() -> None:
-    """Long before its time."""
+def test_a_wait_raises_an_interruption_when_another_thread_cancels_the_run() -> None:
     stop = Cancellation(SystemClock())
     threading.Timer(0.05, stop.cancel, ["ended by SIGTERM"]).start()
     with pytest.raises(InterruptedRunError):
         stop.wait(60)
 
 
-def test_no_wait_begins_when_the_run_must_end() -> None:
-    """Each of them raises at once, however many there are."""
+def test_repeated_waits_after_a_cancellation_each_raise_an_interruption() -> None:
     stop = Cancellation(SystemClock())
     stop.cancel("ended by SIGTERM")
     for _ in range(3):
@@ -100,8 +93,8 @@ def test_no_wait_begins_when_the_run_must_end() -> None:
             stop.wait(60)
 
 
-def test_signals_that_come_while_it_waits_never_hang_it() -> None:
-    """Many waits, each ended by a signal at another point, all in parallel."""
+def test_cancelling_from_a_signal_handler_interrupts_a_wait_without_hanging() -> None:
+    """The signal arrives at a slightly different moment in each of 50 waits."""
     begun = time.monotonic()
     for number in range(50):
         stop = Cancellation(SystemClock())
@@ -116,8 +109,7 @@ def test_signals_that_come_while_it_waits_never_hang_it() -> None:
     assert time.monotonic() - begun < 60
 
 
-def test_what_blocks_is_closed_by_a_request_and_only_while_it_blocks() -> None:
-    """The closer of a finished stream is not called any more."""
+def test_cancelling_closes_open_streams_and_skips_those_that_have_finished() -> None:
     stop = Cancellation(Time())
     closed: list[str] = []
     with stop.close_on_cancel(lambda: closed.append("first")):
@@ -129,17 +121,16 @@ def test_what_blocks_is_closed_by_a_request_and_only_while_it_blocks() -> None:
     assert closed == ["first", "second", "first"]
 
 
-def test_what_blocks_is_closed_at_the_deadline() -> None:
-    """Without a request."""
+def test_the_deadline_closes_a_blocked_stream_without_an_explicit_cancellation() -> None:
     stop, closed = Cancellation(SystemClock(), seconds=0.05), threading.Event()
     with stop.close_on_cancel(closed.set):
         assert closed.wait(10)
     assert isinstance(stop.error(), DeadlineError)
 
 
-def test_no_alarm_is_left_behind() -> None:
-    """A thread that waits for a past deadline would keep the program from ending."""
-    before = set(threading.enumerate())  # of other tests; they may end at any time
+def test_the_deadline_timer_thread_exits_when_the_guarded_block_is_left() -> None:
+    """A leftover timer thread would keep the program from exiting."""
+    before = set(threading.enumerate())  # threads of other tests, which may exit at any time
     stop = Cancellation(SystemClock(), seconds=3600)
     with stop.close_on_cancel(lambda: None):
         (alarm,) = (new for new in set(threading.enumerate()) - before if isinstance(new, threading.Timer))
@@ -148,15 +139,18 @@ def test_no_alarm_is_left_behind() -> None:
 
 
 @pytest.mark.parametrize("method", ["error", "raise_if_cancelled", "peek_error"])
-def test_work_that_asks_makes_progress(monkeypatch, method):
-    """A prune only asks for the error. A thread that waits for a blocked one must not keep the run alive."""
+def test_checking_for_cancellation_resets_the_stall_timeout_but_peeking_does_not(monkeypatch, method):
+    """For a prune, checking for the error is the only sign of progress.
+
+    A thread that waits for a blocked thread uses `peek_error`, so that it does not keep the run alive.
+    """
     stop, now, ended = Cancellation(Time()), [0.0], threading.Event()
 
     def work():
         for _ in range(4):
             now[0] += 40
             getattr(stop, method)()
-        ended.wait(60 if method == "peek_error" else 0.3)  # the waiting thread looks meanwhile
+        ended.wait(60 if method == "peek_error" else 0.3)  # lets the waiting thread check for a stall
         return "done"
 
     monkeypatch.setattr(cancellation, "time", SimpleNamespace(monotonic=lambda: now[0]))

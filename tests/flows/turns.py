@@ -1,4 +1,4 @@
-"""Several programs on one store, in an order that the test chooses: one call at a time."""
+"""Interleaves the store calls of several programs, one call at a time, in an order that the test chooses."""
 
 from __future__ import annotations
 
@@ -12,22 +12,22 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import ABANDONED_AFTER_SECONDS
 from bao_backup.ports import Store
 
-#: Seconds for the next call; only a test that is wrong waits so long.
+#: The timeout in seconds for the next turn. Only a faulty test reaches it.
 LONGEST = 20
 
 
 class Turns:
-    """Lets each call pass when it is its program's turn.
+    """Blocks each call until it is its program's turn.
 
-    `order` names who has the turn for how many calls, one after the other; a finished program gives up its
-    turns. Afterwards calls pass in any order.
+    `order` lists, in sequence, which program gets how many calls. A finished program gives up its remaining
+    turns. Once the list is used up, calls pass in any order.
     """
 
     def __init__(self, order: Sequence[tuple[str, int]]) -> None:
         self._order = [name for name, calls in order for _ in range(calls)]
         self._ended: set[str] = set()
         self._changed = threading.Condition()
-        #: What was called: program and method.
+        #: The program and method of each call so far.
         self.calls: list[tuple[str, str]] = []
 
     @contextmanager
@@ -45,7 +45,7 @@ class Turns:
                 self._changed.notify_all()
 
     def end(self, name: str) -> None:
-        """A program calls no more."""
+        """Record that a program has finished and makes no more calls."""
         with self._changed:
             self._ended.add(name)
             self._changed.notify_all()
@@ -57,7 +57,7 @@ class Turns:
 
 
 class StoreInTurns:
-    """The store as one program sees it. An upload takes its turn after the last byte."""
+    """One program's view of the store. An upload takes its turn after its last byte was read."""
 
     def __init__(self, store: Store, turns: Turns, name: str) -> None:
         self._store, self._turns, self._name = store, turns, name

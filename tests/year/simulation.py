@@ -1,6 +1,7 @@
-"""A year of one cluster on a fake clock: the real manager, runs, scrubs and drills, over a store in memory.
+"""Simulates a year of one cluster on a fake clock and an in-memory store.
 
-The simulation notes what it made happen, without asking the product.
+The manager, runs, scrubs and drills are the real ones. The simulation keeps its own record of what happened,
+independently of the product.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ from bao_backup.flows.storage.read import read_receipt
 from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.wiring import parse_trusted_keys
 
-#: The objectives are those of the manual.
+#: The objectives are the ones that the manual uses.
 DOCUMENT = {
     "schedule": "0 4 * * *",
     "timeZone": "Europe/Berlin",
@@ -53,7 +54,10 @@ DOCUMENT = {
 
 
 def at_index(snapshot, index):
-    """The snapshot with another Raft index. A year reuses a few snapshots, but the index never falls."""
+    """Return the snapshot with another Raft index.
+
+    The simulation reuses a few snapshots, but the index must never decrease.
+    """
     with tarfile.open(fileobj=io.BytesIO(snapshot)) as archive:
         members = {member.name: archive.extractfile(member).read() for member in archive}
     members["meta.json"] = json.dumps(json.loads(members["meta.json"]) | {"Index": index}).encode()
@@ -69,7 +73,7 @@ def at_index(snapshot, index):
 
 
 class Year:
-    """One cluster. Each backup gets one of `snapshots`, chosen by the seed."""
+    """A year of one cluster. Each backup uses one of `snapshots`, chosen by the seed."""
 
     def __init__(self, folder, seed, snapshots, retention):
         (folder / "signing").mkdir()
@@ -95,13 +99,13 @@ class Year:
         )
         #: The time of each backup, by key.
         self.taken = {}
-        #: The keys of the backups that a fault left bad.
+        #: The keys of the backups that a fault has made bad.
         self.bad = set()
-        #: The keys of the backups that scrubs read and found whole.
+        #: The keys of the backups that scrubs have read and found intact.
         self.verified = set()
-        #: The key, the end and whether it passed, of each drill.
+        #: For each drill: the backup's key, the end time, and whether it passed.
         self.drills = []
-        #: The code, the first and the last time of each finding that was seen.
+        #: For each finding that has ended: its code, and when it began and ended.
         self.episodes = []
         self.findings = {}
         self.warnings = []
@@ -120,7 +124,7 @@ class Year:
         return RunContext(self, Cancellation(self), Listener())
 
     def until(self, day):
-        """Live until the beginning of this day, and look whenever the findings may change."""
+        """Simulate up to the start of `day`, and assess the health whenever the findings may change."""
         world, end = self.world, MIDNIGHT + day * DAY
         while True:
             world.settle()
@@ -132,17 +136,17 @@ class Year:
                 return
             else:
                 world.now = min(filter(None, (world.wake, changes_at, end)))
-                for kind in (world.runs, world.checks):  # or each round would go through the whole year
+                for kind in (world.runs, world.checks):  # otherwise each round scans the whole year
                     for name in kind.keys() & world.forgotten:
                         del kind[name]
 
     def report(self, days):
-        """The auditor's report."""
+        """Build the audit report for the last `days` days."""
         flow = ReportFlow(self.store, self.selected.trusted, self.now() - days * DAY, self.now())
         return flow.build(self.selected.prefix, self.selected.backups())
 
     def drill(self, key):
-        """Drill a backup, as a manager or a person does. Returns the result."""
+        """Drill a backup as a manager or a user would, and return the result."""
 
         def source(context):
             stored, receipt = self.store.head(key), read_receipt(self.store, key)

@@ -1,4 +1,4 @@
-"""A seeded year with real snapshots of a busy server: no false alarm, no missed one, and a true report."""
+"""A seeded year with real snapshots of a busy server: no false or missed alarm, and an accurate report."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ OVERDUE = {"good backup": "BackupOverdue", "verification": "ScrubOverdue", "dril
 
 
 class DrillServers:
-    """Servers in memory, which take a seeded time to load a backup."""
+    """Creates in-memory drill servers, which take a seeded random time to load a backup."""
 
     def __init__(self, year):
         self._year = year
@@ -47,7 +47,7 @@ class DrillServers:
 
 @pytest.fixture
 def begin(busy_of, tmp_path, monkeypatch):
-    """Begins a year, with a seed and a retention."""
+    """A function that starts a simulated year, given a seed and a retention policy."""
 
     def begin(seed, **retention):
         busy = busy_of(OPENBAO)
@@ -62,14 +62,14 @@ def begin(busy_of, tmp_path, monkeypatch):
 
 
 def assert_agreement(year):
-    """The report misses the very objectives that the manager finds overdue."""
+    """Assert that the report misses exactly the objectives that the manager finds overdue."""
     rows = evaluate_report(year.report(40), year.world.document).objectives
     missed = {OVERDUE[each.subject] for each in rows if each.state in {"warning", "critical"}}
     assert missed == year.findings.keys() & OVERDUE.values()
 
 
 def assert_true_report(year):
-    """The report of the whole year equals what the simulation knows. Returns it."""
+    """Assert that the year's report matches the simulation's own record, and return the report."""
     report = year.report(370)
     known = (*report.backups, *report.deleted)
     assert {each.key: each.taken for each in known} == year.taken
@@ -86,8 +86,8 @@ def assert_true_report(year):
     return report
 
 
-def test_a_healthy_year_raises_no_finding(begin):
-    """Under a retention so short that a scrub only ever reads the newest backup."""
+def test_a_year_without_faults_raises_no_finding_and_has_an_accurate_report(begin):
+    """The retention is so short that each scrub reads only the newest backup."""
     year = begin(1, maxCount=5)
     for day in (3, 45, 200, 365):
         year.until(day)
@@ -104,7 +104,7 @@ def test_a_healthy_year_raises_no_finding(begin):
 
 
 def outage(year, day):
-    """The server refuses the login for 23 days."""
+    """Make the server refuse logins for 23 days, and return the expected findings."""
     year.until(day)
     year.server.accepts_login = False
     year.until(day + 23)
@@ -114,7 +114,10 @@ def outage(year, day):
 
 
 def rot(year, day):
-    """A byte of the oldest backup changes. The day after a scrub finds it, somebody puts a copy back."""
+    """Corrupt one byte of the oldest backup, and return the expected finding.
+
+    The day after a scrub detects the damage, a user restores the object from a copy.
+    """
     year.until(day)
     key = year.selected.backups()[-1].key
     whole = b"".join(year.store.get(key))
@@ -128,10 +131,13 @@ def rot(year, day):
 
 
 def failed_drill(year, day):
-    """The drill of the next month fails. That night somebody discards the backup, and drills another."""
+    """Make next month's drill fail, and return the expected finding.
+
+    That night, a user discards the backup and drills another one.
+    """
     first = next(each for each in range(day, day + 32) if (MIDNIGHT + each * DAY).day == 1)
     year.until(first)
-    # The two servers in between show that an empty snapshot loads. `discard` repeats the drill.
+    # The two passing servers show that an empty snapshot loads. `discard` repeats the drill.
     year.servers.failing = [True, False, False, True] * 2
     year.until(first + 1)
     key = year.drills[-1][0]
@@ -144,12 +150,12 @@ def failed_drill(year, day):
     year.drills.append((key, year.now(), False))
     year.bad.add(key)
     assert year.drill(year.selected.find("latest").key).succeeded
-    # The next backup sees that drill, and the manager repeats its own.
+    # The next backup notices this drill, and the manager then repeats its own.
     return [("DrillFailed", first, first + 1)]
 
 
 def loss(year, day):
-    """Somebody disables an engine. Two days later the loss is accepted."""
+    """Disable an engine, accept the loss two days later, and return the expected finding."""
     year.until(day)
     year.snapshots = [year.lost]
     year.until(day + 2)
@@ -167,8 +173,8 @@ def loss(year, day):
     return [("InventoryDropped", day, day + 2)]
 
 
-def test_a_year_with_faults_raises_exactly_those(begin):
-    """Each from the day on which it can be seen, to the day of its repair."""
+def test_a_year_with_four_faults_raises_exactly_their_findings_on_the_right_days(begin):
+    """Each finding lasts from the day on which the fault can be detected to the day of its repair."""
     year = begin(2, keepDaily=7, keepWeekly=4, keepMonthly=12)
     faults = [outage, rot, failed_drill]
     year.rng.shuffle(faults)

@@ -1,4 +1,4 @@
-"""The history: a report stays true after a prune, says what it does not know, and believes no forgery."""
+"""The history of deleted backups: reports stay accurate after a prune, show gaps, and reject forgeries."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ DAY = timedelta(days=1)
 
 
 class Daily(Site):
-    """Signed backups on given days."""
+    """A site that takes signed backups on the given days."""
 
     def __init__(self, folder):
         super().__init__(earlier=False)
@@ -79,7 +79,7 @@ class Daily(Site):
         return flow.verify(self.keys[day], damaged=self.stored(day).damaged)
 
     def damage(self, day):
-        """Change a byte, and let `verify` find it. Returns the right bytes."""
+        """Corrupt one byte of a backup, and let `verify` detect it. Return the original bytes."""
         whole = self.body(self.keys[day])
         self.store.put(self.keys[day], iter([whole[:900] + bytes([whole[900] ^ 1]) + whole[901:]]))
         with pytest.raises(VerificationError):
@@ -89,7 +89,7 @@ class Daily(Site):
 
 @pytest.fixture
 def site(tmp_path):
-    """Backups on the days 0, 1, 2, 6 and 7. The first passed a drill, the second failed one."""
+    """Backups on days 0, 1, 2, 6 and 7. The first passed a drill, and the second failed one."""
     site = Daily(tmp_path).back_up(0, 1, 2, 6, 7)
     site.drill(0)
     site.drill(1, passed=False)
@@ -98,7 +98,7 @@ def site(tmp_path):
 
 
 def facts(report):
-    """What a prune must not change."""
+    """Return the parts of a report that a prune must not change."""
     checks = sorted((backup.key, each.time, each.kind, each.passed) for backup, each in report.checks)
     return report.totals, report.recovery_point, report.recovery_time, checks, report.rejected
 
@@ -106,8 +106,11 @@ def facts(report):
 @pytest.mark.parametrize("trusted", [True, False])
 @pytest.mark.parametrize("days", [30, 5.5, 3, 0.5])
 @pytest.mark.parametrize("batch", [1, 50])
-def test_a_prune_changes_no_fact(site, trusted, days, batch):
-    """For any `--since`, and without the signing key. `backups` still lists what is stored."""
+def test_a_report_has_the_same_totals_checks_and_rpo_after_a_prune(site, trusted, days, batch):
+    """This holds for several values of `--since`, and the prune needs no signing key.
+
+    The report's `backups` lists only the backups that are still stored.
+    """
     before = site.report(days, trusted=trusted)
     assert len(site.prune(batch_size=batch).dropped) == 4
     after = site.report(days, trusted=trusted)
@@ -118,8 +121,8 @@ def test_a_prune_changes_no_fact(site, trusted, days, batch):
     assert {each.deleted for each in after.deleted} == {site.clock.now().replace(microsecond=0)}
 
 
-def test_the_history_is_no_backup(site):
-    """For no listing, and never the last good one. Installed policies of a prune allow its names."""
+def test_a_history_record_is_not_listed_or_counted_as_a_backup(site):
+    """Its name still matches the pattern that already installed prune policies allow."""
     site.prune()
     (record,) = site.history()
     assert fnmatchcase(record, f"{PREFIX}/*.snap.json")
@@ -131,8 +134,11 @@ def test_the_history_is_no_backup(site):
     assert site.report().recovery_point is None
 
 
-def test_a_deletion_without_a_record_is_no_outage(tmp_path):
-    """As by a lifecycle rule or an earlier release. The real outage beside it is measured."""
+def test_a_gap_from_deletions_without_history_is_reported_as_unknown_not_as_rpo(tmp_path):
+    """A lifecycle rule or an earlier release deletes backups without writing a history record.
+
+    A real outage next to that gap is still measured.
+    """
     site = Daily(tmp_path).back_up(*range(8), 10)
     for day in range(1, 6):
         site.lose(site.keys[day])
@@ -143,8 +149,8 @@ def test_a_deletion_without_a_record_is_no_outage(tmp_path):
     assert "at most 6d" in dict(summary_rows(site.report()))["not known"]
 
 
-def test_receipts_that_name_no_previous_backup_give_an_upper_limit():
-    """As those of earlier releases."""
+def test_the_rpo_is_an_upper_limit_if_receipts_name_no_previous_backup():
+    """Earlier releases wrote such receipts."""
     site = Site()
     site.clock.pass_(3600)
     site.run()
@@ -154,8 +160,7 @@ def test_receipts_that_name_no_previous_backup_give_an_upper_limit():
     assert dict(summary_rows(report))["RPO"].startswith("at most 1h")
 
 
-def test_damage_stays_on_record_after_its_repair(site):
-    """While the backup is stored, and after it is pruned."""
+def test_a_repaired_backup_keeps_its_failed_check_in_reports_even_after_a_prune(site):
     whole = site.damage(6)
     site.store.put(site.keys[6], iter([whole]))
     site.verify(6)
@@ -167,8 +172,8 @@ def test_damage_stays_on_record_after_its_repair(site):
         site.prune()
 
 
-def test_a_discarded_backup_is_shown_with_who_and_why(site):
-    """It is not good, so the gap spans it."""
+def test_a_report_shows_who_discarded_a_backup_and_why(site):
+    """The discarded backup is not good, so the RPO gap spans it."""
     site.damage(6)
     discarded = DiscardedBackup(
         time=site.clock.now(), by="al", reason="rot", damage="D", message="m", tool="t"
@@ -186,8 +191,8 @@ def test_a_discarded_backup_is_shown_with_who_and_why(site):
     assert (report.recovery_point.seconds, report.recovery_point.unknown) == (5 * 86_400, ())
 
 
-def test_what_max_age_clears_away_is_no_forgery(site):
-    """A lost backup keeps its drill, and an upload without a receipt claims nothing."""
+def test_history_of_pruned_lost_or_unproven_backups_is_not_rejected_as_forged(site):
+    """A backup whose snapshot was lost keeps its drill. An upload without a receipt claims nothing."""
     site.store.delete(site.keys[0])
     site.store.create(backup_key(PREFIX, site.start + 3 * DAY, "0000000b"), b"unproven")
     site.back_up(20)
@@ -197,8 +202,8 @@ def test_what_max_age_clears_away_is_no_forgery(site):
     assert (report.totals.taken, report.totals.good, report.totals.drilled, report.rejected) == (6, 5, 1, ())
 
 
-def test_with_trusted_keys_only_signed_history_counts(site, tmp_path):
-    """A forged backup in the outage, a forged drill, a forged damage, and a genuine entry of another size."""
+def test_with_trusted_keys_forged_history_entries_do_not_change_the_report(site, tmp_path):
+    """The forgeries are a backup during the outage, a drill, a damage mark, and an altered size."""
     forger = Daily(tmp_path).back_up(2, 4)
     forger.drill(4)
     forger.damage(2)
@@ -216,8 +221,7 @@ def test_with_trusted_keys_only_signed_history_counts(site, tmp_path):
 
 
 @pytest.mark.parametrize("body", [b"", b"[]", b"\xff", None])
-def test_a_changed_record_is_named_and_its_time_is_not_known(tmp_path, body):
-    """The report goes on."""
+def test_a_corrupt_history_record_is_rejected_and_its_period_reported_as_unknown(tmp_path, body):
     site = Daily(tmp_path).back_up(0, 1)
     site.prune()
     site.back_up(2).prune()
@@ -230,8 +234,8 @@ def test_a_changed_record_is_named_and_its_time_is_not_known(tmp_path, body):
     assert len(report.recovery_point.unknown) == 1
 
 
-def test_a_record_holds_the_objects_byte_for_byte(site):
-    """So other tools can check the signatures."""
+def test_a_history_record_holds_pruned_receipts_and_attestations_byte_for_byte(site):
+    """Other tools need the exact bytes to verify the signatures."""
     before = {key: site.body(key) for key in site.visible() if key.endswith(".json")}
     site.prune()
     (record,) = site.history()
@@ -251,16 +255,18 @@ def test_a_record_holds_the_objects_byte_for_byte(site):
         (9, 9, 11, False),
     ],
 )
-def test_a_record_stays_for_the_longer_of_both_times(site, written, now, age, stays):
-    """That of its name, and that of the present policy."""
+def test_a_history_record_is_kept_for_the_longer_of_its_own_and_the_current_period(
+    site, written, now, age, stays
+):
+    """The record's name holds the evidence period under which it was written."""
     site.prune(evidence_days=written)
     (record,) = site.history()
     site.back_up(7 + age).prune(evidence_days=now)
     assert (record in site.history()) == stays
 
 
-def test_a_fast_clock_deletes_no_record(site):
-    """The store's time of the newest backup counts, too."""
+def test_a_prune_with_a_clock_1000_days_fast_keeps_the_history_record(site):
+    """The record's age is also measured against the store's timestamp of the newest backup."""
     site.prune(count=2)
     (record,) = site.history()
     plan = plan_of(site.store, RetentionPolicy(max_count=1), site.clock.now() + 1000 * DAY)
@@ -268,8 +274,7 @@ def test_a_fast_clock_deletes_no_record(site):
     assert record in site.history()
 
 
-def test_the_requests_of_a_prune_do_not_grow_with_the_history(tmp_path):
-    """Each day adds a record."""
+def test_a_prune_makes_the_same_number_of_requests_as_the_history_grows(tmp_path):
     site, counts = Daily(tmp_path).back_up(0), set()
     for day in range(1, 12):
         store = FaultyStore(site.back_up(day).store)
@@ -278,8 +283,8 @@ def test_the_requests_of_a_prune_do_not_grow_with_the_history(tmp_path):
     assert (len(site.history()), len(counts)) == (11, 1)
 
 
-def test_a_full_disk_gets_the_record_after_the_deletion(site):
-    """The deleted backups make room for it."""
+def test_on_a_full_disk_a_prune_deletes_backups_and_then_writes_their_history(site):
+    """The deleted backups make room for the record."""
     before = site.report()
     full = Fault("create", StorageFullError("write", "no space"))
     assert len(site.prune(FaultyStore(site.store, [full])).dropped) == 4
@@ -287,23 +292,22 @@ def test_a_full_disk_gets_the_record_after_the_deletion(site):
 
 
 @pytest.mark.parametrize("error", [StorageDeniedError, StorageFullError])
-def test_a_store_that_takes_no_record_is_pruned_with_a_warning(site, error):
-    """One warning, however many batches."""
+def test_a_prune_that_cannot_write_history_still_deletes_and_warns_once(site, error):
     refusal = Fault("create", error("write", "refused"), times=99)
     outcome = site.prune(FaultyStore(site.store, [refusal]), batch_size=1)
     assert (len(outcome.dropped), outcome.failed, site.history()) == (4, (), [])
     assert ["refused" in each for each in site.warnings] == [True]
 
 
-def test_where_nothing_may_be_deleted_nothing_is_recorded(site):
-    """Otherwise each run would add the same backups."""
+def test_a_prune_that_is_denied_deletion_writes_no_history_record(site):
+    """Otherwise each run would record the same backups again."""
     refusal = Fault("delete", StorageDeniedError("delete", "no"), times=99)
     assert (site.prune(FaultyStore(site.store, [refusal])).dropped, site.history()) == ((), [])
 
 
 @pytest.mark.parametrize("method", ["get", "create", "list"])
-def test_a_transient_fault_at_any_step_loses_no_evidence(tmp_path, method):
-    """The backup waits for the next prune."""
+def test_a_transient_store_error_during_a_prune_loses_no_evidence_for_reports(tmp_path, method):
+    """The affected backup is left for the next prune."""
     for call in range(1, 99):
         site = Daily(tmp_path).back_up(0, 1, 3)
         site.drill(0)

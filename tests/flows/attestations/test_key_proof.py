@@ -1,4 +1,4 @@
-"""The last record of `prove` tells which keys decrypt a backup, even in the form of earlier versions."""
+"""The latest record of `prove` shows which keys decrypt a backup, even in the format of earlier versions."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from bao_backup.flows.attestations.statements import attest
 
 
 def opened(after: timedelta = timedelta()) -> OpenedBackup:
-    """The earlier backup was opened at this time after the slot."""
+    """Return a record that the earlier backup was opened `after` the slot."""
     return OpenedBackup(
         key=EARLIER,
         size=1,
@@ -30,16 +30,15 @@ def opened(after: timedelta = timedelta()) -> OpenedBackup:
     )
 
 
-def test_a_record_of_an_earlier_version_counts() -> None:
-    """It has no envelope, and so no signature."""
+def test_a_prove_record_in_the_format_of_an_earlier_version_is_accepted() -> None:
+    """That format has no envelope, and therefore no signature."""
     site = Site()
     key = attestation_key(EARLIER, AttestationKind.OPENED, SLOT)
     site.store.create(key, msgspec.json.encode(opened()))
     assert find_last_prove_result(site.store, site.catalogue()) == opened()
 
 
-def test_with_trusted_keys_only_signed_records_count(tmp_path: Path) -> None:
-    """A newer unsigned record is ignored."""
+def test_with_trusted_keys_newer_unsigned_prove_records_are_ignored(tmp_path: Path) -> None:
     site = Site()
     signing_key, pem = make_key(tmp_path)
     trusted = [read_public_key(pem, "of the test")]

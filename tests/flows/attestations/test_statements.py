@@ -1,4 +1,4 @@
-"""Attestations of all kinds: other tools verify them, and whatever is not genuine does not count."""
+"""Attestations of all kinds: other tools can verify them, and forged ones are rejected."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ NAME = AttestationName(KEY, AttestationKind.DRILLED, SLOT)
 
 
 def drilled(time: datetime = SLOT, *, passed: bool = True) -> DrilledBackup:
-    """A drill that answered after 15 seconds."""
+    """Return the result of a drill that reached the level `Answered` in about 15 seconds."""
     return DrilledBackup(time=time, passed=passed, level="Answered", seconds=15.2, tool="test")
 
 
@@ -45,7 +45,7 @@ class Attested(Site):
         self.name = attest(self.store, NAME.kind, KEY, DIGEST, drilled(), self.signing_key)  # type: ignore[arg-type] # an AttestationKind
 
     def change(self, change: Callable[[bytes], bytes]) -> None:
-        """A person with all rights to the bucket changes the statement."""
+        """Tamper with the statement, as a user with full permissions on the bucket could."""
         body = self.body(self.name)
         self.store.delete(self.name)
         self.store.create(self.name, change(body))
@@ -53,7 +53,7 @@ class Attested(Site):
 
 @pytest.fixture
 def site(tmp_path: Path) -> Attested:
-    """One signed statement."""
+    """A site with one signed statement."""
     return Attested(tmp_path)
 
 
@@ -72,8 +72,10 @@ def site(tmp_path: Path) -> Attested:
         ),
     ],
 )
-def test_each_kind_comes_back_as_it_was_written(kind: AttestationKind, predicate: Predicate) -> None:
-    """With its digest, under the name that the listing finds."""
+def test_an_attestation_is_read_back_unchanged_and_can_be_written_again(
+    kind: AttestationKind, predicate: Predicate
+) -> None:
+    """The attestation keeps its digest, and is stored under the key that a listing recognizes."""
     store = Site().store
     key = attest(store, kind, KEY, DIGEST, predicate)
     name = AttestationName(KEY, kind, SLOT)
@@ -82,16 +84,17 @@ def test_each_kind_comes_back_as_it_was_written(kind: AttestationKind, predicate
     assert attest(store, kind, KEY, DIGEST, predicate) == key, "a repeated call finds its own statement"
 
 
-def test_no_statement_replaces_another(site: Attested) -> None:
-    """Not even one of the same second."""
+def test_a_different_attestation_of_the_same_second_cannot_overwrite_the_first(site: Attested) -> None:
     with pytest.raises(ObjectExistsError):
         attest(site.store, AttestationKind.DRILLED, KEY, DIGEST, drilled(passed=False), site.signing_key)
     assert read_attestation(site.store, NAME, DrilledBackup, site.trusted).predicate.passed
 
 
 @pytest.mark.system
-def test_openssl_verifies_the_signature(site: Attested, tmp_path: Path) -> None:
-    """By the public key and the texts of DSSE alone."""
+def test_openssl_verifies_an_attestation_signature_and_rejects_a_changed_payload(
+    site: Attested, tmp_path: Path
+) -> None:
+    """Verification needs only the public key and the DSSE encoding."""
     envelope = json.loads(site.body(site.name))
     payload = base64.b64decode(envelope["payload"])
     kind = envelope["payloadType"].encode()
@@ -112,7 +115,7 @@ def test_openssl_verifies_the_signature(site: Attested, tmp_path: Path) -> None:
 
 
 def in_payload(old: str, new: str) -> Callable[[bytes], bytes]:
-    """Change the statement, and keep its signature."""
+    """Return a function that edits the statement's payload, and keeps its signature."""
 
     def change(body: bytes) -> bytes:
         envelope = json.loads(body)
@@ -137,17 +140,16 @@ def in_payload(old: str, new: str) -> Callable[[bytes], bytes]:
     ],
     ids=["result", "digest", "backup", "truncated", "half", "empty", "unsigned"],
 )
-def test_a_forged_or_truncated_statement_does_not_count(
+def test_reading_a_forged_or_truncated_attestation_raises_a_verification_error(
     site: Attested, change: Callable[[bytes], bytes]
 ) -> None:
-    """Whatever was changed in it."""
     site.change(change)
     with pytest.raises(VerificationError):
         read_attestation(site.store, NAME, DrilledBackup, site.trusted)
 
 
-def test_a_statement_of_a_key_that_is_not_trusted_does_not_count(site: Attested, tmp_path: Path) -> None:
-    """Everybody can make a key."""
+def test_an_attestation_signed_by_an_untrusted_key_is_rejected(site: Attested, tmp_path: Path) -> None:
+    """Anyone can generate a key."""
     foreign, _ = make_key(tmp_path, "foreign")
     later = SLOT + timedelta(hours=1)
     attest(site.store, AttestationKind.DRILLED, KEY, DIGEST, drilled(later), foreign)
@@ -164,10 +166,10 @@ def test_a_statement_of_a_key_that_is_not_trusted_does_not_count(site: Attested,
     ],
     ids=["replayed", "swapped", "of another kind"],
 )
-def test_a_genuine_statement_in_another_place_does_not_count(
+def test_a_signed_attestation_copied_to_another_time_backup_or_kind_is_rejected(
     site: Attested, name: AttestationName, why: str
 ) -> None:
-    """An old drill as one of today, or the drill of another backup."""
+    """Otherwise an old drill could pass as today's, or as the drill of another backup."""
     site.store.create(attestation_key(*name), site.body(site.name))
     with pytest.raises(VerificationError, match=why):
         read_attestation(site.store, name, DrilledBackup, site.trusted)

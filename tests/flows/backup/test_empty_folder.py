@@ -1,4 +1,4 @@
-"""An empty folder in which there were backups: a run does not write there, and a check does not pass."""
+"""A folder that held backups is now empty: a run does not write to it, and a check fails."""
 
 from __future__ import annotations
 
@@ -11,23 +11,22 @@ from bao_backup.core.errors.storage import BackupsMissingError
 from bao_backup.flows.check.run import CheckFlow, CheckRequest
 
 
-def test_a_run_writes_nothing_where_all_backups_are_missing() -> None:
-    """A disk that is not mounted leaves an empty folder, on the disk of the system."""
+def test_a_run_fails_without_writing_if_all_earlier_backups_are_missing() -> None:
+    """An unmounted disk leaves an empty folder on the system disk."""
     site = Site(earlier=False)
     with pytest.raises(BackupsMissingError, match=EARLIER):
         site.flow(known_backup=EARLIER).take()
     assert site.visible() == []
 
 
-def test_a_run_goes_on_where_backups_are() -> None:
-    """Even if the last one is missing: a person may have removed it."""
+def test_a_run_succeeds_if_the_last_known_backup_is_missing_but_another_exists() -> None:
+    """A user may have deleted the last backup."""
     site = Site()
     assert site.flow(known_backup=f"{PREFIX}/2020-11-22T01-30-00Z-00000009.snap").take().receipt.key == KEY
 
 
 @pytest.mark.parametrize("earlier", [True, False])
-def test_a_check_fails_where_all_backups_are_missing(earlier: bool) -> None:
-    """Its line `list` reports it; with the backups it passes."""
+def test_the_list_check_fails_if_all_backups_are_missing_and_passes_otherwise(earlier: bool) -> None:
     site = Site(earlier=earlier)
     order = CheckRequest(
         namespace="default",

@@ -1,4 +1,4 @@
-"""A run that must end, by a signal or its deadline: during a wait, an upload, and at any other point."""
+"""A backup run that is stopped by a signal or its deadline: during a wait, an upload, or any other step."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ STEPS_DOWN = BaoFault(method="snapshot", after=9, elects=NODES[1])
 
 
 def ended(site: Site, *faults: BaoFault, verify: VerifyLevel = VerifyLevel.HEAD) -> InterruptedRunError:
-    """A run that must be interrupted; every visible object is complete then, and no token is left."""
+    """Run a backup that must be interrupted, and return the error.
+
+    Also asserts that every visible object is complete, and that no token is left.
+    """
     flow = site.flow((), faults, verify=verify)
     with pytest.raises(InterruptedRunError) as caught:
         flow.take()
@@ -35,8 +38,7 @@ def ended(site: Site, *faults: BaoFault, verify: VerifyLevel = VerifyLevel.HEAD)
 
 
 @pytest.mark.parametrize("offset", [1, 512, SIZE // 2, SIZE - 600])
-def test_a_signal_in_mid_stream(offset: int) -> None:
-    """The upload is aborted, and the run reports why it ended."""
+def test_a_signal_in_mid_stream_aborts_the_upload_and_reports_the_signal(offset: int) -> None:
     site = Site()
     site.reporter.at_bytes = (offset, lambda: site.stop.cancel("ended by SIGTERM"))
     error = ended(site)
@@ -44,8 +46,7 @@ def test_a_signal_in_mid_stream(offset: int) -> None:
     assert (error.reason, error.why) == ("Interrupted", "ended by SIGTERM")
 
 
-def test_a_signal_while_no_byte_comes() -> None:
-    """The read that waits is woken: the run does not wait for the stall limit."""
+def test_a_signal_interrupts_a_stalled_stream_without_waiting_for_the_stall_timeout() -> None:
     site = Site()
     flow = site.flow(
         bao=MemoryBao(site.cluster, [BaoFault(method="snapshot", after=1000, stall=True)], stall_seconds=600),
@@ -62,8 +63,7 @@ def test_a_signal_while_no_byte_comes() -> None:
     assert KEY not in site.visible()
 
 
-def test_a_signal_while_the_run_waits_for_a_leader() -> None:
-    """The wait ends at once."""
+def test_a_signal_while_waiting_for_a_leader_interrupts_the_run_and_stores_nothing() -> None:
     site = Site()
     site.cluster.set_all(NodeState.SEALED)
     site.reporter.at_words = ("waiting for a leader", lambda: site.stop.cancel("ended by SIGINT"))
@@ -74,8 +74,8 @@ def test_a_signal_while_the_run_waits_for_a_leader() -> None:
 @pytest.mark.parametrize(
     "words", ["the leader is", "streaming into", "attempt 1 failed", "reading the backup back"]
 )
-def test_a_signal_at_a_named_point(words: str) -> None:
-    """Before the login, before the first byte, between two tries, while it is read back."""
+def test_a_signal_before_the_upload_is_verified_leaves_no_receipt_and_a_rerun_succeeds(words: str) -> None:
+    """The signal arrives before the login, before the first byte, between attempts, or at the read-back."""
     site = Site()
     site.reporter.at_words = (words, lambda: site.stop.cancel("ended by SIGTERM"))
     faults = [STEPS_DOWN] if words.startswith("attempt") else []
@@ -86,8 +86,7 @@ def test_a_signal_at_a_named_point(words: str) -> None:
     site.check()
 
 
-def test_a_signal_before_it_begins() -> None:
-    """No login, no stream."""
+def test_a_run_cancelled_before_it_starts_neither_logs_in_nor_takes_a_snapshot() -> None:
     site = Site()
     site.stop.cancel("ended by SIGTERM")
     ended(site)
@@ -96,7 +95,7 @@ def test_a_signal_before_it_begins() -> None:
 
 
 def test_a_signal_after_the_last_byte_was_stored_lets_the_run_finish() -> None:
-    """A complete and proven backup is kept: only its receipt is missing."""
+    """The snapshot is complete and lacks only its receipt, so it is worth keeping."""
     site = Site()
 
     class LateSignal(FaultyStore):
@@ -110,8 +109,8 @@ def test_a_signal_after_the_last_byte_was_stored_lets_the_run_finish() -> None:
     site.check()
 
 
-def test_the_deadline_in_mid_stream() -> None:
-    """The run enforces it itself, so that it can still report the reason."""
+def test_a_deadline_in_mid_stream_aborts_the_upload_with_deadline_exceeded() -> None:
+    """The run enforces the deadline itself, so that it can still report the reason."""
     site = Site()
     site.stop = Cancellation(site.clock, seconds=60)
     site.reporter.at_bytes = (5000, lambda: site.clock.pass_(60))
@@ -121,8 +120,7 @@ def test_the_deadline_in_mid_stream() -> None:
     assert KEY not in site.visible()
 
 
-def test_the_deadline_between_two_tries() -> None:
-    """No further try begins."""
+def test_a_deadline_between_two_attempts_fails_the_run_with_deadline_exceeded() -> None:
     site = Site()
     site.stop = Cancellation(site.clock, seconds=60)
     site.reporter.at_words = ("attempt 1 failed", lambda: site.clock.pass_(60))
@@ -130,8 +128,7 @@ def test_the_deadline_between_two_tries() -> None:
     assert error.reason == "DeadlineExceeded"
 
 
-def test_a_signal_between_two_leaders_revokes_the_token_at_the_new_one() -> None:
-    """The old leader is not asked again; no token is left after the run."""
+def test_a_signal_after_a_leader_change_revokes_the_token_at_the_new_leader() -> None:
     site = Site()
     site.reporter.at_words = ("attempt 1 failed", lambda: site.stop.cancel("ended by SIGTERM"))
     ended(site, STEPS_DOWN)
@@ -140,8 +137,10 @@ def test_a_signal_between_two_leaders_revokes_the_token_at_the_new_one() -> None
 
 
 @pytest.mark.parametrize("lookup_seconds", [100, 1], ids=["while it asks", "while it pauses"])
-def test_the_deadline_while_there_is_no_leader_is_the_lack_of_a_leader(lookup_seconds: float) -> None:
-    """Exit code 3 names the cause; 7 would not."""
+def test_a_deadline_while_waiting_for_a_leader_fails_with_the_no_leader_exit_code(
+    lookup_seconds: float,
+) -> None:
+    """Exit code 3 names the cause, whereas the deadline's exit code 7 would not."""
     site = Site()
     site.stop = Cancellation(site.clock, seconds=100)
     site.cluster.set_all(NodeState.UNREACHABLE)

@@ -38,7 +38,7 @@ from bao_backup.flows.retention.prune import execute_plan
 
 
 class Waits(Cancellation):
-    """Waits end at once, and are recorded."""
+    """Records each wait, and returns from it at once."""
 
     def __init__(self, site: Site) -> None:
         super().__init__(site.clock)
@@ -49,7 +49,7 @@ class Waits(Cancellation):
 
 
 class Passes(Waits):
-    """The clock advances during waits."""
+    """Records each wait, and advances the site's clock by its duration."""
 
     def __init__(self, site: Site) -> None:
         super().__init__(site)
@@ -69,8 +69,9 @@ class Passes(Waits):
     ],
     ids=["a quota that names a time", "a quota", "an election"],
 )
-def test_the_pause_before_the_next_attempt(error: BaoBackupError, seconds: float) -> None:
-    """A quota gets the time that it asks for; everything else is tried again soon."""
+def test_a_retry_waits_for_retry_after_or_15_s_if_throttled_and_briefly_otherwise(
+    error: BaoBackupError, seconds: float
+) -> None:
     site = Site()
     site.stop = waits = Waits(site)
     assert site.flow(bao_faults=[BaoFault(method="snapshot", error=error)]).take().attempts == 2
@@ -78,8 +79,10 @@ def test_the_pause_before_the_next_attempt(error: BaoBackupError, seconds: float
 
 
 @pytest.mark.parametrize("kind", [ServerThrottledError, ServerFailedError])
-def test_a_login_that_fails_for_a_known_reason(kind: type[BaoBackupError]) -> None:
-    """The last attempt reports that reason, and not that the leader serves no logins."""
+def test_a_login_that_keeps_being_throttled_or_failing_reports_that_error_after_3_tries(
+    kind: type[BaoBackupError],
+) -> None:
+    """The specific error must not be replaced by the generic one that the leader serves no logins."""
     site = Site()
     site.stop = Waits(site)
     flow = site.flow(bao_faults=[BaoFault(method="login", error=kind("log in", "no"), times=9)])
@@ -88,8 +91,8 @@ def test_a_login_that_fails_for_a_known_reason(kind: type[BaoBackupError]) -> No
     assert flow.attempts == 3
 
 
-def test_wrong_addresses_are_not_waited_for_as_an_election_is() -> None:
-    """Ten seconds for late DNS; waiting does not help with an unknown host or a wrong protocol."""
+def test_a_wrong_server_address_fails_after_about_10_s_instead_of_the_full_leader_wait() -> None:
+    """Ten seconds allow for a late DNS record. Waiting longer cannot fix a wrong host or protocol."""
     site = Site()
     wrong = BaoFault(method="find_leader", error=ServerAddressError("find", "unknown host"), times=999)
     site.stop = waits = Passes(site)
@@ -98,8 +101,7 @@ def test_wrong_addresses_are_not_waited_for_as_an_election_is() -> None:
     assert 10 <= sum(waits.seconds) < 20
 
 
-def test_no_leader_to_revoke_the_token_at() -> None:
-    """The run ends with the error that ended it."""
+def test_a_failed_run_keeps_its_original_error_if_no_leader_can_revoke_the_token() -> None:
     site = Site()
     lost = BaoFault(method="snapshot", error=SnapshotError("read", "reset"), times=9)
     gone = BaoFault(method="find_leader", error=LeaderError("find", "sealed"), call=4)
@@ -108,15 +110,15 @@ def test_no_leader_to_revoke_the_token_at() -> None:
 
 
 @pytest.mark.parametrize("error", [InternalError("sweep", "a bug"), StorageDeniedError("sweep", "a bug")])
-def test_a_sweep_that_fails_is_a_warning(error: BaoBackupError) -> None:
-    """The backup matters more."""
+def test_a_failure_to_remove_unfinished_uploads_only_warns_and_the_backup_succeeds(
+    error: BaoBackupError,
+) -> None:
     taken = Site().flow([Fault("sweep", error)]).take()
     assert taken.warnings == ("cannot remove unfinished uploads of killed runs: a bug",)
 
 
 @pytest.mark.parametrize("count", [0, 2])
-def test_a_sweep_is_reported_where_it_removed_something(count: int) -> None:
-    """Most runs find nothing, and do not report it."""
+def test_the_cleanup_of_unfinished_uploads_is_reported_only_if_it_removed_some(count: int) -> None:
     site = Site()
 
     class Swept(FaultyStore):
@@ -129,8 +131,9 @@ def test_a_sweep_is_reported_where_it_removed_something(count: int) -> None:
 
 
 @pytest.mark.parametrize(("times", "succeeds"), [(4, True), (1000, False)])
-def test_a_receipt_that_others_change_all_the_time(times: int, succeeds: bool) -> None:
-    """The run reads and replaces it a few times, and then fails."""
+def test_replacing_a_concurrently_changed_receipt_is_tried_five_times_and_then_fails(
+    times: int, succeeds: bool
+) -> None:
     site = Site()
     site.store.create(receipt_key(KEY), b"junk")
     changed = ObjectChangedError("replace", "it was replaced meanwhile")
@@ -144,8 +147,7 @@ def test_a_receipt_that_others_change_all_the_time(times: int, succeeds: bool) -
 
 
 @pytest.mark.parametrize("unknown", [False, True])
-def test_a_receipt_that_the_store_refuses(unknown: bool) -> None:
-    """Its backup is deleted, unless the receipt may exist: then it stays."""
+def test_a_denied_receipt_deletes_the_snapshot_unless_the_receipt_may_exist(unknown: bool) -> None:
     site = Site()
     where = receipt_key(KEY)
     faults = [Fault("create", StorageDeniedError("create", "403"), key=where, times=9)]
@@ -156,8 +158,8 @@ def test_a_receipt_that_the_store_refuses(unknown: bool) -> None:
     assert (KEY in site.visible()) == unknown
 
 
-def test_an_object_that_took_the_place_of_a_backup_without_receipt() -> None:
-    """Another run's backup stays, without a warning."""
+def test_cleanup_after_a_denied_receipt_does_not_warn_if_the_snapshot_was_replaced() -> None:
+    """The object now belongs to another run, so the conditional delete is right to fail."""
     site = Site()
     refused = Fault("create", StorageDeniedError("create", "403"), key=receipt_key(KEY), times=9)
     flow = site.flow([refused, Fault("delete", ObjectChangedError("delete", "it was replaced"), key=KEY)])
@@ -174,8 +176,13 @@ def test_an_object_that_took_the_place_of_a_backup_without_receipt() -> None:
         ("shamir", True, ArchiveTruncatedError),
     ],
 )
-def test_a_snapshot_without_its_end(seal: str, answers: bool, kind: type[BaoBackupError]) -> None:
-    """A server whose key service is down ends the stream early without an error: the run reports it."""
+def test_a_truncated_snapshot_is_blamed_on_the_seal_only_with_a_known_transit_seal(
+    seal: str, answers: bool, kind: type[BaoBackupError]
+) -> None:
+    """A server whose key service is down ends the stream early, without an error.
+
+    With a Shamir seal, or if the seal's type cannot be read, the archive is reported as truncated.
+    """
     site = Site()
     site.cluster.seal = Seal(type=seal, shares=1, threshold=1)
     site.archive = site.archive[:-600]
@@ -185,8 +192,8 @@ def test_a_snapshot_without_its_end(seal: str, answers: bool, kind: type[BaoBack
     assert type(caught.value) is kind
 
 
-def test_a_signal_while_the_last_attempt_fails() -> None:
-    """The run was interrupted; the failure of its last attempt says nothing about the server."""
+def test_a_signal_during_a_failing_last_attempt_is_reported_as_an_interruption() -> None:
+    """After an interruption, the failure of the attempt says nothing about the server."""
     site = Site()
 
     class Stopping(MemoryBao):
@@ -199,8 +206,8 @@ def test_a_signal_while_the_last_attempt_fails() -> None:
         site.flow(bao=bao, retry=replace(QUICK, attempts=1)).take()
 
 
-def test_backups_are_counted_once() -> None:
-    """Kept are those of the plan, those with unreadable receipts, and locked ones."""
+def test_a_prune_counts_a_kept_backup_with_an_unreadable_receipt_only_once() -> None:
+    """The read error is still reported as a failure."""
     site = Site()
     site.run()
     unread = StorageUnavailableError("read", "503")
@@ -211,8 +218,8 @@ def test_backups_are_counted_once() -> None:
     assert failures == [unread]
 
 
-def test_a_signal_during_the_login() -> None:
-    """No snapshot is begun: it would only cost the server work."""
+def test_a_signal_during_the_login_revokes_the_token_without_requesting_a_snapshot() -> None:
+    """A snapshot would only put needless load on the server."""
     site = Site()
 
     class Stopping(MemoryBao):
@@ -227,8 +234,7 @@ def test_a_signal_during_the_login() -> None:
 
 
 @pytest.mark.parametrize("call", [1, 3], ids=["first login", "second login"])
-def test_a_signal_while_the_server_prepares_the_snapshot(call: int) -> None:
-    """The request that waits for an answer is interrupted."""
+def test_a_signal_interrupts_a_snapshot_request_that_is_waiting_for_its_response(call: int) -> None:
     site = Site()
     interrupted: list[int] = []
 
@@ -249,8 +255,8 @@ def test_a_signal_while_the_server_prepares_the_snapshot(call: int) -> None:
     assert interrupted == [call]
 
 
-def test_a_second_login_that_is_refused() -> None:
-    """The run has no login then, and revokes none."""
+def test_a_refused_second_login_fails_the_run_without_a_revoke_call() -> None:
+    """The run has no valid token left to revoke."""
     site = Site()
     faults = [
         BaoFault(method="snapshot", after=1000, error=LeaderLostError("read", "it stepped down")),
@@ -264,8 +270,8 @@ def test_a_second_login_that_is_refused() -> None:
     assert site.bao.calls[-1][0] == "login"
 
 
-def test_a_login_that_belongs_to_the_caller() -> None:
-    """The caller still uses it after the backup: the run does not revoke it."""
+def test_a_run_does_not_revoke_a_login_that_its_caller_provides() -> None:
+    """The caller still needs the token after the backup."""
     site = Site()
     bao = MemoryBao(site.cluster)
     order = run_to(KEY)

@@ -1,4 +1,4 @@
-"""A fault at each call of a run, one at a time: before it has an effect, and after."""
+"""Injects a fault into each call of a backup run in turn, both before and after the call takes effect."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from bao_backup.core.errors.storage import (
 
 
 class Call(NamedTuple):
-    """The so-manyeth call of a method of a port."""
+    """The nth call of one method of a port."""
 
     port: str
     method: str
@@ -38,7 +38,7 @@ class Call(NamedTuple):
 
 
 def calls_of_a_run() -> list[Call]:
-    """Every call of a run in which all goes well, with everything switched on."""
+    """Return the store and server calls of a successful run with full verification."""
     site = Site()
     taken = site.run(verify=VerifyLevel.FULL)
     assert (taken.receipt.key, taken.warnings) == (KEY, ())
@@ -53,19 +53,19 @@ STORE_CALLS = [call for call in CALLS if call.port == "store"]
 ids = [f"{call.method} {call.number}" for call in STORE_CALLS]
 
 
-def test_a_run_calls_what_this_file_makes_fail() -> None:
-    """So that a call that is added is not forgotten here."""
+def test_a_successful_run_makes_exactly_the_expected_store_and_server_calls() -> None:
+    """This test fails when the run gains a call, so that the fault tests in this file cannot overlook it."""
     assert [call.method for call in STORE_CALLS] == [
-        "get",  # is it there already?
+        "get",  # does the backup exist already?
         "sweep",
         "list",  # is this the first backup of the folder?
         "put",
-        "get",  # was another start of this run faster?
+        "get",  # did another process of this run finish first?
         "head",
         "get",  # read it back
         "create",
-        "head",  # did another start put its body there meanwhile?
-        "list",  # do others find it?
+        "head",  # did another process replace the snapshot meanwhile?
+        "list",  # does the listing show the backup?
     ]
     assert [call.method for call in CALLS if call.port == "bao"] == [
         "find_leader",
@@ -78,10 +78,12 @@ def test_a_run_calls_what_this_file_makes_fail() -> None:
 @pytest.mark.parametrize("call", STORE_CALLS, ids=ids)
 @pytest.mark.parametrize("lost_answer", [False, True], ids=["before", "after"])
 @pytest.mark.parametrize("kind", [StorageUnavailableError, StorageDeniedError, StorageFullError])
-def test_the_store_fails_once(call: Call, lost_answer: bool, kind: type[StorageError]) -> None:
-    """The run fails with that reason; no broken object is visible, and the next run succeeds.
+def test_one_store_error_at_any_call_leaves_no_broken_object_and_a_rerun_succeeds(
+    call: Call, lost_answer: bool, kind: type[StorageError]
+) -> None:
+    """The run fails with that error and exit code 5, with two exceptions.
 
-    Leftovers that cannot be looked for are only a warning, and a refused list does not matter.
+    A failed cleanup of unfinished uploads is only a warning, and a failed listing is ignored.
     """
     site = Site()
     fault = Fault(
@@ -109,8 +111,8 @@ def test_the_store_fails_once(call: Call, lost_answer: bool, kind: type[StorageE
 
 
 @pytest.mark.parametrize("call", STORE_CALLS, ids=ids)
-def test_the_executor_dies_at_a_call_of_the_store(call: Call) -> None:
-    """As by SIGKILL: nothing can be cleaned up, and still no broken object is visible."""
+def test_a_run_killed_at_any_store_call_leaves_no_broken_object_and_a_rerun_succeeds(call: Call) -> None:
+    """This simulates SIGKILL, after which the run cannot clean up."""
     for lost_answer in (False, True):
         site = Site()
         fault = Fault(cast("StoreMethod", call.method), _Killed(), call=call.number, lost_answer=lost_answer)
@@ -140,10 +142,9 @@ BAO: dict[str, tuple[BaoMethod, BaoBackupError, int, str]] = {
 
 @pytest.mark.parametrize(("method", "error", "code", "reason"), BAO.values(), ids=BAO)
 @pytest.mark.parametrize("lost_answer", [False, True], ids=["before", "after"])
-def test_the_cluster_fails_once(
+def test_a_transient_server_error_is_retried_and_a_permanent_one_fails_with_its_reason(
     method: BaoMethod, error: BaoBackupError, code: int, reason: str, lost_answer: bool
 ) -> None:
-    """Temporary failures are tried again; others end the run with their own reason."""
     site = Site()
     flow = site.flow((), [BaoFault(method=method, error=error, lost_answer=lost_answer)])
     if code:
@@ -167,10 +168,10 @@ def test_the_cluster_fails_once(
         ("snapshot", SnapshotError("read", "500"), SnapshotError),
     ],
 )
-def test_what_goes_on_failing_ends_the_run(
+def test_a_persistent_server_error_fails_the_run_after_3_attempts_or_the_leader_wait(
     method: BaoMethod, error: BaoBackupError, kind: type[BaoBackupError]
 ) -> None:
-    """After three attempts, or at the end of the wait; a leader that refuses logins is a failed login."""
+    """A leader that keeps refusing logins is reported as a failed login."""
     site = Site()
 
     class Slow(MemoryBao):
@@ -197,8 +198,7 @@ def test_what_goes_on_failing_ends_the_run(
     ],
     ids=["well", "refused", "cut off"],
 )
-def test_a_token_that_cannot_be_revoked_is_a_warning_only(ending: BaoFault) -> None:
-    """The run's result does not change; a warning reports it."""
+def test_a_failed_token_revocation_warns_and_does_not_change_the_result_of_the_run(ending: BaoFault) -> None:
     site = Site()
     revoke = BaoFault(method="revoke", error=LoginError("revoke", "it is sealed"))
     flow = site.flow((), [ending, revoke])
@@ -210,8 +210,8 @@ def test_a_token_that_cannot_be_revoked_is_a_warning_only(ending: BaoFault) -> N
         assert flow.warnings == ("the login token was not revoked: it is sealed",)
 
 
-def test_a_configured_token_stays() -> None:
-    """Only a token that the run obtained itself is revoked."""
+def test_a_run_does_not_revoke_a_configured_token() -> None:
+    """A run revokes only a token that it obtained itself."""
     site = Site()
     token = site.cluster.grant()
     site.run(bao=MemoryBao(site.cluster, token=token))
@@ -219,4 +219,4 @@ def test_a_configured_token_stays() -> None:
 
 
 class _Killed(BaseException):
-    """The end of the process."""
+    """Simulates the death of the process."""

@@ -1,4 +1,4 @@
-"""Two programs that change one backup at the same time, with their store calls in chosen orders."""
+"""Programs that change one backup concurrently, with their store calls interleaved in chosen orders."""
 
 from __future__ import annotations
 
@@ -26,12 +26,13 @@ from bao_backup.flows.retention.prune import execute_plan
 from bao_backup.flows.verify.verify import VerifyFlow
 from bao_backup.ports import Store
 
-#: What each program ended with: its answer, or its error.
+#: The result or the error of each program, by name.
 Ends = dict[str, object]
 
-#: The calls of one start alone: it looks for its backup, sweeps, looks again, uploads, checks, writes.
+#: The store calls of a run without competition: it looks for its backup, sweeps, looks again, uploads,
+#: checks, and writes the receipt.
 ALONE = ["get", "sweep", "list", "get", "put", "head", "create", "head", "list"]
-#: More than any start makes.
+#: More calls than any run makes.
 ALL = 50
 
 
@@ -64,7 +65,7 @@ def run_in_turns(site: Site, turns: Turns, programs: dict[str, Callable[[StoreIn
 
 
 def start(number: int) -> Callable[[Store], CompletedBackup]:
-    """A start of the run; the server sends it the snapshot of that number."""
+    """Return a program that starts the run, and receives the snapshot with that number from the server."""
 
     def run(store: Store) -> CompletedBackup:
         own = Site()
@@ -75,13 +76,13 @@ def start(number: int) -> Callable[[Store], CompletedBackup]:
 
 
 def verify(store: Store) -> object:
-    """What `bao-backup verify` does with the backup."""
+    """Verify the backup as `bao-backup verify` does."""
     own = Site()
     return VerifyFlow("default", "prod", store, own.context).verify(KEY)
 
 
-def test_one_start_alone() -> None:
-    """These are the calls between which the others come."""
+def test_two_sequential_runs_both_succeed_and_the_first_makes_the_expected_calls() -> None:
+    """The other tests in this file interleave a second program between these store calls."""
     turns = Turns([("a", ALL), ("b", ALL)])
     ends = run_in_turns(Site(), turns, {"a": start(2), "b": start(3)})
     assert [method for name, method in turns.calls if name == "a"] == ALONE
@@ -90,8 +91,10 @@ def test_one_start_alone() -> None:
 
 @pytest.mark.parametrize("stale", [False, True], ids=["no receipt", "a stale receipt"])
 @pytest.mark.parametrize("first", range(3, len(ALONE) + 3))
-def test_two_starts(first: int, stale: bool) -> None:
-    """A run that reports success is right: object and receipt exist, and match."""
+def test_two_concurrent_runs_for_one_key_leave_a_snapshot_with_a_matching_receipt(
+    first: int, stale: bool
+) -> None:
+    """At least one run succeeds in each interleaving, and neither deletes anything."""
     for second, third in product(range(3, len(ALONE) + 3), (1, 3)):
         site = Site()
         if stale:
@@ -108,8 +111,8 @@ def test_two_starts(first: int, stale: bool) -> None:
 
 
 @pytest.mark.parametrize("calls", range(8))
-def test_a_start_beside_a_verification(calls: int) -> None:
-    """The verification marks the object that it disproved, and not the one that a start wrote since."""
+def test_a_concurrent_verify_does_not_mark_a_freshly_rewritten_backup_as_damaged(calls: int) -> None:
+    """The damage mark applies to the object that failed the check, not to its replacement."""
     site = Site()
     site.run()
     site.store.put(KEY, iter([snapshot(2)[:-1]]))
@@ -126,8 +129,7 @@ def test_a_start_beside_a_verification(calls: int) -> None:
 
 
 @pytest.mark.parametrize("calls", range(ALONE.index("put") + 1, len(ALONE) + 1))
-def test_a_start_beside_one_whose_backup_was_spoiled(calls: int) -> None:
-    """One run deletes its damaged object, but not the other's replacement."""
+def test_a_run_whose_upload_was_corrupted_does_not_delete_a_concurrent_good_backup(calls: int) -> None:
     site = Site()
     turns = Turns([("spoiled", calls), ("good", ALL), ("spoiled", ALL)])
 
@@ -143,8 +145,10 @@ def test_a_start_beside_one_whose_backup_was_spoiled(calls: int) -> None:
 @pytest.mark.parametrize("calls", range(9))
 @pytest.mark.parametrize("between", range(3))
 @pytest.mark.parametrize("held", [False, True], ids=["read again", "held"])
-def test_a_pin_beside_a_prune(tmp_path: Path, calls: int, between: int, held: bool) -> None:
-    """Whoever is told that the backup is pinned still has all of it afterwards, and its signature."""
+def test_a_pin_that_succeeds_during_a_prune_keeps_the_backup_and_its_signature(
+    tmp_path: Path, calls: int, between: int, held: bool
+) -> None:
+    """A pin that comes too late fails with a not-found error."""
     site = SignedSite(tmp_path)
     before = {name: site.body(name) for name in site.visible() if name.startswith(KEY)}
     (backup,) = (each for each in site.catalogue() if each.key == KEY)
@@ -172,8 +176,8 @@ def test_a_pin_beside_a_prune(tmp_path: Path, calls: int, between: int, held: bo
 
 @pytest.mark.parametrize("first", range(5))
 @pytest.mark.parametrize("second", range(5))
-def test_two_pins_beside_a_prune(first: int, second: int) -> None:
-    """Whoever is told that the backup is pinned still has it, also if another pin came too late."""
+def test_a_backup_survives_a_concurrent_prune_if_either_of_two_pins_succeeds(first: int, second: int) -> None:
+    """This must hold even if the other pin came too late."""
     for before, between, again in product((2, 4, 6), (1, 4), (1, 2)):
         site = Site()
         site.run()

@@ -1,4 +1,4 @@
-"""Runs on stores with missing features: what they do, and what they never leave behind."""
+"""Backup runs on stores that lack a feature: what the runs report, and that they leave no debris."""
 
 from __future__ import annotations
 
@@ -19,12 +19,11 @@ from bao_backup.core.storage.objects import Stored
 
 
 def bodies(store: MemoryStore) -> list[str]:
-    """The keys of all that the store has."""
+    """Return the keys of all objects in the store."""
     return [stored.key for stored in store.list("")]
 
 
-def test_no_receipts_in_a_new_folder() -> None:
-    """Before the first backup is sent, the run finds out that a receipt could not be written."""
+def test_the_first_run_fails_before_uploading_if_the_store_denies_receipts() -> None:
     store = ReceiptlessStore()
     site = Site()
     flow = site.flow(store=store)
@@ -34,8 +33,8 @@ def test_no_receipts_in_a_new_folder() -> None:
     assert bodies(store) == []
 
 
-def test_no_receipts_any_more() -> None:
-    """If the receipt cannot be written, its backup is deleted: retries leave nothing behind."""
+def test_runs_that_cannot_write_their_receipt_fail_and_delete_their_snapshot() -> None:
+    """Repeated attempts must not fill the store with snapshots that do not count."""
     store = ReceiptlessStore()
     store.refusing = False
     site = Site()
@@ -47,8 +46,7 @@ def test_no_receipts_any_more() -> None:
     assert bodies(store) == [KEY, f"{KEY}.json"]
 
 
-def test_another_etag_afterwards() -> None:
-    """An upload whose ETag changes is read back, and counts if the bytes are the same."""
+def test_an_upload_whose_etag_changes_is_read_back_and_accepted_if_the_bytes_match() -> None:
     site, store = Site(), RenamingStore()
     taken = site.flow(store=store).take()
     assert taken.warnings == ()
@@ -56,8 +54,8 @@ def test_another_etag_afterwards() -> None:
     assert ("get", KEY) in site.faulty.calls
 
 
-def test_another_etag_afterwards_on_a_store_that_locks() -> None:
-    """The receipt keeps the time that only the upload's answer had; the backup is read back once."""
+def test_a_changed_etag_on_a_locking_store_keeps_the_lock_time_in_the_receipt() -> None:
+    """Only the response to the upload contains the lock time. The backup is read back once."""
     site, store = Site(), RenamingStore(locked_for=timedelta(days=3))
     before = datetime.now(UTC)
     locked_until = site.flow(store=store).take().receipt.locked_until
@@ -66,8 +64,8 @@ def test_another_etag_afterwards_on_a_store_that_locks() -> None:
     assert site.faulty.calls.count(("get", KEY)) == 1
 
 
-def test_two_runs_in_a_new_folder() -> None:
-    """Each run tests with its own object, and does not mistake the other's for a refusal."""
+def test_two_first_runs_in_an_empty_folder_probe_the_store_with_different_keys() -> None:
+    """Otherwise one run could mistake the other's probe object for a refusal by the store."""
     tried = set()
     for number in (3, 4):
         site = Site(earlier=False)
@@ -76,9 +74,7 @@ def test_two_runs_in_a_new_folder() -> None:
     assert len(tried) == 2
 
 
-def test_another_object_afterwards() -> None:
-    """An object with another ETag and other bytes is not ours, and stays."""
-
+def test_an_upload_replaced_by_other_bytes_fails_the_run_and_the_replacement_is_kept() -> None:
     class Replacing(RenamingStore):
         def head(self, key: str) -> Stored:
             if key == KEY and not self.replaced:
@@ -95,28 +91,26 @@ def test_another_object_afterwards() -> None:
     assert b"".join(store.get(KEY)).startswith(b"xxx")
 
 
-def test_conditions_are_ignored() -> None:
-    """The first run on such a store reports it, and its backup counts."""
+def test_the_first_run_succeeds_with_a_warning_if_the_store_ignores_conditional_writes() -> None:
     taken = Site().flow(store=OverwritingStore()).take()
     assert any("ignores conditional writes" in warning for warning in taken.warnings)
 
 
-def test_conditions_are_refused() -> None:
-    """The first run on such a store reports it, and its backup counts."""
+def test_the_first_run_succeeds_with_a_warning_if_the_store_rejects_conditional_writes() -> None:
     taken = Site().flow(store=UnconditionalStore()).take()
     assert any("rejects conditional writes" in warning for warning in taken.warnings)
 
 
 @pytest.mark.parametrize("kind", [OverwritingStore, UnconditionalStore])
-def test_later_runs_do_not_repeat_it(kind) -> None:
-    """Nobody can change it, and `check` still reports it."""
+def test_later_runs_do_not_repeat_the_warning_about_conditional_writes(kind) -> None:
+    """The user cannot change how the store behaves, and `check` still reports it."""
     store = kind()
     store.put(f"{KEY.rpartition('/')[0]}/2020-01-01T00-00-00Z-00000000.snap", iter([b"earlier"]))
     assert not Site().flow(store=store).take().warnings
 
 
-def test_an_object_of_another_size_is_not_read_back() -> None:
-    """Its size already shows that it is different, and it may be large."""
+def test_an_upload_replaced_by_an_object_of_another_size_fails_without_reading_it() -> None:
+    """The size already shows that the object differs, and the object may be large."""
 
     class Replacing(FaultyStore):
         replaced = False

@@ -1,4 +1,4 @@
-"""A backup that no listing shows is a failure: nobody would find it."""
+"""A run fails if its backup is missing from the store's listing, since no command could find the backup."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ class LateStore(FaultyStore):
         return iter(found)
 
 
-def test_a_store_that_lists_another_place() -> None:
-    """For example if the endpoint already contains the bucket: objects and listings differ."""
+def test_a_run_fails_if_its_backup_never_appears_in_the_listing() -> None:
+    """This happens if the endpoint already contains the bucket, so that listings show another place."""
     site = Site()
     store = LateStore(site.store)
     store.late = 1000
@@ -34,8 +34,7 @@ def test_a_store_that_lists_another_place() -> None:
         site.flow(store=store).take()
 
 
-def test_a_store_that_lists_late() -> None:
-    """The backup appears a moment later."""
+def test_a_run_succeeds_if_its_backup_appears_only_in_the_second_listing() -> None:
     site = Site()
     store = LateStore(site.store)
     store.late = 1

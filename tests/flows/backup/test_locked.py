@@ -1,4 +1,4 @@
-"""Backups that their target locks: the receipt records it, and retention keeps them until then."""
+"""Backups under an object lock: the receipt records the lock, and retention keeps them until it expires."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class LockingSite(Site):
         self.locked: list[str] = []
 
     def pruned(self, policy: RetentionPolicy) -> tuple[tuple[str, ...], tuple[str, ...]]:
-        """The dropped and the refused backups."""
+        """Prune, and return the keys of the deleted backups and the messages of the failures."""
         plan = plan_of(self.store, policy, self.clock.now())
         outcome = prune.execute_plan(
             self.store, plan, self.stop, on_locked=lambda error: self.locked.append(error.message)
@@ -39,8 +39,8 @@ class LockingSite(Site):
         return outcome.dropped, outcome.failed
 
 
-def test_the_receipt_says_until_when() -> None:
-    """As the store answered the upload; a target without locks has none."""
+def test_the_receipt_records_the_lock_expiry_or_none_on_a_store_without_locks() -> None:
+    """The time comes from the store's response to the upload."""
     site = LockingSite()
     receipt = decode_receipt(site.body(f"{KEY}.json"), KEY)
     assert receipt.locked_until == site.store.head(KEY).modified + LOCKED_FOR
@@ -48,8 +48,7 @@ def test_the_receipt_says_until_when() -> None:
     assert decode_receipt(plain.body(f"{EARLIER}.json"), EARLIER).locked_until is None
 
 
-def test_the_plan_keeps_what_is_locked() -> None:
-    """No deletion is tried, nothing fails; after the end of the lock it is deleted."""
+def test_retention_keeps_a_locked_backup_without_error_and_deletes_it_after_expiry() -> None:
     site = LockingSite()
     policy = RetentionPolicy(max_count=1, locked_for=LOCKED_FOR)
     plan = plan_of(site.store, policy, site.clock.now())
@@ -59,8 +58,8 @@ def test_the_plan_keeps_what_is_locked() -> None:
     assert site.pruned(policy) == ((KEY,), ())
 
 
-def test_a_lock_that_the_document_does_not_know_any_more() -> None:
-    """The receipt shows it: no deletion is tried, both objects stay, and the time is reported."""
+def test_a_prune_keeps_and_reports_a_locked_backup_although_the_policy_has_no_lock() -> None:
+    """The lock was removed from the document, but the receipt still records it."""
     site = LockingSite()
     assert site.pruned(RetentionPolicy(max_count=1)) == ((), ())
     (message,) = site.locked
@@ -68,8 +67,7 @@ def test_a_lock_that_the_document_does_not_know_any_more() -> None:
     assert site.proven() == {KEY, LATER}
 
 
-def test_a_lock_ends_at_its_time() -> None:
-    """A second before it the backup stays; at the time that its receipt names it goes."""
+def test_a_locked_backup_is_kept_until_the_exact_second_in_its_receipt() -> None:
     site = LockingSite()
     until = decode_receipt(site.body(f"{KEY}.json"), KEY).locked_until
     assert until is not None
@@ -80,8 +78,7 @@ def test_a_lock_ends_at_its_time() -> None:
     assert site.pruned(RetentionPolicy(max_count=1)) == ((KEY,), ())
 
 
-def test_a_store_that_keeps_no_locks() -> None:
-    """Only the receipt knows the lock: the store would delete the object."""
+def test_a_prune_honours_a_lock_in_the_receipt_even_if_the_store_does_not_enforce_it() -> None:
     site = LockingSite()
     lax = MemoryStore(now=site.clock.now)
     for key in site.visible():
@@ -91,8 +88,8 @@ def test_a_store_that_keeps_no_locks() -> None:
     assert site.proven() == {KEY, LATER}
 
 
-def test_a_store_that_refuses() -> None:
-    """A lock from elsewhere: the refusal is reported, and the receipt is written back."""
+def test_a_lock_unknown_to_the_receipt_fails_the_deletion_and_keeps_both_objects() -> None:
+    """Something other than bao-backup locked the snapshot. The backup must not lose its receipt."""
     site = LockingSite()
     locking = MemoryStore(now=site.clock.now, locked_for=LOCKED_FOR)
     for key in (KEY, LATER):
@@ -106,8 +103,8 @@ def test_a_store_that_refuses() -> None:
     assert len(list(site.store.list(PREFIX))) == 4
 
 
-def test_a_statement_that_is_locked_for_longer_keeps_no_backup() -> None:
-    """Each reading writes another one. It is deleted by a later prune."""
+def test_an_attestation_locked_for_longer_does_not_stop_the_deletion_of_its_backup() -> None:
+    """Each verification writes a new, locked attestation. A later prune deletes the leftover one."""
     site = LockingSite()
     policy = RetentionPolicy(max_count=1)
     site.clock.pass_(timedelta(days=2).total_seconds())

@@ -22,7 +22,7 @@ from bao_backup.flows.verify.verify import VerifyFlow
 
 
 class Overtaken(MemoryStore):
-    """A store in which a backup is replaced at the moment in which its receipt is written."""
+    """A store in which another writer replaces the snapshot just as its receipt is written."""
 
     def __init__(self, inner: MemoryStore, body: bytes) -> None:
         super().__init__()
@@ -37,7 +37,7 @@ class Overtaken(MemoryStore):
 
 
 class Hanging(MemoryStore):
-    """A store that accepts the bytes and does not answer until it is released."""
+    """A store whose upload blocks after the first chunk until the test releases it."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -53,8 +53,8 @@ class Hanging(MemoryStore):
         return super().put(key, hang())
 
 
-def test_the_receipt_is_for_the_body_that_is_there() -> None:
-    """Another start's body took the place of ours after it was checked, and that start died."""
+def test_a_snapshot_replaced_just_before_the_receipt_gets_a_receipt_that_matches_it() -> None:
+    """Another process of the same run replaced the snapshot after it was checked, and then died."""
     site = Site()
     store = Overtaken(site.store, snapshot(7))
     assert site.run(store=store).receipt.size == len(site.body(KEY))
@@ -64,8 +64,8 @@ def test_the_receipt_is_for_the_body_that_is_there() -> None:
 
 
 @pytest.mark.parametrize("error", [SnapshotDeniedError("read", "403"), UnknownTokenError("read", "403")])
-def test_a_login_that_ended_between_two_tries_is_made_again(error: BaoBackupError) -> None:
-    """The leader is lost during the stream, and the next one does not know the token."""
+def test_a_token_that_the_new_leader_rejects_on_retry_leads_to_a_second_login(error: BaoBackupError) -> None:
+    """The leader steps down during the stream, and its successor does not know the token."""
     site = Site()
     lost = BaoFault(method="snapshot", after=1000, error=LeaderLostError("read", "it stepped down"))
     ended = BaoFault(method="snapshot", call=2, error=error)
@@ -76,8 +76,7 @@ def test_a_login_that_ended_between_two_tries_is_made_again(error: BaoBackupErro
     site.check()
 
 
-def test_a_fresh_login_without_the_right_is_refused_at_once() -> None:
-    """A token without the right to read gets no second login."""
+def test_a_fresh_token_without_snapshot_permission_fails_without_a_second_login() -> None:
     site = Site()
     denied = BaoFault(method="snapshot", times=9, error=SnapshotDeniedError("read", "permission denied"))
     with pytest.raises(SnapshotDeniedError):
@@ -85,8 +84,7 @@ def test_a_fresh_login_without_the_right_is_refused_at_once() -> None:
     assert sum(method == "login" for method, *_ in site.bao.calls) == 1  # type: ignore[attr-defined] # MemoryBao's
 
 
-def test_a_leader_that_serves_no_login_is_a_failed_login() -> None:
-    """After the last try its exit code is that of the login, not that of the snapshot."""
+def test_a_leader_that_fails_three_logins_gives_the_exit_code_of_a_failed_login() -> None:
     site = Site()
     broken = BaoFault(method="login", times=9, error=LeaderLostError("log in", "it answers 500"))
     flow = site.flow(bao_faults=[broken])
@@ -95,8 +93,8 @@ def test_a_leader_that_serves_no_login_is_a_failed_login() -> None:
     assert (caught.value.exit_code, flow.attempts) == (2, 3)
 
 
-def test_a_receipt_whose_answer_was_lost_is_no_failure() -> None:
-    """The run recognizes it as its own; nothing need be deleted."""
+def test_a_rerun_accepts_a_receipt_whose_write_response_was_lost() -> None:
+    """The first run fails. The second finds the finished backup, and needs no permission to delete."""
     site = Site()
     exists = StorageUnavailableError("create", "the answer was lost")
     denied = StorageDeniedError("delete", "not allowed")
@@ -110,8 +108,7 @@ def test_a_receipt_whose_answer_was_lost_is_no_failure() -> None:
     site.check()
 
 
-def test_a_newer_programs_backup_is_left_alone() -> None:
-    """Its receipt cannot be read, and is not replaced for that."""
+def test_a_rerun_fails_and_keeps_a_backup_whose_receipt_has_a_newer_version() -> None:
     site = Site()
     site.run()
     body, where = site.body(KEY), receipt_key(KEY)
@@ -123,8 +120,7 @@ def test_a_newer_programs_backup_is_left_alone() -> None:
     assert (site.body(KEY), site.body(where)) == (body, b'{"receipt": 2}')
 
 
-def test_a_store_that_hangs_does_not_hold_up_a_signal() -> None:
-    """After a grace the run ends; its upload was never completed."""
+def test_a_signal_interrupts_a_run_whose_upload_hangs_after_a_grace_period() -> None:
     site = Site()
     store = Hanging()
     flow = site.flow(store=store, retry=replace(QUICK, abort=0.5))
@@ -144,8 +140,8 @@ def test_a_store_that_hangs_does_not_hold_up_a_signal() -> None:
     assert list(store.list("")) == []
 
 
-def test_a_backup_that_went_bad_does_not_count_as_good_any_more() -> None:
-    """It is marked as damaged, so that retention keeps the backups that are good."""
+def test_a_backup_that_fails_verification_is_kept_but_no_longer_counts_as_good() -> None:
+    """The backup is marked as damaged, so that retention keeps the good backups instead."""
     site = Site()
     site.store.put(EARLIER, iter([site.earlier[:-20] + bytes(20)]))
     verifier = VerifyFlow("default", "prod", site.store, site.context)

@@ -1,4 +1,4 @@
-"""With trusted keys, a person with write access to the bucket can neither forge nor displace a backup."""
+"""With trusted keys, a user with write access to the bucket can neither forge nor displace a backup."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ ONE = RetentionPolicy(max_count=1)
 
 
 def make_key(folder: Path, name: str = "signing") -> tuple[SigningKey, str]:
-    """A new signing key, and the PEM text of its public half."""
+    """Return a new signing key, and its public key as PEM text."""
     pair = generate_key()
     (folder / name).write_bytes(pair.private)
     return read_signing_key(folder / name), pair.public.decode()
 
 
 class SignedSite(Site):
-    """The backup of an hour ago is not signed; two later ones are."""
+    """A site with one unsigned backup from an hour ago, and two later signed backups."""
 
     def __init__(self, folder: Path) -> None:
         super().__init__()
@@ -47,22 +47,23 @@ class SignedSite(Site):
         self.run(key=LATER)
 
     def trusted(self) -> list[PublicKey]:
-        """The public key of its runs."""
+        """Return the public key of the site's runs, as a list of trusted keys."""
         return [read_public_key(self.pem, "of the test")]
 
     def receipt(self, key: str) -> Receipt:
-        """The receipt of a backup."""
+        """Read the receipt of a backup."""
         return decode_receipt(self.body(receipt_key(key)), key)
 
     def dropped(self) -> set[str]:
-        """What retention drops if one backup is to stay."""
+        """Return the keys that retention would delete in order to keep one backup."""
         plan = build_justified_plan(
             self.store, self.catalogue(), ONE, self.clock.now(), trusted=self.trusted()
         )
         return {each.backup.key for each in plan.plan.dropped}
 
 
-#: Retention in a new process. While one thread prepares a part of `_Envelope`, the next one needs it.
+#: Plans retention in a new process. While msgspec prepares a part of `_Envelope` in one thread, a second
+#: thread needs that part.
 FIRST_SIGNATURES = """
 import sys
 import threading
@@ -90,20 +91,19 @@ print(len(site.dropped()), prepares.is_set())
 
 @pytest.fixture
 def site(tmp_path: Path) -> SignedSite:
-    """Two signed backups and one that is not."""
+    """Two signed backups and an unsigned one."""
     return SignedSite(tmp_path)
 
 
-def test_a_signed_backup_is_trusted(site: SignedSite) -> None:
-    """The key's id tells who signed it; without a signature it is refused."""
+def test_the_signature_check_returns_the_key_id_and_rejects_an_unsigned_backup(site: SignedSite) -> None:
     (key,) = site.trusted()
     assert verify_receipt_signature(site.store, site.receipt(KEY), [key]) == key.key_id
     with pytest.raises(UntrustedBackupError, match="the backup is not signed"):
         verify_receipt_signature(site.store, site.receipt(EARLIER), [key])
 
 
-def test_the_signature_is_verified_by_a_library_that_is_not_ours(site: SignedSite) -> None:
-    """By the texts of DSSE and in-toto alone."""
+def test_a_receipt_signature_can_be_verified_with_the_cryptography_library_alone(site: SignedSite) -> None:
+    """The test follows only the DSSE and in-toto specifications."""
     (name,) = (key for key in site.visible() if f"{KEY}.taken-" in key)
     envelope = json.loads(site.body(name))
     payload = base64.b64decode(envelope["payload"])
@@ -117,8 +117,8 @@ def test_the_signature_is_verified_by_a_library_that_is_not_ours(site: SignedSit
     assert statement["predicate"]["previous"]["key"] == EARLIER
 
 
-def test_a_backup_that_was_deleted_or_replaced_shows(site: SignedSite) -> None:
-    """Each signed receipt names the one before it by its digest."""
+def test_a_signed_receipt_reveals_that_the_previous_receipt_was_changed_or_deleted(site: SignedSite) -> None:
+    """Each signed receipt refers to its predecessor by digest."""
     receipt, trusted = site.receipt(LATER), site.trusted()
     assert describe_previous(site.store, receipt, trusted) == KEY
     body = site.body(receipt_key(KEY))
@@ -128,16 +128,17 @@ def test_a_backup_that_was_deleted_or_replaced_shows(site: SignedSite) -> None:
     assert describe_previous(site.store, receipt, trusted) == f"{KEY}, deleted since"
 
 
-def test_another_key_is_not_trusted(site: SignedSite, tmp_path: Path) -> None:
-    """Also one of the same kind."""
+def test_a_receipt_signed_by_an_untrusted_key_is_rejected(site: SignedSite, tmp_path: Path) -> None:
     _, other = make_key(tmp_path, "other")
     with pytest.raises(UntrustedBackupError, match="no trusted key signed it"):
         verify_receipt_signature(site.store, site.receipt(KEY), [read_public_key(other, "other")])
 
 
 @pytest.mark.parametrize(("days", "trusted"), [(-1, False), (1, True)])
-def test_a_key_counts_within_its_validity(site: SignedSite, days: int, trusted: bool) -> None:
-    """At the time of the receipt: a replaced key still counts for its own period."""
+def test_an_expired_signing_key_is_trusted_only_for_receipts_from_before_its_expiry(
+    site: SignedSite, days: int, trusted: bool
+) -> None:
+    """A rotated key still counts for the period in which it was in use."""
     key = read_public_key(site.pem, "old", not_after=SLOT + timedelta(days=days))
     if trusted:
         assert verify_receipt_signature(site.store, site.receipt(KEY), [key]) == key.key_id
@@ -146,15 +147,13 @@ def test_a_key_counts_within_its_validity(site: SignedSite, days: int, trusted: 
             verify_receipt_signature(site.store, site.receipt(KEY), [key])
 
 
-def test_a_receipt_that_was_changed_is_not_trusted(site: SignedSite) -> None:
-    """Not one field of it."""
+def test_a_receipt_with_one_field_changed_after_signing_is_rejected(site: SignedSite) -> None:
     rewrite(site, KEY, tool="another")
     with pytest.raises(UntrustedBackupError, match="not the one that was signed"):
         verify_receipt_signature(site.store, site.receipt(KEY), site.trusted())
 
 
-def test_a_signed_backup_under_another_key_is_not_trusted(site: SignedSite) -> None:
-    """An old backup copied to a new name, with all its files."""
+def test_a_signed_backup_copied_to_a_newer_name_is_rejected_and_displaces_nothing(site: SignedSite) -> None:
     newer = backup_key(PREFIX, site.clock.now(), "badbad00")
     for name in [name for name in site.visible() if name.startswith(KEY)]:
         site.store.create(name.replace(KEY, newer), site.body(name).replace(KEY.encode(), newer.encode()))
@@ -164,8 +163,7 @@ def test_a_signed_backup_under_another_key_is_not_trusted(site: SignedSite) -> N
 
 
 @pytest.mark.parametrize("body", [b"", b"{}", b"[]", b'{"payloadType": "x", "payload": "e30="}'])
-def test_a_broken_signature_is_none(site: SignedSite, body: bytes) -> None:
-    """Whatever is in its place; never another error."""
+def test_a_malformed_signature_file_raises_an_untrusted_backup_error(site: SignedSite, body: bytes) -> None:
     (name,) = (key for key in site.visible() if f"{KEY}.taken-" in key)
     site.store.delete(name)
     site.store.create(name, body)
@@ -173,8 +171,8 @@ def test_a_broken_signature_is_none(site: SignedSite, body: bytes) -> None:
         verify_receipt_signature(site.store, site.receipt(KEY), site.trusted())
 
 
-def test_unsigned_backups_neither_count_nor_push_out_signed_ones(site: SignedSite) -> None:
-    """An attacker with full rights to write cannot make retention drop the newest true backup."""
+def test_newer_unsigned_backups_do_not_make_retention_drop_the_newest_signed_one(site: SignedSite) -> None:
+    """An attacker with full write permission could otherwise push out the genuine backups."""
     site.signing_key = None
     for minutes in (1, 2, 3):
         site.clock.pass_(60)
@@ -182,8 +180,7 @@ def test_unsigned_backups_neither_count_nor_push_out_signed_ones(site: SignedSit
     assert site.dropped() == {KEY}
 
 
-def test_signatures_go_with_their_backup(site: SignedSite) -> None:
-    """Retention leaves nothing behind."""
+def test_a_prune_deletes_the_signature_together_with_its_backup(site: SignedSite) -> None:
     now = site.clock.now()
     plan = build_justified_plan(site.store, site.catalogue(), ONE, now, trusted=site.trusted()).plan
     prune.execute_plan(site.store, plan)
@@ -191,8 +188,7 @@ def test_signatures_go_with_their_backup(site: SignedSite) -> None:
     assert len([name for name in site.visible() if name.startswith(LATER)]) == 3
 
 
-def test_the_first_signatures_are_read_at_once(tmp_path: Path) -> None:
-    """Threads that read the first signatures of a process together do not crash it."""
+def test_threads_that_decode_the_first_signatures_concurrently_do_not_crash(tmp_path: Path) -> None:
     done = subprocess.run(
         [sys.executable, "-c", FIRST_SIGNATURES, str(tmp_path)],
         capture_output=True,

@@ -1,4 +1,4 @@
-"""A store that does not keep the bytes it received: detected, deleted, and never called a backup."""
+"""A store that corrupts an upload: the run detects it, deletes the object, and writes no receipt."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ Change = Callable[[bytes], bytes]
 
 
 class Spoiling(MemoryStore):
-    """Keeps other bytes than it receives, and answers as if nothing were wrong."""
+    """Stores different bytes than it receives, and reports success."""
 
     def __init__(self, change: Change) -> None:
         super().__init__()
@@ -49,7 +49,7 @@ class WithoutTags(FaultyStore):
 
 
 def spoiling(change: Change) -> Site:
-    """A site whose store starts to damage its input."""
+    """Return a site whose store applies `change` to each further upload."""
     site, store = Site(), Spoiling(lambda whole: whole)
     for key in site.visible():
         store.create(key, site.body(key))
@@ -58,7 +58,7 @@ def spoiling(change: Change) -> Site:
 
 
 def flip(whole: bytes) -> bytes:
-    """One bit in the middle."""
+    """Flip one bit in the middle."""
     middle = len(whole) // 2
     return whole[:middle] + bytes([whole[middle] ^ 1]) + whole[middle + 1 :]
 
@@ -68,7 +68,7 @@ SHORTER: dict[str, Change] = {
     "empty": lambda _whole: b"",
     "doubled": lambda whole: whole + whole,
 }
-#: gzip's own time is protected by nothing inside the archive.
+#: No checksum inside the archive covers the timestamp in the gzip header.
 SAME_SIZE: dict[str, Change] = {
     "one bit flipped": flip,
     "zeros": lambda whole: bytes(len(whole)),
@@ -78,8 +78,9 @@ SAME_SIZE: dict[str, Change] = {
 
 @pytest.mark.parametrize("change", SHORTER.values(), ids=SHORTER)
 @pytest.mark.parametrize("verify", VerifyLevel)
-def test_another_size_is_noticed_at_once(change: Change, verify: VerifyLevel) -> None:
-    """By a question to the store, for any level of verification; the object is deleted."""
+def test_an_upload_stored_with_the_wrong_size_fails_and_is_deleted_at_each_verify_level(
+    change: Change, verify: VerifyLevel
+) -> None:
     site = spoiling(change)
     with pytest.raises(StoredDiffersError) as caught:
         site.run(verify=verify)
@@ -89,8 +90,8 @@ def test_another_size_is_noticed_at_once(change: Change, verify: VerifyLevel) ->
 
 
 @pytest.mark.parametrize("change", SAME_SIZE.values(), ids=SAME_SIZE)
-def test_other_bytes_of_the_same_size_are_noticed_by_reading_them_back(change: Change) -> None:
-    """`verify: Full` compares every byte: one that no checksum inside covers, too."""
+def test_full_verification_detects_and_deletes_a_corrupted_upload_of_the_right_size(change: Change) -> None:
+    """`verify: Full` compares every byte, including those that no checksum in the archive covers."""
     site = spoiling(change)
     with pytest.raises(StoredDiffersError) as caught:
         site.run(verify=VerifyLevel.FULL)
@@ -99,8 +100,7 @@ def test_other_bytes_of_the_same_size_are_noticed_by_reading_them_back(change: C
     site.check()
 
 
-def test_the_receipt_says_how_it_was_verified() -> None:
-    """And when."""
+def test_the_receipt_records_the_level_and_time_of_the_verification() -> None:
     for level in VerifyLevel:
         site = Site()
         site.run(verify=level)
@@ -108,15 +108,15 @@ def test_the_receipt_says_how_it_was_verified() -> None:
         assert (receipt.verification.level, receipt.verification.time) == (level, site.clock.now())
 
 
-def test_reading_back_shows_progress() -> None:
-    """A person sees that the run continues after the upload."""
+def test_full_verification_reports_that_the_backup_is_being_read_back() -> None:
+    """The user should see that the run is still working after the upload."""
     site = Site()
     site.run(verify=VerifyLevel.FULL)
     assert site.reporter.words[-1] == "reading the backup back to verify it"
 
 
-def test_what_cannot_be_taken_back_is_told() -> None:
-    """The run fails for the original reason; a warning reports that a broken object is still visible."""
+def test_a_corrupted_upload_that_cannot_be_deleted_fails_the_run_with_a_warning() -> None:
+    """The run keeps its original error. The warning says that a damaged object is still in the store."""
     site = spoiling(lambda whole: whole[:-1])
     flow = site.flow([Fault("delete", StorageDeniedError("delete", "403"))])
     with pytest.raises(StoredDiffersError):
@@ -125,7 +125,7 @@ def test_what_cannot_be_taken_back_is_told() -> None:
     assert f"{KEY}.json" not in site.visible()
 
 
-def test_an_object_that_took_its_place_is_not_deleted() -> None:
+def test_an_object_that_replaced_the_upload_fails_the_run_and_is_not_deleted() -> None:
     """It belongs to another writer, perhaps another run's complete backup."""
     site = Site()
 
@@ -143,8 +143,10 @@ def test_an_object_that_took_its_place_is_not_deleted() -> None:
 
 @pytest.mark.parametrize("methods", [("put", "head"), ("put",), ("head",)], ids=" and ".join)
 @pytest.mark.parametrize("verify", VerifyLevel)
-def test_a_store_without_etags_is_good_enough(methods: tuple[str, ...], verify: VerifyLevel) -> None:
-    """Sizes and, with Full, all bytes are compared. The backup is not read for want of an ETag."""
+def test_a_backup_succeeds_on_a_store_without_etags_and_needs_no_extra_read(
+    methods: tuple[str, ...], verify: VerifyLevel
+) -> None:
+    """The run compares sizes, and with `verify: Full` all bytes."""
     site = Site()
     site.run(store=WithoutTags(site.store, *methods), verify=verify)
     assert site.faulty.calls.count(("get", KEY)) == (verify is VerifyLevel.FULL)

@@ -1,4 +1,7 @@
-"""Faults of the stream: truncated, stalled, damaged, or its leader lost. No part is ever visible."""
+"""Faults in the snapshot stream: truncation, stalls, corruption and leader loss.
+
+A partial snapshot never becomes visible in the store.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedEr
 from bao_backup.core.server.nodes import Leader
 
 SIZE = len(snapshot(2))
-#: Around the first and the last byte, at the borders of chunks, and in between.
+#: Offsets around the first and last byte, at chunk boundaries, and in between.
 OFFSETS = sorted(
     {0, 1, 9, 10, 11, PIECE - 1, PIECE, PIECE + 1, SIZE - 9, SIZE - 8, SIZE - 2, SIZE - 1, SIZE}
     | set(range(100, SIZE, SIZE // 40))
@@ -32,7 +35,7 @@ SPOILT = SnapshotStalledError("read the snapshot", "no byte for 60 s")
 
 
 def refused(site: Site, *faults: BaoFault, kind: type[BaoBackupError]) -> BaoBackupError:
-    """A run that must fail with this reason, and leave nothing."""
+    """Run a backup that must fail with `kind` and leave nothing behind, and return the error."""
     flow = site.flow((), faults)
     with pytest.raises(kind) as caught:
         flow.take()
@@ -44,8 +47,7 @@ def refused(site: Site, *faults: BaoFault, kind: type[BaoBackupError]) -> BaoBac
     return caught.value
 
 
-def test_all_goes_well() -> None:
-    """The bytes are the server's, the receipt describes them, and no token is left."""
+def test_a_run_without_faults_stores_the_snapshot_and_receipt_and_revokes_its_token() -> None:
     site = Site()
     taken = site.run()
     assert site.body(KEY) == site.archive
@@ -58,13 +60,13 @@ def test_all_goes_well() -> None:
     site.check()
 
 
-def test_the_time_of_the_data_is_that_of_the_stream_which_succeeded() -> None:
-    """Not the run's start, and not a failed attempt's time: durations use the former."""
+def test_the_receipt_dates_the_data_from_the_start_of_the_successful_stream() -> None:
+    """The start of the run is recorded separately, and is used for durations."""
     site = Site()
     began = site.clock.now()
 
     class Slow(MemoryBao):
-        """A minute until it reports the leader, and half a second until a stream begins."""
+        """Takes a minute to report the leader, and half a second to start a stream."""
 
         def find_leader(self) -> Leader:
             site.clock.pass_(60)
@@ -82,8 +84,8 @@ def test_the_time_of_the_data_is_that_of_the_stream_which_succeeded() -> None:
 
 
 @pytest.mark.parametrize("offset", OFFSETS)
-def test_a_stream_that_is_cut_off_is_tried_again_from_the_start(offset: int) -> None:
-    """At any byte, even after the last one; the second attempt makes the backup."""
+def test_a_stream_cut_off_once_is_retried_and_the_second_attempt_stores_the_backup(offset: int) -> None:
+    """The cut may come at any offset, even after the last byte."""
     site = Site()
     taken = site.flow((), [BaoFault(method="snapshot", after=offset, error=CUT)]).take()
     assert taken.attempts == 2
@@ -92,8 +94,8 @@ def test_a_stream_that_is_cut_off_is_tried_again_from_the_start(offset: int) -> 
 
 
 @pytest.mark.parametrize("offset", OFFSETS)
-def test_a_stream_that_is_always_cut_off_fails_and_leaves_nothing(offset: int) -> None:
-    """Three tries; the reason is the stream's, not the archive's."""
+def test_a_stream_cut_off_three_times_fails_as_snapshot_cut_off_and_stores_nothing(offset: int) -> None:
+    """The reason names the broken stream, not the truncated archive that results from it."""
     site = Site()
     error = refused(
         site, BaoFault(method="snapshot", after=offset, error=CUT, times=3), kind=SnapshotCutOffError
@@ -102,8 +104,8 @@ def test_a_stream_that_is_always_cut_off_fails_and_leaves_nothing(offset: int) -
 
 
 @pytest.mark.parametrize("offset", [each for each in OFFSETS if each < SIZE])
-def test_a_stream_that_ends_early_as_if_all_were_well_is_no_snapshot(offset: int) -> None:
-    """A proxy that ends it cleanly cannot make a backup of a part."""
+def test_a_stream_that_closes_early_without_an_error_fails_as_a_truncated_archive(offset: int) -> None:
+    """A proxy may close the connection cleanly in mid-stream. The partial data must not become a backup."""
     site = Site()
     whole, site.archive = site.archive, site.archive[:offset]
     error = refused(site, kind=ArchiveTruncatedError)
@@ -114,8 +116,7 @@ def test_a_stream_that_ends_early_as_if_all_were_well_is_no_snapshot(offset: int
 
 
 @pytest.mark.parametrize("offset", [0, 1, 3, *range(10, SIZE, SIZE // 50), SIZE - 8, SIZE - 1])
-def test_one_wrong_byte_anywhere_is_no_snapshot(offset: int) -> None:
-    """Three equal attempts, and nothing is visible."""
+def test_a_snapshot_with_one_corrupt_byte_fails_the_run_and_stores_nothing(offset: int) -> None:
     site = Site()
     spoilt = bytearray(site.archive)
     spoilt[offset] ^= 0x20
@@ -124,8 +125,7 @@ def test_one_wrong_byte_anywhere_is_no_snapshot(offset: int) -> None:
     assert error.exit_code == 6
 
 
-def test_one_wrong_byte_once_costs_one_try() -> None:
-    """A good stream after a bad one makes the backup."""
+def test_a_snapshot_that_is_corrupt_only_once_is_stored_by_the_second_attempt() -> None:
     site = Site()
     good = site.archive
     site.archive = good[:5000] + b"\0\0" + good[5002:]
@@ -138,16 +138,14 @@ def test_one_wrong_byte_once_costs_one_try() -> None:
     assert site.body(KEY) == good
 
 
-def test_bytes_behind_the_end_are_no_snapshot() -> None:
-    """Two concatenated streams are refused."""
+def test_a_stream_of_two_concatenated_archives_fails_the_run_and_stores_nothing() -> None:
     site = Site()
     site.archive += site.archive
     refused(site, kind=ArchiveError)
 
 
 @pytest.mark.parametrize("offset", [0, PIECE, SIZE // 2, SIZE])
-def test_a_stall_is_noticed_and_tried_again(offset: int) -> None:
-    """No byte for too long is as bad as the connection's end."""
+def test_one_stalled_stream_is_retried_and_three_fail_the_run_as_snapshot_stalled(offset: int) -> None:
     site = Site()
     taken = site.flow((), [BaoFault(method="snapshot", after=offset, stall=True)]).take()
     assert taken.attempts == 2
@@ -158,8 +156,7 @@ def test_a_stall_is_noticed_and_tried_again(offset: int) -> None:
 
 
 @pytest.mark.parametrize("offset", [0, PIECE, SIZE // 2, SIZE - 1])
-def test_the_leader_dies_in_mid_stream_and_another_takes_over(offset: int) -> None:
-    """The new leader is found, with the same login, and the backup is of one stream alone."""
+def test_a_leader_change_in_mid_stream_retries_at_the_new_leader_with_the_same_login(offset: int) -> None:
     site = Site()
     dies = BaoFault(method="snapshot", after=offset, elects=NODES[2], error=CUT)
     taken = site.flow((), [dies]).take()
@@ -176,8 +173,7 @@ def test_the_leader_dies_in_mid_stream_and_another_takes_over(offset: int) -> No
     site.check()
 
 
-def test_the_leader_steps_down_quietly_in_mid_stream() -> None:
-    """Its connection ends with its leadership; an election takes time."""
+def test_a_run_waits_for_the_election_and_retries_if_the_leader_steps_down_mid_stream() -> None:
     site = Site()
 
     def elect_nobody() -> None:
@@ -194,8 +190,7 @@ def test_the_leader_steps_down_quietly_in_mid_stream() -> None:
     site.check()
 
 
-def test_all_nodes_are_sealed_in_mid_stream() -> None:
-    """The run waits as long as allowed, then reports that there is no leader, and each node's state."""
+def test_sealing_all_nodes_in_mid_stream_fails_as_no_leader_with_the_node_state() -> None:
     site = Site()
     site.reporter.at_bytes = (5000, lambda: site.cluster.set_all(NodeState.SEALED))
     site.reporter.at_words = ("waiting for a leader", lambda: site.clock.pass_(QUICK.leader_wait))
@@ -209,8 +204,7 @@ def test_all_nodes_are_sealed_in_mid_stream() -> None:
 
 
 @pytest.mark.parametrize("tries", [1, 2, 3])
-def test_the_last_try_decides_the_reason(tries: int) -> None:
-    """Each attempt may fail differently; the result has the last one's reason."""
+def test_a_run_survives_two_different_failures_and_after_three_reports_the_last(tries: int) -> None:
     site = Site()
     faults = [
         BaoFault(method="snapshot", call=1, after=100, error=CUT),
@@ -225,8 +219,7 @@ def test_the_last_try_decides_the_reason(tries: int) -> None:
             flow.take()
 
 
-def test_progress_is_told() -> None:
-    """The server, the destination, and each new attempt, in words."""
+def test_progress_messages_name_the_leader_the_destination_and_the_retry() -> None:
     site = Site()
     site.flow((), [BaoFault(method="snapshot", after=100, error=CUT)]).take()
     leader = f"the leader is {NODES[0]}, version 2.4.4"

@@ -1,4 +1,4 @@
-"""One run started twice: one after the other, and in parallel. Neither damages the other's backup."""
+"""The same run is started twice, in sequence or in parallel. Neither start damages the other's backup."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from bao_backup.flows.storage.read import read_receipt
 
 
 class Gated(FaultyStore):
-    """A store that does something before or after a call: `hook(when, method)`."""
+    """A store that calls `hook(when, method)` before and after each `put`, `head` and `create`."""
 
     def __init__(self, site: Site, hook: Callable[[str, str], object]) -> None:
         super().__init__(site.store)
@@ -34,7 +34,7 @@ class Gated(FaultyStore):
     def put(self, key: str, chunks: Iterator[bytes]) -> Stored:
         def gathered() -> Iterator[bytes]:
             yield from chunks
-            self._hook("before", "put")  # every byte is there: the object appears next
+            self._hook("before", "put")  # all bytes have arrived, and the object appears next
 
         stored = super().put(key, gathered())
         self._hook("after", "put")
@@ -53,8 +53,7 @@ class Gated(FaultyStore):
         return stored
 
 
-def test_a_run_that_finds_its_own_backup_does_nothing_more() -> None:
-    """No login, no stream; its answer is that of the first start."""
+def test_a_rerun_returns_its_existing_backup_without_contacting_the_server() -> None:
     site = Site()
     first = site.run()
     site.archive = snapshot(3)
@@ -65,8 +64,8 @@ def test_a_run_that_finds_its_own_backup_does_nothing_more() -> None:
     assert [method for method, _ in site.faulty.calls] == ["get", "head", "get", "list"]
 
 
-def test_a_body_without_a_receipt_is_taken_anew() -> None:
-    """The first run died before it wrote the receipt."""
+def test_a_rerun_takes_a_new_snapshot_if_the_stored_one_has_no_receipt() -> None:
+    """This happens if the first run died before it wrote the receipt."""
     site = Site()
     site.run()
     site.store.delete(receipt_key(KEY))
@@ -77,8 +76,8 @@ def test_a_body_without_a_receipt_is_taken_anew() -> None:
 
 
 @pytest.mark.parametrize("spoil", ["no body", "another body", "junk", "empty", "a receipt of another key"])
-def test_a_receipt_that_is_not_true_is_replaced(spoil: str) -> None:
-    """Otherwise the slot would always fail; the run makes its backup and writes a correct receipt."""
+def test_a_rerun_takes_a_new_backup_if_the_existing_receipt_is_invalid_or_mismatched(spoil: str) -> None:
+    """Otherwise every retry of the slot would fail."""
     site = Site()
     site.run()
     where = receipt_key(KEY)
@@ -96,8 +95,8 @@ def test_a_receipt_that_is_not_true_is_replaced(spoil: str) -> None:
     assert site.proven() == {EARLIER, KEY}
 
 
-def test_a_backup_of_another_size_than_its_receipt_is_not_read() -> None:
-    """It may be large, and the sizes already show that it will be replaced."""
+def test_a_rerun_replaces_a_snapshot_of_the_wrong_size_without_reading_it() -> None:
+    """The snapshot may be large, and its size already shows that it does not match the receipt."""
     site = Site()
     site.run()
     site.store.put(KEY, iter([b"x"]))
@@ -107,8 +106,8 @@ def test_a_backup_of_another_size_than_its_receipt_is_not_read() -> None:
     assert ("get", KEY) not in calls[:replaced]
 
 
-def test_a_receipt_of_any_size_is_not_read_whole() -> None:
-    """A person with write access to the store cannot fill a run's memory."""
+def test_a_run_stops_reading_an_endless_receipt_and_takes_a_new_backup() -> None:
+    """A user with write access to the store must not be able to exhaust a run's memory."""
     site = Site()
     read = 0
 
@@ -128,8 +127,7 @@ def test_a_receipt_of_any_size_is_not_read_whole() -> None:
     site.check()
 
 
-def test_another_start_that_is_faster_is_left_alone() -> None:
-    """After the last byte is proven, the other's receipt exists: nothing is overwritten."""
+def test_a_run_overtaken_in_mid_stream_returns_the_other_backup_without_overwriting() -> None:
     site = Site()
     site.archive = snapshot(2)
     other: list[CompletedBackup] = []
@@ -147,8 +145,7 @@ def test_another_start_that_is_faster_is_left_alone() -> None:
     site.check()
 
 
-def test_warnings_are_told_also_when_another_start_was_faster() -> None:
-    """A token that was not revoked is reported, whichever run made the backup."""
+def test_an_overtaken_run_still_warns_that_its_token_was_not_revoked() -> None:
     site = Site()
 
     def be_faster() -> None:
@@ -167,7 +164,10 @@ POINTS = [("before", "put"), ("after", "put"), ("after", "head"), ("before", "cr
 
 
 def overlapping(site: Site, first: tuple[str, str], second: tuple[str, str], **settings) -> dict:
-    """How two starts end, if one stops at a point until the other reaches another."""
+    """Start the run twice, and return the result or error of each start.
+
+    The slow start pauses at the point `first` until the fast one reaches `second` or finishes.
+    """
     halted, go_on = threading.Event(), threading.Event()
     ends: dict[str, CompletedBackup | BaoBackupError] = {}
 
@@ -200,8 +200,10 @@ def overlapping(site: Site, first: tuple[str, str], second: tuple[str, str], **s
 
 @pytest.mark.parametrize("first", POINTS, ids=" ".join)
 @pytest.mark.parametrize("second", [*POINTS, ("at", "its end")], ids=" ".join)
-def test_two_starts_that_encrypt(first: tuple[str, str], second: tuple[str, str]) -> None:
-    """Neither can read what the other stored. The receipt that stays is that of the object that stays."""
+def test_two_overlapping_encrypted_runs_leave_a_receipt_that_matches_the_snapshot(
+    first: tuple[str, str], second: tuple[str, str]
+) -> None:
+    """The runs hold only the public key, so neither can decrypt the other's upload."""
     site, identity = Site(), pyrage.x25519.Identity.generate()
     ends = overlapping(site, first, second, recipients=(str(identity.to_public()),))
     receipt, body = read_receipt(site.store, f"{KEY}.age"), site.body(f"{KEY}.age")
@@ -213,11 +215,10 @@ def test_two_starts_that_encrypt(first: tuple[str, str], second: tuple[str, str]
 @pytest.mark.parametrize("first", POINTS, ids=" ".join)
 @pytest.mark.parametrize("second", [*POINTS, ("at", "its end")], ids=" ".join)
 @pytest.mark.parametrize("verify", VerifyLevel)
-def test_two_starts_at_once(first: tuple[str, str], second: tuple[str, str], verify: VerifyLevel) -> None:
-    """One run stops at a point until the other reaches another: the result is one complete backup.
-
-    At least one reports success, its report is correct, and neither deleted the other's objects.
-    """
+def test_two_overlapping_runs_leave_one_complete_backup_and_at_least_one_succeeds(
+    first: tuple[str, str], second: tuple[str, str], verify: VerifyLevel
+) -> None:
+    """One run pauses at a chosen store call until the other reaches another one."""
     site = Site()
     ends = overlapping(site, first, second, verify=verify)
     site.check()
@@ -229,8 +230,8 @@ def test_two_starts_at_once(first: tuple[str, str], second: tuple[str, str], ver
     assert any(end.receipt.size == len(site.body(KEY)) for end in good)
 
 
-def test_the_slower_start_leaves_the_receipt_that_replaced_its_own() -> None:
-    """One wrote its receipt, the other its body and then a true receipt: that one is not the first one's."""
+def test_a_run_whose_new_backup_is_overwritten_keeps_and_returns_the_other_receipt() -> None:
+    """The first run writes its receipt. The second then replaces both the snapshot and the receipt."""
     site = Site()
     waits, receipt_is_there, other_is_done = threading.Event(), threading.Event(), threading.Event()
     ends: list[CompletedBackup] = []
@@ -264,8 +265,10 @@ def test_the_slower_start_leaves_the_receipt_that_replaced_its_own() -> None:
 
 @pytest.mark.parametrize("number", [2, 3], ids=["the same snapshot", "another snapshot"])
 @pytest.mark.parametrize("moment", [("after", "put"), ("before", "create")], ids=" ".join)
-def test_another_start_wrote_its_receipt_first(number: int, moment: tuple[str, str]) -> None:
-    """Its receipt stays: a wrong replacement, even for a moment, could outlive this run."""
+def test_a_run_returns_the_receipt_of_a_faster_run_without_replacing_it(
+    number: int, moment: tuple[str, str]
+) -> None:
+    """Even a temporary replacement by a wrong receipt could outlive this run."""
     site, others = Site(), Site()
     others.store, others.archive = site.store, snapshot(number)
     others.clock.pass_(1)
@@ -281,8 +284,8 @@ def test_another_start_wrote_its_receipt_first(number: int, moment: tuple[str, s
     site.check()
 
 
-def test_a_receipt_that_is_withdrawn_while_it_is_read() -> None:
-    """A verification deletes the wrong receipt in the way: the run writes its own."""
+def test_a_run_writes_its_receipt_if_a_conflicting_one_disappears_while_being_read() -> None:
+    """A concurrent verification may delete the invalid receipt."""
     site, where = Site(), receipt_key(KEY)
     site.store.create(where, b"junk")
     gone = Fault("head", ObjectNotFoundError("look at", "there is no such object"), key=where)
@@ -291,8 +294,8 @@ def test_a_receipt_that_is_withdrawn_while_it_is_read() -> None:
 
 
 @pytest.mark.parametrize("changes", [False, True], ids=["the other finished first", "it changes each time"])
-def test_a_body_that_another_start_proved_is_not_taken_back(changes: bool) -> None:
-    """Even if the other's receipt is deleted at that moment: the object may be the other's."""
+def test_a_run_that_fails_on_a_conflicting_receipt_does_not_delete_the_snapshot(changes: bool) -> None:
+    """The snapshot may belong to the other run, even if that run's receipt has just been deleted."""
     site, others, where = Site(), Site(), receipt_key(KEY)
     others.store = site.store
     others.clock.pass_(1)
@@ -324,8 +327,7 @@ def test_a_body_that_another_start_proved_is_not_taken_back(changes: bool) -> No
     assert site.body(KEY) == snapshot(2)
 
 
-def test_a_newer_program_that_was_faster_keeps_its_receipt() -> None:
-    """It wrote a receipt that this version cannot read, right before this start writes its own."""
+def test_a_run_fails_and_keeps_a_receipt_that_a_newer_version_wrote_just_before() -> None:
     site, where = Site(), receipt_key(KEY)
 
     def be_faster(*point: str) -> None:
@@ -337,16 +339,16 @@ def test_a_newer_program_that_was_faster_keeps_its_receipt() -> None:
     assert site.body(where) == b'{"receipt": 2}'
 
 
-def test_points_are_those_of_a_run() -> None:
-    """Each point is passed, so that the test above really stops there."""
+def test_a_normal_run_passes_all_the_pause_points_of_the_overlap_tests() -> None:
+    """The tests of overlapping runs would prove nothing at a point that a run never reaches."""
     site = Site()
     passed: list[tuple[str, str]] = []
     site.run(store=Gated(site, lambda *point: passed.append(point)))
     assert set(POINTS) <= set(passed)
 
 
-def test_a_receipt_that_was_laid_there_beforehand_is_not_ours() -> None:
-    """The key of a later run can be predicted, but not its nonce: the run makes its backup."""
+def test_a_run_takes_a_new_backup_if_a_planted_receipt_has_another_nonce() -> None:
+    """An attacker can predict the key of a future run, but not its nonce."""
     site = Site()
     site.run(key=KEY)
     planted = site.body(receipt_key(KEY)).replace(b'"nonce": ""', b'"nonce": "0123"')
@@ -357,8 +359,7 @@ def test_a_receipt_that_was_laid_there_beforehand_is_not_ours() -> None:
     site.check()
 
 
-def test_a_backup_that_was_replaced_since_is_not_ours() -> None:
-    """The earlier run's receipt is right, but another object of the same size is there."""
+def test_a_rerun_takes_a_new_backup_if_the_snapshot_has_other_bytes_of_the_same_size() -> None:
     site = Site()
     site.run(key=KEY)
     site.store.put(KEY, iter([bytes(len(site.body(KEY)))]))

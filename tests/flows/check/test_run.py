@@ -1,4 +1,4 @@
-"""A check tries each part of a configuration, says what to do, and leaves nothing behind."""
+"""A check tests each part of a configuration, suggests remedies, and leaves nothing behind."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ KEEPS_THREE = RetentionPolicy(max_count=3)
 
 
 class Checked(Site):
-    """A site, and a check of it."""
+    """A site with helpers that run a check against it."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -70,7 +70,7 @@ class Checked(Site):
         method: AuthMethod = AuthMethod.JWT,
         copies: Store | None = None,
     ) -> CheckFlow:
-        """A check that has not begun."""
+        """Return a check flow with the given faults, ready to start."""
         self.faulty = FaultyStore(store or self.store, store_faults)
         bao = MemoryBao(self.cluster, bao_faults)
         order = CheckRequest(
@@ -92,7 +92,7 @@ class Checked(Site):
     def report(
         self, store_faults: Iterable[Fault] = (), bao_faults: Iterable[BaoFault] = (), **more: object
     ) -> CheckReport:
-        """All lines of a check, which are always the same ones, in the same order."""
+        """Run a check and return its report. Assert that it has all lines in order, and leaves no token."""
         report = self.check_flow(store_faults, bao_faults, **more).run()  # type: ignore[arg-type]
         assert tuple(line.name for line in report.lines) == ALL
         assert self.cluster.tokens == {}
@@ -100,17 +100,16 @@ class Checked(Site):
 
 
 def states(report: CheckReport) -> dict[str, LineState]:
-    """The state of each line, except for facts that a store in memory does not report."""
+    """Return the state of each line, except for the facts that an in-memory store does not report."""
     return {line.name: line.state for line in report.lines if line.name not in FACT_LINE_NAMES}
 
 
 def not_passed(report: CheckReport) -> dict[str, LineState]:
-    """The lines that did not pass."""
+    """Return the states of the lines that did not pass."""
     return {name: state for name, state in states(report).items() if state is not P}
 
 
-def test_all_is_well() -> None:
-    """Each line passes; neither a probe, a backup nor a token is left."""
+def test_a_check_of_a_healthy_setup_passes_and_leaves_no_probe_or_token() -> None:
     site = Checked()
     report = site.report(retention=KEEPS_THREE)
     assert not_passed(report) == {}
@@ -124,8 +123,9 @@ def test_all_is_well() -> None:
 
 
 @pytest.mark.parametrize("error", [None, DENIED])
-def test_a_second_target_is_tried_as_well(error: StorageDeniedError | None) -> None:
-    """It has one line, and what is wrong there fails the check. No probe is left."""
+def test_a_secondary_target_gets_its_own_line_and_a_denied_write_there_fails_the_check(
+    error: StorageDeniedError | None,
+) -> None:
     site = Checked()
     second = MemoryStore(now=site.clock.now)
     copies = second if error is None else FaultyStore(second, [Fault("create", error)])
@@ -139,8 +139,7 @@ def test_a_second_target_is_tried_as_well(error: StorageDeniedError | None) -> N
 # --- the server --------------------------------------------------------------------------------
 
 
-def test_no_leader() -> None:
-    """Without a leader the server cannot be asked; the store is still tested."""
+def test_without_a_leader_the_check_exits_3_skips_server_lines_and_tests_the_store() -> None:
     site = Checked()
     site.cluster.elect("")
     report = site.report()
@@ -165,8 +164,10 @@ def test_no_leader() -> None:
         (BaoFault(method="capabilities", error=LeaderLostError("ask", "gone")), {"snapshot": F}, 4),
     ],
 )
-def test_faults_of_the_server(fault: BaoFault, expected: dict[str, LineState], exit_code: int) -> None:
-    """Each fault is a line with the error's exit code; dependent lines are skipped, all others are tried."""
+def test_a_server_error_fails_its_line_with_a_remedy_and_skips_dependent_lines(
+    fault: BaoFault, expected: dict[str, LineState], exit_code: int
+) -> None:
+    """The check exits with the error's exit code, and still runs all independent lines."""
     report = Checked().report(bao_faults=[fault])
     assert not_passed(report) == expected
     assert report.exit_code == exit_code
@@ -174,15 +175,17 @@ def test_faults_of_the_server(fault: BaoFault, expected: dict[str, LineState], e
 
 
 @pytest.mark.parametrize(("method", "mentions_use"), [(AuthMethod.APPROLE, True), (AuthMethod.JWT, False)])
-def test_a_secret_id_is_used(method: AuthMethod, mentions_use: bool) -> None:
-    """A secret id may have few uses, and the check takes one, which it reports."""
+def test_the_login_line_says_that_a_secret_id_use_was_consumed_only_for_approle(
+    method: AuthMethod, mentions_use: bool
+) -> None:
+    """A secret ID may allow only a few uses, and the check consumes one."""
     report = Checked().report(method=method)
     [line] = [line for line in report.lines if line.name == "login"]
     assert ("this check consumed one" in line.words) == mentions_use
 
 
-def test_a_token_that_stays() -> None:
-    """A token that lives until its expiry is not a failure."""
+def test_a_denied_token_revocation_shows_as_not_permitted_and_the_check_exits_0() -> None:
+    """The token simply stays valid until it expires."""
     site = Checked()
     fault = BaoFault(method="revoke", error=LoginError("revoke", "403"))
     report = site.check_flow(bao_faults=[fault]).run()
@@ -191,15 +194,16 @@ def test_a_token_that_stays() -> None:
 
 
 @pytest.mark.parametrize("rights", [None, {}, {"sys/storage/raft/snapshot": frozenset({"root"})}])
-def test_what_the_login_may(rights: dict[str, frozenset[str]] | None) -> None:
-    """A snapshot that begins proves the rights, whether the login may ask for them or not."""
+def test_the_check_passes_if_a_snapshot_starts_whatever_the_capabilities_lookup_says(
+    rights: dict[str, frozenset[str]] | None,
+) -> None:
+    """A snapshot that starts proves the permission, even if the token may not query its capabilities."""
     site = Checked()
     site.cluster.capabilities = rights
     assert not_passed(site.report()) == {}
 
 
-def test_no_right_to_the_snapshot() -> None:
-    """The policy's line that is missing is the remedy."""
+def test_a_missing_snapshot_permission_exits_4_with_the_policy_path_as_remedy() -> None:
     site = Checked()
     site.cluster.allows_snapshot = False
     report = site.report()
@@ -211,8 +215,10 @@ def test_no_right_to_the_snapshot() -> None:
 @pytest.mark.parametrize(
     ("method", "remedy"), [(AuthMethod.TOKEN, "mistyped"), (AuthMethod.JWT, "token_bound_cidrs")]
 )
-def test_an_unknown_token(method: AuthMethod, remedy: str) -> None:
-    """A new token that the server does not know is restricted to other addresses."""
+def test_an_unknown_token_exits_2_with_a_remedy_that_depends_on_the_auth_method(
+    method: AuthMethod, remedy: str
+) -> None:
+    """A configured token is probably mistyped. A newly issued one is bound to other addresses."""
     site = Checked()
     fault = BaoFault(method="snapshot", error=UnknownTokenError("read", "403"))
     report = site.check_flow(bao_faults=[fault], method=method).run()
@@ -221,8 +227,8 @@ def test_an_unknown_token(method: AuthMethod, remedy: str) -> None:
     assert remedy in report.failed[0].remedy
 
 
-def test_a_seal_whose_key_service_does_not_answer() -> None:
-    """The server ends its snapshots early, without an error: the seal is named."""
+def test_a_truncated_snapshot_is_blamed_on_a_transit_seal_but_not_on_a_shamir_seal() -> None:
+    """A server whose key service is down ends its snapshots early, without an error."""
     site = Checked()
     site.cluster.seal = Seal(type="transit", shares=3, threshold=2)
     whole = b"".join(site.cluster.archive())
@@ -235,8 +241,7 @@ def test_a_seal_whose_key_service_does_not_answer() -> None:
     assert site.report().failed[0].reason == "ArchiveTruncated"
 
 
-def test_the_servers_clock() -> None:
-    """A wrong clock fails only its own line; a server without a time is skipped."""
+def test_a_skewed_server_clock_fails_its_line_and_a_missing_server_time_skips_it() -> None:
     site = Checked()
     site.cluster.now = lambda: site.clock.now() + timedelta(minutes=5)
     report = site.report()
@@ -246,8 +251,7 @@ def test_the_servers_clock() -> None:
     assert not_passed(site.report()) == {"serverClock": S}
 
 
-def test_a_connection_that_cannot_be() -> None:
-    """An invalid CA file is reported in the leader's line."""
+def test_an_invalid_ca_file_fails_the_leader_line_and_the_check_exits_1() -> None:
     site = Checked()
     flow = site.check_flow()
 
@@ -260,8 +264,7 @@ def test_a_connection_that_cannot_be() -> None:
     assert report.exit_code == 1
 
 
-def test_nothing_names_a_server() -> None:
-    """With only a target, the server's lines are skipped, and that is not a failure."""
+def test_a_check_without_a_configured_server_skips_the_server_lines_and_exits_0() -> None:
     site = Checked()
     flow = site.check_flow()
     flow._server._connect = None
@@ -282,8 +285,8 @@ def test_nothing_names_a_server() -> None:
         StorageClockError("create", "20 min"),
     ],
 )
-def test_a_store_that_does_not_answer(error: Exception) -> None:
-    """One line reports it; the others would only repeat it, and are skipped."""
+def test_an_unusable_store_fails_the_write_line_and_skips_the_other_store_lines(error: Exception) -> None:
+    """The other lines would only repeat the same error."""
     site = Checked()
     report = site.report([Fault("create", error)])
     assert states(report)["write"] is F
@@ -292,8 +295,7 @@ def test_a_store_that_does_not_answer(error: Exception) -> None:
     assert site.faulty.calls == [("create", KEY), ("delete", KEY)]
 
 
-def test_a_store_that_does_not_open() -> None:
-    """Settings that cannot work are reported in its first line."""
+def test_invalid_store_settings_fail_only_the_write_line_and_the_check_exits_1() -> None:
     site = Checked()
     flow = site.check_flow()
 
@@ -314,8 +316,7 @@ def test_a_store_that_does_not_open() -> None:
         StorageError("create", "501 NotImplemented: the store does not support this"),
     ],
 )
-def test_a_store_that_takes_nothing(error: Exception) -> None:
-    """Listing and facts are still tested; lines that need the probe are skipped."""
+def test_a_rejected_write_skips_the_probe_lines_but_still_checks_listing_and_facts(error: Exception) -> None:
     site = Checked()
     report = site.report([Fault("create", error)])
     skipped = dict.fromkeys((*PROBE_LINE_NAMES, "delete", "storeClock"), S)
@@ -334,8 +335,9 @@ def test_a_store_that_takes_nothing(error: Exception) -> None:
         (Fault("list", DENIED), "list"),
     ],
 )
-def test_a_right_that_is_missing(fault: Fault, name: str) -> None:
-    """It fails its own line, with the remedy; all others are tried, and the probes are removed."""
+def test_a_missing_store_permission_fails_only_its_own_line_and_leaves_no_probe(
+    fault: Fault, name: str
+) -> None:
     site = Checked()
     report = site.report([fault])
     assert not_passed(report) == {name: F}
@@ -353,8 +355,13 @@ def test_a_right_that_is_missing(fault: Fault, name: str) -> None:
         (StorageUnreachableError("delete", "gone"), None, F),
     ],
 )
-def test_no_deletion(error: Exception, retention: RetentionPolicy | None, state: LineState) -> None:
-    """Without retention no deletion is needed, and none is advised; a lock is intended."""
+def test_a_denied_delete_fails_the_check_only_if_retention_needs_to_delete(
+    error: Exception, retention: RetentionPolicy | None, state: LineState
+) -> None:
+    """Without retention, the line shows "not permitted" and gives no remedy.
+
+    An object lock is intentional, and does not fail the line either. An unreachable store does.
+    """
     report = Checked().report([Fault("delete", error, times=9)], retention=retention)
     assert not_passed(report) == {"delete": state}
     (line,) = (line for line in report.lines if line.name == "delete")
@@ -362,7 +369,7 @@ def test_no_deletion(error: Exception, retention: RetentionPolicy | None, state:
 
 
 class Strange(MemoryStore):
-    """A store that promises too much."""
+    """A store in which the named operation reports success, but gives a wrong result."""
 
     def __init__(self, what: str, site: Checked) -> None:
         super().__init__(now=site.clock.now)
@@ -384,8 +391,7 @@ class Strange(MemoryStore):
 
 
 @pytest.mark.parametrize("what", ["describe", "read", "list", "delete"])
-def test_a_store_that_only_says_so(what: str) -> None:
-    """A feature that the store claims but does not provide fails the line that needs it."""
+def test_a_store_operation_that_silently_misbehaves_fails_its_line_with_a_remedy(what: str) -> None:
     site = Checked()
     report = site.report(store=Strange(what, site))
     assert what in not_passed(report)
@@ -401,8 +407,9 @@ def test_a_store_that_only_says_so(what: str) -> None:
         (RenamingStore, "describe", "the ETag changes after an upload"),
     ],
 )
-def test_a_store_with_limits(kind: type[MemoryStore], line: str, words: str) -> None:
-    """A store that is usable with a limit passes, and the line names the limit."""
+def test_a_usable_store_with_a_limitation_passes_and_its_line_names_the_limitation(
+    kind: type[MemoryStore], line: str, words: str
+) -> None:
     report = Checked().report(store=kind())
     (found,) = (each for each in report.lines if each.name == line)
     assert found.state is P
@@ -411,26 +418,27 @@ def test_a_store_with_limits(kind: type[MemoryStore], line: str, words: str) -> 
 
 
 @pytest.mark.parametrize(("minutes", "state"), [(0, P), (0.9, P), (5, F), (-5, F)])
-def test_the_stores_clock(minutes: float, state: LineState) -> None:
-    """It is read from the probe, in whichever direction it is off."""
+def test_a_store_clock_five_minutes_off_fails_its_line_but_under_a_minute_passes(
+    minutes: float, state: LineState
+) -> None:
+    """The store's time is read from the probe object."""
     site = Checked()
     store = MemoryStore(now=lambda: site.clock.now() + timedelta(minutes=minutes))
     report = site.report(store=store)
     assert states(report)["storeClock"] is state
 
 
-def test_a_store_that_does_not_describe_itself() -> None:
-    """If the question fails, the first of these lines reports it, and the others are skipped."""
+def test_a_failed_bucket_description_fails_the_first_fact_line_and_skips_the_rest() -> None:
     report = Checked().report([Fault("describe", StorageUnreachableError("look", "gone"))])
     fact_states = {line.name: line.state for line in report.lines if line.name in FACT_LINE_NAMES}
     assert fact_states == {FACT_LINE_NAMES[0]: F} | dict.fromkeys(FACT_LINE_NAMES[1:], S)
 
 
-# --- what is left ------------------------------------------------------------------------------
+# --- leftovers ---------------------------------------------------------------------------------
 
 
-def test_probes_of_killed_checks_are_removed() -> None:
-    """Only old ones; a running check's probe stays, and so does any other object."""
+def test_a_check_deletes_old_leftover_probes_but_keeps_recent_ones_and_other_objects() -> None:
+    """A killed check leaves its probes behind. A recent probe may belong to a check that is still running."""
     site = Checked()
     foreign = f"{PREFIX}/.bao-backup-check-notes"
     for key in (*probe_keys(PREFIX, 1), foreign):
@@ -447,8 +455,8 @@ def test_probes_of_killed_checks_are_removed() -> None:
     assert set(site.visible()) == {EARLIER, receipt_key(EARLIER), foreign, young}
 
 
-def test_two_clusters_that_share_the_folder() -> None:
-    """Backups work; the line says what to separate."""
+def test_backups_of_another_cluster_in_the_folder_pass_the_check_with_a_remedy() -> None:
+    """Backups still work in a shared folder. The remedy names the clusters that should be separated."""
     site = Checked()
     site.run(key=BACKUP)
     rewrite(site, BACKUP, cluster=ClusterIdentity(namespace="default", name="prod", id="another"))
@@ -461,8 +469,8 @@ def test_two_clusters_that_share_the_folder() -> None:
     assert "share this folder" in line.remedy
 
 
-def test_the_safety_backup_of_a_recovery() -> None:
-    """It has the id of the empty server that the restore overwrote, and is no cause for a warning."""
+def test_a_safety_backup_with_another_cluster_id_is_not_reported_as_a_foreign_cluster() -> None:
+    """After a recovery, the safety backup has the ID of the empty server that the restore overwrote."""
     site = Checked()
     site.run(key=BACKUP)
     emptied = ClusterIdentity(namespace="default", name="prod", id="another")
@@ -472,8 +480,7 @@ def test_the_safety_backup_of_a_recovery() -> None:
     assert not any("another" in line.remedy for line in lines)
 
 
-def test_backups_that_are_gone() -> None:
-    """Their receipts still exist, so they were deleted: the line never passes."""
+def test_a_receipt_without_its_snapshot_fails_the_list_line_as_a_lost_backup() -> None:
     site = Checked()
     site.store.delete(EARLIER)
     (line,) = (line for line in site.report().lines if line.name == "list")
@@ -484,8 +491,10 @@ def test_backups_that_are_gone() -> None:
 @pytest.mark.parametrize(
     "call", [("create", 1), ("create", 2), ("put", 1), ("get", 1), ("list", 1), ("delete", 1)]
 )
-def test_a_signal_at_any_call(call: tuple[str, int]) -> None:
-    """At any time: the probes and the token are removed, and the report ends at that line."""
+def test_a_signal_at_a_store_call_interrupts_the_check_and_leaves_no_probe_or_token(
+    call: tuple[str, int],
+) -> None:
+    """The interruption is not reported as a failed line."""
     site = Checked()
     method, count = call
 
@@ -507,8 +516,7 @@ def test_a_signal_at_any_call(call: tuple[str, int]) -> None:
 
 
 @pytest.mark.parametrize("method", ["create", "put"])
-def test_a_lost_answer(method: str) -> None:
-    """A probe that was written without an answer is removed, too."""
+def test_a_probe_whose_write_response_was_lost_is_still_deleted(method: str) -> None:
     site = Checked()
     error = StorageUnreachableError(method, "gone")
     report = site.report([Fault(method, error, lost_answer=True)])  # type: ignore[arg-type]
@@ -516,8 +524,7 @@ def test_a_lost_answer(method: str) -> None:
     assert site.visible() == site.before
 
 
-def test_a_defect_leaves_nothing() -> None:
-    """An unexpected error is raised after the probes are removed."""
+def test_a_check_deletes_its_probes_before_it_raises_an_unexpected_exception() -> None:
     site = Checked()
     with pytest.raises(ZeroDivisionError):
         site.report([Fault("list", ZeroDivisionError())])

@@ -1,4 +1,4 @@
-"""A manager's loop over a runtime in memory, with a clock that only a test advances."""
+"""Runs a manager's loop on an in-memory runtime, with a clock that only the test advances."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class SetClock:
 
 
 class Faulty(MemoryRuntime):
-    """Fails to observe or to save, for the clusters that are named."""
+    """An in-memory runtime with injectable failures, save conflicts and slow health probes."""
 
     def __init__(self, clock: SetClock, health: Callable[[str], Health] | None = None) -> None:
         super().__init__(clock, health)
@@ -76,7 +76,7 @@ class Faulty(MemoryRuntime):
 
 
 class Stage:
-    """A manager over a runtime in memory, and its clusters."""
+    """A manager on an in-memory runtime, with its clusters."""
 
     def __init__(self, folder: Path) -> None:
         self.clock = SetClock()
@@ -85,13 +85,13 @@ class Stage:
         self._site = Site(folder, DevelopmentServer(DevelopmentCluster()))
 
     def put(self, name: str, schedule: str = SELDOM) -> str:
-        """Configure a cluster."""
+        """Add a cluster's document, and return its UID."""
         document = self._site.document(name, schedule)
         document["spec"]["connection"]["addresses"] = ["http://127.0.0.1:8200"]
         return self.runtime.put_document(parse_cluster(document, strict=True))
 
     def run(self, play: Callable[[Manager], Awaitable[None]], *uids: str, rest: float = 0.02) -> None:
-        """Run the manager in parallel to `play`."""
+        """Run the manager's loop concurrently with `play`, and stop it when `play` returns."""
 
         async def both() -> None:
             manager = Manager(
@@ -115,10 +115,10 @@ class Stage:
 
 async def until(probe: Callable[[], object]) -> None:
     """Let the loop continue until `probe` returns true."""
-    while not probe():  # noqa: ASYNC110 - the other side is told nothing of us
+    while not probe():  # noqa: ASYNC110 - the loop under test offers no event to wait for
         await asyncio.sleep(0.005)
 
 
 def went_round(manager: Manager, rounds: int) -> bool:
-    """Whether the loop went round so often."""
+    """Return whether the loop has completed at least `rounds` iterations."""
     return manager.iterations >= rounds

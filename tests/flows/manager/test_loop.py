@@ -18,12 +18,11 @@ from bao_backup.flows.manager.loop import Manager
 
 @pytest.fixture
 def stage(tmp_path: Path) -> Stage:
-    """A manager that was not started yet."""
+    """A manager that has not been started yet."""
     return Stage(tmp_path)
 
 
-def test_others_go_on(stage: Stage) -> None:
-    """A cluster that cannot be observed is reported repeatedly, and the others are backed up."""
+def test_a_cluster_that_cannot_be_observed_is_reported_while_another_is_backed_up(stage: Stage) -> None:
     bad, good = stage.put("bad"), stage.put("good")
     stage.runtime.unobservable = {bad: InternalError("read", "it is broken")}
     stage.runtime.trigger_backup(good, "please")
@@ -39,8 +38,8 @@ def test_others_go_on(stage: Stage) -> None:
     assert [uid for uid, _ in stage.runtime.started] == [good]
 
 
-def test_surprise(stage: Stage) -> None:
-    """An unexpected error is reported as a defect, by its type alone."""
+def test_an_unexpected_exception_is_reported_by_its_type_without_its_message(stage: Stage) -> None:
+    """The message might contain a secret."""
     uid = stage.put("bao")
     stage.runtime.unobservable = {uid: RuntimeError("s3cret")}
 
@@ -54,8 +53,7 @@ def test_surprise(stage: Stage) -> None:
     assert "s3cret" not in error.message
 
 
-def test_what_cannot_be_tidied_up(stage: Stage) -> None:
-    """A request that cannot be cleared does not prevent its run; the failure is reported."""
+def test_a_trigger_that_cannot_be_cleared_still_starts_its_run_and_reports_the_error(stage: Stage) -> None:
     uid = stage.put("one")
     stage.runtime.trigger_backup(uid, "now")
     stage.runtime.unclearable = True
@@ -68,8 +66,8 @@ def test_what_cannot_be_tidied_up(stage: Stage) -> None:
     assert stage.reported_errors[0][1].reason == "KubernetesDenied"
 
 
-def test_longer_pauses(stage: Stage) -> None:
-    """After an error it is tried again after 1 s, 2 s, 4 s and so on up to a minute; then it is well."""
+def test_a_failing_cluster_is_retried_with_exponential_backoff_from_1_to_60_seconds(stage: Stage) -> None:
+    """Once the error is gone, the cluster is scheduled normally."""
     uid = stage.put("bao")
     stage.runtime.unobservable = {uid: InternalError("read", "it is broken")}
     pauses = [1, 2, 4, 8, 16, 32, 60, 60]
@@ -92,8 +90,7 @@ def test_longer_pauses(stage: Stage) -> None:
     stage.run(play, uid)
 
 
-def test_slow_server(stage: Stage) -> None:
-    """A server that does not answer keeps no other cluster waiting, and the loop goes round."""
+def test_a_hanging_server_blocks_neither_the_loop_nor_the_backup_of_another_cluster(stage: Stage) -> None:
     slow, quick = stage.put("slow"), stage.put("quick")
     stage.runtime.slow = {slow: asyncio.Event()}
     for uid in (slow, quick):
@@ -112,8 +109,8 @@ def test_slow_server(stage: Stage) -> None:
     assert [uid for uid, _ in stage.runtime.started] == [quick, slow]
 
 
-def test_conflict(stage: Stage) -> None:
-    """If another program wrote the status, nothing is done, and the manager decides again at once."""
+def test_status_write_conflicts_are_retried_without_error_before_the_run_starts(stage: Stage) -> None:
+    """A conflict means that another program wrote the status, so the manager must decide again."""
     uid = stage.put("bao")
     stage.runtime.conflicts = 3
     stage.runtime.trigger_backup(uid, "please")
@@ -128,8 +125,7 @@ def test_conflict(stage: Stage) -> None:
     assert stage.reported_errors == []
 
 
-def test_idle(stage: Stage) -> None:
-    """While nothing is due, the loop runs about once a second, asks nothing and writes nothing."""
+def test_an_idle_loop_wakes_about_once_a_second_and_neither_observes_nor_saves(stage: Stage) -> None:
     uids = [stage.put(f"bao-{number}") for number in range(20)]
 
     async def play(manager: Manager) -> None:
@@ -147,8 +143,7 @@ def test_idle(stage: Stage) -> None:
     stage.run(play, *uids, rest=1.0)
 
 
-def test_every_five_minutes(stage: Stage) -> None:
-    """A cluster is observed after 5 minutes even if nothing is due, and nothing is written for it."""
+def test_an_idle_cluster_is_observed_again_after_five_minutes_without_a_status_write(stage: Stage) -> None:
     uid = stage.put("bao")
 
     async def play(_: Manager) -> None:
@@ -161,8 +156,8 @@ def test_every_five_minutes(stage: Stage) -> None:
     stage.run(play, uid)
 
 
-def test_clock_goes_back(stage: Stage) -> None:
-    """If the clock is set back by an hour, slots follow the clock, under unique names."""
+def test_a_slot_that_recurs_after_the_clock_is_set_back_runs_again_as_number_2(stage: Stage) -> None:
+    """The number keeps the name of the second run unique."""
     uid = stage.put("bao", "0 * * * *")
 
     async def play(_manager: Manager) -> None:
@@ -181,8 +176,7 @@ def test_clock_goes_back(stage: Stage) -> None:
     stage.run(play, uid)
 
 
-def test_removed(stage: Stage) -> None:
-    """A cluster that is not followed any more is not looked at any more."""
+def test_requeueing_a_cluster_that_was_removed_reports_no_error(stage: Stage) -> None:
     uid = stage.put("bao")
 
     async def play(manager: Manager) -> None:
@@ -197,9 +191,8 @@ def test_removed(stage: Stage) -> None:
     assert stage.reported_errors == []
 
 
-def test_ends_while_a_server_is_slow(stage: Stage) -> None:
-    """The loop ends during an observation, starts no run from it, and leaves no thread behind."""
-    before = set(threading.enumerate())  # of other tests
+def test_stopping_the_loop_during_a_hanging_probe_starts_no_run_and_leaks_no_thread(stage: Stage) -> None:
+    before = set(threading.enumerate())  # threads of other tests
     uid = stage.put("bao")
     stage.runtime.slow = {uid: asyncio.Event()}
     stage.runtime.trigger_backup(uid, "please")
@@ -213,7 +206,7 @@ def test_ends_while_a_server_is_slow(stage: Stage) -> None:
 
 
 def result_of(now: datetime) -> Result:
-    """A run that ended well."""
+    """Return the result of a successful run."""
     return Result(
         outcome=Outcome.SUCCEEDED,
         reason="BackupSucceeded",

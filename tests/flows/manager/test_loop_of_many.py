@@ -1,4 +1,4 @@
-"""The manager's loop with many clusters: the first observations of all, and the regular ones."""
+"""The manager's loop with many clusters: the initial observation of each, and the periodic ones."""
 
 from __future__ import annotations
 
@@ -15,12 +15,11 @@ from bao_backup.flows.manager.loop import Manager
 
 @pytest.fixture
 def stage(tmp_path: Path) -> Stage:
-    """A manager that was not started yet."""
+    """A manager that has not been started yet."""
     return Stage(tmp_path)
 
 
-def test_looks_are_spread(stage: Stage) -> None:
-    """Each idle cluster is observed at least every 5 minutes, but not all at once."""
+def test_idle_clusters_are_all_observed_within_five_minutes_but_not_in_one_burst(stage: Stage) -> None:
     uids = [stage.put(f"bao-{number:02}") for number in range(40)]
     bursts = []
 
@@ -39,8 +38,7 @@ def test_looks_are_spread(stage: Stage) -> None:
     assert max(bursts) <= len(uids) / 4
 
 
-def test_caught_up_when_all_were_looked_at(stage: Stage) -> None:
-    """A caller that waits for the first observations continues after all of them."""
+def test_wait_until_idle_returns_after_all_clusters_were_observed_and_scheduled(stage: Stage) -> None:
     uids = [stage.put(f"bao-{number:02}") for number in range(40)]
 
     async def play(manager: Manager) -> None:
@@ -51,8 +49,7 @@ def test_caught_up_when_all_were_looked_at(stage: Stage) -> None:
     stage.run(play, *uids)
 
 
-def test_caught_up_though_one_hangs(stage: Stage) -> None:
-    """An observation that does not end, for example of a hanging server, does not delay the others."""
+def test_wait_until_idle_returns_although_the_health_probe_of_one_cluster_hangs(stage: Stage) -> None:
     uids = [stage.put(f"bao-{number:02}") for number in range(4)]
     stage.runtime.slow = {uids[0]: asyncio.Event()}
     stage.runtime.trigger_backup(uids[0], "please")

@@ -1,6 +1,7 @@
-"""A manager's real decisions, health and delivery, among simulated servers, stores and receivers.
+"""Runs a manager's real decisions, health checks and delivery against simulated peers.
 
-What is true comes from the faults that were switched on, never from a status or a finding.
+Servers, stores and receivers are simulated. The ground truth comes from the injected faults, never from a
+status or a finding.
 """
 
 from __future__ import annotations
@@ -21,57 +22,59 @@ from bao_backup.flows.notify.saved_ledger import MemoryLedgerStore
 from bao_backup.managers.health_board import HealthBoard, KnownCluster
 
 SCHEDULE = "*/5 * * * *"
-#: The stated time: a slot comes (5 min), is missed (5 min), and a receiver is tried again (5 min).
+#: The promised delay: a slot comes (5 min), is missed (5 min), and the delivery is retried (5 min).
 WITHIN = 16 * MINUTE
 #: A backup is overdue after 15 minutes, and a resumed schedule excuses one more slot.
 OVERDUE = 21 * MINUTE
 SEALED = Health(ready=False, reason="NoLeader", message="it is sealed")
-#: Fault of a cluster -> the reason that it gives. The first one hides the others.
+#: The failure reason that each cluster fault causes. An earlier fault hides the later ones.
 REASONS = {"crowded": "TooManyRuns", "sealed": "NoLeader", "denied": "StorageDenied", "full": "StorageFull"}
 EDITS = ("gone", "invalid", "no backup", "suspended", "no scrub", "no offsite")
-#: "unmounted": an empty folder has taken the place of the target.
+#: "unmounted" means that an empty folder has replaced the target.
 FAULTS = (*REASONS, "damaged", "offsite dead", "unmounted", *EDITS)
 OFFSITE = {"name": "offsite", "target": {"provider": "file", "path": "/mnt/offsite"}}
-#: A finding with a subject is known by both.
+#: A finding with a subject is identified by its code and its subject.
 COPY_FAILED = "CopyFailed offsite"
 
 
 class Crash(BaseException):
-    """The manager's process ends."""
+    """Simulates the death of the manager's process."""
 
 
 class Cluster:
-    """A cluster with its faults, and the moments at which something proved to be right."""
+    """A simulated cluster with its faults, and the ticks at which each finding was last shown to be false."""
 
     def __init__(self, name, scene):
         self.name, self.place, self._scene = name, f"ns/{name}", scene
         self.faults = set()
         self.changed = self.backed_up = scene.now
-        #: Code -> the last moment with evidence against it, and the last one at which nobody watched it.
+        #: By code: the last tick with evidence against the finding, and the last tick at which nothing
+        #: monitored it.
         self.disproven, self.unwatched = {}, {}
-        #: When a manager last saw it with backups.
+        #: When a manager last saw the cluster with backups configured.
         self.managed = None
-        #: Changes to its `spec.backup`.
+        #: Overrides for the document's `spec.backup`.
         self.settings = {}
         #: (target, whether its disk is mounted) -> when each backup was stored there.
         self._folders = defaultdict(list)
-        #: What people's work has left in the store, as fields of a backup's result.
+        #: The traces that users' actions have left in the store, as fields of a backup's result.
         self.traces = {}
-        #: Whether the manager decides only when it has asked to. No watch reports a server's seal.
+        #: If true, the manager decides only at the wake-up time that it requested. No watch reports a change
+        #: of a server's seal.
         self.sleeps = False
         self.lose_status()
 
     def lose_status(self):
-        """Its status is lost, as when its document is deleted and created again."""
+        """Reset the status, as when the document is deleted and created again."""
         self.world = World(start=self._scene.now, schedule=SCHEDULE, notify=["team"])
         self._backup = self.world.content["spec"]["backup"]
         self.backed_up = self._scene.now
-        #: Whether the manager knows of a backup on the primary target's disk, and has found it gone.
+        #: Whether the manager knows of a backup on the primary target's disk, and has found it missing.
         self._knows_disk = self._emptied = False
         self._edit()
 
     def switch(self, fault):
-        """Begin the fault, or repair it."""
+        """Toggle a fault: inject it if it is off, and repair it if it is on."""
         self.faults ^= {fault}
         self._folders = defaultdict(
             list,
@@ -92,16 +95,16 @@ class Cluster:
 
     @property
     def left(self):
-        """Whether nothing asks for its backups."""
+        """Whether no document requests backups of this cluster."""
         return "gone" in self.faults or self.faults & {"invalid", "no backup"} == {"no backup"}
 
     @property
     def reason(self):
-        """Why no backup can succeed. Empty: one can."""
+        """The reason why backups must fail, or an empty string if they can succeed."""
         return next((reason for fault, reason in REASONS.items() if fault in self.faults), "")
 
     def work(self):
-        """The runs end as the faults say, and the manager decides."""
+        """Finish the pending runs as the faults dictate, and let the manager decide."""
         world, faults, moment = self.world, self.faults, self._scene.moment
         if self.left:
             self.unwatched["*"] = moment
@@ -122,7 +125,7 @@ class Cluster:
             world.settle()
 
     def _end_runs(self):
-        """Returns whether a run has ended."""
+        """Finish the pending backup and task, and return whether there was one."""
         world = self.world
         backs_up = _under_way(world.runs)
         if backs_up:
@@ -130,7 +133,7 @@ class Cluster:
         task = next((run.name for run in world.checks.values() if run.state is RunState.UNFINISHED), "")
         if task:
             {"scrub": self._end_scrub, "copy": self._end_copy}.get(task.partition("-")[0], self._end_drill)()
-        for name in world.forgotten:  # a long history would only cost time
+        for name in world.forgotten:  # a long history would only slow the test
             world.checks.pop(name, None)
         return backs_up or bool(task)
 
@@ -151,7 +154,7 @@ class Cluster:
             self.disproven["BackupsMissing"] = moment
 
     def _store(self, target, *, mounted):
-        """Put a backup into the target. Returns what the run reports of it."""
+        """Add a backup to the target, and return the holdings that the run reports."""
         times = self._folders[target, mounted]
         times.append(self.world.now)
         return Holdings(folder=target, was_empty=len(times) == 1, oldest=times[0], newest=times[-1])
@@ -192,7 +195,10 @@ class Cluster:
             self.disproven["DrillFailed"] = self._scene.moment
 
     def truth(self, now):
-        """Code -> whether it must be believed. Others may be believed, since nothing can show their end."""
+        """Return, by code, whether receivers must regard the finding as open.
+
+        Codes that are absent may be open or not, since nothing can show that they have ended.
+        """
         faults = self.faults
         if self.left:
             codes = (
@@ -227,15 +233,15 @@ def _under_way(runs):
 
 
 class Receiver:
-    """A webhook, with what its messages have made it believe."""
+    """A webhook that tracks which findings are open according to its messages."""
 
     role = Role("webhook")
 
     def __init__(self, scene):
         self._scene = scene
-        #: "", "dead", or "mute": it takes messages, and its answers are lost.
+        #: "", "dead", or "mute". A mute receiver accepts messages, but its responses are lost.
         self.fault, self.changed = "", scene.now
-        #: (cluster, code) -> the notices since the finding began, and the moment of the last one.
+        #: By (cluster, code): the notices since the finding began, and the tick of the last one.
         self.believes, self.told_at = {}, {}
         self.arrived = []
 
@@ -247,7 +253,7 @@ class Receiver:
 
 
 class Ping:
-    """A dead man's ping, with the kind of its last message."""
+    """A dead man's switch that remembers the kind of its last ping."""
 
     role, last = Role("ping", "backup"), ""
 
@@ -256,7 +262,7 @@ class Ping:
 
 
 class Scene(MemoryLedgerStore):
-    """The clock, the ledger's store and the source of clusters of one manager."""
+    """The clock, the ledger store and the cluster source of one manager."""
 
     complete = True
 
@@ -266,13 +272,13 @@ class Scene(MemoryLedgerStore):
         self.clusters = [Cluster(name, self) for name in "ab"]
         self.receivers = {"team": Receiver(self), "default": Receiver(self)}
         self.ping = Ping()
-        #: (cluster, code) -> since when it is true, and its receiver is dead and has not heard of it.
+        #: By (cluster, code): since when a finding has been open without reaching its dead receiver.
         self._unheard = {}
-        #: Of "down", "state" (it cannot be read) and "ledger" (it cannot be written).
+        #: The manager's faults: "down", "state" (unreadable state) and "ledger" (unwritable ledger).
         self.faults, self.changed = set(), self.now
-        #: "before" or "after": the manager dies at its next write of the ledger.
+        #: "before" or "after": the manager crashes before or after its next write of the ledger.
         self.crash = ""
-        #: "state", "ledger" or a receiver -> the last moment at which it worked.
+        #: For "state", "ledger" and each receiver: the last tick at which it worked.
         self.worked = {}
         #: How often each kind of check was made.
         self.checked = Counter()
@@ -282,7 +288,7 @@ class Scene(MemoryLedgerStore):
         return self.now.timestamp()
 
     def restart(self):
-        """A new process, which knows only what was stored."""
+        """Simulate a new process, which knows only the stored state."""
         self.board = HealthBoard(_Clock(self))
         self.board.source = self
         self.dispatcher = Dispatcher(self, "a test", self, lambda *_: None)
@@ -313,7 +319,7 @@ class Scene(MemoryLedgerStore):
         return ()
 
     def tick(self, length: timedelta):
-        """Let time pass, let the manager work, and check what the receivers believe."""
+        """Advance the clock, let the manager work, and check which findings the receivers regard as open."""
         self.now, self.moment = self.now + length, self.moment + 1
         if "down" in self.faults:
             return
@@ -322,7 +328,7 @@ class Scene(MemoryLedgerStore):
         if "state" not in self.faults:
             for cluster in self.clusters:
                 cluster.work()
-        for _ in range(2):  # one round sends, the next one records it
+        for _ in range(2):  # one round sends, and the next records the delivery
             self._round()
         for receiver in self.receivers.values():
             self._check_beliefs(receiver)
@@ -342,7 +348,7 @@ class Scene(MemoryLedgerStore):
                     self._hear(receiver, notice)
 
     def _hear(self, receiver, notice):
-        """No all-clear comes before its repair."""
+        """Apply a notice to the receiver, and assert that no all-clear arrives before the repair."""
         code = f"{notice.code} {notice.subject}".strip() if notice.cluster else notice.code
         key = (notice.cluster or notice.subject, code)
         if not notice.has_ended:
@@ -362,7 +368,7 @@ class Scene(MemoryLedgerStore):
         self.checked[notice.state, notice.code] += 1
 
     def _check_beliefs(self, receiver):
-        """What has been true for the stated time is believed, and what has been false is not."""
+        """Assert that the receiver's open findings match every state that has been stable for `WITHIN`."""
         if receiver.fault or self.now - max(self.changed, receiver.changed) < WITHIN:
             return
         if receiver is self.receivers["default"]:
@@ -379,7 +385,7 @@ class Scene(MemoryLedgerStore):
                 self._check_cluster(receiver, cluster)
 
     def _check_ping(self):
-        """It fails once a finding has reached nobody for long, and not while all is well."""
+        """Assert that the ping fails if a finding has long been undeliverable, and not while all is well."""
         fleet, team = self.board.fleet(), self.receivers["team"]
         if not fleet.is_leader or self.faults or self.now - self.changed < MINUTE:
             self._unheard = {}
@@ -403,7 +409,7 @@ class Scene(MemoryLedgerStore):
     def _check_cluster(self, receiver, cluster):
         truth = cluster.truth(self.now)
         if cluster.managed is None:
-            return  # no manager has seen which receiver it chose
+            return  # no manager has seen which receiver the document chose
         for code, true in truth.items():
             self._expect(receiver, cluster.place, code, true)
         if truth.get("BackupFailing"):

@@ -1,4 +1,4 @@
-"""What a manager sends, round by round, with crashes between any two steps."""
+"""The notifications that a manager sends in each round, including crashes between any two steps."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ WARNING, CRITICAL = (
 
 
 class Crash(BaseException):
-    """The process ends."""
+    """Simulates the death of the process."""
 
 
 class Inbox(list):
-    """A notifier that keeps its messages."""
+    """A notifier that records its messages."""
 
     down = False
 
@@ -42,7 +42,7 @@ class Inbox(list):
         self.append(message)
 
     def states(self):
-        """The states of all notices."""
+        """Return the state of each notice received so far."""
         return [each.state for message in self for each in message.notices]
 
 
@@ -70,11 +70,11 @@ class Scene(MemoryLedgerStore):
             raise Crash
 
     def restart(self):
-        """A new process."""
+        """Simulate a new process."""
         self.dispatcher = Dispatcher(self, "a test", self, lambda *_: None)
 
     def run(self, clusters, *, after=1.0, notify=(), alive=True):
-        """Two rounds with these findings by cluster: one sends, the next records it."""
+        """Run two rounds with these findings per cluster: one sends, and the next records the delivery."""
         self.seconds += after
         health = tuple(
             ClusterHealth("ns", name, name, BACKED_UP, findings, None, lambda: DOCUMENT, notify)
@@ -86,8 +86,8 @@ class Scene(MemoryLedgerStore):
             self.dispatcher.wait(30)
 
 
-def test_the_life_of_a_finding():
-    """It appears, gets worse, lasts and clears. At rest nothing is sent or saved, also after a restart."""
+def test_a_finding_is_notified_when_it_fires_escalates_lasts_four_hours_and_resolves():
+    """While nothing changes, nothing is sent or saved, even after a restart."""
     scene = Scene("ops")
     inbox = scene.inboxes["ops"]
     scene.run({"a": ()})
@@ -106,18 +106,18 @@ def test_the_life_of_a_finding():
 
 
 def damaged(name, more=""):
-    """The finding of a scrub that names this backup."""
+    """Return the finding of a scrub that found this backup corrupt."""
     message = f"ns/a/2026-11-2{name}T02-00-00Z-0123abcd.snap: it is corrupt{more}"
     return failure_finding(Code.SCRUB_FAILED, START, "scrub", "ArchiveCorrupt", message)
 
 
 def failing(reason, count=1):
-    """The finding of failed backups."""
+    """Return a finding that `count` backups have failed for `reason`."""
     return build_finding(Code.BACKUP_FAILING, START, f"{count} failed", reason=reason)
 
 
 def unreadable(*files):
-    """The finding about these files."""
+    """Return the finding that these files cannot be read."""
     return file_findings([f"read {each}: line {len(files)}: no YAML" for each in files], START)[0]
 
 
@@ -131,8 +131,8 @@ def unreadable(*files):
     ],
     ids=["another reason", "another backup", "more backups", "another file"],
 )
-def test_worse_news_under_an_open_finding(first, same, worse):
-    """It is told once. Other words, and a way back to what was told, are not news."""
+def test_an_open_finding_is_notified_again_once_for_new_facts_but_not_for_new_wording(first, same, worse):
+    """A return to facts that were already notified sends nothing either."""
     scene, counts = Scene("ops"), []
     for finding in (first, same, worse, first, worse):
         scene.restart()
@@ -141,8 +141,8 @@ def test_worse_news_under_an_open_finding(first, same, worse):
     assert counts == [1, 1, 2, 2, 2]
 
 
-def test_a_corrected_receiver_proves_itself():
-    """It is owed nothing, so it gets the end of its own finding before the others do."""
+def test_a_misconfigured_receiver_counts_as_repaired_only_after_a_successful_delivery():
+    """No other message is pending for it, so it first receives the resolution of its own finding."""
     scene = Scene("default", "pager")
     pager, scene.inboxes["pager"] = scene.inboxes["pager"], ConfigurationError("read", "no URL")
     scene.run({"a": ()}, after=100)
@@ -161,8 +161,8 @@ def test_a_corrected_receiver_proves_itself():
 
 @pytest.mark.parametrize("crash", [(when, count) for when in ("before", "after") for count in (1, 2, 3, 4)])
 @pytest.mark.parametrize("then", [(), (CRITICAL,)], ids=["healthy", "failing"])
-def test_after_a_crash_the_last_message_is_true(crash, then):
-    """Whatever has happened while the manager was down."""
+def test_after_a_crash_around_a_ledger_write_the_last_notice_matches_the_current_state(crash, then):
+    """The finding may have resolved, or fired again, while the manager was down."""
     scene = Scene("ops")
     scene.crash = crash
     with pytest.raises(Crash):  # noqa: PT012 - either round may crash
@@ -176,8 +176,8 @@ def test_after_a_crash_the_last_message_is_true(crash, then):
     )
 
 
-def test_a_thousand_failures_in_an_hour_make_few_messages():
-    """Every cluster is counted once, and another kind of finding does not wait."""
+def test_a_thousand_clusters_failing_within_an_hour_cause_at_most_15_messages():
+    """Each cluster is counted once, and a finding of another kind is not delayed."""
     scene = Scene("ops")
     inbox = scene.inboxes["ops"]
     for count in (*range(1, 20), *range(25, 1001, 25)):
@@ -192,8 +192,8 @@ def test_a_thousand_failures_in_an_hour_make_few_messages():
     assert len(largest.text) < 2000
 
 
-def test_a_dead_receiver_is_a_finding_and_misses_nothing():
-    """The others hear of it, even those that are not the default."""
+def test_a_dead_receiver_is_reported_to_the_others_and_gets_an_all_clear_on_recovery():
+    """Receivers other than the default one are notified, too."""
     scene = Scene("default", "pager")
     dead, other = scene.inboxes.values()
     dead.down = True
@@ -211,8 +211,10 @@ def test_a_dead_receiver_is_a_finding_and_misses_nothing():
     ("notify", "notified", "unknown"),
     [((), ["default"], []), (("team",), ["team"], []), (("taem", "ping"), ["default"], ["ping", "taem"])],
 )
-def test_documents_choose_by_name(notify, notified, unknown):
-    """A wrong name silences nothing."""
+def test_findings_go_to_the_named_receiver_or_to_the_default_if_the_name_is_unknown(
+    notify, notified, unknown
+):
+    """A mistyped name must not silence the notifications. It is also reported as a finding."""
     scene = Scene("default", "team")
     scene.run({"a": (WARNING,)}, notify=notify)
     assert [name for name, inbox in scene.inboxes.items() if inbox] == notified
@@ -220,8 +222,8 @@ def test_documents_choose_by_name(notify, notified, unknown):
 
 
 @pytest.mark.parametrize("broken", [True, False], ids=["unwritable", "damaged"])
-def test_a_ledger_that_fails_stops_no_message(broken):
-    """One that cannot be written is a finding."""
+def test_notifications_are_sent_even_if_the_ledger_is_damaged_or_unwritable(broken):
+    """An unwritable ledger is also reported as a finding."""
     scene = Scene("ops")
     scene.save(b'{"notifications": 1, "entr')
     scene.broken = broken
@@ -230,8 +232,7 @@ def test_a_ledger_that_fails_stops_no_message(broken):
     assert [each.subject for each in scene.own] == ["(ledger)"] * broken
 
 
-def test_the_ledger_of_format_1_is_read():
-    """Its finding has ended meanwhile."""
+def test_a_finding_from_a_format_1_ledger_is_notified_as_resolved_once_it_has_ended():
     scene = Scene("ops")
     entry = {"severity": "warning", "since": "2026-11-22T00:00:00Z", "told": "2026-11-22T00:00:00Z"}
     scene.save(
@@ -241,8 +242,8 @@ def test_the_ledger_of_format_1_is_read():
     assert scene.inboxes["ops"].states() == ["resolved"]
 
 
-def test_the_ping_follows_the_worst_finding_and_the_loop():
-    """It needs no ledger."""
+def test_the_ping_fails_on_a_critical_finding_and_stops_when_the_loop_is_stuck():
+    """A warning still pings success. Pings never write the ledger."""
     scene = Scene("ping")
     scene.run({"a": (WARNING,)})
     for _ in range(3):
@@ -254,8 +255,8 @@ def test_the_ping_follows_the_worst_finding_and_the_loop():
 
 
 @pytest.mark.parametrize(("period", "count"), [("daily", 8), ("weekly", 1)])
-def test_a_summary_comes_once_in_each_period(period, count):
-    """Restarts repeat none, and a receiver that is down gets it late. The others get none."""
+def test_a_summary_is_sent_once_per_period_despite_restarts_and_receiver_downtime(period, count):
+    """A receiver that was down gets its summary late. Receivers without the setting get none."""
     scene = Scene("ops", "other")
     inbox = scene.inboxes["ops"]
     inbox.role = Role("webhook", summary=period)

@@ -1,4 +1,7 @@
-"""Random faults, repairs, edits, crashes and dead receivers: beliefs follow the truth, and never lead it."""
+"""Notifications under random faults, repairs, edits, crashes and dead receivers.
+
+What the receivers were told must catch up with the truth, and an all-clear must never come early.
+"""
 
 from __future__ import annotations
 
@@ -12,15 +15,18 @@ from tests.flows.notify.model import COPY_FAILED, FAULTS, WITHIN, Scene
 from bao_backup.core.notify.ledger import UNDELIVERABLE_AFTER
 from bao_backup.core.retention.continuity import RESTORE_CAUSE_PHRASE
 
-#: Set MODEL_SEEDS to search further.
+#: Set MODEL_SEEDS to try more seeds.
 SEEDS = range(int(os.environ.get("MODEL_SEEDS", "8")))
 STEPS = 50
-#: The time to the next event, and the length of its ticks.
+#: The time until the next event, and optionally the length of each tick.
 PAUSES = [(SECOND, SECOND), (80 * SECOND, 20 * SECOND), (4 * MINUTE,), *[(WITHIN + MINUTE,)] * 3]
 
 
 def happen(scene, rng):
-    """One event. Returns its name. Repairs are likelier than faults, or nothing would ever work."""
+    """Apply one random event, and return its description.
+
+    Repairs are more likely than faults, since otherwise nothing would ever work.
+    """
     cluster, roll = rng.choice(scene.clusters), rng.random()
     broken = [name for name, each in scene.receivers.items() if each.fault]
     if rng.random() < (0.35 if broken else 0.1):
@@ -42,7 +48,10 @@ def happen(scene, rng):
 
 
 def disturb_the_manager(scene, rng):
-    """A crash may lose what an unwritable ledger could not keep, so the two never meet."""
+    """Toggle a fault of the manager or schedule a crash, and return a description.
+
+    A crash may lose what an unwritable ledger could not save, so the two are never combined.
+    """
     fault = min(scene.faults, default="") or rng.choice(("down", "state", "ledger", "before", "after"))
     if fault in {"before", "after"}:
         scene.crash = fault
@@ -57,14 +66,14 @@ def disturb_the_manager(scene, rng):
 
 
 def wait(scene, length, step=MINUTE):
-    """Let so much time pass."""
+    """Advance the scene by `length`, in ticks of `step`."""
     for _ in range(length // step):
         scene.tick(step)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_receivers_believe_what_is_true(seed):
-    """The scene checks both rules at every tick. In the end all is repaired, and nothing is believed."""
+def test_under_random_faults_receivers_learn_the_true_state_and_no_early_all_clear(seed):
+    """The scene asserts both rules at every tick. After all repairs, no finding may remain open."""
     rng, scene = random.Random(seed), Scene()
     for _ in range(STEPS):
         print(f"{scene.now:%H:%M:%S} {happen(scene, rng)}")
@@ -85,8 +94,8 @@ def test_receivers_believe_what_is_true(seed):
 
 @pytest.mark.parametrize("fault", ["sealed", "denied"])
 @pytest.mark.parametrize(("lasts", "notifies"), [(30 * SECOND, False), (130 * SECOND, True)])
-def test_what_the_slots_retry_repairs_pages_nobody(fault, lasts, notifies):
-    """The slot is at 00:05. What is not repaired is told within two minutes."""
+def test_a_failed_slot_is_notified_only_if_the_fault_lasts_about_two_minutes(fault, lasts, notifies):
+    """The slot is at 00:05. A fault that its retry overcomes should page nobody."""
     scene = Scene()
     cluster, team = scene.clusters[0], scene.receivers["team"]
     for each in ("no scrub", fault):
@@ -99,8 +108,8 @@ def test_what_the_slots_retry_repairs_pages_nobody(fault, lasts, notifies):
     assert (team.believes, bool(team.told_at)) == ({}, notifies)
 
 
-def test_a_failed_request_is_told_at_once():
-    """No retry follows it."""
+def test_a_failed_manually_triggered_backup_is_notified_within_20_seconds():
+    """Unlike a scheduled slot, a trigger is not retried."""
     scene = Scene()
     scene.clusters[0].switch("denied")
     scene.clusters[0].world.trigger = "now"
@@ -109,8 +118,11 @@ def test_a_failed_request_is_told_at_once():
 
 
 @pytest.mark.parametrize(("before", "worst"), [((), "critical"), (("suspended",), "warning")])
-def test_a_removal_while_the_manager_was_down(before, worst):
-    """It is a warning after an hour, and ends after a day, but not as an all-clear."""
+def test_a_document_removed_while_the_manager_was_down_is_notified_and_expires_in_a_day(before, worst):
+    """The finding is critical unless backups were suspended, and only a warning after an hour.
+
+    It ends as "removed", not as an all-clear.
+    """
     scene = Scene()
     cluster, team = scene.clusters.pop(0), scene.receivers["team"]
     scene.clusters = [cluster]
@@ -130,8 +142,8 @@ def test_a_removal_while_the_manager_was_down(before, worst):
     assert scene.checked["removed", "DocumentRemoved"] == 1
 
 
-def test_a_document_that_is_replaced_is_not_missed():
-    """It was gone for two seconds."""
+def test_a_document_that_is_absent_for_two_seconds_causes_no_notification():
+    """A document is briefly absent while it is being replaced."""
     scene = Scene()
     for _ in range(2):
         wait(scene, 2 * SECOND, SECOND)
@@ -141,7 +153,10 @@ def test_a_document_that_is_replaced_is_not_missed():
 
 
 def alone(*faults, **settings):
-    """A scene with one cluster, which has these faults and changes to `spec.backup`."""
+    """Return a scene, its only cluster and the team's receiver.
+
+    The cluster has the given faults, and the given overrides for `spec.backup`.
+    """
     scene = Scene()
     cluster, _ = scene.clusters
     scene.clusters, cluster.settings = [cluster], settings
@@ -151,12 +166,12 @@ def alone(*faults, **settings):
 
 
 def believed(receiver):
-    """The codes of its beliefs."""
+    """Return the codes of the findings that the receiver regards as open."""
     return {code for _, code in receiver.believes}
 
 
-def test_a_copy_that_is_not_tried_stays_failed():
-    """No backup succeeds, so no copy follows. Then the target leaves the document."""
+def test_a_copy_failure_stays_open_while_backups_fail_until_its_target_is_removed():
+    """No copy is attempted while backups fail, so nothing shows that the target works again."""
     scene, cluster, team = alone("no scrub", "offsite dead")
     wait(scene, 7 * MINUTE)
     cluster.switch("denied")
@@ -167,8 +182,8 @@ def test_a_copy_that_is_not_tried_stays_failed():
     assert (believed(team), scene.checked["removed", "CopyFailed"]) == ({"BackupFailing"}, 1)
 
 
-def test_damage_is_told_of_its_own_target():
-    """The primary target's scrub passes meanwhile."""
+def test_damage_on_a_secondary_target_is_notified_for_that_target_until_repaired():
+    """The scrubs of the primary target pass meanwhile, and must not resolve the finding."""
     scene, cluster, team = alone("offsite damaged")
     wait(scene, 12 * MINUTE)
     (((_, code), (notice, *_)),) = team.believes.items()
@@ -178,8 +193,8 @@ def test_damage_is_told_of_its_own_target():
     assert believed(team) == set()
 
 
-def test_a_loss_by_a_restore_is_told_as_such():
-    """It ends with the first backup after `accept`."""
+def test_a_data_loss_caused_by_a_restore_is_notified_with_its_own_remedy_until_accepted():
+    """The finding ends with the first backup after `accept`."""
     scene, cluster, team = alone()
     cluster.traces = {"shrunk": "b.snap", "loss": f"b.snap has shrunk; {RESTORE_CAUSE_PHRASE} of a.snap"}
     wait(scene, 12 * MINUTE)
@@ -204,8 +219,8 @@ DAILY = "2 0 * * *"
         ),
     ],
 )
-def test_a_repair_ends_its_alarm_with_the_next_backup(fault, code, work):
-    """The work's own next slot is a day away."""
+def test_a_repaired_scrub_or_drill_failure_clears_soon_after_the_next_backup(fault, code, work):
+    """The next scheduled scrub or drill is a day away, and the alert must not wait for it."""
     scene, cluster, team = alone("no scrub", fault, **work)
     cluster.traces = {"damaged": 1}
     wait(scene, 12 * MINUTE)
@@ -223,8 +238,8 @@ def test_a_repair_ends_its_alarm_with_the_next_backup(fault, code, work):
         ("offsite dead", "offsite unmounted", "BackupsMissing offsite"),
     ],
 )
-def test_a_new_folder_is_no_all_clear(missing, created, code):
-    """Backups work again, but the alarm ends only when the disk is back."""
+def test_backups_into_an_empty_replacement_folder_alert_until_the_disk_is_back(missing, created, code):
+    """Backups succeed again in the new folder, but the earlier ones are still missing."""
     scene, cluster, team = alone()
     for faults in ((), (missing,), (missing, created)):
         for fault in faults:
@@ -238,8 +253,11 @@ def test_a_new_folder_is_no_all_clear(missing, created, code):
 
 @pytest.mark.parametrize("deadline", [90, 120, 300])
 @pytest.mark.parametrize("before", [10, 25])
-def test_nobody_hears_of_a_seal_that_is_gone(deadline, before):
-    """The server is unsealed shortly before the slot at 00:05 is given up, or is told after two minutes."""
+def test_a_server_unsealed_just_in_time_for_its_slot_is_backed_up_without_an_alert(deadline, before):
+    """The slot is at 00:05. The server is unsealed 10 or 25 seconds before the starting deadline.
+
+    If the two-minute delay of the notification ends earlier, the server is unsealed shortly before that.
+    """
     scene, cluster, team = alone("no scrub", "no offsite", "sealed", startingDeadlineSeconds=deadline)
     cluster.sleeps = True
     scene.tick(SECOND)
@@ -251,8 +269,8 @@ def test_nobody_hears_of_a_seal_that_is_gone(deadline, before):
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-def test_the_ping_fails_while_a_warning_reaches_nobody(restarts):
-    """A restart of the manager does not begin the count anew."""
+def test_the_ping_fails_while_a_warning_stays_undeliverable_and_recovers_on_delivery(restarts):
+    """A restart of the manager does not reset the timer."""
     scene, _, team = alone("no scrub", "offsite dead")
     team.fault = scene.receivers["default"].fault = "dead"
     wait(scene, UNDELIVERABLE_AFTER)

@@ -1,4 +1,4 @@
-"""What no manager can see the end of is told once."""
+"""Findings whose end no manager can observe are notified only once."""
 
 from datetime import timedelta
 
@@ -13,8 +13,8 @@ from bao_backup.core.health.fleet import ClusterHealth, Fleet
 STALE = (("ns/a", build_finding(Code.STALE_STANDBYS, START, "restart the standbys b", subject="back")),)
 
 
-def test_it_has_no_reminder_and_no_end():
-    """It waits for a receiver that is down, goes to those of its cluster, and outlives a restart."""
+def test_a_one_time_finding_is_notified_once_without_reminder_or_all_clear():
+    """It goes only to its cluster's receivers, waits for one that is down, and survives restarts."""
     scene = Scene("ops", "team")
     cluster = ClusterHealth("ns", "a", "a", BACKED_UP, (), None, lambda: DOCUMENT, ("team",))
     for down, once in ((True, STALE), (False, STALE), (False, STALE), (False, ())):
@@ -30,8 +30,7 @@ def test_it_has_no_reminder_and_no_end():
     assert (message.open_count, scene.inboxes["ops"], fleet.worst) == (0, [], None)
 
 
-def test_a_manager_tells_the_warnings_of_its_runs():
-    """Once, from the status that its decisions wrote. The cluster stays healthy."""
+def test_warnings_of_consecutive_scrubs_are_notified_once_and_the_cluster_stays_healthy():
     world = World(schedule="@yearly", scrub={"schedule": "@hourly"})
     scene = Scene("ops")
     world.settle()

@@ -1,4 +1,4 @@
-"""The report for an auditor, from a store in memory: what counts, who signed it, and what does not count."""
+"""The audit report, built from an in-memory store: which backups and checks count, and who signed them."""
 
 from __future__ import annotations
 
@@ -24,19 +24,19 @@ HOUR = timedelta(hours=1)
 
 @pytest.fixture
 def site(tmp_path: Path) -> SignedSite:
-    """An unsigned backup of 1:00, and signed ones of 2:00 and 3:00."""
+    """An unsigned backup from 1:00, and signed backups from 2:00 and 3:00."""
     return SignedSite(tmp_path)
 
 
 def report(site: Site, *, trusted: bool = True, hours: int = 24) -> Report:
-    """The report of the last hours."""
+    """Build the report for the last `hours` hours."""
     keys = site.trusted() if trusted and isinstance(site, SignedSite) else []
     now = site.clock.now()
     return ReportFlow(site.store, keys, now - hours * HOUR, now).build(PREFIX, site.catalogue())
 
 
 def say_drilled(site: SignedSite, key: str, signing_key: SigningKey | None, sha256: str = "") -> str:
-    """A statement that a drill of the backup passed just now."""
+    """Attest that a drill of the backup has just passed, and return the attestation's key."""
     receipt = decode_receipt(site.body(receipt_key(key)), key)
     now = site.clock.now()
     return attest(
@@ -44,8 +44,9 @@ def say_drilled(site: SignedSite, key: str, signing_key: SigningKey | None, sha2
     )
 
 
-def test_it_names_the_key_of_each_signature(site: SignedSite) -> None:
-    """For receipts and statements; unsigned ones are not good."""
+def test_a_report_names_the_signer_of_backups_and_drills_and_flags_an_unsigned_backup(
+    site: SignedSite,
+) -> None:
     say_drilled(site, KEY, site.signing_key)
     made = report(site)
     (key,) = site.trusted()
@@ -62,8 +63,9 @@ def test_it_names_the_key_of_each_signature(site: SignedSite) -> None:
     assert made.rejected == ()
 
 
-def test_without_trusted_keys_no_signature_is_claimed(site: SignedSite) -> None:
-    """All consistent backups count, and the report says that no signature was checked."""
+def test_without_trusted_keys_a_report_counts_all_backups_as_good_and_names_no_signer(
+    site: SignedSite,
+) -> None:
     say_drilled(site, KEY, site.signing_key)
     made = report(site, trusted=False)
     assert made.trusted_keys == ()
@@ -73,8 +75,9 @@ def test_without_trusted_keys_no_signature_is_claimed(site: SignedSite) -> None:
 
 @pytest.mark.parametrize("trusted", [True, False])
 @pytest.mark.parametrize("unreadable", [0, 3])
-def test_a_backup_that_its_keys_opened(site: SignedSite, unreadable: int, trusted: bool) -> None:
-    """Records that could not be decrypted are a failed check."""
+def test_a_prove_result_counts_as_opened_or_as_failed_if_records_were_unreadable(
+    site: SignedSite, unreadable: int, trusted: bool
+) -> None:
     receipt = decode_receipt(site.body(receipt_key(KEY)), KEY)
     opened = OpenedBackup(
         key=KEY,
@@ -92,8 +95,10 @@ def test_a_backup_that_its_keys_opened(site: SignedSite, unreadable: int, truste
     assert (made.totals.opened, made.totals.failed) == ((0, 1) if unreadable else (1, 0))
 
 
-def test_forged_and_misplaced_statements_are_named(site: SignedSite, tmp_path: Path) -> None:
-    """Of another key, about other bytes, copied under another time, or from the future."""
+def test_a_report_lists_forged_or_misplaced_attestations_as_rejected_with_a_reason(
+    site: SignedSite, tmp_path: Path
+) -> None:
+    """The cases are an untrusted key, a wrong digest, a copy under another time, and a future date."""
     foreign, _ = make_key(tmp_path, "foreign")
     names = {say_drilled(site, KEY, foreign): "no trusted key signed it within the key's validity period"}
     names[say_drilled(site, LATER, site.signing_key, "ab" * 32)] = (
@@ -114,8 +119,8 @@ def test_forged_and_misplaced_statements_are_named(site: SignedSite, tmp_path: P
     assert (made.totals.drilled, sum(len(b.findings) for b in made.backups)) == (1, 1)
 
 
-def test_an_older_backup_that_was_read_again(site: SignedSite) -> None:
-    """It appears only because it was read, and the first gap begins at the last backup before the period."""
+def test_a_backup_from_before_the_period_is_listed_if_it_was_verified_within_it(site: SignedSite) -> None:
+    """It does not count as taken. The first gap starts at the last backup before the period."""
     site.clock.pass_(10 * HOUR.total_seconds())
     sha256 = decode_receipt(site.body(receipt_key(KEY)), KEY).sha256
     read = VerifiedPredicate(time=site.clock.now(), size=1, tool="test")
@@ -129,8 +134,7 @@ def test_an_older_backup_that_was_read_again(site: SignedSite) -> None:
     assert made.recovery_point.end == site.clock.now()
 
 
-def test_a_backup_that_somebody_deleted_is_named(site: SignedSite) -> None:
-    """Its receipt alone proves nothing."""
+def test_a_report_lists_a_receipt_without_its_snapshot_as_deleted_and_not_good(site: SignedSite) -> None:
     site.store.delete(LATER)
     made = report(site)
     assert (made.backups[0].key, made.backups[0].good) == (LATER, False)

@@ -1,4 +1,4 @@
-"""Which earlier backup a new one is compared with, and when its index shows a fork."""
+"""Which earlier backup a new one is compared with, and when its Raft index shows a fork."""
 
 from datetime import timedelta
 
@@ -18,11 +18,15 @@ NO_ID = ClusterIdentity(namespace="default", name="prod")
 
 
 def backup(slot, index, stream=None, *, waited=0, kind="", relayed=False, **changes):
-    """A backup of a slot, whose stream started at `stream`, after its run `waited`. All are minutes."""
+    """Describe a backup of `slot`, whose stream started at `stream` after its run had `waited`.
+
+    All three values are in minutes.
+    """
     return slot, index, slot if stream is None else stream, waited, kind, relayed, changes
 
 
-#: The backups in the target, the arriving one last; and the index that it has forked from.
+#: Each case has the backups in the target, with the new one last, and the index that the new one is behind,
+#: if it is a fork.
 CASES = {
     "it grows": ([backup(0, 100), backup(10, 101)], None),
     "an idle cluster": ([backup(0, 100), backup(10, 100)], None),
@@ -62,8 +66,11 @@ CASES = {
 
 
 @pytest.mark.parametrize(("series", "behind"), CASES.values(), ids=CASES)
-def test_a_fork(series, behind):
-    """By the start of the streams, among the backups that count."""
+def test_a_backup_is_a_fork_if_its_raft_index_is_below_that_of_its_predecessor(series, behind):
+    """Backups are ordered by the start of their streams.
+
+    Adopted backups, break-glass copies and backups of other clusters do not count as predecessors.
+    """
     site = Site(earlier=False)
     for number, (slot, index, stream, waited, kind, relayed, changes) in enumerate(series):
         streamed = SLOT + stream * MINUTE

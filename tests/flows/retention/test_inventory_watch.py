@@ -1,4 +1,4 @@
-"""A backup that lost most of a mount is marked. Retention drops no older one until the loss is accepted."""
+"""A backup that lost most of a mount is marked, and older backups are kept until the loss is accepted."""
 
 from __future__ import annotations
 
@@ -27,12 +27,12 @@ ONE = RetentionPolicy(max_count=1)
 
 
 def holding(entries: int) -> Inventory:
-    """This many entries in one mount."""
+    """Return an inventory with `entries` entries in one mount."""
     return Inventory(entries=entries, size=9, areas=(Area(name=MOUNT, entries=entries, size=9),))
 
 
 def watched(site: Site, key: str = KEY, trusted: tuple[PublicKey, ...] = ()) -> tuple[AreaChange, ...]:
-    """The loss that this backup's run finds."""
+    """Compare a backup with its predecessors as its run would, and return the areas that shrank."""
     receipt = decode_receipt(site.body(receipt_key(key)), key)
     watch = InventoryWatch(site.store, PREFIX, 50, trusted=trusted)
     watch.compare(receipt)
@@ -41,12 +41,12 @@ def watched(site: Site, key: str = KEY, trusted: tuple[PublicKey, ...] = ()) -> 
 
 
 def dropped(site: Site) -> set[str]:
-    """What retention drops if one backup is to stay."""
+    """Return the keys that retention would delete in order to keep one backup."""
     return {each.backup.key for each in plan_of(site.store, ONE, site.clock.now()).dropped}
 
 
-def test_retention_waits_until_the_loss_is_accepted() -> None:
-    """Also when later backups hold as little."""
+def test_retention_deletes_nothing_after_a_data_loss_until_the_shrunk_mark_is_removed() -> None:
+    """This holds even after later backups of the same small size."""
     site = Site()
     site.run()
     rewrite(site, EARLIER, inventory=holding(40))
@@ -72,7 +72,7 @@ def test_retention_waits_until_the_loss_is_accepted() -> None:
     ("seal", "option"),
     [("shamir", "--unseal-keys"), ("static", "--static-key"), ("transit", "--transit"), ("awskms", "--kms")],
 )
-def test_the_printed_command_has_the_option_of_the_seal(seal, option) -> None:
+def test_the_command_suggested_after_a_data_loss_uses_the_option_for_the_seal_type(seal, option) -> None:
     """An automatic seal has no unseal keys."""
     site = Site()
     site.run()
@@ -84,8 +84,8 @@ def test_the_printed_command_has_the_option_of_the_seal(seal, option) -> None:
     assert f" --raw {option} " in "\n".join(watch.describe_loss(SETTINGS, receipt, ""))
 
 
-def test_a_loss_behind_a_backup_that_was_not_compared() -> None:
-    """The run of the first small backup could not list the others. The next run finds the loss."""
+def test_a_data_loss_that_one_run_could_not_check_is_detected_by_the_next_run() -> None:
+    """The run of the first small backup could not list the earlier backups."""
     site = Site()
     site.run()
     rewrite(site, EARLIER, inventory=holding(40))
@@ -101,8 +101,8 @@ def test_a_loss_behind_a_backup_that_was_not_compared() -> None:
 OTHER = ClusterIdentity(namespace="default", name="prod", id="another")
 
 
-def test_a_server_that_was_initialised_anew_lost_the_data_of_the_cluster_before() -> None:
-    """Its empty backups would else be the newest good ones, and nobody would be told."""
+def test_a_nearly_empty_backup_of_a_reinitialized_cluster_is_reported_as_data_loss() -> None:
+    """Otherwise its empty backups would become the newest good ones without any warning."""
     site = Site()
     site.run()
     rewrite(site, EARLIER, inventory=holding(40), cluster=OTHER)
@@ -113,8 +113,8 @@ def test_a_server_that_was_initialised_anew_lost_the_data_of_the_cluster_before(
     )
 
 
-def test_clusters_that_share_a_folder_are_not_compared() -> None:
-    """Also if the other one is backed up ten times as often."""
+def test_a_backup_is_compared_with_its_own_cluster_when_two_clusters_share_a_folder() -> None:
+    """This holds even if the other cluster is backed up ten times as often."""
     site = Site()
     rewrite(site, EARLIER, inventory=holding(3), compared=True)
     for number in range(10):
@@ -129,8 +129,8 @@ def test_clusters_that_share_a_folder_are_not_compared() -> None:
     assert watched(site, last) == ()
 
 
-def test_the_newest_backup_is_right_again_after_a_restore() -> None:
-    """The mark is still there, but the newest backup has the data."""
+def test_the_missing_data_warning_clears_once_the_newest_backup_has_the_data_again() -> None:
+    """After a restore, the shrunk mark still exists, but the newest backup is complete."""
     site = Site()
     site.run()
     rewrite(site, EARLIER, inventory=holding(40))
@@ -145,8 +145,7 @@ def test_the_newest_backup_is_right_again_after_a_restore() -> None:
     assert describe_missing_data(site.store, site.catalogue()[0], site.catalogue()) == ""
 
 
-def test_no_loss_no_mark() -> None:
-    """Nor for the first backup of a cluster."""
+def test_no_shrunk_mark_is_written_without_a_loss_or_for_the_first_backup() -> None:
     site = Site()
     site.run()
     assert watched(site) == ()
@@ -154,8 +153,8 @@ def test_no_loss_no_mark() -> None:
     assert not [name for name in site.visible() if AttestationKind.SHRUNK in name]
 
 
-def test_a_planted_backup_hides_no_loss(tmp_path: Path) -> None:
-    """With trusted keys, the backup before is one that they signed."""
+def test_with_trusted_keys_a_planted_empty_backup_cannot_hide_a_data_loss(tmp_path: Path) -> None:
+    """The new backup is compared with the last signed one."""
     site = Site(earlier=False)
     site.signing_key, pem = make_key(tmp_path)
     site.archive = archive(5, 40)

@@ -1,4 +1,4 @@
-"""Which series of snapshots is a loss: from their storage keys to the mark."""
+"""Which series of snapshots count as data loss, tested from their storage keys through to the mark."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from bao_backup.flows.retention.prune import execute_plan
 
 
 def uuid(number):
-    """The UUID of a mount or a namespace."""
+    """Return a UUID for a mount or a namespace."""
     return f"{number:08x}-0000-4000-8000-000000000001"
 
 
@@ -31,42 +31,42 @@ INSIDE = f"{NAMESPACE}/{KV}"
 
 
 def keys(folder, count):
-    """So many keys in a folder."""
+    """Return `count` storage keys in a folder."""
     return [f"{folder}/{number}" for number in range(count)]
 
 
 def kv2(names, values, mount=KV):
-    """The keys of a KV 2 engine."""
+    """Return the storage keys of a KV 2 engine."""
     below = f"{mount}/{uuid(9)}"
     return [f"{below}/salt", *keys(f"{below}/metadata", names), *keys(f"{below}/versions/abc", values)]
 
 
 def cubbyholes(count, tokens=None, form="Aa{:022}"):
-    """The keys of so many tokens, and of their cubbyholes."""
+    """Return the storage keys of `count` cubbyholes and of their tokens."""
     folders = [f"{KV}/{form.format(number)}/response" for number in range(count)]
     return folders + keys("sys/token/id", count if tokens is None else tokens)
 
 
 def pki(certificates, roles=1, sign="config/legacyMigrationBundleLog"):
-    """The keys of a PKI engine, all of whose certificates are revoked."""
+    """Return the storage keys of a PKI engine whose certificates are all revoked."""
     serials = [f"{number:02x}-00-00-00-00-00-00-00-00" for number in range(certificates)]
     issued = [f"{KV}/{folder}/{serial}" for folder in ("certs", "revoked") for serial in serials]
     return [f"{KV}/{sign}", *issued, *keys(f"{KV}/role", roles)]
 
 
 def approle(roles, secret_ids):
-    """The keys of an AppRole auth method."""
+    """Return the storage keys of an AppRole auth method."""
     counts = {"role": roles, "role_id": roles, "accessor": secret_ids, "secret_id/of": secret_ids}
     return [key for folder, count in counts.items() for key in keys(f"{LOGIN}/{folder}", count)]
 
 
 def local(*numbers):
-    """OpenBao's records of local mounts."""
+    """Return the storage keys under which OpenBao records local mounts."""
     return [f"core/local-mounts/{uuid(number)}" for number in numbers]
 
 
 def back_up(site, storage_keys, *, days=1, earlier_version=False):
-    """Back up these keys, and keep one backup. Returns the names of what was lost."""
+    """Back up these storage keys, prune to one backup, and return the names of the areas that shrank."""
     site.clock.pass_(timedelta(days=days).total_seconds())
     records = [(key.encode(), b"value") for key in sorted(["core/lock", *storage_keys])]
     site.archive = b"".join(build_archive(records, index=5, term=2))
@@ -123,8 +123,8 @@ SERIES = {
 
 
 @pytest.mark.parametrize(("series", "lost"), SERIES.values(), ids=SERIES)
-def test_a_series(series, lost):
-    """Only the last backup is marked, though retention deletes the earlier ones as it goes. And only once."""
+def test_a_large_loss_of_lasting_data_is_flagged_once_but_expiring_entries_are_not(series, lost):
+    """A gradual loss is flagged in the last backup, although retention deleted the earlier ones."""
     site = Site(earlier=False)
     assert [back_up(site, each) for each in series] == [*[[]] * (len(series) - 1), lost]
     assert len(site.catalogue()) == (2 if lost else 1)
@@ -132,8 +132,8 @@ def test_a_series(series, lost):
     assert back_up(site, series[-1]) == []
 
 
-def test_a_peak_is_forgotten_after_a_month_without_a_loss():
-    """Then a further third is a loss of its own, and too small."""
+def test_a_slow_decline_is_not_flagged_once_the_peak_is_forgotten_after_a_stable_month():
+    """The further drop by a third is then measured on its own, and is too small to count."""
     site = Site(earlier=False)
     assert not any(back_up(site, keys(KV, count), days=20) for count in (100, 70, 70, 70, 45))
 
@@ -148,15 +148,18 @@ def test_a_peak_is_forgotten_after_a_month_without_a_loss():
     ],
     ids=["the same", "some deleted", "all destroyed", "removed"],
 )
-def test_after_a_receipt_without_parts(after, lost):
-    """An upgrade raises no false alarm, and hides no loss."""
+def test_after_an_old_receipt_without_inventory_parts_only_a_large_loss_is_flagged(after, lost):
+    """An upgrade of bao-backup must neither raise a false alarm nor hide a loss."""
     site = Site(earlier=False)
     back_up(site, OTHERS + kv2(100, 100), earlier_version=True)
     assert back_up(site, OTHERS + after) == lost
 
 
 def as_released(inventory, passing):
-    """The inventory of a release without kinds, which found so many passing entries in `KV`."""
+    """Return the inventory as a release without mount kinds wrote it.
+
+    That release found `passing` transient entries in `KV`.
+    """
     parts = (Area(name=f"{KV}/passing", entries=passing, size=passing),) if passing else ()
     return replace(inventory, kinds=None, parts=None if passing is None else parts)
 
@@ -174,8 +177,13 @@ def as_released(inventory, passing):
         (local(1) + cubbyholes(20), 20, local(1), [KV]),
     ],
 )
-def test_after_a_receipt_without_kinds(before, passing, after, lost):
-    """It counted certificates as passing, unless an ACME account came first, and revocations as lasting."""
+def test_after_an_old_receipt_without_mount_kinds_only_lost_lasting_data_is_flagged(
+    before, passing, after, lost
+):
+    """That release counted revocations as lasting data.
+
+    It counted certificates as transient, unless an ACME account came first.
+    """
     site = Site(earlier=False)
     back_up(site, before)
     key = site.catalogue()[0].key

@@ -1,4 +1,4 @@
-"""What `pin` knows and says about lifecycle rules."""
+"""How `pin` exempts a backup from the bucket's lifecycle rules, and when it warns."""
 
 import pytest
 from tests.adapters.storage.targets import target_with
@@ -26,8 +26,11 @@ KEY = "default/prod/2026-01-01T00-00-00Z-0a1b2c3d.snap"
         (Provider.GCS, (ExpiryRule(days=30, spares=SparedPins.ENDLESS),), {}, True),
     ],
 )
-def test_a_denied_exemption_and_then_a_granted_one(provider, rules, tags, warns):
-    """Only the second is safe. A warning names the missing permission. Tags of None stand for a URL."""
+def test_a_pin_is_safe_from_lifecycle_rules_only_if_its_exemption_is_granted(provider, rules, tags, warns):
+    """Where a rule may expire the backup, a denial gives a warning that names the missing permission.
+
+    `tags=None` stands for a target given as a URL, whose tags are unknown.
+    """
     memory = MemoryStore()
     memory.facts = StoreFacts(lifecycle=rules)
     memory.create(KEY, b"snapshot")

@@ -1,4 +1,4 @@
-"""The evidence for a deletion is read first: names and times in a bucket prove nothing."""
+"""Retention reads the evidence for a deletion first, since names and times in a bucket prove nothing."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ THREE = RetentionPolicy(max_count=3)
 
 
 def plant(site: Site, taken: datetime, body: bytes = b"x", receipt: bytes = b"") -> str:
-    """Add an object and a receipt that no run made."""
+    """Add a fake snapshot and receipt that no run wrote, and return the key."""
     key = backup_key(PREFIX, taken, "badbad00")
     site.store.create(key, body)
     site.store.create(receipt_key(key), receipt)
@@ -37,32 +37,31 @@ def plant(site: Site, taken: datetime, body: bytes = b"x", receipt: bytes = b"")
 
 
 def rewrite(site: Site, key: str, **changes: object) -> None:
-    """The receipt of a backup, with other fields."""
+    """Change fields in the stored receipt of a backup."""
     receipt = replace(decode_receipt(site.body(receipt_key(key)), key), **changes)
     site.store.delete(receipt_key(key))
     site.store.create(receipt_key(key), encode_receipt(receipt))
 
 
 def dropped(site: Site, policy: RetentionPolicy) -> set[str]:
-    """The keys that a plan drops."""
+    """Return the keys that a plan with this policy would delete."""
     return {each.backup.key for each in plan_of(site.store, policy, site.clock.now()).dropped}
 
 
 def receipts(site: Site) -> Iterator[Receipt]:
-    """Those of all good backups."""
+    """Return the receipts of all good backups."""
     return (decode_receipt(site.body(receipt_key(key)), key) for key in sorted(GOOD))
 
 
-def test_planted_receipts_push_out_nothing() -> None:
-    """Three one-byte objects with empty receipts, dated now, do not replace three good backups."""
+def test_newer_planted_objects_with_empty_receipts_do_not_displace_good_backups() -> None:
     site = crowded()
     for seconds in (1, 2, 3):
         plant(site, site.clock.now() - timedelta(seconds=seconds))
     assert dropped(site, THREE) == {EARLIER, KEY, KEYS[0]}
 
 
-def test_a_receipt_that_is_copied_from_another_backup_does_not_count() -> None:
-    """Its key, size and slot must match the object."""
+def test_a_planted_backup_with_a_copied_receipt_does_not_count_for_retention() -> None:
+    """A receipt's key, size and slot must match its object."""
     site = crowded()
     newest = site.body(receipt_key(KEYS[3]))
     plant(site, site.clock.now() - timedelta(seconds=1), site.body(KEYS[3]), newest)
@@ -70,8 +69,8 @@ def test_a_receipt_that_is_copied_from_another_backup_does_not_count() -> None:
     assert dropped(site, THREE) == {EARLIER, KEY, KEYS[0]}
 
 
-def test_backups_of_another_cluster_neither_count_nor_go() -> None:
-    """Two clusters with one name share the folder: each keeps its own three."""
+def test_retention_neither_counts_nor_deletes_backups_with_another_cluster_id() -> None:
+    """Two clusters with the same name share the folder."""
     site = crowded()
     theirs = KEYS[1:]
     for key in theirs:
@@ -88,8 +87,7 @@ def test_backups_of_another_cluster_neither_count_nor_go() -> None:
         assert len(others) == 3
 
 
-def test_evidence_that_cannot_be_read_justifies_nothing() -> None:
-    """A receipt behind a 403 is not missing: its backup stays, does not count, and is reported."""
+def test_a_backup_whose_receipt_returns_403_is_kept_reported_and_not_counted() -> None:
     site = crowded()
     denied = StorageDeniedError("read", "403")
     store = FaultyStore(site.store, [Fault("get", denied, key=receipt_key(KEYS[3]), times=9)])
@@ -100,8 +98,7 @@ def test_evidence_that_cannot_be_read_justifies_nothing() -> None:
     assert {each.backup.key for each in plan.kept} == {KEYS[3], KEYS[2]}
 
 
-def test_without_any_evidence_nothing_goes() -> None:
-    """For any policy."""
+def test_a_plan_deletes_nothing_if_no_receipt_can_be_read() -> None:
     site = crowded()
     store = FaultyStore(site.store, [Fault("get", StorageDeniedError("read", "403"), times=99)])
     plan, unread, _ = build_justified_plan(
@@ -112,7 +109,7 @@ def test_without_any_evidence_nothing_goes() -> None:
 
 
 @pytest.mark.parametrize("count_adopted", [False, True])
-def test_adopted_backups_count_only_when_the_policy_says_so(count_adopted: bool) -> None:
+def test_adopted_backups_count_for_retention_only_with_count_adopted(count_adopted: bool) -> None:
     """Anyone who can write to the bucket can add a foreign archive, and `verify` adopts complete ones."""
     site = crowded()
     rewrite(site, KEYS[3], trigger=None, slot=None)
@@ -120,16 +117,16 @@ def test_adopted_backups_count_only_when_the_policy_says_so(count_adopted: bool)
     assert dropped(site, RetentionPolicy(max_count=1, count_adopted=count_adopted)) == expected
 
 
-def test_a_backup_that_is_dated_after_it_was_stored_is_never_the_newest() -> None:
-    """A clock that was ahead for one run, or a planted key: not even when that time has come."""
+def test_a_future_dated_backup_does_not_displace_the_newest_even_after_its_date() -> None:
+    """Such a key comes from a clock that was ahead during one run, or from an attacker."""
     site = crowded()
     site.run(key=backup_key(PREFIX, site.clock.now() + timedelta(days=400), "00000009"))
     site.clock.pass_(timedelta(days=401).total_seconds())
     assert dropped(site, RetentionPolicy(max_count=1)) == GOOD - {KEYS[3]}
 
 
-def test_days_are_those_of_the_policy_s_time_zone() -> None:
-    """Two backups of one UTC day are of two days in Auckland."""
+def test_keep_daily_groups_backups_by_days_in_the_time_zone_of_the_policy() -> None:
+    """The two backups fall on one day in UTC, but on two days in Auckland."""
     site = Site()
     evening = backup_key(PREFIX, datetime.fromisoformat("2020-11-21T10:30:00Z"), "00000007")
     night = backup_key(PREFIX, datetime.fromisoformat("2020-11-21T11:30:00Z"), "00000008")
@@ -141,8 +138,10 @@ def test_days_are_those_of_the_policy_s_time_zone() -> None:
 
 
 @pytest.mark.parametrize(("seconds", "refused"), [(0, False), (60, False), (-61, True), (3600, True)])
-def test_with_clocks_that_differ_nothing_is_deleted(seconds: int, refused: bool) -> None:
-    """To a clock that is ahead, every backup seems old."""
+def test_a_store_clock_that_differs_by_more_than_60_seconds_blocks_deletion(
+    seconds: int, refused: bool
+) -> None:
+    """If the local clock is ahead, every backup looks old."""
     offset = timedelta(seconds=seconds)
     if not refused:
         check_clock_skew(offset, "store")
@@ -165,8 +164,7 @@ class Fast:
         return self._clock.monotonic()
 
 
-def test_the_stores_clock_is_that_of_a_new_object() -> None:
-    """It is written, compared and deleted again."""
+def test_the_store_clock_check_detects_skew_with_a_probe_object_and_deletes_the_probe() -> None:
     site = crowded()
     before = site.visible()
     check_store_clock(site.store, PREFIX, site.clock, 1, required=True)
@@ -176,8 +174,10 @@ def test_the_stores_clock_is_that_of_a_new_object() -> None:
 
 
 @pytest.mark.parametrize("method", ["create", "head"])
-def test_without_the_stores_clock_nothing_is_deleted_by_age(method: Literal["create", "head"]) -> None:
-    """The error names the missing right. Other rules do not need the clock."""
+def test_a_denied_clock_probe_is_an_error_only_if_retention_deletes_by_age(
+    method: Literal["create", "head"],
+) -> None:
+    """The hint names the missing permission. Other retention rules do not need the clock."""
     site = crowded()
     denied = Fault(method, StorageDeniedError("write the probe", "no such right"), times=2)
     store = FaultyStore(site.store, [denied])
@@ -188,8 +188,8 @@ def test_without_the_stores_clock_nothing_is_deleted_by_age(method: Literal["cre
 
 
 @pytest.mark.parametrize("full", [StorageFullError, StorageQuotaError])
-def test_a_full_store_is_asked_for_its_time(full):
-    """A wrong clock is still found. If the store does not tell its time, the hint needs no space."""
+def test_clock_skew_is_still_detected_on_a_full_store_that_reports_its_time(full):
+    """If the store reports no time either, the hint suggests `--max-count`, which needs no free space."""
     site = crowded()
     faults = [
         Fault("create", full("write", "full"), times=3),
@@ -204,8 +204,7 @@ def test_a_full_store_is_asked_for_its_time(full):
     assert "--max-count" in caught.value.hint
 
 
-def test_a_probe_that_is_locked_still_shows_the_stores_clock() -> None:
-    """In a bucket whose objects are locked, the probe cannot be deleted."""
+def test_the_store_clock_check_works_although_an_object_lock_keeps_its_probe() -> None:
     site = crowded()
     locking = MemoryStore(now=site.clock.now, locked_for=timedelta(days=1))
     check_store_clock(locking, PREFIX, site.clock, 1, required=True)

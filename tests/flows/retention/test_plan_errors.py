@@ -1,4 +1,4 @@
-"""Retention if receipts, signatures or deletions fail: no possibly good backup is deleted."""
+"""Retention when receipts, signatures or deletions fail: a backup that may be good is not deleted."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ from bao_backup.flows.retention.plan import build_justified_plan, check_clock_sk
 from bao_backup.flows.retention.prune import execute_plan
 from bao_backup.flows.storage.read import CONCURRENCY, map_concurrently
 
-#: Everything but the newest backup is too old for it.
+#: Under this policy, every backup but the newest is too old.
 OLD = RetentionPolicy(max_age=timedelta(days=1))
 DENIED = StorageDeniedError("delete", "403")
 
 
 def replace_receipt(site: Site, body: bytes) -> None:
-    """Put another object in the place of the earliest receipt."""
+    """Replace the oldest backup's receipt with `body`."""
     site.store.delete(receipt_key(EARLIER))
     site.store.create(receipt_key(EARLIER), body)
 
@@ -45,8 +45,10 @@ def replace_receipt(site: Site, body: bytes) -> None:
     ],
     ids=["a newer version's", "junk", "deleted meanwhile"],
 )
-def test_an_old_backup_without_a_readable_receipt(spoil: Callable[[Site], None], stays: bool) -> None:
-    """Only a newer version's receipt may protect its backup."""
+def test_an_expired_backup_is_kept_if_its_receipt_is_of_a_newer_version_but_not_if_junk(
+    spoil: Callable[[Site], None], stays: bool
+) -> None:
+    """A receipt that was deleted meanwhile does not protect its backup either."""
     site = crowded()
     backups = site.catalogue()
     spoil(site)
@@ -55,15 +57,13 @@ def test_an_old_backup_without_a_readable_receipt(spoil: Callable[[Site], None],
     assert KEY in {each.backup.key for each in plan.dropped}
 
 
-def test_an_old_backup_whose_receipt_cannot_be_read_now() -> None:
-    """It stays until the store answers."""
+def test_an_expired_backup_is_kept_while_reading_its_receipt_is_denied() -> None:
     site = crowded()
     store = FaultyStore(site.store, [Fault("get", DENIED, key=receipt_key(EARLIER), times=9)])
     assert EARLIER in {each.backup.key for each in plan_of(store, OLD, site.clock.now()).kept}
 
 
-def test_an_old_backup_whose_signature_cannot_be_read_now(tmp_path: Path) -> None:
-    """It stays until the store answers."""
+def test_an_expired_backup_is_kept_while_reading_its_signature_is_denied(tmp_path: Path) -> None:
     site = SignedSite(tmp_path)
     site.clock.pass_(timedelta(days=2).total_seconds())
     (signature,) = (key for key in site.visible() if f"{KEY}.taken-" in key)
@@ -75,8 +75,7 @@ def test_an_old_backup_whose_signature_cannot_be_read_now(tmp_path: Path) -> Non
         assert (KEY in {each.backup.key for each in plan.kept}) == stays
 
 
-def test_a_signature_that_cannot_be_deleted(tmp_path: Path) -> None:
-    """Its backup stays whole, with its receipt."""
+def test_a_backup_whose_signature_cannot_be_deleted_is_kept_and_reported_as_failed(tmp_path: Path) -> None:
     site = SignedSite(tmp_path)
     (signature,) = (key for key in site.visible() if f"{KEY}.taken-" in key)
     store = FaultyStore(site.store, [Fault("delete", DENIED, key=signature)])
@@ -85,8 +84,7 @@ def test_a_signature_that_cannot_be_deleted(tmp_path: Path) -> None:
     assert KEY in site.proven()
 
 
-def test_a_receipt_that_another_prune_deleted() -> None:
-    """If the backup itself cannot be deleted, there is no receipt to write back."""
+def test_a_failed_deletion_writes_back_no_receipt_if_another_prune_deleted_it_first() -> None:
     site = crowded()
     plan = plan_of(site.store, RetentionPolicy(max_count=5), site.clock.now())
     site.store.delete(receipt_key(EARLIER))
@@ -95,8 +93,11 @@ def test_a_receipt_that_another_prune_deleted() -> None:
     assert EARLIER not in site.proven()
 
 
-def test_one_receipt_that_cannot_be_written_back_costs_no_other() -> None:
-    """Only a run that must end stops after the first failure."""
+def test_a_failure_to_write_back_one_receipt_does_not_stop_writing_back_the_others() -> None:
+    """A prune writes receipts back when it cannot delete their snapshots.
+
+    Only a cancelled prune gives up after the first failure.
+    """
     site = Site()
     site.clock.pass_(timedelta(hours=2).total_seconds())
     keys = [f"{PREFIX}/2020-11-22T03-00-{second:02}Z-00000003.snap" for second in range(2 * CONCURRENCY)]
@@ -105,7 +106,7 @@ def test_one_receipt_that_cannot_be_written_back_costs_no_other() -> None:
     failed = threading.Event()
 
     class Waiting(FaultyStore):
-        """The first receipt fails before the others are written."""
+        """Delays the other receipts until the write of the first one has failed."""
 
         def head(self, key: str) -> Stored:
             assert key == EARLIER or failed.wait(10)
@@ -124,8 +125,8 @@ def test_one_receipt_that_cannot_be_written_back_costs_no_other() -> None:
     assert site.proven() == set(keys)
 
 
-def test_a_cancelled_run_reads_no_receipts() -> None:
-    """Each could take minutes on a store that does not answer."""
+def test_cancelled_retention_planning_reads_no_receipts_and_raises_an_interruption() -> None:
+    """Each read could take minutes on an unresponsive store."""
     site = crowded()
     site.stop.cancel("ended by SIGTERM")
     store = FaultyStore(site.store)
@@ -135,15 +136,14 @@ def test_a_cancelled_run_reads_no_receipts() -> None:
         build_justified_plan(store, site.catalogue(), OLD, site.clock.now(), stop=site.stop)
 
 
-def test_receipts_are_read_at_once() -> None:
-    """Each of two waits for the other."""
+def test_map_concurrently_runs_two_calls_in_parallel() -> None:
+    """Each call waits at a barrier for the other. Retention reads receipts with this function."""
     both = threading.Barrier(2)
     assert set(map_concurrently(lambda _: both.wait(10), ["a", "b"]).values()) == {0, 1}
 
 
 @pytest.mark.parametrize(("more", "read"), [(0, True), (1, False)])
-def test_the_size_of_the_largest_receipt(more: int, read: bool) -> None:
-    """An object with one more byte is not a receipt."""
+def test_a_receipt_of_the_maximum_size_is_read_and_one_more_byte_is_rejected(more: int, read: bool) -> None:
     site = Site()
     replace_receipt(site, bytes(MAX_RECEIPT_BYTES + more))
     bodies, errors = read_receipts(site.store, [EARLIER], None)
@@ -151,8 +151,7 @@ def test_the_size_of_the_largest_receipt(more: int, read: bool) -> None:
     assert all(isinstance(error, VerificationError) for error in errors.values())
 
 
-def test_whose_folder_it_is_when_nobody_says() -> None:
-    """The newest receipt names the cluster: backups of another cluster stay."""
+def test_without_a_cluster_id_retention_prunes_only_the_cluster_of_the_newest_receipt() -> None:
     site = crowded()
     rewrite(site, EARLIER, cluster=ClusterIdentity(namespace="default", name="prod", id="another"))
     plan, *_ = build_justified_plan(site.store, site.catalogue(), OLD, site.clock.now())
@@ -160,7 +159,7 @@ def test_whose_folder_it_is_when_nobody_says() -> None:
 
 
 @pytest.mark.parametrize(("hours", "words"), [(2, "2h ahead of"), (-2, "2h behind")])
-def test_which_clock_is_ahead(hours: int, words: str) -> None:
-    """The error says it, so that a person corrects the right one."""
+def test_the_clock_skew_error_says_whether_the_store_is_ahead_or_behind(hours: int, words: str) -> None:
+    """The user needs this to correct the right clock."""
     with pytest.raises(StorageClockError, match=f"the store's clock is {words} this machine's"):
         check_clock_skew(timedelta(hours=hours), "store")

@@ -1,4 +1,4 @@
-"""Retention is carried out: receipt first, body second, whatever fails in between."""
+"""Executing a retention plan: the receipt is deleted before the snapshot, and any step may fail."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ KEYS = [f"{PREFIX}/2020-11-22T0{hour}-00-00Z-0000000{hour}.snap" for hour in (3,
 
 
 def crowded() -> Site:
-    """Six backups; the times of their slots are in the past."""
+    """Return a site with six backups, all at least two days old."""
     site = Site()
     site.run(key=KEY)
     for key in KEYS:
@@ -48,15 +48,15 @@ def crowded() -> Site:
 def pruned(
     site: Site, policy: RetentionPolicy, store: Store | None = None, batch: int = prune.BATCH_SIZE
 ) -> RetentionOutcome:
-    """Plan and carry out."""
+    """Plan and execute a prune, and return its outcome."""
     store = store or site.store
     backups = build_catalog(store.list(PREFIX), PREFIX)
     plan, _, receipts = build_justified_plan(store, backups, policy, site.clock.now())
     return prune.execute_plan(store, plan, receipts=receipts, batch_size=batch)
 
 
-def test_what_the_policy_drops_goes_and_the_rest_stays() -> None:
-    """Bodies and receipts, oldest first; the outcome names them."""
+def test_a_prune_with_max_count_2_deletes_the_four_older_backups_and_their_receipts() -> None:
+    """The outcome lists the deleted backups, oldest first."""
     site = crowded()
     outcome = pruned(site, RetentionPolicy(max_count=2))
     assert site.proven() == {KEYS[2], KEYS[3]}
@@ -65,8 +65,7 @@ def test_what_the_policy_drops_goes_and_the_rest_stays() -> None:
     assert len(site.visible()) == 4
 
 
-def test_a_plan_alone_deletes_nothing() -> None:
-    """It lists, and reads the receipts that justify the deletions."""
+def test_building_a_plan_only_lists_the_store_and_reads_receipts() -> None:
     site = crowded()
     store = FaultyStore(site.store)
     assert len(plan_of(store, NEWEST_ONLY, site.clock.now()).dropped) == 5
@@ -74,8 +73,8 @@ def test_a_plan_alone_deletes_nothing() -> None:
     assert set(store.calls[1:]) == {("get", receipt_key(key)) for key in (EARLIER, KEY, *KEYS)}
 
 
-def test_the_receipt_goes_before_the_body() -> None:
-    """So that no receipt is ever without its body."""
+def test_a_prune_deletes_the_receipt_before_the_snapshot() -> None:
+    """This order ensures that a prune never leaves a receipt without its snapshot."""
     site = crowded()
     store = FaultyStore(site.store)
     pruned(site, RetentionPolicy(max_count=5), store)
@@ -84,8 +83,8 @@ def test_the_receipt_goes_before_the_body() -> None:
 
 
 @pytest.mark.parametrize(("refused", "sizes"), [(None, [1, 1, 3]), (EARLIER, [1] * 5)])
-def test_batches_grow_only_while_all_goes_well(monkeypatch, refused, sizes):
-    """A store that refuses must not lose the receipts of a large batch."""
+def test_deletion_batches_grow_after_successes_but_stay_small_after_a_refusal(monkeypatch, refused, sizes):
+    """A store that refuses deletions must not lose the receipts of a large batch."""
     monkeypatch.setattr(prune, "LARGE_BATCH_THRESHOLD", 2)
     site, seen = crowded(), []
 
@@ -103,8 +102,8 @@ def test_batches_grow_only_while_all_goes_well(monkeypatch, refused, sizes):
 
 
 @pytest.mark.parametrize("refused", [KEY, KEYS[2]])
-def test_large_batches_run_side_by_side(monkeypatch, refused):
-    """A refusal in either is reported, and gets its receipt back, while the other one goes on."""
+def test_large_batches_run_in_parallel_and_a_refused_backup_keeps_its_receipt(monkeypatch, refused):
+    """The refusal is reported, and the other backups of both batches are deleted."""
     monkeypatch.setattr(prune, "LARGE_BATCH_THRESHOLD", 1)
     monkeypatch.setattr(prune, "LARGE_BATCH_SIZE", 2)
     site, both = crowded(), threading.Barrier(2, timeout=60)
@@ -124,8 +123,8 @@ def test_large_batches_run_side_by_side(monkeypatch, refused):
     assert not left & {*outcome.dropped, *map(receipt_key, outcome.dropped)}
 
 
-def test_a_batch_is_two_requests() -> None:
-    """All receipts, then all backups; a thousand backups do not take a thousand requests."""
+def test_each_batch_is_deleted_in_two_requests_first_receipts_then_snapshots() -> None:
+    """A thousand backups must not take a thousand requests."""
     site = crowded()
     requests: list[list[str]] = []
 
@@ -142,8 +141,8 @@ def test_a_batch_is_two_requests() -> None:
     ]
 
 
-def test_a_prune_that_is_killed_costs_fifty_receipts_at_most() -> None:
-    """However many backups are to go: the receipts of the others are not touched before."""
+def test_a_prune_of_130_backups_deletes_at_most_fifty_at_once() -> None:
+    """This limits how many backups are left without a receipt if the prune is killed."""
     site = crowded()
     deleted: list[int] = []
 
@@ -160,8 +159,8 @@ def test_a_prune_that_is_killed_costs_fifty_receipts_at_most() -> None:
     assert max(deleted) <= 50
 
 
-def test_an_unproven_backup_has_no_receipt_to_read() -> None:
-    """One request less for each."""
+def test_a_prune_deletes_a_backup_without_a_receipt_without_trying_to_read_one() -> None:
+    """This saves one request for each such backup."""
     site = crowded()
     site.store.delete(receipt_key(EARLIER))
     store = FaultyStore(site.store)
@@ -173,8 +172,10 @@ def test_an_unproven_backup_has_no_receipt_to_read() -> None:
 @pytest.mark.parametrize("call", range(1, 11))
 @pytest.mark.parametrize("lost_answer", [False, True], ids=["before", "after"])
 @pytest.mark.parametrize("batch", [1, 2, 50])
-def test_a_death_at_any_deletion_is_harmless(call: int, lost_answer: bool, batch: int) -> None:
-    """Everything left is consistent; the next run continues, and the newest backup always exists."""
+def test_a_prune_killed_at_any_deletion_leaves_a_consistent_store_for_the_next_prune(
+    call: int, lost_answer: bool, batch: int
+) -> None:
+    """No receipt is left without its snapshot, and the newest backup survives."""
     site = crowded()
     store = FaultyStore(site.store, [Fault("delete", _Killed(), call=call, lost_answer=lost_answer)])
     with pytest.raises(_Killed):
@@ -187,10 +188,9 @@ def test_a_death_at_any_deletion_is_harmless(call: int, lost_answer: bool, batch
 
 
 @pytest.mark.parametrize("kind", [StorageDeniedError, StorageUnavailableError])
-def test_a_refused_deletion_is_told_and_the_others_go_on(
+def test_a_failed_deletion_is_reported_and_the_other_backups_are_still_deleted(
     kind: type[StorageDeniedError | StorageUnavailableError],
 ) -> None:
-    """An object lock on one backup does not keep the others."""
     site = crowded()
     store = FaultyStore(site.store, [Fault("delete", kind("delete", "it is locked"), key=receipt_key(KEY))])
     outcome = pruned(site, NEWEST_ONLY, store)
@@ -200,8 +200,8 @@ def test_a_refused_deletion_is_told_and_the_others_go_on(
     assert site.proven() == {KEY, KEYS[3]}
 
 
-def test_a_body_that_may_not_go_gets_its_receipt_back() -> None:
-    """It stays a good backup, byte for byte, and the next time drops it by the same rule."""
+def test_a_snapshot_that_cannot_be_deleted_gets_its_receipt_written_back_unchanged() -> None:
+    """The backup stays good, so the next prune deletes it by the same rule."""
     site = crowded()
     before = b"".join(site.store.get(receipt_key(EARLIER)))
     denied = StorageDeniedError("delete", "no")
@@ -217,8 +217,8 @@ def test_a_body_that_may_not_go_gets_its_receipt_back() -> None:
 
 
 @pytest.mark.parametrize("bodies_alone", [False, True])
-def test_a_store_that_only_says_that_it_deletes_is_told_each_time(bodies_alone: bool) -> None:
-    """An object that still exists does not count as dropped, and stays a good backup."""
+def test_a_deletion_that_the_store_silently_ignores_is_reported_by_every_prune(bodies_alone: bool) -> None:
+    """The backup does not count as deleted, and stays good."""
     site = crowded()
 
     class Keeping(FaultyStore):
@@ -234,16 +234,15 @@ def test_a_store_that_only_says_that_it_deletes_is_told_each_time(bodies_alone: 
         assert {EARLIER, KEY} <= site.proven()
 
 
-def test_a_body_is_tried_again_at_once_after_a_passing_failure() -> None:
-    """One 503 has no consequences."""
+def test_a_snapshot_deletion_that_fails_once_with_503_is_retried_and_succeeds() -> None:
     site = crowded()
     store = FaultyStore(site.store, [Fault("delete", StorageUnavailableError("delete", "503"), key=EARLIER)])
     assert pruned(site, RetentionPolicy(max_count=5), store) == RetentionOutcome(kept=5, dropped=(EARLIER,))
     assert EARLIER not in site.visible()
 
 
-def test_a_body_whose_deletion_only_lost_its_answers_is_dropped() -> None:
-    """No receipt is written back for a deleted backup."""
+def test_a_snapshot_whose_delete_responses_were_lost_counts_as_deleted() -> None:
+    """Its receipt is not written back."""
     site = crowded()
     lost = Fault("delete", StorageUnavailableError("delete", "503"), key=EARLIER, times=2, lost_answer=True)
     outcome = pruned(site, RetentionPolicy(max_count=5), FaultyStore(site.store, [lost]))
@@ -251,8 +250,8 @@ def test_a_body_whose_deletion_only_lost_its_answers_is_dropped() -> None:
     assert receipt_key(EARLIER) not in site.visible()
 
 
-def test_a_receipt_that_cannot_be_written_back_is_told() -> None:
-    """The backup is unproven then, until verify proves it."""
+def test_a_receipt_that_cannot_be_written_back_is_reported_with_a_hint_to_run_verify() -> None:
+    """The snapshot could not be deleted, and is unproven until `verify` writes a new receipt."""
     site = crowded()
     faults = [
         Fault("delete", StorageDeniedError("delete", "no"), key=EARLIER),
@@ -268,8 +267,7 @@ def test_a_receipt_that_cannot_be_written_back_is_told() -> None:
     assert EARLIER not in site.proven()
 
 
-def test_what_is_no_receipt_by_its_size_is_not_held_in_memory() -> None:
-    """It is read up to the largest size of a receipt, and stays with its backup."""
+def test_a_prune_stops_reading_an_oversized_receipt_and_keeps_its_backup() -> None:
     site = crowded()
     read = 0
 
@@ -289,10 +287,10 @@ def test_what_is_no_receipt_by_its_size_is_not_held_in_memory() -> None:
 
 
 @pytest.mark.parametrize("kind", [StorageDeniedError, StorageUnavailableError])
-def test_a_receipt_that_cannot_be_read_is_not_a_missing_one(
+def test_a_prune_keeps_and_reports_a_backup_whose_receipt_cannot_be_read(
     kind: type[StorageDeniedError | StorageUnavailableError],
 ) -> None:
-    """It may contain a lock or another reason: neither it nor its backup is deleted."""
+    """The receipt may record a lock, or another reason to keep the backup."""
     site = crowded()
     store = FaultyStore(site.store, [Fault("get", kind("read", "no answer"), key=receipt_key(EARLIER))])
     plan = plan_of(site.store, NEWEST_ONLY, site.clock.now())
@@ -307,8 +305,7 @@ def test_a_receipt_that_cannot_be_read_is_not_a_missing_one(
     "junk",
     [b"", b"junk", b"\xff", b"[]", b"null", b"[" * 5_000, b'{"lockedUntil": 5}', b'{"lockedUntil": "x"}'],
 )
-def test_a_receipt_that_is_none_ends_nothing(junk: bytes) -> None:
-    """The plan is carried out for it as for the others."""
+def test_a_malformed_receipt_does_not_stop_a_planned_deletion(junk: bytes) -> None:
     site = crowded()
     plan = plan_of(site.store, NEWEST_ONLY, site.clock.now())
     site.store.put(receipt_key(EARLIER), iter([junk]))
@@ -317,8 +314,8 @@ def test_a_receipt_that_is_none_ends_nothing(junk: bytes) -> None:
     assert site.proven() == {KEYS[3]}
 
 
-def test_receipts_of_backups_that_are_gone_go_by_age() -> None:
-    """They stay as an alarm while the policy asks for them."""
+def test_a_receipt_without_its_snapshot_is_kept_until_the_policy_expires_it() -> None:
+    """Until then, the receipt is the evidence that a backup was lost."""
     site = crowded()
     site.store.delete(EARLIER)
     assert EARLIER not in pruned(site, RetentionPolicy(max_count=6)).dropped
@@ -327,8 +324,7 @@ def test_receipts_of_backups_that_are_gone_go_by_age() -> None:
     assert receipt_key(EARLIER) not in site.visible()
 
 
-def test_another_prune_at_the_same_time_is_no_failure() -> None:
-    """It has deleted a receipt between our plan and our deletion."""
+def test_a_prune_still_deletes_a_backup_whose_receipt_a_concurrent_prune_removed() -> None:
     site = crowded()
     plan = plan_of(site.store, RetentionPolicy(max_count=5), site.clock.now())
     site.store.delete(receipt_key(EARLIER))
@@ -337,8 +333,7 @@ def test_another_prune_at_the_same_time_is_no_failure() -> None:
 
 
 @pytest.mark.parametrize("method", ["list", "delete"])
-def test_a_store_that_fails_altogether_loses_nothing(method: str) -> None:
-    """Neither the list nor a single deletion."""
+def test_a_prune_keeps_all_backups_if_listing_or_every_deletion_fails(method: str) -> None:
     site = crowded()
     fault = Fault(cast("Method", method), StorageUnavailableError("try", "503"), times=100)
     store = FaultyStore(site.store, [fault])
@@ -350,8 +345,7 @@ def test_a_store_that_fails_altogether_loses_nothing(method: str) -> None:
     assert len(site.proven()) == 6
 
 
-def test_a_run_that_must_end_leaves_the_rest_for_the_next_time() -> None:
-    """It reports each backup that it left."""
+def test_a_cancelled_prune_keeps_and_reports_the_remaining_backups() -> None:
     site = crowded()
 
     class Cancelling(FaultyStore):
@@ -367,8 +361,7 @@ def test_a_run_that_must_end_leaves_the_rest_for_the_next_time() -> None:
     assert site.proven() == set(KEYS)
 
 
-def test_nothing_is_dropped_for_a_backup_that_is_damaged_meanwhile() -> None:
-    """The plan keeps one backup. Somebody finds it damaged before the others are deleted."""
+def test_a_prune_deletes_nothing_if_the_kept_backup_is_found_damaged_after_planning() -> None:
     site = crowded()
     plan = plan_of(site.store, NEWEST_ONLY, site.clock.now())
     [newest] = plan.kept
@@ -382,8 +375,8 @@ def test_nothing_is_dropped_for_a_backup_that_is_damaged_meanwhile() -> None:
     assert len(site.proven()) == 5
 
 
-def test_a_run_that_must_end_while_receipts_are_read_deletes_nothing_more() -> None:
-    """A batch of hundreds, at a store that hangs, is not waited for."""
+def test_a_prune_cancelled_while_reading_receipts_stops_reading_and_deletes_nothing() -> None:
+    """The prune must not wait for a batch of hundreds of reads from a hanging store."""
     site = crowded()
 
     class Cancelling(FaultyStore):
@@ -401,8 +394,8 @@ def test_a_run_that_must_end_while_receipts_are_read_deletes_nothing_more() -> N
     assert len(store.calls) <= CONCURRENCY
 
 
-def test_a_run_that_must_end_waits_for_one_receipt_that_cannot_be_written_back() -> None:
-    """Not for hundreds, each of which is tried for minutes at a store that does not answer."""
+def test_a_cancelled_prune_stops_writing_back_receipts_after_the_first_failures() -> None:
+    """On an unresponsive store, each of hundreds of receipts could take minutes."""
     site = crowded()
     tried: list[str] = []
 
@@ -426,8 +419,7 @@ def test_a_run_that_must_end_waits_for_one_receipt_that_cannot_be_written_back()
     assert len(site.proven()) == 6
 
 
-def test_foreign_objects_are_never_touched() -> None:
-    """For any other objects beside this cluster's backups."""
+def test_a_prune_keeps_objects_that_are_not_backups_of_its_cluster() -> None:
     site = crowded()
     foreign = [
         "default/other/2020-11-22T01-00-00Z-00000001.snap",
@@ -443,11 +435,11 @@ def test_foreign_objects_are_never_touched() -> None:
 
 
 class _Killed(BaseException):
-    """The end of the process."""
+    """Simulates the death of the process."""
 
 
 def with_a_lost_backup():
-    """The snapshot of the oldest backup was deleted by hand."""
+    """Return a site in which the oldest backup's snapshot was deleted by hand."""
     site = crowded()
     site.store.delete(EARLIER)
     return site
@@ -456,8 +448,8 @@ def with_a_lost_backup():
 FIVE = RetentionPolicy(max_count=5)
 
 
-def test_the_receipt_of_a_lost_backup_moves_into_the_history():
-    """Only once the policy would not keep the backup."""
+def test_the_receipt_of_a_lost_backup_moves_into_the_history_once_the_policy_drops_it():
+    """A lost backup has a receipt, but no snapshot."""
     site = with_a_lost_backup()
     assert pruned(site, RetentionPolicy(max_count=6)).dropped == ()
     assert pruned(site, FIVE).dropped == (EARLIER,)
@@ -468,8 +460,8 @@ def test_the_receipt_of_a_lost_backup_moves_into_the_history():
 
 
 @pytest.mark.parametrize("state", [{"pinned_until": FOREVER}, {"shrunk": True}])
-def test_a_lost_backup_that_is_pinned_or_held_stays(state):
-    """Somebody still counts on it."""
+def test_retention_keeps_the_receipt_of_a_lost_backup_that_is_pinned_or_marked_shrunk(state):
+    """Someone still relies on this backup, although its snapshot is missing."""
     site = with_a_lost_backup()
     backups = [replace(backup, **state) if backup.lost else backup for backup in site.catalogue()]
     assert build_justified_plan(site.store, backups, FIVE, site.clock.now()).plan.dropped == ()
@@ -477,7 +469,7 @@ def test_a_lost_backup_that_is_pinned_or_held_stays(state):
 
 @pytest.mark.parametrize(("kind", "moment"), [("pinned", FOREVER), ("shrunk", SLOT)])
 def test_a_lost_backup_keeps_its_pin_or_mark_when_others_are_deleted(kind, moment):
-    """Otherwise the next prune would delete what it holds."""
+    """Otherwise the next prune would delete the backups that the pin or mark protects."""
     site = with_a_lost_backup()
     hold = attestation_key(EARLIER, kind, moment)
     site.store.create(hold, b"{}")
@@ -486,8 +478,8 @@ def test_a_lost_backup_keeps_its_pin_or_mark_when_others_are_deleted(kind, momen
     assert {hold, receipt_key(EARLIER)} <= set(site.visible())
 
 
-def test_a_lost_backup_of_another_cluster_stays():
-    """This cluster's backups do not replace it."""
+def test_a_prune_keeps_the_receipt_of_a_lost_backup_of_another_cluster():
+    """This cluster's backups are no replacement for that backup."""
     site = with_a_lost_backup()
     receipt = json.loads(site.body(receipt_key(EARLIER)))
     receipt["cluster"]["id"] = "another"
@@ -496,15 +488,13 @@ def test_a_lost_backup_of_another_cluster_stays():
     assert pruned(site, FIVE).dropped == ()
 
 
-def test_a_snapshot_that_a_listing_omits_is_not_lost():
-    """Its receipt stays."""
+def test_a_snapshot_that_exists_but_is_missing_from_the_listing_is_not_pruned_as_lost():
     site = crowded()
     backups = build_catalog((stored for stored in site.store.list(PREFIX) if stored.key != EARLIER), PREFIX)
     assert build_justified_plan(site.store, backups, FIVE, site.clock.now()).plan.dropped == ()
 
 
-def test_a_lost_snapshot_that_returns_during_the_prune_stays():
-    """With its receipt."""
+def test_a_lost_snapshot_that_reappears_after_planning_is_kept_with_its_receipt():
     site = crowded()
     snapshot = site.body(EARLIER)
     site.store.delete(EARLIER)
@@ -514,8 +504,8 @@ def test_a_lost_snapshot_that_returns_during_the_prune_stays():
     assert EARLIER in site.proven()
 
 
-def test_a_lost_backup_whose_receipt_cannot_be_deleted_is_a_failure():
-    """The absence of its snapshot proves no deletion."""
+def test_a_denied_deletion_of_the_receipt_of_a_lost_backup_is_reported_as_a_failure():
+    """The snapshot was already missing, so its absence does not prove that the deletion worked."""
     site = with_a_lost_backup()
     denied = Fault("delete", StorageDeniedError("delete", "no"), key=receipt_key(EARLIER))
     outcome = pruned(site, FIVE, FaultyStore(site.store, [denied]))

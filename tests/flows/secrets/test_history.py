@@ -1,4 +1,4 @@
-"""A store that fails for one backup leaves a named gap in a history. An interruption ends it."""
+"""The history of a secret: a store error for one backup is reported as a gap, and an interruption aborts."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ KEYS = [backup_key("default/vault", datetime(2020, 1, day, tzinfo=UTC), f"{day:0
 
 
 class FailingStore(MemoryStore):
-    """It has three backups, and raises an error for the second."""
+    """Holds three backups, and raises `error` when the second is read."""
 
     def __init__(self, error: Exception) -> None:
         super().__init__()
@@ -41,7 +41,7 @@ class FailingStore(MemoryStore):
 
 
 def history(error: Exception, folder: Path) -> History:
-    """The history of one secret in such a store."""
+    """Return the history of one secret from a `FailingStore`."""
     store, keys = FailingStore(error), KeySource(unseal_keys=(write_keys(folder / "keys", KEY),))
     with operation(None) as context:
         unseal = keys.create_opener(context.cancellation, LogReporter())
@@ -50,8 +50,9 @@ def history(error: Exception, folder: Path) -> History:
 
 
 @pytest.mark.parametrize("kind", [ObjectArchivedError, StorageDeniedError])
-def test_a_backup_that_the_store_does_not_give(kind: type[ObjectArchivedError], tmp_path: Path) -> None:
-    """It keeps the store's reason and hint."""
+def test_a_secret_history_skips_an_unreadable_backup_and_lists_its_reason_and_hint(
+    kind: type[ObjectArchivedError], tmp_path: Path
+) -> None:
     found = history(kind("read it", "not now", hint="thaw it"), tmp_path)
     assert [(each.key, each.reason, each.hint) for each in found.not_opened] == [
         (KEYS[1], kind.reason, "thaw it")
@@ -59,7 +60,6 @@ def test_a_backup_that_the_store_does_not_give(kind: type[ObjectArchivedError], 
     assert [each.restore_from for each in found.changes] == [KEYS[2]]
 
 
-def test_an_interruption(tmp_path: Path) -> None:
-    """It is no fault of one backup."""
+def test_an_interruption_while_reading_one_backup_aborts_the_whole_secret_history(tmp_path: Path) -> None:
     with pytest.raises(InterruptedRunError):
         history(InterruptedRunError("read it", "Ctrl-C"), tmp_path)

@@ -1,4 +1,4 @@
-"""When a snapshot was taken, as `secrets restore` reads it."""
+"""How `secrets restore` determines when a snapshot was taken."""
 
 from datetime import timedelta
 
@@ -11,8 +11,8 @@ from bao_backup.flows.verify.source import SnapshotSource
 
 
 @pytest.mark.parametrize(("offset", "expected"), [(-1, -1), (1, 0)])
-def test_an_undated_snapshot_is_as_old_as_its_file_but_never_from_the_future(offset, expected):
-    """Its tar header has no time, and it has no receipt. The offsets are hours from now."""
+def test_an_undated_snapshot_gets_the_modification_time_of_its_file_capped_at_now(offset, expected):
+    """The tar header has no time, and no receipt is read. The offsets are hours from now."""
     site = Site()
     now = site.context.clock.now()
     stored = replace(site.store.head(EARLIER), modified=now + timedelta(hours=offset))

@@ -1,4 +1,4 @@
-"""Sorting beyond memory: the order, the memory, and what reaches the disk."""
+"""Sorting more data than fits in memory: the order, the memory use, and the temporary files."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ AES = load_aes_gcm()
 
 
 def unnamed_files() -> set[Path]:
-    """The open files of this process that have no name."""
+    """Return the open files of this process that are unlinked."""
     found = set()
     for file in Path("/proc/self/fd").iterdir():
         with suppress(FileNotFoundError):
@@ -31,8 +31,8 @@ def unnamed_files() -> set[Path]:
 @pytest.mark.parametrize(
     "held", [0, 1000, 100_000, 1 << 20], ids=["merged twice", "merged", "files", "memory"]
 )
-def test_the_order(held: int) -> None:
-    """Equal keys stay in order, also after more were added. Two iterations do not disturb each other."""
+def test_the_sorter_sorts_stably_and_the_spill_keeps_its_order_in_memory_and_on_disk(held: int) -> None:
+    """Items may be added after an iteration, and two simultaneous iterations are independent."""
     rng, sorter, spill = random.Random(held), Sorter(AES, held), Spill(AES, held)
     pairs = [(b"%d" % rng.randrange(300), b"%d" % number) for number in range(1100)]
     for number, (key, value) in enumerate(pairs):
@@ -45,8 +45,7 @@ def test_the_order(held: int) -> None:
     assert list(spill) == [value for _, value in pairs]
 
 
-def test_memory_does_not_grow() -> None:
-    """20 MB pass through a sorter that may hold 1 MB."""
+def test_sorting_20_mb_with_a_1_mb_buffer_uses_less_than_4_mb_of_memory() -> None:
     tracemalloc.start()
     try:
         sorter = Sorter(AES, 1 << 20)
@@ -60,8 +59,7 @@ def test_memory_does_not_grow() -> None:
 
 
 @pytest.mark.system
-def test_the_files_are_encrypted_and_go_with_the_sorter() -> None:
-    """A changed file is an error, never another answer."""
+def test_sorter_files_are_encrypted_detect_tampering_and_are_closed_with_the_sorter() -> None:
     before, sorter = unnamed_files(), Sorter(AES, 0)
     sorter.add(b"a-secret-name", b"a-secret-value")
     (file,) = unnamed_files() - before

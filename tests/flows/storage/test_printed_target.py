@@ -1,4 +1,4 @@
-"""A run in a pod prints commands without its role, which no person can assume. A local run keeps it."""
+"""Commands printed in a pod omit the pod's role, which no user can assume. A local run keeps the role."""
 
 import re
 import shlex
@@ -20,7 +20,7 @@ TARGET = parse_target_url("s3://backups?region=eu-west-1&roleArn=arn:aws:iam::11
 
 
 def loss(site):
-    """The warning of a backup that shrank."""
+    """Return the warning about a backup that shrank."""
     site.run()
     rewrite(site, EARLIER, inventory=holding(40))
     rewrite(site, KEY, inventory=holding(3))
@@ -31,20 +31,20 @@ def loss(site):
 
 
 def backup(site, key=EARLIER):
-    """A command in the hint about an unreadable backup."""
+    """Return the command from the hint about an unreadable backup."""
     source = SnapshotSource(site.store, site.store.head(key), site.context, recorder=DamageRecorder(TARGET))
     return source.command("verify", key)
 
 
 def foreign_snapshot(site):
-    """The same, outside any cluster's folder."""
+    """Return that command for a snapshot outside any cluster's folder."""
     site.store.create("theirs.snap", b"packed")
     return backup(site, "theirs.snap")
 
 
 @pytest.mark.parametrize("message", [loss, backup, foreign_snapshot])
-def test_only_a_local_run_prints_its_role(message, monkeypatch):
-    """The target's other options stay."""
+def test_a_printed_command_omits_the_role_arn_in_a_pod_but_keeps_it_in_a_local_run(message, monkeypatch):
+    """A user cannot assume the pod's role. The target's region is kept in both cases."""
 
     def printed():
         target = parse_target_url(*shlex.split(re.search(r"--target (\S+)", message(Site()))[1]))

@@ -1,4 +1,4 @@
-"""Backups are copied into a second store: whole, verified, and with all that was said about them."""
+"""Copying backups to a second store: complete, verified, and with their pins and attestations."""
 
 from __future__ import annotations
 
@@ -24,23 +24,22 @@ AWAY = StorageUnavailableError("write", "it does not answer")
 
 
 def backups_in(store: Store) -> tuple[StoredBackup, ...]:
-    """The cluster's backups there."""
+    """Return the cluster's backups in the store."""
     return build_catalog(store.list(PREFIX), PREFIX)
 
 
 def copy_missing(site: Site, copies: Store) -> list[VerifiedBackup]:
-    """One run of the command."""
+    """Copy the backups that the second store lacks, as one run of `copy` does."""
     missing = missing_copies(backups_in(site.store), backups_in(copies))
     return list(CopyFlow(site.store, copies, site.context).copy_all(missing))
 
 
 def all_in(store: Store) -> dict[str, bytes]:
-    """Every object, by its key."""
+    """Return the contents of every object, by key."""
     return {each.key: b"".join(store.get(each.key)) for each in store.list("")}
 
 
-def test_a_copy_is_the_same_backup() -> None:
-    """Body, receipt and pin are equal to the letter, so it lists and verifies as the first one."""
+def test_a_copy_transfers_snapshot_receipt_and_pin_byte_for_byte_and_only_once() -> None:
     site, copies = Site(), MemoryStore()
     pin_backup(site.store, backups_in(site.store)[0], datetime(2030, 1, 1, tzinfo=UTC), b"{}")
     (copied,) = copy_missing(site, copies)
@@ -50,8 +49,12 @@ def test_a_copy_is_the_same_backup() -> None:
     assert copy_missing(site, copies) == []
 
 
-def test_what_is_said_of_a_backup_later_reaches_its_copy() -> None:
-    """A pin protects the copy, too. What was accepted there stays so, and readings hold for one store."""
+def test_a_pin_added_after_the_copy_is_copied_but_shrunk_and_verified_marks_are_not() -> None:
+    """A pin must protect the copy, too. A denied write of the pin is reported, and a later run copies it.
+
+    A loss that was accepted in the second store must stay accepted, and a verification applies to one store
+    only.
+    """
     site, copies = Site(), MemoryStore()
     copy_missing(site, copies)
     pin = pin_key(EARLIER, datetime(2030, 1, 1, tzinfo=UTC))
@@ -69,7 +72,7 @@ def test_what_is_said_of_a_backup_later_reaches_its_copy() -> None:
 
 
 def calls_of_a_copy() -> list[tuple[str, str]]:
-    """Every call at the second store, in order."""
+    """Return the calls that a copy makes to the second store, in order."""
     copies = FaultyStore(MemoryStore())
     copy_missing(Site(), copies)
     return list(copies.calls)
@@ -77,8 +80,10 @@ def calls_of_a_copy() -> list[tuple[str, str]]:
 
 @pytest.mark.parametrize("lost_answer", [False, True])
 @pytest.mark.parametrize("number", range(len(calls_of_a_copy())))
-def test_whatever_fails_the_next_run_completes_the_copy(number: int, lost_answer: bool) -> None:
-    """Until then, there is no receipt without the whole backup."""
+def test_after_an_error_at_any_call_to_the_second_store_the_next_run_completes_the_copy(
+    number: int, lost_answer: bool
+) -> None:
+    """In between, the second store never has a receipt without the complete snapshot."""
     site, inner = Site(), MemoryStore()
     method, key = calls_of_a_copy()[number]
     faulty = FaultyStore(inner, [Fault(method, AWAY, key=key, lost_answer=lost_answer)])  # type: ignore[arg-type]
@@ -92,8 +97,7 @@ def test_whatever_fails_the_next_run_completes_the_copy(number: int, lost_answer
     assert all_in(inner) == all_in(site.store)
 
 
-def test_what_differs_from_its_receipt_is_not_copied() -> None:
-    """Damage does not spread: the second store gets nothing."""
+def test_a_snapshot_that_differs_from_its_receipt_fails_and_is_not_copied() -> None:
     site, copies = Site(), MemoryStore()
     site.store.put(EARLIER, iter([snapshot(9)]))
     (failed,) = copy_missing(site, copies)
@@ -102,8 +106,8 @@ def test_what_differs_from_its_receipt_is_not_copied() -> None:
 
 
 @pytest.mark.parametrize("found", ["damaged", "misread"])
-def test_a_copy_that_was_read_as_damaged_counts_again(found: str) -> None:
-    """Another body takes its place; if the copy itself is whole, only the mark goes."""
+def test_copying_again_makes_a_copy_that_was_marked_damaged_good_again(found: str) -> None:
+    """The copy was either really damaged, or intact and only misread."""
     site = Site()
     copies = MemoryStore(now=site.clock.now)
     copy_missing(site, copies)
@@ -119,8 +123,7 @@ def test_a_copy_that_was_read_as_damaged_counts_again(found: str) -> None:
     assert [each.good for each in backups_in(copies)] == [True]
 
 
-def test_one_refusal_does_not_stop_the_others() -> None:
-    """Each backup has its own verdict."""
+def test_a_denied_upload_of_one_backup_does_not_stop_the_copy_of_the_other() -> None:
     site = Site()
     site.flow().take()
     newest = backups_in(site.store)[0].key
@@ -129,8 +132,8 @@ def test_one_refusal_does_not_stop_the_others() -> None:
     assert verdicts == {newest: VerifyVerdict.FAILED, EARLIER: VerifyVerdict.COPIED}
 
 
-def test_a_backup_that_retention_deletes_meanwhile_is_no_failure() -> None:
-    """It was listed, and is gone before its turn."""
+def test_a_backup_deleted_after_the_listing_is_skipped_by_the_copy_without_a_failure() -> None:
+    """Retention may delete a backup before its turn to be copied."""
     site, copies = Site(), MemoryStore()
     missing = missing_copies(backups_in(site.store), [])
     site.store.delete(receipt_key(EARLIER))
@@ -139,8 +142,8 @@ def test_a_backup_that_retention_deletes_meanwhile_is_no_failure() -> None:
     assert all_in(copies) == {}
 
 
-def test_buckets_of_one_name_are_two_places() -> None:
-    """They may be at different services. The same bucket under two addresses lists the same objects."""
+def test_two_buckets_with_the_same_name_are_distinguished_by_their_listings() -> None:
+    """They may be at different providers. One bucket under two addresses lists identical objects."""
     site, copies = Site(), MemoryStore()
     here = backups_in(site.store)
     assert copies.location == site.store.location

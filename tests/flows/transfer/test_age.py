@@ -1,4 +1,4 @@
-"""Streams in the age format, against Debian's `age`."""
+"""Streaming encryption in the age format, tested against Debian's `age`."""
 
 import random
 import threading
@@ -18,20 +18,19 @@ BLOCK = 64 << 10
 
 @pytest.fixture(scope="module")
 def anna(tmp_path_factory):
-    """One person's keys."""
+    """One user's key pair."""
     return key_pair(tmp_path_factory.mktemp("age") / "anna", "age")
 
 
 def pieces(data, size):
-    """The data in chunks, with empty ones between them."""
+    """Split the data into chunks, with empty chunks between them."""
     return [each for start in range(0, len(data), size) for each in (data[start : start + size], b"")]
 
 
 @pytest.mark.system
 @pytest.mark.parametrize("size", [0, 1, BLOCK - 1, BLOCK, BLOCK + 1, 3 * BLOCK])
 @pytest.mark.parametrize("piece", [97, BLOCK + 16, 1 << 20])
-def test_both_directions(anna, size, piece):
-    """At every edge of age's blocks."""
+def test_encryption_and_decryption_interoperate_with_the_age_tool_at_block_boundaries(anna, size, piece):
     data = random.Random(size).randbytes(size)
     assert (
         age("-d", "-i", anna.identity, data=b"".join(encrypt(pieces(data, piece), [anna.recipient]))) == data
@@ -42,8 +41,7 @@ def test_both_directions(anna, size, piece):
 
 @pytest.mark.system
 @pytest.mark.parametrize("size", [BLOCK, 2 * BLOCK + 5])
-def test_no_changed_file_ends_normally(anna, size):
-    """Cut at any block, lengthened, or with a wrong bit."""
+def test_decrypting_a_truncated_extended_or_bit_flipped_age_file_raises_an_error(anna, size):
     whole, identities = age("-r", anna.recipient, data=bytes(size)), load_identities([anna.identity])
     flipped = [
         whole[:at] + bytes([whole[at] ^ 1]) + whole[at + 1 :] for at in (*range(0, 200, 7), len(whole) - 1)
@@ -54,16 +52,16 @@ def test_no_changed_file_ends_normally(anna, size):
 
 
 @pytest.mark.system
-def test_a_header_has_a_limit(anna):
-    """Whoever writes to the bucket must not fill the memory."""
+def test_decrypting_an_age_file_with_an_oversized_header_raises_an_archive_error(anna):
+    """Someone with write access to the bucket must not be able to exhaust the memory."""
     endless = (AGE_MAGIC + b"-> x\n", *repeat((b"A" * 64 + b"\n") * 8192, 4))
     with pytest.raises(ArchiveError, match="header"):
         list(decrypt(endless, load_identities([anna.identity]), "x"))
 
 
 @pytest.mark.system
-def test_an_error_of_the_source_passes_and_leaves_no_complete_file(anna):
-    """The library would wrap it. No thread stays."""
+def test_a_source_error_during_encryption_is_reraised_and_leaves_no_valid_file_or_thread(anna):
+    """The age library would wrap the error in one of its own."""
     failure, sent = StorageError("read", "it broke"), []
 
     def source():

@@ -1,4 +1,4 @@
-"""The limits of an age header: what is accepted opens, and the library never sees more."""
+"""Size limits of an age header: all accepted recipients fit, and the library never sees a larger one."""
 
 from itertools import chain, repeat
 
@@ -20,18 +20,18 @@ END = b"--- " + b"A" * 43 + b"\n"
 
 @pytest.fixture
 def anna(tmp_path):
-    """A recipient."""
+    """One user's key pair."""
     return key_pair(tmp_path / "anna", "age")
 
 
 def rsa_recipient(bits, number=0):
-    """A public key of this size. Nobody has its private one, which would take seconds to make."""
+    """Return an RSA public key of this size. It has no private key, which would take seconds to generate."""
     key = RSAPublicNumbers(65537, (1 << bits) - 1 - 2 * number).public_key()
     return key.public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()
 
 
-def test_the_largest_header_of_accepted_recipients_opens(tmp_path):
-    """Ours and that of age, also if it arrives in small chunks."""
+def test_a_file_for_the_maximum_number_of_4096_bit_rsa_recipients_can_be_decrypted(tmp_path):
+    """This is the largest accepted header. Files from bao-backup and from `age` are read in tiny chunks."""
     with pytest.raises(ValueError, match="recipient"):
         parse_recipient(rsa_recipient(4104))
     run("openssh-client", "ssh-keygen", "-t", "rsa", "-b", "4096", "-N", "", "-f", key := tmp_path / "key")
@@ -48,8 +48,7 @@ def test_the_largest_header_of_accepted_recipients_opens(tmp_path):
     [(b"", b"-> X25519 AAAA\n"), (b"-> x\n", b"A" * 64 + b"\n"), (b"-> ", b"a "), (b"-> x\n\n--- ", b"A")],
     ids=["stanzas", "a body", "one line", "the last line"],
 )
-def test_a_header_that_never_ends(anna, start, piece):
-    """No more than the limit is read."""
+def test_an_endless_age_header_is_rejected_without_reading_past_the_size_limit(anna, start, piece):
     pieces = repeat(piece * 100, 10 * MAX_HEADER_BYTES)
     with pytest.raises(ArchiveError, match="header exceeds"):
         list(decrypt(chain([AGE_MAGIC + start], pieces), load_identities([anna.identity]), "it"))
@@ -61,13 +60,12 @@ def test_a_header_that_never_ends(anna, start, piece):
     [b"-> a\n\n" * MAX_HEADER_LINES, b"-> " + b"a" * MAX_HEADER_BYTES + b"\n\n"],
     ids=["lines", "bytes"],
 )
-def test_a_header_that_ends_too_late(anna, stanzas):
-    """Its end is in the first chunk."""
+def test_an_age_header_over_the_line_or_byte_limit_is_rejected_even_within_one_chunk(anna, stanzas):
     with pytest.raises(ArchiveError, match="header exceeds"):
         list(decrypt([AGE_MAGIC + stanzas + END + bytes(100)], load_identities([anna.identity]), "it"))
 
 
-def test_armor_hides_no_header(anna):
-    """No backup is stored in it."""
+def test_an_ascii_armored_age_file_is_rejected(anna):
+    """Armor could hide a header from the size limit, and backups are never stored in armor."""
     with pytest.raises(ArchiveError):
         list(decrypt([age("-a", "-r", anna.recipient, data=b"x")], load_identities([anna.identity]), "it"))

@@ -1,4 +1,4 @@
-"""The SHA-256 in a thread of its own: it is right, its errors are raised, and the thread always ends."""
+"""SHA-256 in a background thread: the digest is correct, errors are raised, and the thread always exits."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ CHUNKS = [bytes([number]) * 5000 for number in range(50)]
 
 @pytest.fixture
 def digest():
-    """A digest whose thread must be gone after `close`."""
+    """Yield a background digest, and assert that its thread has exited after `close`."""
     before = set(threading.enumerate())
     with closing(BackgroundDigest()) as digest:
         (thread,) = (each for each in set(threading.enumerate()) - before if each.name == "digest")
@@ -25,8 +25,7 @@ def digest():
 
 
 @pytest.mark.parametrize("count", [0, 1, 50])
-def test_digest(digest, count):
-    """It is that of hashlib, and final."""
+def test_the_background_digest_equals_hashlib_and_rejects_updates_once_read(digest, count):
     for chunk in CHUNKS[:count]:
         digest.update(chunk)
     assert digest.hexdigest() == digest.hexdigest() == hashlib.sha256(b"".join(CHUNKS[:count])).hexdigest()
@@ -34,13 +33,12 @@ def test_digest(digest, count):
         digest.update(b"late")
 
 
-def test_a_stream_that_breaks_off(digest):
-    """Nobody asks for the digest."""
+def test_closing_a_digest_that_was_never_read_stops_its_thread(digest):
+    """The fixture asserts that the thread has exited."""
     digest.update(CHUNKS[0])
 
 
-def test_a_failed_thread(digest):
-    """It blocks nobody, and gives no digest of a part of the stream."""
+def test_a_failed_digest_thread_makes_update_and_hexdigest_raise_instead_of_blocking(digest):
     with pytest.raises(InternalError):
         list(map(digest.update, ["no bytes", *CHUNKS[: MAX_QUEUED_CHUNKS + 1]]))
     with pytest.raises(InternalError) as raised:

@@ -1,4 +1,4 @@
-"""A store is given up when it is silent, and not when the source is slow."""
+"""The fail-fast store wrapper times out on an unresponsive store, but not on a slow source."""
 
 import threading
 import time
@@ -13,8 +13,7 @@ from bao_backup.flows.transfer.fail_fast import open_fail_fast_store
 TARGET = Target(bucket="b", request_timeout_seconds=0)
 
 
-def test_it_is_a_store():
-    """Answers and errors pass."""
+def test_the_fail_fast_wrapper_passes_through_results_and_errors_of_the_store():
     store = open_fail_fast_store(MemoryStore, TARGET, 60)
     store.put("a/b", iter([b"x", b"y"]))
     assert (b"".join(store.get("a/b")), [each.key for each in store.list("a")]) == (b"xy", ["a/b"])
@@ -23,8 +22,8 @@ def test_it_is_a_store():
 
 
 @pytest.mark.parametrize("after", [0, 1])
-def test_an_upload_that_was_given_up_never_completes(after):
-    """Not even when the store wakes up. Every later call fails at once."""
+def test_a_timed_out_upload_does_not_complete_even_if_the_store_responds_later(after):
+    """The next call also fails as unreachable."""
     awake, ended = threading.Event(), threading.Event()
 
     class Hanging(MemoryStore):
@@ -51,8 +50,8 @@ def test_an_upload_that_was_given_up_never_completes(after):
     assert list(inner.list("a")) == []
 
 
-def test_a_slow_source_is_not_the_fault_of_the_store():
-    """A server may take minutes before its first byte."""
+def test_an_upload_from_a_source_slower_than_the_store_timeout_still_succeeds():
+    """A server may take minutes to send its first byte."""
 
     def slow():
         time.sleep(2.5)

@@ -1,4 +1,4 @@
-"""The transfer: chunks are proven by one thread and uploaded by another."""
+"""The transfer pipeline: one thread verifies the chunks, and another uploads them."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ PROOF = Contents(
 
 
 def proven(*, ends: BaseException | Contents | None = PROOF) -> VerifiedStream:
-    """All chunks, and then the proof or an error."""
+    """Yield all chunks, and then yield or raise `ends`. With `None`, the stream ends without a proof."""
     yield from CHUNKS
     if isinstance(ends, BaseException):
         raise ends
@@ -41,7 +41,7 @@ def proven(*, ends: BaseException | Contents | None = PROOF) -> VerifiedStream:
 
 
 class OneAtATime(MemoryStore):
-    """A store that refuses to be called by the thread that is in a call of it, as obstore does."""
+    """A store that, like obstore, refuses a re-entrant call from the thread that is running `put`."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -60,16 +60,15 @@ class OneAtATime(MemoryStore):
         return super().list(prefix, after=after)
 
 
-def test_whole() -> None:
-    """All chunks arrive in order, together with the proof."""
+def test_a_transfer_stores_all_chunks_in_order_and_returns_the_verified_contents() -> None:
     store = MemoryStore()
     stored, contents = transfer(store, KEY, proven(), Cancellation(SystemClock()))
     assert (stored.size, contents) == (50_000, PROOF)
     assert b"".join(store.get(KEY)) == b"".join(CHUNKS)
 
 
-def test_source_may_use_the_store() -> None:
-    """The source is not read inside the store's own call, so it may use the store."""
+def test_a_source_can_call_the_store_while_its_chunks_are_being_uploaded() -> None:
+    """The source is read outside the store's `put` call, because obstore refuses re-entrant calls."""
     store = OneAtATime()
 
     def listing_source() -> VerifiedStream:
@@ -81,8 +80,7 @@ def test_source_may_use_the_store() -> None:
     assert store.head(KEY).size == 50_000
 
 
-def test_source_fails() -> None:
-    """An error of the source aborts the upload and is raised unchanged."""
+def test_a_source_error_aborts_the_upload_and_is_raised_unchanged() -> None:
     store, error = MemoryStore(), ArchiveError("read", "it is not gzip")
     with pytest.raises(ArchiveError) as raised:
         transfer(store, KEY, proven(ends=error), Cancellation(SystemClock()))
@@ -90,16 +88,14 @@ def test_source_fails() -> None:
     assert list(store.list("")) == []
 
 
-def test_no_proof() -> None:
-    """Without a proof at the end nothing is stored, whatever came before."""
+def test_a_stream_that_ends_without_its_verification_result_fails_and_stores_nothing() -> None:
     store = MemoryStore()
     with pytest.raises(InternalError):
         transfer(store, KEY, proven(ends=None), Cancellation(SystemClock()))
     assert list(store.list("")) == []
 
 
-def test_store_fails() -> None:
-    """A failing upload wakes a source that waits for its next byte, and closes it."""
+def test_a_failing_upload_wakes_and_closes_a_source_that_is_blocked_on_a_read() -> None:
     failing = FaultyStore(
         MemoryStore(), [Fault("put", StorageFullError("upload", "no space left"), after=5000)]
     )
@@ -120,8 +116,7 @@ def test_store_fails() -> None:
     assert closed.is_set()
 
 
-def test_bounded() -> None:
-    """The source is only a few chunks ahead of a slow upload, and notices an interruption there."""
+def test_the_source_reads_a_bounded_distance_ahead_of_a_slow_upload_and_can_be_cancelled() -> None:
     read: list[int] = []
     stop = Cancellation(SystemClock())
 
@@ -146,11 +141,11 @@ def test_bounded() -> None:
         transfer(Slow(), KEY, counted(), stop)
 
 
-# --- a limit of bandwidth ----------------------------------------------------------------------
+# --- bandwidth limit ---------------------------------------------------------------------------
 
 
 class HandClock:
-    """A clock that only waits advance."""
+    """A clock that advances only through `wait`."""
 
     def __init__(self) -> None:
         self.passed = 0.0
@@ -168,8 +163,10 @@ class HandClock:
 
 
 @pytest.mark.parametrize(("rate", "seconds"), [(1000, 49), (10_000, 4), (50_000, 0), (0, 0)])
-def test_an_upload_takes_as_long_as_its_limit_says(rate: int, seconds: float) -> None:
-    """50,000 bytes, with the first second's amount at once; without a limit there is no wait."""
+def test_a_throttled_upload_takes_the_time_that_its_bandwidth_limit_implies(
+    rate: int, seconds: float
+) -> None:
+    """The upload has 50,000 bytes. The first second's allowance is sent at once, and 0 means no limit."""
     clock, store = HandClock(), MemoryStore()
     limit = create_throttle(rate, 10 * MIB, clock, clock.wait)
     transfer(store, KEY, proven(), Cancellation(SystemClock()), limit=limit)
@@ -177,16 +174,15 @@ def test_an_upload_takes_as_long_as_its_limit_says(rate: int, seconds: float) ->
     assert b"".join(store.get(KEY)) == b"".join(CHUNKS)
 
 
-def test_no_more_than_a_part_goes_at_once() -> None:
-    """If one second's amount is larger than that."""
+def test_the_initial_burst_of_a_throttled_upload_is_capped_at_one_part() -> None:
     clock = HandClock()
     limit = create_throttle(10_000, 2000, clock, clock.wait)
     transfer(MemoryStore(), KEY, proven(), Cancellation(SystemClock()), limit=limit)
     assert clock.passed == pytest.approx(4.8)
 
 
-def test_a_request_to_end_is_answered_while_an_upload_waits_for_its_limit() -> None:
-    """A thousand bytes a second would take most of a minute: nothing is stored, and the source is closed."""
+def test_cancelling_an_upload_that_waits_for_its_throttle_raises_and_stores_nothing() -> None:
+    """At 1,000 bytes a second, the upload would take most of a minute."""
     store, stop, clock = MemoryStore(), Cancellation(SystemClock()), SystemClock()
     waiting = threading.Event()
 

@@ -1,4 +1,4 @@
-"""One place decides what a write is encrypted to, and every write of a snapshot passes one writer."""
+"""One place chooses the recipients of a write, and every snapshot is written through one writer."""
 
 import ast
 from pathlib import Path
@@ -21,7 +21,10 @@ SOURCE = Path(bao_backup.__file__).parent
 
 
 def callers():
-    """The name of each function or method, with the number of its arguments -> the modules that call it."""
+    """Return the source modules that call each function or method, by its name.
+
+    Only modules outside the storage adapters that mention `put(` or `transfer` are scanned.
+    """
     found = {}
     for file in SOURCE.rglob("*.py"):
         module = str(file.relative_to(SOURCE))
@@ -31,14 +34,17 @@ def callers():
         for node in ast.walk(ast.parse(text)):
             if isinstance(node, ast.Call) and isinstance(node.func, ast.Name | ast.Attribute):
                 name = node.func.id if isinstance(node.func, ast.Name) else node.func.attr
-                # A queue's `put` has no key.
+                # A queue's `put` has a single argument, whereas a store's also takes a key.
                 if name != "put" or len(node.args) + len(node.keywords) > 1:
                     found.setdefault(name, set()).add(module)
     return found
 
 
-def test_no_snapshot_bypasses_the_writer():
-    """`Store.put` is the only way to store a stream. Beside the pipeline, a probe and a wrapper call it."""
+def test_in_the_source_code_only_the_writer_encrypts_snapshots_and_starts_transfers():
+    """`Store.put` is the only way to store a stream.
+
+    Apart from the pipeline, only the check's probe and the fail-fast wrapper may call it.
+    """
     calls = callers()
     pipeline, writer = "flows/transfer/pipeline.py", "flows/transfer/writer.py"
     assert calls["put"] == {pipeline, "flows/check/storage_checks.py", "flows/transfer/fail_fast.py"}
@@ -48,15 +54,17 @@ def test_no_snapshot_bypasses_the_writer():
 
 @pytest.fixture(scope="module")
 def people(tmp_path_factory):
-    """Two public keys."""
+    """The recipients of two users, each as a tuple with one public key."""
     folder = tmp_path_factory.mktemp("people")
     return [(key_pair(folder / name).recipient,) for name in ("anna", "ben")]
 
 
 @pytest.mark.parametrize("task", [None, *Task])
 @pytest.mark.parametrize("name", ["", "spare", "off"])
-def test_every_run_of_a_manager_has_the_recipients(tmp_path, people, task, name):
-    """In a Job and under `serve`, for each target, as the executor reads its settings."""
+def test_the_settings_of_each_task_and_target_inherit_the_primary_encryption_recipients(
+    tmp_path, people, task, name
+):
+    """This holds in a Job and under `serve`, after a round trip through the executor's environment."""
     anna = people[0]
     content = World(tmp_path).document(
         target={"bucket": "first", "encryption": {"recipients": list(anna)}},
@@ -89,8 +97,10 @@ def test_every_run_of_a_manager_has_the_recipients(tmp_path, people, task, name)
         ("file:///mnt/other", "file:///mnt/off", False),
     ],
 )
-def test_whose_recipients_a_url_gets(people, url, described, same):
-    """Its own, then those of the document's target in the same place, then those of the origin."""
+def test_a_target_keeps_its_recipients_or_inherits_from_a_matching_or_the_source_target(
+    people, url, described, same
+):
+    """The document's target at the same location as the URL takes precedence over the source target."""
     anna, ben = people
     target, known = parse_target_url(url), [parse_target_url(described).encrypting_to(ben)]
     origin = parse_target_url("s3://first").encrypting_to(anna)

@@ -1,4 +1,4 @@
-"""A backup is downloaded, and only proven data is confirmed."""
+"""Downloading a backup: the download succeeds only if the data passes verification."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from bao_backup.ports import Store
 
 
 def fetch(site: Site, key: str, store: Store | None = None) -> bytes:
-    """The written data after its confirmation, which must match."""
+    """Download a backup, assert that the reported contents match the data, and return the data."""
     written: list[bytes] = []
     contents = download(open_download(store or site.store, key, site.context), written.append)
     whole = b"".join(written)
@@ -24,14 +24,12 @@ def fetch(site: Site, key: str, store: Store | None = None) -> bytes:
     return whole
 
 
-def test_a_backup_arrives_byte_by_byte() -> None:
-    """As it was stored."""
+def test_a_download_returns_exactly_the_stored_bytes() -> None:
     site = Site()
     assert fetch(site, EARLIER) == site.earlier
 
 
-def test_a_backup_without_a_receipt_is_proven_by_itself() -> None:
-    """And the answer says so."""
+def test_a_backup_without_a_receipt_downloads_with_a_note_on_the_weaker_verification() -> None:
     site = Site()
     site.store.put(KEY, iter([snapshot(5)]))
     assert fetch(site, KEY) == snapshot(5)
@@ -39,7 +37,7 @@ def test_a_backup_without_a_receipt_is_proven_by_itself() -> None:
 
 
 def spoilt(site: Site, body: bytes) -> None:
-    """The earlier backup is replaced by something else."""
+    """Replace the earlier backup's snapshot with `body`."""
     site.store.put(EARLIER, iter([body]))
 
 
@@ -56,8 +54,10 @@ BAD: dict[str, tuple[bytes, type[BaoBackupError]]] = {
 
 
 @pytest.mark.parametrize(("body", "kind"), BAD.values(), ids=BAD)
-def test_what_is_not_the_backup_is_refused(body: bytes, kind: type[BaoBackupError]) -> None:
-    """At the end at the latest: the caller keeps no unconfirmed data."""
+def test_downloading_a_corrupt_or_replaced_snapshot_fails_with_exit_code_6(
+    body: bytes, kind: type[BaoBackupError]
+) -> None:
+    """The error may come only at the end, so the caller must discard the data of a failed download."""
     site = Site()
     spoilt(site, body)
     with pytest.raises(kind) as caught:
@@ -65,8 +65,8 @@ def test_what_is_not_the_backup_is_refused(body: bytes, kind: type[BaoBackupErro
     assert caught.value.exit_code == 6
 
 
-def test_a_junk_receipt_is_refused_before_a_byte_is_read() -> None:
-    """Nothing can show whether the bytes are the proven ones."""
+def test_a_download_with_a_malformed_receipt_fails_before_reading_the_snapshot() -> None:
+    """Without a readable receipt, nothing can show that the bytes are the ones that were stored."""
     site = Site()
     site.store.delete(receipt_key(EARLIER))
     site.store.create(receipt_key(EARLIER), b"junk")
@@ -76,23 +76,20 @@ def test_a_junk_receipt_is_refused_before_a_byte_is_read() -> None:
     assert ("get", EARLIER) not in store.calls
 
 
-def test_what_is_not_there_is_not_found() -> None:
-    """At once."""
+def test_downloading_a_missing_backup_raises_object_not_found() -> None:
     with pytest.raises(ObjectNotFoundError):
         fetch(Site(), KEY)
 
 
 @pytest.mark.parametrize("after", [0, 1])
-def test_a_store_that_fails_in_the_middle(after: int) -> None:
-    """Its error is raised, and no partial file seems complete."""
+def test_a_store_error_in_the_middle_of_a_download_is_raised_to_the_caller(after: int) -> None:
     site = Site()
     fault = Fault("get", StorageUnavailableError("read", "503"), key=EARLIER, after=after)
     with pytest.raises(StorageUnavailableError):
         fetch(site, EARLIER, FaultyStore(site.store, [fault]))
 
 
-def test_a_signal_ends_it() -> None:
-    """Before the next chunk."""
+def test_a_download_in_a_cancelled_run_raises_an_interruption() -> None:
     site = Site()
     site.stop.cancel("ended by SIGINT")
     with pytest.raises(InterruptedRunError):

@@ -1,4 +1,4 @@
-"""The one reader: what counts as damage, and how long its record lasts."""
+"""The shared snapshot reader: what counts as damage, and when a damage mark is cleared."""
 
 from __future__ import annotations
 
@@ -32,12 +32,12 @@ FORGED = ArchiveForgedError("open it", "another cluster sealed it")
 
 
 def source_in(site: Site, store: Store) -> SnapshotSource:
-    """The site's backup, as this store has it."""
+    """Open the site's earlier backup in `store`."""
     return open_source(store, store.head(EARLIER), site.context)
 
 
 def is_damaged(store: Store) -> bool:
-    """What the catalogue says of the only backup."""
+    """Return whether the catalogue lists the store's only backup as damaged."""
     (backup,) = backups_in(store)
     return backup.damaged
 
@@ -50,8 +50,10 @@ def is_damaged(store: Store) -> bool:
         (2, [], ArchiveError),
     ],
 )
-def test_damage_must_be_seen_twice(times: int, faults: list[Fault], error: type[Exception]) -> None:
-    """A second reading that is whole, or impossible, leaves the backup as it was."""
+def test_a_backup_is_marked_damaged_only_if_a_second_read_confirms_the_corruption(
+    times: int, faults: list[Fault], error: type[Exception]
+) -> None:
+    """If the second read is intact, or fails with a store error, the backup stays unmarked."""
     site = Site()
     store = FaultyStore(MisreadStore(site.store, EARLIER, times=times), faults)
     with pytest.raises(error):
@@ -59,14 +61,14 @@ def test_damage_must_be_seen_twice(times: int, faults: list[Fault], error: type[
     assert is_damaged(site.store) == (error is ArchiveError)
 
 
-def test_a_broken_receipt_does_not_keep_a_backup_closed() -> None:
-    """In an emergency its own checksums must do."""
+def test_a_backup_with_a_malformed_receipt_can_still_be_read() -> None:
+    """In an emergency, the snapshot's own checksums must be enough."""
     site = Site()
     site.store.put(f"{EARLIER}.json", iter([b"{"]))
     assert read_contents(source_in(site, site.store)).size == len(site.earlier)
 
 
-def test_an_outage_does_not_hide_the_first_error() -> None:
+def test_a_store_outage_during_the_follow_up_check_does_not_hide_a_wrong_keys_error() -> None:
     """Wrong keys are still the likely cause."""
     site = Site()
     source = source_in(site, FaultyStore(site.store, [Fault("get", AWAY, key=EARLIER)]))
@@ -75,8 +77,8 @@ def test_an_outage_does_not_hide_the_first_error() -> None:
 
 
 @pytest.mark.parametrize("state", [b"\x02\xff\xff" * 9, b"\x7f\x0a"], ids=["other records", "a half record"])
-def test_records_of_an_unknown_format_are_no_damage(state: bytes) -> None:
-    """All checksums of the archive are right."""
+def test_an_intact_archive_with_unknown_records_is_reported_as_not_a_snapshot(state: bytes) -> None:
+    """All checksums of the archive match, so it must not be reported as corrupt."""
     meta = b'{"Version": 1, "ID": "1", "Index": 1, "Term": 1, "Size": %d}' % len(state)
     members = {"meta.json": meta, "state.bin": state}
     sums = "".join(f"{sha256(body).hexdigest()}  {name}\n" for name, body in members.items())
@@ -92,8 +94,8 @@ def test_records_of_an_unknown_format_are_no_damage(state: bytes) -> None:
         list(RecordStream(open_source(site.store, stored, site.context)))
 
 
-def test_bytes_that_equal_their_receipt_are_no_damage() -> None:
-    """A later version stored a format that this one does not know."""
+def test_an_unreadable_snapshot_that_matches_its_receipt_is_not_marked_damaged() -> None:
+    """A later version may have stored a format that this one does not know."""
     site = Site()
     body = site.earlier + b"a later addition"
     receipt = replace(read_receipt(site.store, EARLIER), size=len(body), sha256=sha256(body).hexdigest())
@@ -104,8 +106,8 @@ def test_bytes_that_equal_their_receipt_are_no_damage() -> None:
     assert not is_damaged(site.store)
 
 
-def test_verify_does_not_clear_what_the_keys_found() -> None:
-    """Only the check that failed can."""
+def test_verify_does_not_clear_a_damage_mark_for_a_forged_archive() -> None:
+    """Detecting a forgery needs the unseal keys, and only the check that set a mark can clear it."""
     site = Site()
     record_damage(source_in(site, site.store), FORGED)
     with pytest.raises(VerificationError, match="ArchiveForged"):
@@ -116,8 +118,10 @@ def test_verify_does_not_clear_what_the_keys_found() -> None:
 
 
 @pytest.mark.parametrize("error", [FORGED, ArchiveError("read it", "a wrong bit")])
-def test_damage_inside_the_snapshot_reaches_its_copy(error: VerificationError) -> None:
-    """A copy of a backup whose bytes went wrong later stays good."""
+def test_a_forgery_mark_is_propagated_to_the_copy_but_a_corruption_mark_is_not(
+    error: VerificationError,
+) -> None:
+    """The copy has the same forged contents, but is unaffected by later corruption of the original."""
     site = Site()
     copies = MemoryStore(now=site.clock.now)
     copy_missing(site, copies)
@@ -127,8 +131,8 @@ def test_damage_inside_the_snapshot_reaches_its_copy(error: VerificationError) -
     assert is_damaged(copies) == bool(verdicts) == (error is FORGED)
 
 
-def test_copy_does_not_clear_what_the_keys_found_in_the_copy() -> None:
-    """The original has the same bytes."""
+def test_copying_again_fails_and_keeps_the_mark_if_the_copy_was_found_forged() -> None:
+    """The original has the same bytes, so copying it cannot repair anything."""
     site = Site()
     copies = MemoryStore(now=site.clock.now)
     copy_missing(site, copies)
@@ -138,14 +142,14 @@ def test_copy_does_not_clear_what_the_keys_found_in_the_copy() -> None:
 
 
 def write_again(site, store, body):
-    """As `cp -r`, a bucket's migration or a repair by hand: the object gets a new time."""
+    """Rewrite the object with a new modification time, as `cp -r`, a migration or a manual repair does."""
     site.clock.pass_(60)
     store.put(EARLIER, iter([body]))
 
 
 @pytest.mark.parametrize("error", [FORGED, ArchiveError("read it", "a wrong bit")])
-def test_damage_outlasts_a_new_time_of_the_object(error):
-    """Only the check that failed ends it."""
+def test_a_damage_mark_survives_a_rewrite_of_the_object_until_its_own_check_passes(error):
+    """`verify` clears a mark for corruption, but not one for a forgery."""
     site = Site()
     verifier = VerifyFlow("default", "prod", site.store, site.context)
     verifier.verify(EARLIER)
@@ -158,8 +162,8 @@ def test_damage_outlasts_a_new_time_of_the_object(error):
     assert not is_damaged(site.store)
 
 
-def test_copy_repairs_a_copy_without_the_right_to_delete():
-    """The printed policy of a copy has none."""
+def test_copy_repairs_a_damaged_copy_without_permission_to_delete():
+    """The policy that bao-backup prints for copies does not allow deletion."""
     site = Site()
     copies = MemoryStore(now=site.clock.now)
     copy_missing(site, copies)
@@ -176,8 +180,8 @@ def test_copy_repairs_a_copy_without_the_right_to_delete():
     assert not is_damaged(copies)
 
 
-def test_one_verify_adopts_a_whole_backup_whose_wrong_receipt_was_deleted():
-    """The record was about that receipt."""
+def test_one_verify_run_makes_a_backup_good_after_its_wrong_receipt_was_deleted():
+    """The damage mark was about that receipt, not about the snapshot."""
     site = Site()
     record_damage(source_in(site, site.store), StoredDiffersError("compare it", "another SHA-256"))
     site.store.delete(receipt_key(EARLIER))

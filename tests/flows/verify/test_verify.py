@@ -1,4 +1,4 @@
-"""Backups are read again and proven: good ones, bad ones, and ones without a receipt."""
+"""Verifying stored backups: good ones, bad ones, and ones without a receipt."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from bao_backup.ports import Store
 
 
 def verifier(site: Site, store: Store | None = None) -> VerifyFlow:
-    """The flow for a site's store."""
+    """Return a verify flow for `store`, or for the site's store."""
     return VerifyFlow("default", "prod", store or site.store, site.context)
 
 
@@ -38,8 +38,7 @@ def put(site: Site, key: str, body: bytes) -> None:
     site.store.put(key, iter([body]))
 
 
-def test_a_good_backup_is_proven() -> None:
-    """Against its own checksums and its receipt, which stays the same."""
+def test_verifying_a_good_backup_returns_proven_and_leaves_its_receipt_unchanged() -> None:
     site = Site()
     before = site.body(receipt_key(EARLIER))
     verified = verifier(site).verify(EARLIER)
@@ -48,8 +47,8 @@ def test_a_good_backup_is_proven() -> None:
     assert site.body(receipt_key(EARLIER)) == before
 
 
-def test_a_backup_without_a_receipt_is_adopted() -> None:
-    """Its receipt records only what was read."""
+def test_verifying_a_backup_without_a_receipt_adopts_it_by_writing_one() -> None:
+    """The new receipt records only what can be read from the snapshot: no run times, slot or trigger."""
     site = Site()
     put(site, KEY, snapshot(5))
     assert site.proven() == {EARLIER}
@@ -65,8 +64,7 @@ def test_a_backup_without_a_receipt_is_adopted() -> None:
 
 
 @pytest.mark.parametrize("body", [b"", b"junk", snapshot(5)[:-1], snapshot(5) + b"x"])
-def test_what_is_no_whole_snapshot_is_not_adopted(body: bytes) -> None:
-    """No receipt is written for it."""
+def test_an_invalid_snapshot_without_a_receipt_fails_verification_and_is_not_adopted(body: bytes) -> None:
     site = Site()
     put(site, KEY, body)
     with pytest.raises(ArchiveError) as caught:
@@ -76,8 +74,8 @@ def test_what_is_no_whole_snapshot_is_not_adopted(body: bytes) -> None:
 
 
 @pytest.mark.parametrize("body", [snapshot(9), snapshot(1)[:-1], snapshot(1)[:4] + b"1234" + snapshot(1)[8:]])
-def test_a_backup_that_is_not_its_receipts_fails(body: bytes) -> None:
-    """Another whole snapshot, a part of it, and one byte that no checksum inside covers."""
+def test_a_snapshot_that_differs_from_its_receipt_fails_verification_with_exit_code_6(body: bytes) -> None:
+    """The cases are another valid snapshot, a truncated one, and a change that no inner checksum covers."""
     site = Site()
     put(site, EARLIER, body)
     with pytest.raises(VerificationError) as caught:
@@ -86,8 +84,8 @@ def test_a_backup_that_is_not_its_receipts_fails(body: bytes) -> None:
     assert isinstance(caught.value, StoredDiffersError | ArchiveError)
 
 
-def test_a_junk_receipt_fails_the_backup_and_stays() -> None:
-    """A receipt that may have been good is never overwritten."""
+def test_a_malformed_receipt_fails_verification_and_is_not_overwritten() -> None:
+    """The receipt may have been valid once, so `verify` must not replace it."""
     site = Site()
     site.store.delete(receipt_key(EARLIER))
     site.store.create(receipt_key(EARLIER), b"junk")
@@ -96,14 +94,14 @@ def test_a_junk_receipt_fails_the_backup_and_stays() -> None:
     assert site.body(receipt_key(EARLIER)) == b"junk"
 
 
-def test_what_is_not_there_is_not_found() -> None:
-    """An exit code of the store's, not of a verification."""
+def test_verifying_a_missing_backup_raises_object_not_found() -> None:
+    """This is a store error, with a different exit code from a failed verification."""
     with pytest.raises(ObjectNotFoundError):
         verifier(Site()).verify(KEY)
 
 
-def test_all_goes_on_after_a_bad_one() -> None:
-    """Each gets its verdict, newest first, and a bad one has a reason."""
+def test_verify_all_continues_after_failures_and_gives_each_backup_its_own_verdict() -> None:
+    """The verdicts come newest first, and each failure has its reason and exit code."""
     site = Site()
     site.run()
     put(site, f"{PREFIX}/2020-11-22T03-00-00Z-00000003.snap", b"junk")
@@ -124,8 +122,7 @@ def test_all_goes_on_after_a_bad_one() -> None:
     ]
 
 
-def test_a_signal_ends_all() -> None:
-    """It is not a bad backup."""
+def test_a_signal_aborts_verify_all_instead_of_failing_the_next_backup() -> None:
     site = Site()
     site.run()
     verdicts = verifier(site).verify_all(build_catalog(site.store.list(PREFIX), PREFIX))
@@ -135,8 +132,8 @@ def test_a_signal_ends_all() -> None:
         next(verdicts)
 
 
-def test_a_backup_that_is_replaced_while_it_is_read_gets_no_receipt() -> None:
-    """The proven bytes are not the stored ones."""
+def test_a_backup_that_is_replaced_during_verification_gets_no_receipt() -> None:
+    """A receipt would describe bytes that are not the stored ones."""
     site = Site()
     put(site, KEY, snapshot(5))
 
@@ -151,8 +148,8 @@ def test_a_backup_that_is_replaced_while_it_is_read_gets_no_receipt() -> None:
     assert receipt_key(KEY) not in site.visible()
 
 
-def test_two_that_adopt_the_same_backup_at_once_agree() -> None:
-    """The second finds the first one's receipt, and compares."""
+def test_adopting_a_backup_succeeds_if_a_concurrent_verify_writes_the_receipt_first() -> None:
+    """The slower one finds the other's receipt, and compares it with its own result."""
     site = Site()
     put(site, KEY, snapshot(5))
     other = verifier(site)
@@ -166,8 +163,7 @@ def test_two_that_adopt_the_same_backup_at_once_agree() -> None:
     site.check()
 
 
-def test_a_receipt_that_may_not_be_written_is_the_stores_error() -> None:
-    """The backup is complete, and still unproven."""
+def test_adopting_a_backup_raises_the_store_error_if_writing_its_receipt_is_denied() -> None:
     site = Site()
     put(site, KEY, snapshot(5))
     store = FaultyStore(site.store, [Fault("create", StorageDeniedError("create", "403"))])
@@ -175,16 +171,15 @@ def test_a_receipt_that_may_not_be_written_is_the_stores_error() -> None:
         verifier(site, store).verify(KEY)
 
 
-# --- what is written beside a backup ---------------------------------------------------------------
+# --- attestations written by verify ------------------------------------------------------------
 
 
 def listed(site: Site, key: str) -> StoredBackup:
-    """The backup as one LIST shows it."""
+    """Return the backup as the catalogue shows it, from a single listing."""
     return next(backup for backup in site.catalogue() if backup.key == key)
 
 
-def test_the_time_of_a_reading_stays() -> None:
-    """One LIST shows it; the receipt is not changed."""
+def test_the_time_of_a_verification_is_visible_in_the_listing() -> None:
     site = Site()
     assert listed(site, EARLIER).verified == ()
     site.clock.pass_(3600)
@@ -192,8 +187,7 @@ def test_the_time_of_a_reading_stays() -> None:
     assert listed(site, EARLIER).verified == (site.clock.now(),)
 
 
-def test_a_backup_is_whole_also_where_nothing_can_be_written() -> None:
-    """The verdict says that the time of the check was not recorded."""
+def test_verification_passes_with_a_note_if_its_result_cannot_be_recorded() -> None:
     site = Site()
     store = FaultyStore(site.store, [Fault("create", StorageDeniedError("create", "403"))])
     verified = verifier(site, store).verify(EARLIER)
@@ -202,7 +196,7 @@ def test_a_backup_is_whole_also_where_nothing_can_be_written() -> None:
 
 
 def test_retention_keeps_a_good_backup_in_place_of_a_damaged_one() -> None:
-    """The newest one is damaged: `maxCount: 1` keeps the one before it, and drops neither."""
+    """The newest backup is damaged, so `maxCount: 1` keeps the one before it and deletes neither."""
     site = Site()
     site.run()
     one = RetentionPolicy(max_count=1)
@@ -214,8 +208,7 @@ def test_retention_keeps_a_good_backup_in_place_of_a_damaged_one() -> None:
     assert not plan_of(site.store, one, site.clock.now() + timedelta(days=400)).dropped
 
 
-def test_a_damaged_backup_that_is_whole_after_all_counts_again() -> None:
-    """Its receipt was wrong, and the right one was put back."""
+def test_a_backup_marked_damaged_is_good_again_once_its_correct_receipt_is_restored() -> None:
     site = Site()
     receipt = site.body(receipt_key(EARLIER))
     wrong = encode_receipt(replace(decode_receipt(receipt, EARLIER), sha256="0" * 64))
@@ -229,8 +222,8 @@ def test_a_damaged_backup_that_is_whole_after_all_counts_again() -> None:
     assert (whole.verdict, listed(site, EARLIER).good) == (VerifyVerdict.PROVEN, True)
 
 
-def test_a_junk_object_without_a_receipt_is_not_marked() -> None:
-    """Retention drops it by its age, as any unproven one."""
+def test_a_corrupt_object_without_a_receipt_fails_verification_but_gets_no_damage_mark() -> None:
+    """Retention deletes it by age, like any other unproven object."""
     site = Site()
     put(site, KEY, b"junk")
     with pytest.raises(ArchiveError):
