@@ -114,13 +114,13 @@ def test_anyone_may_read_the_keys_that_prove_tokens(control_plane: ControlPlane)
     """Discovery and keys are there without credentials, and nothing else is."""
     context = control_plane.authority.client_context()
 
-    def ask(path: str) -> client.Answer:
+    def get(path: str) -> client.Answer:
         return client.request("GET", control_plane.url + path, context=context)
 
-    document = ask("/.well-known/openid-configuration").json()
+    document = get("/.well-known/openid-configuration").json()
     assert document["issuer"] == control_plane.issuer
-    assert ask("/openid/v1/jwks").json()["keys"]
-    assert ask("/api/v1/namespaces").status == 403
+    assert get("/openid/v1/jwks").json()["keys"]
+    assert get("/api/v1/namespaces").status == 403
 
 
 def test_objects_outlive_the_api_server(control_plane: ControlPlane) -> None:
@@ -155,8 +155,8 @@ def test_an_account_may_do_what_its_roles_say_and_no_more(control_plane: Control
     with pytest.raises(HarnessError, match="Forbidden"):
         control_plane.kubectl("get", "secrets", kubeconfig=mine)
     wait_until("the audit log", lambda: len(requests_for(control_plane, subject)) > 1, seconds=30)
-    asked = [(each["verb"], each["objectRef"]["resource"]) for each in requests_for(control_plane, subject)]
-    assert asked == [("list", "configmaps"), ("list", "secrets")]
+    audited = [(each["verb"], each["objectRef"]["resource"]) for each in requests_for(control_plane, subject)]
+    assert audited == [("list", "configmaps"), ("list", "secrets")]
 
 
 def requests_for(control_plane: ControlPlane, user: str) -> list[dict[str, Any]]:
@@ -238,9 +238,9 @@ def test_a_token_of_an_account_logs_in(
 
     answer = log_in(control_plane.token("backup", audience=AUDIENCE))
     assert answer.status == 200, answer.body
-    bought = answer.json()["auth"]["client_token"]
-    assert leader.request("GET", "sys/storage/raft/snapshot", token=bought).body[:2] == b"\x1f\x8b"
-    assert leader.request("GET", "sys/mounts", token=bought).status == 403
+    client_token = answer.json()["auth"]["client_token"]
+    assert leader.request("GET", "sys/storage/raft/snapshot", token=client_token).body[:2] == b"\x1f\x8b"
+    assert leader.request("GET", "sys/mounts", token=client_token).status == 403
     assert log_in(control_plane.token("backup", audience="another")).status in (400, 403)
     assert log_in(control_plane.token("stranger", audience=AUDIENCE)).status in (400, 403)
 
@@ -256,7 +256,7 @@ def test_a_token_of_an_account_buys_keys(
         minio.add_policy(KEYS_POLICY, ["s3:PutObject", "s3:GetObject"], ["backups"])
         control_plane.create_service_account("backup")
 
-        def ask(audience: str) -> client.Answer:
+        def assume_role(audience: str) -> client.Answer:
             token = control_plane.token("backup", audience=audience)
             form = {
                 "Action": "AssumeRoleWithWebIdentity",
@@ -270,8 +270,8 @@ def test_a_token_of_an_account_buys_keys(
             context = authority.client_context()
             return client.request("POST", minio.url + "/", body=body, headers=headers, context=context)
 
-        assert ask(AUDIENCE).status == 400
-        answer = ask(KEYS_AUDIENCE)
+        assert assume_role(AUDIENCE).status == 400
+        answer = assume_role(KEYS_AUDIENCE)
         assert answer.status == 200, answer.body
         given = ET.fromstring(answer.body).find(".//sts:Credentials", STS)
         assert given is not None

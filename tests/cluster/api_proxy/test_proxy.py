@@ -103,11 +103,11 @@ def test_hundreds_of_requests_at_once(proxy: ApiProxy, stand_in: StandIn) -> Non
     """All requests are handled at the same time."""
     rule = proxy.hold(Match(), None, times=None)
     with ThreadPoolExecutor(300) as pool:
-        asked = [pool.submit(call, proxy, "GET", f"{JOB}-{n}") for n in range(300)]
+        futures = [pool.submit(call, proxy, "GET", f"{JOB}-{n}") for n in range(300)]
         wait_until("all to be under way", lambda: len(rule.befallen), equals=300, seconds=30)
         assert stand_in.seen == []
         rule.remove()
-        assert {each.result()[0] for each in asked} == {200}
+        assert {each.result()[0] for each in futures} == {200}
     assert len(stand_in.seen) == 300
 
 
@@ -228,7 +228,7 @@ def test_a_removed_rule_lets_go(proxy: ApiProxy) -> None:
 
 
 @pytest.mark.parametrize(
-    ("match", "befallen"),
+    ("match", "applies"),
     [
         (Match(), True),
         (Match(method="POST"), False),
@@ -242,11 +242,11 @@ def test_a_removed_rule_lets_go(proxy: ApiProxy) -> None:
         (Match(resource="jobs", where=lambda _: False), False),
     ],
 )
-def test_a_rule_befalls_what_it_matches(proxy: ApiProxy, match: Match, befallen: bool) -> None:
+def test_a_rule_befalls_what_it_matches(proxy: ApiProxy, match: Match, applies: bool) -> None:
     """All that a match names has to fit."""
     proxy.answer(match, 500)
     status = call(proxy, "PATCH", f"{JOB}/status", b'{"phase": 1}')[0]
-    assert status == (500 if befallen else 200)
+    assert status == (500 if applies else 200)
 
 
 def test_a_rule_befalls_the_nth_for_so_many_times(proxy: ApiProxy) -> None:

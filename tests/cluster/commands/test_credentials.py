@@ -58,8 +58,8 @@ class RestoreSite:
 
     def by_kubectl(self):
         """Who kubectl is."""
-        said = self.plane.kubectl("auth", "whoami", "-o=json", kubeconfig=self.config)
-        return json.loads(said)["status"]["userInfo"]
+        output = self.plane.kubectl("auth", "whoami", "-o=json", kubeconfig=self.config)
+        return json.loads(output)["status"]["userInfo"]
 
     def run(self, work):
         """Call `work` with our client."""

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.servers
 
 PAGE = (ROOT / "docs/start/kubernetes.md").read_text(encoding="utf-8")
 TOKEN, *ON_KUBERNETES = blocks_of(PAGE)
-ASKS = "openbao.org/trigger-backup"
+TRIGGER_ANNOTATION = "openbao.org/trigger-backup"
 
 
 def test_the_first_backup(site: Site, server_binary: Path, tmp_path: Path) -> None:
@@ -39,7 +39,7 @@ def test_the_first_backup(site: Site, server_binary: Path, tmp_path: Path) -> No
         )
         for block in ON_KUBERNETES:
             printed = _paste(terminal, block.text.replace("-n openbao", f"-n {site.namespace}"))
-            if ASKS in block.text:
+            if TRIGGER_ANNOTATION in block.text:
                 site.until("the backup", lambda: site.backup("openbao").get("lastBackupTime"))
                 site.until_event("BackupCompleted", "openbao")
     assert "BackupCompleted" in printed

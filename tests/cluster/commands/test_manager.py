@@ -89,7 +89,7 @@ def test_a_request_that_is_waited_for(site: Site, kind: str, word: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("fate", "code", "said"),
+    ("fate", "code", "expected_text"),
     [
         (Fails(), 4, "SnapshotFailed: read the snapshot: as the test wants it"),
         (Fails("StorageFull", "upload: no room", 5), 5, "StorageFull: upload: no room"),
@@ -97,7 +97,7 @@ def test_a_request_that_is_waited_for(site: Site, kind: str, word: str) -> None:
     ],
 )
 def test_a_run_that_fails_has_its_exit_code(
-    shared_site: Site, fate: Fails | SaysNothing, code: int, said: str
+    shared_site: Site, fate: Fails | SaysNothing, code: int, expected_text: str
 ) -> None:
     """And its reason, on one line."""
     name = f"fails-{code}"
@@ -106,7 +106,7 @@ def test_a_run_that_fails_has_its_exit_code(
     with shared_site.managed():
         answer = trigger(shared_site, "--wait", name=name)
     assert (answer.code, answer.out) == (code, "")
-    assert answer.error_line.startswith(f"bao-backup: {said}")
+    assert answer.error_line.startswith(f"bao-backup: {expected_text}")
 
 
 def test_a_request_that_may_not_start_yet(site: Site) -> None:
@@ -197,26 +197,26 @@ def test_a_name_alone_is_found_in_the_namespace_of_the_context(site: Site) -> No
     admin = site.plane.authority.issue(name, (), group="system:masters")
     config = write(site.folder / "own", site.plane.url, site.plane.ca_file, admin, site.namespace)
 
-    def judged():
+    def clusters_in_health():
         answer = command(
             "health", *PATIENT, "--kubernetes", "--cluster", name, "--output", "json", kubeconfig=config
         )
         return [(each["namespace"], each["name"]) for each in json.loads(answer.out).get("clusters", ())]
 
     answer = command("trigger", name, "--kubernetes", kubeconfig=config)
-    asked = site.cluster(name)["metadata"]["annotations"][TRIGGER_ANNOTATION]
-    assert (answer.code, answer.err, answer.out.split()[0]) == (0, "", asked)
-    assert judged() == [(name, name)]
+    trigger_value = site.cluster(name)["metadata"]["annotations"][TRIGGER_ANNOTATION]
+    assert (answer.code, answer.err, answer.out.split()[0]) == (0, "", trigger_value)
+    assert clusters_in_health() == [(name, name)]
     site.create(document | {"metadata": {"name": name, "namespace": "default"}})
     try:
-        assert judged() == [("default", name)]
+        assert clusters_in_health() == [("default", name)]
         answer = command("trigger", name, "--kubernetes", kubeconfig=config)
         assert (answer.code, f"means default/{name}; use {name}/{name}" in answer.err) == (0, True)
         assert (
             TRIGGER_ANNOTATION
             in site.plane.get("openbaoclusters.openbao.org", name)["metadata"]["annotations"]
         )
-        assert site.cluster(name)["metadata"]["annotations"][TRIGGER_ANNOTATION] == asked
+        assert site.cluster(name)["metadata"]["annotations"][TRIGGER_ANNOTATION] == trigger_value
     finally:
         site.plane.delete("openbaoclusters.openbao.org", name)
 
@@ -235,8 +235,8 @@ def test_the_only_cluster_needs_no_name(site: Site) -> None:
     site.plane.until_allowed(user, ("openbao.org", "openbaoclusters", "list"), site.namespace)
     tenant = site.plane.service_account_kubeconfig("tenant", site.namespace)
     answer = command("trigger", "--kubernetes", kubeconfig=tenant)
-    asked = site.cluster("bao")["metadata"]["annotations"][TRIGGER_ANNOTATION]
-    assert (answer.code, answer.out.split()[0]) == (0, asked)
+    trigger_value = site.cluster("bao")["metadata"]["annotations"][TRIGGER_ANNOTATION]
+    assert (answer.code, answer.out.split()[0]) == (0, trigger_value)
     site.create(site.document("other"))
     for kubeconfig in (tenant, site.plane.kubeconfig):
         answer = command("trigger", "--kubernetes", kubeconfig=kubeconfig)
@@ -279,9 +279,11 @@ def test_the_table(site: Site) -> None:
     assert "SnapshotFailed" in lines["failed"]
     assert "Upgrade" in lines["blocked"]
     assert "never" in lines["new"]
-    told = [line for line in answer.out.splitlines() if f" {site.namespace}/" in line]
-    assert any(line.startswith("! ") and "/failed BackupFailed: SnapshotFailed" in line for line in told)
-    assert any(line.startswith("  ") and "/done BackupStarted: " in line for line in told)
+    event_lines = [line for line in answer.out.splitlines() if f" {site.namespace}/" in line]
+    assert any(
+        line.startswith("! ") and "/failed BackupFailed: SnapshotFailed" in line for line in event_lines
+    )
+    assert any(line.startswith("  ") and "/done BackupStarted: " in line for line in event_lines)
 
 
 def test_a_status_for_programs(site: Site) -> None:
@@ -298,11 +300,11 @@ def test_a_status_for_programs(site: Site) -> None:
     assert seen["status"]["operationLock"] is None
     good = seen["status"]["backup"]["lastSuccessfulBackup"]
     assert (good["size"], good["sha256"]) == (SIZE, SHA256)
-    told = site.events()
-    assert len(told) > 2
+    events = site.events()
+    assert len(events) > 2
     assert [event["reason"] for event in seen["events"]][-1] == "BackupCompleted"
     assert len(seen["events"]) == 2
-    assert [event["message"] for event in seen["events"]] == [each["message"] for each in told[-2:]]
+    assert [event["message"] for event in seen["events"]] == [each["message"] for each in events[-2:]]
 
 
 def test_a_status_without_clusters_or_access_names_the_next_step(site: Site, tmp_path: Path) -> None:

@@ -92,7 +92,7 @@ def test_the_plan_warns_of_a_missing_identity(site):
 
 
 @pytest.mark.parametrize(
-    ("fate", "code", "said"),
+    ("fate", "code", "expected_text"),
     [
         (pod_fates.Fails("RestoreRefused", "send: other keys", 4), 4, "RestoreRefused: send: other keys"),
         (pod_fates.SaysNothing(), 9, "it is unknown whether"),
@@ -100,7 +100,7 @@ def test_the_plan_warns_of_a_missing_identity(site):
     ],
 )
 def test_a_restore_that_fails_has_its_exit_code(
-    site: Site, fate: pod_fates.Fails | pod_fates.SaysNothing, code: int, said: str
+    site: Site, fate: pod_fates.Fails | pod_fates.SaysNothing, code: int, expected_text: str
 ) -> None:
     """The exit code is that of the reason, and 9 for an unknown outcome."""
     site.node.decide(site.namespace, "bao", fate)
@@ -109,7 +109,7 @@ def test_a_restore_that_fails_has_its_exit_code(
     with site.managed():
         answer = restore(site, *options)
     assert answer.code == code, answer.err
-    assert said in answer.err
+    assert expected_text in answer.err
     assert "cannot be undone" in answer.err
     (document,) = documents(site)
     assert json.loads(answer.out)["status"]["phase"] == document["status"]["phase"] == "Failed"
@@ -168,10 +168,10 @@ def test_a_signal_ends_the_command_and_not_the_restore(site: Site) -> None:
         name = documents(site)[0]["metadata"]["name"]
         site.until("the restore to be under way", lambda: is_under_way(site, name))
         process.send_signal(signal.SIGINT)
-        _, said = process.communicate(timeout=360)
-        assert process.returncode == 7, said
-        assert f"To follow it, run: kubectl -n {site.namespace} get obrestore {name}" in said
-        assert said.endswith("do not run it again\n")
+        _, stderr = process.communicate(timeout=360)
+        assert process.returncode == 7, stderr
+        assert f"To follow it, run: kubectl -n {site.namespace} get obrestore {name}" in stderr
+        assert stderr.endswith("do not run it again\n")
         site.node.decide(site.namespace, "bao", pod_fates.Succeeds())
         until_phase(site, name, "Completed")
 
@@ -196,13 +196,13 @@ def test_a_login_that_expires_leaves_the_outcome_unknown(site: Site, tmp_path: P
 def test_a_login_program_runs_once_for_a_command(site: Site, tmp_path: Path) -> None:
     """It may ask for a code each time."""
     add(site)
-    restore_site = RestoreSite(site.plane, tmp_path)
-    restore_site.write("program's certificate", "somebody")
+    credentials = RestoreSite(site.plane, tmp_path)
+    credentials.write("program's certificate", "somebody")
     (tmp_path / "login").write_text(f"#!/bin/sh\necho enter the code >&2\ncat {tmp_path}/answer\n")
     restoring = ("restore", "--cluster", f"{site.namespace}/bao", "1a2b", "--dry-run")
     with site.managed():
         answers = [
-            command(*words, "--kubernetes", kubeconfig=restore_site.config)
+            command(*words, "--kubernetes", kubeconfig=credentials.config)
             for words in (["status"], restoring)
         ]
     assert [(answer.code, answer.err.count("enter the code")) for answer in answers] == [(0, 1)] * 2

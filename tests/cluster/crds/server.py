@@ -35,9 +35,9 @@ class Server(NamedTuple):
         assert answer.status == 422, answer.body
         causes = answer.json()["details"]["causes"]
         # One that belongs to no field says that rules were not looked at, since there is more to say.
-        told = {cause["field"]: cause["message"] for cause in causes if cause["field"] != "<nil>"}
+        messages = {cause["field"]: cause["message"] for cause in causes if cause["field"] != "<nil>"}
         # Some versions of Kubernetes name the type of the value.
-        return {field: message.replace(': "object": ', ": ") for field, message in told.items()}
+        return {field: message.replace(': "object": ', ": ") for field, message in messages.items()}
 
     def stored(self, what: dict[str, Any]) -> dict[str, Any]:
         """A right document as it would be stored."""

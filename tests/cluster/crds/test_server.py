@@ -79,11 +79,11 @@ def test_a_wrong_cluster_is_refused_by_field(
     server: Server, changes: dict[str, Any], fields: set[str]
 ) -> None:
     """The API server reports the same fields as the reader."""
-    told = server.wrong_fields(document(changes))
+    errors = server.wrong_fields(document(changes))
     if changes in LEFT_TO_THE_READER:
-        assert told == {}
+        assert errors == {}
         return
-    assert fields <= set(told)
+    assert fields <= set(errors)
 
 
 @pytest.mark.parametrize(
@@ -93,11 +93,11 @@ def test_a_wrong_restore_is_refused_by_field(
     server: Server, changes: dict[str, Any], fields: set[str]
 ) -> None:
     """The same for restores."""
-    told = server.wrong_fields(restore_document(changes))
+    errors = server.wrong_fields(restore_document(changes))
     if changes in LEFT_TO_THE_READER:
-        assert told == {}
+        assert errors == {}
         return
-    assert fields <= set(told)
+    assert fields <= set(errors)
 
 
 @pytest.mark.parametrize(
@@ -120,10 +120,10 @@ def test_the_message_says_what_is_expected(server: Server) -> None:
         "spec.backup.target.bucket": "a/b",
         "spec.backup.retention": {"maxAge": "1y"},
     }
-    told = server.wrong_fields(document(changes))
-    assert "five fields" in told["spec.backup.schedule"]
-    assert "expected a bucket name" in told["spec.backup.target.bucket"]
-    assert "expected a duration" in told["spec.backup.retention.maxAge"]
+    errors = server.wrong_fields(document(changes))
+    assert "five fields" in errors["spec.backup.schedule"]
+    assert "expected a bucket name" in errors["spec.backup.target.bucket"]
+    assert "expected a duration" in errors["spec.backup.retention.maxAge"]
     between = server.wrong_fields(document({"spec.backup.target.gcs": {}}))
     # Older API servers name the type, too.
     between = {field: message.replace('"object": ', "") for field, message in between.items()}

@@ -80,7 +80,7 @@ def operator(existing_site: Site) -> Iterator[Operator]:
         yield operator
 
 
-def asked(existing_site: Site, prefix: str) -> dict[str, dict[str, Any]]:
+def create_triggered_samples(existing_site: Site, prefix: str) -> dict[str, dict[str, Any]]:
     """All samples with a requested run, in a cluster that runs: name -> document."""
     documents = {}
     for document in sample_clusters(existing_site.namespace):
@@ -114,7 +114,7 @@ def until_recorded(site: Site, documents: dict[str, dict[str, Any]]) -> None:
 def test_its_documents_work_unchanged(existing_site: Site, operator: Operator) -> None:
     """Each sample gets a Job and a status in that operator's fields, and foreign fields stay."""
     site = existing_site
-    documents = asked(site, "sample")
+    documents = create_triggered_samples(site, "sample")
     until_recorded(site, documents)
     site.until_at_rest()
     for name in with_backups(documents):
@@ -136,7 +136,7 @@ def test_its_documents_work_unchanged(existing_site: Site, operator: Operator) -
 def test_one_without_backups_is_left_alone(existing_site: Site, operator: Operator) -> None:
     """There is no Job. The status only explains why a request was refused."""
     site = existing_site
-    documents = asked(site, "alone")
+    documents = create_triggered_samples(site, "alone")
     (name,) = documents.keys() - set(with_backups(documents))
     site.until_event("BackupBlocked", name)
     until_recorded(site, documents)
@@ -150,7 +150,7 @@ def test_one_without_backups_is_left_alone(existing_site: Site, operator: Operat
 def test_nothing_is_written_at_rest(existing_site: Site, operator: Operator) -> None:
     """There is no request in ten seconds, and no repeated write after a restart."""
     site = existing_site
-    documents = asked(site, "rest")
+    documents = create_triggered_samples(site, "rest")
     until_recorded(site, documents)
     since = site.until_at_rest()
     site.until_at_rest(quiet=REST)

@@ -111,8 +111,8 @@ def test_both_groups_are_served_and_one_cluster_is_backed_up_once(site):
     existing_operator.install(site.plane)
     with new_group(site.plane):
         add(site, OLD, "old", annotations={TRIGGER_ANNOTATION: "please"})
-        asked = {f"{NEW_GROUP}/trigger-backup": "please"}
-        add(site, NEW, "new", annotations=asked, restore=FINISHED, blueGreen={"blueRevision": "4f2a"})
+        triggered = {f"{NEW_GROUP}/trigger-backup": "please"}
+        add(site, NEW, "new", annotations=triggered, restore=FINISHED, blueGreen={"blueRevision": "4f2a"})
         _, moved = (
             add(site, version, "both", annotations={TRIGGER_ANNOTATION: "please"}) for version in (OLD, NEW)
         )

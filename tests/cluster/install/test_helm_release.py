@@ -59,21 +59,21 @@ def release(control_plane: ControlPlane) -> Iterator[Release]:
 
 def test_a_release_is_installed_changed_and_removed(release: Release) -> None:
     """The definitions stay when it goes: with them would go every document."""
-    code, said = release.install("bao-backup", NO_PODS, *TAKE_OVER)
-    assert code == 0, said
+    code, output = release.install("bao-backup", NO_PODS, *TAKE_OVER)
+    assert code == 0, output
     assert release.has("deployment", "bao-backup")
     assert release.has("clusterrole", "bao-backup")
     assert all(release.has("crd", crd) for crd in CRDS)
 
     narrowed = {**NO_PODS, "allNamespaces": False, "namespaces": [TEAM]}
-    code, said = release.call("upgrade", "bao-backup", str(CHART), values=narrowed)
-    assert code == 0, said
+    code, output = release.call("upgrade", "bao-backup", str(CHART), values=narrowed)
+    assert code == 0, output
     assert not release.has("clusterrole", "bao-backup")
     assert not release.has("clusterrolebinding", "bao-backup")
     assert release.has("role", "bao-backup", TEAM)
 
-    code, said = release.call("uninstall", "bao-backup")
-    assert code == 0, said
+    code, output = release.call("uninstall", "bao-backup")
+    assert code == 0, output
     assert not release.has("deployment", "bao-backup")
     assert not release.has("role", "bao-backup", TEAM)
     assert all(release.has("crd", crd) for crd in CRDS)
@@ -116,11 +116,11 @@ def test_an_upgrade_keeps_the_scope_unless_it_names_another(release, case):
     """From the charts of earlier commits. The first one managed all namespaces by default."""
     (commit, values), upgrades = UPGRADES[case]
     earlier = str(RELEASES / commit / "chart.tgz")
-    code, said = release.call("install", "bao-backup", earlier, *TAKE_OVER, values=values)
-    assert code == 0, said
+    code, output = release.call("install", "bao-backup", earlier, *TAKE_OVER, values=values)
+    assert code == 0, output
     for arguments, values, expected in upgrades:
-        code, said = release.call("upgrade", "bao-backup", str(CHART), *arguments, values=values)
-        assert code == 0, said
+        code, output = release.call("upgrade", "bao-backup", str(CHART), *arguments, values=values)
+        assert code == 0, output
         assert scope(release) == expected
         namespaces = expected[0]
         role = release.plane.get("role" if namespaces else "clusterrole", "bao-backup", *namespaces)
@@ -131,9 +131,9 @@ def test_an_upgrade_that_finds_no_scope_names_the_values(release):
     """Somebody has deleted the Deployment."""
     assert release.install("bao-backup", LEAST | {"allNamespaces": True})[0] == 0
     release.plane.kubectl("delete", "deployment", "bao-backup", "--namespace", NAMESPACE)
-    code, said = release.call("upgrade", "bao-backup", str(CHART), values=LEAST)
+    code, output = release.call("upgrade", "bao-backup", str(CHART), values=LEAST)
     assert code != 0
-    assert "set `namespaces`, or `allNamespaces`" in said
+    assert "set `namespaces`, or `allNamespaces`" in output
     assert release.has("clusterrolebinding", "bao-backup")
 
 
@@ -146,11 +146,11 @@ def test_definitions_that_are_somebody_elses_are_left_alone(release: Release) ->
     release.plane.kubectl(
         "annotate", "crd", CRDS[0], "meta.helm.sh/release-name-", "meta.helm.sh/release-namespace-"
     )
-    code, said = release.install("second", NO_PODS)
+    code, output = release.install("second", NO_PODS)
     assert code != 0
-    assert CRDS[0] in said
+    assert CRDS[0] in output
     assert not release.has("deployment", "second-bao-backup")
 
-    code, said = release.install("second", {**NO_PODS, "crds": {"install": False}}, "--replace")
-    assert code == 0, said
+    code, output = release.install("second", {**NO_PODS, "crds": {"install": False}}, "--replace")
+    assert code == 0, output
     assert release.has("deployment", "second-bao-backup")

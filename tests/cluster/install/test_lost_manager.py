@@ -35,15 +35,15 @@ DOCUMENT = {
 @pytest.fixture
 def installed(release):  # noqa: F811
     """A release without pods, and a cluster in its managed namespace."""
-    code, said = release.install("bao-backup", IMAGE | {"replicas": 0, "namespaces": [TEAM]}, *TAKE_OVER)
-    assert code == 0, said
+    code, output = release.install("bao-backup", IMAGE | {"replicas": 0, "namespaces": [TEAM]}, *TAKE_OVER)
+    assert code == 0, output
     release.plane.kubectl("wait", "--for=condition=Established", *(f"crd/{name}" for name in CRDS))
     release.plane.create(CLUSTERS.format(TEAM), DOCUMENT)
     yield release
     release.plane.request("DELETE", CLUSTERS.format(TEAM))
 
 
-def ask(kubeconfig, *words):
+def run_with(kubeconfig, *words):
     """The program's response with this kubeconfig."""
     return command(*words, "--kubeconfig", kubeconfig, kubeconfig=None)
 
@@ -52,34 +52,38 @@ def test_the_printed_command_restores_a_lost_role(installed):
     """`check`, `status` and `restore` print it, and no restore is left to start later."""
     plane, cluster = installed.plane, ("--cluster", f"{TEAM}/bao")
     plane.kubectl("delete", "role,rolebinding", "bao-backup", "--namespace", TEAM)
-    wait_until("check to fail", lambda: ask(plane.kubeconfig, "check", *cluster).code, equals=1, seconds=60)
+    wait_until(
+        "check to fail", lambda: run_with(plane.kubeconfig, "check", *cluster).code, equals=1, seconds=60
+    )
 
-    lines = json.loads(ask(plane.kubeconfig, "check", "--output", "json").out)["lines"]
+    lines = json.loads(run_with(plane.kubeconfig, "check", "--output", "json").out)["lines"]
     (failed,) = [line for line in lines if (line["name"], line["state"]) == ("manager", "Failed")]
     cure = re.search("helm upgrade .*", failed["remedy"])[0]
     assert cure.startswith(f"helm upgrade bao-backup deploy/chart --namespace {NAMESPACE} --reuse-values")
-    status = ask(plane.kubeconfig, "status")
+    status = run_with(plane.kubeconfig, "status")
     assert cure in status.err
     assert re.search(f"{TEAM}/bao +Unknown .* has no Role", status.out)
-    restore = ask(plane.kubeconfig, "restore", *cluster, "--latest", "--yes")
+    restore = run_with(plane.kubeconfig, "restore", *cluster, "--latest", "--yes")
     assert (restore.code, cure in restore.err) == (1, True), restore.err
     assert plane.request("GET", RESTORES.format(TEAM)).json()["items"] == []
 
     done = call_helm(*(CHART if word == "deploy/chart" else word for word in shlex.split(cure)[1:]))
     assert done.returncode == 0, done.stderr
-    wait_until("check to pass", lambda: ask(plane.kubeconfig, "check", *cluster).code, equals=0, seconds=60)
+    wait_until(
+        "check to pass", lambda: run_with(plane.kubeconfig, "check", *cluster).code, equals=0, seconds=60
+    )
 
 
 def test_health_after_an_uninstall(installed):
     """No Lease is left. Whoever may only read the clusters gets neither an alarm nor an OK."""
     plane = installed.plane
     assert installed.call("uninstall", "bao-backup")[0] == 0
-    health = ask(plane.kubeconfig, "health", *PATIENT, "--namespace", TEAM)
+    health = run_with(plane.kubeconfig, "health", *PATIENT, "--namespace", TEAM)
     assert (health.code, f"the manager's release {NAMESPACE}/bao-backup was uninstalled" in health.out) == (
         2,
         True,
     )
-    restore = ask(plane.kubeconfig, "restore", "--cluster", f"{TEAM}/bao", "--latest", "--yes")
+    restore = run_with(plane.kubeconfig, "restore", "--cluster", f"{TEAM}/bao", "--latest", "--yes")
     assert (restore.code, "install the chart again" in restore.err) == (1, True), restore.err
     assert plane.request("GET", RESTORES.format(TEAM)).json()["items"] == []
 
@@ -98,7 +102,7 @@ def test_health_after_an_uninstall(installed):
         (("status", *where), 0),
         (("check", "--cluster", f"{TEAM}/bao"), 0),
     ):
-        response = ask(reader, *words)
+        response = run_with(reader, *words)
         assert (response.code, "not checked: whether a manager is running" in response.out) == (code, True), (
             response
         )

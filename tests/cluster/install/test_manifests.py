@@ -35,11 +35,11 @@ def submit(control_plane: ControlPlane) -> Submit:
     """Ask the API server whether it would create an object, without unknown fields."""
     control_plane.create_namespace(NAMESPACE, {"pod-security.kubernetes.io/enforce": "restricted"})
 
-    def ask(manifest: dict[str, Any]) -> Answer:
+    def dry_run(manifest: dict[str, Any]) -> Answer:
         query = "?dryRun=All&fieldValidation=Strict"
         return control_plane.request("POST", PATHS[manifest["kind"]] + query, manifest)
 
-    return ask
+    return dry_run
 
 
 def objects(case: str) -> list[dict[str, Any]]:

@@ -61,12 +61,12 @@ class RoleService(TokenService):
         address = site.plane.network.address
         super().__init__(self._keys, self._subject, authority.server_context("sts", (address,)), address)
 
-    def answer(self, asked):
-        form = dict(parse_qsl(asked.text))
+    def answer(self, request):
+        form = dict(parse_qsl(request.text))
         subjects = admitted_subjects(self._cloud.roles[self._role], self._site.plane.issuer)
         if form["RoleArn"] != self._arn or self._subject(form["WebIdentityToken"]) not in subjects:
             return refused("AccessDenied", 403)
-        return super().answer(asked)
+        return super().answer(request)
 
     def _subject(self, token):
         """None unless Kubernetes issued the token for AWS."""

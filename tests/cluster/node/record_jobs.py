@@ -24,12 +24,12 @@ from tests.harness.node.node import Node
 
 def write(case: str, moments: Sequence[Seen]) -> None:
     """One file for each case: its moments, in their order."""
-    said = [
+    records = [
         {"at": moment.at.isoformat(), "job": moment.job, "pods": moment.pods, "events": moment.events}
         for moment in moments
     ]
     FOLDER.mkdir(parents=True, exist_ok=True)
-    text = json.dumps(said, indent=1, ensure_ascii=False)
+    text = json.dumps(records, indent=1, ensure_ascii=False)
     (FOLDER / f"{case}.json").write_text(text + "\n", encoding="utf-8")
 
 

@@ -172,17 +172,17 @@ def test_events_and_metrics(site: NodeSite, manager: Operator, on_request: dict[
     expected = ["BackupManualTriggerAccepted", "BackupStarted", "BackupCompleted"]
     site.until("the events", lambda: [reason for reason, _ in site.event_summaries("on-request")] == expected)
     assert on_request["lastBackupName"] in dict(site.event_summaries("on-request"))["BackupCompleted"]
-    told = {}
+    metrics = {}
     for line in manager.metrics().splitlines():
         if f'namespace="{site.namespace}"' in line and 'name="on-request"' in line:
             name, value = line.rsplit(" ", 1)
-            told[name.partition("{")[0].removeprefix("openbao_backup_")] = float(value)
-    assert told["last_size_bytes"] == on_request["lastBackupSize"]
-    assert told["last_success_timestamp"] == pytest.approx(
+            metrics[name.partition("{")[0].removeprefix("openbao_backup_")] = float(value)
+    assert metrics["last_size_bytes"] == on_request["lastBackupSize"]
+    assert metrics["last_success_timestamp"] == pytest.approx(
         datetime.fromisoformat(on_request["lastBackupTime"]).timestamp(), abs=1
     )
-    assert (told["success_total"], told["failure_total"], told["consecutive_failures"]) == (1, 0, 0)
-    assert (told["in_progress"], told["state"]) == (0, 1)
+    assert (metrics["success_total"], metrics["failure_total"], metrics["consecutive_failures"]) == (1, 0, 0)
+    assert (metrics["in_progress"], metrics["state"]) == (0, 1)
 
 
 def test_runs_have_no_rights_and_use_none(site: NodeSite) -> None:
@@ -208,10 +208,10 @@ def test_runs_have_no_rights_and_use_none(site: NodeSite) -> None:
 @pytest.mark.usefixtures("on_request")
 def test_the_manager_keeps_to_its_rights(site: NodeSite, release: Release) -> None:
     """No request of the manager was denied, and none was about a Secret."""
-    asked = [each for each in site.plane.requests(release.user) if "objectRef" in each]
-    assert "jobs" in {each["objectRef"]["resource"] for each in asked}
-    assert [each["requestURI"] for each in asked if each["responseStatus"]["code"] == 403] == []
-    assert [each["requestURI"] for each in asked if each["objectRef"]["resource"] == "secrets"] == []
+    requests = [each for each in site.plane.requests(release.user) if "objectRef" in each]
+    assert "jobs" in {each["objectRef"]["resource"] for each in requests}
+    assert [each["requestURI"] for each in requests if each["responseStatus"]["code"] == 403] == []
+    assert [each["requestURI"] for each in requests if each["objectRef"]["resource"] == "secrets"] == []
 
 
 @pytest.mark.usefixtures("on_request")

@@ -126,10 +126,12 @@ def test_a_gate_at_a_sealed_server(site: NodeSite) -> None:
     site.openbao.seal_all()
     try:
         with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as gate:
-            said = any("waiting for a leader" in line and ": sealed" in line for line in gate.stderr)
+            reported_sealed = any(
+                "waiting for a leader" in line and ": sealed" in line for line in gate.stderr
+            )
             gate.send_signal(signal.SIGINT)
             gate.communicate()
-        assert (said, gate.returncode) == (True, 7)
+        assert (reported_sealed, gate.returncode) == (True, 7)
         assert site.until_over("sealed", seconds=240)["lastFailureReason"] in {"GateEnded", "Interrupted"}
     finally:
         for node in site.openbao.nodes:

@@ -40,8 +40,8 @@ def rolled_out(site: NodeSite) -> None:
     try:
         site.plane.kubectl("rollout", "status", DEPLOYMENT, "-n", NAMESPACE, "--timeout=6m")
     except HarnessError as error:
-        said = site.plane.kubectl("describe", "pods", "-n", NAMESPACE)
-        raise HarnessError(f"{error}; {said[-3000:]}") from error
+        described = site.plane.kubectl("describe", "pods", "-n", NAMESPACE)
+        raise HarnessError(f"{error}; {described[-3000:]}") from error
 
 
 def pods(site: NodeSite) -> dict[str, Any]:
@@ -80,8 +80,10 @@ def test_two_are_ready_and_one_decides(node_site: NodeSite, installed: Release) 
         (status,) = pod["status"]["containerStatuses"]
         assert status["restartCount"] == 0
     tokens = (each["user"].get("extra", {}) for each in node_site.plane.requests(installed.user))
-    asked = {name for token in tokens for name in token.get("authentication.kubernetes.io/pod-name", ())}
-    assert set(pods(node_site)) <= asked
+    requesting_pods = {
+        name for token in tokens for name in token.get("authentication.kubernetes.io/pod-name", ())
+    }
+    assert set(pods(node_site)) <= requesting_pods
 
 
 @pytest.mark.usefixtures("installed")
@@ -90,9 +92,9 @@ def test_a_request_becomes_a_backup(node_site: NodeSite) -> None:
     node_site.add("bao", trigger="please")
     node_site.until_over("bao")
     node_site.proven("bao")
-    told = get(node_site, leader(node_site), "/metrics").body.decode()
-    assert f'namespace="{node_site.namespace}"' in told
-    assert "openbao_backup_last_success_timestamp{" in told
+    metrics = get(node_site, leader(node_site), "/metrics").body.decode()
+    assert f'namespace="{node_site.namespace}"' in metrics
+    assert "openbao_backup_last_success_timestamp{" in metrics
     show_logs(node_site)
 
 

@@ -183,7 +183,7 @@ def orphan(site: RestoreSite, slow_way: TcpProxy, back: Restored) -> Orphan:
     """The safety backup takes minutes. Meanwhile the document is deleted, and a slot comes."""
     slow_way.throttle(SLOWLY)
     site.restore("orphan", "held", {"key": back.key})
-    site.until("the safety backup", lambda: "backing up" in said(site, "orphan"), seconds=60)
+    site.until("the safety backup", lambda: "backing up" in log_so_far(site, "orphan"), seconds=60)
     slot = (datetime.now(UTC) + timedelta(seconds=90)).replace(second=0, microsecond=0)
     schedule = f"{slot.minute} {slot.hour} {slot.day} {slot.month} *"
     site.on.change("held", {"spec": {"backup": {"schedule": schedule}}})
@@ -192,12 +192,12 @@ def orphan(site: RestoreSite, slow_way: TcpProxy, back: Restored) -> Orphan:
     return Orphan(slot)
 
 
-def said(site: RestoreSite, name: str) -> str:
+def log_so_far(site: RestoreSite, name: str) -> str:
     """The log of a restore. Empty if there is none."""
     return site.log(name) if is_under_way(site, name) else ""
 
 
-def told(status: Json) -> tuple[str, str]:
+def complete_condition(status: Json) -> tuple[str, str]:
     """Status and reason of the condition RestoreComplete."""
     (complete,) = [each for each in status["conditions"] if each["type"] == "RestoreComplete"]
     return complete["status"], complete["reason"]
@@ -242,8 +242,8 @@ def test_a_restore_that_ends_while_it_sends(
     stalling_way.reset_all()  # what was on its way never arrives
     stalling_way.clear()
     assert status["reason"] in ends, status
-    assert told(status) == ends[status["reason"]]
-    assert ("do not restore again yet" in status["message"]) == (told(status)[0] == "Unknown")
+    assert complete_condition(status) == ends[status["reason"]]
+    assert ("do not restore again yet" in status["message"]) == (complete_condition(status)[0] == "Unknown")
     assert data(site)["added"] == NEW
     assert site.submissions("cut") == sent + 1
     assert len(restore_jobs(site, how)) == 1
@@ -283,7 +283,7 @@ def test_what_is_refused_leaves_the_server_untouched(
         "foreign": "RestoreRefused",
     }
     for name, status in ended.items():
-        assert told(status) == ("False", "RestoreFailed"), name
+        assert complete_condition(status) == ("False", "RestoreFailed"), name
         assert status["snapshotKey"] == sources[name]
     assert [name for name, status in ended.items() if status.get("safetyBackupKey")] == ["foreign"]
     assert "force" in ended["foreign"]["message"]

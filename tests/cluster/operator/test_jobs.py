@@ -33,11 +33,11 @@ def operator(shared_site: Site) -> Iterator[Operator]:
 def until_failed(site: Site, cluster: str, reason: str, *, failures: int = 1) -> dict[str, Any]:
     """Wait until the status reports the failure. Returns `status.backup`."""
 
-    def told() -> bool:
+    def is_reported() -> bool:
         backup = site.backup(cluster)
         return (backup.get("lastFailureReason"), backup.get("consecutiveFailures")) == (reason, failures)
 
-    site.until(f"{cluster}'s failure {reason}", told)
+    site.until(f"{cluster}'s failure {reason}", is_reported)
     return site.backup(cluster)
 
 
@@ -233,8 +233,8 @@ def test_named_namespaces(sites: Sites) -> None:
         time.sleep(1)
         assert third.status() == {}
         assert third.jobs() == []
-        asked = site.proxy.requests()
-        assert {each.namespace for each in asked if each.resource} == {site.namespace, second.namespace}
+        requests = site.proxy.requests()
+        assert {each.namespace for each in requests if each.resource} == {site.namespace, second.namespace}
         assert third.namespace not in operator.metrics()
 
 
@@ -248,9 +248,9 @@ def test_a_named_namespace_that_is_not_there(sites: Sites) -> None:
     with site.managed(namespaces=namespaces) as operator:
         for each in (site, second):
             each.until_settled()
-        said = operator.logged("KubernetesDenied")
-        assert said
-        assert all('in the namespace "not-there"' in message for message in said)
+        denials = operator.logged("KubernetesDenied")
+        assert denials
+        assert all('in the namespace "not-there"' in message for message in denials)
         site.delete(rights)
         site.proxy.expire_watches()
         site.until(

@@ -60,8 +60,8 @@ def holder(site: Site) -> str:
 
 def reads_until_taken(proxy: ApiProxy, since: float) -> int:
     """How often a replica read the Lease from then on, until it wrote it."""
-    asked = proxy.requests(Match(resource="leases", name=LEASE_NAME), since=since)
-    return [(each.method, each.status) for each in asked].index(("PUT", 200))
+    requests = proxy.requests(Match(resource="leases", name=LEASE_NAME), since=since)
+    return [(each.method, each.status) for each in requests].index(("PUT", 200))
 
 
 def test_one_decides(site: Site) -> None:

@@ -181,10 +181,10 @@ def test_lost_deletion(shared_site: Site, operator: Operator, end: str) -> None:
     loss = lose_events(site, "openbaoclusters")
     site.delete(f"{CLUSTERS.format(site.namespace)}/goes")
     site.until("its event", lambda: lost(loss, "goes"))
-    assert "goes" in told_of(operator)
+    assert "goes" in clusters_in_metrics(operator)
     assert (site.proxy.end_watches if end == "end" else site.proxy.expire_watches)(loss.match) == 1
-    site.until("the cluster to be forgotten", lambda: "goes" not in told_of(operator))
-    assert f"stays-{end}" in told_of(operator)
+    site.until("the cluster to be forgotten", lambda: "goes" not in clusters_in_metrics(operator))
+    assert f"stays-{end}" in clusters_in_metrics(operator)
 
 
 def test_a_silent_end_of_all_watches(shared_site: Site, operator: Operator) -> None:
@@ -223,7 +223,7 @@ def lost(loss: Loss, beginning: str) -> list[dict[str, Any]]:
     return [each for each in objects if each["metadata"].get("name", "").startswith(beginning)]
 
 
-def told_of(operator: Operator) -> set[str]:
+def clusters_in_metrics(operator: Operator) -> set[str]:
     """The clusters of which there are metrics."""
     lines = operator.metrics().splitlines()
     return {line.partition('name="')[2].partition('"')[0] for line in lines if 'name="' in line}

@@ -53,8 +53,8 @@ def test_at_rest_there_are_watches_and_the_lease(site: Site) -> None:
         key = site.backup("done")["lastBackupName"]
         restore = f"bao-backup restore --kubernetes --cluster {site.namespace}/done --key {key}"
         assert all(words in page for words in ("1 done", "BackupCompleted", restore))
-        asked = {each.resource for each in site.proxy.requests(since=since)}
-        assert asked <= {"leases"}, "the status page asks nothing either"
+        resources = {each.resource for each in site.proxy.requests(since=since)}
+        assert resources <= {"leases"}, "the status page asks nothing either"
         assert_silence(site, since, REST)
         leases = site.proxy.requests(Match(resource="leases"), since=since)
         rounds = (time.monotonic() - since) // 2 + 2
@@ -80,11 +80,11 @@ def test_hundreds_at_once(sites: Sites) -> None:
     site = sites.make(everywhere=True)
     places = [site, *(sites.make() for _ in range(NAMESPACES - 1))]
     clusters = [(places[number % NAMESPACES], f"c{number}") for number in range(CLUSTERS)]
-    due, asked = clusters[::2], clusters[1::2]
+    due, triggered = clusters[::2], clusters[1::2]
     with ThreadPoolExecutor(8) as threads:
         list(threads.map(lambda each: each[0].add(each[1]), due))
         slots = list(threads.map(lambda each: each[0].let_a_slot_be_due(each[1]), due))
-        list(threads.map(lambda each: each[0].add(each[1], trigger="please"), asked))
+        list(threads.map(lambda each: each[0].add(each[1], trigger="please"), triggered))
     with site.managed() as operator:
         # The metrics first: listing all clusters every second would keep the API server busy.
         site.until("all to be counted", lambda: counted(operator) >= CLUSTERS, seconds=300, every=1)

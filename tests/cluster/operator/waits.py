@@ -22,15 +22,15 @@ def wait_for_rest(
     Looks are counted, not seconds, and each needs an answer of every program: one that stalls is not at rest.
     """
     others = Match(where=lambda request: request.name != without)
-    count = looks = 0
+    count = polls = 0
 
     def rests() -> bool:
-        nonlocal count, looks
+        nonlocal count, polls
         awake = plane.request("GET", "/version").status == 200 and all(each.is_alive() for each in operators)
-        asked = proxy.requests(others)
-        calm = awake and len(asked) == count and all(each.over or each.watch for each in asked)
-        count, looks = len(asked), looks + 1 if calm else 0
-        return looks * STEP > quiet
+        requests = proxy.requests(others)
+        calm = awake and len(requests) == count and all(each.over or each.watch for each in requests)
+        count, polls = len(requests), polls + 1 if calm else 0
+        return polls * STEP > quiet
 
     log = operators[-1].log if operators else None
     wait_until("the manager to be at rest", rests, seconds=TIMEOUT, every=STEP, log=log)

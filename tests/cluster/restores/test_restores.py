@@ -60,7 +60,7 @@ def test_a_restore_goes_its_way(site: Site) -> None:
 
 
 @contextmanager
-def telling(site: Site) -> Iterator[Hook]:
+def notifying_operator(site: Site) -> Iterator[Hook]:
     """Run an operator with a receiver."""
     site.plane.create(f"/api/v1/namespaces/{site.namespace}/configmaps", {"metadata": {"name": "told"}})
     site.bind(site.namespace, {("", "configmaps", "get"), ("", "configmaps", "patch")}, ["told"])
@@ -78,7 +78,7 @@ def test_stale_standbys_are_told_in_status_event_and_notification(site: Site) ->
     site.node.decide(site.namespace, "bao", pod_fates.Succeeds(stale_standbys=stale))
     site.add()
     request_restore(site, "back")
-    with telling(site) as hook:
+    with notifying_operator(site) as hook:
         status = until_phase(site, "back", "Completed")
         until_recorded(site, "back")
         site.until("the notification", hook.notifications)
@@ -233,7 +233,7 @@ def test_a_run_that_ends_without_a_word(site: Site) -> None:
     site.node.decide(site.namespace, "bao", pod_fates.SaysNothing())
     site.add()
     request_restore(site, "back")
-    with telling(site) as hook:
+    with notifying_operator(site) as hook:
         status = until_phase(site, "back", "Failed")
         until_unlocked(site)
         site.until("the notification", hook.notifications)

@@ -100,9 +100,11 @@ def test_the_writes_that_begin_a_restore(shared_site: Site, operator: Operator) 
         "RestoreStarted",
         "RestoreCompleted",
     ]
-    told = operator.metrics().splitlines()
+    metrics = operator.metrics().splitlines()
     for metric, value in (("total", 1), ("success_total", 1), ("failure_total", 0), ("unknown_total", 0)):
-        assert f'openbao_restore_{metric}{{name="{name}",namespace="{site.namespace}"}} {value:.1f}' in told
+        assert (
+            f'openbao_restore_{metric}{{name="{name}",namespace="{site.namespace}"}} {value:.1f}' in metrics
+        )
 
 
 @pytest.mark.parametrize("killed", [False, True], ids=["lives", "killed"])
