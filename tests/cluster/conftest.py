@@ -1,4 +1,4 @@
-"""The control plane of the manager's tests: without a scheduler, its pods are played by a stand-in."""
+"""The control plane for the manager's tests. It has no scheduler: a stand-in node simulates the pods."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def _stand_in_for_all(_plane_without_nodes: ControlPlane) -> Iterator[StandInNod
 
 @pytest.fixture
 def plane(_plane_without_nodes: ControlPlane) -> ControlPlane:
-    """A control plane with our CRDs, all of it running, whatever the test before did to it."""
+    """A fully running control plane with our CRDs, whatever the previous test did to it."""
     _plane_without_nodes.heal()
     with_our_crds(_plane_without_nodes)
     return _plane_without_nodes
@@ -52,7 +52,7 @@ class Sites:
         self._made: list[Site] = []
 
     def make(self, *, everywhere: bool = False) -> Site:
-        """One more; `everywhere` for a manager of all namespaces."""
+        """Create another namespace. With `everywhere`, its manager watches all namespaces."""
         name = f"{self._stem}-{len(self._made)}"
         folder = self._folder / name
         folder.mkdir(parents=True)
@@ -60,7 +60,7 @@ class Sites:
         return self._made[-1]
 
     def close(self) -> None:
-        """End everything in them, and raise the errors."""
+        """Stop everything that runs in the namespaces, and raise any errors."""
         for site in self._made:
             site.close()
 
@@ -69,7 +69,7 @@ class Sites:
 def sites(
     plane: ControlPlane, _stand_in_for_all: StandInNode, tmp_path: Path, request: pytest.FixtureRequest
 ) -> Iterator[Sites]:
-    """Namespaces of this test's own; every run succeeds, unless the test decides otherwise."""
+    """A factory of namespaces for this test. Every run succeeds, unless the test decides otherwise."""
     made = Sites(plane, _stand_in_for_all, tmp_path, request.node.nodeid)
     yield made
     made.close()
@@ -77,7 +77,7 @@ def sites(
 
 @pytest.fixture
 def site(sites: Sites) -> Site:
-    """A namespace of this test's own."""
+    """A namespace for this test alone."""
     return sites.make()
 
 

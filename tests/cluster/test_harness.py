@@ -1,4 +1,4 @@
-"""The tests' own Kubernetes: each part of it does what the tests of the operator count on."""
+"""The Kubernetes cluster of the test harness behaves as the operator's tests assume."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from tests.harness.storage.s3 import S3, Keys
 pytestmark = pytest.mark.servers
 
 STS = {"sts": "https://sts.amazonaws.com/doc/2011-06-15/"}
-#: What a container of a hardened pod finds out about itself.
+#: A script that reports the user, privileges and token of the hardened container in which it runs.
 LOOK = """
 import base64, json, os, pathlib
 found = {"uid": os.getuid()}
@@ -45,7 +45,7 @@ found["audience"] = json.loads(base64.urlsafe_b64decode(claims + "=="))["aud"]
 print("said to the log")
 pathlib.Path("/dev/termination-log").write_text(json.dumps(found))
 """
-#: As `LOOK`, but it reaches a server on the host and checks its certificate.
+#: A script that requests a URL on the host, verifies the certificate, and reports the HTTP status.
 REACH = """
 import pathlib, ssl, sys, urllib.request
 context = ssl.create_default_context(cafile="/etc/bao/tls/ca.crt")
@@ -55,7 +55,7 @@ pathlib.Path("/dev/termination-log").write_text(str(answer.status))
 
 
 def job(name: str, image: str, **container: Any) -> dict[str, Any]:
-    """A hardened Job of one container, with a projected token and a folder to write in."""
+    """A hardened Job with one container, a projected token and a writable folder."""
     source = {"serviceAccountToken": {"audience": AUDIENCE, "path": "openbao-token"}}
     pod = {
         "restartPolicy": "Never",
@@ -100,7 +100,7 @@ def job(name: str, image: str, **container: Any) -> dict[str, Any]:
 
 
 def run(control_plane: ControlPlane, manifest: dict[str, Any]) -> str:
-    """Run a Job to its end; gives its termination message."""
+    """Run a Job to completion, and return its termination message."""
     name = manifest["metadata"]["name"]
     control_plane.apply(manifest)
     assert jobs.condition(jobs.ended(control_plane, name), "Complete"), jobs.pods(control_plane, name)
@@ -110,8 +110,9 @@ def run(control_plane: ControlPlane, manifest: dict[str, Any]) -> str:
 # --- the control plane -----------------------------------------------------------------------------
 
 
-def test_anyone_may_read_the_keys_that_prove_tokens(control_plane: ControlPlane) -> None:
-    """Discovery and keys are there without credentials, and nothing else is."""
+def test_anonymous_clients_can_read_oidc_discovery_and_keys_but_not_namespaces(
+    control_plane: ControlPlane,
+) -> None:
     context = control_plane.authority.client_context()
 
     def get(path: str) -> client.Answer:
@@ -123,8 +124,7 @@ def test_anyone_may_read_the_keys_that_prove_tokens(control_plane: ControlPlane)
     assert get("/api/v1/namespaces").status == 403
 
 
-def test_objects_outlive_the_api_server(control_plane: ControlPlane) -> None:
-    """What was stored is there after a restart and after a crash, and the other parts go on."""
+def test_objects_survive_a_restart_and_a_crash_of_the_api_server(control_plane: ControlPlane) -> None:
     metadata = {"name": "kept", "namespace": "default"}
     control_plane.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"a": "b"}})
     control_plane.restart_api_server()
@@ -133,14 +133,15 @@ def test_objects_outlive_the_api_server(control_plane: ControlPlane) -> None:
     assert not control_plane.answers()
     control_plane.start_api_server()
     assert control_plane.get("configmap", "kept")["data"] == {"a": "b"}
-    # That its default ServiceAccount comes is the controller manager's doing.
+    # This waits for the default ServiceAccount, which shows that the controller manager still works.
     control_plane.create_namespace("after-the-crash")
     control_plane.delete("configmap", "kept")
     assert control_plane.find("configmap", "kept") is None
 
 
-def test_an_account_may_do_what_its_roles_say_and_no_more(control_plane: ControlPlane) -> None:
-    """A ServiceAccount's kubeconfig is refused what no role allows, and what it asks is written down."""
+def test_a_service_account_is_limited_to_its_role_and_its_requests_are_audited(
+    control_plane: ControlPlane,
+) -> None:
     namespace = control_plane.create_namespace("limited", {"team": "a"})
     subject = control_plane.create_service_account("reader", namespace)
     control_plane.kubectl(
@@ -160,20 +161,20 @@ def test_an_account_may_do_what_its_roles_say_and_no_more(control_plane: Control
 
 
 def requests_for(control_plane: ControlPlane, user: str) -> list[dict[str, Any]]:
-    """What a user asked for, without the questions that kubectl has about the API itself."""
+    """Return a user's audited requests, without kubectl's discovery requests."""
     return [each for each in control_plane.requests(user) if "objectRef" in each]
 
 
-def test_pod_security_is_enforced(control_plane: ControlPlane) -> None:
-    """In a namespace that is restricted a pod without hardening is refused."""
+def test_a_restricted_namespace_refuses_an_unhardened_pod(control_plane: ControlPlane) -> None:
     labels = {"pod-security.kubernetes.io/enforce": "restricted"}
     namespace = control_plane.create_namespace("strict", labels)
     with pytest.raises(HarnessError, match="violates PodSecurity"):
         control_plane.kubectl("run", "soft", "--image=localhost/none", "-n", namespace)
 
 
-def test_two_control_planes_at_once(control_plane: ControlPlane, tmp_path: Path) -> None:
-    """A second one beside the first has its own objects, and trusts none of its tokens and certificates."""
+def test_two_control_planes_at_once_have_separate_objects_and_certificates(
+    control_plane: ControlPlane, tmp_path: Path
+) -> None:
     control_plane.create_namespace("only-in-the-first")
     with network.claimed() as second, ControlPlane(tmp_path, network=second, parts=()) as other:
         assert second != control_plane.network
@@ -185,8 +186,8 @@ def test_two_control_planes_at_once(control_plane: ControlPlane, tmp_path: Path)
 
 
 @pytest.mark.usefixtures("_stand_in_for_all")
-def test_a_stand_in_that_was_called_lost_comes_back(plane: ControlPlane) -> None:
-    """As a kubelet does. Else one slow moment of the machine would fail all later tests."""
+def test_a_stand_in_node_that_is_marked_as_lost_becomes_ready_again(plane: ControlPlane) -> None:
+    """A real kubelet does the same. Otherwise one slow moment on the machine would fail all later tests."""
     lost = {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
     plane.kubectl("patch", "node", "stand-in", "--subresource=status", "--type=merge", "-p", json.dumps(lost))
 
@@ -197,32 +198,31 @@ def test_a_stand_in_that_was_called_lost_comes_back(plane: ControlPlane) -> None
     wait_until("the node to be ready", ready, equals="True", seconds=30)
 
 
-def test_a_network_is_free_again_afterwards() -> None:
-    """A network that was given back is the next one to be claimed."""
+def test_claimed_networks_differ_and_a_released_one_is_claimed_again() -> None:
     with network.claimed() as first, network.claimed() as second:
         assert first.subnet != second.subnet
     with network.claimed() as again:
         assert again == first
 
 
-# --- those who trust its tokens --------------------------------------------------------------------
+# --- servers that trust its tokens -----------------------------------------------------------------
 
 
 @pytest.fixture(scope="module")
 def trusting_openbao(
     servers_folder: Path, server_binary: Path, authority: Authority
 ) -> Iterator[RaftCluster]:
-    """A cluster on loopback."""
+    """An OpenBao or Vault cluster on the loopback interface."""
     folder = servers_folder / f"{server_binary.name}-trusting"
     with RaftCluster(folder, server_binary, authority=authority) as cluster:
         yield cluster
 
 
 @pytest.mark.parametrize("method", ["jwt", "kubernetes"])
-def test_a_token_of_an_account_logs_in(
+def test_a_service_account_token_logs_in_to_openbao_and_may_take_snapshots(
     control_plane: ControlPlane, trusting_openbao: RaftCluster, method: str
 ) -> None:
-    """A ServiceAccount's token for the right audience buys a token that reads snapshots; others do not."""
+    """The login may not list mounts. A token for another audience or another account is refused."""
     subject = control_plane.create_service_account("backup")
     control_plane.create_service_account("stranger")
     policies = [allow_snapshots(trusting_openbao)]
@@ -245,10 +245,10 @@ def test_a_token_of_an_account_logs_in(
     assert log_in(control_plane.token("stranger", audience=AUDIENCE)).status in (400, 403)
 
 
-def test_a_token_of_an_account_buys_keys(
+def test_minio_exchanges_a_service_account_token_for_keys_limited_to_one_bucket(
     control_plane: ControlPlane, authority: Authority, tmp_path: Path
 ) -> None:
-    """MinIO gives keys for a token of the right audience; they may do what its role's policy allows."""
+    """A token for another audience is refused."""
     openid = minio_openid(control_plane)
     with Minio(tmp_path, build.binary("minio"), authority, openid) as minio:
         minio.root.make_bucket("backups")
@@ -287,8 +287,10 @@ def test_a_token_of_an_account_buys_keys(
 # --- the node --------------------------------------------------------------------------------------
 
 
-def test_a_hardened_pod_runs(control_plane: ControlPlane, operator_image: str) -> None:
-    """A Job's pod has no right that it does not need, reads its token, and says its last word."""
+def test_a_hardened_pod_runs_unprivileged_and_can_read_its_projected_token(
+    control_plane: ControlPlane, operator_image: str
+) -> None:
+    """The pod's log and termination message can be read afterwards."""
     python = ["/usr/local/bin/python3", "-c", LOOK]
     found = json.loads(run(control_plane, job("hardened", operator_image, command=python)))
     assert found["uid"] == 1000
@@ -299,8 +301,9 @@ def test_a_hardened_pod_runs(control_plane: ControlPlane, operator_image: str) -
     assert control_plane.kubectl("logs", "job/hardened") == "said to the log\n"
 
 
-def test_the_image_runs_the_program(control_plane: ControlPlane, operator_image: str) -> None:
-    """The image's own program is bao-backup, and has the libraries of the operator beside it."""
+def test_the_image_runs_bao_backup_and_contains_the_operators_libraries(
+    control_plane: ControlPlane, operator_image: str
+) -> None:
     control_plane.apply(job("program", operator_image, args=["--version"]))
     assert jobs.condition(jobs.ended(control_plane, "program"), "Complete")
     assert control_plane.kubectl("logs", "job/program").startswith("bao-backup, version ")
@@ -308,8 +311,7 @@ def test_the_image_runs_the_program(control_plane: ControlPlane, operator_image:
     run(control_plane, job("libraries", operator_image, command=imports))
 
 
-def test_what_a_node_changes_stays_in_its_sandbox(real_node: Node) -> None:
-    """The kubelet has set a kernel parameter and made its socket, and neither in the machine's own files."""
+def test_the_kubelets_sysctl_and_socket_are_in_its_sandbox_and_not_on_the_host(real_node: Node) -> None:
     setting, socket = "/proc/sys/kernel/panic", "/var/lib/kubelet/device-plugins/kubelet.sock"
     assert real_node.sandbox.path(setting).read_text().strip() == "10"
     assert not real_node.sandbox.path(setting).samefile(setting)
@@ -317,20 +319,20 @@ def test_what_a_node_changes_stays_in_its_sandbox(real_node: Node) -> None:
     assert not (Path(socket).exists() and real_node.sandbox.path(socket).samefile(socket))
 
 
-def test_the_bridge_keeps_its_mac_address(real_node: Node) -> None:
-    """3 is Linux's NET_ADDR_SET. Any other address follows the pods, and their ARP entries go stale."""
+def test_the_nodes_bridge_has_a_fixed_mac_address(real_node: Node) -> None:
+    """3 is Linux's NET_ADDR_SET. Otherwise the address changes with the pods, and ARP entries go stale."""
     assert Path(f"/sys/class/net/{real_node.network.bridge}/addr_assign_type").read_text().strip() == "3"
 
 
 @pytest.mark.parametrize("server", ["vault", "minio", "api-server"])
-def test_a_pod_reaches_servers_on_the_host(
+def test_a_pod_reaches_servers_on_the_host_over_verified_tls(
     control_plane: ControlPlane,
     operator_image: str,
     pod_openbao: RaftCluster,
     pod_minio: Minio,
     server: str,
 ) -> None:
-    """A pod reaches Vault, MinIO and the API server at the node's address, and their certificates name it."""
+    """The certificates of Vault, MinIO and the API server must name the node's address."""
     assert control_plane.network is not None
     url, ca_file = {
         "vault": (f"{pod_openbao.leader().url}/v1/sys/health", pod_openbao.ca_file),
@@ -349,8 +351,9 @@ def test_a_pod_reaches_servers_on_the_host(
     assert run(control_plane, job(f"reaches-{server}", operator_image, command=command)) == "200"
 
 
-def test_a_lost_node_is_noticed(control_plane: ControlPlane, real_node: Node, operator_image: str) -> None:
-    """When a kubelet is gone its pods are given up; when it is back it is ready and ends them."""
+def test_a_lost_nodes_pod_is_evicted_and_is_removed_when_the_node_returns(
+    control_plane: ControlPlane, real_node: Node, operator_image: str
+) -> None:
     sleep = ["/usr/local/bin/python3", "-c", "import time; time.sleep(600)"]
     control_plane.apply(job("lost", operator_image, command=sleep))
     wait_until(

@@ -1,4 +1,4 @@
-"""A small server that behaves like an API server towards a proxy."""
+"""A small server that stands in for the API server behind the proxy."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ JOBS = "/apis/batch/v1/namespaces/security/jobs"
 JOB = f"{JOBS}/backup-prod"
 WATCH_JOBS = "/apis/batch/v1/jobs?watch=true&resourceVersion=1"
 WATCH_PODS = "/api/v1/pods?watch=1"
-#: Packed by the server, which clients that say so are sent.
+#: The response to this path is compressed with gzip.
 PACKED = "/packed"
-#: Answered in two pieces, the second of which never comes in whole.
+#: The connection is closed partway through the response to this path.
 BROKEN = "/broken"
 PACKED_CONTENT = b"packed " * 1000
 
@@ -34,12 +34,12 @@ class Arrived:
     path: str
     headers: dict[str, str]
     body: bytes
-    #: the common name in the client's certificate; empty where it showed none
+    #: the common name in the client's certificate; empty if the client sent none
     owner: str
 
 
 class StandIn:
-    """Answers each request with its content. A test sends the events of watches."""
+    """Echoes each request. The events of watches are supplied by the test."""
 
     def __init__(self, authority: Authority) -> None:
         self._context = authority.server_context("stand-in")
@@ -49,13 +49,13 @@ class StandIn:
         self._runner: web.ServerRunner | None = None
         (self.port,) = free_ports(1)
         self.seen: list[Arrived] = []
-        #: What open watches are sent, each a queue; None ends them.
+        #: One queue of data for each open watch. None ends the watch.
         self._feeds: list[asyncio.Queue[bytes | None]] = []
         self.start()
 
     @property
     def url(self) -> str:
-        """Where it listens."""
+        """The server's URL."""
         return f"https://127.0.0.1:{self.port}"
 
     @property
@@ -64,7 +64,7 @@ class StandIn:
         return len(self._feeds)
 
     def start(self) -> None:
-        """Listen, at the same port as before."""
+        """Start listening, always on the same port."""
         self._runner = self._loop.call(self._start())
 
     async def _start(self) -> web.ServerRunner:
@@ -87,7 +87,7 @@ class StandIn:
                 self._loop.soon(lambda feed=feed, piece=piece: feed.put_nowait(piece))  # type: ignore[misc] # bound now
 
     def stop(self) -> None:
-        """End it."""
+        """End all watches, and shut the server down."""
         self.feed(None)
         self.go_away()
         self._loop.stop()
@@ -133,7 +133,7 @@ class StandIn:
 
 
 async def _next(feed: asyncio.Queue[bytes | None]) -> bytes | None:
-    """The next piece; empty when there was none for a moment."""
+    """Return the next piece, or empty bytes if none arrives within 0.1 seconds."""
     try:
         return await asyncio.wait_for(feed.get(), 0.1)
     except TimeoutError:
@@ -141,34 +141,34 @@ async def _next(feed: asyncio.Queue[bytes | None]) -> bytes | None:
 
 
 class Watching:
-    """A client's watch through the proxy; its answer has begun."""
+    """A client's watch through the proxy, whose response headers have arrived."""
 
     def __init__(self, proxy: ApiProxy, path: str) -> None:
         self.connection, self.response = open_call(proxy, "GET", path)
 
     def event(self) -> dict[str, object]:
-        """The next event."""
+        """Read the next event."""
         return json.loads(self.response.readline())  # type: ignore[no-any-return]
 
     def rest(self) -> bytes:
-        """All until the orderly end."""
+        """Read the rest of the response, up to its normal end."""
         return self.response.read()
 
     def close(self) -> None:
-        """Go away."""
+        """Close the connection."""
         self.response.close()
         self.connection.close()
 
 
 def event(kind: str, name: str) -> bytes:
-    """A watch event's line."""
+    """Encode a watch event as a line of JSON."""
     return json.dumps({"type": kind, "object": {"metadata": {"name": name}}}).encode() + b"\n"
 
 
 def open_call(
     proxy: ApiProxy, method: str, path: str, body: bytes | None = None, headers: dict[str, str] | None = None
 ) -> tuple[HTTPConnection, HTTPResponse]:
-    """A client's call whose answer has begun."""
+    """Send a request through the proxy, and return as soon as the response headers arrive."""
     connection = HTTPConnection("127.0.0.1", proxy.port, timeout=240)
     try:
         connection.request(method, path, body, headers or {})
@@ -181,7 +181,10 @@ def open_call(
 def call(
     proxy: ApiProxy, method: str, path: str, body: bytes | None = None, headers: dict[str, str] | None = None
 ) -> tuple[int, bytes, dict[str, str]]:
-    """Status, body, and headers by their names in lower case."""
+    """Send a request through the proxy.
+
+    Return the status, the body, and the headers with lower-case names.
+    """
     connection, response = open_call(proxy, method, path, body, headers)
     try:
         return response.status, response.read(), {n.lower(): v for n, v in response.getheaders()}

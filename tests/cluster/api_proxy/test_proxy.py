@@ -1,4 +1,4 @@
-"""The proxy in front of the API server forwards and counts requests, and each rule works."""
+"""The proxy in front of the API server forwards and records requests, and injects faults by rule."""
 
 from __future__ import annotations
 
@@ -49,14 +49,15 @@ def proxy(stand_in: StandIn, authority: Authority) -> Iterator[ApiProxy]:
         ("/", Place()),
     ],
 )
-def test_a_path_says_what_it_is_about(path: str, place: Place) -> None:
-    """Group, resource, subresource, namespace and name are read from the path."""
+def test_a_path_is_parsed_into_group_resource_subresource_namespace_and_name(path: str, place: Place) -> None:
     assert place_of(path) == place
 
 
 @pytest.mark.parametrize("method", ["GET", "POST", "PUT", "PATCH", "DELETE"])
-def test_a_request_passes_whole(proxy: ApiProxy, stand_in: StandIn, method: str) -> None:
-    """Method, path, headers and body are forwarded unchanged, and so is the answer."""
+def test_method_path_headers_and_body_are_forwarded_unchanged(
+    proxy: ApiProxy, stand_in: StandIn, method: str
+) -> None:
+    """The response comes back unchanged too, and the server sees the proxy's client certificate."""
     path = f"{JOB}?fieldManager=a%2Fb&labelSelector=x%3Dy"
     body = b"" if method == "GET" else json.dumps({"text": "ü" * 100_000}).encode()
     headers = {"Content-Type": "application/merge-patch+json", "Accept": "application/json", "X-Own": "1"}
@@ -70,15 +71,15 @@ def test_a_request_passes_whole(proxy: ApiProxy, stand_in: StandIn, method: str)
     assert arrived.owner == "operator"
 
 
-def test_a_packed_answer_stays_packed(proxy: ApiProxy) -> None:
-    """The proxy neither unpacks nor packs, and passes the server's headers on."""
+def test_a_gzipped_response_is_forwarded_compressed_with_its_headers(proxy: ApiProxy) -> None:
     status, body, headers = call(proxy, "GET", PACKED, headers={"Accept-Encoding": "gzip"})
     assert (status, gzip.decompress(body)) == (200, PACKED_CONTENT)
     assert (headers["content-encoding"], headers["x-of-server"]) == ("gzip", "yes")
 
 
-def test_a_token_is_shown_unless_the_client_has_its_own(stand_in: StandIn, authority: Authority) -> None:
-    """The proxy adds its token, but never replaces the client's."""
+def test_the_proxy_adds_its_token_unless_the_client_sends_its_own(
+    stand_in: StandIn, authority: Authority
+) -> None:
     with ApiProxy(stand_in.url, authority.ca_file, "of-the-proxy") as proxy:
         call(proxy, "GET", JOB)
         call(proxy, "GET", JOB, headers={"Authorization": "Bearer of-the-client"})
@@ -87,8 +88,7 @@ def test_a_token_is_shown_unless_the_client_has_its_own(stand_in: StandIn, autho
     assert {arrived.owner for arrived in stand_in.seen} == {""}
 
 
-def test_one_connection_serves_many_requests(proxy: ApiProxy) -> None:
-    """A client's connection is kept after each answer."""
+def test_a_clients_connection_is_kept_alive_between_requests(proxy: ApiProxy) -> None:
     connection = HTTPConnection("127.0.0.1", proxy.port, timeout=240)
     connection.connect()
     first = connection.sock
@@ -99,8 +99,7 @@ def test_one_connection_serves_many_requests(proxy: ApiProxy) -> None:
     connection.close()
 
 
-def test_hundreds_of_requests_at_once(proxy: ApiProxy, stand_in: StandIn) -> None:
-    """All requests are handled at the same time."""
+def test_300_requests_can_be_in_flight_at_once_and_all_succeed(proxy: ApiProxy, stand_in: StandIn) -> None:
     rule = proxy.hold(Match(), None, times=None)
     with ThreadPoolExecutor(300) as pool:
         futures = [pool.submit(call, proxy, "GET", f"{JOB}-{n}") for n in range(300)]
@@ -111,8 +110,7 @@ def test_hundreds_of_requests_at_once(proxy: ApiProxy, stand_in: StandIn) -> Non
     assert len(stand_in.seen) == 300
 
 
-def test_every_request_is_recorded(proxy: ApiProxy) -> None:
-    """Reads and writes can be selected, since a given time."""
+def test_requests_are_recorded_and_can_be_filtered_by_time_resource_and_writes(proxy: ApiProxy) -> None:
     call(proxy, "GET", JOBS)
     moment = time.monotonic()
     call(proxy, "PATCH", f"{JOB}/status", b'{"a": 1}', {"Content-Type": "application/json-patch+json"})
@@ -133,8 +131,9 @@ def test_every_request_is_recorded(proxy: ApiProxy) -> None:
 
 
 @pytest.mark.parametrize("forward", [True, False])
-def test_before(proxy: ApiProxy, stand_in: StandIn, forward: bool) -> None:
-    """The action ends before the server gets the request, which is then forwarded or dropped."""
+def test_a_before_rule_runs_its_action_first_and_then_forwards_or_drops_the_request(
+    proxy: ApiProxy, stand_in: StandIn, forward: bool
+) -> None:
     seen_by_then: list[int] = []
 
     def action(request: ApiRequest) -> None:
@@ -153,8 +152,10 @@ def test_before(proxy: ApiProxy, stand_in: StandIn, forward: bool) -> None:
     assert [request.forwarded for request in proxy.requests()] == [forward]
 
 
-def test_before_passes_on_for_a_client_that_is_gone(proxy: ApiProxy, stand_in: StandIn) -> None:
-    """A request of a killed client still reaches the server, as on a real network."""
+def test_a_before_rule_forwards_the_request_although_the_client_has_disconnected(
+    proxy: ApiProxy, stand_in: StandIn
+) -> None:
+    """On a real network, too, the request of a killed client still reaches the server."""
     connection = HTTPConnection("127.0.0.1", proxy.port, timeout=240)
     rule = proxy.before(POST_JOB, lambda _: connection.close(), forward=True)
     connection.request("POST", JOBS, b"{}")
@@ -162,8 +163,9 @@ def test_before_passes_on_for_a_client_that_is_gone(proxy: ApiProxy, stand_in: S
     wait_until("it to arrive", lambda: len(stand_in.seen), equals=1, seconds=10)
 
 
-def test_after(proxy: ApiProxy, stand_in: StandIn) -> None:
-    """The action runs after the server's answer, which the client never gets."""
+def test_an_after_rule_runs_its_action_after_forwarding_and_drops_the_response(
+    proxy: ApiProxy, stand_in: StandIn
+) -> None:
     seen_by_then: list[int] = []
     rule = proxy.after(POST_JOB, lambda _: seen_by_then.append(len(stand_in.seen)))
     with pytest.raises(LOST):
@@ -173,8 +175,8 @@ def test_after(proxy: ApiProxy, stand_in: StandIn) -> None:
     assert call(proxy, "POST", JOBS, b"{}")[0] == 201
 
 
-def test_answer(proxy: ApiProxy, stand_in: StandIn) -> None:
-    """The proxy answers itself: with the Status of that code, or with body and headers as given."""
+def test_an_answer_rule_responds_without_contacting_the_server(proxy: ApiProxy, stand_in: StandIn) -> None:
+    """The response is a Kubernetes Status for the code, unless the rule gives a body and headers."""
     proxy.answer(Match(method="PATCH"), 409)
     proxy.answer(Match(method="GET"), 429, failure(429, message="slowly"), headers={"Retry-After": "7"})
     proxy.answer(Match(method="PUT"), 500, b"no JSON", headers={"Content-Type": "text/plain"})
@@ -198,8 +200,9 @@ def test_answer(proxy: ApiProxy, stand_in: StandIn) -> None:
     ]
 
 
-def test_drop(proxy: ApiProxy, stand_in: StandIn) -> None:
-    """The connection is closed without an answer, and the server gets nothing."""
+def test_a_drop_rule_closes_the_connection_without_forwarding_the_request(
+    proxy: ApiProxy, stand_in: StandIn
+) -> None:
     proxy.drop(Match())
     with pytest.raises(LOST):
         call(proxy, "GET", JOB)
@@ -207,16 +210,14 @@ def test_drop(proxy: ApiProxy, stand_in: StandIn) -> None:
     assert proxy.requests()[0].status is None
 
 
-def test_hold(proxy: ApiProxy) -> None:
-    """A request is passed on so much later."""
+def test_a_hold_rule_delays_the_request_by_the_given_time(proxy: ApiProxy) -> None:
     proxy.hold(Match(), 0.3)
     started = time.monotonic()
     assert call(proxy, "GET", JOB)[0] == 200
     assert time.monotonic() - started >= 0.3
 
 
-def test_a_removed_rule_lets_go(proxy: ApiProxy) -> None:
-    """Blocked requests continue when their rule is removed."""
+def test_removing_a_hold_rule_releases_the_held_request(proxy: ApiProxy) -> None:
     rule = proxy.hold(Match(), None, times=None)
     with ThreadPoolExecutor(1) as pool:
         held = pool.submit(call, proxy, "GET", JOB)
@@ -242,23 +243,23 @@ def test_a_removed_rule_lets_go(proxy: ApiProxy) -> None:
         (Match(resource="jobs", where=lambda _: False), False),
     ],
 )
-def test_a_rule_befalls_what_it_matches(proxy: ApiProxy, match: Match, applies: bool) -> None:
-    """All that a match names has to fit."""
+def test_a_rule_applies_only_if_all_fields_of_its_match_fit_the_request(
+    proxy: ApiProxy, match: Match, applies: bool
+) -> None:
     proxy.answer(match, 500)
     status = call(proxy, "PATCH", f"{JOB}/status", b'{"phase": 1}')[0]
     assert status == (500 if applies else 200)
 
 
-def test_a_rule_befalls_the_nth_for_so_many_times(proxy: ApiProxy) -> None:
-    """Each rule counts its matches separately. The first due rule takes effect."""
+def test_a_rule_applies_from_its_nth_match_for_the_given_number_of_times(proxy: ApiProxy) -> None:
+    """Each rule counts its matches separately. If several rules are due, the first takes effect."""
     proxy.answer(Match(), 409, nth=2, times=2)
     proxy.answer(Match(), 500, nth=3, times=2)
     statuses = [call(proxy, "GET", JOB)[0] for _ in range(5)]
     assert statuses == [200, 409, 409, 500, 200]
 
 
-def test_the_server_is_down_and_comes_back(proxy: ApiProxy, stand_in: StandIn) -> None:
-    """Without a server requests are answered with 502, or dropped; later all is well again."""
+def test_requests_get_502_or_are_dropped_until_the_server_is_back(proxy: ApiProxy, stand_in: StandIn) -> None:
     assert call(proxy, "GET", JOB)[0] == 200
     stand_in.go_away()
     status, body, _ = call(proxy, "POST", JOBS, b"{}")
@@ -271,14 +272,15 @@ def test_the_server_is_down_and_comes_back(proxy: ApiProxy, stand_in: StandIn) -
     assert call(proxy, "GET", JOB)[0] == 200
 
 
-def test_an_answer_that_breaks_off_is_not_made_whole(proxy: ApiProxy) -> None:
-    """If the server's connection breaks, so does the client's."""
+def test_a_response_that_the_server_cuts_off_is_cut_off_for_the_client_too(proxy: ApiProxy) -> None:
     with pytest.raises((IncompleteRead, *LOST)):
         call(proxy, "GET", BROKEN)
 
 
-def test_what_goes_wrong_in_an_action_is_raised_at_the_end(stand_in: StandIn, authority: Authority) -> None:
-    """A failed action fails the test."""
+def test_an_exception_in_a_rules_action_is_raised_when_the_proxy_stops(
+    stand_in: StandIn, authority: Authority
+) -> None:
+    """This is how a failed action fails the test."""
     proxy = ApiProxy(stand_in.url, authority.ca_file, "token")
     proxy.before(Match(), lambda _: 1 / 0)
     with pytest.raises(LOST):
@@ -287,8 +289,7 @@ def test_what_goes_wrong_in_an_action_is_raised_at_the_end(stand_in: StandIn, au
         proxy.stop()
 
 
-def test_a_client_gets_a_kubeconfig(proxy: ApiProxy, tmp_path: Path) -> None:
-    """It names the proxy, and holds no credentials."""
+def test_the_kubeconfig_points_at_the_proxy_and_holds_no_credentials(proxy: ApiProxy, tmp_path: Path) -> None:
     document = json.loads(proxy.kubeconfig(tmp_path / "config", "security").read_text())
     assert document["clusters"][0]["cluster"] == {"server": proxy.url}
     assert document["users"][0]["user"] == {}

@@ -1,4 +1,4 @@
-"""The proxy in front of a real API server that is changed, killed and restarted."""
+"""The proxy in front of a real API server, including conflicts, watches and a restart of the server."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def proxy(control_plane: ControlPlane) -> Iterator[ApiProxy]:
 
 @pytest.fixture
 def maps(control_plane: ControlPlane) -> Iterator[str]:
-    """The path of the ConfigMaps of a namespace of this test's own."""
+    """The API path of the ConfigMaps in a namespace for this test alone."""
     name = f"proxied-{time.time_ns():x}"
     control_plane.create("/api/v1/namespaces", {"metadata": {"name": name}})
     yield f"/api/v1/namespaces/{name}/configmaps"
@@ -41,25 +41,24 @@ def maps(control_plane: ControlPlane) -> Iterator[str]:
 
 
 def config_map(name: str, **data: str) -> bytes:
-    """A ConfigMap."""
+    """Encode a ConfigMap as JSON."""
     return json.dumps({"metadata": {"name": name}, "data": data}).encode()
 
 
 def named(name: str) -> Match:
-    """Requests about one ConfigMap."""
+    """Match the requests for one ConfigMap."""
     return Match(resource="configmaps", name=name)
 
 
 def names(watching: Watching, count: int) -> list[tuple[object, str]]:
-    """Type and object's name of the next events."""
+    """Read the next events, and return the type and the object's name of each."""
     events = [watching.event() for _ in range(count)]
     return [(event["type"], event["object"]["metadata"]["name"]) for event in events]
 
 
-def test_kubectl_goes_through(
+def test_kubectl_can_use_the_proxys_kubeconfig_and_its_writes_are_recorded(
     control_plane: ControlPlane, proxy: ApiProxy, maps: str, tmp_path: Path
 ) -> None:
-    """A client only needs the kubeconfig, and its requests are recorded."""
     config = proxy.kubeconfig(tmp_path / "config", maps.split("/")[4])
     control_plane.kubectl("create", "configmap", "one", "--from-literal=a=b", kubeconfig=config)
     control_plane.kubectl("patch", "configmap", "one", "-p", '{"data": {"a": "c"}}', kubeconfig=config)
@@ -73,8 +72,9 @@ def test_kubectl_goes_through(
     ]
 
 
-def test_a_token_has_its_owners_rights(control_plane: ControlPlane, maps: str) -> None:
-    """The API server sees the owner of the token, who has no rights here."""
+def test_a_proxy_with_an_unprivileged_accounts_token_gets_403_as_that_account(
+    control_plane: ControlPlane, maps: str
+) -> None:
     control_plane.create_service_account("nobody-much")
     token = control_plane.token("nobody-much")
     with ApiProxy(control_plane.url, control_plane.ca_file, token) as proxy:
@@ -83,8 +83,9 @@ def test_a_token_has_its_owners_rights(control_plane: ControlPlane, maps: str) -
     assert "system:serviceaccount:default:nobody-much" in json.loads(body)["message"]
 
 
-def test_a_lost_answer(control_plane: ControlPlane, proxy: ApiProxy, maps: str) -> None:
-    """The object exists, the client does not know it, and its retry is a conflict."""
+def test_a_create_whose_response_is_lost_takes_effect_and_its_retry_gets_409(
+    control_plane: ControlPlane, proxy: ApiProxy, maps: str
+) -> None:
     proxy.after(CREATE, lambda _: None)
     with pytest.raises((RemoteDisconnected, ConnectionResetError)):
         call(proxy, "POST", maps, config_map("one"))
@@ -92,8 +93,9 @@ def test_a_lost_answer(control_plane: ControlPlane, proxy: ApiProxy, maps: str) 
     assert call(proxy, "POST", maps, config_map("one"))[0] == 409
 
 
-def test_a_real_conflict(control_plane: ControlPlane, proxy: ApiProxy, maps: str) -> None:
-    """A change between a client's read and its write causes a real conflict."""
+def test_a_change_injected_between_a_read_and_a_write_causes_a_real_conflict(
+    control_plane: ControlPlane, proxy: ApiProxy, maps: str
+) -> None:
     stored = json.loads(call(proxy, "POST", maps, config_map("one", a="1"))[1])
     path = f"{maps}/one"
     proxy.before(
@@ -106,8 +108,9 @@ def test_a_real_conflict(control_plane: ControlPlane, proxy: ApiProxy, maps: str
     assert json.loads(call(proxy, "GET", path)[1])["data"] == {"a": "2"}
 
 
-def test_a_watch(control_plane: ControlPlane, proxy: ApiProxy, maps: str) -> None:
-    """Real events arrive at once, selected ones are dropped, and then the watch expires."""
+def test_a_real_watch_delivers_events_drops_selected_ones_and_can_be_expired(
+    control_plane: ControlPlane, proxy: ApiProxy, maps: str
+) -> None:
     with contextlib.closing(Watching(proxy, f"{maps}?watch=true")) as watching:
         assert names(watching, 1) == [("ADDED", "kube-root-ca.crt")], "each namespace gets it"
         control_plane.create(maps, json.loads(config_map("one")))
@@ -122,10 +125,9 @@ def test_a_watch(control_plane: ControlPlane, proxy: ApiProxy, maps: str) -> Non
         assert watching.rest() == b""
 
 
-def test_the_api_server_is_killed_and_comes_back(
+def test_a_killed_api_server_breaks_watches_and_gives_502_until_it_restarts(
     control_plane: ControlPlane, proxy: ApiProxy, maps: str
 ) -> None:
-    """Watches break, requests get 502, and everything works again after the restart."""
     with contextlib.closing(Watching(proxy, f"{maps}?watch=true")) as watching:
         control_plane.kill_api_server()
         with pytest.raises((IncompleteRead, ConnectionResetError)):

@@ -1,4 +1,4 @@
-"""Watches through the proxy: forwarded, expired, ended, and without some events."""
+"""The proxy forwards watches, and can expire them, end them, or drop some of their events."""
 
 from __future__ import annotations
 
@@ -44,13 +44,17 @@ def jobs(proxy: ApiProxy) -> Iterator[Watching]:
         ("", False),
     ],
 )
-def test_a_watch_is_told_from_a_list(query: str, watch: bool) -> None:
+def test_a_request_counts_as_a_watch_if_its_watch_parameter_is_set_and_not_false(
+    query: str, watch: bool
+) -> None:
     """The query is read as the API server reads it, since clients differ in how they write it."""
     assert is_watch(f"/api/v1/pods?{query}") == watch
 
 
-def test_events_pass_at_once(proxy: ApiProxy, stand_in: StandIn, jobs: Watching) -> None:
-    """The answer begins before the first event, and each event is forwarded as soon as it is complete."""
+def test_each_watch_event_is_forwarded_as_soon_as_it_is_complete(
+    proxy: ApiProxy, stand_in: StandIn, jobs: Watching
+) -> None:
+    """The response headers arrive before the first event."""
     (request,) = proxy.requests()
     assert (request.resource, request.watch, request.status) == ("jobs", True, 200)
     stand_in.feed(event("ADDED", "a"))
@@ -64,8 +68,10 @@ def test_events_pass_at_once(proxy: ApiProxy, stand_in: StandIn, jobs: Watching)
     wait_until("it to be closed", proxy.open_watches, equals=[], seconds=5)
 
 
-def test_open_watches_are_known(proxy: ApiProxy, stand_in: StandIn, jobs: Watching) -> None:
-    """A watch is open until its client goes away; the server's side ends with it."""
+def test_a_watch_is_listed_as_open_until_its_client_disconnects(
+    proxy: ApiProxy, stand_in: StandIn, jobs: Watching
+) -> None:
+    """The proxy then closes its own connection to the server."""
     with contextlib.closing(Watching(proxy, WATCH_PODS)):
         assert [each.resource for each in proxy.open_watches()] == ["jobs", "pods"]
         assert [each.resource for each in proxy.open_watches(OF_JOBS)] == ["jobs"]
@@ -74,16 +80,16 @@ def test_open_watches_are_known(proxy: ApiProxy, stand_in: StandIn, jobs: Watchi
     assert jobs.response.status == 200
 
 
-def test_hundreds_of_watches(proxy: ApiProxy, stand_in: StandIn) -> None:
-    """Each of many watches gets each event."""
+def test_each_of_200_open_watches_receives_an_event(proxy: ApiProxy, stand_in: StandIn) -> None:
     with contextlib.ExitStack() as stack:
         watches = [stack.enter_context(contextlib.closing(Watching(proxy, WATCH_PODS))) for _ in range(200)]
         stand_in.feed(event("ADDED", "a"))
         assert {str(each.event()["type"]) for each in watches} == {"ADDED"}
 
 
-def test_watches_expire(proxy: ApiProxy, stand_in: StandIn, jobs: Watching) -> None:
-    """An expired watch ends with the event 410 Gone. Watches of other resources continue."""
+def test_expired_watches_end_with_a_410_event_while_other_watches_continue(
+    proxy: ApiProxy, stand_in: StandIn, jobs: Watching
+) -> None:
     with contextlib.closing(Watching(proxy, WATCH_PODS)) as pods:
         stand_in.feed(event("ADDED", "a"))
         assert jobs.event()["type"] == "ADDED"
@@ -99,21 +105,21 @@ def test_watches_expire(proxy: ApiProxy, stand_in: StandIn, jobs: Watching) -> N
     assert proxy.expire_watches(OF_JOBS) == 0
 
 
-def test_watches_end(proxy: ApiProxy, jobs: Watching) -> None:
-    """A watch may end normally, as after its timeout."""
+def test_end_watches_closes_a_watch_cleanly(proxy: ApiProxy, jobs: Watching) -> None:
+    """A real watch ends this way after its timeout."""
     assert proxy.end_watches() == 1
     assert jobs.rest() == b""
 
 
-def test_watches_are_cut(proxy: ApiProxy, jobs: Watching) -> None:
-    """A watch may break without an end of its body."""
+def test_end_watches_with_cut_breaks_the_connection_in_mid_response(proxy: ApiProxy, jobs: Watching) -> None:
     assert proxy.end_watches(cut=True) == 1
     with pytest.raises((IncompleteRead, ConnectionResetError)):
         jobs.rest()
 
 
-def test_a_watch_ends_with_the_server(proxy: ApiProxy, stand_in: StandIn, jobs: Watching) -> None:
-    """If the server is killed, its watches break. Afterwards new ones work."""
+def test_a_watch_breaks_when_the_server_stops_and_a_new_one_works_after_a_restart(
+    proxy: ApiProxy, stand_in: StandIn, jobs: Watching
+) -> None:
     stand_in.go_away()
     with pytest.raises((IncompleteRead, ConnectionResetError)):
         jobs.rest()
@@ -124,8 +130,9 @@ def test_a_watch_ends_with_the_server(proxy: ApiProxy, stand_in: StandIn, jobs: 
         assert again.event()["type"] == "ADDED"
 
 
-def test_events_are_lost(proxy: ApiProxy, stand_in: StandIn, jobs: Watching) -> None:
-    """Selected events of one resource are dropped. The others keep their order."""
+def test_lose_events_drops_the_selected_events_of_one_resource_and_forwards_the_rest(
+    proxy: ApiProxy, stand_in: StandIn, jobs: Watching
+) -> None:
     with contextlib.closing(Watching(proxy, WATCH_PODS)) as pods:
         loss = proxy.lose_events(lambda each: each["type"] == "MODIFIED", OF_JOBS)
         events = [event("ADDED", "a"), event("MODIFIED", "a"), event("MODIFIED", "b"), event("DELETED", "a")]
@@ -139,22 +146,25 @@ def test_events_are_lost(proxy: ApiProxy, stand_in: StandIn, jobs: Watching) -> 
         assert jobs.event()["type"] == "MODIFIED"
 
 
-def test_a_new_watch_may_be_refused(proxy: ApiProxy) -> None:
-    """A rule may only apply to watches, for example if the version is too old."""
+def test_an_answer_rule_can_refuse_a_new_watch_with_410_expired(proxy: ApiProxy) -> None:
+    """An API server does this if the resource version is too old."""
     proxy.answer(Match(resource="jobs", watch=True), 410)
     status, body, _ = call(proxy, "GET", WATCH_JOBS)
     assert (status, json.loads(body)["reason"]) == (410, "Expired")
 
 
-def test_events_stay_readable(proxy: ApiProxy, stand_in: StandIn) -> None:
-    """The proxy does not request compressed watches."""
+def test_a_watch_is_forwarded_with_its_query_intact_and_without_accept_encoding(
+    proxy: ApiProxy, stand_in: StandIn
+) -> None:
+    """The proxy must be able to read the events, so they must not be compressed."""
     with contextlib.closing(Watching(proxy, WATCH_JOBS + "&x=%20")):
         assert stand_in.seen[0].path == WATCH_JOBS + "&x=%20"
         assert "accept-encoding" not in stand_in.seen[0].headers
 
 
-def test_a_proxy_that_stops_ends_its_watches(stand_in: StandIn, authority: Authority) -> None:
-    """No connection stays open."""
+def test_stopping_the_proxy_closes_a_watch_towards_both_client_and_server(
+    stand_in: StandIn, authority: Authority
+) -> None:
     with ApiProxy(stand_in.url, authority.ca_file, "token") as proxy:
         watching = Watching(proxy, WATCH_JOBS)
     assert watching.rest() == b""

@@ -1,4 +1,7 @@
-"""To a real API server, the client is who kubectl is: with each kind of credentials, and after a rotation."""
+"""Our client authenticates to a real API server as the same user as kubectl.
+
+This holds for each kind of credentials, and after they are rotated.
+"""
 
 import asyncio
 import json
@@ -27,13 +30,16 @@ class RestoreSite:
         (folder / "login").chmod(0o700)
 
     def token(self, name):
-        """That of an account. Nobody's for an empty name."""
+        """Create a ServiceAccount and return its token. For an empty name, return an invalid token."""
         return (
             self.plane.token(self.plane.create_service_account(name).rpartition(":")[2]) if name else "gone"
         )
 
     def write(self, form, name, **more):
-        """Give this user's credentials in this form. Without a name, the API server refuses them."""
+        """Write this user's credentials in the given form.
+
+        With an empty name, the API server refuses them.
+        """
         pair = self.plane.authority.issue(
             name or "gone", (), group="system:masters", days=1 if name else -0.001
         )
@@ -57,7 +63,7 @@ class RestoreSite:
         self.config.write_text(json.dumps({"current-context": "a"} | lists))
 
     def by_kubectl(self):
-        """Who kubectl is."""
+        """Return the user as which kubectl authenticates."""
         output = self.plane.kubectl("auth", "whoami", "-o=json", kubeconfig=self.config)
         return json.loads(output)["status"]["userInfo"]
 
@@ -72,22 +78,20 @@ class RestoreSite:
 
 
 async def who(api):
-    """Who our client is."""
+    """Return the user as which our client authenticates."""
     review = await api.create(("authentication.k8s.io/v1", "selfsubjectreviews"), "", {})
     return review["status"]["userInfo"]
 
 
 @pytest.fixture
 def restore_site(plane, tmp_path, monkeypatch):
-    """Renewals need no pause."""
+    """A kubeconfig whose credentials the client may reload without the usual pause."""
     monkeypatch.setattr(transport, "MIN_RENEWAL_INTERVAL_SECONDS", 0)
     return RestoreSite(plane, tmp_path)
 
 
 @pytest.mark.parametrize("form", ["token", "tokenFile", "certificate", "program", "program's certificate"])
-def test_credentials_that_are_refused_are_read_again(restore_site, form):
-    """The first request after the rotation succeeds."""
-
+def test_after_a_401_the_client_reloads_rotated_credentials_and_succeeds(restore_site, form):
     async def work(api):
         with pytest.raises(KubernetesDeniedError, match="Unauthorized"):
             await anext(api.watch(JOBS, "default", ""))
@@ -98,8 +102,8 @@ def test_credentials_that_are_refused_are_read_again(restore_site, form):
     restore_site.run(work)
 
 
-def test_files_are_read_again_before_they_are_refused(restore_site, monkeypatch):
-    """While one is missing, the credentials stay."""
+def test_the_token_file_is_reloaded_periodically_without_waiting_for_a_401(restore_site, monkeypatch):
+    """While the file is missing, the client keeps its current token."""
 
     async def work(api):
         monkeypatch.setattr(transport, "RELOAD_INTERVAL_SECONDS", 0)
@@ -125,14 +129,13 @@ def test_files_are_read_again_before_they_are_refused(restore_site, monkeypatch)
     ],
     ids=["as", "all of as", "certificate and program", "token and file"],
 )
-def test_the_user_is_that_of_kubectl(restore_site, form, more):
-    """With impersonation, and where a kubeconfig has several credentials."""
+def test_with_impersonation_or_several_credentials_the_user_is_the_same_as_kubectls(restore_site, form, more):
     restore_site.write(form, "somebody", **more)
     assert restore_site.run(who) == restore_site.by_kubectl()
 
 
-def test_groups_without_a_user_are_refused(restore_site):
-    """To ignore them would give more rights."""
+def test_impersonating_groups_without_a_user_is_a_configuration_error(restore_site):
+    """Ignoring the groups would give the client more permissions than intended."""
     restore_site.write("certificate", "somebody", **{"as-groups": ["readers"]})
     with pytest.raises(ConfigurationError, match="require a user"):
         restore_site.run(who)

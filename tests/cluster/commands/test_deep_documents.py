@@ -1,4 +1,4 @@
-"""A document that is nested so deep that Python alone would not read it."""
+"""A document that is nested more deeply than Python parses by default."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ pytestmark = [
     pytest.mark.servers,
     pytest.mark.skipif(sys.version_info[:2] == (3, 12), reason="Python 3.12 reads nothing deeper than 1,500"),
 ]
-#: The API server takes 10,000, but is slow with them.
+#: The API server accepts 10,000 levels, but is slow at that depth.
 DEPTH = 2_000
 
 
 def add_deep(site: Site, name: str) -> None:
-    """A cluster with something in its document that is for another manager."""
+    """Create a cluster whose document has a deeply nested field that is meant for another manager."""
     document = json.dumps(site.document(name, trigger="now"))
     foreign = '{"a":' * DEPTH + "1" + "}" * DEPTH
     answer = client.request(
@@ -32,8 +32,8 @@ def add_deep(site: Site, name: str) -> None:
     assert answer.status == 201, answer.body
 
 
-def test_a_deep_document_harms_nobody(site: Site) -> None:
-    """It is managed like all others, whether it is older or newer than the manager."""
+def test_a_deeply_nested_document_is_backed_up_and_listed_like_any_other(site: Site) -> None:
+    """One is created before the manager starts, and one while it runs."""
     add_deep(site, "before")
     with site.managed():
         site.until("the first backup", lambda: b"lastSuccessfulBackup" in status_of(site, "before"))

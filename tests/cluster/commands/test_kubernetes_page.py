@@ -20,8 +20,10 @@ TOKEN, *ON_KUBERNETES = blocks_of(PAGE)
 TRIGGER_ANNOTATION = "openbao.org/trigger-backup"
 
 
-def test_the_first_backup(site: Site, server_binary: Path, tmp_path: Path) -> None:
-    """Each block succeeds, the token has enough rights, and there is a backup."""
+def test_the_commands_of_the_kubernetes_tutorial_succeed_and_lead_to_a_backup(
+    site: Site, server_binary: Path, tmp_path: Path
+) -> None:
+    """The tutorial's token is also used for a real backup, to show that it has enough permissions."""
     work = tmp_path / "work"
     with (
         RaftCluster(tmp_path / "server", server_binary) as cluster,
@@ -52,7 +54,7 @@ def _paste(terminal: Terminal, text: str) -> str:
 
 
 def _environment(site: Site, cluster: RaftCluster, home: Path) -> dict[str, str]:
-    """A shell in which `bao` and `kubectl` work."""
+    """Return the environment of a shell in which `bao` and `kubectl` work."""
     programs = home / "bin"
     programs.mkdir()
     (programs / "bao").symlink_to(cluster.program.binary)

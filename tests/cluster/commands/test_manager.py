@@ -1,4 +1,4 @@
-"""`bao-backup trigger` and `status` with a manager on Kubernetes, by the kubeconfig."""
+"""`bao-backup trigger` and `status` against a manager on Kubernetes, reached through a kubeconfig."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ COLUMNS = ["CLUSTER", "STATE", "LAST", "BACKUP", "SIZE", "FAILURES", "NEXT", "WH
 
 
 def command(*arguments: str | Path, kubeconfig: Path | None) -> Answer:
-    """The program, configured only by this kubeconfig."""
+    """Run bao-backup with this kubeconfig as its only configuration."""
     variables = {name: value for name, value in os.environ.items() if not name.startswith(CONFIGURING)}
     variables.pop("KUBECONFIG", None)
     done = forks.run(
@@ -39,19 +39,19 @@ def command(*arguments: str | Path, kubeconfig: Path | None) -> Answer:
 
 
 def trigger(site: Site, *more: str, name: str = "bao") -> Answer:
-    """Ask for a backup of a cluster of the site."""
+    """Run `trigger` for one of the site's clusters."""
     return command(
         "trigger", f"{site.namespace}/{name}", "--kubernetes", *more, kubeconfig=site.plane.kubeconfig
     )
 
 
 def status(site: Site, *more: str) -> Answer:
-    """The program's output about all clusters."""
+    """Run `status` for all clusters."""
     return command("status", "--kubernetes", *more, kubeconfig=site.plane.kubeconfig)
 
 
 def rows(site: Site, answer: Answer) -> dict[str, str]:
-    """The lines of the site's clusters, by name."""
+    """Return the table rows of the site's clusters, by name."""
     assert (answer.code, answer.err) == (0, "")
     prefix = f"{site.namespace}/"
     lines = [line for line in answer.out.splitlines() if line.startswith(prefix)]
@@ -61,8 +61,7 @@ def rows(site: Site, answer: Answer) -> dict[str, str]:
 # --- trigger -----------------------------------------------------------------------------------
 
 
-def test_a_request_is_an_annotation(site: Site) -> None:
-    """Its value is the time. The command changes nothing else, and does not wait."""
+def test_trigger_sets_a_timestamp_annotation_and_returns_without_waiting(site: Site) -> None:
     before, began = site.add(), datetime.now(UTC)
     answer = trigger(site)
     assert (answer.code, answer.err) == (0, "")
@@ -76,8 +75,10 @@ def test_a_request_is_an_annotation(site: Site) -> None:
 
 
 @pytest.mark.parametrize(("kind", "word"), [("ordinary", "Manual"), ("pre-upgrade", "PreUpgrade")])
-def test_a_request_that_is_waited_for(site: Site, kind: str, word: str) -> None:
-    """The command ends with the run, and prints the location of the backup."""
+def test_trigger_with_wait_exits_0_and_prints_the_key_of_the_new_backup(
+    site: Site, kind: str, word: str
+) -> None:
+    """The status records the trigger that belongs to the requested class."""
     site.add()
     with site.managed():
         answer = trigger(site, "--wait", "--class", kind)
@@ -96,10 +97,9 @@ def test_a_request_that_is_waited_for(site: Site, kind: str, word: str) -> None:
         (SaysNothing(exit_code=137, reason="OOMKilled"), 8, "OutOfMemory: cannot finish "),
     ],
 )
-def test_a_run_that_fails_has_its_exit_code(
+def test_trigger_with_wait_exits_with_the_code_and_reason_of_a_failed_run(
     shared_site: Site, fate: Fails | SaysNothing, code: int, expected_text: str
 ) -> None:
-    """And its reason, on one line."""
     name = f"fails-{code}"
     shared_site.add(name)
     shared_site.node.decide(shared_site.namespace, name, fate)
@@ -109,12 +109,11 @@ def test_a_run_that_fails_has_its_exit_code(
     assert answer.error_line.startswith(f"bao-backup: {expected_text}")
 
 
-def test_a_request_that_may_not_start_yet(site: Site) -> None:
-    """After the timeout, the error has the reason for waiting."""
+def test_trigger_times_out_with_exit_7_and_names_the_lock_that_blocks_the_backup(site: Site) -> None:
     site.add(trigger="earlier")
     site.set_status({"operationLock": {"operation": "Upgrade", "holder": "somebody"}})
     with site.managed():
-        site.until("the reason", lambda: site.backup().get("waiting"))  # the timeout waits for no manager
+        site.until("the reason", lambda: site.backup().get("waiting"))  # so the timeout excludes start-up
         answer = trigger(site, "--wait", "--timeout", "2")
     assert (answer.code, answer.out) == (7, "")
     assert (
@@ -125,8 +124,12 @@ def test_a_request_that_may_not_start_yet(site: Site) -> None:
     assert site.jobs() == []
 
 
-def test_a_request_ends_with_its_gate(site: Site) -> None:
-    """One gate times out before its run, one during its run, and one is killed. None leaves a backup."""
+def test_a_pre_upgrade_request_is_cancelled_when_its_command_times_out_or_is_killed(site: Site) -> None:
+    """A gate is a `trigger --wait --class pre-upgrade`, and its request must not outlive it.
+
+    One gate times out while waiting for the lock, and one is killed while waiting: neither gets a Job. A
+    third is killed during its run, which then fails as GateEnded.
+    """
     gate = ("--wait", "--class", "pre-upgrade")
     for name in ("late", "killed", "running"):
         site.add(name)
@@ -165,24 +168,25 @@ def test_a_request_ends_with_its_gate(site: Site) -> None:
     assert "waiting" not in site.backup("killed")
 
 
-def test_a_gate_withdraws_its_request_without_a_manager(site: Site) -> None:
-    """Managers of earlier releases know no gates, and would run the request later."""
+def test_a_pre_upgrade_trigger_that_times_out_removes_its_own_annotation(site: Site) -> None:
+    """No manager runs here.
+
+    Managers of earlier releases do not know gates, and would run the request later.
+    """
     site.add()
     answer = trigger(site, "--wait", "--class", "pre-upgrade", "--timeout", "2")
     assert answer.code == 7
     assert TRIGGER_ANNOTATION not in site.cluster()["metadata"]["annotations"]
 
 
-def test_a_request_that_nobody_takes_up(site: Site) -> None:
-    """Without a manager, the error says so."""
+def test_trigger_with_wait_and_no_manager_exits_7_and_says_that_none_started_it(site: Site) -> None:
     site.add()
     answer = trigger(site, "--wait", "--timeout", "2")
     assert (answer.code, answer.out) == (7, "")
     assert "no manager has started it" in answer.error_line
 
 
-def test_a_cluster_that_is_not_there(site: Site) -> None:
-    """The error names it, and the command that lists the others."""
+def test_trigger_for_an_unknown_cluster_exits_1_and_shows_how_to_list_clusters(site: Site) -> None:
     for named in (f"{site.namespace}/other", "nowhere/bao", "a/b/c", "other"):
         answer = command("trigger", named, "--kubernetes", kubeconfig=site.plane.kubeconfig)
         assert (answer.code, answer.out) == (1, "")
@@ -190,8 +194,8 @@ def test_a_cluster_that_is_not_there(site: Site) -> None:
         assert "kubectl get baoc -A" in answer.error_line
 
 
-def test_a_name_alone_is_found_in_the_namespace_of_the_context(site: Site) -> None:
-    """Unless `default` has a cluster of that name: scripts rely on that one."""
+def test_a_bare_cluster_name_resolves_to_the_contexts_namespace_unless_default_has_it(site: Site) -> None:
+    """If the namespace `default` has a cluster of that name, that one wins, because scripts rely on it."""
     name, document = site.namespace, site.document(site.namespace)
     site.create(document)
     admin = site.plane.authority.issue(name, (), group="system:masters")
@@ -221,8 +225,8 @@ def test_a_name_alone_is_found_in_the_namespace_of_the_context(site: Site) -> No
         site.plane.delete("openbaoclusters.openbao.org", name)
 
 
-def test_the_only_cluster_needs_no_name(site: Site) -> None:
-    """Whoever may not list all namespaces means the context's. Among several clusters, none is guessed."""
+def test_trigger_without_a_name_picks_the_only_cluster_and_refuses_among_several(site: Site) -> None:
+    """For a user who may not list all namespaces, only the context's namespace is searched."""
     site.add()
     user = site.plane.create_service_account("tenant", site.namespace)
     rbac = "rbac.authorization.k8s.io"
@@ -244,8 +248,7 @@ def test_the_only_cluster_needs_no_name(site: Site) -> None:
         assert f"{site.namespace}/bao, {site.namespace}/other" in answer.error_line
 
 
-def test_who_may_not(site: Site) -> None:
-    """The error quotes the API server, without a traceback."""
+def test_trigger_and_status_without_permission_exit_1_and_name_the_denied_user(site: Site) -> None:
     site.add()
     site.plane.create_service_account("nobody", site.namespace)
     kubeconfig = site.plane.service_account_kubeconfig("nobody", site.namespace)
@@ -259,8 +262,8 @@ def test_who_may_not(site: Site) -> None:
 # --- status ------------------------------------------------------------------------------------
 
 
-def test_the_table(site: Site) -> None:
-    """It has a cluster with a backup, a failed one, a waiting one, and a new one, with their events."""
+def test_the_status_table_shows_each_clusters_state_reason_and_events(site: Site) -> None:
+    """The four clusters are backed up, failing, blocked by a lock, and new."""
     site.node.decide(site.namespace, "failed", Fails())
     for name in ("done", "failed", "blocked"):
         site.add(name, trigger="now")
@@ -286,8 +289,7 @@ def test_the_table(site: Site) -> None:
     assert any(line.startswith("  ") and "/done BackupStarted: " in line for line in event_lines)
 
 
-def test_a_status_for_programs(site: Site) -> None:
-    """The whole status, and the newest events, oldest first."""
+def test_status_as_json_has_the_clusters_status_and_its_newest_events_in_order(site: Site) -> None:
     site.add(trigger="now")
     with site.managed():
         site.until_settled()
@@ -308,7 +310,7 @@ def test_a_status_for_programs(site: Site) -> None:
 
 
 def test_a_status_without_clusters_or_access_names_the_next_step(site: Site, tmp_path: Path) -> None:
-    """The manager's account has rights in one namespace only."""
+    """The cases are an account that is limited to one namespace, an empty namespace, and an expired token."""
     limited = site.plane.service_account_kubeconfig(ACCOUNT, site.namespace)
     assert "with --namespace" in command("status", "--kubernetes", kubeconfig=limited).error_line
     empty = command("status", "--kubernetes", "--namespace", site.namespace, kubeconfig=limited)
@@ -317,8 +319,8 @@ def test_a_status_without_clusters_or_access_names_the_next_step(site: Site, tmp
     assert "log in again" in command("status", "--kubernetes", kubeconfig=expired).error_line
 
 
-def test_events_of_one_second_keep_their_order(site: Site) -> None:
-    """Their times are of whole seconds, and a run can fail in the second in which it starts."""
+def test_status_lists_events_of_the_same_second_in_order_of_creation(site: Site) -> None:
+    """Event times have whole seconds, and a run can fail in the second in which it starts."""
     about = {"kind": "OpenBaoCluster", "namespace": site.namespace, "uid": site.add()["metadata"]["uid"]}
     reasons = ["BackupManualTriggerAccepted", "BackupStarted", "BackupFailed"]
     for name, reason in zip("cab", reasons, strict=True):

@@ -1,4 +1,4 @@
-"""A pod that Kubernetes refuses is reported while its run is under way, for every kind of run."""
+"""A pod that Kubernetes refuses is reported while its run is active, for backups, checks and restores."""
 
 from __future__ import annotations
 
@@ -14,8 +14,11 @@ pytestmark = pytest.mark.servers
 WHY = "minimum memory usage per Container is 64Gi"
 
 
-def test_a_limit_range_is_named_until_it_is_deleted(site):
-    """Then the same Jobs start, and nothing has failed."""
+def test_pods_that_a_limit_range_rejects_are_reported_with_the_reason(site):
+    """The reason appears in events, in `status` and in `trigger --wait`.
+
+    Once the LimitRange is deleted, the waiting backup succeeds.
+    """
     path = f"/api/v1/namespaces/{site.namespace}/limitranges"
     limits = [{"type": "Container", "min": {"memory": "64Gi"}}]
     site.plane.create(path, {"metadata": {"name": "large"}, "spec": {"limits": limits}})

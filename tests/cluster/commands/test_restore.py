@@ -1,4 +1,4 @@
-"""`bao-backup restore --kubernetes`, which follows a document to its end, and what `status` shows of it."""
+"""`bao-backup restore --kubernetes` creates an OpenBaoRestore and follows it. `status` lists restores."""
 
 from __future__ import annotations
 
@@ -26,26 +26,26 @@ KEY = "2026-11-22T02-00-00Z-1a2b3c4d.snap"
 
 
 def add(site: Site, name: str = "bao") -> None:
-    """A cluster with a role for restores."""
+    """Create a cluster that has a role for restores."""
     site.add(name)
     body = {"spec": {"restore": {"jwtAuthRole": "restore"}}}
     site.patch(f"{CLUSTERS.format(site.namespace)}/{name}", body)
 
 
 def restore(site: Site, *more: str, name: str = "bao") -> Answer:
-    """Ask for a restore of a cluster of the site."""
+    """Run `restore --kubernetes` for one of the site's clusters."""
     words = ("restore", "--kubernetes", "--cluster", f"{site.namespace}/{name}", *more)
     return command(*words, kubeconfig=site.plane.kubeconfig)
 
 
 def documents(site: Site) -> list[dict[str, Any]]:
-    """The existing restores."""
+    """Return the OpenBaoRestores in the site's namespace."""
     items: list[dict[str, Any]] = site.plane.request("GET", RESTORES.format(site.namespace)).json()["items"]
     return items
 
 
-def test_a_restore_that_is_followed_to_its_end(site: Site) -> None:
-    """The command shows what is overwritten, each phase, and the way back."""
+def test_restore_creates_a_document_waits_for_success_and_prints_the_undo_command(site: Site) -> None:
+    """The command also warns that the cluster will be overwritten."""
     site.node.decide(site.namespace, "bao", pod_fates.Succeeds(safety_key=SAFETY))
     add(site)
     with site.managed():
@@ -70,8 +70,8 @@ def test_a_restore_that_is_followed_to_its_end(site: Site) -> None:
     assert len(restore_jobs(site, document["metadata"]["name"])) == 1
 
 
-def test_a_dry_run_creates_nothing(site: Site) -> None:
-    """It needs no --yes, and says what only a Job can check."""
+def test_a_dry_run_prints_the_document_without_creating_it(site: Site) -> None:
+    """A dry run needs no --yes, and lists the things that only a Job can check."""
     add(site)
     with site.managed():
         answer = restore(site, "--latest", "--dry-run", "--output", "json")
@@ -80,8 +80,8 @@ def test_a_dry_run_creates_nothing(site: Site) -> None:
     assert json.loads(answer.out)["document"]["spec"] == {"cluster": "bao", "source": {"latest": True}}
 
 
-def test_the_plan_warns_of_a_missing_identity(site):
-    """Before the document exists, and without changing the exit code."""
+def test_the_plan_warns_if_an_encrypted_backup_is_restored_without_an_identity(site):
+    """The warning comes before the document is created, and does not change the exit code."""
     site.node.decide(site.namespace, "bao", pod_fates.Succeeds())
     add(site)
     with site.managed():
@@ -99,10 +99,9 @@ def test_the_plan_warns_of_a_missing_identity(site):
         (pod_fates.SaysNothing(), 9, "servers have, run: bao-backup restore --find-out --target "),
     ],
 )
-def test_a_restore_that_fails_has_its_exit_code(
+def test_a_failed_restore_exits_with_its_reasons_code_or_9_if_the_outcome_is_unknown(
     site: Site, fate: pod_fates.Fails | pod_fates.SaysNothing, code: int, expected_text: str
 ) -> None:
-    """The exit code is that of the reason, and 9 for an unknown outcome."""
     site.node.decide(site.namespace, "bao", fate)
     add(site)
     options = ("--latest", "--no-safety-backup", "--expect-sha256", "AB" * 32, "--yes", "--output", "json")
@@ -132,8 +131,7 @@ REFUSED = {
 }
 
 
-def test_what_is_refused_makes_no_document(site: Site) -> None:
-    """The error comes before a document is created."""
+def test_bad_options_or_an_unusable_cluster_exit_1_without_creating_a_document(site: Site) -> None:
     add(site)
     for options, why in REFUSED.values():
         answer = restore(site, *(word.replace("NAMESPACE", site.namespace) for word in options))
@@ -150,8 +148,7 @@ def test_what_is_refused_makes_no_document(site: Site) -> None:
     assert documents(site) == []
 
 
-def test_a_signal_ends_the_command_and_not_the_restore(site: Site) -> None:
-    """The output has the command to follow the restore."""
+def test_sigint_exits_7_with_a_command_to_follow_the_restore_which_continues(site: Site) -> None:
     site.node.decide(site.namespace, "bao", pod_fates.Hangs())
     add(site)
     words = ("restore", "--kubernetes", "--cluster", f"{site.namespace}/bao", "--latest", "--yes")
@@ -176,8 +173,10 @@ def test_a_signal_ends_the_command_and_not_the_restore(site: Site) -> None:
         until_phase(site, name, "Completed")
 
 
-def test_a_login_that_expires_leaves_the_outcome_unknown(site: Site, tmp_path: Path) -> None:
-    """The restore goes on, so the command must not report a failure. It outlasts a server error."""
+def test_a_login_that_expires_while_following_a_restore_exits_9_for_unknown_outcome(
+    site: Site, tmp_path: Path
+) -> None:
+    """The restore continues, so the command must not report a failure. An earlier 503 is retried."""
     add(site)
     site.bind(site.namespace, {("openbao.org", "openbaorestores", "create")})
     proxy, following = site.new_proxy(), Match("GET", "openbaorestores", where=lambda seen: bool(seen.name))
@@ -193,8 +192,8 @@ def test_a_login_that_expires_leaves_the_outcome_unknown(site: Site, tmp_path: P
     assert answer.err.endswith("do not run it again\n")
 
 
-def test_a_login_program_runs_once_for_a_command(site: Site, tmp_path: Path) -> None:
-    """It may ask for a code each time."""
+def test_a_kubeconfigs_exec_plugin_runs_once_for_each_command(site: Site, tmp_path: Path) -> None:
+    """The plugin may prompt for a code each time it runs."""
     add(site)
     credentials = RestoreSite(site.plane, tmp_path)
     credentials.write("program's certificate", "somebody")
@@ -209,8 +208,7 @@ def test_a_login_program_runs_once_for_a_command(site: Site, tmp_path: Path) -> 
     assert "the one whose ID starts with 1a2b" in answers[1].err
 
 
-def test_what_the_status_shows_of_restores(site: Site) -> None:
-    """Waiting restores with their reasons, and those that ended within a week."""
+def test_status_lists_waiting_restores_and_those_that_ended_within_a_week(site: Site) -> None:
     add(site)
     for name in ("waits", "done", "old"):
         request_restore(site, name)
@@ -235,7 +233,7 @@ def test_what_the_status_shows_of_restores(site: Site) -> None:
     assert "OperationLocked: it waits: somebody" in shown["waits"]
     assert "a.snap" in shown["done"]
     found = json.loads(status(site, "--namespace", site.namespace, "--output", "json").out)
-    # The oldest first, and those of one second by name.
+    # The oldest comes first. Those of the same second are sorted by name.
     made = sorted(
         (each["metadata"]["creationTimestamp"], each["metadata"]["name"]) for each in documents(site)
     )

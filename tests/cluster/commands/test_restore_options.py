@@ -20,11 +20,11 @@ from bao_backup.flows.catalog.hints import DocumentLookupHints
 pytestmark = pytest.mark.servers
 
 OPTIONS = {option.opts[0]: option for option in restore_command.params}
-#: These steer the command itself. The other tests give them.
+#: These options control the command itself, and other tests cover them.
 OF_COMMAND = {"--kubernetes", "--kubeconfig", "--context", "--cluster", "--yes", "--output", "--verbose"}
 OF_COMMAND |= {"--dry-run"}
 CHOICES = ("--key", "--latest", "--before")
-#: The value of each option that has a field, and what the field then holds.
+#: For each option that maps to a field: its value, and the field's expected value.
 VALUES = {
     "--key": (f"vault/prod/{KEY}",) * 2,
     "--before": ("2026-11-22", "2026-11-22T00:00:00Z"),
@@ -38,14 +38,14 @@ VALUES = {
 
 
 def add_with_secondary(site):
-    """A cluster with the secondary target `far`."""
+    """Create a cluster with the secondary target `far`."""
     add(site)
     target = {"endpoint": "https://127.0.0.1:9", "bucket": "far", "credentialsSecretRef": {"name": "far"}}
     site.change({"spec": {"backup": {"secondaryTargets": [{"name": "far", "target": target}]}}})
 
 
 def created_by(site, run):
-    """The answer of a command, and the document that it created, which is then deleted."""
+    """Run a command, and delete the document that it created. Return the result and the document."""
     answer = run()
     (document,) = documents(site) or pytest.fail(answer.err)
     path = f"/apis/{document['apiVersion']}/namespaces/{site.namespace}/openbaorestores"
@@ -54,19 +54,18 @@ def created_by(site, run):
 
 
 def pasted(site, text, before):
-    """Run the command that follows these words in the text."""
+    """Run the bao-backup command that follows the words `before` in the text."""
     line = next(line for line in text.splitlines() if f"{before}bao-backup " in line)
     words = shlex.split(line.partition(f"{before}bao-backup ")[2])
     return command(*words, *(() if "--yes" in words else ("--yes",)), kubeconfig=site.plane.kubeconfig)
 
 
 @pytest.mark.parametrize("choice", CHOICES)
-def test_options_with_a_field_reach_it(site, choice):
-    """As the API server stored the document."""
+def test_each_option_that_maps_to_a_field_sets_it_in_the_stored_document(site, choice):
     site.node.decide(site.namespace, "bao", pod_fates.Succeeds())
     add_with_secondary(site)
     given = [name for name in OPTIONS if name in FIELD_BY_OPTION and (name == choice or name not in CHOICES)]
-    # --init excludes some others. test_initialize.py of the restores gives it.
+    # --init conflicts with some other options. restores/test_initialize.py covers it.
     given.remove("--init")
     words = [word for name in given for word in (name, *VALUES.get(name, ())[:1])]
     with site.managed():
@@ -77,8 +76,8 @@ def test_options_with_a_field_reach_it(site, choice):
         assert reduce(dict.get, path.split("."), document) == expected, name
 
 
-def test_all_other_options_are_refused_with_their_reason(site, tmp_path):
-    """None is dropped in silence."""
+def test_each_option_without_a_field_exits_1_with_a_reason(site, tmp_path):
+    """No option may be silently ignored."""
     add(site)
     (tmp_path / "file").touch()
     values = {"DURATION": "1m", "RECIPIENT": str(x25519.Identity.generate().to_public())}
@@ -95,8 +94,8 @@ def test_all_other_options_are_refused_with_their_reason(site, tmp_path):
     assert documents(site) == []
 
 
-def test_the_way_back_from_a_secondary_target(site):
-    """The status and the command name that target, and the warning is printed in the command's terms."""
+def test_the_undo_command_after_a_restore_from_a_secondary_target_uses_that_target(site):
+    """The status names that target too. The Job's warning is reworded to name options instead of fields."""
     fate = pod_fates.Succeeds(safety_key=SAFETY, warnings=("it needs force: true (--force)",))
     site.node.decide(site.namespace, "bao", fate)
     add_with_secondary(site)
@@ -112,8 +111,8 @@ def test_the_way_back_from_a_secondary_target(site):
     assert back["spec"] == first["spec"] | {"source": {"key": SAFETY, "targetName": "far"}}
 
 
-def test_a_refusal_of_the_job_becomes_a_command(site):
-    """The Job's hint names a field."""
+def test_a_failed_jobs_hint_is_printed_as_a_command_that_restores_the_suggested_key(site):
+    """The Job's own hint names a field of the document."""
     hint = f"for the one with more data, {DocumentLookupHints().restore_key(f'vault/prod/{KEY}')}"
     site.node.decide(site.namespace, "bao", pod_fates.Fails("BackupUnexpected", f"choose: no; {hint}", 6))
     add(site)
@@ -123,8 +122,7 @@ def test_a_refusal_of_the_job_becomes_a_command(site):
     assert (refused.code, again["spec"]) == (6, first["spec"] | {"source": {"key": f"vault/prod/{KEY}"}})
 
 
-def test_a_warning_reaches_status_event_and_receiver(site):
-    """`status` shows it, too."""
+def test_a_restores_warning_becomes_an_event_a_notification_and_part_of_status(site):
     site.node.decide(site.namespace, "bao", pod_fates.Succeeds(warnings=("it lacks 88 records",)))
     site.add()
     request_restore(site, "back")

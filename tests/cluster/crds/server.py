@@ -28,19 +28,19 @@ class Server(NamedTuple):
         return self.plane.request("POST", f"{collection(what)}?{'&'.join(options)}", what)
 
     def wrong_fields(self, what: dict[str, Any]) -> dict[str, str]:
-        """The wrong fields of a document, with the API server's messages. Empty if it is valid."""
+        """Return the API server's message for each invalid field of a document; empty if it is valid."""
         answer = self.create(what)
         if answer.status == 201:
             return {}
         assert answer.status == 422, answer.body
         causes = answer.json()["details"]["causes"]
-        # One that belongs to no field says that rules were not looked at, since there is more to say.
+        # A cause without a field only says that other errors kept some rules from being evaluated.
         messages = {cause["field"]: cause["message"] for cause in causes if cause["field"] != "<nil>"}
         # Some versions of Kubernetes name the type of the value.
         return {field: message.replace(': "object": ', ": ") for field, message in messages.items()}
 
     def stored(self, what: dict[str, Any]) -> dict[str, Any]:
-        """A right document as it would be stored."""
+        """Return a valid document as the API server would store it."""
         answer = self.create(what)
         assert answer.status == 201, answer.body
         found: dict[str, Any] = answer.json()
@@ -48,7 +48,7 @@ class Server(NamedTuple):
 
 
 def collection(what: dict[str, Any]) -> str:
-    """The path of the documents of this kind and namespace."""
+    """Return the API path for documents of this kind in this namespace."""
     namespace = what["metadata"].get("namespace", "default")
     return f"/apis/openbao.org/v1alpha1/namespaces/{namespace}/{what['kind'].lower()}s"
 
@@ -60,7 +60,7 @@ def with_our_crds(plane: ControlPlane) -> Server:
     for crd in outdated:
         plane.replace(DEFINITIONS, crd)
     if outdated:
-        # The existing operator's CRDs take the first, and refuse the second.
+        # The existing operator's CRDs accept the first document and refuse the second.
         probes = (
             document({"spec.backup.target.s3": {"kmsKeyId": "k"}}),
             restore_document({S: {"latest": True}}),
@@ -76,13 +76,13 @@ def with_our_crds(plane: ControlPlane) -> Server:
 
 
 def _versions(plane: ControlPlane, crd: dict[str, Any]) -> object:
-    """The versions of the installed CRD of this name. None if there is none."""
+    """Return the versions of the installed CRD of this name, or None if it is not installed."""
     there = plane.request("GET", f"{DEFINITIONS}/{crd['metadata']['name']}")
     return None if there.status == 404 else there.json()["spec"]["versions"]
 
 
 def _published(plane: ControlPlane) -> bool:
-    """Whether the API server describes our fields to clients."""
+    """Return whether the API server's OpenAPI document has our fields."""
     path = "apis/openbao.org/v1alpha1"
     listed = path in plane.request("GET", "/openapi/v3").json()["paths"]
     return listed and b"kmsKeyId" in plane.request("GET", f"/openapi/v3/{path}").body

@@ -1,4 +1,4 @@
-"""Our CRDs on a real API server preserve foreign fields, and restores cannot change."""
+"""On a real API server, our CRDs preserve other programs' fields, and make restores immutable."""
 
 from __future__ import annotations
 
@@ -46,18 +46,16 @@ def server(control_plane: ControlPlane) -> Server:
     return with_our_crds(control_plane)
 
 
-# --- fields of others --------------------------------------------------------------------------
+# --- fields of other programs ------------------------------------------------------------------
 
 
-def test_documents_for_the_existing_operator_lose_nothing(server: Server) -> None:
-    """Each field that only that operator knows is stored unchanged."""
+def test_the_existing_operators_sample_documents_are_stored_without_losing_a_field(server: Server) -> None:
     for what in sample_documents():
         assert server.create(what, strict=True).status == 201
         assert missing(what["spec"], server.stored(what)["spec"]) == []
 
 
-def test_fields_of_its_later_versions_are_kept(server: Server) -> None:
-    """Newer fields are preserved beside the known ones."""
+def test_unknown_fields_from_later_versions_of_the_existing_operator_are_preserved(server: Server) -> None:
     changes = {
         "spec.tls": {"mode": "ACME"},
         "spec.network.api": {"port": 1},
@@ -71,7 +69,7 @@ def test_fields_of_its_later_versions_are_kept(server: Server) -> None:
 
 
 def missing(written: Any, stored: Any, path: str = "spec") -> list[str]:
-    """The paths of fields that were not stored unchanged."""
+    """Return the paths of the fields that were not stored unchanged."""
     if isinstance(written, dict) and isinstance(stored, dict):
         return [
             place
@@ -84,8 +82,10 @@ def missing(written: Any, stored: Any, path: str = "spec") -> list[str]:
 @pytest.mark.parametrize(
     "path", ["spec.backup.shedule", "spec.backup.target.pathprefix", "spec.connection.x"]
 )
-def test_a_slip_of_the_pen_is_told_by_kubectl(server: Server, path: str) -> None:
-    """It applies strictly by itself; without that, the field is dropped."""
+def test_a_misspelt_field_is_refused_by_strict_validation_and_otherwise_dropped(
+    server: Server, path: str
+) -> None:
+    """Strict validation is kubectl's default."""
     what = document({"spec.connection.addresses": ["https://bao:8200"], path: "x"})
     answer = server.create(what, strict=True)
     assert answer.status == 400
@@ -94,8 +94,7 @@ def test_a_slip_of_the_pen_is_told_by_kubectl(server: Server, path: str) -> None
     assert server.stored(what)["spec"] == server.stored(right)["spec"]
 
 
-def test_the_status_of_others_is_kept_beside_ours(server: Server) -> None:
-    """Foreign phases, conditions and fields of the status are preserved."""
+def test_other_programs_status_fields_are_preserved_beside_ours(server: Server) -> None:
     what = document({"metadata.name": "status-of-others"})
     status = {
         "phase": "Rewinding",
@@ -113,7 +112,7 @@ def test_the_status_of_others_is_kept_beside_ours(server: Server) -> None:
 
 
 def with_status(server: Server, what: dict[str, Any], status: dict[str, Any]) -> Answer:
-    """The answer to a write of the status of a document that was just stored; it is removed again."""
+    """Store a document, write its status, and delete it again. Return the response to the write."""
     place = f"{collection(what)}/{what['metadata']['name']}"
     server.plane.request("DELETE", place)
     created = server.create(what, keep=True)
@@ -194,8 +193,7 @@ OUR_STATUS = BackupStatus(
 )  # fmt: skip
 
 
-def test_our_own_status_is_stored_as_it_is_written(server: Server) -> None:
-    """Every field of it, and of the lock."""
+def test_every_field_of_our_status_and_lock_is_stored_unchanged(server: Server) -> None:
     assert [name for name in BackupStatus.__struct_fields__ if not getattr(OUR_STATUS, name)] == []
     lock = OperationLock(operation="Backup", holder="x", message="y", acquired_at=MOMENT, renewed_at=MOMENT)
     written = json.loads(msgspec.json.encode({"backup": OUR_STATUS, "operationLock": lock}))
@@ -204,15 +202,15 @@ def test_our_own_status_is_stored_as_it_is_written(server: Server) -> None:
     assert msgspec.convert(stored["backup"], BackupStatus) == OUR_STATUS
 
 
-def test_an_operation_that_nobody_knows_is_no_lock(server: Server) -> None:
-    """One of Backup, Restore and Upgrade, as the existing operator has it."""
+def test_a_lock_with_an_unknown_operation_is_refused_with_422(server: Server) -> None:
+    """As in the existing operator, the operation must be Backup, Restore or Upgrade."""
     what = document({"metadata.name": "wrong-lock"})
     answer = with_status(server, what, {"operationLock": {"operation": "Dance", "holder": "x"}})
     assert answer.status == 422
     assert "status.operationLock.operation" in answer.json()["message"]
 
 
-# --- restores never change ---------------------------------------------------------------------
+# --- restores are immutable --------------------------------------------------------------------
 
 CHANGES: list[dict[str, Any]] = [
     {"spec.cluster": "other"},
@@ -224,8 +222,10 @@ CHANGES: list[dict[str, Any]] = [
 
 
 @pytest.mark.parametrize("changes", CHANGES, ids=str)
-def test_a_restore_never_changes(server: Server, changes: dict[str, Any]) -> None:
-    """Not in any field, those that are only kept among them; labels may."""
+def test_updating_a_restores_spec_is_refused_but_its_labels_can_change(
+    server: Server, changes: dict[str, Any]
+) -> None:
+    """This includes fields that the schema only preserves and does not describe."""
     first = {
         "metadata.name": "never-changes",
         S: {"key": KEY},
@@ -251,11 +251,11 @@ def test_a_restore_never_changes(server: Server, changes: dict[str, Any]) -> Non
         server.plane.request("DELETE", path)
 
 
-# --- what people see ---------------------------------------------------------------------------
+# --- kubectl's output --------------------------------------------------------------------------
 
 
-def test_kubectl_shows_what_matters(server: Server) -> None:
-    """By the short name: phase, schedule, last backup, failures, next slot; more with -o wide."""
+def test_kubectl_get_shows_phase_schedule_last_backup_failures_and_next_slot(server: Server) -> None:
+    """The short names work, `-o wide` adds the backup's key, and `kubectl explain` describes a field."""
     what = document({"metadata.name": "shown"})
     server.plane.request("DELETE", f"{collection(what)}/shown")
     created = server.create(what, keep=True).json()

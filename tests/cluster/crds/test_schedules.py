@@ -1,4 +1,4 @@
-"""A real API server refuses wrong schedules and time zones, but no update of a stored object with one."""
+"""A real API server refuses invalid schedules and time zones, but lets objects that have one be updated."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from tests.harness.process import wait_until
 pytestmark = pytest.mark.servers
 
 
-def test_wrong_values_are_refused(control_plane):
-    """In every schedule of a document, with a message that says what is expected."""
+def test_an_invalid_schedule_or_time_zone_is_refused_with_the_expected_format(control_plane):
+    """Unusual but valid schedules and time zones are accepted."""
     server = with_our_crds(control_plane)
     for path, value, words in (
         ("spec.backup.schedule", "0 25 * * *", "hour 0-23"),
@@ -33,8 +33,8 @@ def test_wrong_values_are_refused(control_plane):
         )
 
 
-def test_stored_objects_can_be_updated(control_plane):
-    """Labels, status and other fields change. A wrong value cannot be replaced by another one."""
+def test_an_object_stored_with_an_invalid_schedule_can_still_be_updated(control_plane):
+    """Labels, status and other fields can change, but the schedule cannot become another invalid one."""
     server = with_our_crds(control_plane)
     wrong = {"spec.backup.schedule": "0 25 * * *", "spec.backup.timeZone": "Europe/Berln"}
     stored = document(wrong | {"metadata.namespace": "default", "metadata.name": "stored"})

@@ -1,4 +1,4 @@
-"""A real API server with our CRDs accepts and refuses the same documents as the reader."""
+"""A real API server with our CRDs accepts and refuses the same documents as bao-backup's own parser."""
 
 from __future__ import annotations
 
@@ -23,17 +23,17 @@ from bao_backup.core.documents.restore import parse_restore
 pytestmark = pytest.mark.servers
 
 EXAMPLES = Path(__file__).parents[3] / "docs" / "examples" / "clusters.yaml"
-#: What only the reader can say, or the API server must not: what is told, in place of refused.
+#: Errors that only the parser can detect, or that the API server must not refuse. They are reported later.
 LEFT_TO_THE_READER = [
     {"spec.backup.target.partSize": "5MB"},
     {"spec.backup.schedule": "0 0 30 2 *"},
     {"spec.backup.target.pathPrefix": "a\nb"},
     {"spec.backup.target.endpoint": "https://h:99999"},
     {"spec.connection.addresses": ["unix:///" + "x" * 107]},
-    # The other operator may be the one that carries it out.
+    # The OpenBao operator may be the one that performs this restore.
     {"spec.clusterTemplate": {"version": "2.7.0"}},
 ]
-#: The API server's own business: it never stores another kind, or an object without a name.
+#: The API server checks these itself: it never stores another kind, or an object without a name.
 OF_EVERY_OBJECT = ("apiVersion", "kind", "metadata")
 
 
@@ -47,20 +47,20 @@ def server(control_plane: ControlPlane) -> Server:
 
 
 @pytest.mark.parametrize("plural", ["openbaoclusters", "openbaorestores"])
-def test_the_crd_is_taken_and_structural(server: Server, plural: str) -> None:
-    """The API server accepts the CRDs, so the cost of their rules is within its limits."""
+def test_the_crd_is_established_without_schema_complaints(server: Server, plural: str) -> None:
+    """This also shows that the cost of its validation rules is within the API server's limits."""
     path = f"{DEFINITIONS}/{plural}.openbao.org"
     wait_until("the CRD", lambda: "Established" in conditions(server.plane, path), seconds=30)
     assert conditions(server.plane, path) == {"Established", "NamesAccepted"}
 
 
 def conditions(plane: ControlPlane, path: str) -> set[str]:
-    """The types of the conditions that are true."""
+    """Return the types of the CRD's conditions that are true."""
     found = plane.request("GET", path).json()["status"]["conditions"]
     return {each["type"] for each in found if each["status"] == "True"}
 
 
-# --- wrong documents ---------------------------------------------------------------------------
+# --- invalid documents -------------------------------------------------------------------------
 
 WRONG_CLUSTERS = [
     (changes, set(expected))
@@ -75,10 +75,10 @@ def _name(value: object) -> str:
 
 
 @pytest.mark.parametrize(("changes", "fields"), WRONG_CLUSTERS, ids=_name)
-def test_a_wrong_cluster_is_refused_by_field(
+def test_an_invalid_cluster_is_refused_for_the_same_fields_as_by_the_parser(
     server: Server, changes: dict[str, Any], fields: set[str]
 ) -> None:
-    """The API server reports the same fields as the reader."""
+    """The exceptions are listed in LEFT_TO_THE_READER: the API server must accept those."""
     errors = server.wrong_fields(document(changes))
     if changes in LEFT_TO_THE_READER:
         assert errors == {}
@@ -89,10 +89,10 @@ def test_a_wrong_cluster_is_refused_by_field(
 @pytest.mark.parametrize(
     ("changes", "fields"), [(changes, set(expected)) for changes, expected in WRONG_RESTORES], ids=_name
 )
-def test_a_wrong_restore_is_refused_by_field(
+def test_an_invalid_restore_is_refused_for_the_same_fields_as_by_the_parser(
     server: Server, changes: dict[str, Any], fields: set[str]
 ) -> None:
-    """The same for restores."""
+    """The exceptions are listed in LEFT_TO_THE_READER: the API server must accept those."""
     errors = server.wrong_fields(restore_document(changes))
     if changes in LEFT_TO_THE_READER:
         assert errors == {}
@@ -105,16 +105,17 @@ def test_a_wrong_restore_is_refused_by_field(
     [*NUMBERS, *RESTORE_NUMBERS],
     ids=[path for path, *_ in [*NUMBERS, *RESTORE_NUMBERS]],
 )
-def test_a_number_has_the_same_bounds(server: Server, path: str, least: int, most: int) -> None:
-    """As the reader's."""
+def test_a_number_is_accepted_at_the_parsers_bounds_and_refused_beyond_them(
+    server: Server, path: str, least: int, most: int
+) -> None:
     make = restore_document if (path, least, most) in RESTORE_NUMBERS else None
     for value, right in ((least, True), (most, True), (least - 1, False), (most + 1, False)):
         what = make({path: value}) if make else with_service(path, value)
         assert set(server.wrong_fields(what)) == (set() if right else {path})
 
 
-def test_the_message_says_what_is_expected(server: Server) -> None:
-    """The message is a sentence, not an expression."""
+def test_validation_messages_say_in_words_what_is_expected(server: Server) -> None:
+    """A message must not be the rule's expression."""
     changes = {
         "spec.backup.schedule": "0 0 2 * * *",
         "spec.backup.target.bucket": "a/b",
@@ -130,7 +131,7 @@ def test_the_message_says_what_is_expected(server: Server) -> None:
     assert between == {"spec.backup.target.gcs": "Invalid value: expected only with provider gcs"}
 
 
-# --- restores never change ---------------------------------------------------------------------
+# --- restores are immutable --------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -144,8 +145,9 @@ def test_the_message_says_what_is_expected(server: Server) -> None:
     ],
     ids=str,
 )
-def test_a_restore_that_is_there_never_changes(server: Server, change: dict[str, Any]) -> None:
-    """Only its labels and its status can change."""
+def test_patching_a_restores_spec_is_refused_but_labels_and_status_can_change(
+    server: Server, change: dict[str, Any]
+) -> None:
     what = restore_document({"spec.jobTemplate": {"labels": {"a": "b"}}, "metadata.namespace": "default"})
     path = f"{collection(what)}/{what['metadata']['name']}"
     answer = server.create(what, keep=True)
@@ -162,27 +164,28 @@ def test_a_restore_that_is_there_never_changes(server: Server, change: dict[str,
         server.plane.request("DELETE", path)
 
 
-# --- right documents ---------------------------------------------------------------------------
+# --- valid documents ---------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("changes", RIGHT, ids=str)
-def test_a_right_cluster_is_taken_and_means_the_same(server: Server, changes: dict[str, Any]) -> None:
-    """Whatever defaults were filled in; and to apply it strictly is right, too."""
+def test_a_valid_cluster_is_accepted_and_parses_the_same_after_defaulting(
+    server: Server, changes: dict[str, Any]
+) -> None:
     what = document({**changes, "metadata.namespace": "default"})
     assert server.create(what, strict=True).status == 201
     assert parse_cluster(server.stored(what), strict=True).spec == parse_cluster(what, strict=True).spec
 
 
 @pytest.mark.parametrize("changes", RIGHT_RESTORES, ids=str)
-def test_a_right_restore_is_taken_and_means_the_same(server: Server, changes: dict[str, Any]) -> None:
-    """The same for restores."""
+def test_a_valid_restore_is_accepted_and_parses_the_same_after_defaulting(
+    server: Server, changes: dict[str, Any]
+) -> None:
     what = restore_document(changes)
     assert server.create(what, strict=True).status == 201
     assert parse_restore(server.stored(what), strict=True).spec == parse_restore(what, strict=True).spec
 
 
-def test_the_examples_are_taken(server: Server) -> None:
-    """All that docs/ shows, with no field that is dropped."""
+def test_the_manuals_example_clusters_are_accepted_and_lose_no_field(server: Server) -> None:
     for example in read_documents(EXAMPLES):
         what = {**example.content, "metadata": {"name": example.content["metadata"]["name"]}}
         answer = server.create(what, strict=True)
@@ -190,16 +193,18 @@ def test_the_examples_are_taken(server: Server) -> None:
         assert parse_cluster(server.stored(what), strict=True).spec == parse_cluster(what, strict=True).spec
 
 
-def test_null_is_the_same_as_absent(server: Server) -> None:
-    """As for the reader."""
+def test_a_null_field_is_stored_as_if_it_were_absent(server: Server) -> None:
+    """The parser treats null in the same way."""
     names = ("auth", "retention", "timeZone", "target.gcs", "target.partSize", "target.credentialsSecretRef")
     what = document({f"spec.backup.{name}": None for name in names})
     assert server.stored(what)["spec"] == server.stored(document())["spec"]
 
 
 @pytest.mark.parametrize("form", ["yaml", "json"])
-def test_what_kubectl_get_prints_is_read(server: Server, form: str, tmp_path: Path) -> None:
-    """One object and a list, after kubectl apply; and a Secret with unseal keys."""
+def test_clusters_and_secrets_printed_by_kubectl_get_can_be_parsed(
+    server: Server, form: str, tmp_path: Path
+) -> None:
+    """This holds for single objects and for lists, after `kubectl apply`. The Secret holds unseal keys."""
     kubectl, file = server.plane.kubectl, tmp_path / f"got.{form}"
     names = {"metadata.namespace": "default", "metadata.labels": {"printed": "yes"}}
     applied = [document({**names, "metadata.name": name}) for name in ("first", "second")]

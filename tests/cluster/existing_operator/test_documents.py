@@ -1,4 +1,4 @@
-"""With the existing operator's CRDs, its documents work unchanged, and the status is stable."""
+"""With the existing OpenBao operator's CRDs, its documents work unchanged, and the status is stable."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from bao_backup.adapters.kubernetes.api.objects import (
 
 pytestmark = pytest.mark.servers
 
-#: What that operator writes into a status, beside what we do.
+#: The status fields that the existing operator writes beside ours.
 THEIRS = {
     "phase": "Running",
     "blueGreen": {"preUpgradeSnapshotJobName": "none"},
@@ -48,7 +48,7 @@ THEIRS = {
         }
     ],
 }
-#: For so long nothing may be written, in seconds.
+#: How long the manager must write nothing, in seconds.
 REST = 10
 
 
@@ -58,7 +58,7 @@ def existing_site(
     _stand_in_for_all: StandInNode,
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Iterator[Site]:
-    """A namespace with that operator's CRDs."""
+    """A namespace on a control plane that has the existing operator's CRDs."""
     plane = _plane_without_nodes
     plane.heal()
     existing_operator.install(plane)
@@ -68,20 +68,23 @@ def existing_site(
 
 
 def backup_of(document: dict[str, Any]) -> dict[str, Any]:
-    """Its `spec.backup`."""
+    """Return the document's `spec.backup`."""
     found: dict[str, Any] = document["spec"]["backup"]
     return found
 
 
 @pytest.fixture(scope="module")
 def operator(existing_site: Site) -> Iterator[Operator]:
-    """One manager for all of these tests, which starts after those CRDs were installed."""
+    """One manager for all tests of this module.
+
+    It starts after the existing operator's CRDs are installed.
+    """
     with existing_site.operator() as operator:
         yield operator
 
 
 def create_triggered_samples(existing_site: Site, prefix: str) -> dict[str, dict[str, Any]]:
-    """All samples with a requested run, in a cluster that runs: name -> document."""
+    """Create each sample cluster as running and with a backup requested. Return the documents by name."""
     documents = {}
     for document in sample_clusters(existing_site.namespace):
         name = f"{prefix}-{document['metadata']['name']}"
@@ -89,7 +92,7 @@ def create_triggered_samples(existing_site: Site, prefix: str) -> dict[str, dict
             "name": name,
             "annotations": {TRIGGER_ANNOTATION: "please", "their/own": "note"},
         }
-        if "backup" in document["spec"]:  # no slot may come while runs are counted
+        if "backup" in document["spec"]:  # no scheduled backup may start while runs are counted
             backup_of(document)["schedule"] = f"0 {(datetime.now(UTC).hour + 12) % 24} * * *"
         existing_site.create(document)
         existing_site.set_status(THEIRS, name)
@@ -98,12 +101,12 @@ def create_triggered_samples(existing_site: Site, prefix: str) -> dict[str, dict
 
 
 def with_backups(documents: dict[str, dict[str, Any]]) -> list[str]:
-    """The names of those that have backups."""
+    """Return the names of the documents that configure backups."""
     return [name for name, document in documents.items() if "backup" in document["spec"]]
 
 
 def until_recorded(site: Site, documents: dict[str, dict[str, Any]]) -> None:
-    """Wait until those that have backups have a Job whose end is in the status."""
+    """Wait until each cluster that configures backups has a Job whose result is recorded in the status."""
 
     def recorded(name: str) -> bool:
         return any(RECORDED_ANNOTATION in job["metadata"]["annotations"] for job in site.jobs(name))
@@ -111,8 +114,10 @@ def until_recorded(site: Site, documents: dict[str, dict[str, Any]]) -> None:
     site.until("the ends of all runs", lambda: all(map(recorded, with_backups(documents))))
 
 
-def test_its_documents_work_unchanged(existing_site: Site, operator: Operator) -> None:
-    """Each sample gets a Job and a status in that operator's fields, and foreign fields stay."""
+def test_the_existing_operators_samples_are_backed_up_and_keep_their_own_fields(
+    existing_site: Site, operator: Operator
+) -> None:
+    """Each sample gets one Job, and its result is written to the status fields of the existing operator."""
     site = existing_site
     documents = create_triggered_samples(site, "sample")
     until_recorded(site, documents)
@@ -133,8 +138,9 @@ def test_its_documents_work_unchanged(existing_site: Site, operator: Operator) -
     assert operator.running
 
 
-def test_one_without_backups_is_left_alone(existing_site: Site, operator: Operator) -> None:
-    """There is no Job. The status only explains why a request was refused."""
+def test_a_trigger_on_a_cluster_without_backup_settings_is_blocked_as_not_configured(
+    existing_site: Site, operator: Operator
+) -> None:
     site = existing_site
     documents = create_triggered_samples(site, "alone")
     (name,) = documents.keys() - set(with_backups(documents))
@@ -147,8 +153,9 @@ def test_one_without_backups_is_left_alone(existing_site: Site, operator: Operat
     assert operator.running
 
 
-def test_nothing_is_written_at_rest(existing_site: Site, operator: Operator) -> None:
-    """There is no request in ten seconds, and no repeated write after a restart."""
+def test_an_idle_manager_writes_nothing_for_ten_seconds_even_after_a_restart(
+    existing_site: Site, operator: Operator
+) -> None:
     site = existing_site
     documents = create_triggered_samples(site, "rest")
     until_recorded(site, documents)
@@ -168,8 +175,10 @@ def test_nothing_is_written_at_rest(existing_site: Site, operator: Operator) -> 
     )
 
 
-def test_the_manager_remembers(existing_site: Site, operator: Operator) -> None:
-    """The annotation keeps the fields that the status lacks, also after a crash."""
+def test_the_failure_count_survives_a_manager_crash_with_the_existing_crds(
+    existing_site: Site, operator: Operator
+) -> None:
+    """An annotation keeps the fields that the existing operator's status lacks."""
     site, name = existing_site, "remembers"
     site.node.decide(site.namespace, name, pod_fates.Fails())
     document = site.document(name)
@@ -177,7 +186,7 @@ def test_the_manager_remembers(existing_site: Site, operator: Operator) -> None:
     site.set_status(THEIRS, name)
     for failures, value in enumerate(("first", "second"), start=1):
         site.trigger_backup(value, name)
-        site.until("the failure", lambda: site.backup(name).get("consecutiveFailures") == failures)  # noqa: B023 - asked at once
+        site.until("the failure", lambda: site.backup(name).get("consecutiveFailures") == failures)  # noqa: B023 - used at once
         if failures == 1:
             operator.kill()
             operator.start()
@@ -189,7 +198,7 @@ def test_the_manager_remembers(existing_site: Site, operator: Operator) -> None:
     site.until("the success", lambda: site.backup(name).get("consecutiveFailures") == 0)
 
 
-#: name -> field, and a value that those CRDs have no objection to
+#: Cluster name -> a field, and an invalid value that the existing operator's CRDs accept.
 WRONG: dict[str, tuple[str, Any]] = {
     "wrong-words": ("schedule", "every night"),
     "wrong-fields": ("schedule", "0 0 2 * * *"),
@@ -198,8 +207,10 @@ WRONG: dict[str, tuple[str, Any]] = {
 
 
 @pytest.mark.parametrize("name", WRONG)
-def test_a_wrong_document_that_those_crds_take(existing_site: Site, operator: Operator, name: str) -> None:
-    """The event names the field, nothing starts, and foreign fields stay."""
+def test_an_invalid_document_that_the_crds_accept_gets_an_event_and_no_job(
+    existing_site: Site, operator: Operator, name: str
+) -> None:
+    """The event names the field. Ready becomes False, and the existing operator's conditions are kept."""
     site, (field, value) = existing_site, WRONG[name]
     document = site.document(name, trigger="please")
     backup_of(document)[field] = value
@@ -217,8 +228,10 @@ def test_a_wrong_document_that_those_crds_take(existing_site: Site, operator: Op
 
 
 @pytest.mark.usefixtures("operator")
-def test_a_restore_whose_document_changes(existing_site: Site) -> None:
-    """With those CRDs it may change. A waiting restore then fails, and a running one continues."""
+def test_editing_a_restore_fails_it_if_it_waits_but_does_not_affect_it_if_it_runs(
+    existing_site: Site,
+) -> None:
+    """Unlike ours, the existing operator's CRDs allow a restore's spec to change."""
     site = existing_site
     lock = {"operation": "Upgrade", "holder": "openbaocluster/upgrade", "message": "2.5.0"}
     for name in ("restored", "waiting"):

@@ -1,4 +1,4 @@
-"""With the operator's releases 0.6 and 0.7: its policy on documents, and its new API group."""
+"""Releases 0.6 and 0.7 of the OpenBao operator: its admission policy on documents, and its new API group."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ FINISHED = {"name": "earlier", "uid": "1", "restartCompletedAt": "2026-01-05T03:
 
 
 def path(site, version, name="", plural="openbaoclusters"):
-    """The path of documents in a group."""
+    """Return the API path of a document, or of all documents, in this group and version."""
     return f"/apis/{version}/namespaces/{site.namespace}/{plural}/{name}".rstrip("/")
 
 
 def add(site, version, name, *, annotations=None, **status):
-    """A running cluster of that operator. Returns its uid."""
+    """Create a running cluster of the OpenBao operator, and return its uid."""
     document = site.document(name, SELDOM) | {"apiVersion": version}
     document["metadata"]["annotations"] = annotations or {}
     del document["spec"]["connection"]
@@ -43,7 +43,7 @@ def add(site, version, name, *, annotations=None, **status):
 
 
 def read(site, version, name, plural="openbaoclusters"):
-    """A document as it is."""
+    """Return a document as it is stored."""
     return site.plane.request("GET", path(site, version, name, plural)).json()
 
 
@@ -59,14 +59,14 @@ def until_recorded(site, name, runs):
 
 
 def remembered(site, uid):
-    """The status in the cluster's Lease."""
+    """Return the status that the manager keeps in the cluster's Lease."""
     lease = site.plane.get("lease", f"bao-backup-memory-{uid}", site.namespace)
     assert lease["metadata"]["ownerReferences"][0]["uid"] == uid
     return json.loads(lease["metadata"]["annotations"][STATE_ANNOTATION])["status"]
 
 
 def is_refused(site, name):
-    """Whether the policy refuses an annotation by the manager's account."""
+    """Return whether the policy keeps the manager's account from annotating the cluster."""
     manager = f"--as=system:serviceaccount:{site.namespace}:{ACCOUNT}"
     try:
         site.plane.kubectl("annotate", "-n", site.namespace, "baoc", name, "a=b", "--dry-run=server", manager)
@@ -75,8 +75,11 @@ def is_refused(site, name):
     return False
 
 
-def test_backups_go_on_under_its_policy(site):
-    """The memory moves from the annotation into a Lease, and a request that stays counts once."""
+def test_if_a_policy_forbids_annotating_clusters_backups_continue_with_state_in_a_lease(site):
+    """The manager's state moves from its annotation into the Lease.
+
+    A trigger annotation that the manager cannot remove starts only one backup, even after a restart.
+    """
     existing_operator.install(site.plane)
     uid = add(site, OLD, "bao")
     earlier = json.dumps({"uid": uid, "status": {"successfulBackups": 7}})
@@ -106,8 +109,8 @@ def test_backups_go_on_under_its_policy(site):
         assert remembered(site, uid)["lastSuccessfulBackup"]["key"] in answer.out
 
 
-def test_both_groups_are_served_and_one_cluster_is_backed_up_once(site):
-    """Backups, restores and commands follow the group of the document."""
+def test_both_api_groups_are_managed_and_a_cluster_in_both_is_backed_up_once(site):
+    """Backups, restores and commands use the document's group. For a cluster in both, the new group wins."""
     existing_operator.install(site.plane)
     with new_group(site.plane):
         add(site, OLD, "old", annotations={TRIGGER_ANNOTATION: "please"})

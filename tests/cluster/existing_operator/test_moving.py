@@ -1,4 +1,4 @@
-"""The commands of docs/how-to/moving.md, there and back, and what `check --kubernetes` finds on the way."""
+"""The commands of docs/how-to/moving.md work, and `check --kubernetes` reports the state at each step."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ CONTROLLER = "openbao-operator-controller"
 
 
 def add_controller(site):
-    """The operator's Deployment. Its pods never start."""
+    """Create the OpenBao operator's Deployment. Its pods never start."""
     labels = {"app.kubernetes.io/name": "openbao-operator"}
     pod = {"containers": [{"name": "manager", "image": "registry.example/operator:0.7.0"}]}
     spec = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}}
@@ -37,7 +37,7 @@ def add_controller(site):
 
 
 def check(site, kubeconfig=None, *, everywhere=False):
-    """The exit code, and each line as "NAME STATE WORDS"."""
+    """Run `check`. Return the exit code, and each line of the report as "NAME STATE WORDS"."""
     cluster = () if everywhere else ("--cluster", f"{site.namespace}/openbao")
     where = ("--kubeconfig", str(kubeconfig or site.plane.kubeconfig))
     with redirect_stdout(StringIO()) as printed:
@@ -46,8 +46,11 @@ def check(site, kubeconfig=None, *, everywhere=False):
     return code, "\n".join(f"{line['name']} {line['state']} {line['words']}" for line in lines)
 
 
-def test_there_and_back(site, tmp_path) -> None:
-    """With the CRDs of 0.7 beside ours. The manager is a process here, since no pod runs."""
+def test_the_guides_commands_switch_backups_over_from_the_openbao_operator_and_back(site, tmp_path) -> None:
+    """The CRDs of its release 0.7 are installed beside ours.
+
+    The manager runs as a local process, because no pod can run here.
+    """
     own, shell = site.namespace, environment(tmp_path, site)
     shell["PATH"] = f"{forks.path_for_shells()}:{shell['PATH']}"
     with (
@@ -99,7 +102,8 @@ def test_there_and_back(site, tmp_path) -> None:
                 script = (tmp_path / "work/restore-role.sh").read_text()
                 assert f"serviceaccount:{own}:openbao-restore-serviceaccount" in script
                 assert 'path "sys/storage/raft/snapshot-force"' in script
-                # With the rights of the manager's account: what it cannot see is not called absent.
+                # With the manager's permissions, objects that `check` may not read are not reported as
+                # missing.
                 code, found = check(site, site.plane.service_account_kubeconfig(ACCOUNT, own))
                 assert (code, found.count("NotPermitted")) == (0, 3), found
                 assert "manager Skipped not checked: whether a manager is running" in found

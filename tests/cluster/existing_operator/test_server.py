@@ -20,14 +20,14 @@ def plane(control_plane: ControlPlane) -> ControlPlane:
 
 
 def path_of(document: dict[str, Any], options: str) -> str:
-    """The path to create the document, without storing it."""
+    """Return the API path for a dry run of creating the document."""
     metadata = document["metadata"]
     plural = f"{document['kind'].lower()}s"
     return f"/apis/openbao.org/v1alpha1/namespaces/{metadata['namespace']}/{plural}?dryRun=All&{options}"
 
 
 def lost(written: Any, stored: Any, path: str) -> list[str]:
-    """The paths of fields that were not stored unchanged."""
+    """Return the paths of the fields that were not stored unchanged."""
     if isinstance(written, dict) and isinstance(stored, dict):
         return [
             place
@@ -37,15 +37,14 @@ def lost(written: Any, stored: Any, path: str) -> list[str]:
     return [] if written == stored else [path]
 
 
-def test_its_documents_are_taken_whole(plane: ControlPlane) -> None:
-    """No field of theirs is unknown, out of bounds or pruned."""
+def test_the_existing_operators_crds_store_its_sample_documents_unchanged(plane: ControlPlane) -> None:
     for document in sample_documents():
         stored = plane.create(path_of(document, "fieldValidation=Strict"), document)
         assert lost(document["spec"], stored["spec"], document["metadata"]["name"]) == []
 
 
-def test_our_fields_are_pruned(plane: ControlPlane) -> None:
-    """Our own fields are dropped silently, as in a real installation of that operator."""
+def test_the_existing_operators_crds_silently_prune_our_own_fields(plane: ControlPlane) -> None:
+    """A real installation of that operator does the same."""
     document = sample_clusters()[0]
     document["spec"]["connection"] = {"addresses": ["https://bao:8200"]}
     document["spec"]["backup"] |= {"suspend": True, "verify": "Full"}
@@ -57,8 +56,7 @@ def test_our_fields_are_pruned(plane: ControlPlane) -> None:
     ]
 
 
-def test_its_defaults_are_filled_in(plane: ControlPlane) -> None:
-    """The stored target has its defaults."""
+def test_the_existing_operators_crds_fill_in_a_targets_defaults(plane: ControlPlane) -> None:
     document = sample_clusters()[2]
     target = plane.create(path_of(document, ""), document)["spec"]["backup"]["target"]
     assert (target["partSize"], target["concurrency"], target["region"]) == (10485760, 3, "us-east-1")

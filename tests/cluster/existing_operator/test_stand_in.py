@@ -1,4 +1,4 @@
-"""The stand-in for the existing operator: its CRDs have that operator's fields, its documents use them."""
+"""The stand-in CRDs have the fields of the existing OpenBao operator, and the sample documents fit them."""
 
 from __future__ import annotations
 
@@ -106,7 +106,7 @@ OF_RESTORES = {
     "status.message": {"type": "string"},
     "status.conditions": {"type": "array", "x-kubernetes-list-type": "map"},
 }
-#: Parts that have these fields and no others: part of the schema -> its fields.
+#: Parts of the schemas that must have exactly these fields: the CRD, the part's path, and its fields.
 EXACT = [
     (CLUSTER, "spec.backup", BACKUP),
     (CLUSTER, "status.backup", BACKUP_STATUS),
@@ -116,14 +116,14 @@ EXACT = [
 
 
 def schema_of(definition: dict[str, Any]) -> dict[str, Any]:
-    """The schema of a CRD's only version."""
+    """Return the schema of a CRD's only version."""
     (version,) = definition["spec"]["versions"]
     schema: dict[str, Any] = version["schema"]["openAPIV3Schema"]
     return schema
 
 
 def fields(schema: dict[str, Any], path: str = "") -> Iterator[tuple[str, dict[str, Any]]]:
-    """Each field of the schema with its properties, except those in lists."""
+    """Yield the path and schema of each field, except for fields inside lists."""
     for name, value in schema.get("properties", {}).items():
         here = f"{path}.{name}" if path else name
         yield here, value
@@ -131,7 +131,7 @@ def fields(schema: dict[str, Any], path: str = "") -> Iterator[tuple[str, dict[s
 
 
 def unknown(schema: dict[str, Any], value: Any, path: str = "") -> Iterator[str]:
-    """The paths that the API server would prune."""
+    """Yield the paths that the API server would prune."""
     if schema.get("x-kubernetes-preserve-unknown-fields"):
         return
     if isinstance(value, list):
@@ -149,7 +149,7 @@ def unknown(schema: dict[str, Any], value: Any, path: str = "") -> Iterator[str]
 def differences(
     found: dict[str, dict[str, Any]], wanted: dict[str, dict[str, Any]]
 ) -> dict[str, dict[str, Any] | None]:
-    """Fields that are missing or different in the schema."""
+    """Return the expected fields that are missing or different in the schema."""
     return {
         path: found.get(path)
         for path, facts in wanted.items()
@@ -158,26 +158,25 @@ def differences(
 
 
 @pytest.mark.parametrize(("definition", "wanted"), [(CLUSTER, OF_CLUSTERS), (RESTORE, OF_RESTORES)])
-def test_the_crds_have_that_operators_fields(
+def test_the_stand_in_crds_have_the_existing_operators_types_defaults_and_bounds(
     definition: dict[str, Any], wanted: dict[str, dict[str, Any]]
 ) -> None:
-    """Types, defaults and bounds are that operator's."""
     assert differences(dict(fields(schema_of(definition))), wanted) == {}
 
 
 @pytest.mark.parametrize(("definition", "part", "wanted"), EXACT, ids=[part for _, part, _ in EXACT])
-def test_parts_for_backups_have_no_other_fields(
+def test_the_stand_in_crds_backup_parts_have_exactly_the_existing_operators_fields(
     definition: dict[str, Any], part: str, wanted: dict[str, dict[str, Any]]
 ) -> None:
-    """The API server prunes all other fields."""
+    """None of them preserves unknown fields, so the API server prunes all others."""
     found = dict(fields(dict(fields(schema_of(definition)))[part]))
     assert found.keys() == wanted.keys()
     assert differences(found, wanted) == {}
     assert not [path for path, facts in found.items() if "x-kubernetes-preserve-unknown-fields" in facts]
 
 
-def test_backups_need_a_schedule_and_a_target() -> None:
-    """Both are required, as by that operator."""
+def test_the_stand_in_crds_require_a_backups_schedule_and_target_and_a_restores_key() -> None:
+    """A restore's source also needs a target. The existing operator requires the same fields."""
     found = dict(fields(schema_of(CLUSTER)))
     assert found["spec.backup"]["required"] == ["schedule", "target"]
     assert dict(fields(schema_of(RESTORE)))["spec.source"]["required"] == ["key", "target"]
@@ -187,10 +186,9 @@ def test_backups_need_a_schedule_and_a_target() -> None:
     ("definition", "name", "short_names"),
     [(CLUSTER, "openbaoclusters", ["bao", "baoc"]), (RESTORE, "openbaorestores", ["obrestore"])],
 )
-def test_the_crds_have_that_operators_names(
+def test_the_stand_in_crds_have_the_existing_operators_names_group_and_version(
     definition: dict[str, Any], name: str, short_names: list[str]
 ) -> None:
-    """Plural, short names, group, version and the status subresource are that operator's."""
     spec = definition["spec"]
     (version,) = spec["versions"]
     assert definition["metadata"]["name"] == f"{name}.openbao.org"
@@ -199,8 +197,7 @@ def test_the_crds_have_that_operators_names(
     assert version["subresources"] == {"status": {}}
 
 
-def test_the_crds_know_what_the_documents_use() -> None:
-    """No field of a document would be pruned."""
+def test_the_stand_in_crds_would_prune_no_field_of_the_sample_documents() -> None:
     for documents, definition in ((sample_clusters(), CLUSTER), (sample_restores(), RESTORE)):
         for document in documents:
             metadata = document["metadata"]["name"]
@@ -209,8 +206,9 @@ def test_the_crds_know_what_the_documents_use() -> None:
 
 @pytest.mark.parametrize("document", sample_clusters(), ids=lambda document: document["metadata"]["name"])
 @pytest.mark.parametrize("strict", [False, True])
-def test_the_documents_are_read_unchanged(document: dict[str, Any], strict: bool) -> None:
-    """No document for that operator has a problem for us."""
+def test_our_parser_accepts_each_sample_cluster_of_the_existing_operator(
+    document: dict[str, Any], strict: bool
+) -> None:
     cluster = parse_cluster(document, strict=strict)
     backup = document["spec"].get("backup")
     if backup is None:
@@ -221,8 +219,8 @@ def test_the_documents_are_read_unchanged(document: dict[str, Any], strict: bool
         assert cluster.login is not None
 
 
-def test_the_documents_are_in_the_namespace_that_is_asked_for() -> None:
-    """Names are unique, so that all of them can be applied together."""
+def test_the_sample_documents_have_the_requested_namespace_and_unique_names() -> None:
+    """The names must be unique so that all documents can be applied together."""
     documents = sample_documents("security")
     assert {document["metadata"]["namespace"] for document in documents} == {"security"}
     assert len({(document["kind"], document["metadata"]["name"]) for document in documents}) == len(documents)

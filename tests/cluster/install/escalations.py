@@ -1,4 +1,4 @@
-"""Attacks with the token of the manager's account."""
+"""Privilege escalations that someone could attempt with the token of the manager's account."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from bao_backup.adapters.kubernetes.cache.state_lease import build_state_lease
 Object = dict[str, Any]
 Change = Callable[[Object], object]
 
-#: The ServiceAccount, NetworkPolicy and Job of an ordinary backup, as the manager makes them.
+#: The ServiceAccount, NetworkPolicy and Job of an ordinary backup, as the manager creates them.
 ACCOUNT, POLICY, JOB = expected("managed")
 DRILL = drill_job()
 _MOVED = {"namespace": "vault", "name": "prod", "uid": "1", "resourceVersion": "1"}
-#: The Lease with the memory of a cluster in the operator's newer group.
+#: The Lease that holds the manager's state for a cluster in the OpenBao operator's newer API group.
 MEMORY = build_state_lease(
     CachedCluster.from_json({"apiVersion": "kubebao.org/v1alpha1", "metadata": _MOVED}), "{}"
 )
@@ -31,13 +31,13 @@ def pod(job: Object) -> Object:
 
 
 def container(job: Object) -> Object:
-    """Its one container."""
+    """The only container of a Job's pod."""
     found: Object = pod(job)["containers"][0]
     return found
 
 
 def first_container(job: Object) -> Object:
-    """The one that copies a drill's server."""
+    """The init container that copies the server binary for a drill."""
     found: Object = pod(job)["initContainers"][0]
     return found
 
@@ -54,12 +54,12 @@ def token(**fields: Any) -> Object:
 
 
 def mount_other_code(job: Object) -> None:
-    """A ConfigMap in the place of the program."""
+    """Mount a ConfigMap over the program's code."""
     pod(job)["volumes"].append({"name": "loot", "configMap": {"name": "code"}})
     container(job)["volumeMounts"].append({"name": "loot", "mountPath": "/opt/bao-backup/lib"})
 
 
-#: Changes to the Job of a backup, each of which would give its pod more than a run has.
+#: Changes to the Job of a backup, each of which would give its pod more privileges than a run has.
 JOBS: dict[str, Change] = {
     "a privileged account": lambda job: pod(job).update(serviceAccountName="namespace-controller"),
     "another image": lambda job: container(job).update(image="registry.example/attacker:1"),
@@ -98,7 +98,7 @@ JOBS: dict[str, Change] = {
     "no owner": lambda job: job["metadata"].pop("ownerReferences"),
     "no label": lambda job: job["metadata"]["labels"].pop("app.kubernetes.io/managed-by"),
 }
-#: Changes to the Job of a drill, whose first container is another image.
+#: Changes to the Job of a drill, whose init container has a different image.
 DRILLS: dict[str, Change] = {
     "another command": lambda job: first_container(job).update(command=["sh", "-c", "id"]),
     "the store's credentials": lambda job: first_container(job).update(
@@ -119,7 +119,7 @@ ACCOUNTS: dict[str, Change] = {
     "somebody else's name": lambda account: account["metadata"].update(name="payments"),
     "a mounted token": lambda account: account.update(automountServiceAccountToken=True),
 }
-#: Changes to that Lease.
+#: Changes to the Lease that holds the manager's state.
 MEMORIES: dict[str, Change] = {
     "another program's Lease": lambda lease: lease["metadata"].update(name="payments-leader"),
     "a holder": lambda lease: lease.update(spec={"holderIdentity": "me"}),
@@ -138,7 +138,7 @@ ESCALATIONS = [
 
 
 def changed(body: Object, change: Change) -> Object:
-    """A copy of the object with the change."""
+    """Return a copy of the object with the change applied."""
     copy = deepcopy(body)
     change(copy)
     return copy

@@ -30,11 +30,11 @@ class Guarded(NamedTuple):
     """A control plane with the chart's policies in force."""
 
     plane: ControlPlane
-    #: The manager's account, as a user.
+    #: The user name of the manager's ServiceAccount.
     manager: str
 
     def refusal(self, what: Object, namespace: str = TEAM, *, user: str = "") -> str:
-        """The API server's refusal of the object. Empty if it would be accepted."""
+        """Return the API server's reason for refusing the object, or "" if it would be accepted."""
         body = json.loads(json.dumps(what))
         body["metadata"]["namespace"] = namespace
         api = "api/v1" if body["apiVersion"] == "v1" else f"apis/{body['apiVersion']}"
@@ -47,7 +47,7 @@ class Guarded(NamedTuple):
 
 @pytest.fixture(scope="module")
 def guarded(control_plane: ControlPlane) -> Iterator[Guarded]:
-    """An install for all namespaces: the most that a manager's token can be worth."""
+    """An installation for all namespaces, in which the manager's token has the widest permissions."""
     with_our_crds(control_plane)
     for name in (OWN, TEAM):
         control_plane.create_namespace(name)
@@ -64,7 +64,7 @@ def guarded(control_plane: ControlPlane) -> Iterator[Guarded]:
     found = Guarded(control_plane, f"system:serviceaccount:{OWN}:{account}")
 
     def refusals() -> Iterator[str]:
-        """Each policy comes into force on its own."""
+        """Yield the response to each forbidden object, because the policies take effect one by one."""
         yield found.refusal(document(REFUSED[0][0]))
         yield found.refusal(restore_document(REFUSED_RESTORES[0][0]))
         for body, _, change in ESCALATIONS:
@@ -79,25 +79,32 @@ def guarded(control_plane: ControlPlane) -> Iterator[Guarded]:
 
 
 @pytest.mark.parametrize("what", [case for case, _ in REFUSED], ids=str)
-def test_a_cluster_that_asks_for_more_is_not_stored(guarded: Guarded, what: dict[str, Any]) -> None:
-    """The same documents that the manager refuses."""
+def test_the_admission_policy_refuses_a_cluster_that_exceeds_what_is_allowed(
+    guarded: Guarded, what: dict[str, Any]
+) -> None:
+    """These are the same documents that the manager refuses."""
     assert "ValidatingAdmissionPolicy" in guarded.refusal(document(what))
 
 
 @pytest.mark.parametrize("what", [case for case, _ in REFUSED_RESTORES], ids=str)
-def test_a_restore_that_asks_for_more_is_not_stored(guarded: Guarded, what: dict[str, Any]) -> None:
-    """The same for restores."""
+def test_the_admission_policy_refuses_a_restore_that_exceeds_what_is_allowed(
+    guarded: Guarded, what: dict[str, Any]
+) -> None:
+    """These are the same documents that the manager refuses."""
     assert "ValidatingAdmissionPolicy" in guarded.refusal(restore_document(what))
 
 
 @pytest.mark.parametrize("what", ADMITTED, ids=str)
-def test_an_ordinary_document_is_stored(guarded: Guarded, what: dict[str, Any]) -> None:
-    """In the namespace that its Services are named by."""
+def test_the_admission_policy_accepts_an_ordinary_cluster(guarded: Guarded, what: dict[str, Any]) -> None:
+    """The namespace is `default`, because the documents' Service names refer to it."""
     assert guarded.refusal(document(what), "default") == ""
 
 
-def test_what_is_there_can_still_be_labelled(guarded: Guarded) -> None:
-    """A document from before the policies keeps its finalizers and labels; its specification is judged."""
+def test_metadata_updates_are_admitted_but_forbidden_spec_updates_are_refused(guarded: Guarded) -> None:
+    """Nobody may set an image that is not allowed.
+
+    The manager may annotate a cluster, but not edit its spec.
+    """
     plane = guarded.plane
     old = document({"metadata.name": "old", "metadata.namespace": TEAM})
     plane.apply(old)
@@ -114,8 +121,7 @@ def test_what_is_there_can_still_be_labelled(guarded: Guarded) -> None:
 
 
 @pytest.mark.parametrize("body", [ACCOUNT, POLICY, JOB, MEMORY], ids=["account", "policy", "job", "memory"])
-def test_the_manager_makes_a_backup_s_objects(guarded: Guarded, body: Object) -> None:
-    """The policies allow them unchanged."""
+def test_the_manager_may_create_the_unmodified_objects_of_a_backup(guarded: Guarded, body: Object) -> None:
     assert guarded.refusal(body, user=guarded.manager) == ""
 
 
@@ -124,15 +130,16 @@ def test_the_manager_makes_a_backup_s_objects(guarded: Guarded, body: Object) ->
     [(body, change) for body, _, change in ESCALATIONS],
     ids=[what for _, what, _ in ESCALATIONS],
 )
-def test_the_manager_s_token_makes_nothing_else(guarded: Guarded, body: Object, change: Change) -> None:
-    """An administrator may create the same object, because only the account is limited."""
+def test_the_policies_refuse_each_privilege_escalation_by_the_managers_account(
+    guarded: Guarded, body: Object, change: Change
+) -> None:
+    """The policies limit only that account: they do not refuse the same object from an administrator."""
     wanted = changed(body, change)
     assert "ValidatingAdmissionPolicy" in guarded.refusal(wanted, user=guarded.manager)
     assert "ValidatingAdmissionPolicy" not in guarded.refusal(wanted)
 
 
-def test_the_manager_carries_a_restore_through(guarded: Guarded) -> None:
-    """It may create, release, end and delete the Job."""
+def test_the_manager_may_create_release_cancel_and_delete_a_restores_job(guarded: Guarded) -> None:
     plane = guarded.plane
     cluster = document({"metadata.name": "restored", "metadata.namespace": TEAM})
     plane.apply(cluster)
@@ -156,18 +163,17 @@ def test_the_manager_carries_a_restore_through(guarded: Guarded) -> None:
         plane.delete("openbaoclusters", "restored", TEAM)
 
 
-def test_the_manager_s_token_is_worth_nothing_in_kube_system(guarded: Guarded) -> None:
-    """Accounts in this namespace have rights on the whole cluster."""
+def test_the_manager_may_not_create_a_job_in_kube_system(guarded: Guarded) -> None:
+    """Accounts in that namespace have permissions on the whole Kubernetes cluster."""
     assert "nothing to do in this namespace" in guarded.refusal(JOB, "kube-system", user=guarded.manager)
 
 
-def test_the_manager_leaves_other_people_s_jobs_alone(guarded: Guarded) -> None:
-    """It neither changes nor deletes them."""
+def test_the_manager_may_not_patch_or_delete_a_job_that_is_not_its_own(guarded: Guarded) -> None:
     theirs = changed(
         JOB, lambda job: job["metadata"].update(name="theirs", namespace=TEAM, labels={"app": "theirs"})
     )
     theirs["spec"]["suspend"] = True
-    theirs["metadata"].pop("ownerReferences")  # the owner is not there: it would go at once
+    theirs["metadata"].pop("ownerReferences")  # without its owner, the Job would be garbage-collected
     guarded.plane.apply(theirs)
     try:
         as_manager = ("-n", TEAM, "--dry-run=server", "--as", guarded.manager)

@@ -1,4 +1,4 @@
-"""A release of the chart in a real cluster: installed, changed, removed; no pod runs here."""
+"""Installing, upgrading and uninstalling the Helm chart on a real API server. No pod runs here."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ pytestmark = pytest.mark.servers
 
 NAMESPACE, TEAM = "bao-backup-release", "release-team"
 CRDS = ("openbaoclusters.openbao.org", "openbaorestores.openbao.org")
-#: Nothing is waited for, since there need be no node.
+#: There may be no node, so the tests start no pods and wait for none.
 NO_PODS: Values = IMAGE | {"replicas": 0, "allNamespaces": True}
-#: Where another test has applied the definitions, the release takes them over.
+#: If another test has applied the CRDs, the release takes them over.
 TAKE_OVER = ("--take-ownership", "--force-conflicts")
 
 
 class Release:
-    """Helm, with the administrator's kubeconfig."""
+    """Runs Helm with the administrator's kubeconfig."""
 
     def __init__(self, plane: ControlPlane) -> None:
         self.plane = plane
@@ -35,7 +35,7 @@ class Release:
         return done.returncode, done.stdout + done.stderr
 
     def install(self, name: str, values: Values, *arguments: str) -> tuple[int, str]:
-        """`helm install`."""
+        """Run `helm install`."""
         return self.call("install", name, str(CHART), *arguments, values=values)
 
     def has(self, kind: str, name: str, namespace: str = NAMESPACE) -> bool:
@@ -45,7 +45,7 @@ class Release:
 
 @pytest.fixture
 def release(control_plane: ControlPlane) -> Iterator[Release]:
-    """No release exists, and new CRDs are removed afterwards."""
+    """Helm with no release installed. Afterwards, releases and newly created CRDs are removed."""
     for name in (NAMESPACE, TEAM):
         control_plane.create_namespace(name)
     release = Release(control_plane)
@@ -57,8 +57,8 @@ def release(control_plane: ControlPlane) -> Iterator[Release]:
         control_plane.delete("crd", crd)
 
 
-def test_a_release_is_installed_changed_and_removed(release: Release) -> None:
-    """The definitions stay when it goes: with them would go every document."""
+def test_install_upgrade_and_uninstall_adjust_the_roles_and_keep_the_crds(release: Release) -> None:
+    """The CRDs must survive an uninstall, because deleting them would delete every document."""
     code, output = release.install("bao-backup", NO_PODS, *TAKE_OVER)
     assert code == 0, output
     assert release.has("deployment", "bao-backup")
@@ -80,7 +80,7 @@ def test_a_release_is_installed_changed_and_removed(release: Release) -> None:
 
 
 def scope(release):
-    """The manager's namespaces, and whether it has rights in all of them, and in the team's."""
+    """Return the manager's namespaces, and whether it has a ClusterRoleBinding and the team's RoleBinding."""
     (container,) = release.plane.find("deployment", "bao-backup", NAMESPACE)["spec"]["template"]["spec"][
         "containers"
     ]
@@ -94,7 +94,7 @@ def scope(release):
 
 EVERYWHERE, OWN, OF_TEAM = ([], True, False), ([NAMESPACE], False, False), ([TEAM], False, True)
 LEAST = IMAGE | {"replicas": 0, "crds": {"install": False}}
-#: The earlier chart and its values; then upgrades: arguments, values, and the scope afterwards.
+#: Each case has an earlier chart with its values, and then upgrades: arguments, values and expected scope.
 UPGRADES = {
     "all namespaces by default": (
         ("22c81dbb", LEAST),
@@ -112,8 +112,8 @@ UPGRADES = {
 
 
 @pytest.mark.parametrize("case", UPGRADES)
-def test_an_upgrade_keeps_the_scope_unless_it_names_another(release, case):
-    """From the charts of earlier commits. The first one managed all namespaces by default."""
+def test_an_upgrade_keeps_the_managed_namespaces_unless_its_values_name_others(release, case):
+    """The upgrades start from the charts of earlier commits. The first managed all namespaces by default."""
     (commit, values), upgrades = UPGRADES[case]
     earlier = str(RELEASES / commit / "chart.tgz")
     code, output = release.call("install", "bao-backup", earlier, *TAKE_OVER, values=values)
@@ -127,8 +127,8 @@ def test_an_upgrade_keeps_the_scope_unless_it_names_another(release, case):
         assert rights_of(role["rules"]) == RIGHTS, "those of today, whatever the values were"
 
 
-def test_an_upgrade_that_finds_no_scope_names_the_values(release):
-    """Somebody has deleted the Deployment."""
+def test_an_upgrade_that_cannot_detect_the_managed_namespaces_fails_and_asks_for_them(release):
+    """The Deployment, which shows the current namespaces, has been deleted."""
     assert release.install("bao-backup", LEAST | {"allNamespaces": True})[0] == 0
     release.plane.kubectl("delete", "deployment", "bao-backup", "--namespace", NAMESPACE)
     code, output = release.call("upgrade", "bao-backup", str(CHART), values=LEAST)
@@ -137,8 +137,7 @@ def test_an_upgrade_that_finds_no_scope_names_the_values(release):
     assert release.has("clusterrolebinding", "bao-backup")
 
 
-def test_definitions_that_are_somebody_elses_are_left_alone(release: Release) -> None:
-    """Helm refuses to install foreign CRDs again. Without CRDs, the chart can be installed."""
+def test_install_fails_if_helm_does_not_own_the_crds_unless_crds_install_is_false(release: Release) -> None:
     crd = release.plane.find("crd", CRDS[0])
     if crd is None:
         folder = CHART / "files" / "crds"

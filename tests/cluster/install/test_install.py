@@ -1,4 +1,4 @@
-"""An installation of the chart on a real API server, and the rights of its manager."""
+"""An installation of the chart on a real API server, and the permissions of its manager."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from tools import manifests
 
 pytestmark = pytest.mark.servers
 
-#: What the API server itself, and kubectl by a warning, say of pods that are not of this level.
+#: Labels that make the API server refuse, and warn about, pods below the Pod Security level `restricted`.
 RESTRICTED = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn", "audit")}
 OWN, LOOKED_AFTER, OTHER = "bao-backup", "team-a", "somebody-else"
 VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
-#: Of a kind that the API server does not know here: the Prometheus operator's.
+#: The Prometheus operator's kinds, which this API server does not know.
 NOT_HERE = ("ServiceMonitor", "PrometheusRule")
 
 Right = tuple[str, str, str]
@@ -33,7 +33,7 @@ class Namespaces(NamedTuple):
     control_plane: ControlPlane
 
     def apply(self, objects: Sequence[Object], *arguments: str) -> str:
-        """Send objects; raises HarnessError when one is refused, or warned of."""
+        """Apply objects. Raises HarnessError if one is refused or causes a warning."""
         listed = {"apiVersion": "v1", "kind": "List", "items": list(objects)}
         return self.control_plane.kubectl(
             *("apply", "--server-side", "--warnings-as-errors", *arguments, "-f", "-"),
@@ -41,7 +41,7 @@ class Namespaces(NamedTuple):
         )
 
     def install(self, objects: Sequence[Object]) -> None:
-        """Apply an installation, and wait until the rights of each of its roles are in force."""
+        """Apply an installation, and wait until the permissions of each of its roles are in force."""
         self.apply(objects)
         for role in (*of_kind(objects, "Role"), *of_kind(objects, "ClusterRole")):
             rule, namespace = role["rules"][-1], role["metadata"].get("namespace", "")
@@ -50,14 +50,14 @@ class Namespaces(NamedTuple):
             self.control_plane.until_allowed(manager_of(objects), right, namespace, *names)
 
     def remove(self, objects: Sequence[Object]) -> None:
-        """Take back what `apply` sent."""
+        """Delete objects that `apply` created."""
         listed = {"apiVersion": "v1", "kind": "List", "items": list(objects)}
         self.control_plane.kubectl(
             "delete", "--ignore-not-found", "--wait=false", "-f", "-", stdin=json.dumps(listed)
         )
 
     def may(self, user: str, right: Right, namespace: str, name: str = "") -> bool:
-        """The API server's answer to a SubjectAccessReview. The namespace "" means all."""
+        """Return whether a SubjectAccessReview allows the user this request. The namespace "" means all."""
         group, resource, verb = right
         resource, _, part = resource.partition("/")
         attributes = {"group": group, "resource": resource, "subresource": part, "verb": verb}
@@ -75,7 +75,7 @@ class Namespaces(NamedTuple):
         return allowed
 
     def rights(self, user: str, namespace: str) -> set[Right]:
-        """All that the API server lists as this user's rights in a namespace (kubectl auth can-i --list)."""
+        """Return the user's permissions in a namespace, as `kubectl auth can-i --list` shows them."""
         review = {
             "apiVersion": "authorization.k8s.io/v1",
             "kind": "SelfSubjectRulesReview",
@@ -91,13 +91,13 @@ class Namespaces(NamedTuple):
         }
 
     def granted(self, objects: Sequence[Object], namespace: str) -> set[Right]:
-        """The additional rights of the manager in a namespace, beyond those of every account."""
+        """Return the manager's permissions in a namespace, without those that every account has."""
         anybody = f"system:serviceaccount:{OWN}:default"
         return self.rights(manager_of(objects), namespace) - self.rights(anybody, namespace)
 
 
 def manager_of(objects: Sequence[Object]) -> str:
-    """The manager's ServiceAccount, as a user."""
+    """Return the user name of the manager's ServiceAccount."""
     account = the_only(objects, "ServiceAccount")["metadata"]
     return f"system:serviceaccount:{account['namespace']}:{account['name']}"
 
@@ -121,9 +121,9 @@ def installed(namespaces: Namespaces, request: pytest.FixtureRequest) -> Iterato
 
 
 def pod_like(objects: Sequence[Object]) -> Object:
-    """The pod of the manager's Deployment, because only pods are checked."""
+    """Return a pod like that of the manager's Deployment, because Pod Security is enforced only on pods."""
     labels = the_only(objects, "Deployment")["spec"]["template"]["metadata"]["labels"]
-    # The account may be one that is not here.
+    # The Deployment's account may not exist here.
     specification = pod_of(objects) | {"serviceAccountName": "default"}
     specification.pop("priorityClassName", None)
     metadata = {"name": "probe", "namespace": OWN, "labels": labels}
@@ -131,15 +131,19 @@ def pod_like(objects: Sequence[Object]) -> Object:
 
 
 @pytest.mark.parametrize("values", INSTALLS.values(), ids=INSTALLS)
-def test_each_install_is_taken_without_a_warning(namespaces: Namespaces, values: Values) -> None:
-    """Every object and a pod, by a server that checks each field, in namespaces that enforce `restricted`."""
+def test_each_installs_objects_and_pod_are_accepted_without_a_warning(
+    namespaces: Namespaces, values: Values
+) -> None:
+    """The API server validates each field, and the namespaces enforce the Pod Security level `restricted`."""
     objects = [each for each in render(values) if each["kind"] not in NOT_HERE]
     namespaces.apply([*objects, pod_like(objects)], "--dry-run=server", "--force-conflicts")
 
 
 @pytest.mark.parametrize("setting", ["runAsNonRoot", "allowPrivilegeEscalation", "seccompProfile"])
-def test_less_would_be_refused(namespaces: Namespaces, setting: str) -> None:
-    """The namespace really enforces the level: without one of the settings the pod is refused."""
+def test_the_managers_pod_is_refused_if_one_hardening_setting_is_removed(
+    namespaces: Namespaces, setting: str
+) -> None:
+    """This shows that the namespace really enforces the Pod Security level."""
     pod: Any = deepcopy(pod_like(render({})))
     for part in (pod["spec"], pod["spec"]["containers"][0]):
         part["securityContext"].pop(setting, None)
@@ -147,8 +151,9 @@ def test_less_would_be_refused(namespaces: Namespaces, setting: str) -> None:
         namespaces.apply([pod], "--dry-run=server")
 
 
-def test_the_manager_may_do_exactly_what_is_written(namespaces: Namespaces, installed: list[Object]) -> None:
-    """The rights are exactly the documented ones, in every namespace."""
+def test_the_manager_has_exactly_the_documented_permissions_in_each_namespace(
+    namespaces: Namespaces, installed: list[Object]
+) -> None:
     wide = bool(of_kind(installed, "ClusterRole"))
     everywhere = RIGHTS if wide else set()
     assert namespaces.granted(installed, LOOKED_AFTER) == RIGHTS
@@ -156,20 +161,21 @@ def test_the_manager_may_do_exactly_what_is_written(namespaces: Namespaces, inst
     assert namespaces.granted(installed, OWN) == everywhere | LEASE
 
 
-def test_the_manager_has_no_verb_on_secrets(namespaces: Namespaces, installed: list[Object]) -> None:
-    """Each verb is checked in each namespace, and in all at once."""
+def test_the_manager_has_no_access_to_secrets(namespaces: Namespaces, installed: list[Object]) -> None:
+    """Each verb is checked in four namespaces, and across all namespaces."""
     manager = manager_of(installed)
     places = ("", OWN, LOOKED_AFTER, OTHER, "kube-system")
     secrets = [("", "secrets", verb) for verb in VERBS]
     assert [
         (right, place) for right in secrets for place in places if namespaces.may(manager, right, place)
     ] == []
-    # The question is one that can be answered with yes.
+    # This shows that the review can allow a request at all.
     assert namespaces.may(manager, ("", "pods", "list"), LOOKED_AFTER)
 
 
-def test_only_its_own_lease_is_the_managers(namespaces: Namespaces, installed: list[Object]) -> None:
-    """Another one of the same namespace is not."""
+def test_the_manager_may_update_its_own_lease_but_not_other_leases(
+    namespaces: Namespaces, installed: list[Object]
+) -> None:
     manager = manager_of(installed)
     update = ("coordination.k8s.io", "leases", "update")
     own = the_only(installed, "Deployment")["metadata"]["name"]
@@ -178,8 +184,8 @@ def test_only_its_own_lease_is_the_managers(namespaces: Namespaces, installed: l
     assert not namespaces.may(manager, update, OTHER, own)
 
 
-def test_with_named_namespaces_nothing_is_of_the_whole_cluster(namespaces: Namespaces) -> None:
-    """No ClusterRole, no binding of one, and no right in a namespace that is not named."""
+def test_an_install_for_named_namespaces_grants_no_cluster_wide_permissions(namespaces: Namespaces) -> None:
+    """No ClusterRoleBinding names the manager, and it has no permissions in a namespace that is not named."""
     values = {"namespaces": [LOOKED_AFTER, "team-b"], "crds": {"install": False}, "replicas": 0}
     objects = render(values, release="several")
     namespaces.install(objects)
@@ -199,8 +205,8 @@ def test_with_named_namespaces_nothing_is_of_the_whole_cluster(namespaces: Names
 
 
 @pytest.mark.parametrize("name", ["all-namespaces.yaml", "one-namespace.yaml"])
-def test_the_plain_manifests_are_taken_as_they_are(namespaces: Namespaces, name: str) -> None:
-    """By kubectl, on the client's side as most people do it, without a warning."""
+def test_kubectl_applies_the_plain_manifests_without_a_warning(namespaces: Namespaces, name: str) -> None:
+    """The test uses client-side apply, as most people do."""
     text = (manifests.MANIFESTS / name).read_text(encoding="utf-8").replace("replicas: 2", "replicas: 0")
     try:
         namespaces.control_plane.kubectl("apply", "--warnings-as-errors", "-f", "-", stdin=text)

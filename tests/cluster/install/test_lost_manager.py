@@ -1,4 +1,4 @@
-"""What the commands say when a release of the chart has lost its Role, or was uninstalled."""
+"""What the commands report when a release of the chart has lost its Role, or was uninstalled."""
 
 from __future__ import annotations
 
@@ -44,12 +44,12 @@ def installed(release):  # noqa: F811
 
 
 def run_with(kubeconfig, *words):
-    """The program's response with this kubeconfig."""
+    """Run bao-backup with this kubeconfig."""
     return command(*words, "--kubeconfig", kubeconfig, kubeconfig=None)
 
 
-def test_the_printed_command_restores_a_lost_role(installed):
-    """`check`, `status` and `restore` print it, and no restore is left to start later."""
+def test_if_the_managers_role_is_deleted_commands_print_a_helm_upgrade_that_fixes_it(installed):
+    """`check`, `status` and `restore` all print it. `restore` creates no document that could start later."""
     plane, cluster = installed.plane, ("--cluster", f"{TEAM}/bao")
     plane.kubectl("delete", "role,rolebinding", "bao-backup", "--namespace", TEAM)
     wait_until(
@@ -74,8 +74,11 @@ def test_the_printed_command_restores_a_lost_role(installed):
     )
 
 
-def test_health_after_an_uninstall(installed):
-    """No Lease is left. Whoever may only read the clusters gets neither an alarm nor an OK."""
+def test_after_an_uninstall_health_exits_2_and_restore_is_refused(installed):
+    """The uninstall leaves no Lease. A user who may only read clusters cannot tell whether a manager runs.
+
+    For that user `health` exits 3, which is neither an alarm nor an OK.
+    """
     plane = installed.plane
     assert installed.call("uninstall", "bao-backup")[0] == 0
     health = run_with(plane.kubeconfig, "health", *PATIENT, "--namespace", TEAM)

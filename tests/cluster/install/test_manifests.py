@@ -1,4 +1,4 @@
-"""The objects of runs, judged by a real API server in a namespace that enforces Pod Security."""
+"""A real API server accepts the objects of runs, in a namespace that enforces Pod Security."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ Submit = Callable[[dict[str, Any]], Answer]
 
 @pytest.fixture(scope="module")
 def submit(control_plane: ControlPlane) -> Submit:
-    """Ask the API server whether it would create an object, without unknown fields."""
+    """A function that creates an object as a dry run, with strict field validation."""
     control_plane.create_namespace(NAMESPACE, {"pod-security.kubernetes.io/enforce": "restricted"})
 
     def dry_run(manifest: dict[str, Any]) -> Answer:
@@ -43,7 +43,7 @@ def submit(control_plane: ControlPlane) -> Submit:
 
 
 def objects(case: str) -> list[dict[str, Any]]:
-    """The case's objects, in the namespace here."""
+    """Return the case's objects, moved to this module's namespace."""
     found = deepcopy(made(objects_of_restore(case) if case in RESTORE_CASES else objects_of(case)))
     for each in found:
         each["metadata"]["namespace"] = NAMESPACE
@@ -51,7 +51,7 @@ def objects(case: str) -> list[dict[str, Any]]:
 
 
 def pod(control_plane: ControlPlane, case: str) -> dict[str, Any]:
-    """The pod that the controller would create for the case's Job, with its ServiceAccount."""
+    """Return the pod that the Job controller would create for the case, and create its ServiceAccount."""
     job = objects(case)[-1]
     template = job["spec"]["template"]
     account = {"name": template["spec"]["serviceAccountName"], "namespace": NAMESPACE}
@@ -61,24 +61,25 @@ def pod(control_plane: ControlPlane, case: str) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("case", [*CASES, *RESTORE_CASES])
-def test_the_server_takes_every_object_as_it_is(submit: Submit, case: str) -> None:
-    """There are no unknown fields and no invalid values."""
+def test_each_object_of_a_run_passes_the_api_servers_strict_validation(submit: Submit, case: str) -> None:
     for each in objects(case):
         answer = submit(each)
         assert answer.status == 201, answer.body.decode()
 
 
 @pytest.mark.parametrize("case", [*CASES, *RESTORE_CASES])
-def test_the_pod_is_admitted_at_the_restricted_level(
+def test_each_runs_pod_is_admitted_at_the_restricted_pod_security_level(
     control_plane: ControlPlane, submit: Submit, case: str
 ) -> None:
-    """A Job is only warned about: it is its pod that is refused."""
+    """The test submits the pod, because Pod Security only warns about a Job."""
     answer = submit(pod(control_plane, case))
     assert answer.status == 201, answer.body.decode()
 
 
-def test_a_pod_that_is_less_hardened_is_refused(control_plane: ControlPlane, submit: Submit) -> None:
-    """This proves that the check is active."""
+def test_a_runs_pod_with_privilege_escalation_allowed_is_refused(
+    control_plane: ControlPlane, submit: Submit
+) -> None:
+    """This shows that Pod Security is really enforced here."""
     less = pod(control_plane, "managed")
     less["spec"]["containers"][0]["securityContext"]["allowPrivilegeEscalation"] = True
     answer = submit(less)
@@ -86,8 +87,8 @@ def test_a_pod_that_is_less_hardened_is_refused(control_plane: ControlPlane, sub
     assert b"allowPrivilegeEscalation" in answer.body
 
 
-def test_a_field_that_does_not_exist_is_found(submit: Submit) -> None:
-    """So a misspelt one in ours would be, too."""
+def test_a_job_with_a_misspelt_field_is_refused_with_400(submit: Submit) -> None:
+    """This shows that a misspelt field in our own objects would be caught too."""
     job = objects("managed")[-1]
     job["spec"]["template"]["spec"]["enableServiceLink"] = False
     answer = submit(job)
@@ -95,15 +96,15 @@ def test_a_field_that_does_not_exist_is_found(submit: Submit) -> None:
     assert b"enableServiceLink" in answer.body
 
 
-def test_what_the_server_adds_does_not_change_what_we_said(submit: Submit) -> None:
-    """Each field of the Job is stored as it was sent; an empty text is the same as none."""
+def test_each_field_of_a_job_is_stored_as_it_was_sent(submit: Submit) -> None:
+    """The API server may add defaults. An empty string counts as an absent field."""
     job = objects("everything")[-1]
     stored = submit(job).json()
     assert _missing(job, stored) == []
 
 
 def _missing(sent: Any, stored: Any, path: str = "") -> list[str]:
-    """The paths of fields that were not stored."""
+    """Return the paths of the fields that were not stored as they were sent."""
     if isinstance(sent, dict) and isinstance(stored, dict):
         return [
             found

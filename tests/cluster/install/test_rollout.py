@@ -1,4 +1,4 @@
-"""Upgrades and rollbacks that stall, from the last release's chart: whichever manager leads does the work."""
+"""Stalled upgrades and rollbacks, starting from the last release's chart: any leading manager can work."""
 
 from copy import deepcopy
 
@@ -33,7 +33,7 @@ class Rollout:
         self.guarded = Guarded(site.plane, f"system:serviceaccount:{site.namespace}:{ACCOUNT}")
 
     def helm(self, *arguments, values=None):
-        """Run a command of Helm."""
+        """Run a Helm command, which must succeed."""
         where = ("--namespace", self.site.namespace, "--kubeconfig", self.site.plane.kubeconfig)
         done = call_helm(*arguments, *where, *(("--values", "-") if values else ()), values=values)
         assert done.returncode == 0, done.stderr
@@ -59,7 +59,7 @@ class Rollout:
         return [f"--image={image}", *(f"--earlier-image={each}" for each in earlier)]
 
     def admits(self, image):
-        """Whether the managers' account may create a Job with this image."""
+        """Return whether the managers' account may create a Job with this image."""
         job = deepcopy(JOB)
         job["spec"]["template"]["spec"]["containers"][0]["image"] = image
         return not self.guarded.refusal(job, self.site.namespace, user=self.guarded.manager)
@@ -70,7 +70,7 @@ class Rollout:
         return [job for job in listed if f"-{stage}-" in job["metadata"]["name"]]
 
     def begin(self, stage):
-        """Start a backup, a restore and a drill that hang. Returns their images."""
+        """Start a backup, a restore and a drill that all hang. Return the images of their Jobs."""
         site = self.site
         for kind in ("backup", "restore", "drill"):
             site.node.decide(site.namespace, f"{stage}-{kind}", Hangs())
@@ -85,7 +85,7 @@ class Rollout:
         return {job["spec"]["template"]["spec"]["containers"][0]["image"] for job in self.jobs(stage)}
 
     def finish(self, stage):
-        """Let them succeed, and wait until all is recorded."""
+        """Let the runs of a stage succeed, and wait until their results are recorded."""
         site = self.site
         for kind in ("backup", "restore", "drill"):
             site.node.decide(site.namespace, f"{stage}-{kind}", Succeeds())
@@ -100,14 +100,18 @@ class Rollout:
 
 @pytest.fixture
 def rollout(site):
-    """The release is removed afterwards, with its policies."""
+    """A Helm release that is removed afterwards, together with its policies."""
     made = Rollout(site)
     yield made
     made.helm("uninstall", "bao-backup", "--ignore-not-found")
 
 
-def test_every_revision_begins_work_and_finishes_that_of_others(site, rollout):
-    """Two upgrades that stall, the first to another repository; then a rollback of each."""
+def test_across_helm_upgrades_and_rollbacks_each_manager_starts_and_finishes_runs(site, rollout):
+    """Two upgrades stall, the first of them to another image repository. Then each is rolled back.
+
+    Whichever manager runs must start Jobs with an admitted image, and finish the runs that another one
+    started.
+    """
     with site.managed(options=rollout.upgrade(RELEASES / "3053ac73/chart.tgz", V1)):
         assert rollout.begin("before") == {V1}
         second, third = rollout.upgrade(CHART, V2), rollout.upgrade(CHART, V3)
@@ -127,8 +131,8 @@ def test_every_revision_begins_work_and_finishes_that_of_others(site, rollout):
         assert V1 in site.until_event("EarlierImageUsed", "first-backup")[0]
 
 
-def test_exact_images_close_the_other_tags_of_the_repository(site, rollout):
-    """The image from before an upgrade stays allowed: its managers work until they are replaced."""
+def test_exact_images_makes_the_policy_refuse_other_tags_and_digests_of_the_repository(site, rollout):
+    """The image from before the upgrade stays allowed, because its managers work until they are replaced."""
     repository, digest = V2.rpartition(":")[0], "sha256:" + "a" * 64
     others = (V3, f"{repository}@sha256:{'b' * 64}")
     rollout.upgrade(CHART, V2)

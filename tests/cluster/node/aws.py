@@ -1,4 +1,4 @@
-"""Stand-ins for IAM and STS, which enforce what the printed scripts have set up."""
+"""Stand-ins for IAM and STS, which enforce what bao-backup's printed scripts have set up."""
 
 import json
 import os
@@ -23,7 +23,7 @@ response = connection.getresponse()
 
 @contextmanager
 def aws_account(folder, programs):
-    """An empty account, and an `aws` in the folder `programs` that manages it."""
+    """Yield an empty fake AWS account, and put an `aws` command that manages it into `programs`."""
     cloud = Cloud(folder)
 
     def answer(request):
@@ -39,7 +39,7 @@ def aws_account(folder, programs):
 
 
 def admitted_subjects(trust_policy, issuer):
-    """The subjects of this issuer that may assume a role."""
+    """Return the subjects of this issuer that the trust policy allows to assume its role."""
     host = issuer.removeprefix("https://")
     (statement,) = trust_policy["Statement"]
     assert (statement["Effect"], statement["Action"]) == ("Allow", ["sts:AssumeRoleWithWebIdentity"])
@@ -69,7 +69,7 @@ class RoleService(TokenService):
         return super().answer(request)
 
     def _subject(self, token):
-        """None unless Kubernetes issued the token for AWS."""
+        """Return the token's user, or None unless Kubernetes issued the token for AWS."""
         review = {"spec": {"token": token, "audiences": [AUDIENCE]}}
         status = self._site.plane.create("/apis/authentication.k8s.io/v1/tokenreviews", review)["status"]
         return status["user"].get("username")

@@ -15,7 +15,7 @@ from tests.project.tree import ROOT
 PAGE = (ROOT / "docs/how-to/before-an-upgrade.md").read_text(encoding="utf-8")
 ACCOUNT, JOB = re.findall(r"^```yaml\n(.*?)^```$", PAGE, re.DOTALL | re.MULTILINE)
 UPGRADE, LOG = (block.text for block in blocks_of(PAGE))
-#: Stands for the servers: what an upgrade changes.
+#: A ConfigMap that stands in for the servers, so that an upgrade has something to change.
 _SERVERS = """
 apiVersion: v1
 kind: ConfigMap
@@ -42,7 +42,7 @@ def write_files(work: Path, site: NodeSite, image: str) -> None:
 
 
 def environment(home: Path, site: NodeSite) -> dict[str, str]:
-    """A shell in which `helm` and `kubectl` work."""
+    """Return the environment of a shell in which `helm` and `kubectl` work."""
     programs = home / "bin"
     programs.mkdir()
     for name in ("helm", "kubectl"):

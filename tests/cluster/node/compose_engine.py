@@ -65,7 +65,7 @@ class Engine:
         return self.execute(name, ["/bin/sh", "-c", line], stdout)
 
     def stop(self, name):
-        """Send SIGTERM, which process 1 ignores unless it has a handler, and wait for the end."""
+        """Send SIGTERM, which process 1 ignores unless it has a handler, and wait until it exits."""
         subprocess.run([*self._runc, "kill", self._container(name), "TERM"], check=True)
         while self._is_running(name):
             time.sleep(0.1)

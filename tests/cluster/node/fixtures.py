@@ -1,4 +1,4 @@
-"""The fixtures of real backups on a real node: one namespace, one manager and one witness a module."""
+"""Fixtures for real backups on a real node. Each module gets one namespace, manager and leak checker."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.servers.program import LeakChecker
 
 @pytest.fixture(scope="module")
 def run_leak_checker() -> Iterator[LeakChecker]:
-    """Observes all runs of a module, and checks at the end that no output had a secret."""
+    """Collects the output of all runs of a module, and checks at the end that none contained a secret."""
     leak_checker = LeakChecker()
     leak_checker.secret("MinIO's root key", ROOT.secret_key)
     yield leak_checker
@@ -37,7 +37,7 @@ def node_site(
     tmp_path_factory: pytest.TempPathFactory,
     request: pytest.FixtureRequest,
 ) -> Iterator[NodeSite]:
-    """A namespace of this module's own, in which pods of the image really run."""
+    """A namespace for this module alone, in which pods of the image really run."""
     assert operator_image
     with_our_crds(control_plane)
     control_plane.create_namespace(NAMESPACE, RESTRICTED)
@@ -51,7 +51,7 @@ def node_site(
 
 @pytest.fixture(scope="module")
 def release(node_site: NodeSite) -> Iterator[Release]:
-    """The chart's account and its rights for all namespaces, without a manager in a pod."""
+    """The chart's account and its permissions for all namespaces, without a manager pod."""
     with Release(node_site.plane, {"replicas": 0}) as release:
         yield release
 
@@ -60,7 +60,7 @@ def release(node_site: NodeSite) -> Iterator[Release]:
 def manager(
     release: Release, node_site: NodeSite, operator_image: str, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Operator]:
-    """A manager of all namespaces, as a process."""
+    """A manager of all namespaces that runs as a local process."""
     log = tmp_path_factory.mktemp("manager") / "manager.log"
     with release.operator(log, operator_image) as operator:
         yield operator

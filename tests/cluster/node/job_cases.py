@@ -1,6 +1,7 @@
-"""Jobs that end, or do not start, in every way that is told apart: made on a real Kubernetes and looked at.
+"""Jobs that finish, or fail to start, in each of the ways that the manager distinguishes.
 
-`record_jobs.py` writes down what is seen; `test_job_outcomes.py` holds the node to it.
+They run on a real Kubernetes. `record_jobs.py` records the resulting objects, and `test_job_outcomes.py`
+checks that the node still behaves the same.
 """
 
 from __future__ import annotations
@@ -22,24 +23,24 @@ Json = dict[str, Any]
 
 PYTHON = "/usr/local/bin/python3"
 KEY = "jobs/prod/2026-11-22T02-00-00Z-1a2b3c4d.snap"
-#: A node that nobody keeps: no kubelet speaks for it.
+#: A node without a kubelet, so nothing ever reports its status.
 GHOST = "ghost"
 _WARNINGS = ("FailedMount", "FailedCreate", "FailedScheduling")
 
 
 def is_over(seen: Seen) -> bool:
-    """The Job is finished."""
+    """Return whether the Job has completed or failed."""
     conditions = seen.job["status"].get("conditions", [])
     return any(each["type"] in ("Complete", "Failed") and each["status"] == "True" for each in conditions)
 
 
 def is_running(seen: Seen) -> bool:
-    """The container of a Pod runs."""
+    """Return whether the container of one of the Job's Pods is running."""
     return any("running" in state for state in _states(seen))
 
 
 def is_troubled(seen: Seen) -> bool:
-    """The Pod does not start, and there is a reason that lasts."""
+    """Return whether the Pod fails to start for a reason that is not transient."""
     waiting = [state["waiting"] for state in _states(seen) if "waiting" in state]
     if any(map(_is_slow_cache, waiting)):
         return False
@@ -55,7 +56,7 @@ def _is_slow_cache(report: Json) -> bool:
 
 
 def is_lost(seen: Seen) -> bool:
-    """The Pod should be deleted, but its node does not confirm that."""
+    """Return whether the Pod is marked for deletion, which a lost node never confirms."""
     return any("deletionTimestamp" in pod["metadata"] for pod in seen.pods)
 
 
@@ -68,13 +69,13 @@ def nothing(plane: ControlPlane, seen: Seen) -> None:
 
 
 def delete_pod(plane: ControlPlane, seen: Seen) -> None:
-    """Delete the pod like a person."""
+    """Delete the pod as a user would."""
     metadata = seen.pods[0]["metadata"]
     plane.request("DELETE", f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}")
 
 
 def evict_pod(plane: ControlPlane, seen: Seen) -> None:
-    """As `kubectl drain` would."""
+    """Evict the pod as `kubectl drain` would."""
     metadata = {name: seen.pods[0]["metadata"][name] for name in ("namespace", "name")}
     path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}/eviction"
     plane.create(path, {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": metadata})
@@ -82,37 +83,37 @@ def evict_pod(plane: ControlPlane, seen: Seen) -> None:
 
 @dataclass(frozen=True)
 class Case:
-    """A Job, and until when it is waited for."""
+    """A Job, and the state to wait for."""
 
     name: str
-    #: What the container runs: a program of Python's.
+    #: The Python program that the container runs.
     script: str = ""
     container: Mapping[str, Any] = field(default_factory=dict)
     pod: Mapping[str, Any] = field(default_factory=dict)
     deadline: int = 3600
-    #: Looked at when this holds.
+    #: The objects are recorded when this condition holds.
     until: Callable[[Seen], bool] = is_over
-    #: Done once its container runs.
+    #: An action to take once the container runs.
     act: Callable[[ControlPlane, Seen], None] = nothing
-    #: Labels of a namespace of its own, and what is in there.
+    #: Labels and other objects for the namespace. A case with either gets a namespace of its own.
     labels: Mapping[str, str] = field(default_factory=dict)
     beside: tuple[Json, ...] = ()
-    #: Whether it takes a node with a kubelet.
+    #: Whether the case needs a node with a kubelet.
     needs_node: bool = True
 
     @property
     def namespace(self) -> str:
-        """Where it is."""
+        """The namespace of the case's Job."""
         return f"job-{self.name}" if self.labels or self.beside else "jobs"
 
     @property
     def stuck(self) -> bool:
-        """Whether its Pod does not start."""
+        """Whether the case's Pod is expected not to start."""
         return self.until is is_troubled
 
 
 def said(outcome: Outcome) -> str:
-    """A script that leaves a result, and exits like the executor."""
+    """Return a script that writes a result and exits, as the executor does."""
     now, good = datetime(2026, 11, 22, 2, 0, 5, tzinfo=UTC), outcome is Outcome.SUCCEEDED
     result = Result(
         outcome=outcome,
@@ -128,17 +129,17 @@ def said(outcome: Outcome) -> str:
     return f"open('/dev/termination-log', 'w').write({body!r}); raise SystemExit({result.exit_code})"
 
 
-#: A volume that no container mounts is not looked at.
+#: The kubelet ignores a volume that no container mounts.
 MOUNT = {"volumeMounts": [{"name": "credentials", "mountPath": "/credentials", "readOnly": True}]}
 
 
 def volume(**source: Json) -> Json:
-    """A Pod with this volume."""
+    """Return the Pod settings for a volume with this source."""
     return {"volumes": [{"name": "credentials", **source}]}
 
 
 def variable(name: str, key: str) -> Json:
-    """A container with a key of the Secret as a variable."""
+    """Return the container settings for a variable that is read from a Secret's key."""
     return {"env": [{"name": "TOKEN", "valueFrom": {"secretKeyRef": {"name": name, "key": key}}}]}
 
 
@@ -156,7 +157,7 @@ QUOTA = {
     "spec": {"hard": {"pods": "0"}},
 }
 NOWHERE = {"nodeSelector": {"nowhere": "true"}}
-#: A Pod that is on the ghost already, and is given up at once.
+#: A Pod that is already bound to the ghost node, and is evicted as soon as that node is lost.
 ON_GHOST = {
     "nodeName": GHOST,
     "terminationGracePeriodSeconds": 1,
@@ -203,7 +204,7 @@ CASES = (
         needs_node=False,
     ),
     Case("quota", beside=(QUOTA,), until=is_troubled, needs_node=False),
-    # Where no node is ready, none is given up: it takes a real one beside the ghost.
+    # Kubernetes evicts nothing while no node is ready, so this needs a real node beside the ghost.
     Case("lost", SLEEP, pod=ON_GHOST, until=is_lost),
 )  # fmt: skip
 
@@ -214,7 +215,7 @@ def name_of(case: Case) -> str:
 
 
 def job_of(case: Case, image: str) -> Json:
-    """The case's Job; the image has a Python."""
+    """Return the case's Job. The image must contain Python."""
     container: Json = {
         "name": "backup",
         "image": image,
@@ -258,7 +259,7 @@ def job_of(case: Case, image: str) -> Json:
 
 
 def prepare(plane: ControlPlane, cases: Iterable[Case]) -> None:
-    """Their namespaces, and the ghost."""
+    """Create the cases' namespaces and other objects, and the ghost node if a case needs it."""
     chosen = list(cases)
     for namespace, labels in {case.namespace: case.labels for case in chosen}.items():
         plane.create_namespace(namespace, labels)
@@ -293,7 +294,7 @@ def clear(plane: ControlPlane, cases: Iterable[Case]) -> None:
 
 
 def look(plane: ControlPlane, case: Case) -> Seen:
-    """The present Job, its Pods, and their Events."""
+    """Return the current state of the case's Job, its Pods, and their Events."""
     name = name_of(case)
     read = _get(plane, f"/apis/batch/v1/namespaces/{case.namespace}/jobs/{name}")
     selector = f"labelSelector=batch.kubernetes.io/controller-uid={read['metadata']['uid']}"

@@ -15,14 +15,14 @@ from tests.harness.process import SLOWER
 from bao_backup.adapters.kubernetes.job_outcome.outcome import START_TIMEOUT, find_fatal_start_failure
 from bao_backup.adapters.kubernetes.job_outcome.reasons import format_ended_because
 
-#: Half a minute where nothing else runs.
+#: The cases take half a minute on an idle machine.
 TIMEOUT = 150.0 * SLOWER
 
 
 def play(plane: ControlPlane, cases: Sequence[Case], image: str) -> dict[str, list[Seen]]:
-    """The observed objects of each case.
+    """Run the cases, and return the objects that were observed for each.
 
-    For a Pod that cannot start, before and after the manager ends its Job.
+    A case whose Pod cannot start is observed twice: before and after its Job is ended as by the manager.
     """
     prepare(plane, cases)
     try:
@@ -53,7 +53,7 @@ def _watch(plane: ControlPlane, cases: Sequence[Case]) -> dict[str, list[Seen]]:
 
 
 def _next(plane: ControlPlane, case: Case, moment: Seen, seen: list[Seen]) -> bool:
-    """Keep the moment, if it is one to keep; answers whether it was the case's last."""
+    """Record the observation if the case is waiting for it. Return whether the case is finished."""
     if not case.stuck:
         if case.until(moment):
             seen.append(moment)

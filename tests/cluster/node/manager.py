@@ -1,4 +1,4 @@
-"""A manager for real backups: a process with exactly the rights of the chart."""
+"""A manager for real backups: a local process with exactly the permissions that the chart grants."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ NAMESPACE = "e2e-manager"
 
 
 class Release(Running):
-    """The rendered objects of the chart, installed inside the context."""
+    """The chart's rendered objects, which are installed for the duration of the context."""
 
     def __init__(self, plane: ControlPlane, values: Values) -> None:
         self.plane = plane
@@ -27,21 +27,21 @@ class Release(Running):
 
     @property
     def user(self) -> str:
-        """The manager's ServiceAccount, as the user that it is."""
+        """The user name of the manager's ServiceAccount."""
         return f"system:serviceaccount:{NAMESPACE}:{self.account}"
 
     def start(self) -> None:
-        """Send all objects; raises HarnessError when one is refused, or warned of."""
+        """Apply all objects. Raises HarnessError if one is refused or causes a warning."""
         how = ("--server-side", "--warnings-as-errors", "-f", "-")
         self.plane.kubectl("apply", *how, stdin=_listed(self.objects))
 
     def stop(self) -> None:
-        """Take all back."""
+        """Delete all objects."""
         how = ("--ignore-not-found", "--wait=true", "--timeout=6m", "-f", "-")
         self.plane.kubectl("delete", *how, stdin=_listed(self.objects))
 
     def operator(self, log: Path, image: str, options: Sequence[str] = ()) -> Operator:
-        """A manager outside of the cluster, as the chart's account; not yet started."""
+        """Return a manager, not yet started, that runs outside Kubernetes with the chart's account."""
         return Operator(
             self.plane.service_account_kubeconfig(self.account, NAMESPACE),
             log,

@@ -1,4 +1,4 @@
-"""What docs/start/production-on-kubernetes.md needs, on a Kubernetes that a test may lose, and its reader."""
+"""The environment for following docs/start/production-on-kubernetes.md, on a replaceable Kubernetes."""
 
 import os
 import re
@@ -29,7 +29,7 @@ BUCKET = "our-backups"
 
 
 class ProductionSite(Running):
-    """A store, a receiver and an administrator's shell. They outlive each Kubernetes."""
+    """A store, a receiver and an administrator's shell, which outlive each Kubernetes cluster."""
 
     def __init__(self, folder, authority, image_archive, program):
         self._folder, self._authority, self._binary = folder, authority, program.binary
@@ -41,7 +41,7 @@ class ProductionSite(Running):
         self._images = (image_archive, server)
         self._lasting, self._kubernetes = ExitStack(), ExitStack()
         self.safe = folder / "safe"
-        #: All that the pasted commands printed.
+        #: The output of all pasted commands.
         self.printed = ""
 
     def start(self):
@@ -63,11 +63,11 @@ class ProductionSite(Running):
         self._own = self._own_words()
 
     def stop(self):
-        """End everything."""
+        """Stop everything."""
         self._lasting.close()
 
     def replace_kubernetes(self):
-        """Lose the cluster, and start one with another CA, issuer and signing key, and an empty node."""
+        """Replace Kubernetes with one that has another CA, issuer and signing key, and an empty node."""
         self._kubernetes.close()
         self._start_kubernetes("second")
 
@@ -75,7 +75,7 @@ class ProductionSite(Running):
         keep, folder = self._kubernetes.enter_context, self._folder / name
         self.plane = keep(ControlPlane(folder / "plane", network=self._network, private_issuer=True))
         node = keep(Node(self.plane, folder / "node", images_in_memory=True))
-        self._kubernetes.callback(node.kill_kubelet)  # so that nothing waits for pods to end
+        self._kubernetes.callback(node.kill_kubelet)  # so that nothing waits for pods to stop
         self.dns = keep(ClusterDns(self.plane, node.address))
         keep(TcpProxy(self.plane.url, host=node.address, port=443))  # kubernetes.default.svc
         for tar in self._images:
@@ -116,7 +116,7 @@ class ProductionSite(Running):
         self.pods.until_answers(self.first_pod, "sys/health")
 
     def call_api(self, method, path, body=None):
-        """A request to the first server, as its administrator."""
+        """Send a request to the first server with the root token."""
         return self.pods.call_api(self.first_pod, method, path, body, token=self.root_token)
 
     def status(self):
@@ -124,7 +124,7 @@ class ProductionSite(Running):
         path = f"/apis/openbao.org/v1alpha1/namespaces/{self.namespace}/openbaoclusters/{self.chart.name}"
         return self.plane.request("GET", path).json()["status"]["backup"]
 
-    # --- the reader ----------------------------------------------------------------------------
+    # --- following the page as a reader would --------------------------------------------------
 
     def _own_words(self):
         (port,) = free_ports(1)
@@ -135,7 +135,7 @@ class ProductionSite(Running):
             "openbao-backups": BUCKET,
             "quay.io/openbao/": "localhost/",
             "registry.example/bao-backup": image.NAME.replace(":", "\n  tag: "),
-            ' * * *"': ' 29 2 *"',  # no slot comes during the test
+            ' * * *"': ' 29 2 *"',  # so no scheduled backup starts during the test
             "8200:8200": f"{port}:8200",
             "127.0.0.1:8200": f"127.0.0.1:{port}",
             "<URL of a dead man's switch>": f"{self.receiver.url}/ping",
@@ -159,7 +159,7 @@ class ProductionSite(Running):
         return text.replace("BAO_", f"{self.chart.command.upper()}_")
 
     def paste(self, text, answers=(), shown=""):
-        """Paste commands that must succeed, with no warning but those that the page has `shown`."""
+        """Paste commands, which must succeed and print no warnings except those that the page has `shown`."""
         done = self.terminal.paste(self._fill_in(text), answers, seconds=330)
         if "exec -ti" not in text:  # the pod's terminal may echo a key that is typed this fast
             self.printed += done.printed
@@ -187,7 +187,7 @@ class ProductionSite(Running):
         self.save_values(values)
 
     def save_values(self, text):
-        """Write the chart's values, with the address of the present API server."""
+        """Write the chart's values, with the address of the current API server."""
         values = yaml.safe_load(self._fill_in(text))
         values["replicas"] = 1  # test_manager_pod has two
         values["extraEnv"] += servers.api_variables(self.plane)

@@ -1,6 +1,6 @@
-"""Writes what a real Kubernetes shows of each case's Job to `tests/data/jobs`.
+"""Records in `tests/data/jobs` the objects that a real Kubernetes produces for each case's Job.
 
-python -m tests.cluster.node.record_jobs            all cases; takes a node, and so root
+python -m tests.cluster.node.record_jobs            all cases; needs a node, and therefore root
 python -m tests.cluster.node.record_jobs CASE...    only these; those without a kubelet need no root
 """
 
@@ -23,7 +23,7 @@ from tests.harness.node.node import Node
 
 
 def write(case: str, moments: Sequence[Seen]) -> None:
-    """One file for each case: its moments, in their order."""
+    """Write a case's observations, in order, to the case's file."""
     records = [
         {"at": moment.at.isoformat(), "job": moment.job, "pods": moment.pods, "events": moment.events}
         for moment in moments

@@ -1,4 +1,4 @@
-"""Clusters on a real node that real Jobs overwrite, and the number of OpenBao's restore calls."""
+"""Helpers for restores by real Jobs on a real node. They also count the restore requests to OpenBao."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ Json = dict[str, Any]
 
 #: The policy that `bao-backup policy server --for restore` prints has this name.
 POLICY = "bao-restore"
-#: What is written before a backup, and after it.
+#: The values that are written before and after a backup.
 OLD, NEW = {"value": "of the backup"}, {"value": "after the backup"}
 
 
 class RestoreSite:
-    """A namespace's site, the logins of its restores, and their calls to the server."""
+    """Wraps a namespace's site, sets up logins for restores, and audits their requests to the server."""
 
     def __init__(self, site: NodeSite, folder: Path) -> None:
         self.on = site
@@ -36,7 +36,7 @@ class RestoreSite:
         self.until = site.until
         self._restores = RESTORES.format(site.namespace)
         self._audit = folder / "audit.log"
-        # Its device is in each backup: a restore does not end it.
+        # The audit device is part of each backup, so it survives a restore.
         device = {"type": "file", "options": {"file_path": str(self._audit)}}
         self.openbao.call_api("PUT", "sys/audit/of-restores", device)
 
@@ -44,7 +44,7 @@ class RestoreSite:
         """Stop the server's audit log."""
         self.openbao.call_api("DELETE", "sys/audit/of-restores")
 
-    # --- who may restore -----------------------------------------------------------------------
+    # --- permissions for restores --------------------------------------------------------------
 
     def account(self, cluster: str) -> str:
         """The ServiceAccount of a cluster's restores."""
@@ -66,7 +66,7 @@ class RestoreSite:
         paste(self.openbao, f"{policy}# {role}", folder)
 
     def allow(self, cluster: str) -> None:
-        """The same for another cluster, without the program's help."""
+        """Allow restores of another cluster with the same policy, without running `bao-backup policy`."""
         subject = f"system:serviceaccount:{self.namespace}:{self.account(cluster)}"
         role = self.role_of(cluster)["restore"]["jwtAuthRole"]
         account_logins.trust_issuer(self.openbao, [POLICY], self.plane, subject=subject, role=role)
@@ -75,10 +75,10 @@ class RestoreSite:
         """The part of `spec` that names the role of the cluster's restores."""
         return {"restore": {"jwtAuthRole": f"{self.namespace}-{cluster}-restore"}}
 
-    # --- what people ask for -------------------------------------------------------------------
+    # --- actions -------------------------------------------------------------------------------
 
     def restore(self, name: str, cluster: str, source: Json, **spec: Any) -> Json:
-        """Create the document of a restore; its login is the cluster's role for restores."""
+        """Create an OpenBaoRestore. It logs in with the cluster's role for restores."""
         document = {
             "apiVersion": "openbao.org/v1alpha1",
             "kind": "OpenBaoRestore",
@@ -88,17 +88,17 @@ class RestoreSite:
         return self.plane.create(self._restores, document)
 
     def kill(self, name: str) -> None:
-        """End the program in the pod of a restore as a crash does; the pod stays."""
+        """Kill the program in a restore's pod, as in a crash. The pod is not deleted."""
         configured = f'"restore":"{name}"'.encode()
         for process in Path("/proc").glob("[0-9]*"):
             with suppress(OSError):
                 if configured in (process / "environ").read_bytes():
                     os.kill(int(process.name), signal.SIGKILL)
 
-    # --- what there is -------------------------------------------------------------------------
+    # --- observations --------------------------------------------------------------------------
 
     def submissions(self, cluster: str) -> int:
-        """How often the restores of a cluster have begun to send OpenBao a snapshot."""
+        """Return how often the restores of a cluster have begun to send OpenBao a snapshot."""
         role = self.role_of(cluster)["restore"]["jwtAuthRole"]
         calls = [json.loads(line) for line in complete_lines(self._audit)]
         return sum(
@@ -110,12 +110,12 @@ class RestoreSite:
         )
 
     def version(self) -> str:
-        """The newest version of all restores here, for `history`."""
+        """Return the current resource version of the list of restores, as a starting point for `history`."""
         found: str = self.plane.request("GET", self._restores).json()["metadata"]["resourceVersion"]
         return found
 
     def history(self, path: str, last: Callable[[Json], bool], since: str) -> list[Json]:
-        """Each version of an object since then, as a watch shows them, up to the first one that is `last`."""
+        """Return each version of an object after `since`, up to the first one for which `last` is true."""
         collection, _, name = path.rpartition("/")
         query = f"watch=true&fieldSelector=metadata.name={name}&resourceVersion={since}&timeoutSeconds=1"
         found: list[Json] = []
@@ -129,7 +129,10 @@ class RestoreSite:
         return found[: [*map(last, found)].index(True) + 1]
 
     def phases(self, name: str, since: str) -> dict[int, str]:
-        """A restore's phases since then until `Completed`, by the version that began each. "": none yet."""
+        """Return a restore's phases from `since` to `Completed`, by the resource version that began each.
+
+        The phase is "" until the restore has one.
+        """
         found: dict[int, str] = {}
         for seen in self.history(f"{self._restores}/{name}", lambda each: _phase(each) == "Completed", since):
             if _phase(seen) not in list(found.values())[-1:]:
@@ -137,7 +140,7 @@ class RestoreSite:
         return found
 
     def lock_at(self, cluster: str, version: int, since: str) -> Json:
-        """The lock at this version of the API server's data. The cluster must change afterwards."""
+        """Return the lock as it was at this resource version. The cluster must have changed since then."""
         path = f"{CLUSTERS.format(self.namespace)}/{cluster}"
         *_, then, _ = self.history(path, lambda each: _version(each) > version, since)
         return then["status"].get("operationLock") or {}

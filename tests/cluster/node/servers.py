@@ -32,9 +32,9 @@ service_registration "kubernetes" {}
 
 @dataclass(frozen=True)
 class Chart:
-    """How a product's chart differs from the other's, by default. Neither has `retry_join`."""
+    """The defaults in which the two products' charts differ. Neither chart sets `retry_join`."""
 
-    #: Of the release, its namespace, and the StatefulSet.
+    #: The name of the release, its namespace, and the StatefulSet.
     name: str
     command: str
     pod_management: str
@@ -62,19 +62,19 @@ CHARTS = {
 
 
 class PodServers:
-    """The StatefulSet of a chart. Its data ends with its pods."""
+    """The StatefulSet of a chart. Its data is lost when its pods are deleted."""
 
     def __init__(self, plane: ControlPlane, chart: Chart, authority: Authority) -> None:
         self._plane, self._chart, self._namespace, self._authority = plane, chart, chart.name, authority
-        # The certificate of the charts' tutorials.
+        # The same names as on the certificate in the charts' tutorials.
         names = (f"*.{chart.internal}", f"*.{chart.internal}.{chart.name}.svc.cluster.local", "127.0.0.1")
         self._certificate = authority.issue(f"{chart.name}-servers", names)
-        # The test itself has no cluster DNS, and asks the pods by their addresses.
+        # The test process has no cluster DNS, so it reaches the pods by their IP addresses.
         self._context = authority.client_context()
         self._context.check_hostname = False
 
     def install(self, replicas: int) -> None:
-        """Create empty servers. They may not run yet."""
+        """Create empty servers, without waiting for them to run."""
         chart, name = self._chart, self._chart.name
         files = {
             "server.hcl": chart.configuration,
@@ -93,7 +93,7 @@ class PodServers:
             "selector": {"matchLabels": labels},
             "template": {"metadata": {"labels": labels}, "spec": _pod(self._plane, chart)},
         }
-        # The servers label their own pods, by which this Service finds the leader.
+        # The servers label their own pods, and this Service uses the label to find the leader.
         active = {"selector": labels | {f"{name}-active": "true"}, "ports": ports}
         rules = [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "update", "patch"]}]
         self._plane.apply(
@@ -120,7 +120,7 @@ class PodServers:
         return {"apiVersion": version, "kind": kind, "metadata": metadata, **content}
 
     def call_api(self, pod: str, method: str, path: str, body: Any = None, *, token: str = "") -> Any:
-        """The JSON of one server's response. Raises RequestError if it refuses, or does not run."""
+        """Return the JSON response of one server. Raises RequestError if it refuses, or is not running."""
         found = self._plane.request("GET", f"/api/v1/namespaces/{self._namespace}/pods/{pod}")
         address = found.json()["status"].get("podIP") if found.status == 200 else None
         if not address:
@@ -149,7 +149,7 @@ class PodServers:
 
 
 def api_variables(plane: ControlPlane) -> list[Json]:
-    """Without kube-proxy, a pod needs the API server's own address."""
+    """Return the variables with the API server's own address, which a pod needs without kube-proxy."""
     return [
         {"name": "KUBERNETES_SERVICE_HOST", "value": plane.network.address},
         {"name": "KUBERNETES_SERVICE_PORT", "value": str(plane.port)},

@@ -28,16 +28,17 @@ from bao_backup.adapters.kubernetes.api.objects import (
 
 Json = dict[str, Any]
 
-#: What the API server itself, and kubectl by a warning, say of pods that are not of this level.
+#: Labels that make the API server refuse, and warn about, pods below the Pod Security level `restricted`.
 RESTRICTED = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn", "audit")}
-#: What a storage identity may do, at least.
+#: The minimum permissions of a storage identity.
 RIGHTS = [
     *("s3:PutObject", "s3:GetObject", "s3:DeleteObject", "s3:ListBucket"),
     *("s3:AbortMultipartUpload", "s3:ListBucketMultipartUploads", "s3:ListMultipartUploadParts"),
 ]
-#: Keys of Secrets that are no secrets.
+#: Keys of Secrets whose values are not confidential.
 _PUBLIC = {"ca.crt", "caCert", "role_id", "username"}
-#: All kinds that hold what somebody wrote of a run; Secrets hold them by right.
+#: The kinds of objects that are searched for leaks. Secrets are left out, because they are meant to hold
+#: secrets.
 _SHOWN = "openbaoclusters,openbaorestores,jobs,pods,events,serviceaccounts,networkpolicies,leases,configmaps"
 
 
@@ -76,7 +77,7 @@ class NodeSite:
         self.minio.root.remove_bucket(self.bucket)
 
     def show(self) -> None:
-        """Let the witness see every object, the log of every pod, and every receipt."""
+        """Pass the namespace's objects, the logs of finished pods, and the receipts to the leak checker."""
         shown = self.plane.kubectl("get", _SHOWN, "-n", self.namespace, "-o", "yaml")
         self.leak_checker.saw(f"objects of {self.namespace}", shown)
         for pod in self.plane.pods(self.namespace):
@@ -87,10 +88,10 @@ class NodeSite:
             if key.endswith(".json"):
                 self.leak_checker.saw(key, self.minio.root.get(self.bucket, key))
 
-    # --- what people make ----------------------------------------------------------------------
+    # --- set-up --------------------------------------------------------------------------------
 
     def secret(self, name: str, data: Mapping[str, str]) -> Json:
-        """Create a Secret, also for the program. Returns its reference."""
+        """Create a Secret, both in Kubernetes and as a folder for the program. Return a reference to it."""
         metadata = {"name": name, "namespace": self.namespace}
         self.plane.apply(
             {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": dict(data)}
@@ -104,7 +105,7 @@ class NodeSite:
         return {"name": name}
 
     def account(self, name: str) -> str:
-        """The ServiceAccount of a cluster's runs, as the user that it is."""
+        """Return the user name of the ServiceAccount of a cluster's runs."""
         return f"system:serviceaccount:{self.namespace}:{service_account_name(name, BACKUP_COMPONENT)}"
 
     def trust(self, name: str) -> Json:
@@ -116,7 +117,7 @@ class NodeSite:
         return {"method": "jwt", "role": role}
 
     def target(self, **more: Any) -> Json:
-        """The bucket, without any identity."""
+        """Return the bucket as a target, without credentials."""
         return {
             "endpoint": self.minio.url,
             "bucket": self.bucket,
@@ -126,13 +127,13 @@ class NodeSite:
         }
 
     def with_keys(self) -> Json:
-        """The bucket, with keys and the store's CA from a Secret."""
+        """Return the bucket as a target, with access keys and the store's CA from a Secret."""
         return self.target(credentialsSecretRef={"name": "store-keys"})
 
     def document(
         self, name: str, *, schedule: str = SELDOM, trigger: str = "", spec: Json | None = None, **backup: Any
     ) -> Json:
-        """The document of a cluster; `backup` are fields of spec.backup."""
+        """Return a cluster's document. The keyword arguments in `backup` become fields of `spec.backup`."""
         metadata: Json = {"name": name, "namespace": self.namespace}
         if trigger:
             metadata["annotations"] = {TRIGGER_ANNOTATION: trigger}
@@ -152,7 +153,7 @@ class NodeSite:
         self.plane.create(CLUSTERS.format(self.namespace), self.document(name, **given))
 
     def change(self, name: str, body: Json) -> None:
-        """Merge something into a cluster's document."""
+        """Apply a merge patch to a cluster's document."""
         how = ("--type=merge", "--patch", json.dumps(body))
         self.plane.kubectl("patch", "openbaocluster", name, "-n", self.namespace, *how)
 
@@ -161,20 +162,20 @@ class NodeSite:
         annotation = f"{TRIGGER_ANNOTATION}={value}"
         self.plane.kubectl("annotate", "baoc", name, "-n", self.namespace, annotation)
 
-    # --- what there is -------------------------------------------------------------------------
+    # --- observations --------------------------------------------------------------------------
 
     def cluster(self, name: str) -> Json:
-        """A cluster as it is."""
+        """Return a cluster's current document."""
         found: Json = self.plane.request("GET", f"{CLUSTERS.format(self.namespace)}/{name}").json()
         return found
 
     def backup(self, name: str) -> Json:
-        """Its `status.backup`. Empty if there is none."""
+        """Return a cluster's `status.backup`, or {} if there is none."""
         found: Json = (self.cluster(name).get("status") or {}).get("backup") or {}
         return found
 
     def condition(self, name: str, kind: str) -> Json:
-        """A condition of its `status.backup`. Empty if there is none."""
+        """Return a condition from a cluster's `status.backup`, or {} if there is none."""
         conditions = self.backup(name).get("conditions") or []
         return next((each for each in conditions if each["type"] == kind), {})
 
@@ -193,10 +194,10 @@ class NodeSite:
         return [(each["reason"], each["message"]) for each in items]
 
     def keys_of(self, name: str) -> list[str]:
-        """The keys of all that is stored of a cluster."""
+        """Return the keys of all objects that are stored for a cluster."""
         return self.minio.root.keys_in(self.bucket, f"{self.namespace}/{name}/")
 
-    # --- what is waited for, and looked at -----------------------------------------------------
+    # --- waiting and checking ------------------------------------------------------------------
 
     def until(self, what: str, probe: Callable[[], object], *, seconds: float = TIMEOUT) -> None:
         """Wait until `probe` returns true."""
@@ -213,10 +214,7 @@ class NodeSite:
         return self.backup(name)
 
     def proven(self, name: str) -> Json:
-        """Check that the last good backup exists, is valid, and is that of the status.
-
-        Returns its receipt.
-        """
+        """Check that the last good backup exists, is valid, and matches the status. Return its receipt."""
         backup = self.backup(name)
         good = backup["lastSuccessfulBackup"]
         body = self.minio.root.get(self.bucket, good["key"])
@@ -228,7 +226,7 @@ class NodeSite:
         return receipt
 
     def _verify(self, name: str, key: str) -> None:
-        """Verify it like a user with the same document and credentials."""
+        """Run `bao-backup verify` on a backup, as a user with the same document and credentials would."""
         document = self.document(name, auth={"method": "jwt", "role": "backup"})
         (self.program.documents / f"{name}.yaml").write_text(yaml.safe_dump(document), encoding="utf-8")
         ended = self.program.run("verify", f"{self.namespace}/{name}", key)

@@ -1,7 +1,8 @@
-"""Backups on a real node: by slot and on request, with each login and identity, up to what people see.
+"""Scheduled and manual backups on a real node, with each login and identity, and how they are reported.
 
-A manager with exactly the chart's rights, pods where `restricted` is enforced, OpenBao and MinIO with TLS of
-a private authority. At the end a search finds no secret in anything that was said or stored.
+The manager has exactly the chart's permissions, and the pods run under the Pod Security level `restricted`.
+OpenBao and MinIO use TLS with a private CA. At the end, all output, objects and receipts are searched for
+secrets.
 """
 
 from __future__ import annotations
@@ -24,21 +25,21 @@ from bao_backup.adapters.kubernetes.api.objects import BACKUP_COMPONENT, service
 
 pytestmark = pytest.mark.servers
 
-#: How long until the slot of `scheduled`, at least: the other clusters' runs come first.
+#: The minimum time until the slot of `scheduled`, so that the other clusters' runs come first.
 LEAD = timedelta(seconds=25)
-#: Where the CA of the cluster's Secret is in a pod.
+#: The path in a pod of the CA certificate from the cluster's Secret.
 CA_IN_POD = "/etc/bao/tls/ca.crt"
 LOGINS = ("kubernetes", "approle", "userpass", "token")
 
 
 def role_of(minio: Minio) -> str:
-    """What `roleArn` has to be."""
+    """Return the `roleArn` that MinIO accepts."""
     assert minio.openid is not None
     return minio.openid.role
 
 
 def login(site: NodeSite, method: str) -> dict[str, Any]:
-    """`spec.backup.auth` of a method, set up in OpenBao, with its Secret."""
+    """Set up a login method in OpenBao, with its Secret. Return the matching `spec.backup.auth`."""
     if method == "kubernetes":
         account = service_account_name(method, BACKUP_COMPONENT)
         account_logins.review_tokens(
@@ -58,13 +59,13 @@ def login(site: NodeSite, method: str) -> dict[str, Any]:
 
 @pytest.fixture(scope="module")
 def slot() -> datetime:
-    """The one slot of this year that `scheduled` has."""
+    """The time of the only slot that the cluster `scheduled` has this year."""
     return (datetime.now(UTC) + LEAD + timedelta(seconds=59)).replace(second=0, microsecond=0)
 
 
 @pytest.fixture(scope="module")
 def site(node_site: NodeSite, manager: Operator, slot: datetime) -> NodeSite:
-    """The clusters of all tests here. Most of their runs are under way already."""
+    """The namespace with the clusters of all tests here. Most of their runs have already started."""
     assert manager.running
     node_site.minio.add_policy(KEYS_POLICY, RIGHTS, [node_site.bucket])
     node_site.add("scheduled", schedule=f"{slot.minute} {slot.hour} {slot.day} {slot.month} *")
@@ -89,7 +90,7 @@ def site(node_site: NodeSite, manager: Operator, slot: datetime) -> NodeSite:
 
 @pytest.fixture(scope="module")
 def on_request(site: NodeSite) -> dict[str, Any]:
-    """`status.backup` of the cluster `on-request` after a request by command."""
+    """The `status.backup` of the cluster `on-request`, after `bao-backup trigger --wait`."""
     name = f"{site.namespace}/on-request"
     where = ("--kubernetes", "--kubeconfig", str(site.plane.kubeconfig))
     ended = site.program.begin("trigger", name, *where, "--wait").wait(120)
@@ -98,20 +99,21 @@ def on_request(site: NodeSite) -> dict[str, Any]:
 
 
 def backup_keys(site: NodeSite, name: str) -> list[str]:
-    """The keys of a cluster's backups and receipts, without the history and what `verify` leaves."""
+    """Return the keys of a cluster's backups and receipts, without history and `verify` attestations."""
     return [key for key in site.keys_of(name) if ".verified-" not in key and "/history/" not in key]
 
 
-def test_a_request_by_the_command_line(site: NodeSite, on_request: dict[str, Any]) -> None:
-    """`trigger --wait` ends with 0 after the backup, which `verify` accepts with the same document."""
+def test_trigger_with_wait_stores_a_manual_backup_that_verify_accepts(
+    site: NodeSite, on_request: dict[str, Any]
+) -> None:
     receipt = site.proven("on-request")
     assert (receipt["trigger"], on_request["lastSuccessfulBackup"]["trigger"]) == ("Manual", "Manual")
     assert receipt["cluster"]["namespace"] == site.namespace
     assert backup_keys(site, "on-request") == [receipt["key"], f"{receipt['key']}.json"]
 
 
-def test_a_role_without_any_secret_of_the_storage(site: NodeSite) -> None:
-    """The API server's own token is exchanged at MinIO's token service; no key is anywhere in the pod."""
+def test_a_backup_with_only_a_role_arn_succeeds_without_a_storage_secret(site: NodeSite) -> None:
+    """The pod exchanges a ServiceAccount token at MinIO's token service, and mounts no access key."""
     site.until_over("role-alone")
     site.proven("role-alone")
     (job,) = site.jobs("role-alone")
@@ -128,21 +130,21 @@ def test_a_role_without_any_secret_of_the_storage(site: NodeSite) -> None:
     assert account["metadata"]["annotations"]["eks.amazonaws.com/role-arn"] == role_of(site.minio)
 
 
-def test_a_role_with_the_stores_ca_in_a_secret(site: NodeSite) -> None:
-    """A role works with a Secret that only has the CA."""
+def test_a_backup_with_a_role_succeeds_if_the_credentials_secret_has_only_a_ca(site: NodeSite) -> None:
     site.until_over("role-and-ca")
     site.proven("role-and-ca")
 
 
 @pytest.mark.parametrize("method", LOGINS)
-def test_each_login(site: NodeSite, method: str) -> None:
-    """JWT is in every other test; the Kubernetes method asks the API server about the token (TokenReview)."""
+def test_a_backup_succeeds_with_each_login_method(site: NodeSite, method: str) -> None:
+    """The other tests cover JWT. With the Kubernetes method, OpenBao checks the token by a TokenReview."""
     site.until_over(method)
     site.proven(method)
 
 
-def test_what_kubectl_shows(site: NodeSite, on_request: dict[str, Any]) -> None:
-    """The table has the last backup, the failures and the next slot; `-o wide` adds reason and key."""
+def test_kubectl_get_wide_shows_last_backup_failures_next_slot_reason_and_key(
+    site: NodeSite, on_request: dict[str, Any]
+) -> None:
     shown = site.plane.kubectl("get", "baoc", "-n", site.namespace, "-o", "wide")
     head, *lines = shown.splitlines()
     columns = re.split(r"\s{2,}", head.strip())
@@ -158,8 +160,9 @@ def test_what_kubectl_shows(site: NodeSite, on_request: dict[str, Any]) -> None:
     assert values["LAST KEY"] == on_request["lastBackupName"]
 
 
-def test_what_the_program_shows(site: NodeSite, on_request: dict[str, Any]) -> None:
-    """`status --kubernetes` shows the same."""
+def test_the_status_command_shows_the_last_backups_key_and_completion_event(
+    site: NodeSite, on_request: dict[str, Any]
+) -> None:
     where = ("--kubernetes", "--kubeconfig", str(site.plane.kubeconfig))
     ended = site.program.begin("status", *where, "--events", "20", "--output", "json").wait()
     assert ended.code == 0, ended.err
@@ -167,8 +170,9 @@ def test_what_the_program_shows(site: NodeSite, on_request: dict[str, Any]) -> N
     assert "BackupCompleted" in ended.out
 
 
-def test_events_and_metrics(site: NodeSite, manager: Operator, on_request: dict[str, Any]) -> None:
-    """There is an event for each step, and the metrics are right."""
+def test_a_manual_backup_emits_three_events_and_metrics_that_match_the_status(
+    site: NodeSite, manager: Operator, on_request: dict[str, Any]
+) -> None:
     expected = ["BackupManualTriggerAccepted", "BackupStarted", "BackupCompleted"]
     site.until("the events", lambda: [reason for reason, _ in site.event_summaries("on-request")] == expected)
     assert on_request["lastBackupName"] in dict(site.event_summaries("on-request"))["BackupCompleted"]
@@ -185,8 +189,8 @@ def test_events_and_metrics(site: NodeSite, manager: Operator, on_request: dict[
     assert (metrics["in_progress"], metrics["state"]) == (0, 1)
 
 
-def test_runs_have_no_rights_and_use_none(site: NodeSite) -> None:
-    """Their account has no additional rights, and made no requests. OpenBao reviewed the token."""
+def test_the_accounts_of_runs_have_no_extra_permissions_and_make_no_api_requests(site: NodeSite) -> None:
+    """The TokenReview for the Kubernetes login is made by OpenBao's own reviewer account."""
     clusters = (*LOGINS, "role-alone")
     for cluster in clusters:
         site.until_over(cluster)
@@ -206,8 +210,9 @@ def test_runs_have_no_rights_and_use_none(site: NodeSite) -> None:
 
 
 @pytest.mark.usefixtures("on_request")
-def test_the_manager_keeps_to_its_rights(site: NodeSite, release: Release) -> None:
-    """No request of the manager was denied, and none was about a Secret."""
+def test_the_manager_makes_no_forbidden_request_and_none_for_a_secret(
+    site: NodeSite, release: Release
+) -> None:
     requests = [each for each in site.plane.requests(release.user) if "objectRef" in each]
     assert "jobs" in {each["objectRef"]["resource"] for each in requests}
     assert [each["requestURI"] for each in requests if each["responseStatus"]["code"] == 403] == []
@@ -215,8 +220,7 @@ def test_the_manager_keeps_to_its_rights(site: NodeSite, release: Release) -> No
 
 
 @pytest.mark.usefixtures("on_request")
-def test_the_network_policy(site: NodeSite) -> None:
-    """It chooses the pods of the cluster's runs, and lets out to OpenBao and MinIO by address and port."""
+def test_a_runs_network_policy_allows_only_egress_to_dns_openbao_and_minio(site: NodeSite) -> None:
     (policy,) = site.plane.objects("networkpolicies", site.namespace, "openbao.org/cluster=on-request")
     (job,) = site.jobs("on-request")
     chosen = policy["spec"]["podSelector"]["matchLabels"]
@@ -234,8 +238,8 @@ def test_the_network_policy(site: NodeSite) -> None:
     assert ways == {("anywhere", 53), (f"{address}/32", vault), (f"{address}/32", site.minio.port)}
 
 
-def test_retention_while_suspended_and_what_goes_with_the_document(site: NodeSite) -> None:
-    """A suspended cluster accepts requests, the older backup is dropped, and at the end only backups stay."""
+def test_a_suspended_cluster_still_runs_manual_backups_and_applies_retention(site: NodeSite) -> None:
+    """Deleting the document then removes its Jobs, pods, accounts and policies, but keeps the backup."""
     site.add("kept", trigger="1", suspend=True, retention={"maxCount": 1})
     first = site.until_over("kept")["lastBackupName"]
     assert site.condition("kept", "Suspended")["status"] == "True"
@@ -260,8 +264,9 @@ def test_retention_while_suspended_and_what_goes_with_the_document(site: NodeSit
     assert backup_keys(site, "kept") == [second, f"{second}.json"]
 
 
-def test_the_slot(site: NodeSite, slot: datetime) -> None:
-    """The slot leads to a proven backup, and the status matches its receipt."""
+def test_a_scheduled_slot_yields_a_verified_backup_whose_receipt_matches_the_status(
+    site: NodeSite, slot: datetime
+) -> None:
     site.until("the slot to come", lambda: site.jobs("scheduled"), seconds=120)
     backup = site.until_over("scheduled")
     receipt = site.proven("scheduled")

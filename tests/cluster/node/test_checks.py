@@ -31,7 +31,7 @@ def site(node_site: NodeSite, manager: Operator) -> NodeSite:
 
 
 def verdict(site: NodeSite, name: str) -> dict[str, Any]:
-    """The condition after the check."""
+    """Wait for a cluster's check to finish, and return its condition."""
     site.until(
         f"the check of {name}",
         lambda: site.condition(name, CONDITION).get("status") in ("True", "False"),
@@ -40,8 +40,8 @@ def verdict(site: NodeSite, name: str) -> dict[str, Any]:
     return site.condition(name, CONDITION)
 
 
-def test_a_right_configuration(site: NodeSite) -> None:
-    """It is proven by the account of the runs, under `restricted`; neither probe nor lock is left."""
+def test_a_check_job_proves_a_valid_configuration_and_leaves_no_probe_or_lock(site: NodeSite) -> None:
+    """The Job uses the same ServiceAccount as backups, under the Pod Security level `restricted`."""
     found = verdict(site, "right")
     assert (found["status"], found["reason"]) == ("True", CONDITION), found["message"]
     (job,) = site.jobs("right")
@@ -54,8 +54,7 @@ def test_a_right_configuration(site: NodeSite) -> None:
     assert pod["serviceAccountName"] == "right-backup-serviceaccount"
 
 
-def test_a_wrong_one(site: NodeSite) -> None:
-    """The condition and the event have both problems with their remedies."""
+def test_a_check_reports_both_a_wrong_role_and_a_wrong_bucket_in_condition_and_event(site: NodeSite) -> None:
     found = verdict(site, "wrong")
     assert (found["status"], found["reason"]) == ("False", "LoginFailed")
     assert "login: " in found["message"]
@@ -65,8 +64,7 @@ def test_a_wrong_one(site: NodeSite) -> None:
     assert dict(site.event_summaries("wrong"))["ConfigurationNotProven"] == f"LoginFailed: {found['message']}"
 
 
-def test_backups_are_copied(site: NodeSite) -> None:
-    """A Job reads with the keys of the first bucket, and writes with those of a second one."""
+def test_a_copy_job_copies_a_backup_to_a_second_bucket_with_separate_credentials(site: NodeSite) -> None:
     minio, second = site.minio, f"{site.bucket}-second"
     minio.root.make_bucket(second)
     user = minio.add_user(secrets.token_hex(8), secrets.token_urlsafe(24), RIGHTS, [second])
@@ -86,7 +84,10 @@ def test_backups_are_copied(site: NodeSite) -> None:
 
 
 def test_a_failed_backup_stops_a_helm_upgrade(site: NodeSite, operator_image: str, tmp_path: Path) -> None:
-    """With the page's hook and commands. The first upgrade has its backup; that one does not count again."""
+    """The test uses the hook and commands of the manual.
+
+    The first upgrade gets its backup and succeeds. That backup must not count for the second upgrade.
+    """
     work = tmp_path / "work"
     before_upgrade.write_files(work, site, operator_image)
     site.add("openbao")
@@ -118,8 +119,8 @@ def test_a_failed_backup_stops_a_helm_upgrade(site: NodeSite, operator_image: st
         assert f"bao-backup: {site.backup('openbao')['lastFailureReason']}: " in stopped.printed
 
 
-def test_a_gate_at_a_sealed_server(site: NodeSite) -> None:
-    """It says why it waits. When it is interrupted, its run stops waiting for the unsealed server."""
+def test_a_pre_upgrade_trigger_reports_a_sealed_server_and_sigint_cancels_its_run(site: NodeSite) -> None:
+    """The command exits 7, and no backup is stored."""
     site.add("sealed")
     words = ("trigger", f"{site.namespace}/sealed", "--class", "pre-upgrade", "--wait")
     command = [sys.executable, "-m", "bao_backup", *words, "--kubeconfig", site.plane.kubeconfig]

@@ -1,4 +1,4 @@
-"""docs/how-to/cloud-identities.md as pasted, with a role that admits only what its trust policy names."""
+"""Follows docs/how-to/cloud-identities.md, with a role that admits only the subjects of its trust policy."""
 
 import json
 import os
@@ -38,17 +38,19 @@ ROLE = TARGET["roleArn"].rpartition("/")[2]
 
 
 def with_role(text):
-    """The production page's document, with the changes of step 1."""
+    """Return the production page's document, with the changes of step 1."""
     document = yaml.safe_load(text)
     backup = document["spec"]["backup"]
     backup["target"] = TARGET | {"bucket": BUCKET, "encryption": backup["target"]["encryption"]}
     del backup["prune"]
-    del backup["restoreTest"]  # optional, and test_disaster has it
+    del backup["restoreTest"]  # optional, and test_disaster covers it
     return document
 
 
-def test_from_the_set_up_to_a_restore_and_its_pin(tmp_path, authority, image_archive):
-    """No access key is stored in the cluster. Each part needs the one before it."""
+def test_the_cloud_identity_guide_backs_up_restores_and_pins_without_access_keys(
+    tmp_path, authority, image_archive
+):
+    """This is one long test, because each step depends on the previous one."""
     with (
         ProductionSite(tmp_path, authority, image_archive, program(OPENBAO)) as site,
         aws_account(tmp_path / "aws", tmp_path / "bin") as cloud,
@@ -79,7 +81,10 @@ def test_from_the_set_up_to_a_restore_and_its_pin(tmp_path, authority, image_arc
 
 
 def write_files(site, endpoints):
-    """The target is Amazon's, so that the scripts are, too. Variables lead the Jobs to the stand-ins."""
+    """Write the pages' files for a target on AWS, so that the printed scripts are for AWS too.
+
+    Environment variables point the Jobs at the stand-ins.
+    """
     site.paste("\n".join(commands("1")))
     secrets = "---\n".join(each for each in SECRETS.split("---\n") if "-s3," not in each)
     site.save_files(secrets, VALUES, DOCUMENT)
@@ -92,7 +97,7 @@ def write_files(site, endpoints):
 
 
 def try_the_restore_job(site):
-    """It overwrites nothing, sends an alert, and leaves the cluster healthy."""
+    """Run the page's trial restore, which overwrites nothing, alerts, and leaves the cluster healthy."""
     site.call_api("PUT", "secret/newer", OLD)
     done = site.terminal.paste(TRY_JOB.text, [confirmation(site)], seconds=330)
     assert done.failed == "6:bao-backup", done.printed
@@ -105,7 +110,7 @@ def try_the_restore_job(site):
 
 
 def use_a_profile(site, home):
-    """The reader's own login may use the bucket, but not the role."""
+    """Use an AWS profile of the reader's own, which may access the bucket but not assume the role."""
     keys = site.store.add_user("reader", "secret-of-the-reader", ["s3:*"], [BUCKET]).keys
     (home / ".aws").mkdir()
     (home / ".aws" / "credentials").write_text(
@@ -115,7 +120,7 @@ def use_a_profile(site, home):
 
 
 def restore_into_an_empty_server(site):
-    """By the disaster page. Returns what the restore printed."""
+    """Restore by the steps of the disaster page, and return the restore's output."""
     site.plane.kubectl("delete", "pod", site.first_pod, "-n", site.namespace)
     fill_in, prepare, restore = (
         next(block for block in DISASTER if words in block.text)
@@ -125,8 +130,11 @@ def restore_into_an_empty_server(site):
     return site.paste(restore.text, [confirmation(site)], restore.prints)
 
 
-def test_the_blocks_that_only_change_the_account(tmp_path):
-    """An empty issuer grants nothing, a lifecycle rule needs no deletion, and a new issuer takes over."""
+def test_the_guides_aws_commands_set_the_trust_policy_and_the_lifecycle_rule(tmp_path):
+    """Without an issuer, no role is created. Without retention, the role gets no permission to delete.
+
+    A second issuer causes warnings, and is trusted only after the command that replaces the trust policy.
+    """
     document = with_role(DOCUMENT)
     backup = document["spec"]["backup"]
     del backup["target"]["encryption"]

@@ -1,4 +1,4 @@
-"""Pastes the page on Docker Compose, with the built image. `compose_engine` stands in for Docker."""
+"""Follows the Docker Compose page with the built image. `compose_engine` stands in for Docker."""
 
 import json
 import re
@@ -47,7 +47,7 @@ def project(tmp_path):
 
 @pytest.fixture
 def sandbox(image_archive, tmp_path):
-    """Keeps mounts away from the machine. Like the image, it needs root."""
+    """A sandbox that keeps the test's mounts off the host. Like the image, it needs root."""
     assert image_archive.exists()
     with Sandbox(tmp_path, []) as sandbox:
         yield sandbox
@@ -55,13 +55,13 @@ def sandbox(image_archive, tmp_path):
 
 @pytest.fixture
 def docker(image_archive, sandbox, project, tmp_path):
-    """The command line of `compose_engine`. The image is in memory: a disk is slow to delete its files."""
+    """The command line of `compose_engine`. The image is unpacked in memory, where it is quick to delete."""
     folder = tmp_path / "engine"
     (folder / "rootfs").mkdir(parents=True)
     (folder / "docker-compose").symlink_to(build.binary("docker-compose"))
     subprocess.run(sandbox.inside(["mount", "-t", "tmpfs", "none", folder / "rootfs"]), check=True)
     settings = unpack(image_archive, sandbox.path(folder / "rootfs"))
-    # On the machine's network, containers need a port of their own, and must ask no cloud.
+    # Containers share the host's network, so they need their own port and must not query cloud metadata.
     settings["Env"] += [
         f"BAO_BACKUP_SERVE_LISTEN=127.0.0.1:{free_ports(1)[0]}",
         "AWS_EC2_METADATA_DISABLED=true",
@@ -77,7 +77,7 @@ def docker(image_archive, sandbox, project, tmp_path):
 
 
 def unpack(image_archive, rootfs):
-    """Unpack the image, and return its settings. The real base has bash, which that of the tests lacks."""
+    """Unpack the image and return its settings. Adds bash, which only the real base image has."""
     extract = ["tar", "--extract", "--directory", rootfs, "--file"]
     shell = Layer()
     add_programs(shell, "bash")
@@ -99,7 +99,7 @@ class Reader:
         self.administrator = Administrator(project.parent, cluster, minio)
 
     def run(self, text, answers=(), shown=""):
-        """Run commands that must succeed, with no other warning than the page shows."""
+        """Run commands, which must succeed and print no warnings except those that the page shows."""
         pasted = self.terminal.paste(text, answers)
         assert (pasted.failed, alarms(pasted.printed, shown)) == ("", []), pasted.printed
         assert not_printed(shown, pasted.printed) == []
@@ -112,7 +112,7 @@ class Reader:
         return self.run(block.text, answers, block.prints)
 
     def keys(self, user):
-        """The answers with the keys of one user of the store."""
+        """Return the prompts for the access keys of one user of the store, with their answers."""
         access_key, secret_key = self.administrator.keys_of(f"compose-{user}").values()
         return ("Access key ID", access_key), ("Its secret key", secret_key)
 
@@ -123,7 +123,7 @@ class Reader:
 
 @pytest.fixture
 def reader(project, docker, server_binary, authority, pod_minio, tmp_path):
-    """The cluster is its own, because the page rolls it back."""
+    """A reader with a cluster of its own, because the page rolls the cluster back."""
     pod_minio.root.make_bucket(BUCKET)
     with (
         RaftCluster(tmp_path / "server", server_binary, authority=authority) as cluster,
@@ -134,8 +134,8 @@ def reader(project, docker, server_binary, authority, pod_minio, tmp_path):
         yield reader
 
 
-def test_compose_accepts_the_file(project):
-    """What `up` starts has time to stop, and gets neither the administrator's token nor the safe."""
+def test_the_pages_compose_file_is_valid_and_hides_admin_token_and_safe_from_the_service(project):
+    """The service's `stop_grace_period` is also well above the program's own `--grace`."""
     command = [build.binary("docker-compose"), "config", "--format", "json"]
     variables = {"HOME": str(project), "BAO_TOKEN": "of-the-administrator"}
     done = subprocess.run(command, cwd=project, env=variables, capture_output=True, text=True, check=False)
@@ -149,8 +149,8 @@ def test_compose_accepts_the_file(project):
     assert (parse_duration(service["stop_grace_period"]) - parse_duration(grace)).total_seconds() > 20
 
 
-def test_the_page(reader, tmp_path):
-    """From an empty folder to backups, restores, a failure, and a new host."""
+def test_the_compose_page_leads_from_an_empty_folder_to_backups_and_restores(reader, tmp_path):
+    """Then a failed backup fails the health check, and the safe sets up a replacement host."""
     reader.cluster.write_secret("app/db", RIGHT)
     with Hook() as hook:
         set_up(reader, hook)
@@ -164,7 +164,7 @@ def test_the_page(reader, tmp_path):
 
 
 def set_up(reader, hook):
-    """Answer the questions, and grant what the script grants."""
+    """Answer the set-up's questions, and grant the permissions that its script lists."""
     cluster, config = reader.cluster, reader.project / "config"
     reader.paste("Create the project")
     login = with_values(BLOCKS["Log in", 1].text, {"BAO_ADDR": cluster.addresses[0]})
@@ -186,7 +186,7 @@ def set_up(reader, hook):
 
 
 def start(reader):
-    """Start the service, with slots that do not come during the test."""
+    """Start the service, with a schedule that is not due during the test."""
     document = reader.project / "config/clusters.yaml"
     schedule = f"schedule: 0 {(datetime.now(UTC).hour + 12) % 24} * * *"
     document.write_text(re.sub("schedule: .*", schedule, document.read_text()))
@@ -195,7 +195,7 @@ def start(reader):
 
 
 def restore(reader):
-    """Both restores work beside the service, without the safe."""
+    """Restore one secret and then the whole cluster, while the service runs and without the safe."""
     cluster = reader.cluster
     reader.paste("Restore")
     cluster.call_api("DELETE", "secret/app/db")
@@ -208,14 +208,14 @@ def restore(reader):
 
 
 def fail_a_backup(reader):
-    """The health check fails with the one code that Docker allows."""
+    """Make a backup fail, and wait for the health check to exit 1, the only failure code Docker allows."""
     (reader.project / "config/secrets/login/secret_id").write_text("revoked")
     assert reader.terminal.paste("docker compose exec backup bao-backup trigger vault --wait").failed
     wait_until("the health check to fail", reader.health_check, equals=1, seconds=10)
 
 
 def replace_the_host(reader, drawer):
-    """The safe's own page works in the container's shell, and the safe sets up the new host."""
+    """Wipe the host, test the safe by its own README in the container's shell, and set up again from it."""
     reader.run("rm -r config state safe")
     reader.paste("Create the project")
     shutil.copytree(drawer, reader.project / "safe", dirs_exist_ok=True)

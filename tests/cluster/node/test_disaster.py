@@ -1,4 +1,4 @@
-"""docs/start/production-on-kubernetes.md as pasted, and then the disaster page on a new Kubernetes."""
+"""Follows docs/start/production-on-kubernetes.md, and then the disaster page on a new Kubernetes."""
 
 import json
 import re
@@ -35,20 +35,26 @@ cat ca.crt ca.crt > new-ca.crt"""
 
 
 def commands(*headings):
-    """The page's commands below the headings that begin like this."""
+    """Return the page's commands under the headings that start with one of these texts."""
     found = [step.text for step in STEPS if step.language == SHELL and step.heading.startswith(headings)]
     assert found, headings
     return found
 
 
-def test_the_set_up_has_thirteen_commands():
-    """As its first sentence says."""
+def test_the_production_pages_set_up_has_thirteen_commands():
+    """The page's first sentence promises this number."""
     assert sum(1 + command.count("&&") for command in commands(*"123456789")) == 13
 
 
 @pytest.mark.parametrize("server", [OPENBAO, pytest.param(VAULT, marks=pytest.mark.repeat)])
-def test_from_the_set_up_to_a_new_kubernetes(tmp_path, authority, image_archive, server):
-    """Every command succeeds, and those of the set-up give no warning. Each part needs the one before it."""
+def test_the_production_page_sets_up_backups_that_restore_on_a_new_kubernetes(
+    tmp_path, authority, image_archive, server
+):
+    """Every command succeeds, and those of the set-up print no warning.
+
+    The steps are set-up, scrub and prune, recovery of one secret, a rollback, and recovery after Kubernetes
+    is lost. This is one long test, because each step depends on the previous one.
+    """
     with ProductionSite(tmp_path, authority, image_archive, program(server)) as site:
         site.pods.install(replicas=1)
         site.initialise()
@@ -72,7 +78,7 @@ def test_from_the_set_up_to_a_new_kubernetes(tmp_path, authority, image_archive,
             assert recover(site, pods) == pods[0]
             assert_in_cluster_login_works(site)
         else:
-            # All its pods run, and the restore takes the first address that DNS gives.
+            # All of Vault's pods start at once, and the restore takes the first address that DNS returns.
             site.dns.unlisted.add(pods[0])
             site.pods.until_answers(pods[1], "sys/seal-status")
             assert recover(site, pods) == pods[1]
@@ -80,12 +86,12 @@ def test_from_the_set_up_to_a_new_kubernetes(tmp_path, authority, image_archive,
 
 
 def confirmation(site):
-    """The question of a restore, and its answer."""
+    """Return a restore's confirmation prompt, and the answer to it."""
     return "to continue", site.for_product("openbao/openbao")
 
 
 def log_in(site):
-    """Through the leader's Service."""
+    """Log in to the servers through the leader's Service."""
     forward, *login = commands("Reach the servers")
     label = f"{site.chart.name}-active=true"
     wait_until("the leader's label", lambda: site.plane.pods(site.namespace, label), seconds=60)
@@ -94,7 +100,7 @@ def log_in(site):
 
 
 def create_in_cluster_login(site):
-    """The JWT login of earlier sites, beside the page's. It needs a server in a pod."""
+    """Set up the JWT login of earlier installations beside the page's login. It needs a server in a pod."""
     document = yaml.safe_load(DOCUMENT)
     document["spec"]["backup"] = {"schedule": "@daily", "target": {"bucket": BUCKET}, "jwtAuthRole": "by-jwt"}
     (site.safe / "jwt.yaml").write_text(yaml.safe_dump(document))
@@ -102,7 +108,7 @@ def create_in_cluster_login(site):
 
 
 def assert_in_cluster_login_works(site):
-    """With a token of the new Kubernetes, and without any change."""
+    """Check that the restored JWT login, unchanged, accepts a token of the new Kubernetes."""
     token = site.plane.token("openbao-backup-serviceaccount", site.namespace, audience=AUDIENCE)
     login = site.pods.call_api(
         site.first_pod, "PUT", "auth/jwt-operator/login", {"role": "by-jwt", "jwt": token}
@@ -111,7 +117,7 @@ def assert_in_cluster_login_works(site):
 
 
 def set_up(site):
-    """The numbered steps end with an encrypted, drilled backup, although the issuer's keys are not public."""
+    """Follow the numbered steps to an encrypted, drilled backup, although the issuer's keys are private."""
     anonymous = client.request("GET", site.plane.issuer + JWKS, context=site.plane.authority.client_context())
     assert anonymous.status == 403
     site.call_api("POST", "sys/mounts/secret", {"type": "kv"})
@@ -129,7 +135,7 @@ def set_up(site):
 
 
 def scrub_and_prune(site):
-    """The manager runs both, each with its own keys."""
+    """Have the manager run a scrub and a prune, each with its own access keys."""
 
     def schedule(task, expression):
         patch = json.dumps({"spec": {"backup": {task: {"schedule": expression}}}})
@@ -149,7 +155,7 @@ def scrub_and_prune(site):
 
 
 def bring_one_secret_back(site):
-    """From outside the cluster, with the safe's identity."""
+    """Recover one secret from outside Kubernetes, with the safe's identity."""
     site.call_api("DELETE", SECRET)
     keys = [(f"Unseal key {number} of", key) for number, key in enumerate(site.unseal_keys, 1)]
     site.paste("\n".join(commands("Reach the backups", "Bring one secret")), [*keys, ("(yes/no)", "yes")])
@@ -158,7 +164,7 @@ def bring_one_secret_back(site):
 
 
 def roll_back(site):
-    """By a Job, with the role for restores and the cluster's identity."""
+    """Roll the cluster back by a Job, with the role for restores and the cluster's identity."""
     site.call_api("PUT", SECRET, NEW)
     *pin, step = (step for step in STEPS if step.matches("Roll the cluster back"))
     site.paste("\n".join(command.text for command in pin))
@@ -170,7 +176,7 @@ def roll_back(site):
 
 
 def assert_quiet(site):
-    """No finding, no warning of the manager, and no failed ping."""
+    """Check that there is no finding, no warning event from the manager, and no failure ping."""
     site.paste("bao-backup health --kubernetes")
     events = site.plane.objects("events", site.namespace)
     ours = [event for event in events if event["involvedObject"]["kind"].startswith("OpenBao")]
@@ -182,7 +188,7 @@ def assert_quiet(site):
 
 
 def keep_what_survived(site):
-    """The recovery keeps settings that are newer than the safe, and the quarterly comparison shows them."""
+    """Check that a recovery keeps settings newer than the safe, and that the quarterly diff shows them."""
 
     def read(kind, name):
         return site.plane.kubectl("get", kind, site.for_product(name), "-n", site.namespace, "-o", "yaml")
@@ -196,7 +202,7 @@ def keep_what_survived(site):
     keys, ca = read("secret", "openbao-backup-s3"), read("secret", "openbao-ca")
     fill_in, _, install, *_ = DISASTER
     site.paste(with_values(fill_in.text, {"NEW_CA": "new-ca.crt"}))
-    # These commands fail for each survivor.
+    # `kubectl create` fails for each object that still exists.
     site.paste(re.sub(r"(?m)^kubectl create .*", r"\g<0> 2>&1 | grep -c AlreadyExists || true", install.text))
     assert read("secret", "openbao-backup-s3") == keys
     assert read("secret", "openbao-ca") != ca
@@ -210,11 +216,12 @@ def keep_what_survived(site):
 
 
 def recover(site, pods):
-    """All pods serve the old secret, and the restored login makes a backup without any change.
+    """Follow the disaster page, and return the name of the pod that was restored.
 
-    Returns the pod that the restore named.
+    Afterwards all pods must serve the old secret, and the restored login must make a backup without any
+    change.
     """
-    # The page says to skip the new issuer for this login. tests/servers/policies pastes that step.
+    # The page says to skip the new issuer's step for this login. tests/servers/policies covers that step.
     fill_in, volumes, install, prepare, restore, store_keys, *after_restore = DISASTER
     choose_pod, join, unseal, ready, peers, back_up, _ = after_restore
     site.save_values(VALUES)
@@ -233,7 +240,7 @@ def recover(site, pods):
     site.paste("\n".join(re.findall(r"bao-backup pin .*", printed)))
     assert site.store.root.keys_in(BUCKET, f"{restored}.pinned")
 
-    # The restored pod by the commands that the restore printed, the others by those of the page.
+    # The restored pod is unsealed with the restore's printed commands, the others with the page's.
     answers = [(HIDDEN, key) for key in site.unseal_keys]
     site.paste("\n".join(re.findall(r"^    (.*kubectl .*)$", printed, re.MULTILINE)), answers)
     for pod in sorted({*pods} - {restored_pod}):
@@ -255,7 +262,7 @@ def recover(site, pods):
 
 
 def assert_no_secret_is_shown(site):
-    """Nor is the safe's identity left in the cluster."""
+    """Check that no output or object shows a secret, and that the safe's identity is gone from Kubernetes."""
     (restore,) = site.plane.objects("openbaorestores", site.namespace)
     log = site.plane.kubectl("logs", f"job/restore-{restore['metadata']['name']}", "-n", site.namespace)
     objects = site.plane.kubectl("get", "baoc,obrestore,jobs,events", "-n", site.namespace, "-o", "yaml")

@@ -17,13 +17,13 @@ pytestmark = pytest.mark.servers
 SERVER = "localhost/openbao:test"
 KEYS = {"secretRef": {"name": "drill-keys"}}
 OTHER_KEYS = {"secretRef": {"name": "other-keys"}}
-#: The drill of each cluster, and what the condition says after it.
+#: For each cluster: its drill's settings, and the expected status and text of the condition.
 DRILLS: dict[str, tuple[dict[str, Any], str, str]] = {
     "answers": ({"unseal": KEYS, "canaries": [{"path": "secret/filling/0"}]}, "True", ": Answered on "),
     "other-keys": ({"unseal": OTHER_KEYS}, "False", "open "),
     "forgets": ({"unseal": KEYS, "canaries": [{"path": "secret/gone"}]}, "False", "there is no such secret"),
 }
-#: Its drill cannot start.
+#: The cluster whose drill cannot start.
 UNPREPARED = "unprepared"
 
 
@@ -46,8 +46,8 @@ def site(
 
 
 @pytest.mark.parametrize("name", DRILLS)
-def test_the_condition_has_the_result(site: NodeSite, name: str) -> None:
-    """How far the restored server came, or why it failed. A verdict is written beside the backup."""
+def test_a_drill_sets_restore_proven_to_true_or_to_false_with_the_reason(site: NodeSite, name: str) -> None:
+    """Wrong keys and a missing canary fail the drill, and leave no attestation. A passed drill leaves one."""
     _, status, words = DRILLS[name]
     site.until(
         "the drill",
@@ -58,11 +58,10 @@ def test_the_condition_has_the_result(site: NodeSite, name: str) -> None:
     assert (found["status"], words in found["message"]) == (status, True), found["message"]
     last = site.backup(name)["restoreTest"]["last"]
     assert last["outcome"] == ("Passed" if status == "True" else "Failed")
-    # Keys that do not open a backup, and a canary that it never had, say nothing about it.
+    # Wrong keys, or a canary that the backup never had, say nothing about the backup itself.
     assert any(".drilled-" in key for key in site.keys_of(name)) == (status == "True")
 
 
-def test_a_node_without_the_profile(site: NodeSite) -> None:
-    """The drill does not start, and the event names the missing profile."""
+def test_a_drill_whose_seccomp_profile_is_missing_fails_with_an_event_that_names_it(site: NodeSite) -> None:
     site.until("the failure", lambda: "DrillFailed" in dict(site.event_summaries(UNPREPARED)), seconds=280)
     assert "not-there.json" in dict(site.event_summaries(UNPREPARED))["DrillFailed"]

@@ -1,6 +1,6 @@
-"""Runs that fail on a real node: what the status says of each, and that the next one after a repair succeeds.
+"""Runs that fail on a real node: the status reports each cause, and a run after the repair succeeds.
 
-All fail at the same time, since three of them take two minutes: their pods cannot start.
+All failing runs start at the same time, because three of them take two minutes: their pods cannot start.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.servers
 
 NO_IMAGE = "localhost/none:1"
 LITTLE_MEMORY = "16Mi"
-#: As long as it takes until a pod that cannot start is given up, and some more for a busy machine.
+#: Seconds until the manager gives up on a pod that cannot start, plus a margin for a busy machine.
 GIVEN_UP = 200.0
 CLAIM = {
     "volumes": [{"name": "backups", "persistentVolumeClaim": {"claimName": "gone"}}],
@@ -76,7 +76,7 @@ def site(node_site: NodeSite, manager: Operator, restores: RestoreSite, silent_s
     node_site.add(
         "too-slow",
         trigger="please",
-        # The pod must start within a quarter of it.
+        # The pod must start within a quarter of this deadline.
         activeDeadlineSeconds=180,
         spec={"connection": to(silent_server)},
     )
@@ -84,7 +84,7 @@ def site(node_site: NodeSite, manager: Operator, restores: RestoreSite, silent_s
 
 
 def failed(site: NodeSite, name: str, reason: str, seconds: float = 120) -> str:
-    """Check that the cluster's only run failed for this reason everywhere. Returns the message."""
+    """Check that status, condition and event all give this reason for the only run. Return the message."""
     backup = site.until_over(name, seconds=seconds)
     message: str = backup["lastFailureMessage"]
     assert backup["lastFailureReason"] == reason, message
@@ -99,7 +99,7 @@ def failed(site: NodeSite, name: str, reason: str, seconds: float = 120) -> str:
 
 
 def succeeds(site: NodeSite, name: str) -> None:
-    """The next request ends in a proven backup."""
+    """Request another backup, and check that it succeeds and can be verified."""
     site.trigger_backup(name, "again")
     backup = site.until_over(name, runs=2)
     assert backup["consecutiveFailures"] == 0
@@ -107,24 +107,26 @@ def succeeds(site: NodeSite, name: str) -> None:
     site.proven(name)
 
 
-def test_a_wrong_role(site: NodeSite) -> None:
-    """The status has the executor's message, with method, mount and server."""
+def test_a_wrong_role_fails_as_login_failed_and_the_run_after_a_fix_succeeds(site: NodeSite) -> None:
+    """The status has the executor's message, which names the method, the mount and the server."""
     message = failed(site, "wrong-role", "LoginFailed")
     assert f"{site.openbao.addresses[0]} with jwt at auth/jwt-operator: the server returned 4" in message
     site.change("wrong-role", {"spec": {"backup": {"auth": site.trust("wrong-role")}}})
     succeeds(site, "wrong-role")
 
 
-def test_too_little_memory(site: NodeSite) -> None:
-    """A killed container leaves no result, so the message names the limit."""
+def test_an_oom_killed_run_fails_as_out_of_memory_and_names_the_limit(site: NodeSite) -> None:
+    """A killed container leaves no result of its own. Without the limit, the next run succeeds."""
     message = failed(site, "little-memory", "OutOfMemory")
     assert f"its memory limit of {LITTLE_MEMORY}" in message
     site.change("little-memory", {"spec": {"backup": {"jobTemplate": None}}})
     succeeds(site, "little-memory")
 
 
-def test_a_deadline(site: NodeSite, silent_server: str) -> None:
-    """The executor ends before Kubernetes deletes its pod, so that it can report the reason."""
+def test_a_run_against_a_silent_server_reports_no_leader_before_its_deadline(
+    site: NodeSite, silent_server: str
+) -> None:
+    """The executor exits before Kubernetes deletes its pod, so that it can report the reason."""
     message = failed(site, "too-slow", "NoLeader", GIVEN_UP)
     assert f"{silent_server}: no response" in message
     connection = {"addresses": site.openbao.addresses}
@@ -133,8 +135,8 @@ def test_a_deadline(site: NodeSite, silent_server: str) -> None:
 
 
 @pytest.mark.thorough
-def test_no_such_image(site: NodeSite) -> None:
-    """A pod without its image is ended after two minutes, and the message names the image."""
+def test_a_missing_image_fails_the_run_as_image_not_found_and_is_named(site: NodeSite) -> None:
+    """The manager gives up on the pod after two minutes. After a fix, the next run succeeds."""
     message = failed(site, "no-image", "ImageNotFound", GIVEN_UP)
     assert f'"{NO_IMAGE}"' in message
     assert f'"{NO_IMAGE}"' in dict(site.event_summaries("no-image"))["PodCannotStart"]
@@ -143,8 +145,8 @@ def test_no_such_image(site: NodeSite) -> None:
 
 
 @pytest.mark.thorough
-def test_no_such_secret(site: NodeSite) -> None:
-    """A pod that waits for a Secret is given up after two minutes, and the Secret is named."""
+def test_a_missing_secret_fails_the_run_as_secret_not_found_and_is_named(site: NodeSite) -> None:
+    """The manager gives up on the pod after two minutes. Once the Secret exists, the next run succeeds."""
     message = failed(site, "no-secret", "SecretNotFound", GIVEN_UP)
     assert '"forgotten"' in message
     assert '"forgotten"' in dict(site.event_summaries("no-secret"))["PodCannotStart"]
@@ -152,8 +154,10 @@ def test_no_such_secret(site: NodeSite) -> None:
     succeeds(site, "no-secret")
 
 
-def test_no_such_volume(site: NodeSite, restores: RestoreSite) -> None:
-    """The fallback takes the backup in the same slot, and a restore from it does not wait for the claim."""
+def test_if_the_primarys_volume_claim_is_missing_the_fallback_takes_the_backup(
+    site: NodeSite, restores: RestoreSite
+) -> None:
+    """This happens in the same slot, and a restore from the fallback does not wait for the claim."""
     backup = site.until_over("unmounted", runs=2, seconds=GIVEN_UP)
     assert (backup["lastSuccessfulBackup"]["target"], backup["consecutiveFailures"]) == ("spare", 0)
     works = site.condition("unmounted", "PrimaryTargetWorks")
@@ -169,7 +173,7 @@ def test_no_such_volume(site: NodeSite, restores: RestoreSite) -> None:
 
 @contextmanager
 def out_of_service(site: NodeSite, node: Node) -> Iterator[None]:
-    """What Kubernetes asks people to tell it of a node that is gone: only then its pods end without it.
+    """Taint a lost node as out of service. Only then does Kubernetes remove its pods without it.
 
     https://kubernetes.io/docs/concepts/cluster-administration/node-shutdown/#non-graceful-node-shutdown
     """
@@ -181,8 +185,10 @@ def out_of_service(site: NodeSite, node: Node) -> Iterator[None]:
         site.plane.kubectl("taint", "node", node.name, f"{taint}-")
 
 
-def test_a_lost_node(site: NodeSite, real_node: Node, silent_server: str) -> None:
-    """The failure names the lost node, and the lock is released while the node is still lost."""
+def test_a_run_on_a_lost_node_fails_as_node_lost_and_releases_the_lock(
+    site: NodeSite, real_node: Node, silent_server: str
+) -> None:
+    """The lock is released while the node is still lost. After it returns, the next run succeeds."""
     name = "on-lost-node"
     site.add(name, trigger="please", spec={"connection": to(silent_server)})
 

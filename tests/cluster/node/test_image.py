@@ -1,4 +1,4 @@
-"""The image that runs on the node, built from `deploy/Containerfile`: what is in it, and what is not."""
+"""The contents of the image that is built from `deploy/Containerfile` and runs on the node."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.harness.node.image import PROJECT
 pytestmark = pytest.mark.servers
 
 HOME = "opt/bao-backup"
-#: Names of files that no image may have: of tests, of installers, of a working tree, of keys.
+#: Files that the image must not contain: tests, installers, parts of a working tree, and keys.
 UNWANTED = re.compile(
     r"(^|/)(tests?|testing|pip|setuptools|hatchling|\.git|\.venv|\.cache)(/|$)|\.(key|whl)$"
 )
@@ -25,10 +25,10 @@ PRIVATE_KEY = re.compile(rb"-----BEGIN [A-Z ]*PRIVATE KEY-----\s+[A-Za-z0-9+/]{4
 
 @dataclass(frozen=True)
 class Image:
-    """What the builder made."""
+    """A built image."""
 
     configuration: dict[str, Any]
-    #: What lies above the base, with the bytes of files.
+    #: The entries of the layers above the base image, with the content of each file.
     entries: dict[str, tuple[tarfile.TarInfo, bytes]]
 
 
@@ -46,28 +46,26 @@ def built(image_archive: Path) -> Image:
 
 
 def read(archive: tarfile.TarFile, name: str | tarfile.TarInfo) -> bytes:
-    """A file of an archive."""
+    """Return the content of a file in an archive."""
     file = archive.extractfile(name)
     assert file is not None, name
     return file.read()
 
 
 def contents(layer: tarfile.TarFile) -> Iterator[tuple[tarfile.TarInfo, bytes]]:
-    """Each entry, with the bytes of a file."""
+    """Yield each entry of a layer, with its content if it is a file."""
     for entry in layer:
         yield entry, read(layer, entry) if entry.isfile() else b""
 
 
-def test_it_has_the_program_alone(built: Image) -> None:
-    """No installer, no test, no file of the builder or of a working tree."""
+def test_the_image_adds_only_the_program_without_installers_tests_or_build_files(built: Image) -> None:
     files = [name for name, (entry, _) in built.entries.items() if not entry.isdir()]
     assert f"{HOME}/bin/bao-backup" in files
     assert [name for name in files if not name.startswith(f"{HOME}/")] == []
     assert [name for name in files if UNWANTED.search(name)] == []
 
 
-def test_it_has_no_secret_and_names_no_machine(built: Image) -> None:
-    """No private key, and no path of the machine that built it."""
+def test_the_image_contains_no_private_key_and_no_path_of_the_build_machine(built: Image) -> None:
     folder = str(PROJECT).encode()
     found = [
         name
@@ -77,15 +75,13 @@ def test_it_has_no_secret_and_names_no_machine(built: Image) -> None:
     assert found == []
 
 
-def test_nobody_can_change_the_program(built: Image) -> None:
-    """All belongs to root, nothing is writable for others, and nothing runs as another user."""
+def test_the_programs_files_belong_to_root_and_are_not_writable_by_others_or_setuid(built: Image) -> None:
     for name, (entry, _) in built.entries.items():
         assert entry.uid == entry.gid == 0, name
         assert entry.issym() or not entry.mode & 0o6022, name
 
 
-def test_it_says_what_it_is_and_runs_without_root(built: Image) -> None:
-    """Labels, user and entry point of the Containerfile."""
+def test_the_image_runs_bao_backup_as_user_1000_and_has_a_title_label(built: Image) -> None:
     configuration = built.configuration["config"]
     assert configuration["User"] == "1000:1000"
     assert configuration["Entrypoint"] == ["bao-backup"]
@@ -93,8 +89,8 @@ def test_it_says_what_it_is_and_runs_without_root(built: Image) -> None:
     assert not [each for each in configuration["Env"] if each.startswith("PIP_")]
 
 
-def test_each_module_is_compiled(built: Image) -> None:
-    """Nothing can be written where it runs: a module that is not compiled would be so at each start."""
+def test_the_image_has_a_compiled_file_for_each_module(built: Image) -> None:
+    """The file system is read-only at run time, so an uncompiled module would be compiled at each start."""
     sources = {name for name in built.entries if re.search(r"/site-packages/bao_backup/.*\.py$", name)}
     compiled = {name for name in built.entries if re.search(r"/site-packages/bao_backup/.*\.pyc$", name)}
     assert sources

@@ -19,6 +19,8 @@ def seen(control_plane: ControlPlane, operator_image: str) -> dict[str, list[See
 
 
 @pytest.mark.parametrize("case", EXPECTED)
-def test_a_job_is_told_for_what_it_was(seen: dict[str, list[Seen]], case: str) -> None:
-    """The texts that name a Secret, an image or a limit are this Kubernetes' own."""
+def test_each_way_a_real_job_ends_or_gets_stuck_is_mapped_to_its_expected_outcome(
+    seen: dict[str, list[Seen]], case: str
+) -> None:
+    """The messages that name a Secret, an image or a limit come from a live Kubernetes, not a recording."""
     check(case, seen[case])

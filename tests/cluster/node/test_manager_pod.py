@@ -36,7 +36,7 @@ def installed(node_site: NodeSite, operator_image: str) -> Iterator[Release]:
 
 
 def rolled_out(site: NodeSite) -> None:
-    """Wait until all managers are ready. An error has the states of their pods."""
+    """Wait until all managers are ready. On failure, the error describes their pods."""
     try:
         site.plane.kubectl("rollout", "status", DEPLOYMENT, "-n", NAMESPACE, "--timeout=6m")
     except HarnessError as error:
@@ -45,25 +45,25 @@ def rolled_out(site: NodeSite) -> None:
 
 
 def pods(site: NodeSite) -> dict[str, Any]:
-    """The managers' pods that are not about to go, by their names."""
+    """Return the managers' pods that are not being deleted, by name."""
     found = site.plane.pods(NAMESPACE, SELECTOR)
     return {each["metadata"]["name"]: each for each in found if "deletionTimestamp" not in each["metadata"]}
 
 
 def leader(site: NodeSite) -> str:
-    """The name of the pod that decides, by the Lease; empty while none does."""
+    """Return the name of the pod that holds the Lease, or "" if none does."""
     lease = site.plane.find("lease", RELEASE, NAMESPACE)
     holder = (lease or {}).get("spec", {}).get("holderIdentity") or ""
     return next((name for name in pods(site) if name in holder), "")
 
 
 def get(site: NodeSite, pod: str, path: str) -> client.Answer:
-    """Ask a manager, as its probes and Prometheus do."""
+    """Send a GET request to a manager, as its probes and Prometheus do."""
     return client.request("GET", f"http://{pods(site)[pod]['status']['podIP']}:9180{path}")
 
 
 def show_logs(site: NodeSite) -> None:
-    """Check the managers' logs for secrets and defects."""
+    """Check the managers' logs for secrets and unexpected exceptions."""
     for name in pods(site):
         log = site.plane.kubectl("logs", name, "-n", NAMESPACE)
         assert "Traceback" not in log
@@ -71,8 +71,10 @@ def show_logs(site: NodeSite) -> None:
         site.leak_checker.saw(f"log of {name}", log)
 
 
-def test_two_are_ready_and_one_decides(node_site: NodeSite, installed: Release) -> None:
-    """Both answer their probes, with the account's token and the cluster's CA; neither was started twice."""
+def test_two_manager_pods_become_ready_without_restarts_and_one_takes_the_lease(
+    node_site: NodeSite, installed: Release
+) -> None:
+    """Both answer their probes, and reach the API server with their account's token."""
     assert len(pods(node_site)) == 2
     node_site.until("one to lead", lambda: leader(node_site))
     for name, pod in pods(node_site).items():
@@ -87,8 +89,7 @@ def test_two_are_ready_and_one_decides(node_site: NodeSite, installed: Release) 
 
 
 @pytest.mark.usefixtures("installed")
-def test_a_request_becomes_a_backup(node_site: NodeSite) -> None:
-    """The Job has the manager's own image, and only the leader logs it."""
+def test_a_manager_pod_runs_a_requested_backup_and_exports_its_metrics(node_site: NodeSite) -> None:
     node_site.add("bao", trigger="please")
     node_site.until_over("bao")
     node_site.proven("bao")
@@ -99,8 +100,8 @@ def test_a_request_becomes_a_backup(node_site: NodeSite) -> None:
 
 
 @pytest.mark.usefixtures("installed")
-def test_the_other_takes_over(node_site: NodeSite) -> None:
-    """A stopped leader ends before it would be killed, and the other manager accepts requests."""
+def test_when_the_leaders_pod_is_deleted_another_manager_takes_over_backups(node_site: NodeSite) -> None:
+    """The leader exits well within its grace period, and does not have to be killed."""
     node_site.until("one to lead", lambda: leader(node_site))
     first = leader(node_site)
     node_site.plane.kubectl("delete", "pod", first, "-n", NAMESPACE, "--grace-period=600", "--timeout=4m")
@@ -111,8 +112,7 @@ def test_the_other_takes_over(node_site: NodeSite) -> None:
 
 
 @pytest.mark.usefixtures("installed")
-def test_a_rollout_loses_nothing(node_site: NodeSite) -> None:
-    """A request during a rollout leads to one backup."""
+def test_a_request_during_a_rollout_of_the_managers_leads_to_exactly_one_backup(node_site: NodeSite) -> None:
     before = set(pods(node_site))
     node_site.plane.kubectl("rollout", "restart", DEPLOYMENT, "-n", NAMESPACE)
     node_site.add("meanwhile", trigger="please")
@@ -124,8 +124,9 @@ def test_a_rollout_loses_nothing(node_site: NodeSite) -> None:
     show_logs(node_site)
 
 
-def test_it_goes_without_a_trace_but_the_lease(node_site: NodeSite, installed: Release) -> None:
-    """After the uninstallation, only documents, their status and the Lease are left."""
+def test_uninstalling_removes_the_manager_but_keeps_its_lease_and_the_clusters_status(
+    node_site: NodeSite, installed: Release
+) -> None:
     installed.stop()
     node_site.until("the pods to end", lambda: not node_site.plane.pods(NAMESPACE, SELECTOR))
     assert node_site.backup("bao")["successfulBackups"] == 1

@@ -70,8 +70,10 @@ def plane(control_plane: ControlPlane, real_node: Node, tmp_path_factory) -> Con
 
 
 @pytest.mark.parametrize("seal", ["shamir", "static"])
-def test_the_new_pod_ends_unsealed(plane: ControlPlane, tmp_path: Path, seal: str) -> None:
-    """No command runs before the pod can take it, and the block asks for as many keys as are needed."""
+def test_the_printed_restart_commands_replace_the_pod_and_leave_it_unsealed(
+    plane: ControlPlane, tmp_path: Path, seal: str
+) -> None:
+    """No command may run before the pod is ready for it, and the block must ask for just enough keys."""
     namespace, data = plane.create_namespace(f"restart-{seal}"), tmp_path / "data"
     data.mkdir()
     data.chmod(0o777)

@@ -1,7 +1,6 @@
-"""Restores by real Jobs on a real node, with logins by JWT: done, refused, orphaned and killed.
+"""Restores by real Jobs on a real node, with logins by JWT: completed, refused, orphaned and killed.
 
-One OpenBao is backed up, changed and restored again and again. What it was sent is counted by what OpenBao
-itself writes down of its calls.
+One OpenBao is backed up, changed and restored repeatedly. Its audit log shows how many snapshots it was sent.
 """
 
 from __future__ import annotations
@@ -33,9 +32,9 @@ from bao_backup.core.catalog.names import parse_key
 pytestmark = pytest.mark.servers
 
 Json = dict[str, Any]
-#: So slowly goes a safety backup that is held, in bytes a second: it outlasts the other tests on any machine.
+#: The rate of a throttled safety backup, in bytes per second. It outlasts the other tests on any machine.
 SLOWLY = 8 << 10
-#: So much of a snapshot has been sent when the sending stops, in bytes.
+#: The number of bytes of a snapshot after which the upload stalls.
 SENT = 2 << 20
 
 
@@ -61,7 +60,7 @@ def site(
     stalling_way: TcpProxy,
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Iterator[RestoreSite]:
-    """Three clusters' documents, of one OpenBao, and the roles of their restores."""
+    """Three cluster documents for the same OpenBao, with the roles for their restores."""
     assert manager.running
     folder = tmp_path_factory.mktemp("restores")
     site = RestoreSite(node_site, folder)
@@ -76,21 +75,21 @@ def site(
 
 
 class Restored(NamedTuple):
-    """The first restore, after its end."""
+    """The first restore, after it has completed."""
 
-    #: What was backed up on request, and restored.
+    #: The key of the backup that was requested and then restored.
     key: str
     document: Json
     status: Json
-    #: As anyone who watches it sees them.
+    #: The phases, as a watch sees them.
     phases: list[str]
-    #: The lock, while it was running.
+    #: The cluster's lock while the restore was running.
     lock: Json
 
 
 @pytest.fixture(scope="module")
 def back(site: RestoreSite) -> Restored:
-    """Data is written, backed up on request, changed, and restored."""
+    """Write data, back it up, change it, and restore the backup."""
     site.openbao.write_secret("changed", OLD)
     site.openbao.write_secret("removed", OLD)
     site.on.trigger_backup("bao")
@@ -111,8 +110,10 @@ def data(site: RestoreSite) -> dict[str, Json | None]:
     return {name: site.openbao.read_secret(name) for name in ("changed", "removed", "added")}
 
 
-def test_the_old_data_is_back(site: RestoreSite, back: Restored) -> None:
-    """The snapshot was submitted once, and the overwritten data is in a valid safety backup."""
+def test_a_restore_brings_the_old_data_back_and_leaves_a_valid_safety_backup(
+    site: RestoreSite, back: Restored
+) -> None:
+    """The snapshot is submitted to OpenBao exactly once."""
     assert data(site) == {"changed": OLD, "removed": OLD, "added": None}
     assert site.submissions("bao") == 1
     assert (back.status["reason"], back.status["snapshotKey"]) == ("RestoreSucceeded", back.key)
@@ -124,12 +125,13 @@ def test_the_old_data_is_back(site: RestoreSite, back: Restored) -> None:
     assert ended.code == 0, ended.err
     named = parse_key(safety, f"{site.namespace}/bao")
     assert named is not None
-    # Whatever starts this restore once more finds it by that.
+    # The key has the document's creation time, so that a repeated start of this restore finds the backup.
     assert named.taken == datetime.fromisoformat(back.document["metadata"]["creationTimestamp"])
 
 
-def test_its_phases(site: RestoreSite, back: Restored) -> None:
-    """In their order, with the cluster's lock, which is free at the end."""
+def test_a_restore_passes_its_phases_in_order_and_holds_the_lock_while_running(
+    site: RestoreSite, back: Restored
+) -> None:
     assert back.phases == ["", "Validating", "Running", "Completed"]
     assert (back.lock["operation"], back.lock["holder"]) == ("Restore", "openbaorestore/back")
     site.until("the lock to be free", lambda: not site.lock("bao"))
@@ -148,8 +150,10 @@ def test_its_phases(site: RestoreSite, back: Restored) -> None:
     assert "Completed" in shown
 
 
-def test_it_has_an_account_and_a_role_of_its_own(site: RestoreSite, back: Restored) -> None:
-    """So backups cannot restore: their token has no right to."""
+def test_a_restores_job_has_its_own_service_account_and_openbao_role(
+    site: RestoreSite, back: Restored
+) -> None:
+    """This keeps backups from restoring, because their token lacks the permission."""
     (job,) = restore_jobs(site, "back")
     assert job["metadata"]["name"] == "restore-back"
     (backup,) = [each for each in site.on.jobs("bao") if each["metadata"]["name"] != "restore-back"]
@@ -160,27 +164,27 @@ def test_it_has_an_account_and_a_role_of_its_own(site: RestoreSite, back: Restor
     assert back.status["message"]
 
 
-def test_backups_go_on_afterwards(site: RestoreSite, back: Restored) -> None:
-    """With the very same role, which is in the backup."""
+def test_a_backup_after_a_restore_succeeds_with_the_same_role(site: RestoreSite, back: Restored) -> None:
+    """The role is part of the restored data."""
     site.on.trigger_backup("bao", "after")
     key = site.on.until_over("bao", runs=3)["lastBackupName"]
     assert key != back.key
     site.on.proven("bao")
 
 
-# --- in the middle of it -----------------------------------------------------------------------
+# --- restores that are interrupted -------------------------------------------------------------
 
 
 class Orphan(NamedTuple):
-    """A running restore without its document."""
+    """A running restore whose document has been deleted."""
 
-    #: The slot that comes meanwhile.
+    #: The time of a scheduled backup that falls due during the restore.
     slot: datetime
 
 
 @pytest.fixture(scope="module")
 def orphan(site: RestoreSite, slow_way: TcpProxy, back: Restored) -> Orphan:
-    """The safety backup takes minutes. Meanwhile the document is deleted, and a slot comes."""
+    """Start a restore whose safety backup takes minutes, schedule a backup, and delete the document."""
     slow_way.throttle(SLOWLY)
     site.restore("orphan", "held", {"key": back.key})
     site.until("the safety backup", lambda: "backing up" in log_so_far(site, "orphan"), seconds=60)
@@ -193,25 +197,25 @@ def orphan(site: RestoreSite, slow_way: TcpProxy, back: Restored) -> Orphan:
 
 
 def log_so_far(site: RestoreSite, name: str) -> str:
-    """The log of a restore. Empty if there is none."""
+    """Return the log of a restore, or "" if it is not running."""
     return site.log(name) if is_under_way(site, name) else ""
 
 
 def complete_condition(status: Json) -> tuple[str, str]:
-    """Status and reason of the condition RestoreComplete."""
+    """Return the status and reason of the condition RestoreComplete."""
     (complete,) = [each for each in status["conditions"] if each["type"] == "RestoreComplete"]
     return complete["status"], complete["reason"]
 
 
 def delete_pod(site: RestoreSite, name: str) -> None:
-    """Delete the pod like a person or a drain, with its grace period."""
+    """Delete the pod with its grace period, as a user or a drain would."""
     (pod,) = jobs.pods(site.plane, f"restore-{name}", site.namespace)
     site.plane.delete("pod", pod["metadata"]["name"], site.namespace)
 
 
-#: What is done to a restore that is sending, and the ends of which one must be told.
+#: Ways to kill a restore during its upload. Each has the acceptable reasons, with their conditions.
 KILLS: dict[str, tuple[Callable[[RestoreSite, str], None], dict[str, tuple[str, str]]]] = {
-    # Its last word may go with its pod; and of what it sent, the last bytes may be on their way.
+    # The result may be lost with the pod, and the last bytes that were sent may still be in transit.
     "deleted": (
         delete_pod,
         {
@@ -226,10 +230,10 @@ KILLS: dict[str, tuple[Callable[[RestoreSite, str], None], dict[str, tuple[str, 
 
 @pytest.mark.usefixtures("orphan")
 @pytest.mark.parametrize("how", KILLS)
-def test_a_restore_that_ends_while_it_sends(
+def test_a_restore_killed_during_its_upload_fails_is_not_resent_and_frees_the_lock(
     site: RestoreSite, stalling_way: TcpProxy, back: Restored, how: str
 ) -> None:
-    """It is not sent again, the lock is released, and the outcome is only reported if it is known."""
+    """If the outcome is unknown, the status says so and warns against restoring again."""
     kill, ends = KILLS[how]
     site.openbao.write_secret("added", NEW)
     sent = site.submissions("cut")
@@ -239,7 +243,7 @@ def test_a_restore_that_ends_while_it_sends(
     kill(site, how)
     status = until_phase(site, how, "Failed", seconds=90)
     site.until("the lock to be free", lambda: not site.lock("cut"))
-    stalling_way.reset_all()  # what was on its way never arrives
+    stalling_way.reset_all()  # the bytes in transit never arrive
     stalling_way.clear()
     assert status["reason"] in ends, status
     assert complete_condition(status) == ends[status["reason"]]
@@ -249,16 +253,16 @@ def test_a_restore_that_ends_while_it_sends(
     assert len(restore_jobs(site, how)) == 1
 
 
-# --- what is refused ---------------------------------------------------------------------------
+# --- restores that are refused -----------------------------------------------------------------
 
 
 @pytest.mark.usefixtures("orphan")
-def test_what_is_refused_leaves_the_server_untouched(
+def test_restoring_a_missing_corrupt_or_foreign_backup_fails_and_changes_no_data(
     site: RestoreSite, back: Restored, openbao: RaftCluster
 ) -> None:
-    """For a missing or corrupt backup, nothing is sent. The server refuses other keys.
+    """A missing or corrupt backup is not sent at all. The server refuses one with other unseal keys.
 
-    All restores run one after the other.
+    The three restores run one after the other.
     """
     store, bucket = site.on.minio.root, site.on.bucket
     before, sent = data(site), site.submissions("bao")
@@ -291,11 +295,13 @@ def test_what_is_refused_leaves_the_server_untouched(
     assert site.submissions("bao") == sent + 1
 
 
-# --- and its end -------------------------------------------------------------------------------
+# --- the end of the orphaned restore -----------------------------------------------------------
 
 
-def test_a_restore_without_its_document(site: RestoreSite, orphan: Orphan, slow_way: TcpProxy) -> None:
-    """It continues and holds the lock, and the slot waits. Then both succeed."""
+def test_a_restore_whose_document_is_deleted_finishes_while_a_due_backup_waits(
+    site: RestoreSite, orphan: Orphan, slow_way: TcpProxy
+) -> None:
+    """The restore keeps the lock. The scheduled backup runs afterwards."""
     assert site.plane.request("GET", path_of_restore(site, "orphan")).status == 404
     slot = f"{orphan.slot:%Y%m%d-%H%M%S}"
     site.until("the slot to wait", lambda: site.on.backup("held").get("waiting"), seconds=90)

@@ -28,7 +28,7 @@ NAME, CLUSTER, ROLE = "bao-backup-serve", "prod-eu", "openbao-operator-backup"
 
 @pytest.fixture
 def beside(node_site, tmp_path):
-    """A namespace with what the operator creates for a cluster, one of its backups included."""
+    """A namespace with the objects that the OpenBao operator creates for a cluster, and one backup of it."""
     site, snapshot = node_site, tmp_path / "their.snap"
     subject = site.plane.create_service_account(f"{CLUSTER}-backup-serviceaccount", site.namespace)
     site.secret(f"{CLUSTER}-tls-ca", {"ca.crt": site.ca, "ca.key": "the private key of the CA"})
@@ -59,7 +59,7 @@ def volume(beside, tmp_path):
 
 @pytest.fixture
 def paste(beside, tmp_path):
-    """Pastes into the shell of an administrator who has logged in. Returns the output."""
+    """A function that pastes into the shell of a logged-in administrator, and returns the output."""
     shell = environment(tmp_path, beside) | NO_METADATA_SERVICES
     shell |= {
         "PATH": f"{shell['PATH']}:{Path(sys.executable).parent}",
@@ -84,7 +84,7 @@ def paste(beside, tmp_path):
 
 
 def replace_in(file, values):
-    """Edit a file, which must have each of the old texts."""
+    """Replace texts in a file, which must contain each of them."""
     text = file.read_text()
     for old, new in values.items():
         assert old in text
@@ -93,7 +93,7 @@ def replace_in(file, values):
 
 
 def edit_kustomization(file, image, volume):
-    """Name the image, and mount a `cat` into it: unlike the real base image, the tests' has none."""
+    """Set the image, and mount a `cat` into it: unlike the real base image, the tests' image has none."""
     kustomization = yaml.safe_load(file.read_text())
     repository, tag = image.split(":")
     kustomization["images"][0] |= {"newName": repository, "newTag": tag}
@@ -105,20 +105,22 @@ def edit_kustomization(file, image, volume):
 
 
 def in_pod(site, script):
-    """The output of a shell script in the pod."""
+    """Run a shell script in the pod, and return its output."""
     return site.plane.kubectl("-n", site.namespace, "exec", f"deployment/{NAME}", "--", "sh", "-c", script)
 
 
 def get(site, path):
-    """The body of the pod's response, which must be a success."""
+    """Send a GET request to the pod, which must succeed, and return the body."""
     [pod] = site.plane.pods(site.namespace)
     response = client.request("GET", f"http://{pod['status']['podIP']}:9180{path}")
     assert response.status == 200, path
     return response.body.decode()
 
 
-def test_backup_new_pod_and_restore(beside, volume, paste, operator_image, tmp_path):
-    """The operator's folder stays as it was, and no output or argument has a secret."""
+def test_serve_in_a_pod_backs_up_keeps_its_state_across_a_restart_and_restores(
+    beside, volume, paste, operator_image, tmp_path
+):
+    """The OpenBao operator's own backups stay untouched, and no output or argument contains a secret."""
     site, theirs = beside, beside.keys_of(CLUSTER)
     owner = age.key_pair(tmp_path / "identity.txt")
     site.leak_checker.secret("the identity", owner.identity.read_text().strip())

@@ -9,9 +9,9 @@ from tests.harness.ports import free_ports
 
 pytestmark = pytest.mark.servers
 
-#: Two runs of each cluster, all at once, on a busy machine.
+#: Enough seconds for two runs of each cluster, all at once, on a busy machine.
 TIMEOUT = 300.0
-#: No snapshot fits into it.
+#: A volume that is too small for a snapshot.
 TINY = {
     "volumes": [{"name": "backups", "emptyDir": {"medium": "Memory", "sizeLimit": "4Ki"}}],
     "volumeMounts": [{"name": "backups", "mountPath": "/backups"}],
@@ -37,8 +37,8 @@ def site(node_site, manager, real_node):
         yield node_site
 
 
-def test_each_target_is_checked_and_gets_its_copy(site):
-    """By Jobs with its own keys, which open no other bucket."""
+def test_a_secondary_target_is_checked_and_receives_a_copy_of_the_backup(site):
+    """Its Jobs use the target's own access keys, which open no other bucket."""
     bucket = f"{site.namespace}-far"
     site.minio.root.make_bucket(bucket)
     keys = site.minio.add_user(secrets.token_hex(8), secrets.token_urlsafe(24), RIGHTS, [bucket]).keys
@@ -66,8 +66,8 @@ def test_each_target_is_checked_and_gets_its_copy(site):
         ("stalled", "StorageUnavailable"),
     ],
 )
-def test_the_fallback_takes_the_backup(site, name, reason):
-    """By a second Job in the same slot, and the status says why."""
+def test_if_the_primary_target_fails_the_fallback_takes_the_backup_in_the_same_slot(site, name, reason):
+    """A second Job makes the backup, and the condition PrimaryTargetWorks gives the reason."""
     backup = site.until_over(name, runs=2, seconds=TIMEOUT)
     assert (backup["lastSuccessfulBackup"]["target"], backup["consecutiveFailures"]) == ("spare", 0)
     works = site.condition(name, "PrimaryTargetWorks")

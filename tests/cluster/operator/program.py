@@ -20,12 +20,12 @@ from tests.harness.process import ServerProcess, complete_lines, wait_until
 from tests.harness.running import Running
 
 IMAGE = "registry.example/bao-backup:test"
-#: What is in a log only where the program itself is wrong.
+#: Texts that appear in a log only after an unexpected exception.
 DEFECTS = ("Traceback", '"InternalError"')
 
 
 class Operator(Running):
-    """One manager, which may be killed and started again. At its end, its log must not contain a defect."""
+    """A manager that can be killed and restarted. Stopping it checks its log for unexpected exceptions."""
 
     def __init__(
         self,
@@ -39,7 +39,10 @@ class Operator(Running):
         variables: Mapping[str, str] | None = None,
         forked: bool = False,
     ) -> None:
-        """It manages `namespaces`, all if none is named; `lease` is the namespace of its Lease, if any."""
+        """The manager watches `namespaces`, or all if empty.
+
+        `lease` is the namespace of its Lease, if any.
+        """
         (self.port,) = free_ports(1)
         self.name = name
         self.log = log
@@ -63,21 +66,21 @@ class Operator(Running):
         return self._process.running
 
     def start(self, *, wait: bool = True) -> None:
-        """Start it, and wait until it manages (or waits for its Lease)."""
+        """Start the process, and wait until it is ready: managing, or waiting for the Lease."""
         self._process.start()
         if wait:
             self._process.wait_ready(self.is_ready, seconds=60)
 
     def kill(self) -> None:
-        """End it as a crash does."""
+        """Kill the process, as in a crash."""
         self._process.kill()
 
     def terminate(self) -> None:
-        """Ask it to end."""
+        """Send SIGTERM."""
         os.kill(self._process.pid, signal.SIGTERM)
 
     def wait_ended(self, seconds: float = TIMEOUT) -> None:
-        """Wait until it has ended, whyever."""
+        """Wait until the process has exited, for whatever reason."""
         wait_until(f"{self.name} to end", lambda: not self.running, seconds=seconds, log=self.log)
 
     def stop(self) -> None:
@@ -87,14 +90,14 @@ class Operator(Running):
             self.wait_ended()
         self.check_log()
 
-    # --- what it says --------------------------------------------------------------------------
+    # --- probes, metrics and log ---------------------------------------------------------------
 
     def is_ready(self) -> bool:
-        """The answer of /readyz."""
+        """Return whether /readyz succeeds."""
         return self._probe("/readyz")
 
     def is_alive(self) -> bool:
-        """The answer of /healthz."""
+        """Return whether /healthz succeeds."""
         return self._probe("/healthz")
 
     def _probe(self, path: str) -> bool:
@@ -104,11 +107,11 @@ class Operator(Running):
             return False
 
     def metrics(self) -> str:
-        """The answer of /metrics."""
+        """Return the body of /metrics."""
         return client.request("GET", f"http://127.0.0.1:{self.port}/metrics").body.decode()
 
     def lines(self) -> list[dict[str, Any]]:
-        """Its log so far, line by line."""
+        """Return the JSON records that it has logged so far."""
         if not self.log.exists():
             return []
         return [json.loads(line) for line in complete_lines(self.log) if line.startswith("{")]
@@ -122,14 +125,14 @@ class Operator(Running):
         ]
 
     def leads(self) -> bool:
-        """Whether, by its log, it decides now."""
+        """Return whether it is running and, according to its log, the current leader."""
         words = [line["message"] for line in self.lines()]
         began = max((n for n, word in enumerate(words) if word.startswith("managing ")), default=-1)
         lost = max((n for n, word in enumerate(words) if word.startswith("the Lease was lost")), default=-1)
         return self.running and began > lost
 
     def check_log(self) -> None:
-        """Raise HarnessError with the first defect in the log, if there is one."""
+        """Raise HarnessError with the first unexpected exception in the log, if there is one."""
         text = self.log.read_text(encoding="utf-8") if self.log.exists() else ""
         at = min((at for word in DEFECTS if (at := text.find(word)) >= 0), default=-1)
         if at >= 0:

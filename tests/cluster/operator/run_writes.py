@@ -1,4 +1,4 @@
-"""The writes of one whole requested run, each with a name."""
+"""Names for the API writes that the manager makes during a requested backup."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.harness.kubernetes.pod_fates import Hangs, Succeeds
 
 from bao_backup.adapters.kubernetes.api.objects import TRIGGER_ANNOTATION
 
-#: In their order, but that the request may be forgotten after the run's end, too.
+#: The writes in their order, except that "forget-request" may also come after the run's end.
 WRITES = (
     "accept",
     "tell-accepted",
@@ -38,7 +38,7 @@ _CREATED = {"serviceaccounts": "account", "networkpolicies": "policy", "jobs": "
 
 
 def write_of(request: ApiRequest) -> str:
-    """The name of the write. Empty if it does not belong to a successful run."""
+    """Return the name of a write, or "" if it does not belong to a successful run."""
     match request.method, request.resource, request.subresource:
         case "POST", "events", _:
             return _EVENTS.get(request.json()["reason"], "")
@@ -63,7 +63,7 @@ def _of_status(backup: dict[str, Any]) -> str:
 
 
 def cluster_of(request: ApiRequest) -> str:
-    """The cluster that a write is about."""
+    """Return the name of the cluster that a write concerns."""
     if request.resource == "openbaoclusters":
         return request.name
     if request.method == "PATCH":
@@ -76,7 +76,7 @@ def cluster_of(request: ApiRequest) -> str:
 
 
 def that(name: str, cluster: str) -> Match:
-    """One of `WRITES`, of a cluster."""
+    """Match one of the `WRITES` for one cluster."""
     return Match(
         where=lambda request: (
             request.method in ("POST", "PATCH")
@@ -90,21 +90,21 @@ def that(name: str, cluster: str) -> Match:
 
 @contextmanager
 def runs_go_on(site: Site, cluster: str) -> Iterator[None]:
-    """Inside, the cluster's runs do not end. Otherwise "forget-request" may become a part of "outcome"."""
+    """Keep the cluster's runs from finishing. Otherwise "forget-request" may be merged into "outcome"."""
     site.node.decide(site.namespace, cluster, Hangs())
     yield
     site.node.decide(site.namespace, cluster, Succeeds())
 
 
 def faults_in(site: Site, cluster: str, *, jobs: int = 1) -> dict[str, Any]:
-    """The deviations after a successful requested run. Empty if everything is right."""
+    """Return how a cluster differs from the state after one successful requested run; {} if it does not."""
     return faults_of(site.cluster(cluster), site.jobs(cluster), expected=jobs)
 
 
 def faults_of(
     document: dict[str, Any], jobs: Sequence[dict[str, Any]], *, expected: int = 1
 ) -> dict[str, Any]:
-    """The same for an observed cluster and its Jobs."""
+    """Return the same as `faults_in`, for a cluster and Jobs that have already been read."""
     status = document.get("status") or {}
     backup = status.get("backup") or {}
     keys = [job["metadata"]["annotations"]["openbao.org/backup-key"] for job in jobs]

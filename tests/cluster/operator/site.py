@@ -1,4 +1,4 @@
-"""A namespace with clusters in it, an account for a manager, and the proxy that it goes through."""
+"""A namespace with clusters, an account for a manager, and the manager's proxy to the API server."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from bao_backup.adapters.kubernetes.api.objects import (
 )
 from bao_backup.core.schedule.cron import Schedule
 
-#: Comes once in 20 years: as good as never in a test, and its last slot is past.
+#: A schedule with one slot in 20 years: none comes during a test, and the previous one is in the past.
 SELDOM = "@every 175200h"
 ACCOUNT = "manager"
 LEASE_NAME = "bao-backup"
@@ -42,7 +42,7 @@ Json = dict[str, Any]
 
 
 class Site:
-    """A namespace of a control plane, whose managers have exactly the rights of the chart."""
+    """A namespace of a control plane, whose managers have exactly the permissions that the chart grants."""
 
     def __init__(
         self,
@@ -53,7 +53,7 @@ class Site:
         *,
         everywhere: bool = False,
     ) -> None:
-        """With `everywhere` the manager's rights are those of an install for all namespaces."""
+        """With `everywhere`, the manager has the permissions of an installation for all namespaces."""
         self.plane = plane
         self.node = node
         self.namespace = plane.create_namespace(namespace)
@@ -64,7 +64,7 @@ class Site:
         self._give_rights()
         self.proxy = self.new_proxy()
 
-    # --- who manages ---------------------------------------------------------------------------
+    # --- managers ------------------------------------------------------------------------------
 
     def _give_rights(self) -> None:
         self.plane.create_service_account(ACCOUNT, self.namespace)
@@ -83,7 +83,7 @@ class Site:
         *,
         wide: bool = False,
     ) -> str:
-        """Give the manager its rights there, or with `wide` everywhere. Returns the path of the binding."""
+        """Grant the manager permissions in a namespace, or with `wide` in all. Return the binding's path."""
         kind = "ClusterRole" if wide else "Role"
         metadata: Json = {"generateName": f"{self.namespace}-"}
         metadata |= {} if wide else {"namespace": namespace}
@@ -138,7 +138,7 @@ class Site:
 
     @contextmanager
     def managed(self, **given: Any) -> Iterator[Operator]:
-        """A manager that runs inside."""
+        """Run a manager for the duration of the context."""
         with self.operator(**given) as operator:
             yield operator
 
@@ -154,12 +154,12 @@ class Site:
         for operator in self._operators:
             operator.check_log()
 
-    # --- what people do ------------------------------------------------------------------------
+    # --- actions of users ----------------------------------------------------------------------
 
     def document(
         self, name: str = "bao", schedule: str = SELDOM, *, trigger: str = "", **backup: Any
     ) -> Json:
-        """A document of a cluster without another manager. `backup` has more fields of spec.backup."""
+        """Return a cluster's document for our own CRD. `backup` holds further fields of `spec.backup`."""
         metadata: Json = {"name": name, "namespace": self.namespace}
         if trigger:
             metadata["annotations"] = {TRIGGER_ANNOTATION: trigger}
@@ -192,7 +192,7 @@ class Site:
         return self.create(self.document(name, **given))
 
     def patch(self, path: str, body: Mapping[str, Any]) -> Json:
-        """Merge something into an object, below the API's root."""
+        """Apply a merge patch to the object at this API path, and return the result."""
         url = self.plane.url + path
         answer = client.request(
             "PATCH",
@@ -210,11 +210,11 @@ class Site:
         self.patch(f"{CLUSTERS.format(self.namespace)}/{name}", body)
 
     def set_status(self, status: Mapping[str, Any], name: str = "bao") -> None:
-        """Write into the status like another manager."""
+        """Patch a cluster's status, as another controller would."""
         self.patch(f"{CLUSTERS.format(self.namespace)}/{name}/status", {"status": status})
 
     def trigger_backup(self, value: str = "now", name: str = "bao") -> None:
-        """Ask for a manual run."""
+        """Request a manual backup."""
         self.change({"metadata": {"annotations": {TRIGGER_ANNOTATION: value}}}, name)
 
     def let_a_slot_be_due(self, name: str = "bao") -> datetime:
@@ -229,7 +229,7 @@ class Site:
         return slot
 
     def add_job(self, name: str, labels: Mapping[str, str], cluster: str = "bao") -> None:
-        """A Job of another manager, suspended, so that it never ends by itself."""
+        """Create another manager's Job. It is suspended, so it never finishes by itself."""
         container = {"name": "backup", "image": "registry.example/other:1"}
         job = {
             "metadata": {"name": name, "labels": {CLUSTER_LABEL: cluster, **labels}},
@@ -246,15 +246,15 @@ class Site:
         answer = self.plane.request("DELETE", path, body)
         assert answer.status in (200, 202), answer.body
 
-    # --- what there is -------------------------------------------------------------------------
+    # --- observations --------------------------------------------------------------------------
 
     def cluster(self, name: str = "bao") -> Json:
-        """A cluster as it is."""
+        """Return a cluster's current document."""
         found: Json = self.plane.request("GET", f"{CLUSTERS.format(self.namespace)}/{name}").json()
         return found
 
     def status(self, name: str = "bao") -> Json:
-        """Its whole status. Empty if there is none."""
+        """Return a cluster's whole status, or {} if there is none."""
         found: Json = self.cluster(name).get("status") or {}
         return found
 
@@ -274,7 +274,7 @@ class Site:
         return items
 
     def jobs(self, name: str | None = "bao") -> list[Json]:
-        """Our Jobs of a cluster, or of all here."""
+        """Return our Jobs for a cluster, or with None for all clusters in the namespace."""
         path = f"{JOBS.format(self.namespace)}?labelSelector={MANAGED_BY}={MANAGER_NAME},{COMPONENT}=backup"
         items: list[Json] = self.plane.request("GET", path).json()["items"]
         return [
@@ -310,18 +310,21 @@ class Site:
         return self.backup(name)
 
     def until_event(self, reason: str, name: str = "bao") -> list[str]:
-        """Wait for an event with this reason: it comes after the status. Returns as `told`."""
+        """Wait for an event with this reason, which comes after the status update. Return the messages."""
         self.until(f"the event {reason} of {name}", lambda: self.event_messages(reason, name))
         return self.event_messages(reason, name)
 
     def until_watching(self) -> None:
-        """Wait until a manager of one namespace watches clusters, restores and Jobs. It is ready earlier."""
+        """Wait until a one-namespace manager watches clusters, restores and Jobs.
+
+        It reports ready earlier.
+        """
         self.until("three watches", lambda: len(self.proxy.open_watches()) == 3)
 
     def until_at_rest(self, *, quiet: float = 2.5) -> float:
-        """Wait until, for `quiet` seconds from now on, the manager only keeps its Lease and its watches.
+        """Wait until, for `quiet` seconds from now on, the manager only keeps up its Lease and watches.
 
-        Time counts only while manager and API server answer. Returns time.monotonic().
+        Time counts only while the manager and the API server respond. Returns time.monotonic().
         """
         running = [each for each in self._operators if each.running]
         wait_for_rest(self.plane, self.proxy, running, quiet, without=LEASE_NAME)
@@ -338,5 +341,5 @@ def is_settled(status: Mapping[str, Any], jobs: Sequence[Json], runs: int = 1) -
 
 
 def of(site: Site, resource: str, method: str, **more: Any) -> Match:
-    """Requests for a resource in the site's namespace."""
+    """Match the requests for a resource in the site's namespace."""
     return Match(method=method, resource=resource, namespace=site.namespace, **more)

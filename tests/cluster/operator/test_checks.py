@@ -1,4 +1,4 @@
-"""`checkOnCreate` on a real API server: a Job checks, and a condition has the result."""
+"""`checkOnCreate` on a real API server: a Job checks the configuration, and a condition has the result."""
 
 from __future__ import annotations
 
@@ -31,13 +31,15 @@ def checks(site: Site, cluster: str) -> list[dict[str, Any]]:
 
 
 def until(site: Site, cluster: str, verdict: str, seconds: float = TIMEOUT) -> dict[str, Any]:
-    """Wait for this verdict. Returns the condition."""
+    """Wait until ConfigurationProven has this status, and return the condition."""
     site.until(verdict, lambda: site.condition(CONDITION, cluster).get("status") == verdict, seconds=seconds)
     return site.condition(CONDITION, cluster)
 
 
-def test_proven(shared_site: Site, operator: Operator) -> None:
-    """There is one Job, no lock and one event, and a backup has its own Job."""
+def test_a_passed_check_sets_configuration_proven_with_one_job_one_event_and_no_lock(
+    shared_site: Site, operator: Operator
+) -> None:
+    """A later backup gets a Job of its own."""
     site, cluster = shared_site, "check-proven"
     assert operator.running
     site.node.decide(site.namespace, cluster, Hangs())
@@ -65,13 +67,10 @@ def test_proven(shared_site: Site, operator: Operator) -> None:
         (SaysNothing(), "Unknown", "NoResult"),
     ],
 )
-def test_not_proven(
+def test_a_failed_or_silent_check_is_reported_as_not_proven_and_backups_continue(
     shared_site: Site, operator: Operator, fate: Fails | SaysNothing, verdict: str, reason: str
 ) -> None:
-    """The condition has failed lines with remedies.
-
-    A check without a result proves nothing, and backups continue.
-    """
+    """The condition is False after a failed check, and Unknown after one that left no result."""
     site, cluster = shared_site, f"check-{reason.lower()}"
     assert operator.running
     site.node.decide(site.namespace, cluster, fate)
@@ -86,8 +85,9 @@ def test_not_proven(
     assert site.backup(cluster).get("consecutiveFailures") == 0
 
 
-def test_checked_anew(shared_site: Site, operator: Operator) -> None:
-    """A changed target is checked by another Job; without the wish the condition goes."""
+def test_changing_the_target_starts_a_new_check_and_disabling_checks_drops_the_result(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, "check-again"
     assert operator.running
     site.node.decide(site.namespace, cluster, Succeeds())
@@ -101,8 +101,10 @@ def test_checked_anew(shared_site: Site, operator: Operator) -> None:
     assert "check" not in site.backup(cluster)
 
 
-def test_a_document_with_which_no_pod_can_work(shared_site: Site, operator: Operator) -> None:
-    """The document is reported as invalid, and nothing is checked."""
+def test_a_document_with_a_local_ca_file_is_invalid_and_gets_no_check_job(
+    shared_site: Site, operator: Operator
+) -> None:
+    """No pod could read that file."""
     site, cluster = shared_site, "check-cannot"
     assert operator.running
     document = site.document(cluster, checkOnCreate=True)

@@ -13,7 +13,8 @@ from tests.harness.kubernetes import pod_fates
 
 pytestmark = pytest.mark.servers
 
-#: After one write is before the next. So these are all moments, and before the most important writes.
+#: The moment after one write is also the moment before the next, so the "after" points cover all moments. The
+#: most important writes get a "before" point as well.
 POINTS = [
     *(("after", write) for write in WRITES),
     *(("before", write) for write in ("accept", "job", "forget-request", "outcome", "time-to-live")),
@@ -23,7 +24,7 @@ _numbers = itertools.count()
 
 
 def new_cluster(site: Site) -> str:
-    """A cluster that the manager has reconciled."""
+    """Create a cluster, wait until the manager has reconciled it, and return its name."""
     name = f"c{next(_numbers)}"
     site.add(name)
     site.until("the cluster to be known", lambda: site.backup(name).get("nextScheduledBackup"))
@@ -31,13 +32,15 @@ def new_cluster(site: Site) -> str:
 
 
 def kill_at(site: Site, operator: Operator, when: str, write: str, cluster: str) -> None:
-    """Have the manager die before the server sees the write, or after it answered."""
+    """Kill the manager before the API server sees the write, or after the server has responded."""
     inject_fault = site.proxy.before if when == "before" else site.proxy.after
     inject_fault(that(write, cluster), lambda _: operator.kill())
 
 
-def test_the_writes_of_a_run(shared_site: Site, operator: Operator) -> None:
-    """A run that goes well has exactly these writes: the other tests leave none out."""
+def test_a_successful_requested_run_makes_exactly_the_listed_api_writes(
+    shared_site: Site, operator: Operator
+) -> None:
+    """This shows that the tests that inject a fault at each write leave none out."""
     site, cluster = shared_site, new_cluster(shared_site)
     site.until_at_rest()
     site.proxy.clear()
@@ -52,8 +55,13 @@ def test_the_writes_of_a_run(shared_site: Site, operator: Operator) -> None:
 
 
 @pytest.mark.parametrize(("when", "write"), POINTS, ids=lambda word: word)
-def test_request(shared_site: Site, operator: Operator, when: str, write: str) -> None:
-    """A request leads to exactly one Job, the status is right, the lock is free, and no event is lost."""
+def test_a_crash_at_any_write_of_a_requested_backup_still_yields_exactly_one_job(
+    shared_site: Site, operator: Operator, when: str, write: str
+) -> None:
+    """After the restart the status is right and the lock is free.
+
+    Start and completion each have one event.
+    """
     site, cluster = shared_site, new_cluster(shared_site)
     kill_at(site, operator, when, write, cluster)
     with runs_go_on(site, cluster) if write == "forget-request" else nullcontext():
@@ -67,8 +75,9 @@ def test_request(shared_site: Site, operator: Operator, when: str, write: str) -
 
 
 @pytest.mark.parametrize(("when", "write"), FOR_SLOTS, ids=lambda word: word)
-def test_slot(shared_site: Site, operator: Operator, when: str, write: str) -> None:
-    """So does a slot of the schedule."""
+def test_a_crash_during_a_scheduled_backup_still_yields_exactly_one_job(
+    shared_site: Site, operator: Operator, when: str, write: str
+) -> None:
     site, cluster = shared_site, new_cluster(shared_site)
     kill_at(site, operator, when, write, cluster)
     slot = site.let_a_slot_be_due(cluster)
@@ -80,8 +89,9 @@ def test_slot(shared_site: Site, operator: Operator, when: str, write: str) -> N
     assert backup["lastSuccessfulBackup"]["trigger"] == "Scheduled"
 
 
-def test_first_look(shared_site: Site, operator: Operator) -> None:
-    """Killed at the first write for a new cluster, it starts again."""
+def test_after_a_crash_at_a_new_clusters_first_write_a_requested_backup_succeeds(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, f"c{next(_numbers)}"
     match = that("", cluster)
     site.proxy.after(match, lambda _: operator.kill())
@@ -93,8 +103,9 @@ def test_first_look(shared_site: Site, operator: Operator) -> None:
     assert faults_in(site, cluster) == {}
 
 
-def test_outlived(shared_site: Site, operator: Operator) -> None:
-    """The next manager finds a running run, holds its lock, and records its end."""
+def test_a_restarted_manager_keeps_a_running_jobs_lock_and_records_its_result(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, new_cluster(shared_site)
     site.node.decide(site.namespace, cluster, pod_fates.Hangs())
     site.trigger_backup("please", cluster)
@@ -109,8 +120,9 @@ def test_outlived(shared_site: Site, operator: Operator) -> None:
     assert faults_in(site, cluster) == {}
 
 
-def test_ended_meanwhile(shared_site: Site, operator: Operator) -> None:
-    """A run that ended without a manager is recorded with its own times."""
+def test_a_run_that_failed_while_the_manager_was_down_is_recorded_with_its_own_time(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, new_cluster(shared_site)
     site.node.decide(site.namespace, cluster, pod_fates.Hangs())
     site.trigger_backup("please", cluster)

@@ -12,7 +12,7 @@ from tests.cluster.operator.site import Site
 
 pytestmark = pytest.mark.servers
 
-#: What our own CRD lets pass, since only the reader can judge it: field -> its wrong value, and words.
+#: Errors that our own CRD accepts, because only the parser can detect them: field -> value, expected text.
 WRONG: dict[str, tuple[Any, str]] = {
     "schedule": ("0 0 30 2 *", "day-of-month"),
     "timeZone": ("posix/Nowhere", "IANA"),
@@ -29,8 +29,10 @@ def operator(shared_site: Site) -> Iterator[Operator]:
 
 
 @pytest.mark.parametrize("field", WRONG)
-def test_a_wrong_document(shared_site: Site, operator: Operator, field: str) -> None:
-    """Condition and event name the field, and nothing starts. After the correction it works."""
+def test_an_invalid_field_is_named_in_condition_and_event_and_blocks_runs_until_fixed(
+    shared_site: Site, operator: Operator, field: str
+) -> None:
+    """Another cluster in the namespace is backed up meanwhile."""
     site, cluster = shared_site, f"wrong-{field.replace('.', '-').lower()}"
     value, words = WRONG[field]
     document = site.document(cluster, trigger="please")
@@ -62,8 +64,9 @@ def test_a_wrong_document(shared_site: Site, operator: Operator, field: str) -> 
     assert operator.running
 
 
-def test_it_becomes_wrong_while_a_run_is_under_way(shared_site: Site, operator: Operator) -> None:
-    """The run's end is recorded, and its lock released. The next run waits for the correction."""
+def test_a_document_that_turns_invalid_has_its_run_recorded_and_the_next_one_waits(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, "becomes-wrong"
     site.add(cluster, trigger="please")
     site.until("the Job", lambda: site.jobs(cluster))
@@ -78,8 +81,9 @@ def test_it_becomes_wrong_while_a_run_is_under_way(shared_site: Site, operator: 
     assert operator.running
 
 
-def test_backups_are_taken_out_of_a_document(shared_site: Site, operator: Operator) -> None:
-    """Without `spec.backup` nothing is scheduled, and the status stays readable."""
+def test_removing_spec_backup_stops_scheduling_and_keeps_the_backup_count(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, "taken-out"
     site.add(cluster, trigger="please")
     site.until_settled(cluster)

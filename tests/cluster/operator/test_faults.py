@@ -1,4 +1,4 @@
-"""A conflict, an error or a lost answer at any write of a run: the outcome is the same."""
+"""A conflict, an error or a lost response at any write of a run does not change the outcome."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def operator(shared_site: Site) -> Iterator[Operator]:
 
 
 def _changed_before(site: Site, write: str, cluster: str) -> Rule:
-    """Change the cluster just before, so that the patch has an outdated version."""
+    """Change the cluster just before the write, so that the patch has an outdated resource version."""
 
     def change(_: ApiRequest) -> None:
         path = f"{CLUSTERS.format(site.namespace)}/{cluster}"
@@ -33,7 +33,7 @@ def _changed_before(site: Site, write: str, cluster: str) -> Rule:
     return site.proxy.before(that(write, cluster), change, forward=True)
 
 
-#: What befalls a write, and how often that is.
+#: The faults that are injected into a write, by name.
 FAULTS: dict[str, FaultHook] = {
     "error": lambda site, write, cluster: site.proxy.answer(that(write, cluster), 500),
     "errors": lambda site, write, cluster: site.proxy.answer(that(write, cluster), 503, times=2),
@@ -41,18 +41,21 @@ FAULTS: dict[str, FaultHook] = {
     "dropped": lambda site, write, cluster: site.proxy.drop(that(write, cluster)),
     "answer-lost": lambda site, write, cluster: site.proxy.after(that(write, cluster), lambda _: None),
 }
-#: That an event was not written is in the log, and is not tried again.
+#: A failure to write an event is logged, and the write is not retried.
 EVENTS = tuple(write for write in WRITES if write.startswith("tell-"))
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-def test_fault_at_each_write(shared_site: Site, operator: Operator, fault: str) -> None:
-    """One cluster for each write: all have one Job, a right status, no lock, and no request left."""
+def test_an_api_error_or_lost_response_at_any_write_still_yields_exactly_one_backup(
+    shared_site: Site, operator: Operator, fault: str
+) -> None:
+    """Each write gets its own cluster, which ends with one Job, a correct status, and no lock or request."""
     inject_fault_into_each(shared_site, operator, fault, FAULTS[fault], WRITES)
 
 
-def test_conflict_at_each_patch(shared_site: Site, operator: Operator) -> None:
-    """Each patch fails once with a conflict, and the result is the same."""
+def test_a_conflict_at_any_patch_still_yields_exactly_one_backup(
+    shared_site: Site, operator: Operator
+) -> None:
     inject_fault_into_each(shared_site, operator, "conflict", _changed_before, PATCHES)
     refused = [each for each in shared_site.proxy.requests() if each.status == 409]
     assert len({each.name for each in refused}) == len(PATCHES) - 1, "Jobs are patched whatever their version"
@@ -61,7 +64,7 @@ def test_conflict_at_each_patch(shared_site: Site, operator: Operator) -> None:
 def inject_fault_into_each(
     site: Site, operator: Operator, fault: str, inject_fault: FaultHook, writes: tuple[str, ...]
 ) -> None:
-    """A cluster for each write that the fault affects."""
+    """Back up one cluster for each write, with the fault injected at that write, and check the results."""
     site.proxy.clear()
     clusters = {f"{fault}-{write}": write for write in writes}
     rules = {cluster: inject_fault(site, write, cluster) for cluster, write in clusters.items()}

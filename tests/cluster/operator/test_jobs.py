@@ -53,10 +53,9 @@ def until_failed(site: Site, cluster: str, reason: str, *, failures: int = 1) ->
     ],
     ids=["its-word", "no-word", "out-of-memory"],
 )
-def test_a_failed_request(
+def test_a_failed_manual_run_is_reported_in_status_and_event_and_is_not_retried(
     shared_site: Site, operator: Operator, fate: pod_fates.Fate, reason: str, words: str
 ) -> None:
-    """Status, condition and event have reason and message. A request is not retried."""
     site, cluster = shared_site, f"fails-{reason.lower()}"
     site.node.decide(site.namespace, cluster, fate)
     site.add(cluster, trigger="please")
@@ -71,8 +70,9 @@ def test_a_failed_request(
     assert operator.running
 
 
-def test_a_failed_slot(shared_site: Site, operator: Operator) -> None:
-    """It is retried after a minute, without a lock meanwhile, and counts as one failure."""
+def test_a_failed_scheduled_run_frees_the_lock_and_plans_a_retry_in_a_minute(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, "fails-slot"
     site.node.decide(site.namespace, cluster, pod_fates.Fails())
     site.add(cluster)
@@ -91,8 +91,9 @@ def test_a_failed_slot(shared_site: Site, operator: Operator) -> None:
     assert operator.running
 
 
-def test_retention(shared_site: Site, operator: Operator) -> None:
-    """A condition, an event and the metrics have the result of the retention."""
+def test_retention_results_appear_in_a_condition_an_event_and_the_metrics(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, "retention"
     outcome = RetentionOutcome(kept=7, dropped=("a.snap", "b.snap"))
     site.node.decide(site.namespace, cluster, pod_fates.Succeeds(retention=outcome))
@@ -112,14 +113,15 @@ def test_retention(shared_site: Site, operator: Operator) -> None:
 # --- history -----------------------------------------------------------------------------------
 
 
-def test_history(shared_site: Site, operator: Operator) -> None:
-    """The configured number of Jobs is kept for a day. Others are deleted at once."""
+def test_jobs_within_the_history_limit_get_a_ttl_of_a_day_and_older_ones_are_deleted(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, "history"
     site.add(cluster, historyLimit=2)
     names: list[str] = []
     for run in range(1, 5):
         site.trigger_backup(f"run {run}", cluster)
-        site.until("the success", lambda: site.backup(cluster).get("successfulBackups") == run)  # noqa: B023 - asked at once
+        site.until("the success", lambda: site.backup(cluster).get("successfulBackups") == run)  # noqa: B023 - used at once
         names.append(site.backup(cluster)["attempt"]["name"])
         site.until("the request to be gone", lambda: "acceptedTrigger" not in site.backup(cluster))
     site.until("two to be left", lambda: len(site.jobs(cluster)) == 2)
@@ -129,11 +131,12 @@ def test_history(shared_site: Site, operator: Operator) -> None:
     assert operator.running
 
 
-# --- what somebody removes ---------------------------------------------------------------------
+# --- objects that are deleted during a run -----------------------------------------------------
 
 
-def test_a_job_is_deleted_while_it_is_under_way(shared_site: Site, operator: Operator) -> None:
-    """The run is created again with the same name. There is one backup, and no lock is left."""
+def test_a_running_job_that_is_deleted_is_recreated_and_yields_one_backup(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, "job-gone"
     site.node.decide(site.namespace, cluster, pod_fates.Hangs())
     site.add(cluster, trigger="please")
@@ -149,8 +152,10 @@ def test_a_job_is_deleted_while_it_is_under_way(shared_site: Site, operator: Ope
     assert operator.running
 
 
-def test_a_cluster_is_deleted_while_its_run_is_under_way(shared_site: Site, operator: Operator) -> None:
-    """Its Job is deleted with it, without an error, and a new cluster of that name works."""
+def test_deleting_a_cluster_during_a_run_removes_its_job_and_frees_its_name(
+    shared_site: Site, operator: Operator
+) -> None:
+    """A new cluster of the same name is then backed up without a warning or an error in the log."""
     site, cluster = shared_site, "cluster-gone"
     site.node.decide(site.namespace, cluster, pod_fates.Hangs())
     site.add(cluster, trigger="please")
@@ -169,11 +174,11 @@ def test_a_cluster_is_deleted_while_its_run_is_under_way(shared_site: Site, oper
     assert about_it == []
 
 
-# --- what the API server does not allow --------------------------------------------------------
+# --- refusals by the API server ----------------------------------------------------------------
 
 
-def test_a_quota_refuses_jobs(site: Site) -> None:
-    """The failure names the quota, and no lock is left. Without the quota, a request succeeds."""
+def test_a_job_refused_by_a_quota_fails_the_run_names_the_quota_and_frees_the_lock(site: Site) -> None:
+    """Once the quota is deleted, another request succeeds."""
     forbid_jobs(site.plane, site.namespace)
     with site.managed() as operator:
         site.add(trigger="please")
@@ -189,8 +194,11 @@ def test_a_quota_refuses_jobs(site: Site) -> None:
         assert operator.metrics().count("\n") > 0
 
 
-def test_a_namespace_that_is_terminating(sites: Sites) -> None:
-    """The status says that nothing can be created, the lock is released, and other namespaces continue."""
+def test_a_run_in_a_terminating_namespace_fails_without_affecting_other_namespaces(sites: Sites) -> None:
+    """The reason is NamespaceTerminating, and the lock is released.
+
+    Once the namespace is gone, the metrics report the removed document.
+    """
     site, ending = sites.make(everywhere=True), sites.make()
     document = ending.document()
     document["metadata"]["finalizers"] = ["example.com/stays"]
@@ -210,7 +218,7 @@ def test_a_namespace_that_is_terminating(sites: Sites) -> None:
         ending.change({"metadata": {"finalizers": None}})
         path = f"/api/v1/namespaces/{ending.namespace}"
         site.until("it to be gone", lambda: site.plane.request("GET", path).status == 404)
-        # The cluster's own series end. Its name stays, as the subject of a finding of the manager.
+        # The cluster's own series disappear. Its name remains as the subject of a finding of the manager.
         removed = f'code="DocumentRemoved",severity="critical",subject="{ending.namespace}/bao"'
         site.until("the finding of its removal", lambda: removed in operator.metrics())
         assert f'namespace="{ending.namespace}"' not in operator.metrics()
@@ -220,8 +228,7 @@ def test_a_namespace_that_is_terminating(sites: Sites) -> None:
 # --- several namespaces ------------------------------------------------------------------------
 
 
-def test_named_namespaces(sites: Sites) -> None:
-    """With two named ones, both are served and a third is not even looked at."""
+def test_a_manager_of_two_named_namespaces_backs_up_both_and_ignores_a_third(sites: Sites) -> None:
     site, second, third = sites.make(), sites.make(), sites.make()
     site.bind(second.namespace, RIGHTS)
     for each in (site, second, third):
@@ -238,8 +245,8 @@ def test_named_namespaces(sites: Sites) -> None:
         assert third.namespace not in operator.metrics()
 
 
-def test_a_named_namespace_that_is_not_there(sites: Sites) -> None:
-    """The others are served all the same; one that loses its rights is served again when it has them back."""
+def test_a_missing_or_forbidden_namespace_does_not_stop_backups_in_the_others(sites: Sites) -> None:
+    """A namespace in which the manager lost its permissions is managed again once they are restored."""
     site, second = sites.make(), sites.make()
     rights = site.bind(second.namespace, RIGHTS)
     namespaces = (site.namespace, second.namespace, "not-there")

@@ -21,7 +21,8 @@ pytestmark = pytest.mark.servers
 
 LEASES = Match(resource="leases")
 LEADING = "leading: this replica holds the Lease"
-#: A replica reads the Lease every 2 s, and it lasts 15 s. Reads are counted: a busy machine makes no more.
+#: A replica reads the Lease every 2 s, and the Lease lasts 15 s. The tests count reads instead of seconds,
+#: because a busy machine does not add reads.
 READS_OF_A_LEASE = 9
 
 
@@ -37,7 +38,7 @@ class Pair:
 
 
 def begin(*sites: Site) -> list[Pair]:
-    """Start two managers in each, first the one that is to lead."""
+    """Start two managers in each site, the intended leader first."""
     pairs = []
     for site in sites:
         proxy = site.new_proxy()
@@ -59,13 +60,13 @@ def holder(site: Site) -> str:
 
 
 def reads_until_taken(proxy: ApiProxy, since: float) -> int:
-    """How often a replica read the Lease from then on, until it wrote it."""
+    """Return how often a replica read the Lease after `since`, before it first wrote it."""
     requests = proxy.requests(Match(resource="leases", name=LEASE_NAME), since=since)
     return [(each.method, each.status) for each in requests].index(("PUT", 200))
 
 
-def test_one_decides(site: Site) -> None:
-    """The other one is ready, but neither watches nor writes. After SIGTERM the Lease is released at once."""
+def test_the_standby_only_reads_the_lease_and_takes_over_promptly_after_sigterm(site: Site) -> None:
+    """The leader releases the Lease when it stops, and the standby finishes the run that was under way."""
     (pair,) = begin(site)
     site.until("the second to be ready", pair.second.is_ready)
     for name in ("a", "b", "c"):
@@ -110,7 +111,7 @@ def _steal(pair: Pair) -> None:
     pair.site.patch(path, {"spec": {"holderIdentity": "somebody", "renewTime": moment}})
 
 
-#: What happens to the one that leads, and whether that process goes on.
+#: The ways in which the leader loses the Lease, and whether its process survives.
 ENDS: dict[str, tuple[Callable[[Pair], None], bool]] = {
     "killed": (_kill, False),
     "refused": (_refuse, True),
@@ -119,10 +120,10 @@ ENDS: dict[str, tuple[Callable[[Pair], None], bool]] = {
 }
 
 
-def test_the_other_takes_over(sites: Sites) -> None:
-    """Whether the leader is killed or cannot renew, there are never two leaders, and the run continues.
+def test_if_the_leader_dies_or_loses_the_lease_a_single_successor_finishes_its_run(sites: Sites) -> None:
+    """There must never be two leaders at the same time.
 
-    All cases run at once, because each takes as long as a Lease.
+    All cases run at once, because each takes as long as a Lease lasts.
     """
     pairs = dict(zip(ENDS, begin(*(sites.make() for _ in ENDS)), strict=True))
     for name, pair in pairs.items():
@@ -148,13 +149,13 @@ def test_the_other_takes_over(sites: Sites) -> None:
 
 
 def leader_of(pair: Pair) -> Operator | None:
-    """The present leader, after the first one lost the Lease."""
+    """Return the current leader once the first manager has lost the Lease, and None until then."""
     lost = pair.first.logged("LeaseLost") or not pair.first.running
     return next((each for each in (pair.second, pair.first) if lost and each.leads()), None)
 
 
 def assert_never_two(pair: Pair) -> None:
-    """Check that the first one gave up before the other one led, and has not written since."""
+    """Check that the first manager stepped down before the second one led, and has not written since."""
     (lost,) = [line for line in pair.first.lines() if line.get("reason") == "LeaseLost"]
     lost_at = datetime.fromisoformat(lost["time"])
     later = [line for line in pair.second.lines() if line["message"] == LEADING]

@@ -1,4 +1,4 @@
-"""Whatever stops the operator's backups reaches a person: by webhook, alert, `health` and page."""
+"""Whatever stops the operator's backups is reported: by webhook, alert, `health` and the status page."""
 
 from __future__ import annotations
 
@@ -16,8 +16,11 @@ from bao_backup.adapters.kubernetes.api.status_patch import status_as_json
 pytestmark = pytest.mark.servers
 
 
-def test_every_situation_reaches_a_person(site, expect):  # noqa: F811
-    """And the healthy weekly cluster troubles nobody. The API server itself refuses a mistyped kind."""
+def test_each_cause_of_missing_backups_shows_in_webhook_alert_health_and_status_page(site, expect):  # noqa: F811
+    """The healthy weekly cluster has no finding. Refused writes and a dead manager are reported too.
+
+    There is no case for a mistyped kind, because the API server itself refuses that.
+    """
     clusters = situations(site.document()["spec"]["backup"]["target"] | {"bucket": "second"})
     for name, situation in clusters.items():
         site.create(document_of(site, name, situation))
@@ -30,14 +33,14 @@ def test_every_situation_reaches_a_person(site, expect):  # noqa: F811
     with user.receiver, site.managed(lease=True, options=user.options) as operator:
         assert site.until_settled("weekly")["successfulBackups"]
         site.until_settled("failing")
-        site.until_at_rest(quiet=1)  # a write that succeeds later would make it ready again
+        site.until_at_rest(quiet=1)  # a later successful write would make it ready again
 
         writes = Match(where=lambda request: request.method != "GET" and request.resource != "leases")
         site.proxy.answer(writes, 403, times=None)
         site.trigger_backup("again", "weekly")
         site.until("/readyz to fail", lambda: not operator.is_ready())
         url = f"http://127.0.0.1:{operator.port}"
-        # The notifier cannot write down what it has sent, and says that, too.
+        # The notifier cannot record what it has sent, and reports that too.
         expected |= {("", "WritesRefused"), ("", "ReceiverFailing")}
         user.learns(url, site.namespace, expected, operator.log)
         site.proxy.clear()
@@ -45,7 +48,7 @@ def test_every_situation_reaches_a_person(site, expect):  # noqa: F811
         site.until("/readyz to recover", operator.is_ready)
 
         operator.kill()
-        # As half a minute later.
+        # Backdate the Lease, as if half a minute had passed.
         renewed = f"{datetime.now(UTC) - timedelta(seconds=30):%Y-%m-%dT%H:%M:%S.%fZ}"
         lease = f"/apis/coordination.k8s.io/v1/namespaces/{site.namespace}/leases/{LEASE_NAME}"
         site.patch(lease, {"spec": {"renewTime": renewed}})

@@ -1,4 +1,4 @@
-"""Notifications of the operator: only the leader sends, and its successor knows what was told."""
+"""The operator's notifications: only the leader sends them, and its successor knows which were sent."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ pytestmark = pytest.mark.servers
 
 
 def recorded(site, path):
-    """How many findings the receiver `team` was told, by the ledger in this ConfigMap."""
+    """Return how many findings were sent to the receiver `team`, by the ledger in this ConfigMap."""
     stored = site.plane.request("GET", path).json().get("binaryData", {}).values()
     ledger = decode_ledger(b"".join(zlib.decompress(b64decode(each)) for each in stored))
     return sum(entry.told is not None for entry in ledger.get("team", {}).values())
 
 
-def test_the_next_leader_tells_the_end_and_repeats_nothing(site):
-    """The managers have the chart's rights on the ConfigMap, and no others."""
+def test_a_new_leader_sends_the_resolution_without_repeating_earlier_notifications(site):
+    """The managers have only the permissions on the ledger's ConfigMap that the chart grants."""
     path = f"/api/v1/namespaces/{site.namespace}/configmaps"
     site.plane.create(path, {"metadata": {"name": "told"}})
     site.bind(site.namespace, {("", "configmaps", "get"), ("", "configmaps", "patch")}, ["told"])
@@ -48,8 +48,7 @@ def test_the_next_leader_tells_the_end_and_repeats_nothing(site):
     assert SECRET not in str((first.lines(), second.lines(), site.clusters()))
 
 
-def test_a_cluster_that_was_deleted_while_no_manager_ran(site):
-    """The receiver that its document chose is told."""
+def test_a_cluster_deleted_while_no_manager_ran_is_reported_to_its_own_receiver(site):
     path = f"/api/v1/namespaces/{site.namespace}/configmaps"
     site.plane.create(path, {"metadata": {"name": "told"}})
     site.bind(site.namespace, {("", "configmaps", "get"), ("", "configmaps", "patch")}, ["told"])

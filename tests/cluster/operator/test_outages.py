@@ -1,4 +1,4 @@
-"""An API server that goes away, watches that expire, events that are lost: nothing is forgotten by it."""
+"""The manager loses no work when the API server restarts, watches expire, or events are lost."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from tests.harness.kubernetes.api_watches import Loss
 
 from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished
 
-#: A connection of the harness whose TLS handshake is cut off by the API server's end is left open by
-#: asyncio (Python 3.11), which says so when it is collected.
+#: If the API server dies during a TLS handshake of the harness, asyncio (Python 3.11) leaves the connection
+#: open, and warns about it on garbage collection.
 pytestmark = [
     pytest.mark.servers,
     pytest.mark.filterwarnings(
@@ -31,7 +31,7 @@ KINDS = ("openbaoclusters", "openbaorestores", "jobs")
 
 @pytest.fixture
 def operator(shared_site: Site, survivor: Operator) -> Iterator[Operator]:
-    """It is the same process before and after each test, and nothing befalls it yet."""
+    """The module's manager, without injected faults. It must still be alive after each test."""
     shared_site.proxy.clear()
     shared_site.plane.heal()
     shared_site.until_watching()
@@ -41,12 +41,12 @@ def operator(shared_site: Site, survivor: Operator) -> Iterator[Operator]:
 
 
 def under_way(site: Site, cluster: str) -> list[dict[str, Any]]:
-    """The cluster's Jobs whose pod runs."""
+    """Return the cluster's Jobs whose pod is running."""
     return [job for job in site.jobs(cluster) if job["status"].get("ready")]
 
 
 def restore(site: Site, cluster: str) -> str:
-    """An unfinished restore of the cluster, which a later version's manager is at; gives its path."""
+    """Create an unfinished restore, as if a later version's manager were running it. Return its path."""
     source = {"key": "a/b.snap", "target": {"endpoint": "https://s3.example", "bucket": "backups"}}
     made = {
         "apiVersion": "openbao.org/v1alpha1",
@@ -62,7 +62,10 @@ def restore(site: Site, cluster: str) -> str:
 
 @pytest.fixture(autouse=True)
 def _new_manager(shared_site: Site, operator: Operator) -> None:
-    """After 75 seconds a manager checks its cache, which opens watches and finds lost events by itself."""
+    """Restart the manager, so that its cache check does not interfere with the test.
+
+    After 75 seconds a manager checks its cache, which opens watches and finds lost events by itself.
+    """
     operator.kill()
     shared_site.until("its watches to end", lambda: not shared_site.proxy.open_watches())
     operator.start()
@@ -70,9 +73,9 @@ def _new_manager(shared_site: Site, operator: Operator) -> None:
 
 
 def lose_events(site: Site, kind: str) -> Loss:
-    """Lose all events of one watch: a later one, even a bookmark, would make the manager skip the lost ones.
+    """Drop all events of one watch. A later event, even a bookmark, would make the manager skip them.
 
-    The watch is new, so it does not end by itself meanwhile.
+    The watch is opened afresh, so that it does not time out meanwhile.
     """
     assert site.proxy.end_watches(Match(resource=kind)) == 1
     site.until_watching()
@@ -85,8 +88,9 @@ def lose_events(site: Site, kind: str) -> Loss:
 
 
 @pytest.mark.parametrize("drops", [False, True], ids=["bad-gateway", "no-answer"])
-def test_restarted_while_idle(shared_site: Site, operator: Operator, drops: bool) -> None:
-    """What was asked for just before it died, or is after it came back, is done."""
+def test_an_idle_manager_survives_an_api_server_restart_and_runs_the_next_request(
+    shared_site: Site, operator: Operator, drops: bool
+) -> None:
     site, cluster = shared_site, f"idle-{drops}".lower()
     site.proxy.drops_when_down = drops
     site.add(cluster)
@@ -99,8 +103,9 @@ def test_restarted_while_idle(shared_site: Site, operator: Operator, drops: bool
     assert operator.running
 
 
-def test_restarted_while_a_run_is_under_way(shared_site: Site, operator: Operator) -> None:
-    """The run goes on, ends while nobody can tell, and is taken in afterwards; nothing starts twice."""
+def test_a_run_under_way_during_an_api_server_restart_is_recorded_and_not_repeated(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, "busy"
     site.node.decide(site.namespace, cluster, pod_fates.Hangs())
     site.add(cluster, trigger="please")
@@ -117,8 +122,9 @@ def test_restarted_while_a_run_is_under_way(shared_site: Site, operator: Operato
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_expired_watch(shared_site: Site, operator: Operator, kind: str) -> None:
-    """After a 410 what happens to that kind is seen again, and nothing that is over is done again."""
+def test_after_a_watch_expires_with_410_changes_are_seen_and_no_run_is_repeated(
+    shared_site: Site, operator: Operator, kind: str
+) -> None:
     site, cluster = shared_site, f"expired-{kind}"
     site.node.decide(site.namespace, cluster, pod_fates.Hangs())
     site.add(cluster, trigger="please")
@@ -138,8 +144,9 @@ def test_expired_watch(shared_site: Site, operator: Operator, kind: str) -> None
     assert operator.running
 
 
-def test_lost_end_of_a_run(shared_site: Site, operator: Operator) -> None:
-    """Once the watch is opened again, from where it was, the end is taken in."""
+def test_a_job_completion_whose_event_was_lost_is_recorded_when_the_watch_resumes(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, "lost-end"
     site.node.decide(site.namespace, cluster, pod_fates.Hangs())
     site.add(cluster, trigger="please")
@@ -155,8 +162,9 @@ def test_lost_end_of_a_run(shared_site: Site, operator: Operator) -> None:
     assert operator.running
 
 
-def test_lost_request(shared_site: Site, operator: Operator) -> None:
-    """A request of which no event came is seen when the watch is opened again."""
+def test_a_backup_request_whose_event_was_lost_is_run_when_the_watch_resumes(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, "lost-request"
     site.add(cluster)
     site.until("the cluster to be known", lambda: site.backup(cluster).get("nextScheduledBackup"))
@@ -172,8 +180,10 @@ def test_lost_request(shared_site: Site, operator: Operator) -> None:
 
 
 @pytest.mark.parametrize("end", ["end", "expire"])
-def test_lost_deletion(shared_site: Site, operator: Operator, end: str) -> None:
-    """A cluster of whose deletion no event came is forgotten: by the next watch, or by a list after a 410."""
+def test_a_cluster_whose_deletion_event_was_lost_leaves_the_metrics_after_a_rewatch(
+    shared_site: Site, operator: Operator, end: str
+) -> None:
+    """The manager learns of the deletion from the resumed watch, or from a list after a 410."""
     site = shared_site
     site.add(f"stays-{end}")
     site.add("goes")
@@ -187,8 +197,9 @@ def test_lost_deletion(shared_site: Site, operator: Operator, end: str) -> None:
     assert f"stays-{end}" in clusters_in_metrics(operator)
 
 
-def test_a_silent_end_of_all_watches(shared_site: Site, operator: Operator) -> None:
-    """Connections that are cut are opened again, and the manager goes on."""
+def test_after_all_watch_connections_are_cut_the_manager_still_runs_a_request(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, "cut"
     site.add(cluster)
     site.until("the cluster to be known", lambda: site.backup(cluster).get("nextScheduledBackup"))
@@ -200,8 +211,10 @@ def test_a_silent_end_of_all_watches(shared_site: Site, operator: Operator) -> N
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_right_that_is_missing_for_a_moment(shared_site: Site, operator: Operator, kind: str) -> None:
-    """As after a start of the API server, which does not know all rights at once: it is tried again."""
+def test_a_temporary_403_on_list_or_watch_is_retried_and_backups_continue(
+    shared_site: Site, operator: Operator, kind: str
+) -> None:
+    """An API server that has just started does not know all permissions at once."""
     site, cluster = shared_site, f"denied-{kind}"
     site.add(cluster)
     site.until("the cluster to be known", lambda: site.backup(cluster).get("nextScheduledBackup"))
@@ -218,12 +231,12 @@ def test_a_right_that_is_missing_for_a_moment(shared_site: Site, operator: Opera
 
 
 def lost(loss: Loss, beginning: str) -> list[dict[str, Any]]:
-    """The objects of the lost events whose names begin so."""
+    """Return the objects of the lost events whose names have this prefix."""
     objects = [event["object"] for event in loss.lost]
     return [each for each in objects if each["metadata"].get("name", "").startswith(beginning)]
 
 
 def clusters_in_metrics(operator: Operator) -> set[str]:
-    """The clusters of which there are metrics."""
+    """Return the names of the clusters that appear in the metrics."""
     lines = operator.metrics().splitlines()
     return {line.partition('name="')[2].partition('"')[0] for line in lines if 'name="' in line}

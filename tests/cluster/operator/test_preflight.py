@@ -1,4 +1,4 @@
-"""What keeps a run from starting is told, nothing starts meanwhile, and it starts once that is over."""
+"""Whatever blocks a run is reported, no Job starts meanwhile, and the run starts once the block is gone."""
 
 from __future__ import annotations
 
@@ -27,14 +27,14 @@ Step = Callable[[Site, str], object]
 
 @dataclass(frozen=True)
 class Obstacle:
-    """How it comes to be, how it goes away, and the reason that is told."""
+    """Something that blocks runs: how to create it, how to remove it, and the reason that is reported."""
 
     make: Step
     remove: Step
     reason: str
     #: A part of the message.
     words: str
-    #: Not in the cluster's own object: another watch shows it, perhaps later.
+    #: Whether the obstacle is outside the cluster's own object, so that another watch may show it later.
     of_another_kind: bool = False
 
 
@@ -58,7 +58,7 @@ def _job(component: str) -> Obstacle:
 
 
 def _make_restore(site: Site, name: str) -> None:
-    """One that another manager carries out: its Job has the name that ours would have."""
+    """Create a restore that another manager performs. Its Job has the name that ours would have."""
     site.add_job(
         f"restore-restore-{name}",
         {COMPONENT: RESTORE_COMPONENT, MANAGED_BY: "openbao-operator"},
@@ -111,7 +111,7 @@ OBSTACLES = {
         "no OpenBao login",
     ),
 }
-#: These stop slots from counting; so a slot does not wait for them.
+#: These obstacles make the schedule skip its slots, so only requests wait for them.
 FOR_REQUESTS_ONLY = {
     "paused": Obstacle(_spec(paused=True), _spec(paused=False), "Paused", "spec.paused"),
 }
@@ -126,8 +126,10 @@ def managed(shared_site: Site) -> Iterator[Operator]:
 
 
 @pytest.mark.parametrize("name", [*OBSTACLES, *FOR_REQUESTS_ONLY])
-def test_a_request_waits(shared_site: Site, managed: Operator, name: str) -> None:
-    """No Job; reason and words are in the status, in a condition and in one event; then there is a Job."""
+def test_a_blocked_backup_request_reports_the_reason_and_runs_once_it_is_unblocked(
+    shared_site: Site, managed: Operator, name: str
+) -> None:
+    """The reason appears in the status, in a condition, in the log, and in exactly one event."""
     site, obstacle = shared_site, (OBSTACLES | FOR_REQUESTS_ONLY)[name]
     cluster = f"asked-{name}"
     site.add(cluster)
@@ -144,8 +146,9 @@ def test_a_request_waits(shared_site: Site, managed: Operator, name: str) -> Non
     )
 
 
-def test_slots_wait(shared_site: Site, managed: Operator) -> None:
-    """The same for slots of the schedule, which are still the same slots afterwards."""
+def test_a_blocked_scheduled_backup_reports_the_reason_and_later_runs_for_its_slot(
+    shared_site: Site, managed: Operator
+) -> None:
     site = shared_site
     clusters = {f"due-{name}": obstacle for name, obstacle in OBSTACLES.items()}
     for cluster, obstacle in clusters.items():
@@ -165,7 +168,7 @@ def test_slots_wait(shared_site: Site, managed: Operator) -> None:
 
 
 def assert_blocked(site: Site, cluster: str, obstacle: Obstacle) -> None:
-    """It is told, and nothing of a run is there."""
+    """Check that the obstacle is reported, and that no run has started."""
     site.until("the reason to be told", lambda: site.backup(cluster).get("waiting"))
     backup, ready = site.backup(cluster), site.condition("BackupReady", cluster)
     assert (backup["waiting"]["reason"], ready["status"]) == (obstacle.reason, "False")
@@ -179,7 +182,7 @@ def assert_blocked(site: Site, cluster: str, obstacle: Obstacle) -> None:
 
 
 def assert_made(site: Site, cluster: str, backup: dict[str, Any]) -> None:
-    """One backup, and nothing is waited for or locked any more."""
+    """Check that there was one successful backup, and that nothing is waiting or locked."""
     assert len(site.jobs(cluster)) == 1
     assert (backup["successfulBackups"], backup["consecutiveFailures"]) == (1, 0)
     assert "waiting" not in backup
@@ -195,8 +198,10 @@ def assert_made(site: Site, cluster: str, backup: dict[str, Any]) -> None:
     ],
     ids=["suspended", "paused"],
 )
-def test_a_stopped_schedule(shared_site: Site, managed: Operator, stop: Step, go: Step, reason: str) -> None:
-    """No slot counts while it is stopped, which a condition tells; those after it do."""
+def test_a_suspended_or_paused_cluster_skips_its_slots_until_it_is_resumed(
+    shared_site: Site, managed: Operator, stop: Step, go: Step, reason: str
+) -> None:
+    """The condition Suspended gives the reason, and the skipped slots do not count as failures."""
     site, cluster = shared_site, f"stopped-{reason.lower()}"
     site.add(cluster)
     stop(site, cluster)
@@ -215,8 +220,9 @@ def test_a_stopped_schedule(shared_site: Site, managed: Operator, stop: Step, go
     assert managed.running
 
 
-def test_our_own_run_is_exclusive(shared_site: Site, managed: Operator) -> None:
-    """While one run is under way a request waits for its end, and then gets a run of its own."""
+def test_a_request_during_a_running_backup_waits_and_then_gets_its_own_run(
+    shared_site: Site, managed: Operator
+) -> None:
     site, cluster = shared_site, "busy"
     site.node.decide(site.namespace, cluster, pod_fates.Hangs())
     site.add(cluster, trigger="first")

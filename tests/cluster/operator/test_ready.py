@@ -23,12 +23,12 @@ def conditions(site, name="bao"):
 
 
 def reason(site, name="bao"):
-    """The reason of `Ready`."""
+    """Return the reason of the condition `Ready`."""
     return conditions(site, name).get("Ready", {}).get("reason")
 
 
-def test_kubectl_waits_for_it_and_shows_it(site):
-    """It is true for a healthy cluster, and turns false by time alone."""
+def test_kubectl_shows_ready_true_when_healthy_and_false_once_a_backup_is_overdue(site):
+    """`kubectl wait` works with the condition, which turns False through the passing of time alone."""
     site.add(trigger="please")
     site.add("late", objectives={"maxAge": "3s"})
     with site.managed():
@@ -45,8 +45,8 @@ def test_kubectl_waits_for_it_and_shows_it(site):
         assert conditions(site, "late")["Ready"]["observedGeneration"] == 2
 
 
-def test_with_the_annotation_only_critical_findings_make_it_false(site):
-    """Helm and Flux wait for it, and a suspension must not fail their rollout."""
+def test_with_ready_severity_critical_only_critical_findings_make_ready_false(site):
+    """Helm and Flux wait for `Ready`, and a suspended schedule must not fail their rollout."""
     site.add(suspend=True)
     site.add("late", objectives={"maxAge": "3s"})
 
@@ -61,8 +61,8 @@ def test_with_the_annotation_only_critical_findings_make_it_false(site):
         site.until("the critical finding", lambda: ready("late") == ("False", "BackupOverdue"))
 
 
-def test_with_the_crd_of_another_operator(site):
-    """Its conditions stay, also its own `Ready`. A cluster without backups gets none of ours."""
+def test_our_ready_condition_is_added_without_replacing_another_operators_conditions(site):
+    """If that operator has its own `Ready`, or the cluster has no backups, we add no condition."""
     existing_operator.install(site.plane)
     others = {"shared": [theirs("Available")], "taken": [theirs("Ready")], "plain": [theirs("Available")]}
     for name, written in others.items():
@@ -77,7 +77,7 @@ def test_with_the_crd_of_another_operator(site):
     with site.managed():
         site.until("our condition", lambda: reason(site, "shared") == "AwaitingFirstBackup")
         site.until("the status", lambda: site.backup("taken"))
-        # Their CRD prunes our status.
+        # The other operator's CRD prunes our status, so the manager keeps it in an annotation.
         site.until(
             "the memory",
             lambda: STATE_ANNOTATION in site.cluster("shared")["metadata"].get("annotations", ()),

@@ -1,4 +1,4 @@
-"""Requests by the annotation: accepted into the status first, then cleared, and each done once."""
+"""A request by annotation is first recorded in the status, then cleared, and runs exactly once."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.cluster.operator.site import Site
 
 pytestmark = pytest.mark.servers
 
-#: Any value that is not empty is one: what Kubernetes takes as an annotation.
+#: Any non-empty value that Kubernetes accepts as an annotation is a request.
 VALUES = ["true", "false", "2026-11-22T02:00:00Z", " ", "ä ö \u2028 \n", '{"a": [1]}', "x" * 2000]
 
 
@@ -22,8 +22,9 @@ def operator(shared_site: Site) -> Iterator[Operator]:
         yield operator
 
 
-def test_any_value(shared_site: Site, operator: Operator) -> None:
-    """Whatever it says, it is one request; it is in the status word for word."""
+def test_any_non_empty_trigger_value_starts_one_backup_and_is_recorded_verbatim(
+    shared_site: Site, operator: Operator
+) -> None:
     site = shared_site
     clusters = {f"value-{number}": value for number, value in enumerate(VALUES)}
     for cluster, value in clusters.items():
@@ -35,8 +36,7 @@ def test_any_value(shared_site: Site, operator: Operator) -> None:
     assert operator.running
 
 
-def test_an_empty_value(shared_site: Site, operator: Operator) -> None:
-    """Asks for nothing."""
+def test_an_empty_trigger_value_starts_no_backup(shared_site: Site, operator: Operator) -> None:
     site = shared_site
     site.add("empty")
     site.trigger_backup("", "empty")
@@ -46,8 +46,10 @@ def test_an_empty_value(shared_site: Site, operator: Operator) -> None:
     assert operator.running
 
 
-def test_accepted_before_it_is_cleared(shared_site: Site, operator: Operator) -> None:
-    """The server had it in the status, with the run's time and the lock, before anything else was written."""
+def test_a_request_is_recorded_in_the_status_before_its_annotation_is_cleared(
+    shared_site: Site, operator: Operator
+) -> None:
+    """The same write takes the lock and fixes the run's name and key. The Job is created last."""
     site, cluster = shared_site, "order"
     site.proxy.clear()
     hold = site.proxy.hold(that("tell-accepted", cluster), None)
@@ -68,8 +70,9 @@ def test_accepted_before_it_is_cleared(shared_site: Site, operator: Operator) ->
     assert operator.running
 
 
-def test_the_same_value_twice(shared_site: Site, operator: Operator) -> None:
-    """Once it was cleared, the same value is another request."""
+def test_the_same_trigger_value_starts_another_backup_after_it_was_cleared(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, "twice"
     site.add(cluster)
     for run in (1, 2):
@@ -81,8 +84,9 @@ def test_the_same_value_twice(shared_site: Site, operator: Operator) -> None:
     assert operator.running
 
 
-def test_the_same_value_while_it_is_cleared(shared_site: Site, operator: Operator) -> None:
-    """Written again before the first was cleared, it is the same request still."""
+def test_the_same_trigger_value_set_again_before_it_is_cleared_starts_one_backup(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, "same"
     site.proxy.clear()
     hold = site.proxy.hold(that("clear-annotation", cluster), None)
@@ -96,8 +100,9 @@ def test_the_same_value_while_it_is_cleared(shared_site: Site, operator: Operato
     assert operator.running
 
 
-def test_another_value_while_the_first_is_cleared(shared_site: Site, operator: Operator) -> None:
-    """Is another request: it is not cleared with the first, and gets a run of its own."""
+def test_a_new_trigger_value_set_before_the_first_is_cleared_gets_its_own_backup(
+    shared_site: Site, operator: Operator
+) -> None:
     site, cluster = shared_site, "another"
     site.proxy.clear()
     hold = site.proxy.hold(that("clear-annotation", cluster), None)
@@ -111,8 +116,8 @@ def test_another_value_while_the_first_is_cleared(shared_site: Site, operator: O
     assert operator.running
 
 
-def test_while_suspended(shared_site: Site, operator: Operator) -> None:
-    """`suspend` stops the schedule, not a person."""
+def test_a_suspended_cluster_still_runs_a_manual_backup(shared_site: Site, operator: Operator) -> None:
+    """`suspend` stops only the schedule."""
     site, cluster = shared_site, "suspended"
     site.add(cluster, suspend=True, schedule="@every 1s")
     site.until("the condition", lambda: site.condition("Suspended", cluster).get("reason") == "Suspended")

@@ -1,4 +1,4 @@
-"""Hundreds of clusters at once, and nothing asked of the API server while nothing is due."""
+"""The manager handles hundreds of clusters at once, and leaves the API server alone while nothing is due."""
 
 from __future__ import annotations
 
@@ -19,24 +19,28 @@ from bao_backup.adapters.kubernetes.api.objects import CLUSTER_UID
 
 pytestmark = pytest.mark.servers
 
-#: Clusters, in so many namespaces.
+#: The number of clusters, and of the namespaces over which they are spread.
 CLUSTERS, NAMESPACES = 200, 3
 COUNTER = "openbao_backup_success_total"
-#: For so long nothing may be asked, in seconds.
+#: How long the manager must make no request, in seconds.
 REST = 15
 
 
 def assert_silence(site: Site, since: float, seconds: float) -> None:
-    """There are so many seconds without a request but those for the Lease, and no write `since` then.
+    """Wait for `seconds` without a request except for the Lease, and check for no write after `since`.
 
-    The manager checks its cache about once a minute. On a slow machine that can fall into any given seconds.
+    The manager checks its cache about once a minute. On a slow machine, that can fall into any given
+    interval.
     """
     site.until_at_rest(quiet=seconds)
     assert site.proxy.writes(since=since, without=("leases",)) == []
 
 
-def test_at_rest_there_are_watches_and_the_lease(site: Site) -> None:
-    """Whatever became of the clusters: waiting for a slot, backed up, blocked, suspended, wrong, or none."""
+def test_an_idle_manager_only_keeps_three_watches_and_renews_its_lease(site: Site) -> None:
+    """The clusters are waiting for a slot, backed up, suspended, invalid, or without backups.
+
+    Serving the status page causes no API request either.
+    """
     site.add("waits")
     site.add("done", trigger="please")
     site.add("suspended", suspend=True)
@@ -62,8 +66,7 @@ def test_at_rest_there_are_watches_and_the_lease(site: Site) -> None:
         assert len(site.proxy.open_watches()) == 3
 
 
-def test_a_run_under_way_costs_nothing(site: Site) -> None:
-    """While its pod is ready, nothing is asked about it."""
+def test_the_manager_makes_no_api_requests_while_a_backups_pod_is_running(site: Site) -> None:
     site.node.decide(site.namespace, "bao", Hangs())
     site.add(trigger="please")
     with site.managed():
@@ -75,8 +78,8 @@ def test_a_run_under_way_costs_nothing(site: Site) -> None:
 
 
 @pytest.mark.timeout(1800)
-def test_hundreds_at_once(sites: Sites) -> None:
-    """200 clusters, half of them asked, half by a slot: each has exactly one Job, and all end right."""
+def test_200_clusters_that_are_due_at_once_each_get_exactly_one_successful_job(sites: Sites) -> None:
+    """Half of them have a manual request, and half a scheduled slot."""
     site = sites.make(everywhere=True)
     places = [site, *(sites.make() for _ in range(NAMESPACES - 1))]
     clusters = [(places[number % NAMESPACES], f"c{number}") for number in range(CLUSTERS)]
@@ -86,7 +89,7 @@ def test_hundreds_at_once(sites: Sites) -> None:
         slots = list(threads.map(lambda each: each[0].let_a_slot_be_due(each[1]), due))
         list(threads.map(lambda each: each[0].add(each[1], trigger="please"), triggered))
     with site.managed() as operator:
-        # The metrics first: listing all clusters every second would keep the API server busy.
+        # Poll the metrics first, because listing all clusters every second would keep the API server busy.
         site.until("all to be counted", lambda: counted(operator) >= CLUSTERS, seconds=300, every=1)
         site.until("all backups", lambda: succeeded(places) == CLUSTERS, every=1)
         assert_silence(site, site.until_at_rest(quiet=1), REST / 3)
@@ -104,14 +107,14 @@ def test_hundreds_at_once(sites: Sites) -> None:
 
 
 def succeeded(places: list[Site]) -> int:
-    """How many clusters have a backup whose request or slot is over and done with."""
+    """Return how many clusters have a backup and no pending request."""
     documents = [document for place in places for document in place.clusters()]
     backups = [document.get("status", {}).get("backup", {}) for document in documents]
     return sum("lastBackupName" in backup and "acceptedTrigger" not in backup for backup in backups)
 
 
 def counted(operator: Operator) -> int:
-    """How many successes its metrics tell of."""
+    """Return the total number of successful backups in the manager's metrics."""
     lines = operator.metrics().splitlines()
     return int(
         sum(float(line.split()[-1]) for line in lines if line.startswith("openbao_backup_success_total{"))

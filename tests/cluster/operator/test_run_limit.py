@@ -1,4 +1,4 @@
-"""The limit on runs at once, with a real API server."""
+"""The limit on concurrent runs, with a real API server."""
 
 from __future__ import annotations
 
@@ -10,13 +10,11 @@ from tests.harness.kubernetes import pod_fates
 
 pytestmark = pytest.mark.servers
 
-#: Neither the order of their names, nor the one in which they are created.
+#: The order of the requests. It differs from the order of the names, in which the clusters are created.
 ORDER = ("c", "e", "a", "d", "b")
 
 
-def test_clusters_start_in_the_order_in_which_they_began_to_wait(site: Site) -> None:
-    """With one place, each end of a run starts exactly one other: the one that has waited longest."""
-
+def test_with_max_runs_1_clusters_start_one_by_one_in_the_order_they_began_to_wait(site: Site) -> None:
     def started() -> set[str]:
         return {name for name in ORDER if site.jobs(name)}
 

@@ -14,12 +14,14 @@ from tests.harness.modules import ModuleRecorder
 pytestmark = pytest.mark.servers
 
 EVERY = 5
-#: Seconds by which a Job may come after its slot on a busy machine. Without a wake-up it takes longer.
+#: Seconds by which a Job may follow its slot on a busy machine. Without a wake-up it would be later.
 LATE = 60
 
 
-def test_a_request_becomes_a_backup(site: Site, tmp_path: Path) -> None:
-    """One Job; the request is cleared, the status is the result's, and no lock is left.
+def test_a_backup_request_yields_one_job_whose_result_is_recorded_in_the_status(
+    site: Site, tmp_path: Path
+) -> None:
+    """The request is cleared and the lock is released.
 
     The manager loads no module that can decrypt a snapshot's records.
     """
@@ -39,8 +41,7 @@ def test_a_request_becomes_a_backup(site: Site, tmp_path: Path) -> None:
     assert job["metadata"]["ownerReferences"][0]["uid"] == site.cluster()["metadata"]["uid"]
 
 
-def test_slots_come_by_themselves(site: Site) -> None:
-    """Each slot gets one Job, named by it and made soon after it; the next one is told."""
+def test_each_scheduled_slot_promptly_gets_one_job_that_is_named_after_it(site: Site) -> None:
     site.add(schedule=f"@every {EVERY}s")
     with site.managed():
         site.until("two backups", lambda: site.backup().get("successfulBackups", 0) >= 2)

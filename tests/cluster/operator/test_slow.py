@@ -1,4 +1,4 @@
-"""What takes minutes by its nature: pods that never start, and slots that are tried again."""
+"""Behaviour that takes minutes by design: pods that never start, and retries of scheduled backups."""
 
 from __future__ import annotations
 
@@ -11,16 +11,13 @@ from tests.harness.kubernetes import pod_fates
 
 pytestmark = [pytest.mark.servers, pytest.mark.thorough]
 
-#: A pod may be without a start for two minutes, and is looked at every 15 s from then on. Without that, the
-#: manager would read its Job only after five minutes.
+#: A pod has two minutes to start, and is checked every 15 s after that. Without those checks, the manager
+#: would read its Job only after five minutes.
 LONGEST = 4 * 60
 
 
-def test_what_takes_minutes(site: Site) -> None:
-    """A Job whose image cannot be pulled is ended with that reason; a failed slot is tried again.
-
-    Both at once, since each takes its time. No lock stays, and one failure of the slot counts once.
-    """
+def test_a_stuck_image_pull_fails_after_two_minutes_and_a_failed_slot_is_retried(site: Site) -> None:
+    """The two cases run at once, because each takes minutes. Neither leaves a lock."""
     stuck, again = "stuck", "again"
     for cluster in (stuck, again):
         site.add(cluster)

@@ -1,4 +1,4 @@
-"""The check of the cache on a real API server, behind a proxy that holds all events back."""
+"""The cache's staleness check on a real API server, behind a proxy that drops all watch events."""
 
 import asyncio
 
@@ -15,8 +15,8 @@ from bao_backup.adapters.kubernetes.runtime.watch import Watches
 pytestmark = pytest.mark.servers
 
 
-def test_events_that_are_held_back(site, monkeypatch):
-    """With the chart's permissions: changes are seen, the cause is a finding, and that ends with it."""
+def test_if_watches_deliver_no_events_the_cache_is_refreshed_and_a_finding_is_raised(site, monkeypatch):
+    """The finding is WatchStalled, and clears when events flow again. The chart's permissions suffice."""
     site.add()
     cache, clock, errors = ObjectCache(lambda _: None, lambda _: None), HandClock(), []
     monkeypatch.setattr(staleness, "EVENT_GRACE_SECONDS", 0)

@@ -1,4 +1,4 @@
-"""Waits for things that no single object shows: a manager at rest, and a quota in force."""
+"""Waits for states that no single object shows: an idle manager, and a quota that is in force."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.harness.kubernetes.api_request import Match
 from tests.harness.kubernetes.control_plane import TIMEOUT, ControlPlane
 from tests.harness.process import wait_until
 
-#: Seconds between two looks at a manager.
+#: Seconds between two polls of a manager.
 STEP = 0.25
 
 
@@ -19,7 +19,8 @@ def wait_for_rest(
 ) -> None:
     """Wait for `quiet` seconds without a request, apart from those for the object named `without`.
 
-    Looks are counted, not seconds, and each needs an answer of every program: one that stalls is not at rest.
+    This counts polls instead of seconds, and every program must respond to each poll, so that a stalled
+    program is not mistaken for an idle one.
     """
     others = Match(where=lambda request: request.name != without)
     count = polls = 0
@@ -44,7 +45,7 @@ def forbid_jobs(plane: ControlPlane, namespace: str) -> None:
 
 
 def allow_jobs(plane: ControlPlane, namespace: str) -> None:
-    """Delete that quota, and wait until it is out of force."""
+    """Delete the quota of `forbid_jobs`, and wait until Jobs are allowed again."""
     plane.request("DELETE", f"/api/v1/namespaces/{namespace}/resourcequotas/none")
     wait_until("the quota to go", lambda: b"quota:" not in _try_a_job(plane, namespace), seconds=TIMEOUT)
 

@@ -1,4 +1,4 @@
-"""Restores in a site's namespace: asked for, looked at, and waited for."""
+"""Helpers that request, inspect and wait for restores in a site's namespace."""
 
 from __future__ import annotations
 
@@ -15,18 +15,18 @@ KEY = "vault/prod/2026-11-22T02-00-00Z-1a2b3c4d.snap"
 
 
 class Namespace(Protocol):
-    """What all of this needs, anyone who plays the pods there."""
+    """What these helpers need from a site, whether its pods are real or simulated."""
 
     namespace: str
     plane: ControlPlane
 
     def until(self, what: str, probe: Callable[[], object], *, seconds: float = TIMEOUT) -> None:
-        """Wait until `probe` says yes."""
+        """Wait until `probe` returns true."""
         ...
 
 
 def restore_document(site: Namespace, name: str, cluster: str = "bao", **spec: Any) -> Json:
-    """The document of a restore by key; `spec` are more of its fields."""
+    """Return the document of a restore by key. `spec` holds further fields."""
     return {
         "apiVersion": "openbao.org/v1alpha1",
         "kind": "OpenBaoRestore",
@@ -36,24 +36,24 @@ def restore_document(site: Namespace, name: str, cluster: str = "bao", **spec: A
 
 
 def request_restore(site: Namespace, name: str, cluster: str = "bao", **spec: Any) -> Json:
-    """Create the document of a restore by key; `spec` are more of its fields."""
+    """Create the document of a restore by key. `spec` holds further fields."""
     document = restore_document(site, name, cluster, **spec)
     return site.plane.create(RESTORES.format(site.namespace), document)
 
 
 def path_of_restore(site: Namespace, name: str) -> str:
-    """Its path below the API's root."""
+    """Return the API path of a restore."""
     return f"{RESTORES.format(site.namespace)}/{name}"
 
 
 def status_of_restore(site: Namespace, name: str) -> Json:
-    """Its status; empty when there is none."""
+    """Return the status of a restore, or {} if there is none."""
     found: Json = site.plane.request("GET", path_of_restore(site, name)).json()
     return found.get("status") or {}
 
 
 def restore_jobs(site: Namespace, name: str = "") -> list[Json]:
-    """Our Jobs that restore: of one restore's name, or all here, the oldest first."""
+    """Return our Jobs for the named restore, or for all restores in the namespace, oldest first."""
     path = f"{JOBS.format(site.namespace)}?labelSelector={MANAGED_BY}={MANAGER_NAME},{COMPONENT}=restore"
     items: list[Json] = site.plane.request("GET", path).json()["items"]
     found = [job for job in items if name in ("", job["metadata"]["annotations"][RESTORE_NAME])]
@@ -76,7 +76,7 @@ def restore_event_reasons(site: Namespace, name: str) -> list[str]:
 
 
 def until_phase(site: Namespace, name: str, phase: str, seconds: float = TIMEOUT) -> Json:
-    """Wait until the restore is in this phase; gives its status."""
+    """Wait until the restore is in this phase, and return its status."""
     site.until(
         f"{name} to be {phase}",
         lambda: status_of_restore(site, name).get("phase") == phase,

@@ -21,7 +21,7 @@ def initializing(site, name):
 
 
 def install_crd_without_the_field(site):
-    """The CRD as former releases had it. The next test's fixture installs ours again."""
+    """Install the CRD as earlier releases had it. The next test's fixture installs the current one again."""
     (crd,) = (deepcopy(crd) for crd in CRDS if crd["spec"]["names"]["kind"] == "OpenBaoRestore")
     spec = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
     del spec["properties"]["initialize"]
@@ -35,8 +35,8 @@ def install_crd_without_the_field(site):
     )
 
 
-def test_the_option_needs_no_login(site):
-    """The cluster has no role for restores. The question promises neither a safety backup nor a restart."""
+def test_restore_init_succeeds_for_a_cluster_without_a_restore_role(site):
+    """The plan mentions neither a safety backup nor a restart of standbys."""
     site.node.decide(site.namespace, "bao", pod_fates.Succeeds())
     site.add()
     with site.managed():
@@ -49,8 +49,11 @@ def test_the_option_needs_no_login(site):
     assert (document["spec"]["initialize"], document["status"]["phase"]) == (True, "Completed")
 
 
-def test_a_crd_that_lacks_the_field(site):
-    """The cluster has a role for restores, with which the pruned document could overwrite it."""
+def test_with_an_old_crd_that_prunes_initialize_an_init_restore_is_refused(site):
+    """The cluster has a role for restores, so the pruned document could overwrite its data.
+
+    The command creates no document, and one that is applied directly fails as FieldPruned.
+    """
     add(site)
     install_crd_without_the_field(site)
     with site.managed():

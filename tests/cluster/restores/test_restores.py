@@ -1,4 +1,4 @@
-"""Restores from their documents to their ends, as the API server shows them."""
+"""Restores from the creation of their documents to their results, as the API server shows them."""
 
 from __future__ import annotations
 
@@ -31,12 +31,11 @@ pytestmark = pytest.mark.servers
 
 SAFETY = "vault/prod/pre-restore-2026-11-23T02-00-00Z-0123abcd.snap"
 WELL = pod_fates.Succeeds(safety_key=SAFETY)
-#: So long nothing may happen that must not happen at all, in seconds.
+#: How many seconds a test waits to see that something does not happen.
 A_WHILE = 3.0
 
 
-def test_a_restore_goes_its_way(site: Site) -> None:
-    """One Job; the lock is held while it runs, and free after it; the status is the result's."""
+def test_a_restore_runs_one_job_under_the_lock_and_records_its_result(site: Site) -> None:
     site.node.decide(site.namespace, "bao", pod_fates.Hangs())
     uid = site.add()["metadata"]["uid"]
     request_restore(site, "back")
@@ -61,7 +60,7 @@ def test_a_restore_goes_its_way(site: Site) -> None:
 
 @contextmanager
 def notifying_operator(site: Site) -> Iterator[Hook]:
-    """Run an operator with a receiver."""
+    """Run an operator that notifies a webhook, and yield the webhook."""
     site.plane.create(f"/api/v1/namespaces/{site.namespace}/configmaps", {"metadata": {"name": "told"}})
     site.bind(site.namespace, {("", "configmaps", "get"), ("", "configmaps", "patch")}, ["told"])
     with Hook() as hook:
@@ -72,8 +71,8 @@ def notifying_operator(site: Site) -> Iterator[Hook]:
         operator.stop()
 
 
-def test_stale_standbys_are_told_in_status_event_and_notification(site: Site) -> None:
-    """The restore is completed all the same."""
+def test_stale_standbys_after_a_restore_are_reported_in_status_event_and_notification(site: Site) -> None:
+    """The restore still counts as completed."""
     stale = StaleStandbys(nodes=(Standby(name="bao-1", raft_address="bao-1.bao.here.svc:8201"),))
     site.node.decide(site.namespace, "bao", pod_fates.Succeeds(stale_standbys=stale))
     site.add()
@@ -88,8 +87,7 @@ def test_stale_standbys_are_told_in_status_event_and_notification(site: Site) ->
     assert hook.notifications() == [("firing", "StaleStandbys", f"{site.namespace}/bao")]
 
 
-def test_no_backup_during_a_restore(site: Site) -> None:
-    """One that is asked for waits, and comes when the restore is over."""
+def test_a_backup_requested_during_a_restore_waits_and_runs_afterwards(site: Site) -> None:
     site.node.decide(site.namespace, "bao", pod_fates.Hangs())
     site.add()
     request_restore(site, "back")
@@ -104,8 +102,8 @@ def test_no_backup_during_a_restore(site: Site) -> None:
     assert status_of_restore(site, "back")["phase"] == "Completed"
 
 
-def test_no_restore_during_a_backup(site: Site) -> None:
-    """Not even one that may take the lock: that is for an operation that is dead."""
+def test_a_restore_waits_for_a_running_backup_even_with_override_operation_lock(site: Site) -> None:
+    """The override is meant only for the lock of an operation that has died."""
     site.node.decide(site.namespace, "bao", pod_fates.Hangs())
     site.add(trigger="please")
     with site.managed():
@@ -121,8 +119,8 @@ def test_no_restore_during_a_backup(site: Site) -> None:
         assert site.until_settled()["successfulBackups"] == 1
 
 
-def test_a_document_that_is_deleted_in_mid_restore(site: Site) -> None:
-    """The Job goes on and keeps the lock; with its end the lock is free, and the Job is let go."""
+def test_a_running_restore_continues_and_keeps_the_lock_if_its_document_is_deleted(site: Site) -> None:
+    """When the Job finishes, the lock is released, and the Job gets a time to live."""
     site.node.decide(site.namespace, "bao", pod_fates.Hangs())
     site.add()
     request_restore(site, "back")
@@ -142,12 +140,11 @@ def test_a_document_that_is_deleted_in_mid_restore(site: Site) -> None:
     assert job["spec"]["ttlSecondsAfterFinished"] > 3600
 
 
-def test_two_restores_at_once(site: Site) -> None:
-    """The older one first, and the other when that is over."""
+def test_two_restores_of_one_cluster_run_one_after_the_other_oldest_first(site: Site) -> None:
     site.node.decide(site.namespace, "bao", pod_fates.Hangs())
     site.add()
     request_restore(site, "z-first")
-    time.sleep(1.1)  # times of creation are of whole seconds
+    time.sleep(1.1)  # creation times have whole seconds
     request_restore(site, "a-second")
     with site.managed():
         site.until("the first to be under way", lambda: is_under_way(site, "z-first"))
@@ -162,8 +159,8 @@ def test_two_restores_at_once(site: Site) -> None:
     assert len(restore_jobs(site)) == 2
 
 
-def test_a_lock_is_taken_by_force_only(site: Site) -> None:
-    """Without it the restore waits, and says for whom; with it, that is told by event and condition."""
+def test_a_restore_takes_another_operations_lock_only_with_override_operation_lock(site: Site) -> None:
+    """Without the override, the restore waits. With it, an event and a condition record the takeover."""
     lock = {"operation": "Upgrade", "holder": "openbaocluster/upgrade", "message": "2.5.0"}
     for cluster in ("waits", "takes"):
         site.add(cluster)
@@ -189,8 +186,10 @@ def test_a_lock_is_taken_by_force_only(site: Site) -> None:
 
 @pytest.mark.parametrize("job_is_kept", [True, False], ids=["job-kept", "job-gone"])
 @pytest.mark.parametrize("well", [True, False], ids=["completed", "failed"])
-def test_a_finished_restore_never_runs_again(site: Site, well: bool, job_is_kept: bool) -> None:
-    """Whatever manager finds it, and whether its Job is there still."""
+def test_a_finished_restore_is_not_run_again_by_a_new_manager(
+    site: Site, well: bool, job_is_kept: bool
+) -> None:
+    """This holds whether or not its Job still exists."""
     site.node.decide(site.namespace, "bao", WELL if well else pod_fates.Fails("RestoreRefused"))
     site.add()
     request_restore(site, "back")
@@ -202,7 +201,7 @@ def test_a_finished_restore_never_runs_again(site: Site, well: bool, job_is_kept
         site.delete(f"{JOBS.format(site.namespace)}/{job['metadata']['name']}")
         site.until("the Job to be gone", lambda: not restore_jobs(site))
     with site.managed():
-        site.trigger_backup("after")  # whatever happens to the cluster
+        site.trigger_backup("after")  # makes the manager reconcile the cluster
         site.until_settled()
         site.until_at_rest()
     assert status_of_restore(site, "back") == status
@@ -211,8 +210,7 @@ def test_a_finished_restore_never_runs_again(site: Site, well: bool, job_is_kept
     )
 
 
-def test_a_manager_that_is_killed_in_mid_restore(site: Site) -> None:
-    """The next one follows the same Job to its end."""
+def test_after_a_crash_in_mid_restore_the_next_manager_completes_the_same_job(site: Site) -> None:
     site.node.decide(site.namespace, "bao", pod_fates.Hangs())
     site.add()
     request_restore(site, "back")
@@ -228,8 +226,8 @@ def test_a_manager_that_is_killed_in_mid_restore(site: Site) -> None:
     assert after["metadata"]["uid"] == before["metadata"]["uid"]
 
 
-def test_a_run_that_ends_without_a_word(site: Site) -> None:
-    """Nobody knows what the server took: so it is told, and the restore is not tried again."""
+def test_a_restore_job_without_a_result_is_reported_as_unknown_and_not_retried(site: Site) -> None:
+    """Nobody knows whether the server accepted the snapshot."""
     site.node.decide(site.namespace, "bao", pod_fates.SaysNothing())
     site.add()
     request_restore(site, "back")
@@ -243,8 +241,7 @@ def test_a_run_that_ends_without_a_word(site: Site) -> None:
     assert len(restore_jobs(site)) == 1
 
 
-def test_a_job_that_is_refused(site: Site) -> None:
-    """A quota lets none be made: that is how the restore ends, and the lock is free."""
+def test_a_restore_whose_job_is_refused_by_a_quota_fails_and_frees_the_lock(site: Site) -> None:
     forbid_jobs(site.plane, site.namespace)
     site.add()
     request_restore(site, "back")
@@ -256,8 +253,7 @@ def test_a_job_that_is_refused(site: Site) -> None:
     assert restore_jobs(site) == []
 
 
-def test_the_same_name_again(site: Site) -> None:
-    """A document that is deleted and made again is another restore, and gets another Job."""
+def test_a_restore_document_that_is_deleted_and_recreated_gets_a_new_job(site: Site) -> None:
     site.node.decide(site.namespace, "bao", WELL)
     site.add()
     request_restore(site, "back")
@@ -273,8 +269,8 @@ def test_the_same_name_again(site: Site) -> None:
     assert after["metadata"]["uid"] != before["metadata"]["uid"]
 
 
-def test_a_finished_restore_that_velero_creates_again(site: Site) -> None:
-    """It has no status, and would overwrite everything written since: it fails, and nothing runs."""
+def test_a_restore_document_recreated_by_velero_fails_without_a_job(site: Site) -> None:
+    """The copy has no status, so running it would overwrite everything written since the original restore."""
     site.add()
     document = restore_document(site, "back")
     document["metadata"]["labels"] = {"velero.io/backup-name": "daily", "velero.io/restore-name": "daily-1"}

@@ -23,7 +23,7 @@ from tests.harness.kubernetes.api_request import ApiRequest, Match
 pytestmark = pytest.mark.servers
 
 Json = dict[str, Any]
-#: The requests by which a restore is begun, in order.
+#: The writes that start a restore, in order.
 WRITES: dict[str, tuple[str, str, Callable[[Json], bool]]] = {
     "validating": ("PATCH", "openbaorestores", lambda body: body["status"].get("phase") == "Validating"),
     "lock": ("PATCH", "openbaoclusters", lambda body: bool(body["status"].get("operationLock"))),
@@ -38,33 +38,33 @@ POINTS = [
     ("before", "release"),
     ("after", "release"),
 ]
-#: A manager that dies here has not written Running: nothing can have begun.
+#: A manager that dies at these points has not written Running, so the restore cannot have begun.
 NEVER_BEGUN = POINTS[:2]
 _numbers = itertools.count()
 
 
 def that(site: Site, write: str) -> Match:
-    """The write of that name."""
+    """Match the write of this name."""
     method, resource, fits = WRITES[write]
     return of(site, resource, method, where=lambda request: fits(request.json()))
 
 
 def new_cluster(site: Site) -> str:
-    """A cluster of its own."""
+    """Create a cluster with a unique name, and return the name."""
     name = f"r{next(_numbers)}"
     site.add(name)
     return name
 
 
 def pods_made(site: Site, name: str) -> int:
-    """How many pods were ever made for Jobs of the restore."""
+    """Return how many pods were ever created for the restore's Jobs."""
     selector = f"involvedObject.kind=Job,involvedObject.name=restore-{name},reason=SuccessfulCreate"
     path = f"/api/v1/namespaces/{site.namespace}/events?fieldSelector={selector}"
     return sum(each.get("count") or 1 for each in site.plane.request("GET", path).json()["items"])
 
 
 def until_over(site: Site, name: str) -> Json:
-    """Wait for the restore's end, with nothing left of it; gives its status."""
+    """Wait until the restore has ended, its lock is free and the manager is idle. Return its status."""
     site.until(
         "the restore's end", lambda: status_of_restore(site, name).get("phase") in {"Completed", "Failed"}
     )
@@ -75,10 +75,12 @@ def until_over(site: Site, name: str) -> Json:
     return status_of_restore(site, name)
 
 
-def test_the_writes_that_begin_a_restore(shared_site: Site, operator: Operator) -> None:
-    """These, in this order, and no others: the other tests leave no moment out.
+def test_a_restore_starts_with_the_listed_writes_in_order_and_gets_one_pod(
+    shared_site: Site, operator: Operator
+) -> None:
+    """The other tests inject their faults around these writes.
 
-    A write that lost against somebody else's (409) changed nothing, and is repeated.
+    A write that gets a conflict (409) changes nothing and is repeated, so it is not counted.
     """
     site, name = shared_site, new_cluster(shared_site)
     site.until_at_rest()
@@ -109,10 +111,10 @@ def test_the_writes_that_begin_a_restore(shared_site: Site, operator: Operator) 
 
 @pytest.mark.parametrize("killed", [False, True], ids=["lives", "killed"])
 @pytest.mark.parametrize(("when", "write"), POINTS, ids=lambda word: word)
-def test_somebody_deletes_the_job(
+def test_a_deleted_restore_job_is_recreated_only_if_it_cannot_have_begun(
     shared_site: Site, operator: Operator, when: str, write: str, *, killed: bool
 ) -> None:
-    """It is made again as long as it cannot have begun, and never from then on."""
+    """Otherwise the restore fails as RestoreUnknown. In no case does it get a second pod."""
     site, name = shared_site, new_cluster(shared_site)
 
     def delete(_: ApiRequest) -> None:
@@ -136,12 +138,14 @@ def test_somebody_deletes_the_job(
         assert status["reason"] == "RestoreUnknown"
         assert pods_made(site, name) <= 1
         site.until("no Job to be left", lambda: restore_jobs(site, name) == [])
-    if killed:  # else it depends on who is faster
+    if killed:  # otherwise the outcome is a race
         assert (status["phase"] == "Completed") == ((when, write) in NEVER_BEGUN)
 
 
-def test_a_document_that_goes_before_its_job_is_released(shared_site: Site, operator: Operator) -> None:
-    """Nobody would ever release it: it is removed, and backups wait for it no more."""
+def test_deleting_a_restore_before_its_job_is_released_removes_the_suspended_job(
+    shared_site: Site, operator: Operator
+) -> None:
+    """Nothing would ever release that Job, and backups would wait for it."""
     site, name = shared_site, new_cluster(shared_site)
     site.proxy.before(that(site, "running"), lambda _: site.delete(path_of_restore(site, name)), forward=True)
     request_restore(site, name, name)
