@@ -83,7 +83,7 @@ def change(world, server, what):
 
 
 @pytest.mark.parametrize(
-    ("what", "said"),
+    ("what", "pattern"),
     [
         ("name", "2 backups in another folder.*--cluster default/prod$"),
         ("namespace", "2 backups in another folder.*--cluster default/prod$"),
@@ -94,29 +94,29 @@ def change(world, server, what):
         ("schedule", ""),
     ],
 )
-def test_check_and_the_next_run_say_it(command, world, server, back_up, what, said):
+def test_check_and_the_next_run_say_it(command, world, server, back_up, what, pattern):
     """With the count and the remedy. Later runs are quiet, `check` is not, until the printed command ran."""
     world.configure(world.document(**signing(world, "old")))
     assert (back_up(), back_up(), unmanaged(command)) == ([], [], "")
     before = world.files()
     world.configure(change(world, server, what))
-    told = [unmanaged(command), "".join(back_up())]
+    warnings = [unmanaged(command), "".join(back_up())]
     assert back_up() == []
-    told.append(unmanaged(command))
-    assert all(re.search(said, each) if said else not each for each in told), told
+    warnings.append(unmanaged(command))
+    assert all(re.search(pattern, each) if pattern else not each for each in warnings), warnings
     assert before < world.files()
     if what in {"cluster", "key"}:
-        paste_discard(command, told[1])
+        paste_discard(command, warnings[1])
         assert (unmanaged(command), back_up()) == ("", [])
         assert command("report", "-o", "json").json["rejected"] == []
     else:
-        assert "bao-backup " not in "".join(told)
+        assert "bao-backup " not in "".join(warnings)
 
 
 @pytest.mark.parametrize("how", ["by default", "by name", "by URL", "as a fallback"])
-@pytest.mark.parametrize("speaker", ["backup", "check", "prune"])
+@pytest.mark.parametrize("printed_by", ["backup", "check", "prune"])
 def test_a_printed_discard_means_the_target_that_was_counted(
-    command, world, server, back_up, time_machine, speaker, how
+    command, world, server, back_up, time_machine, printed_by, how
 ):
     """The other target keeps its copies, even without --dry-run."""
     far = world.folder / "far"
@@ -132,14 +132,14 @@ def test_a_printed_discard_means_the_target_that_was_counted(
     if how == "by URL":
         place = ["--target", f"file://{far}", "--cluster", "prod"]
         login = ["--address", server.address, "--token-file", str(world.folder / "secrets/token/token")]
-    elif how == "as a fallback" and speaker == "backup":
+    elif how == "as a fallback" and printed_by == "backup":
         former[0] = world.target.rename(world.folder / "away") / former[0].relative_to(world.target)
     elif how != "by default":
         place += ["--target-name", "far"]
     answer = command("backup", *place, *login, config=None)
-    if speaker != "backup":
+    if printed_by != "backup":
         answer = command(
-            speaker, *place, *(login if speaker == "check" else ["--max-count", "1"]), config=None
+            printed_by, *place, *(login if printed_by == "check" else ["--max-count", "1"]), config=None
         )
     paste_discard(command, re.search("bao-backup discard.*", answer.out + answer.err)[0])
     assert [file.exists() for file in former] == [how != "by default", how == "by default"]
@@ -216,8 +216,8 @@ def test_backups_that_the_new_identity_cannot_read(command, world, back_up, monk
         return get(store, key, **options)
 
     monkeypatch.setattr(FolderStore, "get", refusing)
-    for told in (unmanaged(command), "".join(back_up())):
-        assert re.search("lack permission to read 2 earlier backups.*former key", told)
+    for warning in (unmanaged(command), "".join(back_up())):
+        assert re.search("lack permission to read 2 earlier backups.*former key", warning)
     assert back_up() == ["warning: cannot compare with the previous backup: access denied"]
 
 
@@ -266,8 +266,8 @@ def test_a_manager_says_once_that_the_store_changed(locations, events):
             run, result=replace(run.result, location=f"s3://{location}", stored=7)
         )
         manager.settle()
-    told = manager.event_messages("BackupsLeftBehind")
-    assert ["7 backups in s3://a/" in each for each in told] == [True] * events
+    messages = manager.event_messages("BackupsLeftBehind")
+    assert ["7 backups in s3://a/" in each for each in messages] == [True] * events
 
 
 def test_a_receipt_runs_nothing_in_a_pasted_command(command, world, back_up, tmp_path):
@@ -280,10 +280,10 @@ def test_a_receipt_runs_nothing_in_a_pasted_command(command, world, back_up, tmp
     receipt["cluster"]["id"] = cluster_id
     file.write_text(json.dumps(receipt))
 
-    for told in ("".join(back_up()), command("check").out):
-        (arguments,) = re.findall(r"run bao-backup (discard .*)", told)
+    for output in ("".join(back_up()), command("check").out):
+        (arguments,) = re.findall(r"run bao-backup (discard .*)", output)
         assert paste([f"show {arguments}"], tmp_path)[5:7] == ["--cluster-id", cluster_id]
-        assert told.replace("\n", "").isprintable()
+        assert output.replace("\n", "").isprintable()
     assert not (tmp_path / "executed").exists()
 
 

@@ -33,8 +33,8 @@ def test_a_loss_that_only_the_secondary_targets_can_see(command, targets):
         assert ("InventoryDropped", "spare") in targets.findings()
         assert command("accept", first, "-o", "json").json["targets"] == ["spare", "offsite"]
         targets.back_up("--notify", hook.address)
-        told = [state for state, code, _ in hook.notifications() if code == "InventoryDropped"]
-    assert told == ["firing", "firing", "resolved", "resolved"]
+        states = [state for state, code, _ in hook.notifications() if code == "InventoryDropped"]
+    assert states == ["firing", "firing", "resolved", "resolved"]
     assert (len(targets.names("offsite")), targets.findings()) == (2, set())
 
 

@@ -28,10 +28,10 @@ def test_two_stored_ones(command: Command, world: World) -> None:
     assert row[1:3] == ["0", "gone"]
     assert "1 area changed" in answer.err
     assert f"warning: the size of {old} differs from its receipt" in answer.err
-    told = command("diff", old, new, "--output", "json").json
-    (area,) = told["areas"]
+    result = command("diff", old, new, "--output", "json").json
+    (area,) = result["areas"]
     assert (area["entriesBefore"], area["entriesAfter"]) == (40, 0)
-    assert (told["before"]["snapshot"]["index"], told["after"]["snapshot"]["index"]) == (5, 9)
+    assert (result["before"]["snapshot"]["index"], result["after"]["snapshot"]["index"]) == (5, 9)
 
 
 def test_a_file_and_a_stored_one(command: Command, world: World) -> None:
@@ -53,8 +53,8 @@ def test_the_same_data(command: Command, world: World) -> None:
 def test_one_without_a_receipt(command: Command, world: World) -> None:
     """The backup itself is read."""
     world.add(0, body=archive(5, 4))
-    told = command("diff", world.add(1, proven=False, body=archive(9, 1)), "latest", "-o", "json").json
-    assert (told["before"]["snapshot"]["index"], told["after"]["snapshot"]["index"]) == (9, 5)
+    result = command("diff", world.add(1, proven=False, body=archive(9, 1)), "latest", "-o", "json").json
+    assert (result["before"]["snapshot"]["index"], result["after"]["snapshot"]["index"]) == (9, 5)
 
 
 def test_it_names_the_backups_that_it_did_not_read(command, world):

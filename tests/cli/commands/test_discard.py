@@ -91,7 +91,7 @@ def test_a_bad_backup_goes_and_leaves_a_trace(command, world, bad, state):
 
 
 @pytest.mark.parametrize(
-    ("reason", "said"),
+    ("reason", "expected_text"),
     [
         ("", "the backup is good"),
         ("ArchiveCorrupt", "the backup is good"),
@@ -99,13 +99,13 @@ def test_a_bad_backup_goes_and_leaves_a_trace(command, world, bad, state):
         ("MadeUp", "no check here confirms"),
     ],
 )
-def test_a_mark_alone_deletes_nothing(command, world, reason, said):
+def test_a_mark_alone_deletes_nothing(command, world, reason, expected_text):
     """The backup is whole."""
     key = world.add(0)
     if reason:
         plant(world, key, reason)
     before = world.files()
-    assert said in command("discard", key, "--yes").error_line
+    assert expected_text in command("discard", key, "--yes").error_line
     assert world.files() == before
 
 

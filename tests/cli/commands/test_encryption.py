@@ -447,14 +447,14 @@ def test_the_report_says_when_a_backup_was_last_decrypted(command, world, anna):
     encrypt_to(world, anna, retention={"maxCount": 1})
     key = take(command)
 
-    def said():
+    def decrypted_line():
         return next(line for line in command("report").out.splitlines() if line.startswith("decrypted"))
 
-    assert "none in this period" in said()
+    assert "none in this period" in decrypted_line()
     assert command("verify", key, *anna.option).code == 0
     assert command("verify", take(command)).code == 0
     assert not (world.target / key).exists()
-    assert key.rpartition("/")[2] in said()
+    assert key.rpartition("/")[2] in decrypted_line()
 
 
 def test_a_program_encrypts_and_decrypts(world, server, anna):

@@ -90,10 +90,10 @@ def test_every_cluster_of_the_target_counts(world, add, health):
     add(1)
     (world.target / "default" / "old").mkdir()
     (world.target / "default" / "old" / add(2).name).write_bytes(b"no receipt")
-    told = health("--output", "json")
-    assert (told.code, told.json["status"], told.json["exitCode"]) == (2, "CRITICAL", 2)
+    answer = health("--output", "json")
+    assert (answer.code, answer.json["status"], answer.json["exitCode"]) == (2, "CRITICAL", 2)
     codes = {
-        each["name"]: [finding["code"] for finding in each["findings"]] for each in told.json["clusters"]
+        each["name"]: [finding["code"] for finding in each["findings"]] for each in answer.json["clusters"]
     }
     assert codes == {"old": ["BackupOverdue"], "prod": []}
     assert (health("--cluster", "prod").code, health("--cluster", "prd").code) == (0, 2)
@@ -121,8 +121,8 @@ def test_not_knowing_is_3(command, words):
         1,
         False,
     )
-    told = command("health", *words.split(), "-o", "json", config=None)
-    assert (told.code, told.json["status"]) == (3, "UNKNOWN")
+    as_json = command("health", *words.split(), "-o", "json", config=None)
+    assert (as_json.code, as_json.json["status"]) == (3, "UNKNOWN")
 
 
 def test_a_document_in_the_variable_and_no_manager(add, world, command, monkeypatch, tmp_path):

@@ -21,10 +21,10 @@ def test_a_file(command: Command) -> None:
     """It needs no configuration."""
     answer = command("inspect", str(GENUINE), config=None)
     assert answer.code == 0
-    told = dict(line.split("  ", 1) for line in answer.out.splitlines() if "  " in line)
-    assert told["checksums"].strip() == "verified"
-    assert told["seal"].strip() == "shamir, 1 of 1 shares"
-    assert told["servers"].strip().endswith(" (Voter)")
+    rows = dict(line.split("  ", 1) for line in answer.out.splitlines() if "  " in line)
+    assert rows["checksums"].strip() == "verified"
+    assert rows["seal"].strip() == "shamir, 1 of 1 shares"
+    assert rows["servers"].strip().endswith(" (Voter)")
 
 
 def test_a_backup_in_the_store(command: Command, world: World) -> None:
@@ -38,10 +38,10 @@ def test_keys_only_when_asked_and_values_never(command: Command, world: World, o
     """A key's name is sensitive; a value is a secret."""
     world.add(0)
     plain = command("inspect", "latest", "--output", output).out
-    asked = command("inspect", "latest", "--output", output, "--keys").out
+    with_keys = command("inspect", "latest", "--output", output, "--keys").out
     assert "sys/policy/backup" not in plain
-    assert "sys/policy/backup" in asked
-    assert "PRIVATE VALUE" not in plain + asked
+    assert "sys/policy/backup" in with_keys
+    assert "PRIVATE VALUE" not in plain + with_keys
 
 
 def test_the_contents_as_json(command: Command, world: World) -> None:
@@ -93,8 +93,8 @@ def test_the_memory_does_not_grow_with_the_keys(tmp_path: Path, output: str) -> 
     file.write_bytes(b"".join(build_archive(records, index=1, term=2, level=1)))
     script.write_text(MEASURED)
     peaks = []
-    for asked in ([], ["--keys"]):
-        command = [sys.executable, str(script), "inspect", str(file), "--quiet", "--output", output, *asked]
+    for options in ([], ["--keys"]):
+        command = [sys.executable, str(script), "inspect", str(file), "--quiet", "--output", output, *options]
         done = subprocess.run(command, capture_output=True, text=True, timeout=120 * SLOWER, check=True)
         peaks.append(int(done.stderr))
     if output == "json":

@@ -29,9 +29,9 @@ def folder(world: World) -> Path:
     return world.folder
 
 
-def leaks(folder: Path, *said: str) -> list[str]:
+def leaks(folder: Path, *outputs: str) -> list[str]:
     """The places of a secret: the output, or a file that may not contain it."""
-    texts = {f"output {number}": text.encode() for number, text in enumerate(said)}
+    texts = {f"output {number}": text.encode() for number, text in enumerate(outputs)}
     texts |= {str(file): file.read_bytes() for file in folder.rglob("*") if file.is_file()}
     return [
         where
@@ -54,7 +54,7 @@ COMMANDS = {
     "a copy": ("reseal", "latest", "--shares", "3", "--threshold", "2", "--file", "copy.snap"),
 }
 #: The exit code, and words that show that the command got as far as the keys.
-ENDS = {
+EXPECTED = {
     "prove": (0, "key generation"),
     "list": (0, "secret/app/7"),
     "diff": (0, "no differences found"),
@@ -71,7 +71,7 @@ def test_commands(folder: Path, name: str) -> None:
     """With --verbose, which adds tracebacks."""
     options = ("--config", "clusters.yaml", "--unseal-keys", "keys", "--verbose")
     answer = finish(start(*COMMANDS[name], *options, cwd=folder))
-    code, words = ENDS[name]
+    code, words = EXPECTED[name]
     assert (answer.code, words in answer.out + answer.err) == (code, True), answer
     assert leaks(folder, answer.out, answer.err) == []
 

@@ -41,8 +41,8 @@ def test_newest_first_with_what_has_no_receipt(command: Command, world: World) -
     assert [row.split()[-3] for row in rows] == ["stored", "unproven"]
 
 
-@pytest.mark.parametrize(("other", "told"), [("id-b", True), ("id-a", False)])
-def test_two_clusters_in_one_folder(command: Command, world: World, other: str, told: bool) -> None:
+@pytest.mark.parametrize(("other", "warns"), [("id-b", True), ("id-a", False)])
+def test_two_clusters_in_one_folder(command: Command, world: World, other: str, warns: bool) -> None:
     """If two good backups have the same slot, their receipts show whether they belong to two clusters."""
     first = world.add(0)
     second = f"{first.rpartition('-')[0]}-00000002.snap"
@@ -53,12 +53,12 @@ def test_two_clusters_in_one_folder(command: Command, world: World, other: str, 
         changed = receipt | {"key": key, "cluster": receipt["cluster"] | {"id": cluster}}
         (world.target / receipt_key(key)).write_text(json.dumps(changed))
     answer = command("list")
-    assert ("the clusters id-a and id-b share this folder" in answer.err) == told
+    assert ("the clusters id-a and id-b share this folder" in answer.err) == warns
     assert len(answer.out.splitlines()) == 3
 
 
-@pytest.mark.parametrize(("slots", "told"), [(1, False), (2, True)])
-def test_two_managers_of_one_cluster(command: Command, world: World, slots: int, told: bool) -> None:
+@pytest.mark.parametrize(("slots", "warns"), [(1, False), (2, True)])
+def test_two_managers_of_one_cluster(command: Command, world: World, slots: int, warns: bool) -> None:
     """Each makes a backup for every slot. A single one may be a repeated run."""
     for day in range(slots):
         first = world.add(day)
@@ -67,7 +67,7 @@ def test_two_managers_of_one_cluster(command: Command, world: World, slots: int,
         receipt = json.loads((world.target / receipt_key(first)).read_bytes())
         (world.target / receipt_key(second)).write_text(json.dumps(receipt | {"key": second}))
     world.add(5)
-    assert ("two managers are backing up this cluster" in command("list").err) == told
+    assert ("two managers are backing up this cluster" in command("list").err) == warns
 
 
 @pytest.mark.parametrize(
@@ -117,15 +117,15 @@ def test_show_finds_a_backup_by(command: Command, world: World, name: str) -> No
     world.add(0)
     key = world.add(1, body=GENUINE.read_bytes())
     world.add(2, proven=False)
-    asked = {"latest": "latest", "the whole key": key, "its last part": Path(key).name}[name]
-    answer = command("show", asked)
+    argument = {"latest": "latest", "the whole key": key, "its last part": Path(key).name}[name]
+    answer = command("show", argument)
     assert answer.code == 0
-    told = dict(line.split(None, 1) for line in answer.out.splitlines() if len(line.split()) > 1)
-    assert told["key"] == key
-    assert told["taken"] == "2020-11-02 02:00:00Z"
-    assert told["duration"] == "1m 12s"
-    assert told["seal"] == "shamir, 1 of 1 shares"
-    assert told["stored"] == "size and ETag compared at 2020-11-02 02:00:00Z"
+    rows = dict(line.split(None, 1) for line in answer.out.splitlines() if len(line.split()) > 1)
+    assert rows["key"] == key
+    assert rows["taken"] == "2020-11-02 02:00:00Z"
+    assert rows["duration"] == "1m 12s"
+    assert rows["seal"] == "shamir, 1 of 1 shares"
+    assert rows["stored"] == "size and ETag compared at 2020-11-02 02:00:00Z"
 
 
 def test_show_says_whether_a_backup_was_verified(command: Command, world: World) -> None:

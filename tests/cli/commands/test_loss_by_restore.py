@@ -63,8 +63,8 @@ def test_the_restore_is_foretold_and_named(story, command, world, how):
         world.configure(world.document(secondaryTargets=[target]))
         assert command("copy", "--into", "offsite").code == 0
         options += ["--target-name", "offsite"]
-    said = story.restore(*options, *["--no-safety-backup"] * (how != "key")).err
-    assert said.index(FORECAST) < said.index("sending the backup")
+    stderr = story.restore(*options, *["--no-safety-backup"] * (how != "key")).err
+    assert stderr.index(FORECAST) < stderr.index("sending the backup")
 
     result = story.back_up().json
     name = result["key"].rpartition("/")[2]
@@ -117,8 +117,8 @@ def test_a_restore_into_other_servers_foretells_the_loss_only_for_them(story, wo
     for node in written["snapshot"]["servers"]:
         node["address"] = "elsewhere:8201"
     receipt.write_text(json.dumps(written))
-    said = story.command("restore", story.before, "--dry-run").err
-    assert f"{FORECAST} with the cluster's next backup, {condition}" in said
+    stderr = story.command("restore", story.before, "--dry-run").err
+    assert f"{FORECAST} with the cluster's next backup, {condition}" in stderr
 
 
 def an_old_restore(story):

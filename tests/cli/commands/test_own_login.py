@@ -40,9 +40,9 @@ def test_the_login_is_named(world, command, profile, monkeypatch):
     world.add(0)
     profile(KEYS)
     with TieredS3(world.target) as bucket:
-        said = verify(command, bucket).err
-        assert said.count(f"cloud login: the AWS profile default; {SWITCH} turns it off\n") == 1
-        assert "PRIVATE" not in said
+        stderr = verify(command, bucket).err
+        assert stderr.count(f"cloud login: the AWS profile default; {SWITCH} turns it off\n") == 1
+        assert "PRIVATE" not in stderr
         assert verify(command, bucket, "--quiet").err == ""
         monkeypatch.setenv("AWS_ACCESS_KEY_ID", "given")
         monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "given")

@@ -174,8 +174,8 @@ def test_the_script_says_to_a_shell_what_it_says_as_json(
     commands = [line for sheet in printed.values() for line in sheet["commands"]]
     assert calls == calls_of(tmp_path / "calls of JSON", *commands)
     assert any(call.startswith("bao\0auth\0enable\0") for call in calls)
-    said = [word for call in calls for word in call.split("\0")]
-    assert not any("$(" in word or word.endswith("\\") for word in said)
+    arguments = [word for call in calls for word in call.split("\0")]
+    assert not any("$(" in word or word.endswith("\\") for word in arguments)
     if target["provider"] == "gcs":
         expression = files["store-condition.json"]["expression"]
         literal = expression.removeprefix("resource.name.startsWith(").removesuffix(")")

@@ -22,10 +22,10 @@ def test_a_pipe_gets_a_placeholder(command, world, lost):
     else:
         shutil.rmtree(world.target / "default")
     with as_pipe(anna.identity.read_bytes()) as pipe:
-        said = command("download", "latest", "got.snap", "--identity", pipe).err
-    assert (pipe in said, "give each pipe again in place of FILE" in said) == (False, True), said
+        stderr = command("download", "latest", "got.snap", "--identity", pipe).err
+    assert (pipe in stderr, "give each pipe again in place of FILE" in stderr) == (False, True), stderr
     with as_pipe(anna.identity.read_bytes()) as pipe:
-        pasted = [pipe if word == "FILE" else word for word in printed(said)]
+        pasted = [pipe if word == "FILE" else word for word in printed(stderr)]
         assert command(*pasted, config=None).code == 0
     result = world.target / key if lost == "backup" else world.folder / "got.snap"
     assert result.read_bytes() == BODY

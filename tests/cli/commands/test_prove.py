@@ -29,9 +29,9 @@ def test_a_file(command: Command, keys: Path) -> None:
     """Every record is decrypted, and none is printed."""
     answer = command("prove", str(GENUINE), "--unseal-keys", str(keys), config=None)
     assert answer.code == 0
-    said = dict(line.split("  ", 1) for line in answer.out.splitlines())
-    assert said["records opened"].strip() == "91"
-    assert said["verdict"].strip() == "these keys open it"
+    rows = dict(line.split("  ", 1) for line in answer.out.splitlines())
+    assert rows["records opened"].strip() == "91"
+    assert rows["verdict"].strip() == "these keys open it"
     assert KEY not in answer.out + answer.err
     assert "fixture-7" not in answer.out + answer.err
 

@@ -76,13 +76,13 @@ def is_recorded(world: World) -> bool:
 @pytest.mark.parametrize("case", CASES)
 def test_the_verdict(command: Command, world: World, keys: tuple[str, str], name: str, case: str) -> None:
     """Only a bad backup is recorded, and retention then keeps the one before it."""
-    changes, of_prove, of_reseal, said = CASES[case]
+    changes, of_prove, of_reseal, expected_text = CASES[case]
     older = world.add(0, body=GENUINE.read_bytes())
     key = world.add(1, body=altered(changes))
     answer = command(name, key, *keys, "--quiet", *((*ONE_KEY, "--file", "copy") if name == "reseal" else ()))
     assert answer.code == (of_prove if name == "prove" else of_reseal), answer.err
-    assert said in answer.err
-    assert ("warning" in answer.err) == (answer.code == 0 and said != "")
+    assert expected_text in answer.err
+    assert ("warning" in answer.err) == (answer.code == 0 and expected_text != "")
     assert "inconsistent" not in answer.err
     assert is_recorded(world) == (answer.code == 6)
     assert command("prune", "--max-count", "1").code == 0

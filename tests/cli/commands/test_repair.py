@@ -120,5 +120,5 @@ def test_what_a_fallback_encrypted_is_no_end_of_encryption(command, world, anna,
     assert command("copy", "--into", "primary").code == 0
     assert key in world.files()
     result = command("backup", "-o", "json")
-    said = result.out + result.err + command("health", "--max-age", "1h").out
-    assert ("EncryptionStopped" in said, "in plaintext, though" in said) == (False, False), said
+    output = result.out + result.err + command("health", "--max-age", "1h").out
+    assert ("EncryptionStopped" in output, "in plaintext, though" in output) == (False, False), output

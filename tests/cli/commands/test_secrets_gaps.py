@@ -51,7 +51,7 @@ def secrets(command: Command, world: World, tmp_path: Path) -> Secrets:
 
 
 @pytest.mark.parametrize(
-    ("changes", "code", "state", "said"),
+    ("changes", "code", "state", "expected_text"),
     [
         ({VALUE: None}, 0, "no value", ""),
         ({VALUE: flipped(RECORDS[VALUE])}, 6, "unreadable", "RecordsUnreadable"),
@@ -66,13 +66,13 @@ def secrets(command: Command, world: World, tmp_path: Path) -> Secrets:
         ({METADATA: encrypted(METADATA, b"new")}, 0, None, "1 record of unknown format"),
     ],
 )
-def test_a_list(secrets: Secrets, changes: Changes, code: int, state: str | None, said: str) -> None:
+def test_a_list(secrets: Secrets, changes: Changes, code: int, state: str | None, expected_text: str) -> None:
     """The other secrets are listed as ever."""
     answer = secrets(changes, "list", "secret", "--output", "json")
     states = {row["path"]: row["state"] for row in answer.json}
     assert (answer.code, states.pop("secret/app/7", None)) == (code, state)
     assert list(states.values()) == ["there"] * 19
-    assert said in answer.err if said else not answer.err
+    assert expected_text in answer.err if expected_text else not answer.err
 
 
 @pytest.mark.parametrize(
@@ -132,7 +132,7 @@ def test_an_engine_in_the_middle_of_its_upgrade(secrets: Secrets) -> None:
 
 
 @pytest.mark.parametrize(
-    ("arguments", "code", "said"),
+    ("arguments", "code", "expected_text"),
     [
         (("diff", "secert"), 1, "neither backup has a secret at this path"),
         (("diff", "secret/ap"), 1, "neither backup has a secret at this path"),
@@ -142,8 +142,8 @@ def test_an_engine_in_the_middle_of_its_upgrade(secrets: Secrets) -> None:
         (("get", "secret/data/app/7"), 1, "as for kv get: secret/app/7"),
     ],
 )
-def test_a_mistyped_path(secrets: Secrets, arguments: tuple[str, ...], code: int, said: str) -> None:
+def test_a_mistyped_path(secrets: Secrets, arguments: tuple[str, ...], code: int, expected_text: str) -> None:
     """It never looks like an answer."""
     answer = secrets({}, *arguments)
     assert answer.code == code
-    assert said in answer.err
+    assert expected_text in answer.err

@@ -115,7 +115,7 @@ def test_the_way_back_is_a_command_that_works(site: RestoreWorld) -> None:
 def test_what_is_overwritten_by_what_is_shown(site: RestoreWorld) -> None:
     """The output describes the cluster, the backup, and the location of the safety backup."""
     answer = site.command("restore", "--latest", "--yes", "--verbose")
-    said = answer.err
+    stderr = answer.err
     body = (site.world.target / site.key).read_bytes()
     for words in (
         f"This restore overwrites everything in default/prod ({site.cluster.name})",
@@ -130,9 +130,9 @@ def test_what_is_overwritten_by_what_is_shown(site: RestoreWorld) -> None:
         f"safety backup  file://{site.world.target}/default/prod\n",
         "the server accepted the snapshot",
     ):
-        assert words in said
-    assert " ago" in said or ", now" in said
-    assert said.count("the leader is") == 1
+        assert words in stderr
+    assert " ago" in stderr or ", now" in stderr
+    assert stderr.count("the leader is") == 1
     assert "holds 15 of the 16 records of the backup; the server itself changed the other one" in answer.out
 
 
@@ -158,11 +158,11 @@ def test_json_is_the_result_and_nothing_else(site: RestoreWorld) -> None:
 def test_no_secret_is_told(site: RestoreWorld) -> None:
     """No output contains a secret."""
     secrets = site.secrets()
-    told = [site.command("restore", "--latest", "--yes", "--verbose", "--output", "json")]
-    told.append(
+    answers = [site.command("restore", "--latest", "--yes", "--verbose", "--output", "json")]
+    answers.append(
         site.command("restore", "--latest", "--yes", "--token-file", str(site.token()), "--output", "json")
     )
-    for answer in told:
+    for answer in answers:
         assert answer.code == 0
         assert not [secret for secret in secrets if secret in answer.out + answer.err]
 

@@ -127,11 +127,11 @@ def test_what_was_asked_about_is_not_told_again(site: RestoreWorld, answer: str,
     with_warnings(site)
     with closing(Terminal(site, "--latest", "--force")) as terminal:
         terminal.until(QUESTION)
-        asked = terminal.shown.count("warning: ")
-        assert asked > 0
+        before_prompt = terminal.shown.count("warning: ")
+        assert before_prompt > 0
         terminal.type(f"{answer}\n")
         assert terminal.end() == code
-        assert terminal.shown.count("warning: ") == asked
+        assert terminal.shown.count("warning: ") == before_prompt
 
 
 def test_with_yes_each_warning_is_shown_once(site: RestoreWorld) -> None:

@@ -5,7 +5,7 @@ from tests.cli.commands.restore.test_replaced_cluster import fill, lose_all
 
 
 @pytest.mark.parametrize(
-    ("words", "error_line"),
+    ("words", "expected_text"),
     [
         (("--unseal-keys", "-"), "--unseal-keys needs --init"),
         (("--init", "--accept-other-keys"), "omit --accept-other-keys"),
@@ -14,10 +14,10 @@ from tests.cli.commands.restore.test_replaced_cluster import fill, lose_all
         (("--init", "--unseal-keys", "missing.txt"), "read the unseal keys in missing.txt"),
     ],
 )
-def test_wrong_options_are_refused_before_the_backup_is_read(site, words, error_line):
+def test_wrong_options_are_refused_before_the_backup_is_read(site, words, expected_text):
     """None of them is silently ignored."""
     refused = site.command("restore", "--latest", "--yes", *words)
-    assert (refused.code, error_line in refused.error_line, "verifying" in refused.err) == (1, True, False)
+    assert (refused.code, expected_text in refused.error_line, "verifying" in refused.err) == (1, True, False)
 
 
 def test_the_living_server_of_the_document_is_refused(site):
