@@ -1,4 +1,4 @@
-"""`accept`: a backup that holds far less is marked by its run, and retention waits for a person."""
+"""`accept`: a run marks a backup that has shrunk a lot, and retention waits until a user accepts it."""
 
 from __future__ import annotations
 
@@ -10,8 +10,7 @@ from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import attestation_key
 
 
-def test_retention_continues(command: Command, world: World) -> None:
-    """Retention only continues after somebody accepted the backup."""
+def test_a_shrunk_backup_holds_retention_until_it_is_accepted(command: Command, world: World) -> None:
     old, new = world.add(0, body=archive(5, 40)), world.add(1, body=archive(9, 3))
     mark = attestation_key(new, AttestationKind.SHRUNK, FIRST + DAY)
     (world.target / mark).write_text("{}")
@@ -27,8 +26,7 @@ def test_retention_continues(command: Command, world: World) -> None:
     assert old not in world.files()
 
 
-def test_one_that_is_not_marked(command: Command, world: World) -> None:
-    """It needs no acceptance."""
+def test_accepting_an_unmarked_backup_exits_1(command: Command, world: World) -> None:
     world.add(0)
     answer = command("accept", "latest")
     assert answer.code == 1

@@ -1,4 +1,4 @@
-"""`backup`: one run, against a server in this process and a folder."""
+"""`backup`: a single run, from an in-process server into a folder."""
 
 from __future__ import annotations
 
@@ -26,8 +26,9 @@ from bao_backup.executor.targets.backup import TargetLog, run_backups
 from bao_backup.terminal.progress import LogReporter
 
 
-def test_a_good_run(command: Command, world: World, server: DevelopmentServer) -> None:
-    """Standard output has key, size and digest. Progress goes to standard error."""
+def test_a_successful_backup_prints_key_and_digest_to_stdout_and_progress_to_stderr(
+    command: Command, world: World, server: DevelopmentServer
+) -> None:
     answer = command("backup")
     assert answer.code == 0
     key, what = answer.out.splitlines()
@@ -39,7 +40,7 @@ def test_a_good_run(command: Command, world: World, server: DevelopmentServer) -
 
 @pytest.fixture
 def state(world: World) -> Path:
-    """The folder of a manager that knows the cluster."""
+    """The state directory of a manager that knows the cluster."""
     folder = world.folder / "manager"
     folder.mkdir()
     with closing(Database(folder / DATABASE_FILE)) as database:
@@ -48,10 +49,13 @@ def state(world: World) -> Path:
 
 
 @pytest.mark.usefixtures("server")
-def test_while_somebody_restores_no_backup_begins(
+def test_backup_exits_1_while_a_restore_holds_the_clusters_lock(
     command: Command, world: World, state: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It would be one of half a restore; found by name, in the folder that is named or the usual one."""
+    """The backup would capture a half-finished restore.
+
+    The lock is found by the cluster's name, in the state directory from --state or in the default one.
+    """
     monkeypatch.setenv("STATE_DIRECTORY", str(state))
     overwritten = RestoreTarget("default", "prod", (), match_by_name=True)
     with RestoreLocks(state, overwritten).hold(datetime.now(UTC)):
@@ -65,10 +69,10 @@ def test_while_somebody_restores_no_backup_begins(
 
 
 @pytest.mark.usefixtures("server")
-def test_a_memory_that_cannot_be_read_hinders_no_backup(
+def test_a_corrupt_state_database_only_warns_unless_its_directory_was_named(
     command: Command, state: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """An unreadable default folder is ignored. A given folder must be readable."""
+    """The backup continues if the directory is the default one. With --state, it exits 1."""
     (state / DATABASE_FILE).write_bytes(b"no database" * 100)
     monkeypatch.setenv("STATE_DIRECTORY", str(state))
     answer = command("backup")
@@ -78,8 +82,8 @@ def test_a_memory_that_cannot_be_read_hinders_no_backup(
 
 
 @pytest.mark.usefixtures("server")
-def test_a_document_from_standard_input(world: World) -> None:
-    """`--config -`: its Secrets are in the folder `secrets` here."""
+def test_backup_reads_its_document_from_stdin(world: World) -> None:
+    """With `--config -`, the Secrets are in the `secrets` folder of the working directory."""
     with world.config.open(encoding="utf-8") as document:
         process = start("backup", "--config", "-", environment=dict(os.environ), stdin=document.fileno())
         answer = finish(process)
@@ -88,15 +92,17 @@ def test_a_document_from_standard_input(world: World) -> None:
 
 
 def first_line_of_a_wait(world: World) -> str:
-    """What a backup that may wait for 7 minutes says first. A short wait could be over before it says so."""
+    """Return the first line of stderr from `backup --wait 7m`. A short wait could end before it is logged."""
     with start("backup", "--config", str(world.config), "--wait", "7m") as process:
         line = process.stderr.readline()
         process.kill()
     return line
 
 
-def test_a_wrong_address_ends_it_at_once(command: Command, world: World, server: DevelopmentServer) -> None:
-    """TLS spoken to a plain port gets no better by waiting, unless somebody asks for it."""
+def test_https_to_a_plain_http_port_exits_3_without_waiting_unless_wait_is_given(
+    command: Command, world: World, server: DevelopmentServer
+) -> None:
+    """Waiting cannot fix a wrong address."""
     world.spec["connection"] = {"addresses": [server.address.replace("http://", "https://")]}
     world.configure()
     answer = command("backup")
@@ -107,8 +113,8 @@ def test_a_wrong_address_ends_it_at_once(command: Command, world: World, server:
 
 
 @pytest.mark.usefixtures("server")
-def test_it_waits_for_a_leader_as_long_as_it_is_told(command: Command, world: World) -> None:
-    """In place of five minutes."""
+def test_the_wait_option_sets_how_long_backup_waits_for_a_leader(command: Command, world: World) -> None:
+    """The default is five minutes. When the time is up, the command exits 3."""
     move_to_closed_port(world)
     assert "(up to 420 s)" in first_line_of_a_wait(world)
     assert command("backup", "--wait", "500ms").code == 3
@@ -119,10 +125,10 @@ def test_it_waits_for_a_leader_as_long_as_it_is_told(command: Command, world: Wo
 
 @pytest.mark.parametrize("refused", [["backup"], ["restore", "--latest", "--yes"]], ids=" ".join)
 @pytest.mark.usefixtures("server")
-def test_a_person_is_soon_told_that_no_server_is_there(
+def test_at_a_terminal_refused_connections_exit_3_after_a_20_second_wait(
     command: Command, world: World, refused: list[str]
 ) -> None:
-    """At a terminal, refused connections end the run after 20 s. The line names the option for more."""
+    """The message names the --wait option, for users who want to wait longer."""
     assert command("backup").code == 0
     move_to_closed_port(world)
     ours, theirs = pty.openpty()
@@ -130,7 +136,7 @@ def test_a_person_is_soon_told_that_no_server_is_there(
     process = start(*refused, "--config", str(world.config), stdin=theirs, stderr=theirs)
     os.close(theirs)
     shown = ""
-    with suppress(OSError):  # the other end is closed
+    with suppress(OSError):  # raised once the child has closed its end
         while data := os.read(ours, 65536):
             shown += data.decode()
     os.close(ours)
@@ -140,23 +146,22 @@ def test_a_person_is_soon_told_that_no_server_is_there(
 
 
 @pytest.mark.parametrize("wait", ["-1m", "soon"])
-def test_a_wait_that_is_no_duration(command: Command, wait: str) -> None:
-    """The text is named, and nothing is tried."""
+def test_an_invalid_wait_duration_exits_1_and_is_quoted_in_the_error(command: Command, wait: str) -> None:
     answer = command("backup", "--wait", wait)
     assert answer.code == 1
     assert wait in answer.error_line
 
 
 @pytest.mark.usefixtures("server")
-def test_quiet_says_nothing_while_it_works(command: Command) -> None:
-    """Only the answer."""
+def test_a_quiet_backup_writes_nothing_to_stderr(command: Command) -> None:
     answer = command("backup", "--quiet")
     assert (answer.code, answer.err) == (0, "")
 
 
 @pytest.mark.usefixtures("server")
-def test_its_result_as_json_and_in_a_file(command: Command, tmp_path: Path) -> None:
-    """Both are the same; a run by hand is Manual."""
+def test_json_output_equals_the_result_file_and_reports_a_manual_trigger(
+    command: Command, tmp_path: Path
+) -> None:
     answer = command("backup", "--output", "json", "--result", "result.json")
     assert answer.code == 0
     assert (answer.json["outcome"], answer.json["trigger"]) == ("Succeeded", "Manual")
@@ -164,8 +169,9 @@ def test_its_result_as_json_and_in_a_file(command: Command, tmp_path: Path) -> N
 
 
 @pytest.mark.usefixtures("server")
-def test_a_backup_before_an_upgrade(command: Command, world: World) -> None:
-    """It has a class of its own: it replaces no ordinary backup, and later ones do not replace it."""
+def test_pre_upgrade_and_ordinary_backups_do_not_displace_each_other_in_retention(
+    command: Command, world: World
+) -> None:
     world.configure(world.document(retention={"maxCount": 1}))
     ordinary = world.add(0)
     made = command("backup", "--class", "pre-upgrade", "--output", "json").json
@@ -176,8 +182,9 @@ def test_a_backup_before_an_upgrade(command: Command, world: World) -> None:
 
 
 @pytest.mark.usefixtures("server")
-def test_retention_is_applied_at_its_end(command: Command, world: World) -> None:
-    """Older backups are deleted, and the output says so."""
+def test_backup_applies_retention_and_reports_the_kept_and_dropped_counts(
+    command: Command, world: World
+) -> None:
     world.configure(world.document(retention={"maxCount": 2}))
     for day in range(3):
         world.add(day)
@@ -188,8 +195,10 @@ def test_retention_is_applied_at_its_end(command: Command, world: World) -> None
 
 
 @pytest.mark.parametrize("output", ["table", "json"])
-def test_a_failed_run(command: Command, world: World, server: DevelopmentServer, output: str) -> None:
-    """One line on standard error and its exit code; with JSON its result on standard output."""
+def test_a_wrong_token_exits_2_with_one_error_line_and_a_result_file(
+    command: Command, world: World, server: DevelopmentServer, output: str
+) -> None:
+    """With JSON output, the result is also on stdout. The token is not printed."""
     world.set_token("s.wrong")
     answer = command("backup", "--output", output, "--result", "result.json")
     assert answer.code == 2
@@ -205,8 +214,8 @@ def test_a_failed_run(command: Command, world: World, server: DevelopmentServer,
     assert world.files() == set()
 
 
-def test_a_wrong_configuration_has_a_result_too(command: Command, world: World) -> None:
-    """A manager that waits for it learns why."""
+def test_invalid_yaml_exits_1_and_still_writes_a_result(command: Command, world: World) -> None:
+    """A manager that waits for the result learns why the run failed."""
     world.config.write_text("kind: [")
     answer = command("backup", "--output", "json", "--result", "result.json")
     assert answer.code == 1
@@ -214,18 +223,20 @@ def test_a_wrong_configuration_has_a_result_too(command: Command, world: World) 
     assert json.loads((world.folder / "result.json").read_bytes()) == answer.json
 
 
-def test_a_missing_token_is_a_failed_login(command: Command, world: World, server: DevelopmentServer) -> None:
-    """The file that should have it is named."""
+def test_a_missing_token_file_exits_2_and_names_the_path(
+    command: Command, world: World, server: DevelopmentServer
+) -> None:
     token = world.folder / "secrets" / "token" / "token"
     token.unlink()
     answer = command("backup")
     assert answer.code == 2
     assert f"read the token from {token}: no such file or directory; create the file" in answer.error_line
-    assert server.cluster.active is not None  # it was not the server's fault
+    assert server.cluster.active is not None  # the server is not the cause
 
 
-def test_no_folder_for_the_result(command: Command, world: World, server: DevelopmentServer) -> None:
-    """Without a place for the result, the run does not start."""
+def test_a_missing_folder_for_the_result_file_exits_1_before_the_backup_starts(
+    command: Command, world: World, server: DevelopmentServer
+) -> None:
     answer = command("backup", "--result", "nowhere/result.json")
     assert (answer.code, answer.out) == (1, "")
     assert "write the result nowhere/result.json: the folder does not exist" in answer.error_line
@@ -235,8 +246,8 @@ def test_no_folder_for_the_result(command: Command, world: World, server: Develo
 
 @pytest.mark.system
 @pytest.mark.usefixtures("server")
-def test_a_result_that_cannot_be_written(command: Command, world: World) -> None:
-    """The error contains the outcome of the run, and the backup stays."""
+def test_a_failed_write_of_the_result_exits_8_and_keeps_the_backup(command: Command, world: World) -> None:
+    """The error line gives the outcome of the run itself."""
     answer = command("backup", "--result", "/dev/full")
     assert answer.code == 8
     assert "write the result /dev/full: no space left on device" in answer.error_line
@@ -244,8 +255,8 @@ def test_a_result_that_cannot_be_written(command: Command, world: World) -> None
     assert len(world.files()) == 2
 
 
-def test_an_unforeseen_failure_is_a_result_too(tmp_path: Path) -> None:
-    """The manager gets a result in every case. It does not quote unknown texts."""
+def test_an_unexpected_exception_writes_an_internal_error_result_without_its_text(tmp_path: Path) -> None:
+    """The manager needs a result in every case, and the exception's text may contain a secret."""
 
     def load() -> RunSettings:
         raise LookupError("hvs.SECRET")

@@ -1,4 +1,4 @@
-"""`browse` without a real server: what it refuses before it starts one."""
+"""`browse` without a real server: the errors that it reports before it starts one."""
 
 import subprocess
 import sys
@@ -19,15 +19,15 @@ KEYS = ("--unseal-keys", "keys")
         ([*KEYS, "--", "true", "--help", "-v"], "find the configuration: --config is missing"),
     ],
 )
-def test_wrong_usage(command, words, why):
-    """The words after -- are never ours."""
+def test_wrong_usage_of_browse_exits_1_with_the_reason(command, words, why):
+    """Arguments after `--` belong to the user's command, even `--help`."""
     answer = command("browse", *map(str, words), config=None)
     assert (answer.code, answer.out) == (1, "")
     assert why in answer.error_line
 
 
-def test_piped_keys_and_no_terminal():
-    """The shell would end at once, and look like a success."""
+def test_piped_unseal_keys_without_a_terminal_or_a_command_exit_1():
+    """The interactive shell would exit at once, which would look like a success."""
     words = [sys.executable, "-m", "bao_backup", "browse", GENUINE, "--unseal-keys", "-"]
     done = subprocess.run(
         words, input=FACTS["unseal_key"], capture_output=True, text=True, start_new_session=True, check=False
@@ -39,8 +39,8 @@ def test_piped_keys_and_no_terminal():
 @pytest.mark.parametrize(
     "words", [("backup", "--target", "file:///nowhere"), ("secrets", "restore", GENUINE, "secret/a", *KEYS)]
 )
-def test_our_commands_do_not_mistake_it_for_production(command, monkeypatch, words):
-    """A restore into it would be lost, and nobody has the keys of its backup."""
+def test_backup_and_secrets_restore_refuse_the_throwaway_server_of_browse(command, monkeypatch, words):
+    """Data restored into that server would be lost, and nobody has the keys for a backup of it."""
     for name in ("BAO_ADDR", "BAO_BACKUP_BROWSING"):
         monkeypatch.setenv(name, "unix:///nowhere/api.sock")
     assert "throwaway server of the browse command" in command(*map(str, words), config=None).error_line

@@ -1,4 +1,4 @@
-"""After a document changes, `check`, the next run and the watchdog say what became of earlier backups."""
+"""After a document changes, `check`, the next run and `health` report what became of earlier backups."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.usefixtures("server")
 
 @pytest.fixture
 def back_up(command, time_machine):
-    """Makes a backup at a later second, and returns its warnings."""
+    """A function that makes a backup two seconds later, and returns its warnings."""
     time_machine.move_to(datetime.now(UTC) - timedelta(hours=1))
 
     def run():
@@ -35,14 +35,14 @@ def back_up(command, time_machine):
 
 
 def unmanaged(command):
-    """The line of `check`, as one text. Empty without it."""
+    """Return the message and remedy of the `unmanaged` line of `check`, or "" if there is no such line."""
     lines = [each for each in command("check", "-o", "json").json["lines"] if each["name"] == "unmanaged"]
     assert {each["state"] for each in lines} <= {"Warning"}
     return "".join(f"{each['words']}; {each['remedy']}" for each in lines)
 
 
 def paste_discard(command, text):
-    """Paste each `discard` that the text prints, which deletes nothing, and then run it without --dry-run."""
+    """Run each `discard` command in `text` as printed, which is a dry run, and then without --dry-run."""
     printed = re.findall(r"bao-backup (discard [^;\n]*)", text)
     assert printed, text
     for words in map(shlex.split, printed):
@@ -54,7 +54,7 @@ def paste_discard(command, text):
 
 
 def signing(world, *names):
-    """The fields to sign with the first of these keys, and to trust them all."""
+    """Return the document fields that sign with the first of these keys and trust all of them."""
     for name in names:
         if not (folder := world.folder / "secrets" / name).exists():
             folder.mkdir()
@@ -64,7 +64,10 @@ def signing(world, *names):
 
 
 def change(world, server, what):
-    """The changed document."""
+    """Return the document after the change named by `what`.
+
+    For "cluster", the server's id changes instead.
+    """
     document = world.document("new" if what == "name" else "prod", **signing(world, "old"))
     backup = document["spec"]["backup"]
     if what == "namespace":
@@ -94,8 +97,14 @@ def change(world, server, what):
         ("schedule", ""),
     ],
 )
-def test_check_and_the_next_run_say_it(command, world, server, back_up, what, pattern):
-    """With the count and the remedy. Later runs are quiet, `check` is not, until the printed command ran."""
+def test_check_and_the_next_backup_warn_of_backups_that_a_change_left_unmanaged(
+    command, world, server, back_up, what, pattern
+):
+    """The warning has the count and the remedy. A new schedule or an added trusted key causes no warning.
+
+    Later backups do not repeat the warning. `check` does, until the user runs the printed `discard` command,
+    if there is one.
+    """
     world.configure(world.document(**signing(world, "old")))
     assert (back_up(), back_up(), unmanaged(command)) == ([], [], "")
     before = world.files()
@@ -115,7 +124,7 @@ def test_check_and_the_next_run_say_it(command, world, server, back_up, what, pa
 
 @pytest.mark.parametrize("how", ["by default", "by name", "by URL", "as a fallback"])
 @pytest.mark.parametrize("printed_by", ["backup", "check", "prune"])
-def test_a_printed_discard_means_the_target_that_was_counted(
+def test_a_printed_discard_command_deletes_only_from_the_target_it_was_printed_for(
     command, world, server, back_up, time_machine, printed_by, how
 ):
     """The other target keeps its copies, even without --dry-run."""
@@ -145,8 +154,10 @@ def test_a_printed_discard_means_the_target_that_was_counted(
     assert [file.exists() for file in former] == [how != "by default", how == "by default"]
 
 
-def test_after_a_rebuild_accept_prints_what_deletes_the_former_backups(command, world, server, back_up):
-    """From every target, but not while the hold protects them."""
+def test_after_a_rebuild_accept_prints_discard_commands_for_the_old_clusters_backups(
+    command, world, server, back_up
+):
+    """The commands cover both targets. Before `accept`, the hold protects the backups and `discard` fails."""
     far = world.folder / "far"
     far.mkdir()
     secondary = {"name": "far", "target": {"provider": "file", "path": str(far)}}
@@ -170,8 +181,10 @@ def test_after_a_rebuild_accept_prints_what_deletes_the_former_backups(command, 
 
 
 @pytest.mark.parametrize("what", ["cluster", "unsigned", "class"])
-def test_prune_prints_what_deletes_the_backups_that_it_never_will(command, world, server, back_up, what):
-    """The new backup stays."""
+def test_prune_prints_a_discard_command_for_backups_outside_its_retention(
+    command, world, server, back_up, what
+):
+    """These are another cluster's, unsigned or pre-upgrade backups. The command keeps the new backup."""
     assert command("backup", "--class", "pre-upgrade" if what == "class" else "ordinary").code == 0
     if what == "cluster":
         server.cluster.id = "another"
@@ -185,8 +198,10 @@ def test_prune_prints_what_deletes_the_backups_that_it_never_will(command, world
 
 
 @pytest.mark.parametrize("known", ["old", "mistyped"])
-def test_a_wrong_trusted_key_discards_nothing(command, world, back_up, known):
-    """With a document from before the key's rotation, the newest backups look untrusted."""
+def test_discard_untrusted_with_a_wrong_trusted_key_exits_1_and_deletes_nothing(
+    command, world, back_up, known
+):
+    """With a document from before a key rotation, the newest backups look untrusted."""
     for names in (["old"], ["new", "old"], ["new", "old"]):
         world.configure(world.document(**signing(world, *names)))
         back_up()
@@ -195,8 +210,8 @@ def test_a_wrong_trusted_key_discards_nothing(command, world, back_up, known):
     assert (command("discard", "--good", "--untrusted", "--yes").code, world.files()) == (1, before)
 
 
-def test_a_key_that_is_dropped_after_a_rotation(world, back_up):
-    """The newest backup still counts then."""
+def test_dropping_the_old_trusted_key_after_a_rotation_warns_of_the_backup_it_signed(world, back_up):
+    """The warning appears although the newest backup, which the new key signed, is still trusted."""
     for names in (["old"], ["new", "old"]):
         world.configure(world.document(**signing(world, *names)))
         assert back_up() == []
@@ -205,8 +220,10 @@ def test_a_key_that_is_dropped_after_a_rotation(world, back_up):
 
 
 @pytest.mark.parametrize("error", [StorageDeniedError, StorageKeyError])
-def test_backups_that_the_new_identity_cannot_read(command, world, back_up, monkeypatch, error):
-    """As after a change of the role, or of the KMS key."""
+def test_check_and_backup_warn_of_earlier_backups_that_are_no_longer_readable(
+    command, world, back_up, monkeypatch, error
+):
+    """This happens after a change of the cloud role or of the KMS key."""
     assert (back_up(), back_up()) == ([], [])
     former, get = {file.name for file in world.target.rglob("*")}, FolderStore.get
 
@@ -221,16 +238,18 @@ def test_backups_that_the_new_identity_cannot_read(command, world, back_up, monk
     assert back_up() == ["warning: cannot compare with the previous backup: access denied"]
 
 
-def test_the_backups_of_another_server_are_not_left_behind(command, world, server, back_up):
-    """Clusters share a bucket."""
+def test_another_servers_backups_in_another_folder_cause_no_warning(command, world, server, back_up):
+    """Several clusters may share a bucket."""
     back_up()
     server.cluster.id = "another"
     world.configure(world.document("new"))
     assert (unmanaged(command), back_up()) == ("", [])
 
 
-def test_the_watchdog_retires_a_name_only_by_its_own_option(command, world, back_up, time_machine):
-    """The backups stay readable, and the new name is still watched."""
+def test_health_fails_for_a_renamed_clusters_old_name_until_it_is_marked_retired(
+    command, world, back_up, time_machine
+):
+    """With --retired, the old backups stay readable, and the new name is still monitored."""
 
     def health(*more):
         return command("health", "--target", f"file://{world.target}", "--max-age", "10m", *more, config=None)
@@ -254,8 +273,8 @@ def test_the_watchdog_retires_a_name_only_by_its_own_option(command, world, back
 
 
 @pytest.mark.parametrize(("locations", "events"), [("aab", 1), ("abb", 1), ("aaa", 0)])
-def test_a_manager_says_once_that_the_store_changed(locations, events):
-    """No run can know the former one."""
+def test_a_manager_emits_one_backups_left_behind_event_when_the_store_changes(locations, events):
+    """A run cannot report this, because it does not know the previous store."""
     manager = World()
     manager.settle()
     for location in locations:
@@ -270,8 +289,10 @@ def test_a_manager_says_once_that_the_store_changed(locations, events):
     assert ["7 backups in s3://a/" in each for each in messages] == [True] * events
 
 
-def test_a_receipt_runs_nothing_in_a_pasted_command(command, world, back_up, tmp_path):
-    """Anybody who can write to the store chooses the cluster id that the recommended command names."""
+def test_a_malicious_cluster_id_is_safely_quoted_in_the_printed_discard_command(
+    command, world, back_up, tmp_path
+):
+    """Anyone who can write to the store can choose the cluster id in a receipt."""
     cluster_id = "0a1b`:>executed`; bao-backup list '\n\x1b]0;title\x07"
     world.configure()
     back_up()
@@ -287,8 +308,8 @@ def test_a_receipt_runs_nothing_in_a_pasted_command(command, world, back_up, tmp
     assert not (tmp_path / "executed").exists()
 
 
-def test_another_folder_is_to_be_written_by_its_document(world, back_up):
-    """A backup with only --target and --cluster is unsigned, and fails every copy of a signed folder."""
+def test_the_warning_about_another_folder_recommends_using_that_folders_document(world, back_up):
+    """A backup made with only --target and --cluster is unsigned, so every copy of a signed folder fails."""
     back_up()
     world.configure(world.document("new"))
     (warning,) = back_up()

@@ -18,17 +18,18 @@ from bao_backup.core.run.environment import to_environment
 from bao_backup.core.run.result import decode_result
 from bao_backup.core.storage.objects import probe_keys
 
-#: What a folder does not tell of itself.
+#: The checks of bucket settings, which a folder does not have.
 OF_BUCKETS = {"versioning", "lock", "lifecycle", "uploads", "encryption"}
 
 
 def states(answer: Any) -> dict[str, str]:
-    """Name and state of each line that is not about buckets alone."""
+    """Return the state of each check by name, except for the checks of bucket settings."""
     return {line["name"]: line["state"] for line in answer["lines"] if line["name"] not in OF_BUCKETS}
 
 
-def test_all_is_well(command: Command, world: World, server: DevelopmentServer) -> None:
-    """With the development server and a folder, all lines pass, and nothing is left."""
+def test_check_passes_with_a_working_server_and_folder_and_leaves_no_files(
+    command: Command, world: World, server: DevelopmentServer
+) -> None:
     assert server.address
     answer = command("check", "--output", "json")
     assert answer.code == answer.json["exitCode"] == 0
@@ -40,8 +41,10 @@ def test_all_is_well(command: Command, world: World, server: DevelopmentServer) 
     assert answer.err.endswith("17 passed, 0 failed, 0 not permitted, 5 skipped\n")
 
 
-def test_a_table_for_people(command: Command, world: World) -> None:
-    """Each line with its state, the remedy below it; the exit code is that of the first that failed."""
+def test_the_table_shows_a_remedy_below_a_failure_and_the_first_sets_the_exit_code(
+    command: Command, world: World
+) -> None:
+    """Both the server and the folder are missing here, and the server is checked first."""
     world.target.rmdir()
     answer = command("check", "--quiet")
     assert answer.code == 3
@@ -54,21 +57,23 @@ def test_a_table_for_people(command: Command, world: World) -> None:
     assert not answer.err
 
 
-def test_a_wrong_token(command: Command, world: World, server: DevelopmentServer) -> None:
-    """An unknown token is a failed login, and is never printed."""
+def test_a_wrong_token_fails_the_snapshot_check_with_exit_2_and_is_not_printed(
+    command: Command, world: World, server: DevelopmentServer
+) -> None:
     assert server.address
     world.set_token("hvs.nobody")
     answer = command("check", "--output", "json")
     assert answer.code == 2
     assert states(answer.json)["snapshot"] == "Failed"
     (login,) = (line["words"] for line in answer.json["lines"] if line["name"] == "login")
-    assert "accepts" not in login  # a token is not asked about until it is used
+    assert "accepts" not in login  # a token is not validated until it is used
     assert "hvs.nobody" not in answer.out + answer.err
     assert answer.err.splitlines()[-1].startswith("to fix snapshot: replace the token, which may be expired")
 
 
-def test_no_secret(command: Command, world: World, server: DevelopmentServer) -> None:
-    """A missing Secret is reported in the line of the login."""
+def test_a_missing_token_file_fails_the_login_check_but_not_the_write_check(
+    command: Command, world: World, server: DevelopmentServer
+) -> None:
     assert server.address
     (world.folder / "secrets" / "token" / "token").unlink()
     answer = command("check", "--output", "json")
@@ -77,8 +82,10 @@ def test_no_secret(command: Command, world: World, server: DevelopmentServer) ->
     assert states(answer.json)["write"] == "Passed"
 
 
-def test_a_second_target_that_is_missing(command: Command, world: World, server: DevelopmentServer) -> None:
-    """Else the first copy would show it, in the night."""
+def test_a_missing_secondary_target_fails_the_copies_check_with_exit_5(
+    command: Command, world: World, server: DevelopmentServer
+) -> None:
+    """Otherwise the problem would first appear during the nightly copy."""
     elsewhere = {"provider": "file", "path": str(world.folder / "elsewhere")}
     world.spec["connection"] = {"addresses": [server.address]}
     world.configure(world.document(copy={"schedule": "@daily", "target": elsewhere}))
@@ -89,8 +96,10 @@ def test_a_second_target_that_is_missing(command: Command, world: World, server:
     assert answer.code == 5
 
 
-def test_a_target_alone(command: Command, world: World) -> None:
-    """Without a document the store alone is tried, for a cluster that need not have backups yet."""
+def test_check_with_only_a_target_tests_the_store_and_skips_the_server(
+    command: Command, world: World
+) -> None:
+    """The cluster does not need to have backups yet."""
     url = f"file://{world.target}"
     answer = command("check", "--target", url, "--cluster", "team/new", "--output", "json", config=None)
     assert answer.code == 0
@@ -100,10 +109,9 @@ def test_a_target_alone(command: Command, world: World) -> None:
     assert (world.target / "team" / "new").is_dir()
 
 
-def test_the_backup_that_a_check_is_for(
+def test_without_a_document_check_uses_bao_addr_and_the_same_folder_as_backup(
     command: Command, world: World, server: DevelopmentServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """With the same options, `check` tries the server and the folder that `backup` then uses."""
     monkeypatch.setenv("BAO_ADDR", server.address)
     monkeypatch.setenv("BAO_TOKEN", server.cluster.root_token)
     options = ("--target", f"file://{world.target}", "--output", "json")
@@ -122,38 +130,42 @@ def test_the_backup_that_a_check_is_for(
         (("--wait", "-1", "--target", "file:///tmp"), "-1"),
     ],
 )
-def test_options_that_name_nothing(command: Command, arguments: tuple[str, ...], why: str) -> None:
-    """Wrong options are an error, and nothing is tested."""
+def test_missing_or_invalid_options_exit_1_without_a_report(
+    command: Command, arguments: tuple[str, ...], why: str
+) -> None:
     answer = command("check", *arguments, config=None)
     assert (answer.code, answer.out) == (1, "")
     assert why in answer.error_line
 
 
-def test_of_several_clusters_one_is_named(command: Command, world: World) -> None:
-    """As for each command."""
+def test_check_requires_the_cluster_option_when_the_file_has_several_clusters(
+    command: Command, world: World
+) -> None:
     world.configure(world.document(), world.document("other"))
     assert "name one with --cluster" in command("check").error_line
     answer = command("check", "--cluster", "other", "--output", "json")
     assert answer.json["name"] == "other"
 
 
-def test_suspended(command: Command, world: World) -> None:
-    """The output says that no slot will start."""
+def test_check_of_a_suspended_cluster_reports_that_there_is_no_next_slot(
+    command: Command, world: World
+) -> None:
     world.configure(world.document(suspend=True))
     (line,) = (x for x in command("check", "--output", "json").json["lines"] if x["name"] == "nextSlot")
     assert line["words"].startswith("none, because spec.backup.suspend is true")
 
 
-def test_leftovers_are_never_listed(command: Command, world: World) -> None:
-    """The probes of a killed check are not backups for any command."""
+def test_probe_files_left_by_a_killed_check_are_not_listed_as_backups(command: Command, world: World) -> None:
     for key in probe_keys("default/prod", 5):
         (world.target / key).parent.mkdir(parents=True, exist_ok=True)
         (world.target / key).write_text("x")
     assert command("list", "--output", "json").json["backups"] == []
 
 
-def test_as_a_job(world: World, server: DevelopmentServer, tmp_path: Path) -> None:
-    """In a Job, the environment has the settings, the result goes into a file, and there is no schedule."""
+def test_as_a_job_check_reads_its_settings_from_the_environment_and_writes_a_result(
+    world: World, server: DevelopmentServer, tmp_path: Path
+) -> None:
+    """A Job has no schedule, so the check of the next slot is skipped."""
     assert server.address
     settings = settings_from_document(
         parse_cluster(world.document(), strict=True), str(world.folder / "secrets")
@@ -168,8 +180,9 @@ def test_as_a_job(world: World, server: DevelopmentServer, tmp_path: Path) -> No
     assert (result.outcome, result.reason) == ("Succeeded", "ConfigurationProven")
 
 
-def test_a_signal_while_it_waits(world: World, tmp_path: Path) -> None:
-    """The check ends soon. Its result has the lines so far, and the signal."""
+def test_sigterm_during_the_wait_for_a_leader_exits_7_with_an_interrupted_result(
+    world: World, tmp_path: Path
+) -> None:
     file = tmp_path / "result.json"
     process = start("check", "--config", str(world.config), "--wait", "300", "--result", str(file))
     assert process.stderr is not None
@@ -178,15 +191,16 @@ def test_a_signal_while_it_waits(world: World, tmp_path: Path) -> None:
     process.send_signal(signal.SIGTERM)
     out, err = process.communicate(timeout=TIMEOUT)
     assert process.returncode == 7, err
-    assert out == ""  # no check has ended, and a table without rows is left out
+    assert out == ""  # no check has finished, and an empty table is omitted
     result = decode_result(file.read_bytes())
     assert result is not None
     assert (result.reason, result.exit_code) == ("Interrupted", 7)
     assert world.files() == set()
 
 
-def test_a_result_of_a_failure(command: Command, world: World, tmp_path: Path) -> None:
-    """The result has all failures with their remedies, also if the check could not start."""
+def test_a_failed_check_writes_a_result_file_even_if_the_document_is_invalid(
+    command: Command, world: World, tmp_path: Path
+) -> None:
     file = tmp_path / "result.json"
     assert command("check", "--result", str(file)).code == 3
     result = decode_result(file.read_bytes())
@@ -201,8 +215,10 @@ def test_a_result_of_a_failure(command: Command, world: World, tmp_path: Path) -
 
 
 @pytest.mark.usefixtures("server")
-def test_kubernetes_or_this_machine(command: Command, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Both as options are an error. The variable that other commands read changes no check of a server."""
+def test_the_kubernetes_option_conflicts_with_config_but_its_variable_is_ignored(
+    command: Command, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """BAO_BACKUP_KUBERNETES is set for other commands, and must not change the check of a server."""
     both = command("check", "--kubernetes")
     assert (both.code, both.out) == (1, "")
     assert "--config is for checking the server and the store" in both.error_line

@@ -19,8 +19,7 @@ SHELLS = (BASH, "zsh", "fish")
 
 
 @pytest.mark.parametrize("shell", SHELLS)
-def test_the_script_is_printed(command: Command, shell: str) -> None:
-    """It completes our name, and calls us."""
+def test_completion_prints_a_script_for_bao_backup_for_each_shell(command: Command, shell: str) -> None:
     answer = command("completion", shell, config=None)
     assert (answer.code, answer.err) == (0, "")
     assert "bao-backup" in answer.out
@@ -30,8 +29,7 @@ def test_the_script_is_printed(command: Command, shell: str) -> None:
 @pytest.mark.parametrize(
     "shell", [BASH, *(pytest.param(name, marks=pytest.mark.servers) for name in ("zsh", "fish"))]
 )
-def test_the_shell_takes_the_script(command: Command, shell: str) -> None:
-    """Each shell accepts its script."""
+def test_the_completion_script_passes_each_shells_syntax_check(command: Command, shell: str) -> None:
     binary = shell if shell == "bash" else build.binary(shell)
     script = command("completion", shell, config=None).out
     done = subprocess.run([binary, "-n"], input=script, capture_output=True, text=True, check=False)
@@ -39,8 +37,7 @@ def test_the_shell_takes_the_script(command: Command, shell: str) -> None:
 
 
 @pytest.mark.servers
-def test_fish_completes(command: Command, tmp_path: Path) -> None:
-    """The script works in a real shell: it offers a command, with its help."""
+def test_a_real_fish_shell_completes_a_command_and_shows_its_help(command: Command, tmp_path: Path) -> None:
     script = tmp_path / "completion.fish"
     script.write_text(command("completion", "fish", config=None).out, encoding="utf-8")
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
@@ -75,8 +72,7 @@ def test_fish_completes(command: Command, tmp_path: Path) -> None:
         ("bao-backup restore --kuber", "--kubernetes"),
     ],
 )
-def test_what_is_completed(words: str, expected: str) -> None:
-    """Commands, options and their values."""
+def test_partial_commands_options_and_option_values_are_completed(words: str, expected: str) -> None:
     variables = {"COMP_WORDS": words, "COMP_CWORD": str(len(words.split()) - 1)}
     done = subprocess.run(
         [sys.executable, "-m", "bao_backup"],

@@ -1,4 +1,4 @@
-"""Each target holds retention when a backup does not continue its predecessor there, until `accept`."""
+"""Each target holds retention after a backup has shrunk or forked, until the user runs `accept`."""
 
 import re
 import shlex
@@ -13,7 +13,7 @@ TWO = {"retention": {"maxCount": 2}}
 
 @pytest.fixture
 def targets(command, world, server, time_machine):
-    """Three targets that keep two backups each, and have them. The cluster has 40 secrets."""
+    """Three targets that each keep two backups, and already have two. The cluster has 40 secrets."""
     targets = Targets(command, world, server.cluster, time_machine)
     targets.configure(TWO, spare=TWO | {"fallback": True}, offsite=TWO)
     for number in range(40):
@@ -22,8 +22,11 @@ def targets(command, world, server, time_machine):
     return targets
 
 
-def test_a_loss_that_only_the_secondary_targets_can_see(command, targets):
-    """The primary target was emptied at the same time. `accept` finds the marks where they are."""
+def test_secondary_targets_hold_retention_after_a_data_loss_if_the_primary_was_emptied(command, targets):
+    """The primary target has no predecessor to compare with.
+
+    `accept` finds the marks in the secondary targets, and the alerts resolve with the next backup.
+    """
     targets.cluster.secrets.clear()
     shutil.rmtree(targets.folder("primary"))
     with Hook() as hook:
@@ -38,8 +41,8 @@ def test_a_loss_that_only_the_secondary_targets_can_see(command, targets):
     assert (len(targets.names("offsite")), targets.findings()) == (2, set())
 
 
-def test_a_hold_refills_no_target(targets):
-    """A new target gets the last backups from before the loss, too. `health` expects no others."""
+def test_during_a_hold_targets_get_only_the_protected_and_the_newest_backups(targets):
+    """A new target also gets the last backups from before the loss. `health` expects no other copies."""
     targets.configure({}, offsite=TWO)
     before = {targets.back_up(), targets.back_up()}
     targets.cluster.secrets.clear()
@@ -51,8 +54,8 @@ def test_a_hold_refills_no_target(targets):
 
 
 @pytest.mark.parametrize("accepted", ["before", "after"])
-def test_a_target_that_missed_the_marked_backup(command, targets, accepted):
-    """It gets a later one, after the primary target has pruned the marked one, or found it damaged."""
+def test_a_target_that_missed_the_shrunk_backup_marks_the_next_one_until_accepted(command, targets, accepted):
+    """The marked backup is never copied if the primary target prunes it or, as here, finds it damaged."""
     targets.cluster.secrets.clear()
     with targets.down("offsite"):
         first = targets.back_up()
@@ -69,8 +72,8 @@ def test_a_target_that_missed_the_marked_backup(command, targets, accepted):
     assert (targets.marks("offsite"), targets.full & targets.names("offsite")) == (set(), set())
 
 
-def test_an_accepted_loss_does_not_cover_a_larger_one(command, targets):
-    """The first loss happened while the primary target was emptied, so nobody saw it."""
+def test_accepting_a_loss_does_not_release_a_target_that_saw_a_larger_one(command, targets):
+    """The first of two losses happened while the primary target was emptied, so it was never reported."""
     for number in range(40, 200):
         targets.cluster.write(f"team/{number}", {"a": "b"})
     full = targets.back_up()
@@ -86,8 +89,8 @@ def test_an_accepted_loss_does_not_cover_a_larger_one(command, targets):
     assert full in targets.names("offsite")
 
 
-def test_a_fork_holds_every_backup_in_every_target(command, targets):
-    """Each side may go on making backups, and neither pushes the other's out."""
+def test_a_fork_is_reported_and_holds_all_backups_in_all_targets_until_accepted(command, targets):
+    """Both sides of the fork may keep making backups, and neither must push out those of the other."""
     production = targets.cluster.index
     targets.cluster.index = 30
     with Hook() as hook:
@@ -132,7 +135,7 @@ def test_each_report_of_a_fork_says_to_pin_before_accepting(command, targets, pr
 def test_accepting_a_fork_prints_a_pin_that_keeps_the_backup_before_it(
     command, targets, marked_target, also_shrunk
 ):
-    """The hints about a shrunk backup say to accept it, too, and that also ends the hold of its fork."""
+    """The hints about a shrunk backup also recommend `accept`, which releases a fork's hold as well."""
     if marked_target != "primary":
         shutil.rmtree(targets.folder("primary"))
     if also_shrunk:
@@ -167,7 +170,7 @@ def accept_and_run_printed_pin(command, marked):
 
 
 def test_accept_does_not_warn_if_the_backup_before_the_fork_is_pinned(command, targets):
-    """The manual's steps pin it first."""
+    """The manual's procedure pins that backup first."""
     assert command("pin", max(targets.full)).code == 0
     targets.cluster.index = 30
     accepted = command("accept", targets.back_up())
@@ -181,8 +184,8 @@ def test_accepting_a_loss_without_a_fork_does_not_warn(command, targets):
     assert (accepted.code, accepted.err) == (0, "")
 
 
-def test_a_fork_that_a_fallback_takes(command, targets):
-    """The primary target finds it by itself when it returns. One `accept` ends all marks of it."""
+def test_a_fork_during_a_primary_outage_is_marked_everywhere_and_one_accept_clears_it(command, targets):
+    """The fallback marks the fork first. The primary target detects it by itself when it returns."""
     targets.cluster.index = 30
     with targets.down("primary"):
         first, _ = targets.back_up(), targets.back_up()
@@ -193,8 +196,8 @@ def test_a_fork_that_a_fallback_takes(command, targets):
     assert [targets.marks(name) for name in ("primary", "spare", "offsite")] == [set()] * 3
 
 
-def test_late_copies_raise_nothing(command, targets):
-    """They arrive after backups with a higher index, and with more data."""
+def test_backups_copied_out_of_order_are_not_marked_as_shrunk_or_forked(command, targets):
+    """The late copies arrive after a backup with a higher Raft index and more data."""
     targets.configure({}, offsite={})
     with targets.down("offsite"):
         for number in range(3):
@@ -206,8 +209,8 @@ def test_late_copies_raise_nothing(command, targets):
 
 
 @pytest.mark.parametrize("event", ["loss", "fork"])
-def test_a_break_right_after_an_outage(targets, event):
-    """Only the fallback's backup shows it. In the primary target, that arrives after its successor."""
+def test_a_loss_or_fork_right_after_a_primary_outage_is_marked_in_every_target(targets, event):
+    """Only the fallback's backup reveals the change, and the primary target gets it after its successor."""
     with targets.down("primary"):
         for number in range(100):
             targets.cluster.write(f"new/{number}", {"a": "b"})
@@ -222,8 +225,8 @@ def test_a_break_right_after_an_outage(targets, event):
         assert (fuller in targets.names(name), targets.marks(name)) == (True, {first}), name
 
 
-def test_a_loss_after_the_fallback_was_emptied(targets):
-    """The other secondary target has the only copy of what was written during the outage."""
+def test_after_a_loss_the_offsite_target_keeps_the_backup_that_an_emptied_fallback_lost(targets):
+    """The offsite target has the only copy of the data that was written during the primary's outage."""
     with targets.down("primary"):
         for number in range(100):
             targets.cluster.write(f"new/{number}", {"a": "b"})

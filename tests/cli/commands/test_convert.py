@@ -15,10 +15,10 @@ from bao_backup.adapters.devserver import DevelopmentServer
 NEW = "new.yaml"
 
 
-def test_a_converted_configuration_backs_up(
+def test_a_converted_configuration_passes_check_and_backup_without_edits(
     command: Command, world: World, server: DevelopmentServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """With the secrets of a variable, and without a change by hand."""
+    """The token from an environment variable is written to a private file, and not into the document."""
     monkeypatch.setenv("OLD_TOKEN", server.cluster.root_token)
     old = {
         "vault": {"url": server.address, "auth": {"token": "env://OLD_TOKEN"}},
@@ -37,8 +37,8 @@ def test_a_converted_configuration_backs_up(
         assert command(name, config=Path(NEW)).code == 0
 
 
-def test_a_missing_secret_is_named(command: Command, world: World) -> None:
-    """Vault needed no login, and does not print the keys of its store."""
+def test_convert_lists_the_secrets_that_the_old_configuration_lacks(command: Command, world: World) -> None:
+    """Vault's built-in snapshots need no login, and Vault does not print the secret key of their store."""
     old = {
         "interval": 3600,
         "path_prefix": "",
@@ -53,8 +53,7 @@ def test_a_missing_secret_is_named(command: Command, world: World) -> None:
     assert "missing: secrets/vault-store/secretAccessKey: " in answer.err
 
 
-def test_nothing_is_overwritten(command: Command, world: World) -> None:
-    """Neither a document nor a secret."""
+def test_convert_refuses_to_overwrite_a_document_or_a_secret(command: Command, world: World) -> None:
     (world.folder / "old.toml").write_text(
         'addr = "https://vault:8200"\nrole_id = "r"\nsecret_id = "s"\n'
         f'[local_storage]\npath = "{world.target}"\n'
@@ -71,8 +70,13 @@ def test_nothing_is_overwritten(command: Command, world: World) -> None:
     assert "already exists with different content" in answer.error_line
 
 
-def test_each_note_marks_its_line(command: Command, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    """In the target that it concerns. The shell's server does not replace the file's."""
+def test_convert_annotates_unresolved_and_dropped_settings_in_the_new_document(
+    command: Command, world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A placeholder is in the target that it concerns.
+
+    VAULT_ADDR does not override the old file's address.
+    """
     monkeypatch.setenv("VAULT_ADDR", "https://test.example:8200")
     storages = {"local": {"path": "/a"}, "s3": {"bucket": "b", "endpoint": "env://URL"}}
     old = {"vault": {"url": "https://prod.example:8200"}, "snapshots": {"a\nb": 1, "storages": storages}}

@@ -1,4 +1,4 @@
-"""`copy`: a second target that works as the first one does."""
+"""`copy`: copies backups into a second target, which can then be used like the first."""
 
 from __future__ import annotations
 
@@ -20,8 +20,10 @@ def second(tmp_path: Path) -> Path:
     return folder
 
 
-def test_a_second_target_gets_what_it_lacks(command: Command, world: World, second: Path) -> None:
-    """Only good backups, each once; then it lists, verifies and restores them like the first."""
+def test_copy_transfers_only_good_backups_that_the_second_target_lacks(
+    command: Command, world: World, second: Path
+) -> None:
+    """The copies can then be listed and verified in the second target."""
     old, new = world.add(0), world.add(1)
     world.add(2, proven=False)
     into = ("--into", f"file://{second}")
@@ -35,16 +37,16 @@ def test_a_second_target_gets_what_it_lacks(command: Command, world: World, seco
     assert [each["key"] for each in command("copy", *into, "--output", "json").json] == [latest]
 
 
-def test_only_chosen_backups_are_copied(command: Command, world: World, second: Path) -> None:
-    """By time, as `list` and `verify` select."""
+def test_copy_with_since_skips_older_backups(command: Command, world: World, second: Path) -> None:
     world.add(0)
     new = world.add(5)
     assert command("copy", "--into", f"file://{second}", "--since", "2020-11-04").code == 0
     assert {str(file.relative_to(second)) for file in second.rglob("*.snap*")} == both(new)
 
 
-def test_a_damaged_backup_stays_where_it_is(command: Command, world: World, second: Path) -> None:
-    """The exit code and the line name it, and the good one is copied."""
+def test_copy_skips_a_truncated_backup_copies_the_good_one_and_exits_6(
+    command: Command, world: World, second: Path
+) -> None:
     good, bad = world.add(0), world.add(1)
     file = world.target / bad
     file.write_bytes(file.read_bytes()[:-1])
@@ -53,8 +55,10 @@ def test_a_damaged_backup_stays_where_it_is(command: Command, world: World, seco
     assert {str(file.relative_to(second)) for file in second.rglob("*.snap*")} == both(good)
 
 
-def test_an_attack_on_the_first_target_is_noticed(command: Command, world: World, second: Path) -> None:
-    """The copies stay as they are, and the next run fails: for changed backups, and for an emptied target."""
+def test_copy_fails_and_keeps_the_copies_if_the_source_was_overwritten_or_emptied(
+    command: Command, world: World, second: Path
+) -> None:
+    """This is how an attack on the first target is noticed."""
     old, new = world.add(0), world.add(1)
     into = ("--into", f"file://{second}")
     assert command("copy", *into).code == 0
@@ -75,10 +79,10 @@ def test_an_attack_on_the_first_target_is_noticed(command: Command, world: World
     ("other", "warning"),
     [("id-b", "the clusters id-a and id-b share this folder"), ("id-a", "retention did not delete it")],
 )
-def test_a_newer_backup_in_the_second_target_is_explained(
+def test_copy_warns_if_the_second_target_has_a_newer_backup_than_the_source(
     command: Command, world: World, second: Path, other: str, warning: str
 ) -> None:
-    """Another cluster of the same name is copied there, or the first target lost its newest backup."""
+    """Either another cluster of the same name is copied there, or the source has lost its newest backup."""
     for day, cluster in ((0, "id-a"), (1, other)):
         file = world.target / receipt_key(world.add(day))
         receipt = json.loads(file.read_bytes())
@@ -100,16 +104,19 @@ def test_a_newer_backup_in_the_second_target_is_explained(
         ("s3://bucket/elsewhere", "a copy keeps its key, which begins with default/"),
     ],
 )
-def test_a_second_target_that_is_none(command: Command, world: World, into: str, why: str) -> None:
-    """Before anything is read or written."""
+def test_copy_into_the_source_or_another_prefix_is_refused(
+    command: Command, world: World, into: str, why: str
+) -> None:
     world.add(0)
     answer = command("copy", "--into", into.format(target=world.target))
     assert answer.code == 1
     assert why in answer.error_line
 
 
-def test_the_document_may_name_the_second_target(command: Command, world: World, second: Path) -> None:
-    """So a manager runs the command without a URL, and gets a result."""
+def test_copy_takes_the_second_target_from_the_document_and_writes_a_result(
+    command: Command, world: World, second: Path
+) -> None:
+    """A manager runs the command this way, without a URL."""
     key = world.add(0)
     elsewhere = {"provider": "file", "path": str(second)}
     world.configure(world.document(copy={"schedule": "@daily", "target": elsewhere}))
@@ -121,8 +128,10 @@ def test_the_document_may_name_the_second_target(command: Command, world: World,
     assert result["message"].startswith("1 backup copied")
 
 
-def test_what_there_was_no_time_for(command: Command, world: World, second: Path) -> None:
-    """The run fails for a reason that changes the condition, since backups are missing there."""
+def test_a_timeout_with_backups_left_fails_as_copies_missing(
+    command: Command, world: World, second: Path
+) -> None:
+    """This reason changes the cluster's status condition, because the second target lacks backups."""
     world.add(0)
     world.add(1)
     file = world.folder / "result"
@@ -140,16 +149,17 @@ def test_what_there_was_no_time_for(command: Command, world: World, second: Path
         (("--into-credentials", "keys"), "--into-credentials needs --into"),
     ],
 )
-def test_without_a_second_target(command: Command, world: World, options: tuple[str, ...], why: str) -> None:
-    """The error says where to name one."""
+def test_copy_without_a_secondary_target_exits_1(
+    command: Command, world: World, options: tuple[str, ...], why: str
+) -> None:
     world.add(0)
     answer = command("copy", *options)
     assert answer.code == 1
     assert why in answer.error_line
 
 
-def test_copy_and_list_say_what_they_leave_out(command, world, second):
-    """A backup that is not good, and those that the options exclude."""
+def test_copy_and_list_report_how_many_backups_they_omit(command, world, second):
+    """`copy` skips a backup without a receipt, and `list` counts the backups that its filters exclude."""
     world.add(0)
     world.add(1, proven=False)
     world.add(5)

@@ -1,4 +1,4 @@
-"""`discard`: a good backup is removed only with --good, the last one never, and the report remembers it."""
+"""`discard`: deleting a good backup needs --good, the last one is kept, and reports show each deletion."""
 
 from __future__ import annotations
 
@@ -50,13 +50,13 @@ def bad(command, world):
 
 
 def traces(command):
-    """What the report says was discarded."""
+    """Return the key and reason of each backup that the report lists as discarded."""
     releases = command("report", "--since", "2020-01-01", "-o", "json").json["releases"]
     return [(each["backup"], each["reason"]) for each in releases if each["kind"] == "discarded"]
 
 
 def plant(world, key, reason):
-    """Write a mark, as anybody may who can write to the bucket."""
+    """Write a "damaged" mark, as anyone with write access to the bucket could."""
     time = datetime.fromtimestamp(int((world.target / key).stat().st_mtime), UTC)
     mark = DamagedBackup(time=time, found=time, reason=reason, message="planted", tool="")
     body = encode_attestation(AttestationKind.DAMAGED, key, "0" * 64, mark)
@@ -64,7 +64,7 @@ def plant(world, key, reason):
 
 
 def discard(world, key, *faults, meanwhile=lambda: None, good=False):
-    """Discard through a store with these faults. `meanwhile` runs while the person is asked."""
+    """Discard through a store with these faults. `meanwhile` runs during the confirmation prompt."""
     target = parse_target_url(f"file://{world.target}")
     store = FaultyStore(open_store(target, {}), faults)
     selected = SelectedBackups(OpenTarget(store, target, CredentialFiles()), "default", "prod")
@@ -75,8 +75,8 @@ def discard(world, key, *faults, meanwhile=lambda: None, good=False):
 
 
 @pytest.mark.parametrize("state", ["damaged", "lost", "without a receipt"])
-def test_a_bad_backup_goes_and_leaves_a_trace(command, world, bad, state):
-    """Scrubs pass again."""
+def test_discard_deletes_a_bad_backup_and_records_the_reason_for_the_report(command, world, bad, state):
+    """Scrub and verify pass again afterwards."""
     good = world.add(1)
     if state != "damaged":
         (world.target / (bad if state == "lost" else receipt_key(bad))).unlink()
@@ -99,8 +99,9 @@ def test_a_bad_backup_goes_and_leaves_a_trace(command, world, bad, state):
         ("MadeUp", "no check here confirms"),
     ],
 )
-def test_a_mark_alone_deletes_nothing(command, world, reason, expected_text):
-    """The backup is whole."""
+def test_discard_refuses_an_intact_backup_even_if_it_is_marked_as_damaged(
+    command, world, reason, expected_text
+):
     key = world.add(0)
     if reason:
         plant(world, key, reason)
@@ -109,8 +110,8 @@ def test_a_mark_alone_deletes_nothing(command, world, reason, expected_text):
     assert world.files() == before
 
 
-def test_an_id_means_the_broken_form_of_a_backup(command, world, bad):
-    """A repair into a target with recipients leaves a good encrypted copy beside it."""
+def test_discard_by_id_deletes_the_damaged_backup_and_keeps_its_encrypted_twin(command, world, bad):
+    """A repair into a target with recipients leaves a good encrypted copy beside the damaged backup."""
     twin = f"{bad}.age"
     for key in both(twin):
         (world.target / key).write_bytes(b"-")
@@ -118,8 +119,8 @@ def test_an_id_means_the_broken_form_of_a_backup(command, world, bad):
     assert both(twin) <= set(world.files())
 
 
-def test_a_prefix_must_be_unique_in_all_targets(command, world, bad):
-    """`list` shows the other backup, too, so that one may be meant."""
+def test_discard_refuses_an_id_prefix_that_also_matches_a_backup_in_another_target(command, world, bad):
+    """`list` shows the other backup too, so the user may mean that one."""
     far, short = world.folder / "far", display_id(bad)
     world.configure(
         world.document(secondaryTargets=[{"name": "far", "target": {"provider": "file", "path": str(far)}}])
@@ -131,8 +132,10 @@ def test_a_prefix_must_be_unique_in_all_targets(command, world, bad):
     assert bad in world.files()
 
 
-def test_damage_inside_is_confirmed_with_the_keys(command, world, tmp_path):
-    """The same mark on a backup that opens is refused."""
+def test_with_unseal_keys_discard_deletes_only_a_backup_whose_records_are_unreadable(
+    command, world, tmp_path
+):
+    """A backup that has the same mark but decrypts correctly is refused."""
     keys = ("--unseal-keys", write_keys(tmp_path / "keys", KEY))
     good = world.add(0, body=GENUINE.read_bytes())
     broken = world.add(1, body=altered({POLICY: flipped(RECORDS[POLICY])}))
@@ -143,16 +146,15 @@ def test_damage_inside_is_confirmed_with_the_keys(command, world, tmp_path):
     assert world.files() == both(good)
 
 
-def test_what_another_program_encrypted_is_not_called_bad(command, world):
-    """Nobody has checked it."""
+def test_discard_refuses_a_file_of_an_unknown_format_as_not_checked(command, world):
+    """Another program may have encrypted the file, so it is not known to be bad."""
     key = world.add(0, proven=False, body=bytes(range(256)))
     assert "not checked" in command("discard", key, "--yes").error_line
     assert world.files() == {key}
 
 
 @pytest.mark.parametrize("hold", ["pinned", "shrunk", "does not recognise", "locked"])
-def test_a_held_backup_stays(command, world, bad, hold):
-    """However bad it is."""
+def test_discard_refuses_a_damaged_backup_that_is_held_or_locked_even_with_good(command, world, bad, hold):
     newer = world.add(1)
     receipt = json.loads((world.target / receipt_key(bad)).read_bytes())
     name, content = {
@@ -169,16 +171,14 @@ def test_a_held_backup_stays(command, world, bad, hold):
 
 
 @pytest.mark.parametrize("change", ["pinned", "replaced"])
-def test_a_change_while_the_person_is_asked_stops_it(world, bad, change):
-    """Somebody pins the backup, or repairs it."""
+def test_a_backup_pinned_or_replaced_during_the_confirmation_is_not_discarded(world, bad, change):
     meanwhile = (world.target / pin_key(bad, LATER)).touch if change == "pinned" else lambda: world.add(0)
     with pytest.raises(BaoBackupError, match=change):
         discard(world, bad, meanwhile=meanwhile)
     assert both(bad) <= world.files()
 
 
-def test_a_hold_of_the_store_changes_nothing(command, world, bad):
-    """No trace says that it was discarded."""
+def test_a_legal_hold_in_the_store_fails_the_discard_and_nothing_is_recorded(command, world, bad):
     before = world.files()
     with pytest.raises(ObjectLockedError):
         discard(world, bad, Fault("delete", ObjectLockedError("delete", "a legal hold"), key=bad))
@@ -186,8 +186,8 @@ def test_a_hold_of_the_store_changes_nothing(command, world, bad):
 
 
 @pytest.mark.parametrize(("method", "call"), [("delete", 1), ("create", 2), ("delete", 2)])
-def test_after_a_fault_it_is_run_again(command, world, bad, method, call):
-    """Meanwhile the backup never counts as good."""
+def test_a_discard_interrupted_by_a_store_error_completes_when_run_again(command, world, bad, method, call):
+    """Between the two attempts, the backup must not pass verification."""
     with pytest.raises(StorageUnavailableError):
         discard(world, bad, Fault(method, StorageUnavailableError("ask", "503"), call=call))
     assert command("verify", bad).code != 0
@@ -195,15 +195,14 @@ def test_after_a_fault_it_is_run_again(command, world, bad, method, call):
     assert (world.files(), set(traces(command))) == (set(), {(bad, "r")})
 
 
-def test_a_full_disk_does_not_stop_it(world, bad, capsys):
-    """It says that the trace is missing."""
+def test_on_a_full_disk_discard_still_deletes_and_warns_that_reports_will_omit_it(world, bad, capsys):
     discard(world, bad, Fault("create", StorageFullError("write", "no space left"), times=9))
     assert world.files() == set()
     assert "reports will not show" in capsys.readouterr().err
 
 
-def test_several_good_backups_go_only_with_the_option_and_a_confirmation(command, world):
-    """The report knows of them, and sees no gap."""
+def test_discarding_good_backups_requires_the_good_option_and_a_confirmation(command, world):
+    """One mistyped ID cancels the whole command. The report still counts the discarded backups."""
     *old, newest = (world.add(day) for day in range(3))
     before = world.files()
     refused = command("discard", *old, "--yes")
@@ -219,15 +218,15 @@ def test_several_good_backups_go_only_with_the_option_and_a_confirmation(command
 
 
 @pytest.mark.parametrize("words", ["--good", "--until 1d", "--good --until 1d latest"])
-def test_it_needs_either_backups_or_filters(command, world, words):
-    """Nothing means all backups by mistake."""
+def test_discard_needs_either_backups_or_filters_and_refuses_an_incomplete_selection(command, world, words):
+    """No command line may select all backups by mistake. A filter also requires --good."""
     keys = [world.add(day) for day in range(2)]
     assert (command("discard", *words.split(), "--yes").code, world.files()) == (1, both(*keys))
 
 
 @pytest.mark.parametrize("other", ["none", "safety backup", "invalid receipt", "another cluster"])
-def test_the_last_good_backup_stays_when_all_are_named(command, world, other):
-    """Only a backup that `latest` would mean for the same cluster stands in for it."""
+def test_discard_keeps_the_last_good_backup_and_exits_1_when_all_are_named(command, world, other):
+    """Only a backup that `latest` could select for the same cluster counts as a remaining one."""
     if other != "none":
         key = world.add(0)
         file = world.target / receipt_key(key)
@@ -245,16 +244,15 @@ def test_the_last_good_backup_stays_when_all_are_named(command, world, other):
     assert (answer.code, world.files()) == (1, others | both(keys[-1]))
 
 
-def test_the_last_good_backup_stays_if_the_others_go_while_the_person_is_asked(world):
-    """Two people discard at once."""
+def test_two_concurrent_discards_cannot_delete_the_last_good_backup(world):
     first, second = world.add(0), world.add(1)
     with pytest.raises(BaoBackupError, match="last good"):
         discard(world, first, good=True, meanwhile=lambda: discard(world, second, good=True))
     assert world.files() == both(first)
 
 
-def test_a_filter_takes_more_than_a_batch_and_skips_a_pinned_backup(command, world):
-    """That is no failure."""
+def test_discard_by_filter_deletes_more_than_one_batch_and_skips_a_pinned_backup(command, world):
+    """Skipping the pinned backup is not a failure."""
     pinned, *_, newest = (world.add(day - 100) for day in range(BATCH_SIZE + 3))
     (world.target / pin_key(pinned, LATER)).write_text("{}")
     until = f"{FIRST + (BATCH_SIZE - 99) * DAY:%Y-%m-%d}"
@@ -264,7 +262,7 @@ def test_a_filter_takes_more_than_a_batch_and_skips_a_pinned_backup(command, wor
 
 @pytest.fixture
 def copied(command, world):
-    """The keys of four backups, which the secondary target has, too."""
+    """The keys of four backups that are also in the secondary target."""
     far = world.folder / "far"
     world.configure(
         world.document(secondaryTargets=[{"name": "far", "target": {"provider": "file", "path": str(far)}}])
@@ -276,12 +274,12 @@ def copied(command, world):
 
 
 def holders(world, key):
-    """Whether the primary and the secondary target have the snapshot."""
+    """Return whether the primary and the secondary target each have the snapshot."""
     return [(folder / key).exists() for folder in (world.target, world.folder / "far")]
 
 
-def test_a_good_backup_goes_from_every_target(command, world, copied):
-    """Unless one is named, or the primary target keeps the backup. No copy brings it back."""
+def test_discard_deletes_from_all_targets_unless_one_is_named_or_the_backup_is_pinned(command, world, copied):
+    """A pin in the primary target also protects the copy. A later `copy` restores no discarded backup."""
     (world.target / pin_key(copied[2], LATER)).write_text("{}")
     answer = command("discard", copied[0], "--good", "--yes", "--target-name", "primary")
     assert (answer.code, holders(world, copied[0])) == (0, [False, True])
@@ -292,8 +290,8 @@ def test_a_good_backup_goes_from_every_target(command, world, copied):
     assert [holders(world, key) for key in copied] == [[False, False]] * 2 + [[True, True]] * 2
 
 
-def test_the_discard_that_a_copy_prints_means_its_destination(command, world, copied):
-    """The target has begun to encrypt, so the repair leaves the damaged plain copy."""
+def test_the_discard_command_printed_by_copy_deletes_only_from_the_destination(command, world, copied):
+    """The destination has started to encrypt, so the repair leaves the damaged plaintext copy behind."""
     flip(world.folder / "far" / copied[0], -20)
     assert command("verify", copied[0], "--target-name", "far").code == 6
     encryption = {"recipients": [key_pair(world.folder / "identity.txt").recipient]}
@@ -305,14 +303,16 @@ def test_the_discard_that_a_copy_prints_means_its_destination(command, world, co
 
 
 def verdicts(answer):
-    """Whether the policy would keep each backup of the list, in its order."""
+    """Return, for each listed backup in order, whether the retention policy would keep it."""
     lines = (answer.out + answer.err).splitlines()
     return ["would keep" in line for line in lines if ".snap: the policy would" in line]
 
 
 @pytest.mark.parametrize("options", ["--dry-run", "--dry-run --yes", "", "--yes"])
-def test_the_list_has_the_verdict_of_each_targets_policy(command, world, copied, options):
-    """Only a confirmed command that is no dry run changes a file."""
+def test_discard_lists_each_targets_retention_verdict_and_deletes_only_if_confirmed(
+    command, world, copied, options
+):
+    """A dry run changes no file, even with --yes."""
     far = {"name": "far", "target": {"provider": "file", "path": str(world.folder / "far")}}
     secondaries = [far | {"retention": {"keepDaily": 3}}]
     world.configure(world.document(retention={"maxCount": 2}, secondaryTargets=secondaries))
@@ -325,8 +325,10 @@ def test_the_list_has_the_verdict_of_each_targets_policy(command, world, copied,
 
 @pytest.mark.parametrize("option", ["--dry-run", "--yes"])
 @pytest.mark.parametrize(("kept", "counts"), [(1, []), (3, ["2"])])
-def test_the_last_line_counts_what_the_policy_still_wants(command, world, option, kept, counts):
-    """A verdict in the list alone reads as if the backup were spared."""
+def test_the_summary_line_counts_the_selected_backups_that_retention_would_keep(
+    command, world, option, kept, counts
+):
+    """On its own, "would keep" in the list reads as if the backup were spared."""
     keys = [world.add(day) for day in range(4)]
     world.configure(world.document(retention={"maxCount": kept}))
     answer = command("discard", "--good", *keys[:3], option)
@@ -334,7 +336,7 @@ def test_the_last_line_counts_what_the_policy_still_wants(command, world, option
     assert re.findall(r"(\d+) backups? that the policy", answer.out.splitlines()[-1]) == counts
 
 
-def test_no_policy_keeps_everything_and_no_document_has_no_verdict(command, world):
+def test_the_retention_verdict_is_keep_without_a_policy_and_unknown_without_a_document(command, world):
     """A folder that is given by its URL may have a document elsewhere."""
     words = ("discard", "--good", "--dry-run", world.add(0))
     world.add(1)
@@ -343,9 +345,9 @@ def test_no_policy_keeps_everything_and_no_document_has_no_verdict(command, worl
     assert (by_url.code, verdicts(by_url), "unknown" in by_url.out) == (0, [], True)
 
 
-def test_unsigned_backups_are_judged_as_if_they_counted(command, world, server):
-    """Soon after signing was turned on, they are all the earlier months."""
-    server.cluster.index = 1000  # no fork
+def test_unsigned_backups_get_a_retention_verdict_as_if_they_were_trusted(command, world, server):
+    """Soon after signing is turned on, the backups of all earlier months are unsigned."""
+    server.cluster.index = 1000  # so that the new backup is not a fork
     for day in (-100, -65, -30):
         world.add(day)
     world.configure(world.document(retention={"keepMonthly": 3}, **signing(world, "key")))
@@ -354,14 +356,14 @@ def test_unsigned_backups_are_judged_as_if_they_counted(command, world, server):
 
 
 def set_cluster_id(world, key, cluster_id):
-    """Make the backup that of another cluster."""
+    """Change the cluster id in the backup's receipt."""
     file = world.target / receipt_key(key)
     receipt = json.loads(file.read_text())
     file.write_text(json.dumps(receipt | {"cluster": receipt["cluster"] | {"id": cluster_id}}))
 
 
-def test_another_cluster_does_not_displace_unsigned_backups(command, world):
-    """They are all that is left of the cluster from before a rebuild."""
+def test_the_retention_verdict_on_unsigned_backups_ignores_those_of_another_cluster(command, world):
+    """The unsigned backups are all that remains of the cluster from before a rebuild."""
     for day, cluster_id in enumerate(("old", "old", "new", "new")):
         set_cluster_id(world, world.add(day), cluster_id)
     world.configure(world.document(retention={"maxCount": 1}, **signing(world, "key")))
@@ -369,8 +371,11 @@ def test_another_cluster_does_not_displace_unsigned_backups(command, world):
 
 
 @pytest.mark.parametrize("state", ["recovered", "replaced", "down", "hanging"])
-def test_the_server_says_which_cluster_is_alive(command, world, server, state):
-    """The newest backups are of another one, and displace nothing. The server changes only the warning."""
+def test_discard_by_cluster_id_warns_unless_the_server_reports_a_different_id(command, world, server, state):
+    """The server affects only the warning, not the deletion.
+
+    The newest backups belong to another cluster, and do not affect the retention verdicts.
+    """
     keys = [world.add(day) for day in range(4)]
     for key, cluster_id in zip(keys, ("old", "old", "new", "new"), strict=True):
         set_cluster_id(world, key, cluster_id)
@@ -387,8 +392,7 @@ def test_the_server_says_which_cluster_is_alive(command, world, server, state):
     assert ("warning" in answer.err) is (state != "replaced")
 
 
-def test_a_dry_run_fails_where_the_deletion_would(command, world, bad):
-    """It still lists the rest."""
+def test_a_dry_run_exits_1_if_a_backup_would_be_refused_and_still_lists_the_others(command, world, bad):
     last = world.add(1)
     for options in ((), ("--good",)):
         answer = command("discard", bad, last, "--dry-run", "--json", *options)
@@ -396,8 +400,8 @@ def test_a_dry_run_fails_where_the_deletion_would(command, world, bad):
     assert both(bad, last) <= world.files()
 
 
-def test_a_printed_command_that_was_cut_short_deletes_nothing(command, world):
-    """A status keeps only the beginning of a long warning."""
+def test_a_truncated_discard_hint_deletes_nothing_even_with_yes(command, world):
+    """The status stores only the beginning of a long warning."""
     keys = [world.add(day) for day in range(2)]
     words = format_discard_preview(["--class", "ordinary"], "primary").split()
     for end in range(2, len(words) + 1):
@@ -405,7 +409,7 @@ def test_a_printed_command_that_was_cut_short_deletes_nothing(command, world):
         assert world.files() == both(*keys)
 
 
-def test_a_hold_in_the_primary_target_protects_what_only_a_secondary_one_has(command, world, copied):
+def test_a_hold_in_the_primary_target_protects_backups_that_only_a_secondary_has(command, world, copied):
     """The secondary target keeps a longer history, and gets the mark only with the next copy."""
     assert command("discard", copied[0], "--good", "--yes", "--target-name", "primary").code == 0
     (world.target / attestation_key(world.add(4), "shrunk", FIRST + 4 * DAY)).write_text("{}")
@@ -413,8 +417,8 @@ def test_a_hold_in_the_primary_target_protects_what_only_a_secondary_one_has(com
     assert all(holders(world, key)[1] for key in copied)
 
 
-def test_the_good_copy_of_a_lost_backup_is_named_before_it_goes(command, world, copied):
-    """The user may not know of it."""
+def test_discard_of_a_lost_backup_first_shows_how_to_repair_it_from_its_good_copy(command, world, copied):
+    """The user may not know that a copy exists."""
     (world.target / copied[0]).unlink()
     answer = command("discard", copied[0], "--good")
     assert (answer.code, "--target-name far --into primary" in answer.err) == (1, True)

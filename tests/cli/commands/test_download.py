@@ -1,4 +1,4 @@
-"""`download`: a backup becomes a file, whole or not at all."""
+"""`download`: writes a backup to a file, completely or not at all."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.cli.world import World
 
 
 def files_of(folder: Path) -> set[str]:
-    """All names in a folder, hidden ones, too."""
+    """Return all names in a folder, including hidden ones."""
     return set(os.listdir(folder))
 
 
@@ -27,8 +27,9 @@ def place(tmp_path: Path) -> Path:
     return folder
 
 
-def test_the_bytes_of_the_backup(command: Command, world: World, place: Path) -> None:
-    """The file has the same data, and only its owner may read it."""
+def test_download_writes_the_backups_bytes_to_a_file_that_only_its_owner_can_read(
+    command: Command, world: World, place: Path
+) -> None:
     key = world.add(0)
     answer = command("download", "latest", str(place / "a.snap"))
     assert answer.code == 0
@@ -38,8 +39,10 @@ def test_the_bytes_of_the_backup(command: Command, world: World, place: Path) ->
     assert files_of(place) == {"a.snap"}
 
 
-def test_an_unproven_one_is_proven_by_itself(command: Command, world: World, place: Path) -> None:
-    """The output says that only its own checksums prove it."""
+def test_a_backup_without_a_receipt_is_downloaded_with_a_note_on_the_weaker_check(
+    command: Command, world: World, place: Path
+) -> None:
+    """Only the snapshot's internal checksums can be verified."""
     name = Path(world.add(0, proven=False)).name
     answer = command("download", name, str(place / "a.snap"))
     assert answer.code == 0
@@ -47,10 +50,9 @@ def test_an_unproven_one_is_proven_by_itself(command: Command, world: World, pla
 
 
 @pytest.mark.parametrize("place_of_fault", [-20, 200])
-def test_a_wrong_byte_leaves_nothing(
+def test_download_of_a_corrupt_backup_exits_6_and_leaves_no_file(
     command: Command, world: World, place: Path, place_of_fault: int
 ) -> None:
-    """No file, no half of one."""
     flip(world.target / world.add(0), place_of_fault)
     answer = command("download", "latest", str(place / "a.snap"))
     assert (answer.code, answer.out) == (6, "")
@@ -58,8 +60,9 @@ def test_a_wrong_byte_leaves_nothing(
     assert files_of(place) == set()
 
 
-def test_a_file_that_is_there_stays(command: Command, world: World, place: Path) -> None:
-    """An existing file is only replaced with --overwrite, and only by a complete one."""
+def test_an_existing_file_is_replaced_only_with_overwrite_and_by_an_intact_backup(
+    command: Command, world: World, place: Path
+) -> None:
     key = world.add(0)
     file = place / "a.snap"
     file.write_text("mine")
@@ -75,10 +78,9 @@ def test_a_file_that_is_there_stays(command: Command, world: World, place: Path)
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
 
 
-def test_a_link_that_leads_nowhere_is_a_file_that_is_there(
+def test_download_refuses_a_dangling_symlink_as_its_destination(
     command: Command, world: World, place: Path
 ) -> None:
-    """A broken link counts as an existing file."""
     world.add(0)
     (place / "a.snap").symlink_to(place / "elsewhere")
     assert command("download", "latest", str(place / "a.snap")).code == 1
@@ -93,8 +95,9 @@ def test_a_link_that_leads_nowhere_is_a_file_that_is_there(
         ("-", "standard output"),
     ],
 )
-def test_no_place_for_a_file(command: Command, world: World, file: str, why: str) -> None:
-    """The error comes before anything is read."""
+def test_an_unusable_destination_exits_1_before_the_backup_is_read(
+    command: Command, world: World, file: str, why: str
+) -> None:
     world.add(0)
     answer = command("download", "latest", file)
     assert (answer.code, answer.out) == (1, "")
@@ -102,8 +105,9 @@ def test_no_place_for_a_file(command: Command, world: World, file: str, why: str
     assert "reading" not in answer.err
 
 
-def test_a_name_that_is_too_long(command: Command, world: World, place: Path) -> None:
-    """The error quotes the system."""
+def test_a_file_name_that_is_too_long_exits_1_with_the_systems_error(
+    command: Command, world: World, place: Path
+) -> None:
     world.add(0)
     answer = command("download", "latest", str(place / ("a" * 300)))
     assert answer.code == 1
@@ -113,7 +117,7 @@ def test_a_name_that_is_too_long(command: Command, world: World, place: Path) ->
 
 @pytest.fixture
 def read_only(tmp_path: Path) -> Iterator[Path]:
-    """A folder in which nobody can write. For root, this needs a separate file system."""
+    """A folder that nobody can write to. For root, this needs a separate file system."""
     folder = tmp_path / "read-only"
     folder.mkdir(0o500)
     if os.geteuid() != 0:
@@ -127,8 +131,10 @@ def read_only(tmp_path: Path) -> Iterator[Path]:
 
 
 @pytest.mark.system
-def test_a_disk_that_is_read_only(command: Command, world: World, read_only: Path) -> None:
-    """The clean-up fails, too, and does not hide the cause."""
+def test_download_into_a_read_only_folder_exits_1_with_the_cause(
+    command: Command, world: World, read_only: Path
+) -> None:
+    """The clean-up fails too, and must not hide the original error."""
     world.add(0)
     answer = command("download", "latest", str(read_only / "a.snap"))
     assert answer.code == 1

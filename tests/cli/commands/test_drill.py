@@ -12,7 +12,7 @@ from tests.core.snapshot.archives import GENUINE
 
 
 def program(folder: Path, version: str, product: str = "OpenBao") -> str:
-    """A program that reports a version, but is not a server."""
+    """Create a script that reports a version but is not a server, and return its path."""
     folder.mkdir(exist_ok=True)
     file = folder / ("bao" if product == "OpenBao" else "vault")
     file.write_text(f"#!/bin/sh\necho '{product} v{version} (0123), built 2026-01-01'\n")
@@ -22,11 +22,11 @@ def program(folder: Path, version: str, product: str = "OpenBao") -> str:
 
 @pytest.fixture
 def temporary(tmp_path, monkeypatch):
-    """TMPDIR for this test alone: others start servers in the system's at the same time."""
+    """A private TMPDIR, because other tests start servers in the system's at the same time."""
     folder, before = tmp_path / "tmp", tempfile.gettempdir()
     folder.mkdir()
     monkeypatch.setenv("TMPDIR", str(folder))
-    tempfile.tempdir = None  # it is cached
+    tempfile.tempdir = None  # clear the cached value
     yield folder
     tempfile.tempdir = before
 
@@ -44,10 +44,10 @@ def temporary(tmp_path, monkeypatch):
         ("2.7.2", 1, "the file is a wrapper, and the binary that it starts was not found"),
     ],
 )
-def test_a_server_that_cannot_take_part(
+def test_an_unusable_server_binary_exits_1_and_leaves_no_temporary_files(
     command: Command, tmp_path: Path, temporary: Path, version: str, code: int, error: str
 ) -> None:
-    """Wrong versions, other programs and launchers of nothing have their own errors, and nothing is left."""
+    """An old release, a program without a version and a wrapper without a binary each get their own error."""
     answer = command("drill", str(GENUINE), "--server-binary", program(tmp_path, version), config=None)
     assert (answer.code, answer.out) == (code, "")
     assert error in answer.err
@@ -55,10 +55,10 @@ def test_a_server_that_cannot_take_part(
 
 
 @pytest.mark.system
-def test_the_path_is_searched_for_the_product_of_the_backup(
+def test_drill_searches_path_for_a_suitable_server_and_lists_the_rejected_ones(
     command: Command, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The other product, an older release and a broken program are passed over, and named if none fits."""
+    """The other product, an older release and a broken program are skipped."""
     unfit = [program(tmp_path / "a", "2.0.1", "Vault"), program(tmp_path / "b", "1.9.0")]
     unfit.append(program(tmp_path / "c", "none"))
     path = ":".join(str(Path(each).parent) for each in unfit)
@@ -72,15 +72,15 @@ def test_the_path_is_searched_for_the_product_of_the_backup(
     assert f"isolate {fitting}" in command("drill", str(GENUINE), config=None).err
 
 
-def test_canaries_need_keys(command: Command) -> None:
-    """Without them the server stays sealed."""
+def test_a_canary_without_unseal_keys_exits_1(command: Command) -> None:
+    """Without keys the server stays sealed, so the canary cannot be read."""
     answer = command("drill", str(GENUINE), "--canary", "secret/app/db", config=None)
     assert answer.code == 1
     assert "without keys the server stays sealed; give --unseal-keys" in answer.err
 
 
-def test_keys_of_another_cluster(command: Command, tmp_path: Path) -> None:
-    """They are refused before a server is looked for."""
+def test_drill_with_wrong_unseal_keys_exits_6_as_keys_refused(command: Command, tmp_path: Path) -> None:
+    """The keys are checked before the search for a server binary."""
     keys = tmp_path / "keys"
     keys.write_text("A" * 43 + "=")
     answer = command("drill", str(GENUINE), "--unseal-keys", str(keys), config=None)

@@ -1,4 +1,4 @@
-"""Encrypted backups by command: what needs no key, what needs one, and copies."""
+"""Commands on encrypted backups: which ones need an identity, and how copies are encrypted."""
 
 import hashlib
 import json
@@ -18,65 +18,68 @@ pytestmark = pytest.mark.usefixtures("server")
 
 @pytest.fixture
 def anna(world):
-    """A recipient."""
+    """An age key pair."""
     return key_pair(world.folder / "anna")
 
 
 @pytest.fixture
 def ben(world):
-    """Another one."""
+    """A second age key pair."""
     return key_pair(world.folder / "ben")
 
 
 def place(world, name, *people):
-    """A folder as a target that encrypts to these people."""
+    """Create a folder, and return it as a target that encrypts to these key pairs."""
     (world.folder / name).mkdir(exist_ok=True)
     encryption = {"encryption": {"recipients": [each.recipient for each in people]}} if people else {}
     return {"provider": "file", "path": str(world.folder / name), **encryption}
 
 
 def encrypt_to(world, *people, **backup):
-    """Let the primary target encrypt."""
+    """Configure the primary target to encrypt to these key pairs."""
     world.configure(world.document(target=place(world, "target", *people), **backup))
 
 
 def off_site(world, *people, **backup):
-    """A plain primary target, and a secondary one that encrypts. Returns the options that select that one."""
+    """Configure a plain primary target and an encrypting secondary.
+
+    Return the options that select the latter.
+    """
     secondary = {"name": "off", "target": place(world, "off", *people)}
     world.configure(world.document(secondaryTargets=[secondary], **backup))
     return "--target-name", "off"
 
 
 def take(command):
-    """The key of a new backup."""
+    """Make a backup, and return its key."""
     answer = command("backup", "-o", "json")
     assert answer.code == 0, answer.err
     return answer.json["key"]
 
 
 def flip(file, at):
-    """Change one bit."""
+    """Flip one bit of the file."""
     data = bytearray(file.read_bytes())
     data[at] ^= 1
     file.write_bytes(data)
 
 
 def damaged(command, *options):
-    """The keys of the backups that are recorded as damaged."""
+    """Return the keys of the backups that are recorded as damaged."""
     return [
         each["key"] for each in command("list", "-o", "json", *options).json["backups"] if each.get("damaged")
     ]
 
 
 def sha256(data):
-    """The digest in hex."""
+    """Return the SHA-256 digest in hex."""
     return hashlib.sha256(data).hexdigest()
 
 
 @pytest.mark.system
 @pytest.mark.parametrize("kind", ["age", "ed25519", "rsa"])
-def test_age_alone_gives_the_snapshot(command, world, ben, kind):
-    """Each recipient opens it. The receipt has both digests, and no comment of a key."""
+def test_each_recipient_can_decrypt_a_backup_with_the_age_program_alone(command, world, ben, kind):
+    """The receipt has the digests of both the ciphertext and the snapshot, and omits the keys' comments."""
     owner = key_pair(world.folder / "owner", kind)
     encrypt_to(world, owner, ben, verify="Full")
     result = command("backup", "-o", "json").json
@@ -105,8 +108,8 @@ def test_age_alone_gives_the_snapshot(command, world, ben, kind):
 
 
 @pytest.mark.system
-def test_a_file_of_age_itself_is_read(command, world, anna, ben):
-    """By every command that opens a snapshot."""
+def test_inspect_prove_and_secrets_read_a_file_encrypted_by_the_age_program(command, world, anna, ben):
+    """With a wrong identity, they exit 1 and report the file as not checked."""
     file, keys = world.folder / "theirs.age", world.folder / "keys"
     file.write_bytes(age("-r", anna.recipient, data=GENUINE.read_bytes()))
     keys.write_text(json.loads(GENUINE.with_name("snapshot.json").read_text())["unseal_key"])
@@ -120,8 +123,8 @@ def test_a_file_of_age_itself_is_read(command, world, anna, ben):
         assert (wrong.code, "not checked" in wrong.error_line) == (1, True)
 
 
-def test_upkeep_needs_no_key(command, world, anna):
-    """Plain and encrypted backups are one series for retention, pins, scrub and health."""
+def test_retention_pins_verify_scrub_and_health_need_no_identity_for_encrypted_backups(command, world, anna):
+    """Plaintext and encrypted backups form a single series."""
     old = world.add(0)
     encrypt_to(world, anna, retention={"maxCount": 2})
     pinned = take(command)
@@ -144,8 +147,10 @@ def test_upkeep_needs_no_key(command, world, anna):
 
 @pytest.mark.parametrize("at", [3, 40, 120, -1])
 @pytest.mark.parametrize("with_key", [False, True])
-def test_a_wrong_bit_is_found(command, world, anna, at, with_key):
-    """Also in the header, where it looks like a wrong identity."""
+def test_verify_finds_a_flipped_bit_in_an_encrypted_backup_with_or_without_identity(
+    command, world, anna, at, with_key
+):
+    """In the age header, a flipped bit could be mistaken for a wrong identity."""
     encrypt_to(world, anna)
     key = take(command)
     flip(world.target / key, at)
@@ -155,8 +160,7 @@ def test_a_wrong_bit_is_found(command, world, anna, at, with_key):
     assert (command("verify", key).code, damaged(command)) == (0, [])
 
 
-def test_a_damaged_one_is_discarded_without_a_key(command, world, anna):
-    """A good one is not."""
+def test_without_an_identity_discard_deletes_a_damaged_backup_and_refuses_a_good_one(command, world, anna):
     encrypt_to(world, anna)
     bad, good = take(command), take(command)
     flip(world.target / bad, -1)
@@ -167,8 +171,9 @@ def test_a_damaged_one_is_discarded_without_a_key(command, world, anna):
 @pytest.mark.parametrize(
     "words", [["download", "latest", "x"], ["inspect", "latest"], ["restore", "--latest", "--yes"]]
 )
-def test_without_the_right_identity_nothing_is_known(command, world, anna, ben, words):
-    """The error names the recipients, and nothing is written."""
+def test_a_missing_or_wrong_identity_exits_1_names_the_recipient_and_writes_nothing(
+    command, world, anna, ben, words
+):
     encrypt_to(world, anna)
     take(command)
     before = world.files()
@@ -180,8 +185,8 @@ def test_without_the_right_identity_nothing_is_known(command, world, anna, ben, 
     assert (world.files(), (world.folder / "x").exists()) == (before, False)
 
 
-def test_older_backups_open_with_their_own_recipients(command, world, anna, ben):
-    """Several identities may be given."""
+def test_after_a_change_of_recipient_each_backup_needs_its_own_identity(command, world, anna, ben):
+    """Several identities can be given in one command."""
     encrypt_to(world, anna)
     first = take(command)
     encrypt_to(world, ben)
@@ -190,8 +195,7 @@ def test_older_backups_open_with_their_own_recipients(command, world, anna, ben)
     assert command("verify", "--all", *anna.option, *ben.option).code == 0
 
 
-def test_without_its_receipt_only_an_identity_adopts_it(command, world, anna):
-    """Until then it is not checked."""
+def test_verify_adopts_an_encrypted_backup_without_a_receipt_only_with_an_identity(command, world, anna):
     encrypt_to(world, anna)
     key = take(command)
     receipt = world.target / f"{key}.json"
@@ -206,7 +210,7 @@ def test_without_its_receipt_only_an_identity_adopts_it(command, world, anna):
 
 
 def test_a_restore_by_url_encrypts_its_safety_backup(command, world, server, anna):
-    """The way back works as it is printed."""
+    """The printed command that undoes the restore works, too."""
     url = ("--target", world.target.as_uri())
     login = ("--token-file", str(world.folder / "secrets/token/token"))
     made = command(
@@ -223,8 +227,8 @@ def test_a_restore_by_url_encrypts_its_safety_backup(command, world, server, ann
     assert command(*back[1:], "--yes", config=None).code == 0
 
 
-def test_a_plain_backup_is_restored_without_an_identity(command, world, anna):
-    """Its safety backup is encrypted all the same."""
+def test_a_plain_backup_restores_without_an_identity_but_its_safety_backup_is_encrypted(command, world, anna):
+    """The command warns that none of the given identities can decrypt the safety backup."""
     key = take(command)
     encrypt_to(world, anna)
     for identity, is_warned in (((), True), (anna.option, False)):
@@ -238,8 +242,8 @@ def test_a_plain_backup_is_restored_without_an_identity(command, world, anna):
 
 
 @pytest.mark.system
-def test_private_keys_reach_no_message(command, world, anna):
-    """Wherever somebody puts one by mistake."""
+def test_a_misplaced_or_truncated_private_key_is_not_printed_in_the_error(command, world, anna):
+    """The key is given in place of a file name or a recipient, or is cut short in its file."""
     private = anna.identity.read_text().split()[-1]
     (world.folder / "cut").write_text(private[:-1])
     locked = key_pair(world.folder / "locked", "ed25519", "a passphrase")
@@ -255,8 +259,8 @@ def test_private_keys_reach_no_message(command, world, anna):
     assert not any(private[20:40] in each.err + each.out for each in answers)
 
 
-def test_no_document_stores_plaintext_by_accident(command, world, anna, ben):
-    """Nor does it need a private key to copy."""
+def test_invalid_or_conflicting_encryption_settings_exit_1_and_store_nothing(command, world, anna, ben):
+    """A mistake must not store plaintext. Nor may a document require a private key for its copies."""
     typo = anna._replace(recipient=anna.recipient[:-1] + ("q" if anna.recipient[-1] != "q" else "p"))
     for people, backup in (
         ([anna], {"secondaryTargets": [{"name": "off", "target": place(world, "off", ben)}]}),
@@ -275,16 +279,14 @@ def test_no_document_stores_plaintext_by_accident(command, world, anna, ben):
 
 
 @pytest.mark.system
-def test_a_fallback_encrypts(command, world, anna):
-    """To its own recipients."""
+def test_a_backup_to_a_fallback_is_encrypted_to_the_fallbacks_own_recipients(command, world, anna):
     fallback = {"name": "off", "fallback": True, "target": place(world, "off", anna)}
     world.configure(world.document(secondaryTargets=[fallback]))
     world.target.rmdir()
     assert age("-d", "-i", anna.identity, world.folder / "off" / take(command)).startswith(b"\x1f\x8b")
 
 
-def test_an_encrypted_backup_is_copied_byte_for_byte(command, world, anna):
-    """A damaged one is not."""
+def test_copy_transfers_an_encrypted_backup_unchanged_and_skips_a_damaged_one(command, world, anna):
     encrypt_to(world, anna)
     bad, good = take(command), take(command)
     flip(world.target / bad, -1)
@@ -298,8 +300,8 @@ def test_an_encrypted_backup_is_copied_byte_for_byte(command, world, anna):
 
 
 @pytest.mark.system
-def test_a_copy_encrypts_once_and_is_repaired(command, world, anna):
-    """Also after a run that died before the receipt."""
+def test_an_encrypted_copy_is_made_once_and_is_repaired_when_damaged_or_incomplete(command, world, anna):
+    """A copy lacks its receipt if the run died before writing it."""
     there = off_site(world, anna)
     key = take(command)
     copy = world.folder / "off" / f"{key}.age"
@@ -316,8 +318,8 @@ def test_a_copy_encrypts_once_and_is_repaired(command, world, anna):
     assert not list((world.folder / "off").rglob("*.snap"))
 
 
-def test_pins_reach_an_encrypted_copy_and_end_there(command, world, anna):
-    """A pin that somebody ended in the copy does not come back."""
+def test_pins_are_copied_to_an_encrypted_copy_and_can_be_removed_in_either_target(command, world, anna):
+    """A pin that a user removed from the copy is not copied again."""
     there = off_site(world, anna)
     first, second = take(command), take(command)
 
@@ -335,8 +337,8 @@ def test_pins_reach_an_encrypted_copy_and_end_there(command, world, anna):
     assert "done" in command("show", first, *there).out
 
 
-def test_an_encrypted_copy_stands_in(command, world, anna):
-    """For a damaged backup with the same snapshot digest."""
+def test_download_and_restore_use_the_encrypted_copy_of_a_damaged_backup(command, world, anna):
+    """The copy qualifies because it has the same snapshot digest."""
     off_site(world, anna)
     key = take(command)
     whole = (world.target / key).read_bytes()
@@ -347,8 +349,8 @@ def test_an_encrypted_copy_stands_in(command, world, anna):
     assert command("restore", "--key", key, "--yes", *anna.option).code == 0
 
 
-def test_two_encryptions_of_a_backup_are_no_change(command, world, anna, ben):
-    """Refilled from one target, the primary's object has another size than that of the next."""
+def test_copy_accepts_two_encryptions_of_one_backup_but_detects_a_modified_one(command, world, anna, ben):
+    """The primary target was refilled from one secondary, so its object differs in size from the other's."""
     people = {"one": [anna], "two": [anna, ben, *(key_pair(world.folder / f"p{n}") for n in range(4))]}
     others = [{"name": name, "target": place(world, name, *each)} for name, each in people.items()]
     world.configure(world.document(secondaryTargets=others))
@@ -363,8 +365,11 @@ def test_two_encryptions_of_a_backup_are_no_change(command, world, anna, ben):
 
 
 @pytest.mark.system
-def test_the_signature_travels_and_binds_what_is_decrypted(command, world, anna):
-    """Anybody can encrypt to a public key, and adjust the receipt's outer digest."""
+def test_restore_rejects_a_forged_encrypted_copy_of_a_signed_backup(command, world, anna):
+    """Anyone can encrypt to a public key, and adjust the receipt's digest of the ciphertext.
+
+    The signature is copied with the backup, and covers the decrypted snapshot.
+    """
     secret = world.folder / "secrets" / "signing"
     secret.mkdir()
     assert command("key", "generate", str(secret / "signing"), config=None).code == 0
@@ -391,12 +396,12 @@ def test_the_signature_travels_and_binds_what_is_decrypted(command, world, anna)
 
 
 def lines_of(answer):
-    """The lines of a check, by name."""
+    """Return the lines of a `check` result by name."""
     return {each["name"]: each for each in answer.json["lines"]}
 
 
-def test_check_proves_that_an_identity_fits(command, world, anna, ben):
-    """For new backups, and for the newest one. A single recipient gets advice."""
+def test_check_tests_the_identity_against_the_recipients_and_the_newest_backup(command, world, anna, ben):
+    """With a single recipient, `check` recommends a second one."""
     take(command)
     encrypt_to(world, anna)
     before = lines_of(command("check", "-o", "json", *anna.option))
@@ -412,8 +417,8 @@ def test_check_proves_that_an_identity_fits(command, world, anna, ben):
     assert lines_of(command("check", "-o", "json", *ben.option))["identity"]["state"] == "Failed"
 
 
-def test_a_plain_backup_after_encrypted_ones_is_told(command, world, anna):
-    """By check before it, and by the run and the watchdog after it."""
+def test_a_plaintext_backup_after_encrypted_ones_is_reported_until_encryption_resumes(command, world, anna):
+    """`check` warns beforehand. The run, its notification and `health` report it afterwards."""
     encrypt_to(world, anna)
     take(command)
     world.configure()
@@ -430,8 +435,8 @@ def test_a_plain_backup_after_encrypted_ones_is_told(command, world, anna):
     assert command("health", "--max-age", "1h").code == 0
 
 
-def test_a_plain_copy_after_encrypted_ones_is_told(command, world, anna):
-    """Also from cron, where the primary target has always been plain."""
+def test_a_plaintext_copy_after_encrypted_ones_is_reported_by_backup_and_health(command, world, anna):
+    """The backup runs as from cron, and the primary target has never been encrypted."""
     off_site(world, anna)
     take(command)
     off_site(world)
@@ -442,8 +447,7 @@ def test_a_plain_copy_after_encrypted_ones_is_told(command, world, anna):
     assert [(each["code"], each["subject"]) for each in cluster["findings"]] == [("EncryptionStopped", "off")]
 
 
-def test_the_report_says_when_a_backup_was_last_decrypted(command, world, anna):
-    """Also after retention has deleted that backup."""
+def test_the_report_names_the_last_decrypted_backup_even_after_retention_deleted_it(command, world, anna):
     encrypt_to(world, anna, retention={"maxCount": 1})
     key = take(command)
 
@@ -457,8 +461,7 @@ def test_the_report_says_when_a_backup_was_last_decrypted(command, world, anna):
     assert key.rpartition("/")[2] in decrypted_line()
 
 
-def test_a_program_encrypts_and_decrypts(world, server, anna):
-    """By the API."""
+def test_the_python_api_encrypts_a_backup_and_needs_the_identity_to_download_it(world, server, anna):
     url, token = world.target.as_uri(), world.folder / "secrets/token/token"
     made = api.open_catalogue(url, "prod", encrypt_to=[anna.recipient]).back_up(
         api.Server(addresses=(server.address,), token_file=token)
@@ -469,8 +472,13 @@ def test_a_program_encrypts_and_decrypts(world, server, anna):
     assert got.sha256 == made.sha256
 
 
-def test_a_restore_by_url_guesses_no_recipients(command, world, server, anna, ben):
-    """Neither plaintext nor a safety backup that only somebody else can open: the server is not changed."""
+def test_a_restore_by_url_fails_rather_than_guess_the_safety_backups_recipients(
+    command, world, server, anna, ben
+):
+    """The safety backup must be neither plaintext nor readable only by someone else.
+
+    With --encrypt-to, the restore succeeds.
+    """
     plain = take(command)
     encrypt_to(world, anna)
     key = take(command)
@@ -496,8 +504,10 @@ def test_a_restore_by_url_guesses_no_recipients(command, world, server, anna, be
 
 
 @pytest.mark.parametrize("name", ["vault.snap.age", "vault.snap"])
-def test_the_restore_of_an_encrypted_file_leaves_no_plain_safety_backup(command, world, server, anna, name):
-    """The target is new, as after a disaster, so it does not show that the user encrypts."""
+def test_restoring_an_encrypted_file_into_a_new_target_requires_encrypt_to(
+    command, world, server, anna, name
+):
+    """After a disaster the target is empty, so only the file shows that the user encrypts backups."""
     encrypt_to(world, anna)
     (world.folder / name).write_bytes((world.target / take(command)).read_bytes())
     place(world, "new")
@@ -511,8 +521,7 @@ def test_the_restore_of_an_encrypted_file_leaves_no_plain_safety_backup(command,
 
 
 @pytest.mark.system
-def test_history_and_reseal(command, world, anna):
-    """A break-glass copy of an encrypted backup is encrypted, too."""
+def test_history_reads_an_encrypted_backup_and_reseal_encrypts_its_break_glass_copy(command, world, anna):
     world.add(0, body=GENUINE.read_bytes())
     there = off_site(world, anna)
     assert command("copy").code == 0

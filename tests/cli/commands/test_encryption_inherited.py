@@ -1,4 +1,4 @@
-"""A target without recipients has those of the primary one, and a copy says whom it is not encrypted to."""
+"""A target without recipients inherits the primary's, and `copy` warns of recipients that cannot decrypt."""
 
 import json
 
@@ -12,18 +12,18 @@ pytestmark = pytest.mark.usefixtures("server")
 
 @pytest.fixture
 def anna(world):
-    """A recipient."""
+    """An age key pair."""
     return key_pair(world.folder / "anna")
 
 
 @pytest.fixture
 def ben(world):
-    """Another one."""
+    """A second age key pair."""
     return key_pair(world.folder / "ben")
 
 
 def opened_by(owner, folder):
-    """The number of snapshots in the folder. `age` must open each with this person's identity."""
+    """Return the number of snapshots in the folder, and assert that `age` decrypts each for this owner."""
     assert list(folder.rglob("*.snap")) == []
     files = list(folder.rglob("*.snap.age"))
     assert all(age("-d", "-i", owner.identity, file).startswith(b"\x1f\x8b") for file in files)
@@ -32,8 +32,8 @@ def opened_by(owner, folder):
 
 @pytest.mark.system
 @pytest.mark.parametrize("field", ["secondaryTargets", "copy"])
-def test_the_plain_history_is_encrypted_on_its_way(command, world, anna, field):
-    """Into a target that is added when encryption is turned on."""
+def test_older_plaintext_backups_are_encrypted_when_copied_to_a_new_target(command, world, anna, field):
+    """The target is added together with encryption, and inherits the primary target's recipients."""
     take(command)
     off = place(world, "off")
     added = {
@@ -48,8 +48,8 @@ def test_the_plain_history_is_encrypted_on_its_way(command, world, anna, field):
 
 
 @pytest.mark.system
-def test_a_fallback_inherits(command, world, anna):
-    """For its own backups, and for those of --target-name."""
+def test_a_fallback_without_recipients_inherits_those_of_the_primary_target(command, world, anna):
+    """This holds both during an outage and when the fallback is selected with --target-name."""
     encrypt_to(
         world, anna, secondaryTargets=[{"name": "off", "fallback": True, "target": place(world, "off")}]
     )
@@ -60,8 +60,7 @@ def test_a_fallback_inherits(command, world, anna):
 
 
 @pytest.mark.system
-def test_a_url_beside_a_document_inherits(command, world, anna):
-    """Without --encrypt-to."""
+def test_copy_into_a_url_encrypts_to_the_documents_recipients_without_encrypt_to(command, world, anna):
     take(command)
     encrypt_to(world, anna)
     place(world, "tape")
@@ -70,16 +69,16 @@ def test_a_url_beside_a_document_inherits(command, world, anna):
 
 
 @pytest.mark.system
-def test_the_url_of_a_documents_target_has_its_recipients(command, world, anna):
-    """Although the primary target is plain."""
+def test_copy_into_the_url_of_a_configured_target_uses_that_targets_recipients(command, world, anna):
+    """The primary target is not encrypted here."""
     take(command)
     off_site(world, anna)
     assert command("copy", "--target-name", "primary", "--into", (world.folder / "off").as_uri()).code == 0
     assert opened_by(anna, world.folder / "off") == 1
 
 
-def test_a_copy_says_how_many_the_new_recipient_cannot_open(command, world, anna, ben):
-    """They are copied all the same. A second run says it again."""
+def test_copy_warns_on_each_run_how_many_backups_the_new_recipient_cannot_decrypt(command, world, anna, ben):
+    """Backups that are already encrypted to another recipient are still copied."""
     take(command)
     encrypt_to(world, anna)
     take(command), take(command)
@@ -94,8 +93,8 @@ def test_a_copy_says_how_many_the_new_recipient_cannot_open(command, world, anna
     assert f"{anna.recipient} cannot decrypt 1 of 3 encrypted backups" in back.err
 
 
-def test_so_does_a_copy_between_the_targets_of_a_document(command, world, anna, ben):
-    """Only of the recipient that is new. The copies that follow later backups do not repeat it."""
+def test_after_a_recipient_is_added_only_the_first_backup_warns_of_older_copies(command, world, anna, ben):
+    """The new recipient cannot decrypt the older copies. An explicit `copy` repeats the warning."""
     encrypt_to(world, anna)
     take(command)
     encrypt_to(world, anna, ben, secondaryTargets=[{"name": "off", "target": place(world, "off")}])
@@ -105,8 +104,8 @@ def test_so_does_a_copy_between_the_targets_of_a_document(command, world, anna, 
     assert f"{ben.recipient} cannot decrypt 1 of 3 encrypted backups" in command("copy").err
 
 
-def test_plain_copies_beside_encrypted_ones_are_told(command, world, anna):
-    """A URL does not say that its target encrypts."""
+def test_copy_by_url_warns_if_plaintext_backups_land_beside_encrypted_ones(command, world, anna):
+    """A URL does not say whether its target should be encrypted."""
     take(command)
     encrypt_to(world, anna)
     take(command)
@@ -120,8 +119,8 @@ def test_plain_copies_beside_encrypted_ones_are_told(command, world, anna):
     )
 
 
-def test_other_recipients_are_counted_among_many_copies(command, world, anna, ben):
-    """A later run reads only some of the receipts at first."""
+def test_the_warning_about_another_recipient_counts_all_of_40_existing_copies(command, world, anna, ben):
+    """A run with nothing to copy reads only some of the receipts at first."""
     for day in range(-40, 0):
         world.add(day)
     place(world, "tape")
@@ -133,7 +132,7 @@ def test_other_recipients_are_counted_among_many_copies(command, world, anna, be
 
 @pytest.fixture
 def reseal(command, world):
-    """Reseals a genuine plain backup into the folder of this name."""
+    """A function that reseals a real server's plaintext backup into the folder of the given name."""
     key = world.add(0, body=GENUINE.read_bytes())
     (world.folder / "keys").write_text(
         json.loads(GENUINE.with_name("snapshot.json").read_text())["unseal_key"]
@@ -147,8 +146,10 @@ def reseal(command, world):
 
 
 @pytest.mark.system
-def test_a_resealed_copy_is_encrypted_without_an_identity(command, world, anna, reseal):
-    """To the recipients of the document's target in that place. The printed key opens what age decrypts."""
+def test_reseal_encrypts_its_copy_to_the_destinations_recipients_without_an_identity(
+    command, world, anna, reseal
+):
+    """The printed unseal key opens the snapshot that `age` decrypts from the copy."""
     there = off_site(world, anna)
     answer = reseal("off")
     assert (answer.code, opened_by(anna, world.folder / "off")) == (0, 1), answer.err
@@ -159,8 +160,10 @@ def test_a_resealed_copy_is_encrypted_without_an_identity(command, world, anna, 
     assert command("verify", "--all", *there, *anna.option).code == 0
 
 
-def test_reseal_guesses_no_recipients(command, world, anna, reseal):
-    """Without a document, it refuses to put a plain copy beside encrypted backups."""
+def test_reseal_by_url_requires_encrypt_to_if_the_destination_has_encrypted_backups(
+    command, world, anna, reseal
+):
+    """Without a document, `reseal` neither guesses the recipients nor stores a plaintext copy there."""
     encrypt_to(world, anna)
     take(command)
     before, url = world.files(), ("--target", world.target.as_uri())
@@ -170,15 +173,15 @@ def test_reseal_guesses_no_recipients(command, world, anna, reseal):
     assert [key for key in world.files() - before if key.endswith(".snap")] == []
 
 
-def test_a_backup_is_resealed_once_in_either_form(world, anna, reseal):
-    """Two copies of one name would have different unseal keys."""
+def test_a_backup_resealed_in_plaintext_cannot_be_resealed_again_encrypted(world, anna, reseal):
+    """Two copies with the same name would have different unseal keys."""
     place(world, "glass")
     assert reseal("glass").code == 0
     assert "already been resealed" in reseal("glass", "--encrypt-to", anna.recipient).error_line
 
 
-def test_a_plain_safety_backup_beside_encrypted_ones_is_told(command, world, anna):
-    """The document may have lost its encryption."""
+def test_restore_warns_if_the_safety_backup_is_plaintext_beside_encrypted_backups(command, world, anna):
+    """The encryption settings may have been removed from the document by mistake."""
     plain = take(command)
     encrypt_to(world, anna)
     take(command)

@@ -1,4 +1,4 @@
-"""The other targets get what a fallback took, and whoever writes to the fallback gains no power over them."""
+"""A fallback's backups are copied to the other targets, but write access to it gives no power over them."""
 
 import shutil
 from pathlib import Path
@@ -13,12 +13,12 @@ SPARE = TWO | {"fallback": True}
 
 @pytest.fixture
 def targets(command, world, server, time_machine):
-    """Not configured yet."""
+    """The targets, not configured yet."""
     return Targets(command, world, server.cluster, time_machine)
 
 
-def test_the_others_get_them_during_the_outage_and_the_primary_when_it_returns(targets):
-    """Before the fallback's retention deletes them, and although its copies wait for a schedule."""
+def test_a_fallbacks_backups_are_copied_offsite_at_once_and_to_the_primary_on_return(targets):
+    """They are copied before the fallback's retention deletes them, whatever its own copy schedule is."""
     targets.configure({}, spare=SPARE | {"schedule": "0 0 29 2 *"}, offsite={})
     first = targets.back_up()
     with targets.down("primary"):
@@ -30,8 +30,8 @@ def test_the_others_get_them_during_the_outage_and_the_primary_when_it_returns(t
     assert targets.findings() == set()
 
 
-def test_copy_reads_from_every_trusted_target(command, targets):
-    """By hand. Without the primary target it copies what it can, and fails."""
+def test_copy_reads_from_both_the_primary_and_the_fallback_and_reports_an_outage(command, targets):
+    """If the primary target is down, `copy` copies what the fallback has, and exits 5."""
     targets.configure({}, spare=SPARE, offsite={})
     first = targets.back_up()
     own = targets.back_up("--target-name", "spare")
@@ -46,8 +46,8 @@ def test_copy_reads_from_every_trusted_target(command, targets):
 
 
 @pytest.mark.parametrize("prune", [False, True], ids=["by the runs", "by a prune of its own"])
-def test_nothing_comes_back_that_the_primary_target_has_pruned(command, targets, prune):
-    """Neither the fallback's copies of its backups, nor the fallback's own."""
+def test_backups_pruned_from_the_primary_are_not_copied_back_from_the_fallback(command, targets, prune):
+    """This covers both the fallback's copies and the backups that it took itself."""
     pruner = {"prune": {"schedule": "@daily", "credentialsSecretRef": {"name": "pruner"}}} if prune else {}
     (targets.world.folder / "secrets/pruner").mkdir()
     (targets.world.folder / "secrets/pruner/accessKeyId").write_text("unused")
@@ -64,8 +64,13 @@ def test_nothing_comes_back_that_the_primary_target_has_pruned(command, targets,
 
 
 @pytest.mark.parametrize("signed", [False, True], ids=["unsigned", "signed"])
-def test_only_a_signed_backup_justifies_a_deletion_elsewhere(command, world, targets, signed):
-    """Also for a prune that knows only the target's URL. The next backups push the unsigned ones out."""
+def test_a_fallbacks_backups_displace_older_ones_in_other_targets_only_if_signed(
+    command, world, targets, signed
+):
+    """This holds even for a prune that knows only the target's URL.
+
+    Later backups displace the unsigned ones.
+    """
     signing = {}
     if signed:
         (world.folder / "secrets/signing").mkdir()
@@ -86,8 +91,10 @@ def test_only_a_signed_backup_justifies_a_deletion_elsewhere(command, world, tar
 @pytest.mark.parametrize(
     "tamper", [lambda file: file.write_text("{}"), Path.unlink], ids=["wrong", "removed"]
 )
-def test_backups_from_before_signing_fail_no_copy(command, world, targets, tamper):
-    """They stay behind, and `health` and `check` accept that. A later one needs its signature."""
+def test_copy_skips_backups_from_before_signing_but_fails_for_a_later_bad_signature(
+    command, world, targets, tamper
+):
+    """`health` and `check` accept that the older, unsigned backups are not copied."""
     (world.folder / "secrets/signing").mkdir()
     public = command("key", "generate", "secrets/signing/signing", config=None).out.strip()
     signing = {"signing": {"secretRef": {"name": "signing"}}, "trustedKeys": [{"publicKey": public}]}
@@ -113,8 +120,8 @@ def test_backups_from_before_signing_fail_no_copy(command, world, targets, tampe
     assert (copied.code, failed, forged in targets.names("offsite")) == (6, ["BackupNotTrusted"], False)
 
 
-def test_a_fallback_ends_no_hold_and_no_pin_elsewhere(command, targets):
-    """Not even by the repair that names it as the source."""
+def test_unpin_and_accept_in_the_fallback_do_not_release_holds_in_the_primary(command, targets):
+    """This holds even for a copy that names the fallback as its source, as a repair does."""
     targets.configure({}, spare={"fallback": True})
     pinned = targets.back_up()
     targets.cluster.index -= 5
@@ -128,8 +135,8 @@ def test_a_fallback_ends_no_hold_and_no_pin_elsewhere(command, targets):
     assert (targets.marks("primary"), targets.having("primary", "*.pinned-*")) == ({forked}, {pinned})
 
 
-def test_a_fallback_replaces_no_backup_of_the_primary_target(command, targets):
-    """Its writer claims a backup that the primary target holds without a receipt."""
+def test_a_forged_claim_in_the_fallback_does_not_overwrite_a_primary_snapshot(command, targets):
+    """The fallback claims to have taken a backup that the primary target has without a receipt."""
     targets.configure({}, spare={"fallback": True})
     name = targets.back_up()
     own = targets.back_up("--target-name", "spare")
@@ -142,8 +149,8 @@ def test_a_fallback_replaces_no_backup_of_the_primary_target(command, targets):
     assert (targets.names("primary"), original.read_bytes()) == ({own}, b"all that is left of it")
 
 
-def test_an_encrypted_fallback_beside_a_plain_primary_target(world, targets):
-    """Its backups stay encrypted. That is a warning, and no end of encryption."""
+def test_an_encrypted_fallbacks_backup_stays_encrypted_in_a_plaintext_primary(world, targets):
+    """The run warns of it. The next plaintext backup does not count as "encryption stopped"."""
     encrypted = {"target": {"encryption": {"recipients": [key_pair(world.folder / "key").recipient]}}}
     targets.configure({}, spare=SPARE | encrypted)
     targets.back_up()
@@ -155,8 +162,8 @@ def test_an_encrypted_fallback_beside_a_plain_primary_target(world, targets):
     assert (targets.answer.json["encryptionStopped"], targets.findings()) == (False, set())
 
 
-def test_a_pin_in_the_fallback_undoes_no_unpin(command, targets):
-    """The primary target prunes the backup before the fallback hears of the `unpin`."""
+def test_a_pin_in_the_fallback_does_not_bring_back_an_unpinned_and_pruned_backup(command, targets):
+    """The primary target prunes the backup before the `unpin` reaches the fallback."""
     targets.configure(TWO, spare=SPARE)
     with targets.down("primary"):
         own = targets.back_up()

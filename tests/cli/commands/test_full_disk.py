@@ -1,4 +1,4 @@
-"""Freeing space needs no space: on a real file system without a free block, or without a free inode."""
+"""Freeing space must work on a real file system that has no free block or no free inode."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import sys
 import pytest
 from tests.cli.world import TIMEOUT, plain_environment
 
-pytestmark = pytest.mark.servers  # a process, with mounts of its own
+pytestmark = pytest.mark.servers  # starts a process with its own mounts
 
 #: Copies the target $1 into a small file system, fills that, and runs each further argument as a command.
 SCRIPT = """
@@ -22,8 +22,8 @@ for line in "$@"; do "$python" -m bao_backup $line --target "file://$PWD/full"; 
 
 
 @pytest.mark.parametrize("what", ["blocks", "inodes"])
-def test_unpin_and_prune_by_age(command, world, what):
-    """A pin ends without its record, and the store's clock is read without a probe."""
+def test_unpin_and_prune_by_age_succeed_on_a_full_file_system(command, world, what):
+    """The pin is removed without a record of its release, and the store's clock is read without a probe."""
     keys = [world.add(day) for day in range(3)]
     assert command("pin", keys[0]).code == 0
     lines = (f"unpin {keys[0]}", "prune --max-age 1h --output json")

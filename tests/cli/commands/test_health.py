@@ -1,4 +1,4 @@
-"""`health` as a monitoring plugin: one line, and 0, 1, 2 or 3."""
+"""`health` as a monitoring plugin: one line of output, and the exit code 0, 1, 2 or 3."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ HOUR = timedelta(hours=1)
 
 @pytest.fixture
 def add(world):
-    """Stores a backup that was taken so many hours ago, and returns its file."""
+    """A function that stores a backup taken the given number of hours ago, and returns its file."""
 
     def store(hours):
         taken = datetime.now(UTC).replace(microsecond=0) - hours * HOUR
         file = world.target / world.add((taken - FIRST) / DAY, body=b"".join(build_archive(RECORDS)))
-        # As on a disk whose machine has the same clock as the run.
+        # Simulate a store whose clock agrees with the run's.
         os.utime(file, (taken.timestamp(), taken.timestamp()))
         return file
 
@@ -29,7 +29,7 @@ def add(world):
 
 @pytest.fixture
 def health(world, command):
-    """Asks the target."""
+    """A function that runs `health` on the target's URL, with a maximum age of 26 hours."""
     return lambda *more: command(
         "health", "--target", f"file://{world.target}", "--max-age", "26h", *more, config=None
     )
@@ -52,8 +52,7 @@ FAULTS = {
 }
 
 
-def test_a_recent_backup_is_ok(add, health, command):
-    """By the target's URL, or by its document."""
+def test_health_is_ok_for_a_backup_within_max_age_and_critical_for_an_older_one(add, health, command):
     add(25)
     answer = health()
     assert (answer.code, answer.out) == (0, "OK: 1 cluster without findings; last backup 1d 1h ago\n")
@@ -62,8 +61,10 @@ def test_a_recent_backup_is_ok(add, health, command):
 
 
 @pytest.mark.parametrize(("spoil", "code"), FAULTS.values(), ids=FAULTS)
-def test_a_spoiled_backup_is_no_recent_backup(add, health, command, spoil, code):
-    """Beside a recent good one it is a warning, unless its run may still write the receipt."""
+def test_health_is_critical_if_the_only_recent_backup_is_damaged_or_incomplete(
+    add, health, command, spoil, code
+):
+    """Beside a recent good backup it is only a warning, or OK if its run may still write the receipt."""
     add(30)
     spoiled = add(1)
     spoil(spoiled, command)
@@ -76,16 +77,16 @@ def test_a_spoiled_backup_is_no_recent_backup(add, health, command, spoil, code)
 
 
 @pytest.mark.parametrize("hours", [-0.5, -24 * 365])
-def test_a_backup_dated_ahead_is_no_recent_backup(add, health, hours):
-    """Otherwise one run with a wrong clock would silence the watchdog until then."""
+def test_a_backup_dated_in_the_future_does_not_count_as_recent(add, health, hours):
+    """Otherwise one run with a wrong clock would silence monitoring until that date."""
     add(30)
     add(hours)
     answer = health()
     assert (answer.code, "is dated in the future" in answer.out) == (2, True)
 
 
-def test_every_cluster_of_the_target_counts(world, add, health):
-    """Unless one is named. A name without backups, and an empty target, are critical."""
+def test_health_checks_every_cluster_in_the_target_unless_one_is_named(world, add, health):
+    """An empty target is critical, and so is a named cluster without backups."""
     assert health().code == 2
     add(1)
     (world.target / "default" / "old").mkdir()
@@ -112,8 +113,8 @@ def test_every_cluster_of_the_target_counts(world, add, health):
         "--state no|where",
     ],
 )
-def test_not_knowing_is_3(command, words):
-    """Exit code 1 would read as a warning, and a bar as performance data."""
+def test_bad_options_or_a_missing_target_exit_3_with_one_unknown_line(command, words):
+    """Monitoring would read exit code 1 as a warning, and a `|` as the start of performance data."""
     answer = command("health", *words.split(), config=None)
     assert (answer.code, answer.out[:9], answer.out.count("\n"), "|" in answer.out) == (
         3,
@@ -125,8 +126,10 @@ def test_not_knowing_is_3(command, words):
     assert (as_json.code, as_json.json["status"]) == (3, "UNKNOWN")
 
 
-def test_a_document_in_the_variable_and_no_manager(add, world, command, monkeypatch, tmp_path):
-    """The variable does not select the targets, so the line names the option that does."""
+def test_without_a_manager_health_suggests_config_if_only_the_variable_names_a_document(
+    add, world, command, monkeypatch, tmp_path
+):
+    """BAO_BACKUP_CONFIG alone does not make `health` check the targets. Only the --config option does."""
     add(0)
     monkeypatch.setenv("BAO_BACKUP_CONFIG", str(world.config))
     answer = command("health", "--state", str(tmp_path / "none"), config=None)

@@ -30,7 +30,7 @@ KINDS = {
 
 
 class Site:
-    """A primary and a second folder, and a clock that the files' times follow."""
+    """A primary and a second folder, with a simulated clock that also sets the files' modification times."""
 
     def __init__(self, world, command, clock):
         self.world, self.command, self.clock = world, command, clock
@@ -54,7 +54,7 @@ class Site:
             self.copy()
 
     def copy(self):
-        # Retention compares the store's clock with ours, and the disk's does not travel.
+        # Retention compares the store's clock with ours, and the disk's clock is not simulated.
         answer = self._dated(lambda: self.command("copy"))
         assert answer.code == 0 or "clock" in answer.error_line
 
@@ -87,7 +87,7 @@ class Site:
 
 @pytest.fixture
 def site(world, command):
-    """It begins on the first day."""
+    """A site whose clock starts on the first day."""
     with time_machine.travel(FIRST) as clock:
         yield Site(world, command, clock)
 
@@ -120,8 +120,8 @@ def damage(site):
     [empty, lambda s: s.remove(2), lambda s: s.copy_of(2).unlink(), damage],
     ids=["emptied", "gap", "lost", "damaged"],
 )
-def test_a_missing_copy_is_a_warning_until_it_is_made(copied, spoil):
-    """With the document's own age, or with a given one."""
+def test_a_missing_or_damaged_copy_is_reported_as_overdue_until_copy_runs(copied, spoil):
+    """The result is the same with the document's maximum age and with --max-age."""
     assert copied.findings() == set()
     spoil(copied)
     assert copied.findings() == copied.findings("--max-age", "26h") == {("CopyOverdue", copied.name)}
@@ -130,14 +130,14 @@ def test_a_missing_copy_is_a_warning_until_it_is_made(copied, spoil):
     assert copied.findings() == set()
 
 
-def test_a_copy_that_was_cut_off_is_found_by_its_size(copied):
-    """No reading is needed for that."""
+def test_health_reports_a_truncated_copy_as_scrub_failed(copied):
+    """The size reveals the damage, so the copy does not have to be read."""
     os.truncate(copied.copy_of(2), copied.copy_of(2).stat().st_size // 2)
     assert copied.findings() == {("ScrubFailed", copied.name)}
 
 
-def test_a_copy_may_be_on_its_way(copied):
-    """For an hour after the backup, or after its own slot."""
+def test_a_pending_copy_is_overdue_only_after_a_grace_period(copied):
+    """The grace period is one hour after the backup, or after the copy's own slot."""
     copied.back_up(5)
     copied.at(5, 0.5)
     assert copied.findings("--max-age", "26h") == set()
@@ -145,8 +145,11 @@ def test_a_copy_may_be_on_its_way(copied):
     assert copied.findings("--max-age", "26h") == {("CopyOverdue", copied.name)}
 
 
-def test_a_weekly_copy_is_due_when_a_manager_and_cron_would_have_made_it(site):
-    """Cron makes it with the first backup after the slot. The run begins with the newest backup."""
+def test_a_weekly_copy_is_overdue_only_after_the_first_backup_following_its_slot(site):
+    """Under cron, the copy is made with that backup, which is later than under a manager.
+
+    A copy run starts with the newest backup, so the older ones may still be missing during the grace period.
+    """
     site.configure(schedule="0 5 * * 0")
     site.back_up(0, copy_after=5)
     for day in range(1, 9):
@@ -163,8 +166,8 @@ def test_a_weekly_copy_is_due_when_a_manager_and_cron_would_have_made_it(site):
 
 
 @pytest.mark.parametrize("kind", ["with retention", "scheduled, with retention", "copy with maxAge"])
-def test_what_a_target_does_not_keep_is_not_missing(site, kind):
-    """The primary target keeps more."""
+def test_backups_outside_a_secondary_targets_retention_are_not_reported_as_missing(site, kind):
+    """The primary target keeps more backups than the secondary."""
     site.configure(**KINDS[kind])
     for day in range(7):
         site.back_up(day, copy_after=3.1 if day == 6 else None)
@@ -181,8 +184,10 @@ def test_what_a_target_does_not_keep_is_not_missing(site, kind):
     ids=str,
 )
 @pytest.mark.parametrize("primary_keeps_one", [False, True])
-def test_short_limits_do_not_hide_that_copies_have_stopped(site, rules, primary_keeps_one):
-    """Each backup is unwanted, or gone, before its own copy is overdue."""
+def test_stopped_copies_are_reported_even_if_the_target_keeps_very_few_backups(
+    site, rules, primary_keeps_one
+):
+    """With such limits, each backup has expired or is deleted before its own copy becomes overdue."""
     site.configure(**rules)
     site.back_up(0, copy_after=5)
     for day in range(1, 10):
@@ -194,8 +199,7 @@ def test_short_limits_do_not_hide_that_copies_have_stopped(site, rules, primary_
             assert site.findings() == ({("CopyOverdue", site.name)} if day > 8 else set()), day
 
 
-def test_damage_that_no_copy_repairs_is_a_warning_in_any_target(site):
-    """However old the backup is."""
+def test_an_old_backup_lost_from_both_targets_is_reported_for_each_target(site):
     site.configure()
     for day in range(3):
         site.back_up(day, copy_after=0.1)
@@ -204,8 +208,7 @@ def test_damage_that_no_copy_repairs_is_a_warning_in_any_target(site):
     assert site.findings() == {("ScrubFailed", ""), ("ScrubFailed", "second")}
 
 
-def test_the_document_says_how_old_a_backup_may_be(site, world, command):
-    """By its schedule, or by its objective."""
+def test_the_maximum_backup_age_comes_from_the_documents_schedule_or_objective(site, world, command):
     site.back_up(0)
     site.at(1, 0.5)
     assert command("health").code == 0
@@ -217,8 +220,8 @@ def test_the_document_says_how_old_a_backup_may_be(site, world, command):
 
 
 @pytest.mark.parametrize("as_folder", [False, True])
-def test_each_cluster_costs_the_same(world, command, as_folder):
-    """Counted in calls of functions."""
+def test_the_cost_of_health_grows_linearly_with_the_number_of_clusters(world, command, as_folder):
+    """The cost is measured in function calls."""
 
     def calls(count):
         place = {"provider": "file", "path": str(world.folder)}
@@ -237,13 +240,13 @@ def test_each_cluster_costs_the_same(world, command, as_folder):
             threading.setprofile(None)
         return next(counter)
 
-    calls(1)  # imports
+    calls(1)  # warm up the imports
     assert calls(120) < 4.4 * calls(30)
 
 
 @pytest.mark.usefixtures("server")
-def test_a_backup_of_a_fallback_is_expected_in_every_other_target(world, command):
-    """Also in the primary one, once it is back."""
+def test_health_reports_a_fallbacks_backup_missing_from_the_primary_or_offsite(world, command):
+    """The printed `copy` commands clear the findings."""
     places = {name: world.folder / name for name in ("spare", "offsite")}
     for folder in places.values():
         folder.mkdir()
@@ -270,8 +273,8 @@ def test_a_backup_of_a_fallback_is_expected_in_every_other_target(world, command
         assert command("health").code == 0
 
 
-def test_a_primary_that_lost_the_newest_backup_is_a_warning(site):
-    """Its receipt is gone, too, so only the copy tells of it. The remedy brings it back."""
+def test_health_warns_if_the_primary_lost_the_newest_backup_and_the_remedy_restores_it(site):
+    """The receipt is gone too, so only the copy shows that the backup existed."""
     site.configure()
     for day in (0, 1):
         site.back_up(day, copy_after=0.1)
@@ -286,8 +289,8 @@ def test_a_primary_that_lost_the_newest_backup_is_a_warning(site):
 
 
 @pytest.mark.parametrize(("mounted", "code"), [(True, 2), (False, 3)])
-def test_a_lost_primary_leads_to_the_copy(site, mounted, code):
-    """Nobody must conclude that all backups are gone."""
+def test_health_points_to_the_secondary_target_if_the_primary_is_empty_or_missing(site, mounted, code):
+    """The user must not conclude that all backups are gone."""
     site.configure()
     site.back_up(0, copy_after=0.1)
     site.at(0, 0.2)
@@ -298,8 +301,8 @@ def test_a_lost_primary_leads_to_the_copy(site, mounted, code):
     assert (answer.code, "read it with --target-name second" in answer.out) == (code, True), answer.out
 
 
-def test_a_damaged_copy_is_named_with_its_target(site):
-    """No copy replaces it, since the original is gone. The remedy discards it in that target."""
+def test_the_finding_for_a_lost_copy_names_its_target_and_the_remedy_clears_it(site):
+    """The original is gone too, so the copy cannot be repaired. The remedy discards it in that target."""
     site.configure()
     for day in (0, 1):
         site.back_up(day, copy_after=0.1)

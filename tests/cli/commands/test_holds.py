@@ -1,4 +1,4 @@
-"""What holds retention back shows with who and why, and its end reaches a copy."""
+"""Holds on retention are shown with who set them and why, and their release is propagated to copies."""
 
 from __future__ import annotations
 
@@ -39,7 +39,10 @@ def keys(world):
 
 @pytest.fixture
 def second(command, world):
-    """Runs a command in the second target."""
+    """A function that runs a command on the second target.
+
+    Its `copy()` copies, and returns the holds there.
+    """
     folder = world.folder / "second"
     folder.mkdir()
 
@@ -56,12 +59,12 @@ def second(command, world):
 
 
 def report(command):
-    """The report as JSON."""
+    """Return the report as parsed JSON."""
     return command("report", "--since", "2020-01-01", "-o", "json").json
 
 
-def test_show_and_report_say_who_and_why(command, keys):
-    """Also for the older backup that a mark holds, and for a backup from before the report's time."""
+def test_show_and_report_give_the_author_and_reason_of_a_pin_and_the_loss_of_a_mark(command, keys):
+    """The backup is older than the marked one that holds it, and older than the report's period."""
     command("pin", keys[0], "--reason", "audit <b>2026")
     for text in (command("show", keys[0]).out, command("report", "--since", "1h").out):
         assert f"forever, by {current_user()}, at " in text
@@ -75,8 +78,8 @@ def test_show_and_report_say_who_and_why(command, keys):
     assert "holds" not in command("show", keys[2], "-o", "json").json
 
 
-def test_a_release_leaves_a_trace_that_outlives_its_backup(command, world, keys):
-    """Until a prune after more than a year."""
+def test_the_record_of_an_accept_outlives_its_backup_until_it_expires(command, world, keys):
+    """A prune deletes the record after more than a year."""
     assert keys[1].rpartition("/")[2] in command("accept", "latest").error_line
     command("accept", keys[1], "--reason", "engine retired")
     shown = command("show", keys[1]).out
@@ -96,8 +99,9 @@ def test_a_release_leaves_a_trace_that_outlives_its_backup(command, world, keys)
 
 
 @pytest.mark.parametrize("pruned", [False, True], ids=["still there", "pruned since"])
-def test_accept_and_unpin_reach_a_copy(command, second, keys, pruned):
-    """A pin that somebody made in the copy stays."""
+def test_copy_propagates_accept_and_unpin_but_keeps_a_pin_made_in_the_second_target(
+    command, second, keys, pruned
+):
     command("pin", keys[0])
     assert second.copy() == {("pinned", keys[0]), ("shrunk", keys[1])}
     second("pin", keys[1])
@@ -109,8 +113,8 @@ def test_accept_and_unpin_reach_a_copy(command, second, keys, pruned):
     assert {each["kind"] for each in report(second)["releases"]} == {"accepted", "unpinned"}
 
 
-def test_pins_of_the_same_name_are_told_apart(command, second, keys):
-    """All within one second: an earlier `unpin` ends no later pin, in either target."""
+def test_an_unpin_does_not_release_a_later_pin_made_in_the_same_second(command, second, keys):
+    """Such pins have the same object name. Both targets must tell them apart."""
     command("accept", keys[1])
     with time_machine.travel(datetime.now(UTC), tick=False):
         command("pin", keys[0], "--reason", "first")
@@ -125,16 +129,15 @@ def test_pins_of_the_same_name_are_told_apart(command, second, keys):
         assert second.copy() == {("pinned", keys[0])}
 
 
-def test_what_is_unpinned_in_the_copy_stays_so(command, second, keys):
-    """The first target's pin is not copied again."""
+def test_a_pin_removed_in_the_second_target_is_not_copied_again(command, second, keys):
     command("pin", keys[0])
     assert ("pinned", keys[0]) in second.copy()
     assert second("unpin", keys[0]).code == 0
     assert ("pinned", keys[0]) not in second.copy()
 
 
-def test_the_right_to_write_ends_no_hold(command, second, world, keys):
-    """A statement without the deletion counts nowhere, and the report says so."""
+def test_a_release_record_is_rejected_while_the_pin_itself_still_exists(command, second, world, keys):
+    """Permission to write must not be enough to release a hold. The copy keeps its pin, too."""
     command("pin", keys[0])
     second.copy()
     (pin,) = world.target.rglob("*.pinned-*")
@@ -147,8 +150,8 @@ def test_the_right_to_write_ends_no_hold(command, second, world, keys):
 
 
 @pytest.mark.parametrize("obstacle", ["unsigned", "denied", ""])
-def test_a_release_that_cannot_be_passed_on_is_a_warning(obstacle, tmp_path):
-    """With trusted keys it needs a signature. The warning has the command."""
+def test_an_unpin_that_cannot_be_propagated_keeps_the_pin_and_warns_with_the_command(obstacle, tmp_path):
+    """With trusted keys, a release must be signed. The target must also allow the deletion."""
     site, copies = Site(), MemoryStore()
     key, pem = make_key(tmp_path)
     pin_backup(site.store, backups_in(site.store)[0], FOREVER, b"{}")
@@ -175,8 +178,7 @@ def test_a_release_that_cannot_be_passed_on_is_a_warning(obstacle, tmp_path):
     assert bool(backups_in(copies)[0].pinned_until) is bool(obstacle)
 
 
-def test_who_may_only_delete_still_ends_a_hold():
-    """With a warning that there is no trace."""
+def test_unpin_without_write_permission_succeeds_and_warns_that_it_is_not_recorded():
     site = Site()
     pin_backup(site.store, backups_in(site.store)[0], FOREVER, b"{}")
     store = FaultyStore(site.store, [Fault("create", StorageDeniedError("write", "no"))])
@@ -188,8 +190,8 @@ def test_who_may_only_delete_still_ends_a_hold():
 
 
 @pytest.mark.parametrize("companion", ["frozen-2020-11-02T00-00-00Z.json", "hold.json", "pinned-soon.json"])
-def test_a_companion_of_an_unknown_kind_keeps_its_backup(command, second, world, companion):
-    """A later version may have written it. Other backups are deleted as before."""
+def test_prune_keeps_a_backup_that_has_a_companion_file_of_an_unknown_kind(command, second, world, companion):
+    """A later version may have written the file. Other backups are pruned as usual."""
     kept, dropped, _ = (world.add(day) for day in range(3))
     (world.target / f"{kept}.{companion}").write_text("{}")
     assert (
@@ -202,8 +204,8 @@ def test_a_companion_of_an_unknown_kind_keeps_its_backup(command, second, world,
     assert second.copy() == {("unknown", kept)}
 
 
-def test_the_report_says_what_it_does_not_cover(command, world):
-    """The time before the oldest backup, and the backups before its own time."""
+def test_the_report_states_the_uncovered_part_of_its_period_and_the_omitted_backups(command, world):
+    """The time before the oldest backup is uncovered. Backups from before the period are omitted."""
     world.add(0), world.add(2)
     with time_machine.travel(datetime(2020, 11, 4, 2, tzinfo=UTC), tick=False):
         assert "only the last 3d" in command("report", "--since", "10d").out
@@ -214,8 +216,8 @@ def test_the_report_says_what_it_does_not_cover(command, world):
     assert "1 backup taken and last checked before this period" in recent
 
 
-def test_a_selection_does_not_skip_a_shrunk_backup(command, world, second, keys):
-    """Else the later one would push out the only copy that holds the data."""
+def test_copy_with_since_also_copies_an_older_backup_that_is_marked_as_shrunk(command, world, second, keys):
+    """Otherwise the later backup would displace the only copy that still has the data."""
     into = ("--into", (world.folder / "second").as_uri())
     second.copy()
     for key in keys[1:]:
@@ -227,8 +229,11 @@ def test_a_selection_does_not_skip_a_shrunk_backup(command, world, second, keys)
     assert (world.folder / "second" / keys[0]).exists()
 
 
-def test_the_next_copy_gets_the_mark_of_a_damaged_backup(command, world, second, keys):
-    """Until somebody accepts it there. Each copy warns of the hold, and of the backup that it leaves out."""
+def test_if_a_shrunk_backup_is_damaged_the_copy_of_its_successor_gets_the_mark(command, world, second, keys):
+    """The mark lasts until it is accepted in that target.
+
+    Each `copy` warns of the hold and the skipped backup.
+    """
     file = world.target / keys[1]
     file.write_bytes(file.read_bytes()[:-1])
     answer = command("copy", "--into", (world.folder / "second").as_uri())

@@ -1,4 +1,4 @@
-"""A key that is said to fit, fits: the verdicts of `check` and `verify`, and secrets that come from pipes."""
+"""How `check` and `verify` judge age identities, and how commands read secrets from pipes."""
 
 import json
 import os
@@ -25,18 +25,17 @@ pytestmark = pytest.mark.usefixtures("server")
 
 @pytest.fixture
 def people(world):
-    """Three keys."""
+    """Three age key pairs."""
     return [key_pair(world.folder / name) for name in ("anna", "ben", "carl")]
 
 
 def check(command, *people):
-    """The exit code of a check with these identities, and its lines."""
+    """Run `check` with these identities, and return its exit code and its lines."""
     answer = command("check", "-o", "json", *(word for each in people for word in each.option))
     return answer.code, lines_of(answer)
 
 
-def test_each_identity_gets_a_verdict(command, world, people):
-    """And the recipient whose key nobody has shown is named."""
+def test_check_judges_each_identity_and_names_the_recipients_left_untested(command, world, people):
     anna, ben, carl = people
     encrypt_to(world, anna, ben)
     take(command)
@@ -50,8 +49,7 @@ def test_each_identity_gets_a_verdict(command, world, people):
     assert (code, lines["identity 2"]["state"], "unproven" in lines) == (0, "Passed", False)
 
 
-def test_a_key_that_is_not_supported_gets_a_verdict(command, world, people):
-    """Other commands pass it over."""
+def test_an_unsupported_identity_fails_check_but_is_skipped_by_inspect(command, world, people):
     anna, ben, _ = people
     encrypt_to(world, anna)
     take(command)
@@ -61,8 +59,8 @@ def test_a_key_that_is_not_supported_gets_a_verdict(command, world, people):
     assert command("inspect", "latest", *ben.option, *anna.option).code == 0
 
 
-def test_a_rotation_needs_both_identities(command, world, people):
-    """The former one is of use as long as its backups are there."""
+def test_after_a_recipient_rotation_check_passes_only_with_both_identities(command, world, people):
+    """The old identity is needed as long as its backups exist."""
     anna, ben, carl = people
     encrypt_to(world, anna)
     take(command)
@@ -75,15 +73,13 @@ def test_a_rotation_needs_both_identities(command, world, people):
         take(command)
 
 
-def test_damage_is_not_blamed_on_the_identity(command, world, people):
-    """A wrong bit in the header looks like a wrong key."""
+def test_check_reports_a_corrupt_age_header_as_damage_and_not_as_a_wrong_identity(command, world, people):
     encrypt_to(world, people[0])
     flip(world.target / take(command), 40)
     assert check(command, people[0])[1]["identity"]["reason"] == "StoredDiffers"
 
 
-def test_each_target_may_have_its_own_identity(command, world, people):
-    """One that fits no target fails."""
+def test_check_needs_an_identity_for_each_target_and_fails_for_one_that_fits_none(command, world, people):
     anna, ben, carl = people
     others = [
         {"name": each.identity.name, "target": place(world, f"{n}", each)}
@@ -94,8 +90,8 @@ def test_each_target_may_have_its_own_identity(command, world, people):
     assert [check(command, *given)[0] for given in ([anna, ben], [anna], [anna, ben, carl])] == [0, 1, 1]
 
 
-def test_drills_need_their_own_identity(command, world, people):
-    """--identity does not help a manager."""
+def test_check_fails_if_drills_of_encrypted_backups_lack_a_matching_identity_secret(command, world, people):
+    """A manager runs the drills, so an --identity on the command line does not help them."""
     anna, ben, _ = people
     drills = {"schedule": "@daily", "server": {"binary": "/usr/bin/bao"}}
     world.configure(world.document(restoreTest=drills))
@@ -116,8 +112,11 @@ def test_drills_need_their_own_identity(command, world, people):
     assert states == ["Failed", "Failed", "Passed"]
 
 
-def test_a_new_backup_cures_a_new_drill_identity(command, world, people):
-    """After a lost host, only the safe decrypts the newest backup. No hint asks to store its key here."""
+def test_if_a_new_drill_identity_fits_no_backup_the_hint_is_to_take_a_new_backup(command, world, people):
+    """After a host is lost, only the identity in the safe decrypts the newest backup.
+
+    No hint may suggest storing that identity on the host.
+    """
     safe, lost, new = people
     encrypt_to(world, safe, lost)
     take(command)
@@ -135,8 +134,8 @@ def test_a_new_backup_cures_a_new_drill_identity(command, world, people):
     assert check(command)[1]["drill identity"]["state"] == "Passed"
 
 
-def test_verify_says_whether_it_decrypted(command, world, people):
-    """Of a plain backup it says neither."""
+def test_verify_reports_whether_it_decrypted_an_encrypted_backup(command, world, people):
+    """For a plaintext backup, the output does not mention decryption."""
     anna = people[0]
     plain = take(command)
     encrypt_to(world, anna)
@@ -152,8 +151,8 @@ def test_verify_says_whether_it_decrypted(command, world, people):
     "words",
     [["inspect"], ["prove", "--unseal-keys", "keys"], ["restore", "--yes", "--from"], ["diff", str(GENUINE)]],
 )
-def test_an_encrypted_file_asks_for_an_identity(command, world, people, words):
-    """It is not called packed, or damaged."""
+def test_an_encrypted_file_without_an_identity_exits_1_as_identity_missing(command, world, people, words):
+    """The file must not be mistaken for a packed or damaged one."""
     (world.folder / "keys").write_text(
         json.loads(GENUINE.with_name("snapshot.json").read_text())["unseal_key"]
     )
@@ -171,14 +170,14 @@ def test_an_encrypted_file_asks_for_an_identity(command, world, people, words):
 
 @pytest.fixture
 def piped():
-    """Makes a pipe with the content of a file, as the shell's <(cat FILE) does."""
+    """A function that returns a pipe with a file's content, like the shell's <(cat FILE)."""
     with ExitStack() as pipes:
         yield lambda file: pipes.enter_context(as_pipe(file.read_bytes()))
 
 
 @pytest.mark.parametrize("words", [["check"], ["verify", "--all"]])
-def test_a_piped_identity_serves_each_target(command, world, people, piped, words):
-    """The hint for a key with a passphrase leads here."""
+def test_an_identity_from_a_pipe_decrypts_the_backups_of_both_targets(command, world, people, piped, words):
+    """The hint for a passphrase-protected key recommends a pipe."""
     anna = people[0]
     encrypt_to(world, anna, secondaryTargets=[{"name": "off", "target": place(world, "off", anna)}])
     take(command)
@@ -186,8 +185,10 @@ def test_a_piped_identity_serves_each_target(command, world, people, piped, word
     assert (answer.code, answer.out.count("decrypt")) == (0, 2), answer.out + answer.err
 
 
-def test_a_restore_with_pipes(command, world, people, piped):
-    """It logs in several times. The command that undoes it names no pipe, which would be gone."""
+def test_restore_reads_identity_and_token_from_pipes_and_omits_them_from_the_undo_hint(
+    command, world, people, piped
+):
+    """A restore logs in several times. The pipes would be gone when the user runs the undo command."""
     anna, token = people[0], world.folder / "secrets/token/token"
     encrypt_to(world, anna)
     take(command)
@@ -203,8 +204,8 @@ def test_a_restore_with_pipes(command, world, people, piped):
     assert command(*back, "--yes", config=None).code == 0
 
 
-def test_a_fallback_gets_the_secrets_of_named_pipes(command, world):
-    """Their writers are gone by then, so a second reader would wait for ever."""
+def test_a_backup_to_the_fallback_reuses_the_secrets_read_from_named_pipes(command, world):
+    """The writers are gone by then, so a second read would block forever."""
     secrets = world.folder / "secrets"
     (secrets / "signing").mkdir()
     assert command("key", "generate", str(secrets / "signing" / "signing"), config=None).code == 0
@@ -222,8 +223,7 @@ def test_a_fallback_gets_the_secrets_of_named_pipes(command, world):
         writer.join()
 
 
-def test_a_program_uses_its_pipes_many_times(world, server, people, piped):
-    """By the API."""
+def test_the_python_api_can_reuse_a_piped_token_and_identity_across_calls(world, server, people, piped):
     anna, url = people[0], world.target.as_uri()
     token, identity = (Path(piped(file)) for file in (world.folder / "secrets/token/token", anna.identity))
     for name in ("first", "second"):
@@ -232,8 +232,8 @@ def test_a_program_uses_its_pipes_many_times(world, server, people, piped):
         assert catalogue.download("latest", world.folder / name).sha256 == made.sha256
 
 
-def test_a_client_key_from_a_pipe(tmp_path, piped):
-    """OpenSSL reads it by its name, for each connection to a cluster."""
+def test_a_tls_client_key_from_a_pipe_loads_repeatedly_and_a_wrong_one_is_rejected(tmp_path, piped):
+    """OpenSSL opens the key by its path, once for each connection to a cluster."""
     authority = Authority(tmp_path / "ca")
     own, other = authority.issue("own"), authority.issue("other")
     certificate, key, wrong = (Path(piped(file)) for file in (own.certificate, own.key, other.key))
@@ -249,8 +249,8 @@ def test_a_client_key_from_a_pipe(tmp_path, piped):
             load(wrong)
 
 
-def test_a_token_helper_is_asked_once(command, world, server, monkeypatch):
-    """It may ask a person, and a restore logs in several times."""
+def test_a_restore_runs_the_token_helper_only_once(command, world, server, monkeypatch):
+    """The helper may prompt the user, and a restore logs in several times."""
     take(command)
     (helper := world.folder / "helper").write_text("#!/bin/sh\necho >> asked\ncat secrets/token/token\n")
     helper.chmod(0o700)
@@ -262,7 +262,7 @@ def test_a_token_helper_is_asked_once(command, world, server, monkeypatch):
 
 
 def write_into(pipe, content):
-    """A thread that writes into a named pipe once."""
+    """Start and return a thread that writes into a named pipe once."""
     writer = threading.Thread(target=pipe.write_bytes, args=(content,), daemon=True)
     writer.start()
     return writer
@@ -287,8 +287,8 @@ def write_for_next_reader(pipe, content):
     threading.Thread(target=write, daemon=True).start()
 
 
-def test_rotated_secrets_are_seen(tmp_path):
-    """A file always. A named pipe outside of a command, as in a manager, if it has a new writer."""
+def test_a_rotated_secret_is_reread_from_a_file_or_a_named_pipe_with_a_new_writer(tmp_path):
+    """Files are never cached. A named pipe is reread only outside a command, as in a manager."""
     file, pipe = tmp_path / "file", tmp_path / "pipe"
     with caching_pipe_reads():
         for content in (b"old", b"new"):

@@ -29,7 +29,7 @@ from bao_backup.core.documents.target_url import format_target_url, parse_target
 
 FILE = "first.yaml"
 TOKEN = Path("secrets", "openbao-token", "token")
-#: What the stand-ins for stores hold: two objects in the cluster's folder.
+#: The objects in the fake stores. Two of them are in the cluster's folder.
 OBJECTS = ("team-a/other/1", "team-a/default/openbao/1", "team-a/default/openbao/2")
 LAST_ANSWERS = [
     ("Schedule", "@daily"),
@@ -42,14 +42,16 @@ LAST_ANSWERS = [
 
 @pytest.fixture
 def shell(server: DevelopmentServer, monkeypatch: pytest.MonkeyPatch) -> DevelopmentServer:
-    """A shell in which `bao` works."""
+    """A server whose address and root token are in the environment, as in a shell where `bao` works."""
     monkeypatch.setenv("BAO_ADDR", server.address)
     monkeypatch.setenv("BAO_TOKEN", server.cluster.root_token)
     return server
 
 
-def test_the_first_backup(command: Command, world: World, shell: DevelopmentServer) -> None:
-    """The document is enough for `check` and `backup`, and the token is in a separate file."""
+def test_init_writes_a_commented_document_that_passes_check_backup_and_list(
+    command: Command, world: World, shell: DevelopmentServer
+) -> None:
+    """The token is saved in a private file, and not in the document."""
     target = f"file://{world.target}"
     answer = command("init", "--file", FILE, "--target", target, "--non-interactive", config=None)
     assert (answer.code, answer.out) == (0, f"{FILE}\n")
@@ -60,30 +62,29 @@ def test_the_first_backup(command: Command, world: World, shell: DevelopmentServ
     for field in ("connection", "schedule", "auth", "target", "retention"):
         assert re.search(rf"# .*\n +{field}:", text)
     assert shell.cluster.root_token not in text
-    assert "region" not in text  # a folder has none
+    assert "region" not in text  # a folder has no region
     token = world.folder / "secrets" / "openbao-token" / "token"
     assert token.stat().st_mode & 0o777 == 0o600
     for name in ("check", "backup", "list"):
         assert command(name, config=Path(FILE)).code == 0
 
 
-def test_an_existing_file_stays(command: Command, world: World) -> None:
-    """Somebody may have edited it."""
+def test_init_exits_1_and_does_not_overwrite_an_existing_file(command: Command, world: World) -> None:
+    """The user may have edited the file."""
     before = world.config.read_text()
     answer = command("init", "--file", str(world.config), "--non-interactive", config=None)
     assert (answer.code, world.config.read_text()) == (1, before)
 
 
 @pytest.mark.usefixtures("shell")
-def test_without_a_terminal_nothing_is_asked(command: Command) -> None:
-    """The missing option is named."""
+def test_non_interactive_init_without_a_target_names_the_missing_option(command: Command) -> None:
     assert (
         "--target is missing" in command("init", "--file", FILE, "--non-interactive", config=None).error_line
     )
 
 
 def answer_of_store(request: HttpRequest) -> HttpResponse:
-    """The answer to a LIST in the form of each cloud."""
+    """Respond to a list request in Azure's format if it is an Azure request, and otherwise in S3's."""
     sizes = {name: 1 for name in OBJECTS if name.startswith(request.query.get("prefix", ""))}
     if request.query.get("comp") != "list":
         return HttpResponse(200, listing(sizes))
@@ -98,7 +99,7 @@ def answer_of_store(request: HttpRequest) -> HttpResponse:
 
 @pytest.fixture
 def store(monkeypatch: pytest.MonkeyPatch) -> Iterator[HttpServer]:
-    """A store that lists as each of the clouds, and a shell with credentials for all of them."""
+    """A fake store that lists objects for each cloud, with credentials for all of them in the environment."""
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "id")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "key")
     monkeypatch.setenv("AZURE_STORAGE_KEY", "a2V5")
@@ -117,8 +118,10 @@ def store(monkeypatch: pytest.MonkeyPatch) -> Iterator[HttpServer]:
         ("azure://backups", "&account=team"),
     ],
 )
-def test_every_cloud(command: Command, world: World, store: HttpServer, place: str, options: str) -> None:
-    """The document has the URL's target, and `init` counts only what is in the cluster's folder."""
+def test_init_writes_an_s3_gcs_or_azure_target_and_counts_the_clusters_objects(
+    command: Command, world: World, store: HttpServer, place: str, options: str
+) -> None:
+    """Objects outside the cluster's folder are not counted."""
     url = f"{place}/team-a?endpoint={store.url}{options}"
     answer = command("init", "--file", FILE, "--target", url, "--non-interactive", config=None)
     assert (answer.code, answer.out) == (0, f"{FILE}\n"), answer.err
@@ -133,18 +136,19 @@ def test_every_cloud(command: Command, world: World, store: HttpServer, place: s
 
 
 @pytest.mark.usefixtures("shell")
-def test_the_region_of_the_shell(
+def test_init_writes_the_region_from_aws_region_into_the_document(
     command: Command, world: World, store: HttpServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The document names it: a service that reads the document may not have the variable."""
+    """A service that reads the document may not have the variable."""
     monkeypatch.setenv("AWS_REGION", "eu-west-1")
     url = f"s3://backups?endpoint={store.url}&pathStyle=true"
     assert command("init", "--file", FILE, "--target", url, "--non-interactive", config=None).code == 0
     assert "region: eu-west-1" in (world.folder / FILE).read_text()
 
 
-def test_a_person_types_the_keys_of_a_store(world: World, server: DevelopmentServer) -> None:
-    """They go into a Secret that the document names, and are not shown."""
+def test_store_keys_typed_at_the_prompt_are_saved_as_a_secret_and_not_echoed(
+    world: World, server: DevelopmentServer
+) -> None:
     environment = plain_environment(
         PATH=f"{forks.path_for_shells()}:{os.environ['PATH']}",
         BAO_ADDR=server.address,
@@ -165,8 +169,10 @@ def test_a_person_types_the_keys_of_a_store(world: World, server: DevelopmentSer
     assert (secret / "accessKeyId").stat().st_mode & 0o777 == 0o600
 
 
-def test_the_copied_token_is_announced(command: Command, world: World, shell: DevelopmentServer) -> None:
-    """The login of the shell may be the root token. Its folders are for the owner alone."""
+def test_init_saves_the_shells_token_privately_and_advises_replacing_it(
+    command: Command, world: World, shell: DevelopmentServer
+) -> None:
+    """The shell's token may be the root token."""
     target = f"file://{world.target}"
     file = Path("new", FILE)
     answer = command("init", "--file", str(file), "--target", target, "--non-interactive", config=None)
@@ -183,15 +189,16 @@ def test_the_copied_token_is_announced(command: Command, world: World, shell: De
         ["--target", "file:///nowhere"],
         ["--target", "$NOT_SET/backups"],
         ["--target", "~nobody-has-this-name/backups"],
-        ["--target", "s3://backups"],  # this shell has no credentials
+        ["--target", "s3://backups"],  # the environment has no credentials
         ["--schedule", "never"],
         ["--time-zone", "Nowhere/Town"],
         ["--login", "approle"],  # its files are missing
-        ["--file", "clusters.yaml/first.yaml"],  # a file, and not a folder
+        ["--file", "clusters.yaml/first.yaml"],  # the parent is a file
     ],
 )
-def test_a_failure_leaves_no_file(command: Command, world: World, wrong: list[str]) -> None:
-    """Neither the token nor a new folder stays."""
+def test_a_failed_init_leaves_no_file_or_folder_behind(
+    command: Command, world: World, wrong: list[str]
+) -> None:
     before = sorted(world.folder.rglob("*"))
     right = ["--file", f"new/{FILE}", "--target", f"file://{world.target}", "--non-interactive"]
     answer = command("init", *right, *wrong, config=None)
@@ -201,8 +208,10 @@ def test_a_failure_leaves_no_file(command: Command, world: World, wrong: list[st
 
 
 @pytest.mark.usefixtures("shell")
-def test_another_token_is_not_overwritten(command: Command, world: World) -> None:
-    """It may be the login with least rights that replaced the first one."""
+def test_init_reuses_an_identical_token_file_and_refuses_to_overwrite_a_different_one(
+    command: Command, world: World
+) -> None:
+    """The file may hold the least-privilege token that replaced the first one."""
     options = ("--target", f"file://{world.target}", "--non-interactive")
     assert command("init", "--file", "one.yaml", *options, config=None).code == 0
     assert command("init", "--file", "two.yaml", *options, config=None).code == 0
@@ -213,8 +222,9 @@ def test_another_token_is_not_overwritten(command: Command, world: World) -> Non
     assert (world.folder / TOKEN).read_text() == "least rights"
 
 
-def test_a_person_corrects_an_answer(world: World, server: DevelopmentServer) -> None:
-    """After a wrong or empty answer, the reason is shown and the question is repeated."""
+def test_after_a_wrong_or_empty_answer_init_shows_the_reason_and_prompts_again(
+    world: World, server: DevelopmentServer
+) -> None:
     ours, theirs = pty.openpty()
     environment = plain_environment(BAO_TOKEN=server.cluster.root_token, TERM="dumb")
     streams = {"stdin": theirs, "stdout": theirs, "stderr": theirs}
@@ -236,7 +246,7 @@ def test_a_person_corrects_an_answer(world: World, server: DevelopmentServer) ->
     while True:
         try:
             shown += os.read(ours, 65536)
-        except OSError:  # the other side is closed
+        except OSError:  # the child has closed its end
             break
     os.close(ours)
     assert process.wait(60 * SLOWER) == 0, shown.decode()
@@ -257,8 +267,10 @@ def test_a_person_corrects_an_answer(world: World, server: DevelopmentServer) ->
         "./50% #1/backups",
     ],
 )
-def test_a_folder_as_people_type_it(command, world, monkeypatch, typed):
-    """The document has the full path: `serve` runs elsewhere, and as another user."""
+def test_a_folder_typed_with_a_tilde_variable_or_relative_path_is_saved_as_absolute(
+    command, world, monkeypatch, typed
+):
+    """`serve` runs in another directory, and as another user."""
     folder = world.folder / "50% #1" / "backups"
     folder.mkdir(parents=True)
     monkeypatch.setenv("HOME", str(folder.parent))
@@ -270,8 +282,10 @@ def test_a_folder_as_people_type_it(command, world, monkeypatch, typed):
 
 
 @pytest.mark.usefixtures("shell")
-def test_an_unknown_token_is_refused(command: Command, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The person learns it now, and not from the first night."""
+def test_init_with_an_unknown_token_exits_2_and_writes_no_document(
+    command: Command, world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The user should find out now, and not when the first nightly backup fails."""
     monkeypatch.setenv("BAO_TOKEN", "s.expired")
     answer = command("init", "--file", FILE, "--target", f"file://{world.target}", config=None)
     assert answer.code == 2
@@ -280,8 +294,8 @@ def test_an_unknown_token_is_refused(command: Command, world: World, monkeypatch
 
 
 @pytest.mark.usefixtures("shell")
-def test_a_backup_after_an_accident_leaves_the_one_before_it(command, world):
-    """Both are of one day, of which keepDaily keeps only the newest."""
+def test_the_default_retention_keeps_two_backups_from_the_same_day(command, world):
+    """With keepDaily alone, a backup made after an accident would displace the good one from that day."""
     command("init", "--file", FILE, "--target", f"file://{world.target}", config=None)
     for _ in range(2):
         assert command("backup", config=Path(FILE)).code == 0
@@ -289,8 +303,8 @@ def test_a_backup_after_an_accident_leaves_the_one_before_it(command, world):
 
 
 @pytest.mark.usefixtures("shell")
-def test_git_ignores_the_secrets(command, world):
-    """People keep their documents in a repository."""
+def test_git_ignores_the_secrets_folder_that_init_creates(command, world):
+    """Users keep their documents in a repository."""
     command("init", "--file", f"new/{FILE}", "--target", f"file://{world.target}", config=None)
     subprocess.run(["git", "init", "--quiet"], cwd=world.folder, check=True)
     added = subprocess.check_output(["git", "add", "--dry-run", "."], cwd=world.folder, text=True)
@@ -300,8 +314,9 @@ def test_git_ignores_the_secrets(command, world):
 
 
 @pytest.mark.usefixtures("shell")
-def test_no_retention_at_all(command: Command, world: World) -> None:
-    """With 0 for each period, the document has no policy."""
+def test_init_with_all_keep_options_at_zero_writes_no_retention_policy(
+    command: Command, world: World
+) -> None:
     keep = [f"--keep-{rule}=0" for rule in ("daily", "weekly", "monthly")]
     answer = command("init", "--file", FILE, "--target", f"file://{world.target}", *keep, config=None)
     assert "keeping all backups" in answer.err
@@ -309,8 +324,8 @@ def test_no_retention_at_all(command: Command, world: World) -> None:
 
 
 @pytest.mark.usefixtures("shell")
-def test_the_receiver_is_tried_and_kept_as_a_secret(command, world):
-    """`check` and `notify test` find it there; without it, `check` warns."""
+def test_init_tests_the_notify_url_and_saves_it_as_a_secret_that_check_finds(command, world):
+    """`notify test` uses the Secret, too. Without the Secret, `check` warns that nobody is notified."""
     with Hook() as hook:
         target = f"file://{world.target}"
         made = command("init", "--file", FILE, "--target", target, "--notify", hook.address, config=None)
@@ -323,13 +338,13 @@ def test_the_receiver_is_tried_and_kept_as_a_secret(command, world):
     assert "warning: nobody is notified" in command("check", config=Path(FILE)).err
 
 
-def test_a_person_chooses_login_and_retention(
+def test_init_prompts_again_after_a_refused_login_and_saves_only_the_working_one(
     command: Command, world: World, server: DevelopmentServer
 ) -> None:
-    """A refused login is asked for again. Only the one that works is stored, and none is shown."""
+    """Typed secrets are not echoed. The retention answers are written to the document."""
     path = f"{forks.path_for_shells()}:{os.environ['PATH']}"
     environment = plain_environment(PATH=path, BAO_ADDR=server.address, BAO_TOKEN="s.expired")
-    (world.folder / "new" / "secrets" / "openbao-approle").mkdir(parents=True)  # empty, so it asks
+    (world.folder / "new" / "secrets" / "openbao-approle").mkdir(parents=True)  # empty, so init prompts
     role_id, secret_id = next(iter(server.cluster.logins.app_roles.items()))
     answers = [
         ("Login method", "token"),
@@ -352,8 +367,8 @@ def test_a_person_chooses_login_and_retention(
 
 
 @pytest.mark.parametrize("key", [pytest.param("Ctrl-C", marks=pytest.mark.system), "Ctrl-D"])
-def test_a_person_gives_up(world: World, key: str) -> None:
-    """That is an interruption, and no defect of the program."""
+def test_ctrl_c_or_ctrl_d_at_a_prompt_exits_7_and_writes_no_document(world: World, key: str) -> None:
+    """This is an interruption, and not an internal error."""
     ours, theirs = pty.openpty()
     with open(ours, "r+b", buffering=0) as terminal:
         process = start("init", "--file", FILE, stdin=theirs, stdout=theirs, stderr=theirs)
@@ -365,7 +380,7 @@ def test_a_person_gives_up(world: World, key: str) -> None:
             # input() drops an interrupt that comes while it flushes the streams, right after the prompt.
             wait_until("it to read", lambda: is_asleep(process.pid), seconds=30)
             process.send_signal(signal.SIGINT)
-            # Python sees a signal that comes between the prompt and its read only when the read ends.
+            # If a signal arrives between the prompt and the read, Python sees it only after the read.
             with suppress(OSError):  # it has exited already
                 terminal.write(b"\n")
         else:

@@ -17,8 +17,7 @@ from tests.harness.process import SLOWER
 from bao_backup.core.snapshot.writer import build_archive
 
 
-def test_a_file(command: Command) -> None:
-    """It needs no configuration."""
+def test_inspect_shows_a_files_checksums_seal_and_servers_without_a_configuration(command: Command) -> None:
     answer = command("inspect", str(GENUINE), config=None)
     assert answer.code == 0
     rows = dict(line.split("  ", 1) for line in answer.out.splitlines() if "  " in line)
@@ -27,15 +26,16 @@ def test_a_file(command: Command) -> None:
     assert rows["servers"].strip().endswith(" (Voter)")
 
 
-def test_a_backup_in_the_store(command: Command, world: World) -> None:
-    """By its key, or the newest proven one."""
+def test_inspect_latest_reads_a_backup_from_the_store(command: Command, world: World) -> None:
     world.add(0)
     assert command("inspect", "latest").out.splitlines()[0].startswith("size ")
 
 
 @pytest.mark.parametrize("output", ["table", "json"])
-def test_keys_only_when_asked_and_values_never(command: Command, world: World, output: str) -> None:
-    """A key's name is sensitive; a value is a secret."""
+def test_inspect_lists_record_keys_only_with_the_keys_option_and_never_values(
+    command: Command, world: World, output: str
+) -> None:
+    """A record's key is sensitive, and its value is a secret."""
     world.add(0)
     plain = command("inspect", "latest", "--output", output).out
     with_keys = command("inspect", "latest", "--output", output, "--keys").out
@@ -44,8 +44,9 @@ def test_keys_only_when_asked_and_values_never(command: Command, world: World, o
     assert "PRIVATE VALUE" not in plain + with_keys
 
 
-def test_the_contents_as_json(command: Command, world: World) -> None:
-    """JSON has numbers, digests, and on request the list of keys."""
+def test_json_output_has_the_raft_index_and_term_and_each_key_with_its_size(
+    command: Command, world: World
+) -> None:
     world.add(7)
     answer = command("inspect", "latest", "--keys", "--output", "json").json
     assert (answer["contents"]["meta"]["index"], answer["contents"]["meta"]["term"]) == (107, 2)
@@ -60,10 +61,10 @@ def test_the_contents_as_json(command: Command, world: World) -> None:
         ("half.snap", GENUINE.read_bytes()[:2000], 6, "ArchiveTruncated"),
     ],
 )
-def test_a_file_that_is_no_whole_snapshot(
+def test_a_truncated_or_non_snapshot_file_exits_6_with_an_error_that_names_it(
     command: Command, tmp_path: Path, name: str, body: bytes, code: int, why: str
 ) -> None:
-    """The error names the file, and warns unless its format is unknown. Standard output is empty."""
+    """The error also warns against restoring the file, unless its format is unknown."""
     (tmp_path / name).write_bytes(body)
     answer = command("inspect", name, config=None)
     assert (answer.code, answer.out) == (code, "")
@@ -73,8 +74,10 @@ def test_a_file_that_is_no_whole_snapshot(
 
 
 @pytest.mark.parametrize(("what", "why"), [("nowhere", "the file does not exist"), (".", "it is a folder")])
-def test_no_file(command: Command, what: str, why: str) -> None:
-    """Without a configuration it can only be a file."""
+def test_without_a_configuration_a_missing_file_or_a_folder_exits_1(
+    command: Command, what: str, why: str
+) -> None:
+    """Without a configuration, the argument cannot name a stored backup."""
     answer = command("inspect", what, config=None)
     assert (answer.code, answer.out) == (1, "")
     assert (
@@ -85,8 +88,9 @@ def test_no_file(command: Command, what: str, why: str) -> None:
 
 @pytest.mark.system
 @pytest.mark.parametrize("output", ["table", "json"])
-def test_the_memory_does_not_grow_with_the_keys(tmp_path: Path, output: str) -> None:
-    """150,000 keys are printed in order, with little memory."""
+def test_printing_150000_keys_in_order_needs_less_than_12_mib_of_extra_memory(
+    tmp_path: Path, output: str
+) -> None:
     count = 150_000
     records = [(b"logical/mount/%010d" % number, b"") for number in range(count)]
     file, script = tmp_path / "many.snap", tmp_path / "measured.py"
@@ -105,7 +109,7 @@ def test_the_memory_does_not_grow_with_the_keys(tmp_path: Path, output: str) -> 
     assert peaks[1] - peaks[0] < 12 * 1024
 
 
-#: The program, which says at its end how many KiB it needed; rusage would count its parent's, too.
+#: Runs the program, and prints its peak memory in KiB. rusage would include the parent's memory.
 MEASURED = """
 import sys
 from bao_backup.cli.main import main
@@ -117,7 +121,7 @@ sys.exit(code)
 """
 
 
-def test_no_room_for_the_keys_is_told() -> None:
+def test_a_failed_write_of_the_temporary_key_list_exits_8_and_mentions_tmpdir() -> None:
     """The folder for temporary files may be full or read-only."""
     answer = finish(
         start(

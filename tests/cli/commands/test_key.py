@@ -1,4 +1,4 @@
-"""`key generate`, and backups that are signed with it."""
+"""`key generate`, and backups that are signed with the generated key."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from bao_backup.adapters.keys.ed25519 import generate_key
 
 @pytest.fixture
 def public(command: Command, world: World) -> str:
-    """A new key. Runs have the private key in a Secret, and the document has the public one."""
+    """The public key of a new signing key pair, whose private key is in the Secret `signing`."""
     secret = world.folder / "secrets" / "signing"
     secret.mkdir()
     answer = command("key", "generate", str(secret / "signing"), config=None)
@@ -26,15 +26,18 @@ def public(command: Command, world: World) -> str:
     return answer.out.strip()
 
 
-def test_the_private_key_is_for_its_owner(public: str, world: World) -> None:
-    """Only the owner may read its file, and it is never printed."""
+def test_key_generate_writes_an_owner_only_private_key_and_prints_the_public_key(
+    public: str, world: World
+) -> None:
     file = world.folder / "secrets" / "signing" / "signing.key"
     assert file.stat().st_mode & 0o777 == 0o600
     assert public in file.with_suffix(".pub").read_text()
 
 
-def test_existing_files_stay(command: Command, tmp_path: Path) -> None:
-    """A lost private key could not sign any more."""
+def test_key_generate_exits_1_and_does_not_overwrite_an_existing_key(
+    command: Command, tmp_path: Path
+) -> None:
+    """An overwritten private key could never sign again."""
     (tmp_path / "mine.key").write_text("precious")
     answer = command("key", "generate", str(tmp_path / "mine"), config=None)
     assert (answer.code, (tmp_path / "mine.key").read_text()) == (1, "precious")
@@ -42,8 +45,9 @@ def test_existing_files_stay(command: Command, tmp_path: Path) -> None:
 
 
 @pytest.mark.usefixtures("server")
-def test_latest_is_the_newest_signed_backup(command: Command, world: World, public: str) -> None:
-    """Newer unsigned backups are skipped with a warning, and `show` names the signer."""
+def test_with_trusted_keys_latest_skips_a_newer_unsigned_backup_with_a_warning(
+    command: Command, world: World, public: str
+) -> None:
     signed: dict[str, Any] = {
         "signing": {"secretRef": {"name": "signing"}},
         "trustedKeys": [{"publicKey": public}],
@@ -51,7 +55,7 @@ def test_latest_is_the_newest_signed_backup(command: Command, world: World, publ
     world.configure(world.document(**signed))
     key = command("backup").out.splitlines()[0]
     world.configure()
-    time.sleep(1)  # keys have whole seconds
+    time.sleep(1)  # backup names have a resolution of one second
     unsigned = command("backup").out.splitlines()[0]
     world.configure(world.document(**signed))
     answer = command("show", "latest")
@@ -62,10 +66,10 @@ def test_latest_is_the_newest_signed_backup(command: Command, world: World, publ
 
 @pytest.mark.usefixtures("server")
 @pytest.mark.parametrize("replaced", [True, False])
-def test_no_run_makes_backups_that_do_not_count(
+def test_backup_and_check_exit_1_if_the_signing_key_is_untrusted_or_expired(
     command: Command, world: World, public: str, replaced: bool
 ) -> None:
-    """Only the private key was replaced, or its time is over: a restore would refuse each new backup."""
+    """A restore would refuse every backup that such a key signed."""
     trusted = {"publicKey": public, "notAfter": "2020-01-01T00:00:00Z"}
     if replaced:
         trusted = {"publicKey": "".join(generate_key().public.decode().splitlines()[1:-1])}
@@ -77,8 +81,9 @@ def test_no_run_makes_backups_that_do_not_count(
     assert not [name for name in world.files() if name.endswith(".snap")]
 
 
-def test_without_a_signature_nothing_is_latest(command: Command, world: World, public: str) -> None:
-    """Also with the key on the command line alone."""
+def test_with_the_trusted_key_option_an_unsigned_backup_is_not_latest(
+    command: Command, world: World, public: str
+) -> None:
     world.add(0)
     pem = world.folder / "secrets" / "signing" / "signing.pub"
     assert public in pem.read_text()
@@ -88,8 +93,8 @@ def test_without_a_signature_nothing_is_latest(command: Command, world: World, p
 
 
 @pytest.mark.usefixtures("server", "public")
-def test_a_check_that_cannot_sign_warns_where_backups_are_signed(command, world, tmp_path):
-    """With --target, no trusted key tells it that its result will not count."""
+def test_prove_without_a_signing_key_warns_if_the_target_has_signed_backups(command, world, tmp_path):
+    """With --target there are no trusted keys to show that the unsigned result will not count."""
     keys = ("--unseal-keys", write_keys(tmp_path / "keys", KEY))
 
     def warns(day, *options, **config):

@@ -1,4 +1,4 @@
-"""No key, share or value is left anywhere: output, errors, tracebacks, files, arguments, core files."""
+"""No unseal key or secret value leaks into output, tracebacks, files, arguments or core dumps."""
 
 from __future__ import annotations
 
@@ -16,21 +16,21 @@ from tests.harness.process import wait_until
 
 FACTS = json.loads(GENUINE.with_name("snapshot.json").read_text())
 KEY = b64decode(FACTS["unseal_key"])
-#: The key in each form, and a value that is inside the snapshot.
+#: The unseal key in each encoding, and a secret value from the snapshot.
 SECRETS = (FACTS["unseal_key"].encode(), KEY.hex().encode(), repr(KEY)[2:-1].encode(), b"fixture-7")
 ALLOWED = {"keys", GENUINE.name}
 
 
 @pytest.fixture
 def folder(world: World) -> Path:
-    """A target with the genuine snapshot, and a file with its key."""
+    """The working folder, with a real snapshot in the target and its unseal key in the file `keys`."""
     world.add(0, body=GENUINE.read_bytes())
     (world.folder / "keys").write_text(FACTS["unseal_key"])
     return world.folder
 
 
 def leaks(folder: Path, *outputs: str) -> list[str]:
-    """The places of a secret: the output, or a file that may not contain it."""
+    """Return the outputs and files that contain a secret, except for the files that are allowed to."""
     texts = {f"output {number}": text.encode() for number, text in enumerate(outputs)}
     texts |= {str(file): file.read_bytes() for file in folder.rglob("*") if file.is_file()}
     return [
@@ -53,7 +53,7 @@ COMMANDS = {
     ),
     "a copy": ("reseal", "latest", "--shares", "3", "--threshold", "2", "--file", "copy.snap"),
 }
-#: The exit code, and words that show that the command got as far as the keys.
+#: The expected exit code, and text that shows that the command got as far as using the keys.
 EXPECTED = {
     "prove": (0, "key generation"),
     "list": (0, "secret/app/7"),
@@ -67,8 +67,10 @@ EXPECTED = {
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_commands(folder: Path, name: str) -> None:
-    """With --verbose, which adds tracebacks."""
+def test_commands_that_use_unseal_keys_leak_no_key_or_value_to_output_or_files(
+    folder: Path, name: str
+) -> None:
+    """The commands run with --verbose, which adds tracebacks."""
     options = ("--config", "clusters.yaml", "--unseal-keys", "keys", "--verbose")
     answer = finish(start(*COMMANDS[name], *options, cwd=folder))
     code, words = EXPECTED[name]
@@ -86,14 +88,15 @@ def test_commands(folder: Path, name: str) -> None:
     ],
     ids=lambda command: command[0],
 )
-def test_a_process_that_dies(folder: Path, command: tuple[str, ...]) -> None:
-    """It holds the key, and dies as by a defect: no core file, although the shell allows one."""
+def test_a_process_that_reads_a_key_disables_core_dumps_and_leaks_nothing_on_abort(
+    folder: Path, command: tuple[str, ...]
+) -> None:
     process = start(*command, cwd=folder, stdin=subprocess.PIPE, environment=plain_environment())
     assert process.stdin is not None
     process.stdin.write(FACTS["unseal_key"])
     process.stdin.flush()
     proc = Path(f"/proc/{process.pid}")
-    no_core = re.compile(r"Max core file size +0 +0 ")  # the soft limit is 0 on most machines anyway
+    no_core = re.compile(r"Max core file size +0 +0 ")  # the soft limit alone is usually 0 anyway
     wait_until("its limit", lambda: no_core.search((proc / "limits").read_text()), seconds=30)
     seen = (proc / "cmdline").read_bytes() + (proc / "environ").read_bytes()
     assert not [secret for secret in SECRETS if secret in seen]

@@ -13,16 +13,16 @@ from tests.core.snapshot.archives import GENUINE
 from bao_backup.core.catalog.names import receipt_key
 
 
-def test_no_backups(command: Command, world: World) -> None:
-    """A sentence says that there are no backups."""
+def test_list_of_an_empty_target_exits_0_and_reports_no_backups_found(command: Command, world: World) -> None:
     answer = command("list")
     assert answer.code == 0
     assert answer.out == ""
     assert answer.err == f"no backups found in file://{world.target}/default/prod\n"
 
 
-def test_one_backup(command: Command, world: World) -> None:
-    """One backup is no "1 backups"."""
+def test_list_shows_a_single_backups_id_time_and_state_and_counts_it_in_the_singular(
+    command: Command, world: World
+) -> None:
     key = world.add(0)
     answer = command("list")
     assert answer.err.startswith("1 backup in ")
@@ -31,8 +31,9 @@ def test_one_backup(command: Command, world: World) -> None:
     assert row.endswith(f" B  stored  -      {key}")
 
 
-def test_newest_first_with_what_has_no_receipt(command: Command, world: World) -> None:
-    """Unproven backups are marked, and foreign files are not listed."""
+def test_list_sorts_newest_first_marks_unproven_backups_and_omits_foreign_files(
+    command: Command, world: World
+) -> None:
     old, new = world.add(0, proven=False), world.add(1)
     (world.target / "default/prod/notes.txt").write_text("mine")
     (world.target / "default/prod/2020-11-01.snap").write_text("mine")
@@ -42,8 +43,9 @@ def test_newest_first_with_what_has_no_receipt(command: Command, world: World) -
 
 
 @pytest.mark.parametrize(("other", "warns"), [("id-b", True), ("id-a", False)])
-def test_two_clusters_in_one_folder(command: Command, world: World, other: str, warns: bool) -> None:
-    """If two good backups have the same slot, their receipts show whether they belong to two clusters."""
+def test_list_warns_if_two_backups_of_one_slot_have_different_cluster_ids(
+    command: Command, world: World, other: str, warns: bool
+) -> None:
     first = world.add(0)
     second = f"{first.rpartition('-')[0]}-00000002.snap"
     body = (world.target / first).read_bytes()
@@ -58,8 +60,10 @@ def test_two_clusters_in_one_folder(command: Command, world: World, other: str, 
 
 
 @pytest.mark.parametrize(("slots", "warns"), [(1, False), (2, True)])
-def test_two_managers_of_one_cluster(command: Command, world: World, slots: int, warns: bool) -> None:
-    """Each makes a backup for every slot. A single one may be a repeated run."""
+def test_list_warns_of_two_managers_if_two_slots_each_have_duplicate_backups(
+    command: Command, world: World, slots: int, warns: bool
+) -> None:
+    """Each manager makes a backup for every slot. A single duplicate may just be a repeated run."""
     for day in range(slots):
         first = world.add(day)
         second = f"{first.rpartition('-')[0]}-00000002.snap"
@@ -80,15 +84,17 @@ def test_two_managers_of_one_cluster(command: Command, world: World, slots: int,
         (["--class", "pre-upgrade"], []),
     ],
 )
-def test_a_part_of_them(command: Command, world: World, options: list[str], days: list[int]) -> None:
-    """By state, and by class."""
+def test_list_filters_backups_by_state_and_by_class(
+    command: Command, world: World, options: list[str], days: list[int]
+) -> None:
     keys = {day: world.add(day, proven=day != 1) for day in range(3)}
     listed = command("list", "--output", "json", *options).json["backups"]
     assert [backup["key"] for backup in listed] == [keys[day] for day in days]
 
 
-def test_the_list_as_json(command: Command, world: World) -> None:
-    """JSON has numbers, times, and the location."""
+def test_the_json_list_has_the_location_and_each_backups_key_time_and_size(
+    command: Command, world: World
+) -> None:
     key = world.add(0)
     answer = command("list", "--output", "json").json
     assert answer["location"] == f"file://{world.target}"
@@ -98,13 +104,11 @@ def test_the_list_as_json(command: Command, world: World) -> None:
     assert backup["size"] == (world.target / key).stat().st_size
 
 
-def test_an_empty_list_as_json(command: Command) -> None:
-    """The output is an empty list, not nothing."""
+def test_the_json_list_of_an_empty_target_has_an_empty_backups_array(command: Command) -> None:
     assert command("list", "--output", "json").json["backups"] == []
 
 
-def test_ten_thousand_backups(command: Command, world: World) -> None:
-    """Every one is listed, each key whole."""
+def test_list_prints_all_of_ten_thousand_backups_with_their_full_keys(command: Command, world: World) -> None:
     keys = [world.add(day, proven=False, body=b"-") for day in range(10_000)]
     answer = command("list")
     assert answer.err.splitlines()[-1].startswith("10000 backups in ")
@@ -112,8 +116,9 @@ def test_ten_thousand_backups(command: Command, world: World) -> None:
 
 
 @pytest.mark.parametrize("name", ["latest", "the whole key", "its last part"])
-def test_show_finds_a_backup_by(command: Command, world: World, name: str) -> None:
-    """A backup can be named in three ways."""
+def test_show_prints_the_backup_named_by_latest_its_full_key_or_its_file_name(
+    command: Command, world: World, name: str
+) -> None:
     world.add(0)
     key = world.add(1, body=GENUINE.read_bytes())
     world.add(2, proven=False)
@@ -128,8 +133,8 @@ def test_show_finds_a_backup_by(command: Command, world: World, name: str) -> No
     assert rows["stored"] == "size and ETag compared at 2020-11-02 02:00:00Z"
 
 
-def test_show_says_whether_a_backup_was_verified(command: Command, world: World) -> None:
-    """It agrees with the report: a backup that was only stored is not verified."""
+def test_show_reports_a_backup_as_verified_only_after_verify_has_run(command: Command, world: World) -> None:
+    """This agrees with the report: a backup that was only stored is not verified."""
 
     def checks():
         rows = dict(line.split(None, 1) for line in command("show", "latest").out.splitlines() if " " in line)
@@ -142,15 +147,15 @@ def test_show_says_whether_a_backup_was_verified(command: Command, world: World)
     assert (verified.endswith("Z, passed"), drilled) == (True, "no")
 
 
-def test_show_as_json_is_the_receipt(command: Command, world: World) -> None:
-    """JSON has every field of the stored receipt."""
+def test_show_as_json_prints_the_stored_receipt_unchanged(command: Command, world: World) -> None:
     key = world.add(0)
     assert command("show", "latest", "--output", "json").out == (world.target / receipt_key(key)).read_text()
 
 
 @pytest.mark.parametrize("arguments", ["show", "verify", "inspect", "download"])
-def test_a_key_that_is_not_there(command: Command, world: World, arguments: str) -> None:
-    """The error has the location, and the command that lists the backups."""
+def test_an_unknown_backup_exits_5_with_the_location_and_a_hint_to_run_list(
+    command: Command, world: World, arguments: str
+) -> None:
     world.add(0)
     file = ["copy.snap"] if arguments == "download" else []
     answer = command(arguments, "nonsense", *file)
@@ -159,24 +164,24 @@ def test_a_key_that_is_not_there(command: Command, world: World, arguments: str)
     assert f"among 1 backup; bao-backup list --config {world.config} shows" in answer.error_line
 
 
-def test_latest_is_a_proven_one(command: Command, world: World) -> None:
-    """Unproven backups are never "latest"."""
+def test_show_latest_exits_5_if_the_only_backup_has_no_receipt(command: Command, world: World) -> None:
     world.add(0, proven=False)
     answer = command("show", "latest")
     assert answer.code == 5
     assert "no good backup among 1 backup" in answer.error_line
 
 
-def test_show_of_an_unproven_one(command: Command, world: World) -> None:
-    """The error names the command that writes a receipt."""
+def test_show_of_a_backup_without_a_receipt_exits_5_and_suggests_verify(
+    command: Command, world: World
+) -> None:
+    """`verify` writes the missing receipt."""
     name = Path(world.add(0, proven=False)).name
     answer = command("show", name)
     assert (answer.code, answer.out) == (5, "")
     assert f"bao-backup verify {name[-13:-5]} --config {world.config} verifies" in answer.error_line
 
 
-def test_a_receipt_that_is_none(command: Command, world: World) -> None:
-    """An overwritten receipt is a failed verification."""
+def test_show_exits_6_for_a_malformed_receipt(command: Command, world: World) -> None:
     key = world.add(0)
     (world.target / receipt_key(key)).write_text("{}")
     answer = command("show", "latest")
@@ -184,8 +189,7 @@ def test_a_receipt_that_is_none(command: Command, world: World) -> None:
     assert f"read the receipt of {key}: not a receipt" in answer.error_line
 
 
-def test_a_receipt_cannot_play_with_the_terminal(command: Command, world: World) -> None:
-    """Control characters in a receipt are not printed."""
+def test_show_strips_control_characters_from_a_receipts_fields(command: Command, world: World) -> None:
     key = world.add(0)
     receipt = world.target / receipt_key(key)
     receipt.write_text(receipt.read_text().replace("bao-backup 0.1.0", r"\u001b[2J\nkey gone"))
@@ -195,8 +199,9 @@ def test_a_receipt_cannot_play_with_the_terminal(command: Command, world: World)
     assert "written by  [2J key gone" in " ".join(answer.out.split(" " * 5))
 
 
-def test_a_backup_that_is_gone(command: Command, world: World) -> None:
-    """A receipt without its backup is listed as lost, and fails each verification."""
+def test_a_receipt_without_its_snapshot_is_listed_as_lost_and_fails_verify_and_show(
+    command: Command, world: World
+) -> None:
     key = world.add(0)
     (world.target / key).unlink()
     (row,) = command("list").out.splitlines()[1:]

@@ -1,4 +1,4 @@
-"""One lookup for every command and the API: a copy stands in within the same call, and errors lead to it."""
+"""How all commands and the API find a backup: they fall back to a copy, or their error points to it."""
 
 import io
 import shlex
@@ -46,7 +46,7 @@ def add_target(world, target, name="far", **own):
 
 @pytest.fixture
 def key(command, world):
-    """The newer of two backups with secrets. The target `far` has copies of both."""
+    """The key of the newer of two backups, which has secrets. The target `far` has copies of both."""
     add_target(world, place(world, "far"))
     write_keys(world.folder / "keys", KEY)
     _, newer = world.add(0), world.add(1, body=BODY)
@@ -55,15 +55,17 @@ def key(command, world):
 
 
 def printed(text):
-    """The words of the last command in a message."""
+    """Return the arguments of the last command that a message recommends."""
     line = next(line for line in reversed(text.splitlines()) if "run: bao-backup " in line)
     return shlex.split(line.rpartition("run: bao-backup ")[2])
 
 
 @pytest.mark.parametrize("fault", FAULTS)
 @pytest.mark.parametrize("encrypted", [False, True])
-def test_latest_is_downloaded_from_a_copy(command, world, fault, encrypted):
-    """Nothing has recorded the fault before the call."""
+def test_download_latest_falls_back_to_a_copy_if_the_primary_is_damaged_or_lost(
+    command, world, fault, encrypted
+):
+    """The damage has not been recorded before the download."""
     people = [key_pair(world.folder / "anna")] if encrypted else []
     add_target(world, place(world, "far", *people))
     _, key = world.add(0), world.add(1, body=BODY)
@@ -88,8 +90,10 @@ def test_latest_is_downloaded_from_a_copy(command, world, fault, encrypted):
         ("secrets history secret/app/7 --since 2020-11-02", "first byte"),
     ],
 )
-def test_each_reader_prints_once_what_it_would_have_printed(command, world, key, words, fault):
-    """As with a whole backup."""
+def test_commands_that_fall_back_to_a_copy_print_the_same_output_as_without_damage(
+    command, world, key, words, fault
+):
+    """In particular, the retry with the copy does not duplicate any output."""
     keys = () if words.startswith(("inspect", "diff")) else ("--unseal-keys", "keys")
     words = [key if word == "K" else word for word in words.split()]
     whole = command(*words, *keys)
@@ -98,8 +102,8 @@ def test_each_reader_prints_once_what_it_would_have_printed(command, world, key,
     assert (answer.code, answer.out, STANDS_IN in answer.err) == (0, whole.out, True), answer.err
 
 
-def test_keys_from_standard_input_serve_the_copy_too(command, world, key, monkeypatch):
-    """They can be read only once. The file appears once, too."""
+def test_unseal_keys_from_stdin_are_reused_when_reseal_falls_back_to_a_copy(command, world, key, monkeypatch):
+    """Stdin can be read only once. The new unseal key is printed only once, too."""
     flip(world.target / key, -6)
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO((world.folder / "keys").read_bytes())))
     shares = ("--shares", "1", "--threshold", "1")
@@ -107,16 +111,18 @@ def test_keys_from_standard_input_serve_the_copy_too(command, world, key, monkey
     assert (answer.code, answer.out.count("Unseal Key"), STANDS_IN in answer.err) == (0, 1, True), answer.err
 
 
-def test_a_reader_of_a_part_verifies_a_stand_in_first(command, world, key):
-    """Its target is not trusted, and has other bytes beside the right receipt."""
+def test_secrets_get_exits_6_if_the_copy_that_it_falls_back_to_is_corrupt(command, world, key):
+    """The command needs only a part of the snapshot, but verifies the whole copy first.
+
+    The copy's target is not trusted, and may have other bytes beside the correct receipt.
+    """
     (world.target / key).unlink()
     flip(world.folder / "far" / key, -6)
     answer = command("secrets", "get", "latest", "secret/app/7", "--unseal-keys", "keys")
     assert (answer.code, answer.out) == (6, "")
 
 
-def test_the_third_copy_follows_the_second(command, world, key):
-    """When none is whole, the error names each."""
+def test_inspect_tries_each_copy_in_turn_and_reports_all_failures_if_none_is_intact(command, world, key):
     shutil.copytree(world.folder / "far", world.folder / "last")
     add_target(world, place(world, "last"), "last")
     for folder in ("target", "far"):
@@ -130,13 +136,13 @@ def test_the_third_copy_follows_the_second(command, world, key):
 
 
 def older(world):
-    """The name of the oldest backup."""
+    """Return the file name of the oldest backup."""
     return min(name for name in world.files() if name.endswith(".snap")).rpartition("/")[2]
 
 
 @pytest.mark.parametrize("fault", ["last bytes", "lost body", "lost receipt"])
-def test_another_snapshot_never_stands_in(command, world, key, fault):
-    """Whoever writes to `far` must not choose what `latest` is."""
+def test_a_different_snapshot_under_the_same_key_is_not_used_as_a_copy(command, world, key, fault):
+    """Write access to a secondary target must not be enough to choose what `latest` is."""
     forged = World(world.folder / "forged")
     forged.add(1)
     shutil.copytree(forged.target, world.folder / "far", dirs_exist_ok=True)
@@ -147,8 +153,10 @@ def test_another_snapshot_never_stands_in(command, world, key, fault):
 
 
 @pytest.mark.parametrize("fault", ["last bytes", "lost body"])
-def test_verify_never_substitutes_and_prints_the_repair(command, world, key, fault):
-    """The command brings back that backup alone."""
+def test_verify_fails_despite_a_good_copy_and_prints_a_command_that_repairs_the_backup(
+    command, world, key, fault
+):
+    """The printed command copies back only that backup."""
     FAULTS[fault](world.target / key)
     for file in world.target.rglob(f"{older(world)}*") if fault == "last bytes" else ():
         file.unlink()
@@ -160,15 +168,14 @@ def test_verify_never_substitutes_and_prints_the_repair(command, world, key, fau
     assert {name for name in world.files() if name.endswith(".snap")} == {*before, key}
 
 
-def test_a_check_that_passes_over_a_lost_backup_prints_the_repair(command, world, key):
+def test_verify_latest_prints_a_repair_command_when_it_skips_a_lost_backup(command, world, key):
     """After the repair, that backup is the latest again."""
     (world.target / key).unlink()
     assert command(*printed(command("verify", "latest").err), config=None).code == 0
     assert command("verify", "latest", "-o", "json").json[0]["key"] == key
 
 
-def test_a_lost_backup_is_pinned_after_the_printed_repair(command, world, key):
-    """Its receipt is still there."""
+def test_pinning_a_lost_backup_fails_until_the_printed_repair_command_has_run(command, world, key):
     (world.target / key).unlink()
     refused = command("pin", key)
     assert (refused.code, "only its receipt is left" in refused.err) == (1, True)
@@ -176,8 +183,8 @@ def test_a_lost_backup_is_pinned_after_the_printed_repair(command, world, key):
     assert command("pin", key).code == 0
 
 
-def test_discard_names_a_good_copy_before_it_asks(command, world, key):
-    """The repair makes the backup whole again."""
+def test_discard_of_a_damaged_backup_with_a_good_copy_prints_a_working_repair(command, world, key):
+    """The hint comes before the confirmation."""
     flip(world.target / key, -6)
     answer = command("discard", key)
     assert (answer.code, "need not be discarded" in answer.err) == (1, True)
@@ -185,8 +192,8 @@ def test_discard_names_a_good_copy_before_it_asks(command, world, key):
     assert (world.target / key).read_bytes() == BODY
 
 
-def test_upkeep_of_an_empty_primary_leads_to_the_copies(command, world, key):
-    """The command that `copy` prints refills it."""
+def test_verify_and_copy_on_an_empty_primary_print_working_commands_for_the_copies(command, world, key):
+    """The command that `copy` prints refills the primary target."""
     shutil.rmtree(world.target)
     world.target.mkdir()
     assert command(*printed(command("verify", "--all").err)).code == 0
@@ -195,8 +202,7 @@ def test_upkeep_of_an_empty_primary_leads_to_the_copies(command, world, key):
     assert (world.target / key).read_bytes() == BODY
 
 
-def test_a_drill_never_substitutes(command, world, key):
-    """It fails before it needs a server."""
+def test_a_drill_of_a_lost_backup_exits_5_and_names_the_copy_instead_of_using_it(command, world, key):
     (world.target / key).unlink()
     failed = command("drill", key)
     assert (failed.code, "the target far has a copy" in failed.error_line) == (5, True)
@@ -206,8 +212,10 @@ def test_a_drill_never_substitutes(command, world, key):
 @pytest.mark.parametrize(
     "words", ["download latest got.snap", "show latest", "prove latest --unseal-keys keys"]
 )
-def test_an_empty_primary_leads_to_the_copy(command, world, key, words, picked):
-    """The printed command keeps the options, and works."""
+def test_latest_with_an_empty_primary_exits_5_and_prints_a_command_for_the_copy(
+    command, world, key, words, picked
+):
+    """The printed command keeps the user's options. A backup that is named by its key is found directly."""
     shutil.rmtree(world.target / "default")
     failed = command(*words.split(), *picked)
     assert (failed.code, f"the target far has {key}" in failed.error_line) == (5, True)
@@ -216,8 +224,7 @@ def test_an_empty_primary_leads_to_the_copy(command, world, key, words, picked):
 
 
 @pytest.mark.usefixtures("key")
-def test_a_printed_command_repeats_no_secret(command, world):
-    """A key in place of its file, and the URL of a receiver."""
+def test_a_suggested_command_omits_a_misplaced_unseal_key_and_a_ping_url(command, world):
     shutil.rmtree(world.target / "default")
     failed = command("prove", "latest", "--unseal-keys", "c2VjcmV0IGtleQ==")
     assert printed(failed.error_line)[:4] == ["prove", "latest", "--unseal-keys", "FILE"]
@@ -225,8 +232,7 @@ def test_a_printed_command_repeats_no_secret(command, world):
     assert ("--target-name far" in failed.err, "hidden" in failed.err) == (True, False)
 
 
-def test_latest_warns_of_a_newer_backup_elsewhere(command, world, key):
-    """The trusted targets have lost all of it."""
+def test_show_latest_warns_if_only_a_secondary_target_has_a_newer_backup(command, world, key):
     for file in world.target.glob(f"{key}*"):
         file.unlink()
     answer = command("show", "latest", "-o", "json")
@@ -234,8 +240,7 @@ def test_latest_warns_of_a_newer_backup_elsewhere(command, world, key):
     assert command(*printed(answer.err), config=None).json["key"] == key
 
 
-def test_the_target_of_spec_backup_copy_is_read(command, world):
-    """As any secondary target."""
+def test_the_target_of_spec_backup_copy_is_read_and_listed_like_a_secondary_target(command, world):
     world.configure(world.document(copy={"schedule": "@daily", "target": place(world, "far")}))
     key = world.add(1)
     command("copy")
@@ -246,7 +251,7 @@ def test_the_target_of_spec_backup_copy_is_read(command, world):
 
 @pytest.fixture
 def hung(world):
-    """A bucket that accepts connections, and never answers."""
+    """The settings of a bucket that accepts connections but never responds."""
     secret = world.folder / "secrets" / "hung"
     secret.mkdir()
     for name in ("accessKeyId", "secretAccessKey"):
@@ -261,8 +266,8 @@ def hung(world):
         }
 
 
-def test_a_hung_target_that_decides_nothing_is_not_awaited(command, world, hung):
-    """It is still silent when the commands end, and a target behind it stands in."""
+def test_inspect_does_not_wait_for_a_hung_secondary_and_uses_the_next_copy(command, world, hung):
+    """The hung target is not authoritative, so it cannot affect which backup is `latest`."""
     key = world.add(1)
     shutil.copytree(world.target, world.folder / "far")
     add_target(world, hung, "hung")
@@ -274,8 +279,8 @@ def test_a_hung_target_that_decides_nothing_is_not_awaited(command, world, hung)
     assert ("hung is slow to respond" in answer.err, "is unavailable" in answer.err) == (True, False)
 
 
-def test_a_hung_target_does_not_delay_the_error_that_leads_to_the_copy(command, world, hung):
-    """The primary target is empty."""
+def test_with_an_empty_primary_the_error_points_to_a_copy_despite_a_hung_target(command, world, hung):
+    """The command does not wait for the hung target to time out."""
     world.add(1)
     shutil.move(world.target, world.folder / "far")
     world.target.mkdir()
@@ -286,8 +291,8 @@ def test_a_hung_target_does_not_delay_the_error_that_leads_to_the_copy(command, 
 
 
 @pytest.mark.parametrize("task", ["scrub", "prune", "copy", "backup"])
-def test_a_task_says_which_store_it_waits_for(world, server, task):
-    """The store refuses the request, but only after the first message, at which the caller cancels."""
+def test_api_tasks_report_which_slow_store_they_are_waiting_for(world, server, task):
+    """The store refuses the request, but only after the first progress message, where the caller cancels."""
     messages = []
     with closing(socket.create_server(("127.0.0.1", 0))) as listener:
         url = f"s3://slow?endpoint=http://127.0.0.1:{listener.getsockname()[1]}&pathStyle=true"
@@ -316,8 +321,8 @@ def test_a_task_says_which_store_it_waits_for(world, server, task):
     assert messages == [f"waiting for s3://slow to {'respond' if task == 'backup' else 'list the backups'}"]
 
 
-def test_a_wait_for_a_fallback_is_announced(world, hung):
-    """It may have a newer backup. The caller cancels at the first message."""
+def test_find_reports_progress_while_it_waits_for_a_hung_fallback(world, hung):
+    """The fallback may have a newer backup. The caller cancels at the first progress message."""
     world.add(1)
     url = f"s3://hung?endpoint={hung['endpoint']}&pathStyle=true"
     slow = api.open_catalogue(url, "default/prod", credentials=world.folder / "secrets" / "hung")
@@ -344,8 +349,8 @@ def site(command, world, server):
 
 @pytest.mark.parametrize("fault", ["last bytes", "lost body", "lost receipt"])
 @pytest.mark.parametrize("by_key", [False, True])
-def test_a_restore_goes_on_with_a_copy(command, world, site, fault, by_key):
-    """Its result has the warning, and the safety backup stays in the primary target."""
+def test_restore_falls_back_to_a_copy_if_the_primary_is_damaged_or_lost(command, world, site, fault, by_key):
+    """The result includes the warning, and the safety backup is still written to the primary target."""
     FAULTS[fault](world.target / site.key)
     answer = command("restore", *(("--key", site.key) if by_key else ("--latest",)), "--yes", "-o", "json")
     assert (answer.code, site.data["x"], STANDS_IN in answer.out) == (0, OLD, True), answer.err
@@ -353,16 +358,18 @@ def test_a_restore_goes_on_with_a_copy(command, world, site, fault, by_key):
 
 
 @pytest.mark.parametrize("picked", [(), ("--target-name", "primary")])
-def test_a_restore_from_an_empty_primary_prints_the_command(command, world, site, picked):
-    """It does not let `far` decide by itself."""
+def test_restore_latest_with_an_empty_primary_exits_5_and_prints_a_working_command(
+    command, world, site, picked
+):
+    """A secondary target alone must not decide which backup is restored."""
     shutil.rmtree(world.target / "default")
     failed = command("restore", "--latest", "--yes", *picked)
     assert (failed.code, site.data["x"]) == (5, NEW)
     assert (command(*printed(failed.err + failed.out), config=None).code, site.data["x"]) == (0, OLD)
 
 
-def test_a_job_names_the_volume_that_it_does_not_mount(command, world, site, monkeypatch):
-    """An OpenBaoRestore reads a folder only if that is a fallback, or named."""
+def test_a_restore_job_reads_a_secondary_folder_only_if_it_is_a_fallback(command, world, site, monkeypatch):
+    """Otherwise its volume is not mounted, and the error says to name it in spec.source.targetName."""
     settings = replace(job(site), restore="back", choice=BackupChoice(latest=True), unattended=True)
     far = replace(settings.source, target=parse_target_url((world.folder / "far").as_uri()))
     (world.target / site.key).unlink()
@@ -378,8 +385,10 @@ def test_a_job_names_the_volume_that_it_does_not_mount(command, world, site, mon
 
 
 @pytest.mark.parametrize("picked", [(), ("--target-name", "primary")])
-def test_an_unattended_restore_does_not_choose_a_side_of_a_fork(command, world, site, catalogue, picked):
-    """It prints a command for each side. Other readers warn."""
+def test_an_unattended_restore_of_latest_after_a_fork_exits_6_and_offers_both_sides(
+    command, world, site, catalogue, picked
+):
+    """The API refuses as well. `inspect` only warns."""
     ahead = command("backup", "-o", "json").json["key"]
     site.cluster.index -= 2
     behind = command("backup", "-o", "json").json["key"]
@@ -396,8 +405,7 @@ def test_an_unattended_restore_does_not_choose_a_side_of_a_fork(command, world, 
 
 
 @pytest.mark.usefixtures("server")
-def test_a_signature_vouches_for_a_copy_without_the_primary_receipt(command, world):
-    """An unsigned copy does not stand in."""
+def test_without_the_primary_receipt_a_copy_is_used_only_if_it_is_signed(command, world):
     world.configure(world.document(**signing(world, "key")))
     add_target(world, place(world, "far"))
     key = command("backup", "-o", "json").json["key"]
@@ -411,13 +419,16 @@ def test_a_signature_vouches_for_a_copy_without_the_primary_receipt(command, wor
 
 @pytest.fixture
 def catalogue(world):
-    """The API's view of both targets."""
+    """An API catalogue of the primary target, with `far` as its secondary target."""
     far = api.open_catalogue((world.folder / "far").as_uri(), "default/prod")
     return api.open_catalogue(world.target.as_uri(), "default/prod", secondary_targets={"far": far})
 
 
-def test_a_program_goes_on_with_a_copy(world, key, catalogue):
-    """Also in a backup that it opened while that was whole. `verify` judges the primary target."""
+def test_the_python_api_reads_from_a_copy_when_the_primary_snapshot_is_lost(world, key, catalogue):
+    """This includes a backup that was opened before the loss.
+
+    `verify` checks the primary target, and fails.
+    """
     keys = api.Keys(unseal_keys=world.folder / "keys")
     opened = catalogue.open_backup("latest", keys)
     names = [entry.path for entry in opened.secrets("secret/app")]
@@ -432,8 +443,7 @@ def test_a_program_goes_on_with_a_copy(world, key, catalogue):
     assert "the target far has a copy" in failed.value.hint
 
 
-def test_a_program_restores_from_a_copy(world, site, catalogue):
-    """`confirm` sees that."""
+def test_the_python_api_restores_from_a_copy_and_passes_the_warning_to_confirm(world, site, catalogue):
     flip(world.target / site.key, -6)
     server = api.Server(addresses=(site.server.address,), token_file=site.token())
     catalogue.restore("latest", server, confirm=lambda proposal: STANDS_IN in " ".join(proposal.warnings))
@@ -444,8 +454,8 @@ def test_a_program_restores_from_a_copy(world, site, catalogue):
     ("name", "cluster", "fallbacks"),
     [("primary", "prod", ()), ("far", "test", ()), ("far", "prod", ["near"])],
 )
-def test_a_program_names_its_targets_rightly(world, name, cluster, fallbacks):
-    """Otherwise the catalogue does not open."""
+def test_open_catalogue_rejects_invalid_secondary_targets_or_fallbacks(world, name, cluster, fallbacks):
+    """The cases are a reserved name, another cluster's catalogue, and a fallback that is not a target."""
     other = {name: api.open_catalogue(world.folder.as_uri(), cluster)}
     with pytest.raises(api.BaoBackupError, match="open the secondary targets"):
         api.open_catalogue(world.target.as_uri(), "prod", secondary_targets=other, fallbacks=fallbacks)

@@ -1,4 +1,4 @@
-"""A loss that a restore caused keeps its hold, and everything that tells of it names the restore."""
+"""A data loss caused by a restore still holds retention, and each report of the loss names the restore."""
 
 import json
 import time
@@ -23,11 +23,11 @@ class Story:
         self.after = self.back_up().json["key"]
 
     def fill(self, folder, count):
-        """Write so many secrets."""
+        """Write `count` secrets into a folder."""
         self.cluster.secrets.update({f"{folder}/{number}": Secret({"v": "1"}) for number in range(count)})
 
     def delete_import(self):
-        """Somebody deletes the imported secrets by hand."""
+        """Delete the imported secrets, as a user might by hand."""
         for path in [path for path in self.cluster.secrets if path.startswith("import/")]:
             del self.cluster.secrets[path]
 
@@ -52,8 +52,8 @@ def story(command, server, world):
 
 
 @pytest.mark.parametrize("how", ["key", "no safety backup", "file", "secondary target"])
-def test_the_restore_is_foretold_and_named(story, command, world, how):
-    """In the run's warning, `health`, `list` and `show`, wherever the restored backup came from."""
+def test_restore_warns_of_the_data_loss_and_later_reports_name_it_as_the_cause(story, command, world, how):
+    """The next backup, `health`, `list` and `show` name the restore, wherever its snapshot came from."""
     options = ["--key", story.before]
     if how == "file":
         options = ["--from", str(world.target / story.before)]
@@ -78,13 +78,15 @@ def test_the_restore_is_foretold_and_named(story, command, world, how):
 
 
 @pytest.mark.parametrize("down", ["after the restore", "before it"])
-def test_the_restore_is_named_where_a_fallback_takes_the_next_backup(story, command, world, down):
-    """The disaster that calls for a restore may have taken the primary target, too."""
+def test_the_loss_is_attributed_to_the_restore_if_a_fallback_takes_the_next_backup(
+    story, command, world, down
+):
+    """The disaster that required the restore may have destroyed the primary target, too."""
     (spare := world.folder / "spare").mkdir()
     target = {"name": "spare", "fallback": True, "target": {"provider": "file", "path": str(spare)}}
     world.configure(world.document(secondaryTargets=[target]))
     assert command("copy", "--into", "spare").code == 0
-    story.back_up()  # of the backups of one second, the last copied one counts as the newest
+    story.back_up()  # among backups from the same second, the last one copied is the newest
     if down == "before it":
         world.target.rename(world.folder / "disk")
     assert FORECAST in story.restore("--key", story.before, "--target-name", "spare").err
@@ -95,8 +97,13 @@ def test_the_restore_is_named_where_a_fallback_takes_the_next_backup(story, comm
 
 
 @pytest.mark.parametrize("safety_backup", [True, False])
-def test_a_restore_by_the_api(story, world, server, safety_backup):
-    """Its proposal has the warning. Like a Job, it finds the cluster's folder without a document."""
+def test_an_api_restore_warns_of_the_data_loss_and_is_later_named_as_its_cause(
+    story, world, server, safety_backup
+):
+    """The proposal has the warning, too.
+
+    Like a Job, the API finds the cluster's folder without a document.
+    """
     proposals = []
     done = api.open_catalogue(world.target.as_uri(), "default/prod").restore(
         story.before,
@@ -108,8 +115,8 @@ def test_a_restore_by_the_api(story, world, server, safety_backup):
     assert RESTORE_CAUSE_PHRASE in story.back_up().json["loss"]
 
 
-def test_a_restore_into_other_servers_foretells_the_loss_only_for_them(story, world):
-    """The cluster's own servers keep their data."""
+def test_a_restore_into_other_servers_makes_its_data_loss_warning_conditional(story, world):
+    """The cluster's own servers keep their data, so their next backup does not shrink."""
     condition = "if that is taken from these servers"
     assert condition not in story.command("restore", story.before, "--dry-run").err
     receipt = world.target / f"{story.after}.json"
@@ -122,7 +129,7 @@ def test_a_restore_into_other_servers_foretells_the_loss_only_for_them(story, wo
 
 
 def an_old_restore(story):
-    """The import was undone, accepted and repeated."""
+    """Undo the import by a restore, accept the loss, import again, and then delete the import by hand."""
     story.restore()
     assert story.command("accept", story.back_up().json["key"]).code == 0
     story.fill("import", 60)
@@ -131,21 +138,21 @@ def an_old_restore(story):
 
 
 def a_restore_that_kept_the_data(story):
-    """It takes nothing away, so it foretells nothing."""
+    """Restore a backup that has all the data, which predicts no loss, and then delete the import."""
     assert FORECAST not in story.restore("--key", story.after).err
     story.delete_import()
 
 
 def a_restore_that_was_undone(story):
-    """The way back brought the import back."""
+    """Restore the older backup and then the newer one, and then delete the import by hand."""
     story.restore()
-    time.sleep(1)  # statements are named by the second
+    time.sleep(1)  # attestation names have a resolution of one second
     story.restore("--key", story.after)
     story.delete_import()
 
 
 def a_restore_and_another_loss(story):
-    """The policies are gone, too."""
+    """Undo an import by a restore, and also delete policies that the restored backup contains."""
     story.cluster.policies.update({f"team-{number}": {} for number in range(30)})
     story.delete_import()
     story.before = story.back_up().json["key"]
@@ -158,7 +165,7 @@ def a_restore_and_another_loss(story):
 
 
 def a_restore_that_was_not_confirmed(story):
-    """There is no terminal."""
+    """Start a restore that fails for lack of a confirmation, and then delete the import."""
     assert story.command("restore", "--key", story.before).code == 1
     story.delete_import()
 
@@ -173,16 +180,15 @@ def a_restore_that_was_not_confirmed(story):
         a_restore_that_was_not_confirmed,
     ],
 )
-def test_a_real_loss_is_blamed_on_no_restore(story, event):
-    """Whoever read that would accept it."""
+def test_a_loss_that_no_restore_explains_is_not_attributed_to_a_restore(story, event):
+    """A user who read that a restore caused the loss would accept it."""
     event(story)
     result = story.back_up().json
     assert result["shrunk"] == result["key"].rpartition("/")[2]
     assert RESTORE_CAUSE_PHRASE not in " ".join((result["loss"], *result["warnings"]))
 
 
-def test_an_explained_loss_hides_no_earlier_one(story):
-    """The finding stays about the loss that nobody can explain."""
+def test_a_loss_caused_by_a_restore_does_not_hide_an_earlier_unexplained_loss(story):
     story.delete_import()
     story.before = story.back_up().json["key"]
     story.fill("import", 60)

@@ -1,4 +1,4 @@
-"""Backups that somebody copied to another path prefix are read, but justify no deletion."""
+"""Backups that were moved to another path prefix can be read, but do not count for retention."""
 
 import shutil
 
@@ -12,20 +12,22 @@ pytestmark = pytest.mark.usefixtures("server")
 
 
 def configure(world, prefix="", people=(), **backup):
-    """Let the backups go below this path prefix."""
+    """Configure the target with this path prefix."""
     world.configure(world.document(target=place(world, "target", *people) | {"pathPrefix": prefix}, **backup))
 
 
 def move(world, key):
-    """Move all from the prefix `team` to the top of the target. Returns the backup's new key."""
+    """Move everything from the prefix `team` to the top of the target, and return the backup's new key."""
     shutil.copytree(world.target / "team", world.target, dirs_exist_ok=True)
     shutil.rmtree(world.target / "team")
     return key.removeprefix("team/")
 
 
 @pytest.mark.parametrize("encrypted", [False, True])
-def test_a_signed_backup_is_read_and_copied_with_its_statements(command, world, encrypted):
-    """The copy encrypts, if the original does not. It is moved there, too."""
+def test_a_moved_signed_backup_is_still_read_verified_and_copied_with_its_attestations(
+    command, world, encrypted
+):
+    """The copy is encrypted even if the original is not. It is shown as moved, too."""
     anna = key_pair(world.folder / "anna")
     people, signed = [anna] if encrypted else [], signing(world, "key")
     configure(world, "team", people, **signed)
@@ -49,8 +51,8 @@ def test_a_signed_backup_is_read_and_copied_with_its_statements(command, world, 
     assert command("list", "--target-name", "primary", "-o", "json").json["backups"][0]["damaged"]
 
 
-def test_a_changed_key_breaks_the_signature(command, world):
-    """So nobody makes a moved backup look native."""
+def test_rewriting_the_key_in_a_moved_backups_receipt_breaks_its_signature(command, world):
+    """Nobody can make a moved backup look as if it had been made in this folder."""
     signed = signing(world, "key")
     configure(world, "team", **signed)
     receipt = world.target / f"{move(world, take(command))}.json"
@@ -60,8 +62,11 @@ def test_a_changed_key_breaks_the_signature(command, world):
 
 
 @pytest.mark.parametrize("several", [False, True])
-def test_a_native_backup_is_latest_and_retention_leaves_moved_ones(command, world, several):
-    """The moved one is newer, and may be of another cluster."""
+def test_latest_and_retention_skip_a_moved_backup_if_the_folder_has_its_own_backups(command, world, several):
+    """The moved backup is newer, but may belong to another cluster.
+
+    `prune` prints a command to discard it.
+    """
     native = [world.add(day) for day in range(2)]
     configure(world, "team")
     moved = move(world, take(command))
@@ -79,8 +84,7 @@ def test_a_native_backup_is_latest_and_retention_leaves_moved_ones(command, worl
     assert "discard" not in command("prune").err
 
 
-def test_a_moved_backup_is_restored_with_a_warning(command, world, server):
-    """It is the only one."""
+def test_a_moved_backup_is_restored_with_a_warning_if_it_is_the_only_one(command, world, server):
     site = RestoreWorld(world, server, command)
     (world.target / "old").mkdir()
     configure(world, "old")
@@ -90,8 +94,8 @@ def test_a_moved_backup_is_restored_with_a_warning(command, world, server):
 
 
 @pytest.mark.parametrize("words", ["download KEY got.snap", "restore --key KEY --yes"])
-def test_the_key_from_before_the_move_leads_to_the_new_one(command, world, words):
-    """Logs and notifications have the old one."""
+def test_the_old_key_of_a_moved_backup_exits_5_and_the_error_gives_the_new_key(command, world, words):
+    """Logs and notifications still have the old key."""
     configure(world, "team")
     old = take(command)
     new = move(world, old)

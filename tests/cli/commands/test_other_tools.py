@@ -1,4 +1,4 @@
-"""Snapshots that other tools made: packed once more, of Consul, or stored under other names."""
+"""Snapshots from other tools: packed in an extra layer, made by Consul, or stored under other names."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from bao_backup.core.snapshot.writer import build_archive
 
 CONSUL = GENUINE.parents[1] / "consul-1.7.3/snapshot.snap"
 GPG = "gpg --encrypt --recipient backups"
-#: What a script ran on `a.snap`, to get `packed`; and how many times the user must unpack.
+#: Scripts that turn `a.snap` into `packed`, and the number of unpacking steps that the user needs.
 SCRIPTS = {
     "gzip -c a.snap > packed": 1,
     "gzip -c a.snap | gzip > packed": 1,
@@ -64,7 +64,7 @@ def shell(script: str) -> None:
 
 
 def advice(answer: Answer) -> tuple[str, str]:
-    """The file that an answer tells to use, and the command that makes it."""
+    """Return the file that a SnapshotPacked error says to use, and the command that creates it."""
     assert (answer.code, answer.out) == (1, "")
     assert "do not" not in answer.err
     found = re.search(r"SnapshotPacked: .*; unpack it, then use (.*?): (.*)", answer.error_line)
@@ -74,7 +74,7 @@ def advice(answer: Answer) -> tuple[str, str]:
 
 @pytest.fixture(scope="module")
 def keyring() -> Iterator[str]:
-    """A GnuPG home with one key. Its path is short, since it holds the agent's socket."""
+    """A GnuPG home with one key. Its path must be short, because it holds the agent's socket."""
     debian.require_packages(["gnupg"])
     with tempfile.TemporaryDirectory() as home:
         Path(home, "gpg.conf").write_text("batch\npinentry-mode loopback\npassphrase x\ns2k-count 65536\n")
@@ -88,10 +88,10 @@ def keyring() -> Iterator[str]:
 
 @pytest.mark.system
 @pytest.mark.parametrize("script", SCRIPTS)
-def test_the_printed_command_unpacks_it(
+def test_the_command_printed_for_a_packed_snapshot_unpacks_it(
     command: Command, script: str, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The real programs pack and unpack. The cluster's key then opens the result."""
+    """Real programs pack and unpack the file. The cluster's unseal key then opens the result."""
     debian.require_packages(["bzip2", "lz4", "xz-utils", "zip", "zstd"])
     if "gpg" in script:
         monkeypatch.setenv("GNUPGHOME", request.getfixturevalue("keyring"))
@@ -106,8 +106,8 @@ def test_the_printed_command_unpacks_it(
     assert command("prove", file, "--unseal-keys", "keys", config=None).code == 0
 
 
-def test_a_snapshot_larger_than_the_part_that_is_looked_at(command: Command) -> None:
-    """Each layer is cut off there."""
+def test_the_unpack_command_is_right_for_a_snapshot_larger_than_the_sniffed_head(command: Command) -> None:
+    """Format detection reads only the start of the file, so each layer is truncated there."""
     body = b"".join(build_archive([(b"a", random.Random(1).randbytes(2 * HEAD_SIZE))], index=1, term=1))
     Path("a.snap").write_bytes(body)
     shell("tar -czf - a.snap | base64 > packed")
@@ -117,9 +117,8 @@ def test_a_snapshot_larger_than_the_part_that_is_looked_at(command: Command) -> 
 
 
 @pytest.mark.system
-def test_encryption_that_needs_the_users_key_or_options(command: Command) -> None:
-    """The command has a place for them."""
-    Path("a.age").write_bytes(b"age-encryption.org/v1\n-> X25519 ")  # the header of its specification
+def test_age_and_openssl_files_get_a_decrypt_command_for_the_user_to_add_a_key_to(command: Command) -> None:
+    Path("a.age").write_bytes(b"age-encryption.org/v1\n-> X25519 ")  # the header from age's specification
     assert advice(command("inspect", "a.age", config=None))[1].startswith("age --decrypt -i KEY_FILE < a.age")
     shell(f"openssl enc -aes-256-cbc -pbkdf2 -k x < {shlex.quote(str(GENUINE))} > a.enc")
     file, unpack = advice(command("inspect", "a.enc", config=None))
@@ -128,8 +127,9 @@ def test_encryption_that_needs_the_users_key_or_options(command: Command) -> Non
 
 
 @pytest.mark.parametrize("line", ["inspect F", "diff F F", "prove F --unseal-keys keys", "drill F"])
-def test_every_command_names_them(command: Command, line: str) -> None:
-    """Neither a packed snapshot nor one of Consul is called damaged."""
+def test_commands_identify_a_packed_or_consul_snapshot_instead_of_calling_it_damaged(
+    command: Command, line: str
+) -> None:
     Path("keys").write_text(KEY)
     shell(f"gzip < {shlex.quote(str(GENUINE))} > F")
     advice(command(*line.split(), config=None))
@@ -141,8 +141,7 @@ def test_every_command_names_them(command: Command, line: str) -> None:
     )
 
 
-def test_damage_is_not_taken_for_a_wrapping() -> None:
-    """A wrong bit or a cut in the beginning of a compressed and of an uncompressed snapshot."""
+def test_a_flipped_bit_or_truncation_is_not_detected_as_an_extra_packing_layer() -> None:
     for body in (GENUINE.read_bytes(), b"".join(build_archive([(b"a", b"b")], index=1, term=1, level=0))):
         for place in range(0, 1700, 3):
             wrong = bytearray(body[:4000])
@@ -161,8 +160,10 @@ def old(world: World) -> str:
     return key
 
 
-def test_list_tells_of_other_names(command: Command, world: World, old: str) -> None:
-    """It does not blame the prefix, and they do not count as backups."""
+def test_list_mentions_snapshots_with_foreign_names_but_lists_them_only_with_others(
+    command: Command, world: World, old: str
+) -> None:
+    """The message does not suggest that the prefix is wrong."""
     target = ("--target", f"file://{world.target}")
     for answer, code in (
         (command("list"), 0),
@@ -192,10 +193,10 @@ def test_list_tells_of_other_names(command: Command, world: World, old: str) -> 
         "reseal K --unseal-keys keys --file a.snap --shares 1 --threshold 1",
     ],
 )
-def test_reading_commands_take_the_key(
+def test_reading_commands_accept_a_foreign_snapshots_key_and_write_nothing_beside_it(
     command: Command, world: World, old: str, line: str, by_target: bool, own_backups: bool
 ) -> None:
-    """They write nothing beside it. A mistyped key is still not found."""
+    """A mistyped key still exits 5."""
     if own_backups:
         world.add(0)
     before = world.files()
@@ -207,8 +208,10 @@ def test_reading_commands_take_the_key(
     assert world.files() == before
 
 
-def test_retention_and_pins_leave_them_alone(command: Command, world: World, old: str) -> None:
-    """Also in the cluster's own folder, and after `verify` has read them."""
+def test_prune_keeps_foreign_snapshots_and_pin_does_not_find_them(
+    command: Command, world: World, old: str
+) -> None:
+    """This holds even in the cluster's own folder, and after `verify` has read the snapshot."""
     newest = [world.add(day) for day in range(-60, -58)][-1]
     shutil.copy(GENUINE, world.target / "default/prod/old.snap")
     assert command("verify", "old.snap").code == 0
@@ -221,8 +224,9 @@ def test_retention_and_pins_leave_them_alone(command: Command, world: World, old
     }
 
 
-def test_a_packed_one_in_the_store(command: Command, world: World) -> None:
-    """The printed command fetches it, too."""
+def test_a_packed_snapshot_in_the_store_gets_a_command_that_downloads_and_unpacks_it(
+    command: Command, world: World
+) -> None:
     (world.target / "old").mkdir()
     shell(f"gzip < {shlex.quote(str(GENUINE))} > target/old/a.snap.gz")
     file, line = advice(command("download", "old/a.snap.gz", "a.snap"))
@@ -232,8 +236,10 @@ def test_a_packed_one_in_the_store(command: Command, world: World) -> None:
     assert Path(file).read_bytes() == GENUINE.read_bytes()
 
 
-def test_restore_takes_the_key(command: Command, world: World, server: DevelopmentServer) -> None:
-    """The target has no backup of ours, and the script's own .json is not taken for a receipt."""
+def test_restore_accepts_the_key_of_another_tools_snapshot(
+    command: Command, world: World, server: DevelopmentServer
+) -> None:
+    """The target has no backup by bao-backup, and the tool's own .json is not mistaken for a receipt."""
     (world.target / "old.snapshot").write_bytes(b"".join(take_snapshot(server.cluster)))
     (world.target / "old.snapshot.json").write_text("{}")
     server.cluster.write("later", {"a": "b"})

@@ -1,4 +1,4 @@
-"""Commands of a person whose home folder has files of AWS's tools."""
+"""Commands run by a user who has an AWS profile in their home folder."""
 
 from __future__ import annotations
 
@@ -12,21 +12,23 @@ SWITCH = "BAO_BACKUP_CLOUD_LOGIN=false"
 
 @pytest.fixture
 def profile(world, monkeypatch):
-    """Writes the default profile."""
+    """A function that writes the default AWS profile."""
     monkeypatch.setenv("HOME", str(world.folder))
     (world.folder / ".aws").mkdir()
     return lambda text: (world.folder / ".aws" / "config").write_text(f"[default]\n{text}")
 
 
 def verify(command, server, *more):
-    """Verify the newest backup there."""
+    """Run `verify latest` on the bucket of this server."""
     url = f"s3://{BUCKET}?endpoint={server.url}&pathStyle=true"
     return command("verify", "latest", "--target", url, *more, config=None)
 
 
 @pytest.mark.parametrize("region", ["eu-central-1", "us-east-1"])
-def test_the_region_of_a_profile_gives_way(world, command, profile, region):
-    """As AWS_REGION does, to a bucket in the default region."""
+def test_verify_succeeds_whether_or_not_the_profiles_region_matches_the_buckets(
+    world, command, profile, region
+):
+    """Like AWS_REGION, the profile's region is overridden for a bucket in the default region."""
     world.add(0)
     profile(f"region = eu-central-1\n{KEYS}")
     with TieredS3(world.target) as bucket:
@@ -35,8 +37,7 @@ def test_the_region_of_a_profile_gives_way(world, command, profile, region):
     assert answer.code == 0, answer.err
 
 
-def test_the_login_is_named(world, command, profile, monkeypatch):
-    """Once, and only if it is used."""
+def test_the_aws_profile_is_announced_once_and_only_if_it_is_used(world, command, profile, monkeypatch):
     world.add(0)
     profile(KEYS)
     with TieredS3(world.target) as bucket:
@@ -54,8 +55,9 @@ def test_the_login_is_named(world, command, profile, monkeypatch):
     [(KEYS, "AccessDenied"), (KEYS, "InvalidAccessKeyId"), ("credential_process = false\n", "")],
     ids=["denied", "unknown key", "no keys"],
 )
-def test_a_refusal_names_the_switch(command, profile, login, code):
-    """Also with --quiet."""
+def test_a_failed_profile_login_says_how_to_turn_cloud_logins_off_even_with_quiet(
+    command, profile, login, code
+):
     profile(login)
     with HttpServer(lambda _: HttpResponse(403, f"<Error><Code>{code}</Code></Error>")) as server:
         assert verify(command, server, "--quiet").error_line.count(SWITCH) == 1

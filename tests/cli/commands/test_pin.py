@@ -16,8 +16,10 @@ def oldest(world: World) -> str:
     return key
 
 
-def test_a_pinned_backup_stays(command: Command, world: World, oldest: str) -> None:
-    """It stays until it is unpinned, and then only the trace of that is left."""
+def test_prune_keeps_a_pinned_backup_until_it_is_unpinned(
+    command: Command, world: World, oldest: str
+) -> None:
+    """Afterwards, only the record of the unpin remains."""
     assert command("pin", oldest, "--reason", "before the migration").out == f"{oldest}\npinned forever\n"
     answer = command("prune")
     assert "pinned, then: not among the newest 1" in answer.out
@@ -28,16 +30,17 @@ def test_a_pinned_backup_stays(command: Command, world: World, oldest: str) -> N
     assert trace.startswith(f"{oldest}.unpinned-")
 
 
-def test_lists_show_the_pin(command: Command, oldest: str) -> None:
-    """So does the description of the backup."""
+def test_list_and_show_mark_a_pinned_backup(command: Command, oldest: str) -> None:
     command("pin", oldest, "--until", "90d")
     (row,) = (line for line in command("list").out.splitlines() if line.endswith(oldest))
     assert " pinned " in row
     assert "pinned until" in command("show", oldest).out
 
 
-def test_a_pin_ends(command: Command, world: World, oldest: str) -> None:
-    """By its time, which its name holds; the longest one counts."""
+def test_of_two_pins_on_a_backup_the_one_that_expires_later_counts(
+    command: Command, world: World, oldest: str
+) -> None:
+    """A pin's expiry time is part of its object name."""
     for until in ("2099-01-31", "1d"):
         assert command("pin", oldest, "--until", until).code == 0
     assert "pinned until 2099-01-31 23:59:59 UTC" in command("prune", "--dry-run").out
@@ -45,11 +48,10 @@ def test_a_pin_ends(command: Command, world: World, oldest: str) -> None:
 
 
 @pytest.mark.parametrize("until", ["2020-01-01", "soon", "0"])
-def test_an_end_is_in_the_future(command: Command, oldest: str, until: str) -> None:
-    """A pin cannot end in the past."""
+def test_pin_with_a_past_or_invalid_until_exits_1(command: Command, oldest: str, until: str) -> None:
     assert command("pin", oldest, "--until", until).code == 1
 
 
-def test_what_is_not_pinned(command: Command, oldest: str) -> None:
-    """The error helps to notice a mistyped key."""
+def test_unpin_of_a_backup_that_is_not_pinned_is_an_error(command: Command, oldest: str) -> None:
+    """The error helps the user notice a mistyped key."""
     assert "the backup is not pinned" in command("unpin", oldest).error_line

@@ -1,4 +1,4 @@
-"""`policy`: by a document or the environment, as text to paste or as JSON."""
+"""`policy`: prints permissions for a document or the environment, as a script to paste or as JSON."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ from tests.harness.process import SLOWER
 
 from bao_backup.core.policies.registry import SUBJECTS
 
-#: What a person would run; here each writes down how it was called.
+#: The programs that the script calls. Each is replaced by a stub that logs its arguments.
 TOOLS = ("aws", "az", "bao", "gcloud", "id", "mc", "mkdir")
 NOTE = '#!/bin/sh\nprintf "%s\\0" "$(basename "$0")" "$@" "" >> "$CALLS"\n'
-#: The server has no auth method yet.
+#: `bao read` fails, because the server has no auth method yet.
 NOTE += '[ "$1" != read ]\n'
 
 S3 = {"provider": "s3", "bucket": "backups", "credentialsSecretRef": {"name": "keys"}}
 
 
-def test_all_of_it_is_printed_by_default(command: Command) -> None:
-    """One script: the store, the server and the rules."""
+def test_policy_prints_one_script_with_all_subjects_by_default(command: Command) -> None:
+    """The subjects are the store, the server and the lifecycle rules."""
     answer = command("policy")
     assert (answer.code, answer.err) == (0, "")
     heads = [
@@ -35,30 +35,30 @@ def test_all_of_it_is_printed_by_default(command: Command) -> None:
 
 
 @pytest.mark.parametrize("subject", SUBJECTS)
-def test_one_subject_alone(command: Command, subject: str) -> None:
-    """Each subject can be printed separately, also as JSON."""
+def test_policy_prints_a_single_named_subject_as_text_or_json(command: Command, subject: str) -> None:
     text = command("policy", subject)
     assert text.code == 0
     assert text.out.startswith(f"# {subject}: ")
     assert list(command("policy", subject, "--output", "json").json) == [subject]
 
 
-def test_subjects_come_once_and_in_their_order(command: Command) -> None:
-    """However they are named."""
+def test_subjects_are_deduplicated_and_printed_in_a_fixed_order(command: Command) -> None:
     answer = command("policy", "lifecycle", "store", "lifecycle", "--output", "json")
     assert list(answer.json) == ["store", "lifecycle"]
 
 
-def test_a_document_need_not_say_where_the_servers_are(command: Command, world: World) -> None:
-    """It also needs no login: the output mentions that."""
+def test_policy_accepts_a_document_without_addresses_or_login_and_notes_the_latter(
+    command: Command, world: World
+) -> None:
     write(world, {"backup": {"schedule": "@daily", "target": S3}})
     answer = command("policy")
     assert answer.code == 0
     assert "The document configures no login" in answer.out
 
 
-def test_the_environment_of_a_job(command: Command, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The same as by a document, without any."""
+def test_policy_reads_a_jobs_environment_variables_when_there_is_no_document(
+    command: Command, monkeypatch: pytest.MonkeyPatch
+) -> None:
     variables = {
         "CLUSTER_NAMESPACE": "openbao",
         "CLUSTER_NAME": "prod",
@@ -78,8 +78,9 @@ def test_the_environment_of_a_job(command: Command, monkeypatch: pytest.MonkeyPa
     assert "auth/jwt-operator/role/runs" in " ".join(answer.json["server"]["commands"])
 
 
-def test_for_a_restore(command: Command, world: World) -> None:
-    """Restores have their own role and ServiceAccount, and force needs an option."""
+def test_the_restore_policy_has_its_own_role_and_allows_snapshot_force_only_with_force(
+    command: Command, world: World
+) -> None:
     write(world, {"backup": {"schedule": "@daily", "target": S3, "jwtAuthRole": "runs"}})
     answer = command("policy", "server", "--for", "restore")
     assert "auth/jwt-operator/role/bao-restore" in answer.out
@@ -91,8 +92,10 @@ def test_for_a_restore(command: Command, world: World) -> None:
     )
 
 
-def test_what_is_known_is_filled_in(command: Command, world: World) -> None:
-    """Options set the issuer, its CA and the subject. Unknown values are explained."""
+def test_the_issuer_and_subject_options_fill_in_the_placeholders_of_the_jwt_setup(
+    command: Command, world: World
+) -> None:
+    """Without the options, the output lists the placeholder that is left to fill in."""
     write(world, {"backup": {"schedule": "@daily", "target": S3, "jwtAuthRole": "runs"}})
     assert command("policy", "server", "--output", "json").json["server"]["fillIn"].keys() == {"<ISSUER>"}
     options = ("--issuer", "https://issuer.example", "--issuer-ca", "/ca.crt", "--subject", "machine")
@@ -107,8 +110,7 @@ def test_what_is_known_is_filled_in(command: Command, world: World) -> None:
     assert "fill in" not in answer.out
 
 
-def test_a_cluster_without_backups_is_told(command: Command, world: World) -> None:
-    """On one line."""
+def test_policy_for_a_document_without_spec_backup_exits_1(command: Command, world: World) -> None:
     write(world, {})
     answer = command("policy")
     assert (answer.code, answer.out) == (1, "")
@@ -119,8 +121,9 @@ def test_a_cluster_without_backups_is_told(command: Command, world: World) -> No
     ("arguments", "why"),
     [("nothing", "'nothing' is not one of 'store', 'server', 'lifecycle'"), ("--for x", "'x' is not one of")],
 )
-def test_wrong_usage(command: Command, arguments: str, why: str) -> None:
-    """Exit 1, with the choices."""
+def test_an_unknown_subject_or_purpose_exits_1_as_an_invalid_choice(
+    command: Command, arguments: str, why: str
+) -> None:
     answer = command("policy", *arguments.split())
     assert answer.code == 1
     assert why in answer.error_line
@@ -138,10 +141,10 @@ TARGETS: list[dict[str, Any]] = [
 @pytest.mark.parametrize(
     "target", TARGETS, ids=lambda target: f"{target['provider']}-{target.get('endpoint', '')}"
 )
-def test_the_script_says_to_a_shell_what_it_says_as_json(
+def test_the_script_writes_the_same_files_and_runs_the_same_commands_as_the_json(
     command: Command, world: World, tmp_path: Path, target: dict[str, Any]
 ) -> None:
-    """A shell writes the same files, and calls the same commands, correctly quoted."""
+    """The targets' paths have special characters, which the script must quote for the shell."""
     retention = {"maxAge": "720h"}
     write(
         world,

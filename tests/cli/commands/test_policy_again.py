@@ -1,4 +1,4 @@
-"""The stores' scripts, run twice, after a failure, and after the scripts that earlier releases printed."""
+"""The stores' permission scripts, when run twice, after a failure, or after an earlier release's script."""
 
 import json
 from copy import deepcopy
@@ -20,31 +20,31 @@ QUIET = (0, "")
 
 @pytest.fixture(params=SHELLS)
 def cloud(request, tmp_path):
-    """Nothing is set up yet."""
+    """A fake cloud in which nothing is set up yet."""
     return Cloud(tmp_path / "cloud", request.param)
 
 
 def script(case, subjects=("store", "lifecycle"), **changes):
-    """The permissions and lifecycle rules of a case."""
+    """Return the script with the permissions and lifecycle rules of a case."""
     request = replace(CASES[case], **changes)
     return to_script(tuple(SUBJECTS[subject](request) for subject in subjects))
 
 
 def state(cloud):
-    """What takes effect, whatever the roles are called."""
+    """Return the cloud's effective configuration, regardless of the names of the roles."""
     return cloud.grants(), list(cloud.identities.values()), dict(cloud.documents), deepcopy(cloud.inline)
 
 
 def deleting(cloud):
-    """The grants that allow deleting."""
+    """Return the grants that allow deleting."""
     return {grant for grant in cloud.grants() if grant[1].endswith("delete")}
 
 
 @pytest.mark.parametrize(
     "case", ["aws-role", "aws-pod-identity", "aws-keys", "minio-keys", "minio-role", "gcs", "azure"]
 )
-def test_all_purposes_twice(cloud, case):
-    """They share roles and identities, and the second round changes nothing."""
+def test_running_the_scripts_of_all_purposes_a_second_time_changes_nothing(cloud, case):
+    """The purposes share roles and identities."""
     states = []
     for _ in range(2):
         for purpose in Purpose:
@@ -57,11 +57,11 @@ def test_all_purposes_twice(cloud, case):
     ("case", "upgraded"),
     [
         *((case, False) for case in ("gcs", "azure", "aws-pod-identity", "minio-keys")),
-        *((case, True) for case in OLD if case != "aws-keys"),  # that one keeps its former name
+        *((case, True) for case in OLD if case != "aws-keys"),  # aws-keys keeps its old policy name
     ],
 )
-def test_a_failure_at_each_call(tmp_path, case, upgraded):
-    """Nobody loses a permission meanwhile, also without -e. The next run ends as a first one does."""
+def test_a_script_that_fails_at_any_call_revokes_nothing_and_a_rerun_completes_it(tmp_path, case, upgraded):
+    """This holds even without `set -e`. The rerun reaches the same state as an undisturbed first run."""
     cloud, printed = Cloud(tmp_path / "cloud"), script(case)
     assert cloud.run(printed) == QUIET
     for call in range(1, cloud.calls + 2):
@@ -77,8 +77,8 @@ def test_a_failure_at_each_call(tmp_path, case, upgraded):
 
 @pytest.mark.parametrize("case", ["gcs", "azure"])
 @pytest.mark.parametrize("upgraded", [False, True])
-def test_a_prune_secret_ends_the_permission_to_delete(tmp_path, case, upgraded):
-    """Whichever call fails, the script does not succeed while the backups can still delete."""
+def test_adding_a_prune_secret_revokes_the_backups_permission_to_delete(tmp_path, case, upgraded):
+    """Whichever call fails, the script does not succeed while the backup role can still delete."""
     for call in range(10):
         cloud = Cloud(tmp_path / str(call))
         cloud.run(OLD[case] if upgraded else script(case))
@@ -89,8 +89,8 @@ def test_a_prune_secret_ends_the_permission_to_delete(tmp_path, case, upgraded):
 
 
 @pytest.mark.parametrize("has_prune_secret", [False, True])
-def test_a_secondary_target_on_azure_gains_or_loses_its_retention(cloud, has_prune_secret):
-    """Azure keeps an assignment's condition, so the script warns until the assignment is deleted."""
+def test_on_azure_a_changed_delete_condition_warns_until_the_assignment_is_removed(cloud, has_prune_secret):
+    """Azure keeps the condition of an existing role assignment, so the script cannot update it."""
     before, after = (
         script("azure", ["store"], purpose=Purpose.COPY, has_prune_secret=has_secret)
         for has_secret in (not has_prune_secret, has_prune_secret)
@@ -105,8 +105,8 @@ def test_a_secondary_target_on_azure_gains_or_loses_its_retention(cloud, has_pru
 
 @pytest.mark.parametrize("case", ["gcs", "azure"])
 @pytest.mark.parametrize("name", ["prod", "x" * 63])
-def test_namesakes_keep_their_roles(cloud, case, name):
-    """Another bucket or prefix gets another role."""
+def test_a_cluster_of_the_same_name_in_another_bucket_or_prefix_revokes_no_grant(cloud, case, name):
+    """Each bucket and prefix gets its own role."""
     cloud.run(script(case, name=name))
     before = cloud.grants()
     elsewhere = {"target": replace(CASES[case].target, bucket="other"), "target_name": "far"}
@@ -118,8 +118,8 @@ def test_namesakes_keep_their_roles(cloud, case, name):
 @pytest.mark.parametrize(
     ("case", "account"), [("gcs-prune", "<SERVICE-ACCOUNT>"), ("azure-prune", "<PRINCIPAL>")]
 )
-def test_other_accounts_and_prefixes_keep_the_old_role(cloud, case, account):
-    """Until their own script runs."""
+def test_a_script_for_another_account_or_prefix_keeps_an_earlier_releases_grants(cloud, case, account):
+    """Those grants stay until the script for their own account and prefix runs."""
     cloud.run(OLD[case])
     before = cloud.grants()
     assert cloud.run(script(case).replace(account, "another")) == QUIET
@@ -128,34 +128,36 @@ def test_other_accounts_and_prefixes_keep_the_old_role(cloud, case, account):
 
 
 def reach(cloud):
-    """The locations in the inline policies of the one user or role."""
+    """Return the locations in the inline policies of the only user or role."""
     (policies,) = cloud.inline.values()
     return sorted(policy["Statement"][0]["Resource"].split(":")[-1] for policy in policies.values())
 
 
 @pytest.mark.parametrize("case", ["aws-role", "aws-copy"])
-def test_one_aws_identity_serves_two_sites(cloud, case):
-    """The first site keeps the policy of 0.6.0, until its own script replaces that."""
+def test_a_second_site_on_the_same_aws_identity_keeps_the_first_sites_policy(cloud, case):
+    """The first site keeps the policy from 0.6.0 until its own script replaces it."""
     cloud.run(OLD[case])
     (first,) = reach(cloud)
     second = script(case, ["store"], prefix="second/openbao/prod")
     both = sorted((first, f"{CASES[case].target.bucket}/second/openbao/prod/*"))
     code, err = cloud.run(second)
     assert (code, f"--policy-name {CASES[case].label}\n" in err, reach(cloud)) == (0, True, both)
-    if case == "aws-role":  # a user has no room for three
+    if case == "aws-role":  # a user's size limit does not allow three policies
         assert (cloud.run(script(case)), cloud.run(second), reach(cloud)) == (QUIET, QUIET, both)
 
 
-def test_the_printed_command_ends_a_crossed_policy_on_aws(cloud):
-    """The site had moved, so nobody needs its former policy."""
+def test_the_printed_command_deletes_the_old_aws_policy_of_a_moved_site(cloud):
     cloud.run(OLD["aws-copy"])
     _, err = cloud.run(script("aws-copy", prefix="moved"))
     assert cloud.run(err.partition("run: ")[2].replace("<USER>", "'<USER>'")) == QUIET
     assert reach(cloud) == ["elsewhere/moved/*"]
 
 
-def test_a_user_without_room_for_both_policies_keeps_the_former_name(cloud):
-    """The permission to delete still ends. Another site's script may advise deleting that policy."""
+def test_an_aws_user_at_the_policy_size_limit_gets_its_policy_updated_under_the_old_name(cloud):
+    """The permission to delete is still revoked.
+
+    The script warns not to delete the policy, because another site's script may advise that.
+    """
     prefix = "x" * 100
     cloud.run(OLD["aws-keys"].replace(CASES["aws-keys"].prefix, prefix))
     for _ in range(2):
@@ -166,8 +168,8 @@ def test_a_user_without_room_for_both_policies_keeps_the_former_name(cloud):
 
 
 @pytest.mark.parametrize("case", ["aws-role", "minio-role", "gcs", "azure"])
-def test_only_a_clusters_own_lifecycle_rules_are_replaced(cloud, case):
-    """The stores replace all rules at once, so a namesake in the same bucket gets a warning."""
+def test_a_script_replaces_its_own_lifecycle_rules_but_only_warns_about_anothers(cloud, case):
+    """A store replaces all rules at once, and a cluster of the same name may share the bucket."""
 
     def rules(**changes):
         tagged = replace(CASES[case].target, tags={EXPIRY_TAG: EXPIRY_TAG_EXPIRES})
@@ -184,8 +186,8 @@ def test_only_a_clusters_own_lifecycle_rules_are_replaced(cloud, case):
 
 
 @pytest.mark.parametrize("case", ["aws-role", "minio-role", "azure"])
-def test_a_rule_that_is_named_like_ours_stays(cloud, case):
-    """A team has added it to the same folder."""
+def test_a_foreign_lifecycle_rule_with_a_similar_name_is_kept_with_a_warning(cloud, case):
+    """Another team may have added the rule for the same folder."""
     printed = script(case, ["lifecycle"])
     cloud.run(printed)
     ((owner, rules),) = cloud.documents.items()
@@ -205,8 +207,8 @@ def test_a_rule_that_is_named_like_ours_stays(cloud, case):
         ("gcs", '"matchesPrefix', '"daysSinceNoncurrentTime": 7, "matchesPrefix'),
     ],
 )
-def test_a_rule_with_a_further_prefix_or_condition_stays(cloud, case, ours, theirs):
-    """Somebody else wrote it, or relies on it."""
+def test_a_lifecycle_rule_with_an_extra_prefix_or_condition_is_kept_with_a_warning(cloud, case, ours, theirs):
+    """Someone else wrote the rule, or relies on it."""
     printed = script(case, ["lifecycle"], prefix="a[1] *.$^\\/prod")
     assert (cloud.run(printed), cloud.run(printed)) == (QUIET, QUIET)
     ((owner, rules),) = cloud.documents.items()
@@ -216,8 +218,7 @@ def test_a_rule_with_a_further_prefix_or_condition_stays(cloud, case, ours, thei
 
 
 @pytest.mark.parametrize("case", ["aws-role", "aws-pod-identity", "minio-keys", "minio-role", "gcs", "azure"])
-def test_no_failed_call_is_hidden(cloud, case):
-    """Its error is shown, and nothing changes."""
+def test_each_failed_call_of_a_rerun_shows_its_error_and_changes_nothing(cloud, case):
     printed = script(case)
     assert (cloud.run(printed), cloud.run(printed)) == (QUIET, QUIET)
     before = state(cloud)
@@ -226,15 +227,15 @@ def test_no_failed_call_is_hidden(cloud, case):
         assert ("503" in err, state(cloud)) == (True, before)
 
 
-def test_an_unreadable_google_role_does_not_count_as_gone(cloud):
-    """Its binding may still allow deleting."""
+def test_the_script_exits_1_if_an_old_google_role_can_be_neither_unbound_nor_read(cloud):
+    """The role must not be taken for deleted, because its binding may still allow deleting."""
     cloud.run(OLD["gcs"])
     (legacy,) = cloud.roles.keys() - {"baoBackupList"}
     assert cloud.run(script("gcs"), failing=("remove-iam-policy-binding", legacy))[0] == 1
 
 
-def test_an_assignment_with_another_condition_is_reported(cloud):
-    """Azure's CLI takes it for the wanted one."""
+def test_the_script_warns_of_an_azure_assignment_with_a_different_condition(cloud):
+    """Azure's CLI treats such an assignment as the requested one."""
     cloud.run(script("azure-prune"))
     (key,) = cloud.bindings
     cloud.bindings[key] = {None}
@@ -242,8 +243,8 @@ def test_an_assignment_with_another_condition_is_reported(cloud):
     assert (code, "another condition" in err) == (0, True)
 
 
-def test_a_trust_policy_loses_nobody(cloud):
-    """The backups' script keeps the restores, and another cluster's scripts only warn."""
+def test_rerunning_aws_scripts_keeps_the_accounts_in_the_roles_trust_policy(cloud):
+    """The backup script keeps the account for restores, and another cluster's scripts only warn."""
     for case in ("aws-role", "aws-role-restore") * 2:
         assert cloud.run(script(case)) == QUIET
     trust = cloud.roles["bao"]
@@ -253,8 +254,8 @@ def test_a_trust_policy_loses_nobody(cloud):
         assert (code, "store-trust.json" in err, cloud.roles["bao"]) == (0, True, trust)
 
 
-def test_an_association_with_another_role_is_reported(cloud):
-    """The pods would lose that role."""
+def test_a_pod_identity_association_with_another_role_is_kept_with_a_warning(cloud):
+    """If the script replaced the association, the pods would lose that role."""
     cloud.run(script("aws-pod-identity"))
     before = dict(cloud.identities)
     code, err = cloud.run(script("aws-pod-identity").replace("<ROLE>", "other"))

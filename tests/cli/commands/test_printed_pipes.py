@@ -1,4 +1,4 @@
-"""A printed command does not name a pipe of the command that printed it: that pipe is closed."""
+"""A suggested command must not name a pipe of the original command, because that pipe is closed."""
 
 import shutil
 
@@ -11,8 +11,8 @@ from bao_backup.host.pipes import as_pipe
 
 
 @pytest.mark.parametrize("lost", ["backup", "target"])
-def test_a_pipe_gets_a_placeholder(command, world, lost):
-    """In the repair of a backup, and in the command for another target. Both work with a new pipe."""
+def test_a_suggested_command_replaces_an_identity_pipe_with_a_placeholder(command, world, lost):
+    """This covers the repair of a backup and the command for another target. Both work with a new pipe."""
     anna = key_pair(world.folder / "anna")
     add_target(world, place(world, "far", anna))
     _, key = world.add(0), world.add(1, body=BODY)

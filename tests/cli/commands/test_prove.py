@@ -25,8 +25,9 @@ def keys(tmp_path: Path) -> Path:
     return file
 
 
-def test_a_file(command: Command, keys: Path) -> None:
-    """Every record is decrypted, and none is printed."""
+def test_prove_decrypts_the_records_of_a_file_without_printing_the_key_or_a_value(
+    command: Command, keys: Path
+) -> None:
     answer = command("prove", str(GENUINE), "--unseal-keys", str(keys), config=None)
     assert answer.code == 0
     rows = dict(line.split("  ", 1) for line in answer.out.splitlines())
@@ -36,16 +37,17 @@ def test_a_file(command: Command, keys: Path) -> None:
     assert "fixture-7" not in answer.out + answer.err
 
 
-def test_what_operator_init_printed(command: Command, keys: Path) -> None:
-    """People keep it as it was: the keys are found among the rest."""
+def test_prove_finds_the_unseal_key_in_the_raw_output_of_operator_init(command: Command, keys: Path) -> None:
+    """Users keep that output unedited."""
     keys.write_text(
         f"Unseal Key 1: {KEY}\n\nInitial Root Token: s.x\n\nVault initialized with 1 key share.\n"
     )
     assert command("prove", str(GENUINE), "--unseal-keys", str(keys), config=None).code == 0
 
 
-def test_a_backup_gets_its_outcome_beside_it(command: Command, world: World, keys: Path) -> None:
-    """`list` shows when, and retention removes it with the backup."""
+def test_prove_stores_an_attestation_that_list_shows_and_prune_deletes_with_the_backup(
+    command: Command, world: World, keys: Path
+) -> None:
     key = world.add(0, body=GENUINE.read_bytes())
     world.add(1)
     opened = command("prove", key, "--unseal-keys", str(keys), "--output", "json").json
@@ -59,8 +61,8 @@ def test_a_backup_gets_its_outcome_beside_it(command: Command, world: World, key
     assert not [name for name in world.files() if key in name]
 
 
-def test_keys_from_standard_input() -> None:
-    """For a pipe from a password manager."""
+def test_prove_reads_unseal_keys_from_stdin() -> None:
+    """This allows a pipe from a password manager."""
     process = start("prove", str(GENUINE), "--unseal-keys", "-", environment=plain_environment(), stdin=-1)
     assert process.stdin is not None
     process.stdin.write(KEY)
@@ -84,8 +86,9 @@ def test_keys_from_standard_input() -> None:
         (f"{KEY[:-1]}", 1, "share 1 is not"),
     ],
 )
-def test_keys_that_do_not_open_it(command: Command, keys: Path, content: str, code: int, why: str) -> None:
-    """The error does not repeat the keys."""
+def test_wrong_malformed_or_recovery_keys_fail_with_the_reason_and_are_not_echoed(
+    command: Command, keys: Path, content: str, code: int, why: str
+) -> None:
     keys.write_text(content)
     answer = command("prove", str(GENUINE), "--unseal-keys", str(keys), "--verbose", config=None)
     assert (answer.code, answer.out) == (code, "")
@@ -94,21 +97,23 @@ def test_keys_that_do_not_open_it(command: Command, keys: Path, content: str, co
     assert not content or content == "{" or content not in answer.err
 
 
-def test_a_static_key_is_for_a_static_seal(command: Command, keys: Path) -> None:
-    """The line names both."""
+def test_a_static_key_for_a_shamir_backup_fails_with_a_hint_to_use_unseal_keys(
+    command: Command, keys: Path
+) -> None:
     answer = command("prove", str(GENUINE), "--static-key", str(keys), config=None)
     assert "the backup's seal is of type shamir, but --static-key is for static" in answer.error_line
     assert "use --unseal-keys" in answer.error_line
 
 
-def test_one_source_of_keys_is_needed(command: Command, keys: Path) -> None:
-    """Not none, and not two."""
+def test_prove_requires_exactly_one_source_of_keys(command: Command, keys: Path) -> None:
     assert "--unseal-keys" in command("prove", str(GENUINE), config=None).error_line
     both = ("--unseal-keys", "-", "--static-key", str(keys))
     assert command("prove", str(GENUINE), *both, config=None).code == 1
 
 
-def test_a_forgery_whose_checksums_agree(command: Command, tmp_path: Path, keys: Path) -> None:
+def test_a_forged_snapshot_with_valid_checksums_passes_inspect_but_fails_prove(
+    command: Command, tmp_path: Path, keys: Path
+) -> None:
     """An attacker can delete a record and compute new checksums, but cannot seal them."""
     records = records_of(GENUINE.read_bytes())
     del records[next(path for path in records if path.startswith(b"sys/policy/"))]
@@ -120,8 +125,10 @@ def test_a_forgery_whose_checksums_agree(command: Command, tmp_path: Path, keys:
     assert "ArchiveForged" in answer.error_line
 
 
-def test_which_backups_the_proven_keys_open(command: Command, world: World, keys: Path) -> None:
-    """The key generation in each receipt shows it. A rekey changes the generation."""
+def test_list_keys_extends_a_proof_to_backups_of_the_same_key_generation_only(
+    command: Command, world: World, keys: Path
+) -> None:
+    """Each receipt records the key generation, and a rekey changes it."""
     for day in range(2):
         world.add(day, body=GENUINE.read_bytes())
     records = records_of(GENUINE.read_bytes())
@@ -137,8 +144,10 @@ def test_which_backups_the_proven_keys_open(command: Command, world: World, keys
 
 
 @pytest.mark.parametrize("proven", [True, False])
-def test_a_snapshot_without_a_receipt_may_be_the_operators(command, world, keys, proven):
-    """Its retention would count the attestation."""
+def test_proving_a_snapshot_without_a_receipt_warns_about_the_operators_max_count(
+    command, world, keys, proven
+):
+    """The OpenBao operator may have made the snapshot, and its retention would count the attestation."""
     key = world.add(0, proven=proven, body=GENUINE.read_bytes())
     answer = command("prove", key, "--unseal-keys", str(keys))
     assert (answer.code, "maxCount" in answer.err) == (0, not proven)

@@ -1,4 +1,4 @@
-"""What the keys show of a backup: it is bad only if an authentication fails, and then that is recorded."""
+"""Verdicts of `prove` and `reseal`: a backup is marked as damaged only if its authentication fails."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ HALF_DELETED = {
 }
 ONE_KEY = ("--shares", "1", "--threshold", "1")
 
-#: Changes, the exit codes of `prove` and `reseal`, and what they say.
+#: Changes to the records, the exit codes of `prove` and `reseal`, and the text expected on stderr.
 CASES: dict[str, tuple[Changes, int, int, str]] = {
     "plain by design": ({b"autopilot/non-voters": b"{}", b"raftchunking/7/0": b"{}"}, 0, 0, ""),
     "unknown": ({b"core/new": b"{}"}, 0, 0, "warning: not checked: 1 record of unknown form: core/new"),
@@ -63,19 +63,21 @@ CASES: dict[str, tuple[Changes, int, int, str]] = {
 
 @pytest.fixture
 def keys(tmp_path: Path) -> tuple[str, str]:
-    """The option with the unseal key."""
+    """The --unseal-keys option, with a file that holds the correct key."""
     return "--unseal-keys", write_keys(tmp_path / "keys", KEY)
 
 
 def is_recorded(world: World) -> bool:
-    """Whether a backup is recorded as damaged."""
+    """Return whether any backup is recorded as damaged."""
     return any(".damaged-" in name for name in world.files())
 
 
 @pytest.mark.parametrize("name", ["prove", "reseal"])
 @pytest.mark.parametrize("case", CASES)
-def test_the_verdict(command: Command, world: World, keys: tuple[str, str], name: str, case: str) -> None:
-    """Only a bad backup is recorded, and retention then keeps the one before it."""
+def test_prove_and_reseal_mark_corrupt_records_as_damage_but_not_unknown_formats(
+    command: Command, world: World, keys: tuple[str, str], name: str, case: str
+) -> None:
+    """Only exit code 6 records damage. Retention then keeps the previous backup."""
     changes, of_prove, of_reseal, expected_text = CASES[case]
     older = world.add(0, body=GENUINE.read_bytes())
     key = world.add(1, body=altered(changes))
@@ -89,8 +91,9 @@ def test_the_verdict(command: Command, world: World, keys: tuple[str, str], name
     assert (older in world.files()) == (answer.code == 6)
 
 
-def test_unknown_records_are_counted(command: Command, world: World, keys: tuple[str, str]) -> None:
-    """In the table, and in what is stored beside the backup."""
+def test_prove_counts_records_of_an_unknown_format_as_not_checked(
+    command: Command, world: World, keys: tuple[str, str]
+) -> None:
     world.add(0, body=altered({b"core/new": b"{}"}))
     records = command("prove", "latest", *keys, "--output", "json").json["records"]
     assert (records["opened"], records["unreadable"], records["notChecked"]) == (91, 0, 1)
@@ -98,24 +101,26 @@ def test_unknown_records_are_counted(command: Command, world: World, keys: tuple
     assert "these keys open it; 1 record not checked" in command("prove", "latest", *keys).out
 
 
-def test_a_forgery_is_recorded(command: Command, world: World, keys: tuple[str, str]) -> None:
-    """Its plain checksums are right, so `verify` does not take that back."""
+def test_a_forged_backup_stays_marked_as_damaged_after_verify(
+    command: Command, world: World, keys: tuple[str, str]
+) -> None:
+    """The forgery's plaintext checksums are correct, so `verify` cannot rule out the damage."""
     key = world.add(0, body=altered({POLICY: None}, key=os.urandom(32)))
     assert "ArchiveForged" in command("prove", key, *keys).error_line
     command("verify", key)
     assert is_recorded(world)
 
 
-def test_a_record_that_was_wrong_only_once() -> None:
-    """The network changed it: the second, verified reading has other bytes."""
+def test_a_bad_record_that_differs_on_a_second_read_gives_a_readings_differ_error() -> None:
+    """The network corrupted the first read, so the stored backup is not damaged."""
     error = confirm_damage(stored_backup(), {POLICY: flipped(RECORDS[POLICY])}, "a record fails")
     assert isinstance(error, ReadingsDifferError)
 
 
-def test_a_proof_clears_the_damage_that_it_rules_out(
+def test_a_successful_prove_clears_an_earlier_mark_for_unreadable_records(
     command: Command, world: World, keys: tuple[str, str]
 ) -> None:
-    """The right bytes and their receipt are put back, with the time that the record is about."""
+    """The correct snapshot is put back with the old modification time, so that the mark still applies."""
     key = world.add(0, body=altered({POLICY: flipped(RECORDS[POLICY])}))
     assert command("prove", key, *keys).code == 6
     written = (world.target / key).stat().st_mtime_ns
@@ -126,8 +131,9 @@ def test_a_proof_clears_the_damage_that_it_rules_out(
     assert not is_recorded(world)
 
 
-def test_wrong_keys_are_not_the_backups_fault(command: Command, world: World, tmp_path: Path) -> None:
-    """Nothing is written."""
+def test_wrong_unseal_keys_are_refused_without_marking_the_backup_as_damaged(
+    command: Command, world: World, tmp_path: Path
+) -> None:
     world.add(0, body=GENUINE.read_bytes())
     before = world.files()
     answer = command("prove", "latest", "--unseal-keys", write_keys(tmp_path / "keys", os.urandom(32)))
@@ -135,8 +141,10 @@ def test_wrong_keys_are_not_the_backups_fault(command: Command, world: World, tm
     assert world.files() == before
 
 
-def test_checksums_under_a_newer_static_key(command: Command, world: World, tmp_path: Path) -> None:
-    """The server has a new key, and the root key is still under the former one: both are needed."""
+def test_prove_needs_both_static_keys_for_a_backup_taken_during_a_key_rotation(
+    command: Command, world: World, tmp_path: Path
+) -> None:
+    """The new key seals the checksums, while the root key is still encrypted with the old one."""
     old, new = os.urandom(32), os.urandom(32)
     root = seal_blob(LocalSealKey([KEY], AES).decrypt(sealed().blobs), old, "old")
     world.add(0, body=altered({b"core/seal-config": STATIC, BLOB: root}, new, "new"))
@@ -147,8 +155,10 @@ def test_checksums_under_a_newer_static_key(command: Command, world: World, tmp_
     assert command("prove", "latest", "--static-key", write_keys(tmp_path / "new", new), *former).code == 0
 
 
-def test_every_key_is_checked(command: Command, keys: tuple[str, str], tmp_path: Path) -> None:
-    """Positions count through all files, and a malformed key does not block the others."""
+def test_prove_reports_the_positions_of_wrong_shares_and_succeeds_with_the_others(
+    command: Command, keys: tuple[str, str], tmp_path: Path
+) -> None:
+    """Positions are counted across all files, and a malformed share does not block the others."""
     new = command(
         "reseal", str(GENUINE), *keys, "--shares", "5", "--threshold", "3", "--file", "c", config=None
     )

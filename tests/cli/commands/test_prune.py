@@ -1,4 +1,4 @@
-"""`prune`: the retention policy, by hand."""
+"""`prune`: applies the retention policy on demand."""
 
 from __future__ import annotations
 
@@ -13,13 +13,14 @@ from bao_backup.core.run.result import decode_result
 
 @pytest.fixture
 def keys(world: World) -> list[str]:
-    """Four backups, oldest first, of which two are to be kept."""
+    """The keys of four backups, oldest first. The retention policy keeps two."""
     world.configure(world.document(retention={"maxCount": 2}))
     return [world.add(day) for day in range(4)]
 
 
-def test_a_dry_run_deletes_nothing(command: Command, world: World, keys: list[str]) -> None:
-    """It prints the plan with every reason."""
+def test_a_dry_run_prints_the_plan_with_reasons_and_deletes_nothing(
+    command: Command, world: World, keys: list[str]
+) -> None:
     answer = command("prune", "--dry-run")
     assert answer.code == 0
     rows = answer.out.splitlines()[1:]
@@ -30,8 +31,9 @@ def test_a_dry_run_deletes_nothing(command: Command, world: World, keys: list[st
     assert world.files() == both(*keys)
 
 
-def test_what_the_plan_drops_is_deleted(command: Command, world: World, keys: list[str]) -> None:
-    """Receipts are deleted, too, but no other files."""
+def test_prune_deletes_old_backups_with_their_receipts_but_no_foreign_file(
+    command: Command, world: World, keys: list[str]
+) -> None:
     notes = world.target / "default/prod/notes.txt"
     notes.write_text("mine")
     answer = command("prune")
@@ -39,8 +41,9 @@ def test_what_the_plan_drops_is_deleted(command: Command, world: World, keys: li
     assert world.files() == {*both(*keys[2:]), "default/prod/notes.txt"}
 
 
-def test_credentials_of_its_own(command: Command, world: World, keys: list[str]) -> None:
-    """Manual prunes use the credentials of `spec.backup.prune`, and a manager gets the result."""
+def test_a_manual_prune_uses_the_credentials_of_spec_backup_prune_and_writes_a_result(
+    command: Command, world: World, keys: list[str]
+) -> None:
     secret = {"credentialsSecretRef": {"name": "may-delete"}}
     world.configure(world.document(retention={"maxCount": 2}, prune={"schedule": "@daily", **secret}))
     assert command("prune").error_line.endswith("accessKeyId and secretAccessKey")
@@ -55,16 +58,16 @@ def test_credentials_of_its_own(command: Command, world: World, keys: list[str])
     assert (result.reason, result.retention.dropped) == ("RetentionApplied", tuple(keys[:2]))
 
 
-def test_twice_is_as_once(command: Command, world: World, keys: list[str]) -> None:
-    """The second prune deletes nothing."""
+def test_a_second_prune_deletes_nothing(command: Command, world: World, keys: list[str]) -> None:
     command("prune")
     assert command("prune").err == "2 kept, 0 dropped\n"
     assert world.files() == both(*keys[2:])
 
 
 @pytest.mark.parametrize("dry_run", [True, False])
-def test_the_plan_as_json(command: Command, keys: list[str], *, dry_run: bool) -> None:
-    """The output is one document, with the results unless it was a dry run."""
+def test_json_output_has_the_plan_and_the_dropped_backups_unless_it_is_a_dry_run(
+    command: Command, keys: list[str], *, dry_run: bool
+) -> None:
     answer = command("prune", "--output", "json", *(["--dry-run"] if dry_run else [])).json
     assert answer["dryRun"] is dry_run
     assert [decision["keep"] for decision in answer["plan"]] == [True, True, False, False]
@@ -75,8 +78,9 @@ def test_the_plan_as_json(command: Command, keys: list[str], *, dry_run: bool) -
         assert again.json["outcome"] == {"kept": 2, "dropped": [], "failed": []}
 
 
-def test_without_a_policy(command: Command, world: World) -> None:
-    """Everything is kept, and the output says where to write a policy."""
+def test_prune_without_a_policy_exits_1_keeps_the_backup_and_says_where_to_set_one(
+    command: Command, world: World
+) -> None:
     key = world.add(0)
     answer = command("prune")
     assert (answer.code, answer.out) == (1, "")
@@ -85,7 +89,7 @@ def test_without_a_policy(command: Command, world: World) -> None:
 
 
 def refusing_bucket(code: str, world: World) -> HttpServer:
-    """A read-only bucket with the files of the world's target. All writes get 403 and `code`."""
+    """Return a read-only bucket with the files of the world's target. Writes get a 403 with `code`."""
     about = {"ETag": '"1"', "Last-Modified": "Sun, 01 Nov 2020 02:00:00 GMT"}
 
     def answer(request: HttpRequest) -> HttpResponse:
@@ -116,8 +120,10 @@ def prune_refused(command: Command, world: World, code: str, **retention: object
         return command("prune")
 
 
-def test_without_the_right_to_see_the_stores_clock(command: Command, world: World) -> None:
-    """Nothing is deleted by age, and the output names the missing right."""
+def test_prune_by_age_exits_5_if_it_lacks_permission_to_probe_the_stores_clock(
+    command: Command, world: World
+) -> None:
+    """The error names the missing permission."""
     world.add(0)
     world.add(1)
     answer = prune_refused(command, world, "AccessDenied", maxAge="1h")
@@ -131,10 +137,10 @@ def test_without_the_right_to_see_the_stores_clock(command: Command, world: Worl
 @pytest.mark.parametrize(
     ("code", "reason"), [("ExpiredToken", "StorageLoginExpired"), ("AccessDenied", "StorageDenied")]
 )
-def test_a_refused_deletion_ends_in_the_stores_own_reason(
+def test_a_refused_deletion_exits_5_with_the_reason_that_the_store_gave(
     command: Command, world: World, code: str, reason: str
 ) -> None:
-    """An expired login is not called a missing right; the hint fits it."""
+    """An expired login must not be reported as a missing permission."""
     oldest, _newest = world.add(0), world.add(1)
     answer = prune_refused(command, world, code, maxCount=1)
     assert answer.code == 5

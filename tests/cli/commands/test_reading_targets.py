@@ -14,7 +14,7 @@ from tests.core.barrier.test_genuine import KEY
 
 @pytest.fixture
 def targets(world):
-    """Adds the targets `near`, a fallback, and `far` to the document, and returns them as worlds."""
+    """A function that adds the fallback `near` and the secondary `far`, and returns a World for each."""
 
     def add():
         document = yaml.safe_load(world.config.read_text())
@@ -36,7 +36,7 @@ def targets(world):
 
 
 def latest(command, *options):
-    """The key that `latest` means."""
+    """Return the key that `latest` resolves to."""
     return command("show", "latest", "-o", "json", *options).json["key"]
 
 
@@ -48,8 +48,7 @@ def damage(command, world, key):
     assert command("verify", key).code == 6
 
 
-def test_list_says_where_each_backup_is(command, world, targets):
-    """And which target did not answer."""
+def test_list_shows_which_targets_have_each_backup_and_which_is_unavailable(command, world, targets):
     near, far = targets()
     first, _, own = world.add(0), far.add(0), near.add(1)
     listed = command("list", "-o", "json").json
@@ -66,8 +65,8 @@ def test_list_says_where_each_backup_is(command, world, targets):
     assert (answer.json["silentTargets"], "near is unavailable" in answer.err) == (["near"], True)
 
 
-def test_only_trusted_targets_decide_what_is_latest(command, world, targets):
-    """A backup that only another target has must be named."""
+def test_only_the_primary_and_the_fallback_decide_which_backup_is_latest(command, world, targets):
+    """A backup that only another secondary target has must be selected by its key or its target."""
     near, far = targets()
     first, planted = world.add(0), far.add(5)
     assert latest(command) == first == command("list", "--latest", "-o", "json").json["backups"][0]["key"]
@@ -79,8 +78,8 @@ def test_only_trusted_targets_decide_what_is_latest(command, world, targets):
     assert latest(command) not in {own, planted}
 
 
-def test_a_url_selects_the_copy_in_its_target(command, world, targets):
-    """A verdict on the primary target's copy says nothing about the copy that was named."""
+def test_pin_and_verify_by_url_act_on_the_copy_in_that_urls_target(command, world, targets):
+    """A verdict on the primary target's backup says nothing about the copy that the user named."""
     _, far = targets()
     key = world.add(0)
     shutil.copytree(world.target, far.target, dirs_exist_ok=True)
@@ -93,13 +92,13 @@ def test_a_url_selects_the_copy_in_its_target(command, world, targets):
 
 
 def paste(command, answer):
-    """Run the command that the error prints."""
+    """Run the command that the error recommends."""
     return command(*shlex.split(answer.err.rpartition("run: bao-backup ")[2]), config=None)
 
 
 @pytest.mark.parametrize("down", [False, True])
-def test_a_url_of_a_missing_copy_blames_its_target(command, world, targets, down):
-    """The error is that target's, and its command reads the copy that exists."""
+def test_a_url_of_a_missing_copy_exits_5_and_suggests_the_backup_that_exists(command, world, targets, down):
+    """The error names the target of the URL."""
     _, far = targets()
     key = world.add(0)
     if down:
@@ -112,8 +111,10 @@ def test_a_url_of_a_missing_copy_blames_its_target(command, world, targets, down
     assert paste(command, answer).code == 0
 
 
-def test_a_refused_url_names_its_target(command, world, server, targets):
-    """`discard` and `restore` work on one target, which a URL alone does not change."""
+def test_restore_and_discard_refuse_a_secondarys_url_until_target_name_is_given(
+    command, world, server, targets
+):
+    """Both commands work on one target, and a URL alone does not select it."""
     site = RestoreWorld(world, server, command)
     _, far = targets()
     shutil.copytree(world.target, far.target, dirs_exist_ok=True)
@@ -131,8 +132,10 @@ def test_a_refused_url_names_its_target(command, world, server, targets):
     "arguments",
     ["show", "verify", "inspect", "pin", "unpin", "accept", "discard --yes", "download", "diff latest"],
 )
-def test_a_url_in_an_unknown_store_is_refused(command, world, targets, arguments, several):
-    """No command takes the namesake in its own target instead."""
+def test_a_backup_url_in_an_unconfigured_store_exits_1_and_changes_nothing(
+    command, world, targets, arguments, several
+):
+    """A command must not use the backup with the same key in its own target instead."""
     if several:
         targets()
     key = world.add(0)
@@ -144,8 +147,8 @@ def test_a_url_in_an_unknown_store_is_refused(command, world, targets, arguments
 
 @pytest.mark.parametrize("name", ["near", "far"])
 @pytest.mark.parametrize("same", [True, False])
-def test_a_copy_stands_in_only_with_the_same_digest(command, world, targets, name, same):
-    """Otherwise `latest` is the backup before it."""
+def test_a_copy_replaces_a_damaged_backup_only_if_it_has_the_same_digest(command, world, targets, name, same):
+    """Otherwise `latest` is the previous backup."""
     other = dict(zip(("near", "far"), targets(), strict=True))[name]
     older, key = world.add(0), world.add(1)
     expected = (world.target / (key if same else older)).read_bytes()
@@ -157,8 +160,11 @@ def test_a_copy_stands_in_only_with_the_same_digest(command, world, targets, nam
     assert (command("download", key, "named.snap").code == 0) == same
 
 
-def test_a_bad_copy_hides_no_backup_of_the_fallback(command, world, server, targets):
-    """Its newest backup is no stand-in, and its own one before that is newer than the primary target's."""
+def test_a_mismatched_copy_does_not_hide_the_fallbacks_older_good_backup(command, world, server, targets):
+    """The fallback's newest backup has the wrong digest, so it cannot replace the damaged original.
+
+    Its previous backup is newer than any good one in the primary target, and is therefore `latest`.
+    """
     site = RestoreWorld(world, server, command)
     near, _ = targets()
     world.add(0)
@@ -175,8 +181,7 @@ def test_a_bad_copy_hides_no_backup_of_the_fallback(command, world, server, targ
     assert (restored.code, site.key in restored.out, site.data["x"]) == (0, True, OLD)
 
 
-def test_a_damaged_backup_is_repaired_from_a_copy(command, world, targets):
-    """By the names of both targets."""
+def test_copy_from_a_secondary_into_the_primary_repairs_a_damaged_backup(command, world, targets):
     _, far = targets()
     key, _ = world.add(0), far.add(0)
     damage(command, world, key)
@@ -185,8 +190,8 @@ def test_a_damaged_backup_is_repaired_from_a_copy(command, world, targets):
 
 
 @pytest.mark.usefixtures("server")
-def test_a_copy_is_verified_only_once_it_was_read(command, world, targets):
-    """`verify: Full` counts in the target that took the backup."""
+def test_a_copy_counts_as_verified_only_after_it_was_read_in_its_own_target(command, world, targets):
+    """`verify: Full` counts only in the target that took the backup."""
     world.configure(world.document(verify="Full"))
     targets()
 
@@ -205,8 +210,8 @@ def test_a_copy_is_verified_only_once_it_was_read(command, world, targets):
     assert verified()[1] == 1
 
 
-def test_scrub_report_and_check_cover_every_target(command, world, targets):
-    """The first failure is the exit code, and the JSON has each answer."""
+def test_scrub_report_and_check_give_a_result_for_each_target(command, world, targets):
+    """A failure in a secondary target sets the exit code of the scrub."""
     near, far = targets()
     key, _, _ = world.add(0), near.add(0), far.add(0)
     (far.target / key).write_bytes(bytes(len((far.target / key).read_bytes())))
@@ -222,8 +227,7 @@ def test_scrub_report_and_check_cover_every_target(command, world, targets):
     assert [row.split()[0] for row in command("check").out.splitlines() if row].count("serverClock") == 1
 
 
-def test_rules_in_options_prune_one_target(command, world):
-    """Without them, each target is pruned by its own."""
+def test_prune_options_apply_to_the_primary_only_and_else_each_target_uses_its_policy(command, world):
     far = World(world.folder / "far")
     own = {
         "name": "far",
@@ -241,9 +245,7 @@ def test_rules_in_options_prune_one_target(command, world):
     assert (command("prune").code, counts()) == (0, [2, 3])
 
 
-def test_a_secondary_target_has_its_own_permissions(command, world):
-    """It deletes backups only with a retention."""
-
+def test_a_secondary_targets_policy_allows_deleting_only_if_it_has_a_retention(command, world):
     def actions(**own):
         secondary = {"name": "far", "target": {"bucket": "far"}, **own}
         world.configure(world.document(secondaryTargets=[secondary]))
@@ -260,8 +262,13 @@ def test_a_secondary_target_has_its_own_permissions(command, world):
     assert "s3:PutObject" in actions()
 
 
-def test_a_restore_finds_the_backup_in_the_fallback(command, world, server, targets):
-    """Unattended, it stops while a trusted target is silent, and goes on with a target's name."""
+def test_with_the_primary_down_restore_uses_the_fallback_by_key_but_refuses_latest(
+    command, world, server, targets
+):
+    """An unattended restore cannot determine `latest` while an authoritative target is unavailable.
+
+    Once the primary target is back, even if empty, --latest restores from the fallback.
+    """
     site = RestoreWorld(world, server, command)
     near, _ = targets()
     shutil.copytree(world.target, near.target, dirs_exist_ok=True)
@@ -276,8 +283,7 @@ def test_a_restore_finds_the_backup_in_the_fallback(command, world, server, targ
     assert (answer.code, site.data["x"], "in the target near" in answer.err) == (0, OLD, True)
 
 
-def test_the_page_of_the_report_has_every_target(command, world, targets):
-    """One that does not answer is named there, and in the exit code."""
+def test_the_html_report_has_a_section_per_target_and_exits_5_if_one_is_unavailable(command, world, targets):
     near, far = targets()
     first, own = world.add(0), near.add(1)
     shutil.rmtree(far.target)
@@ -287,8 +293,8 @@ def test_the_page_of_the_report_has_every_target(command, world, targets):
     assert (answer.code, "Unknown" in of_far, str(far.target) in of_far) == (5, True, True)
 
 
-def test_the_page_of_the_report_needs_no_primary(command, world, targets):
-    """It gives no verdict then. Without any target, there is no page."""
+def test_without_the_primary_the_html_report_shows_the_others_and_an_unknown_verdict(command, world, targets):
+    """If no target is available, there is no page at all."""
     near, far = targets()
     own = near.add(1)
     shutil.rmtree(world.target)
@@ -302,8 +308,9 @@ def test_the_page_of_the_report_needs_no_primary(command, world, targets):
     assert (answer.code, answer.out) == (5, "")
 
 
-def test_find_out_reads_each_backup_where_it_is(command, world, server, targets):
-    """The backup is in one target, and the safety backup in another."""
+def test_find_out_reads_the_backup_and_the_safety_backup_from_different_targets(
+    command, world, server, targets
+):
     site = RestoreWorld(world, server, command)
     near, far = targets()
     shutil.copytree(world.target, far.target, dirs_exist_ok=True)
@@ -315,8 +322,8 @@ def test_find_out_reads_each_backup_where_it_is(command, world, server, targets)
     assert (answer.code, answer.json["comparison"]["withBefore"]) == (0, True)
 
 
-def test_a_history_reaches_into_every_target(command, world, targets):
-    """Each backup is read once, and a copy stands in for a damaged one."""
+def test_secrets_history_reads_each_backup_once_across_all_targets(command, world, targets):
+    """A copy is read in place of a damaged backup."""
     near, far = targets()
     body = altered({})
     keys = [far.add(0, body=body), world.add(1, body=body), near.add(2, body=body)]
@@ -327,8 +334,8 @@ def test_a_history_reaches_into_every_target(command, world, targets):
     assert (found["backups"], found["notOpened"]) == (keys, [])
 
 
-def test_a_backup_that_only_the_fallback_has_is_pinned_there(command, world, targets):
-    """`latest` is the same backup as for a restore."""
+def test_pin_latest_pins_a_backup_that_only_the_fallback_has(command, world, targets):
+    """`latest` means the same backup as in a restore."""
     near, _ = targets()
     world.add(0)
     own = near.add(1)
@@ -337,8 +344,7 @@ def test_a_backup_that_only_the_fallback_has_is_pinned_there(command, world, tar
     assert command("unpin", own).code == 0
 
 
-def test_verify_all_reads_every_target(command, world, targets):
-    """Damage in the last one decides the exit code."""
+def test_verify_all_reads_every_target_and_exits_6_for_damage_in_a_secondary(command, world, targets):
     near, far = targets()
     key, _, _ = (each.add(0) for each in (world, near, far))
     assert command("verify", "--all").code == 0

@@ -1,4 +1,4 @@
-"""A plain primary target is repaired from encrypted copies, and stays plain."""
+"""A plaintext primary target is repaired from encrypted copies, and remains in plaintext."""
 
 import shutil
 
@@ -23,12 +23,12 @@ HARMS = {
 
 @pytest.fixture
 def anna(world):
-    """The recipient of the secondary target."""
+    """The key pair to which the secondary target encrypts."""
     return key_pair(world.folder / "anna")
 
 
 def assert_sound(command):
-    """No finding and no warning, and retention goes on. Returns the key of the next backup."""
+    """Assert that verify, a new backup and health report no problem. Return the new backup's key."""
     assert command("verify", "--all").code == 0
     result = command("backup", "-o", "json").json
     assert (result["warnings"], result.get("encryptionStopped", False)) == ([], False)
@@ -39,8 +39,10 @@ def assert_sound(command):
 
 @pytest.mark.parametrize("harm", HARMS)
 @pytest.mark.parametrize("signed", [False, True])
-def test_the_repair_needs_an_identity_and_leaves_a_sound_target(command, world, anna, harm, signed):
-    """Without one it writes nothing, and prints the command."""
+def test_repair_from_an_encrypted_copy_needs_an_identity_and_restores_the_plaintext(
+    command, world, anna, harm, signed
+):
+    """Without an identity, `copy` writes nothing and prints the command to run."""
     off_site(world, anna, retention={"maxCount": 1}, **(signing(world, "key") if signed else {}))
     key = take(command)
     whole = (world.target / key).read_bytes()
@@ -59,8 +61,8 @@ def test_the_repair_needs_an_identity_and_leaves_a_sound_target(command, world, 
     assert {name for name in world.files() if name.endswith((".snap", ".age"))} == {newest}
 
 
-def test_a_reader_prints_the_repair_with_its_identity(command, world, anna):
-    """A wrong identity repairs nothing."""
+def test_the_repair_command_printed_by_inspect_includes_the_identity_and_works(command, world, anna):
+    """A repair with the wrong identity fails."""
     off_site(world, anna)
     key = take(command)
     flip(world.target / key, -6)
@@ -70,8 +72,7 @@ def test_a_reader_prints_the_repair_with_its_identity(command, world, anna):
     assert_sound(command)
 
 
-def test_a_program_repairs_with_the_identities_of_the_source(command, world, anna):
-    """Without any, the copy fails."""
+def test_the_python_api_repairs_from_an_encrypted_copy_only_with_an_identity(command, world, anna):
     off_site(world, anna)
     key = take(command)
     (world.target / key).unlink()
@@ -84,8 +85,13 @@ def test_a_program_repairs_with_the_identities_of_the_source(command, world, ann
 
 @pytest.mark.parametrize("with_identity", [False, True])
 @pytest.mark.parametrize("signed", [False, True])
-def test_a_fallback_gives_missing_backups_without_an_identity(command, world, anna, signed, with_identity):
-    """They stay encrypted, also those of 0.3.0, which have no `fallback` attestation. A repair needs one."""
+def test_an_encrypted_fallback_refills_an_empty_primary_even_without_an_identity(
+    command, world, anna, signed, with_identity
+):
+    """Without an identity, the backups stay encrypted. Repairing a single lost snapshot does need one.
+
+    This includes backups from 0.3.0, which have no `fallback` attestation.
+    """
     off = {"name": "off", "fallback": True, "target": place(world, "off", anna)}
     world.configure(world.document(secondaryTargets=[off], **(signing(world, "key") if signed else {})))
     copied = take(command)
@@ -98,7 +104,7 @@ def test_a_fallback_gives_missing_backups_without_an_identity(command, world, an
 
     HARMS["lost folder"](world.target / copied)
     assert command(*REPAIR, *(anna.option if with_identity else ())).code == 0
-    # A signature of the encrypted object would not fit a plain copy.
+    # A signature of the encrypted object would not match a plaintext copy.
     decrypted = {copied, own if signed else own.removesuffix(".age")}
     expected = decrypted if with_identity else {f"{copied}.age", own}
     assert {name for name in world.files() if name.endswith((".snap", ".age"))} == expected
@@ -107,8 +113,10 @@ def test_a_fallback_gives_missing_backups_without_an_identity(command, world, an
 
 
 @pytest.mark.parametrize("signed", [False, True])
-def test_what_a_fallback_encrypted_is_no_end_of_encryption(command, world, anna, signed):
-    """It reaches the plain targets as it is, since no run has a private key."""
+def test_a_plaintext_backup_after_a_fallbacks_encrypted_one_is_not_encryption_stopped(
+    command, world, anna, signed
+):
+    """The fallback's backup reaches the plaintext targets still encrypted, since no run has a private key."""
     others = [
         {"name": "off", "fallback": True, "target": place(world, "off", anna)},
         {"name": "plain", "target": place(world, "plain")},

@@ -15,9 +15,9 @@ from bao_backup.core.attestations.predicates import DrilledBackup
 from bao_backup.core.attestations.statement import AttestationKind, encode_attestation
 from bao_backup.core.catalog.names import attestation_key, receipt_key
 
-#: What somebody may write into a statement who may write to the bucket.
+#: Text that anyone with write access to the bucket could put into an attestation.
 HOSTILE = "<script>alert('1')</script><img src=//evil.example/x onerror=\"alert(1)\">"
-#: A period of so many days includes every backup, whenever the test runs.
+#: A period of this many days includes every backup, whenever the test runs.
 ALL_DAYS = (datetime.now(UTC) - FIRST).days + 30
 
 
@@ -48,7 +48,7 @@ class Page(HTMLParser):
 
 
 def add_drill(world: World, key: str, *, passed: bool = True, text: str = "") -> None:
-    """A drill of the backup, an hour ago."""
+    """Store the attestation of a drill of the backup, dated an hour ago."""
     receipt = json.loads((world.target / receipt_key(key)).read_bytes())
     time = datetime.now(UTC) - timedelta(hours=1)
     drill = DrilledBackup(
@@ -67,15 +67,14 @@ def add_drill(world: World, key: str, *, passed: bool = True, text: str = "") ->
 
 @pytest.fixture
 def since(world: World) -> str:
-    """Three backups, the third two days after the second; the first was drilled. The day before them."""
+    """The date before three stored backups, from days 0, 1 and 3. The first was drilled."""
     add_drill(world, world.add(0))
     world.add(1)
     world.add(3)
     return f"{FIRST - timedelta(days=1):%Y-%m-%d}"
 
 
-def test_a_table_for_people(command: Command, since: str) -> None:
-    """The measured times first, then a row for each backup."""
+def test_the_table_report_has_a_summary_and_then_a_row_for_each_backup(command: Command, since: str) -> None:
     answer = command("report", "--since", since)
     assert answer.code == 0
     head, _, table = answer.out.partition("\n\n")
@@ -89,8 +88,10 @@ def test_a_table_for_people(command: Command, since: str) -> None:
     assert "Answered in 15s" in rows[-1]
 
 
-def test_json_for_machines(command: Command, since: str) -> None:
-    """Seconds and times; the longest gap is the one until now."""
+def test_the_json_report_has_totals_and_the_recovery_point_and_time_in_seconds(
+    command: Command, since: str
+) -> None:
+    """The longest gap here is the one between the last backup and now."""
     report = command("report", "--since", since, "--output", "json").json
     assert report["totals"] == {
         "taken": 3,
@@ -106,11 +107,12 @@ def test_json_for_machines(command: Command, since: str) -> None:
     assert report["recoveryTime"]["seconds"] == 15.2
 
 
-def test_a_page_that_needs_nothing_else(command: Command, world: World, since: str) -> None:
-    """No script, no link and no image, whatever the store holds; the text of an attacker is text."""
+def test_the_html_report_has_no_scripts_or_links_and_escapes_text_from_the_store(
+    command: Command, world: World, since: str
+) -> None:
     add_drill(world, world.add(4), passed=False, text=HOSTILE)
     answer = command("report", "--since", since, "--output", "html")
-    assert "<th>failed</th>" in answer.out  # a name, which is not marked as a failure
+    assert "<th>failed</th>" in answer.out  # a heading, which is not styled as a failure
     assert answer.code == 0
     page = Page(answer.out)
     assert page.tags.isdisjoint({"script", "img", "link", "a", "iframe"})
@@ -122,15 +124,13 @@ def test_a_page_that_needs_nothing_else(command: Command, world: World, since: s
     assert "1 check" in page.texts
 
 
-def test_a_store_without_backups(command: Command) -> None:
-    """All formats say that nothing was measured."""
+def test_for_an_empty_store_each_report_format_shows_that_nothing_was_measured(command: Command) -> None:
     assert "not measured: there is no good backup" in command("report").out
     assert command("report", "--output", "json").json["recoveryPoint"] is None
     assert "not measured: no drill passed" in Page(command("report", "--output", "html").out).texts
 
 
-def test_the_beginning_is_in_the_past(command: Command) -> None:
-    """A report about the future is a mistake."""
+def test_report_with_a_since_date_in_the_future_exits_1(command: Command) -> None:
     answer = command("report", "--since", "2999-01-01")
     assert (answer.code, answer.out) == (1, "")
     assert "expected a time in the past" in answer.error_line
@@ -139,7 +139,7 @@ def test_the_beginning_is_in_the_past(command: Command) -> None:
 @pytest.mark.parametrize(
     ("objectives", "days", "verdict"),
     [
-        ({}, ALL_DAYS, "1 of 1 objective missed"),  # by the schedule
+        ({}, ALL_DAYS, "1 of 1 objective missed"),  # derived from the schedule
         ({"maxAge": f"{ALL_DAYS}d", "maxDrillAge": "2h"}, ALL_DAYS, "All objectives are currently met"),
         ({"maxAge": f"{ALL_DAYS}d", "maxDrillAge": "30m"}, ALL_DAYS, "1 of 2 objectives missed"),
         ({"maxAge": f"{ALL_DAYS}d", "maxVerifyAge": "8d"}, 9, "1 of 2 objectives missed"),
@@ -152,15 +152,18 @@ def test_the_beginning_is_in_the_past(command: Command) -> None:
     ids=["backup overdue", "all met", "drill overdue", "verification overdue", "period too short"],
 )
 @pytest.mark.usefixtures("since")
-def test_the_verdict_comes_first(command: Command, world: World, objectives, days: int, verdict: str) -> None:
-    """The document's objectives against the store, whose last drill is an hour old."""
+def test_the_html_report_starts_with_a_verdict_on_the_documents_objectives(
+    command: Command, world: World, objectives, days: int, verdict: str
+) -> None:
+    """The store's last drill is an hour old."""
     world.configure(world.document(objectives=objectives))
     texts = Page(command("report", "--since", f"{days}d", "--output", "html").out).texts
     assert texts.index(verdict) < texts.index("Objectives") < texts.index("Timeline")
 
 
-def test_a_failed_check_spoils_the_verdict(command: Command, world: World, since: str) -> None:
-    """Although every objective is met."""
+def test_a_failed_drill_makes_the_verdict_a_warning_although_the_objectives_are_met(
+    command: Command, world: World, since: str
+) -> None:
     world.configure(world.document(objectives={"maxAge": f"{ALL_DAYS}d"}))
     add_drill(world, world.add(4), passed=False)
     page = command("report", "--since", since, "--output", "html").out
@@ -172,8 +175,10 @@ def test_a_failed_check_spoils_the_verdict(command: Command, world: World, since
 @pytest.mark.parametrize(
     ("fault", "removal"), [("lost", "prune"), ("lost", "discard"), ("damaged", "discard")]
 )
-def test_a_bad_backup_stays_in_every_format(command: Command, world: World, fault, removal, period) -> None:
-    """Before and after it moves into the history, also if it was taken before the period."""
+def test_each_report_format_shows_a_bad_backup_before_and_after_its_deletion(
+    command: Command, world: World, fault, removal, period
+) -> None:
+    """This holds even if the backup was taken before the report's period."""
     world.configure(world.document(retention={"maxCount": 1}))
     key, *_ = (world.add(day) for day in range(3))
     if fault == "lost":

@@ -1,4 +1,4 @@
-"""`reseal`: a copy that new keys open, as a file or in another target, and never without a proof."""
+"""`reseal`: makes a copy that new unseal keys open, as a file or in another target."""
 
 from __future__ import annotations
 
@@ -29,12 +29,13 @@ def keys(tmp_path: Path) -> Path:
 
 
 def printed(answer: Answer) -> list[str]:
-    """The new keys."""
+    """Return the new unseal keys that the command printed."""
     return re.findall(r"^Unseal Key \d: (\S+)$", answer.out, re.MULTILINE)
 
 
-def test_a_file_that_the_new_keys_open(command: Command, tmp_path: Path, keys: Path) -> None:
-    """Any two of three new keys open it, the old keys do not, and the original stays unchanged."""
+def test_any_two_of_three_new_shares_open_the_resealed_file_and_the_old_key_does_not(
+    command: Command, tmp_path: Path, keys: Path
+) -> None:
     copy = tmp_path / "copy.snap"
     arguments = ("reseal", str(GENUINE), "--unseal-keys", str(keys), *THREE, "--file", str(copy))
     new = printed(command(*arguments, config=None))
@@ -47,8 +48,10 @@ def test_a_file_that_the_new_keys_open(command: Command, tmp_path: Path, keys: P
     assert copy.stat().st_mode & 0o777 == 0o600
 
 
-def test_a_copy_in_another_target(command: Command, world: World, tmp_path: Path, keys: Path) -> None:
-    """The copy has its own class and a receipt, is never the latest, and is created once."""
+def test_reseal_into_a_target_stores_one_break_glass_backup_that_is_not_latest(
+    command: Command, world: World, tmp_path: Path, keys: Path
+) -> None:
+    """A second reseal of the same backup is refused."""
     world.add(0, body=GENUINE.read_bytes())
     other = tmp_path / "other"
     other.mkdir()
@@ -66,8 +69,10 @@ def test_a_copy_in_another_target(command: Command, world: World, tmp_path: Path
 
 
 @pytest.mark.system
-def test_keys_encrypted_to_people(command: Command, tmp_path: Path, keys: Path, request) -> None:
-    """To a PGP key: only its owner reads the new unseal key."""
+def test_a_new_unseal_key_encrypted_to_a_pgp_recipient_decrypts_and_opens_the_copy(
+    command: Command, tmp_path: Path, keys: Path, request
+) -> None:
+    """A recipient file that contains two keys is refused."""
     home = tmp_path / "gnupg"
     home.mkdir(mode=0o700)
     request.addfinalizer(lambda: subprocess.run(["gpgconf", "--homedir", home, "--kill", "all"], check=True))
@@ -123,8 +128,9 @@ def test_keys_encrypted_to_people(command: Command, tmp_path: Path, keys: Path, 
         ((*THREE, "--into", "file:///tmp"), "--into needs a stored backup"),
     ],
 )
-def test_what_is_refused(command: Command, keys: Path, options: tuple[str, ...], why: str) -> None:
-    """Before anything is written."""
+def test_invalid_reseal_options_exit_1_with_the_reason_and_write_no_file(
+    command: Command, keys: Path, options: tuple[str, ...], why: str
+) -> None:
     answer = command("reseal", str(GENUINE), "--unseal-keys", str(keys), *options, config=None)
     assert (answer.code, answer.out) == (1, "")
     assert why in answer.error_line

@@ -1,4 +1,4 @@
-"""`scrub`: stored backups are read again in turn, and each reading is remembered."""
+"""`scrub`: verifies stored backups in rotation, and records each verification."""
 
 from __future__ import annotations
 
@@ -12,13 +12,14 @@ from tests.cli.world import World
 
 
 def verified(command: Command) -> list[int]:
-    """How often each backup was read, newest first."""
+    """Return how often each backup was verified, newest first."""
     listed = command("list", "--output", "json").json["backups"]
     return [len(backup.get("verified", ())) for backup in listed]
 
 
-def test_in_turn_within_the_budget(command: Command, world: World) -> None:
-    """Each run reads one, until all were read; then none is due."""
+def test_with_a_tiny_byte_budget_each_scrub_reads_another_backup_until_none_is_due(
+    command: Command, world: World
+) -> None:
     for day in range(3):
         os.utime(world.target / world.add(day), (0, 0))
     one = ("scrub", "--max-bytes", "1", "--output", "json")
@@ -29,8 +30,10 @@ def test_in_turn_within_the_budget(command: Command, world: World) -> None:
     assert (plan["due"], plan["postponed"]) == ([], [])
 
 
-def test_the_newest_is_read_once(command: Command, world: World, tmp_path: Path) -> None:
-    """The next scrub reads nothing, and its result says when a backup was last read."""
+def test_scrub_reads_the_newest_backup_once_and_the_next_scrub_reads_nothing(
+    command: Command, world: World, tmp_path: Path
+) -> None:
+    """The result of the second scrub says when a backup was last verified."""
     for day in range(3):
         world.add(day)
     assert "never" in command("scrub", "--dry-run").out
@@ -42,8 +45,7 @@ def test_the_newest_is_read_once(command: Command, world: World, tmp_path: Path)
     assert result["lastVerified"][:10] in result["message"]
 
 
-def test_a_dry_run_reads_nothing(command: Command, world: World) -> None:
-    """The output names the due backups."""
+def test_a_scrub_dry_run_lists_the_due_backup_without_verifying_it(command: Command, world: World) -> None:
     key = world.add(0)
     answer = command("scrub", "--every-days", "1", "--dry-run")
     assert (answer.code, answer.out.splitlines()[1].split()[-1]) == (0, key)
@@ -51,8 +53,10 @@ def test_a_dry_run_reads_nothing(command: Command, world: World) -> None:
     assert verified(command) == [0]
 
 
-def test_a_damaged_one_is_latest_no_more(command: Command, world: World, tmp_path: Path) -> None:
-    """The result for a manager names it; the others are read, too."""
+def test_scrub_exits_6_for_a_damaged_backup_which_then_stops_being_latest(
+    command: Command, world: World, tmp_path: Path
+) -> None:
+    """The result file names the damaged backup, and the other backup is still read."""
     good, bad = world.add(0), world.add(1)
     flip(world.target / bad, -20)
     file = tmp_path / "result"
@@ -68,8 +72,10 @@ def test_a_damaged_one_is_latest_no_more(command: Command, world: World, tmp_pat
     assert [" damaged " in row for row in listed] == [True, False]
 
 
-def test_a_damaged_one_keeps_no_other_from_being_read(command: Command, world: World, tmp_path: Path) -> None:
-    """Within a budget, the others come first; but each scrub fails while there is a damaged backup."""
+def test_a_damaged_backup_fails_each_scrub_but_does_not_starve_the_others(
+    command: Command, world: World, tmp_path: Path
+) -> None:
+    """With a budget of one backup per scrub, the others are read before the damaged one is read again."""
     keys = [world.add(day) for day in range(3)]
     for key in keys:
         os.utime(world.target / key, (0, 0))
@@ -86,8 +92,7 @@ def test_a_damaged_one_keeps_no_other_from_being_read(command: Command, world: W
     assert read == [[keys[0]], [keys[1]], [keys[2]], [keys[0]]]
 
 
-def test_a_backup_that_somebody_deleted(command: Command, world: World) -> None:
-    """Its receipt still exists, so each scrub fails."""
+def test_each_scrub_exits_5_while_a_receipt_has_no_snapshot(command: Command, world: World) -> None:
     world.add(0)
     lost = world.add(1)
     (world.target / lost).unlink()
@@ -97,8 +102,8 @@ def test_a_backup_that_somebody_deleted(command: Command, world: World) -> None:
         assert (lost, "Failed") in {(each["key"], each["verdict"]) for each in answer.json["backups"]}
 
 
-def test_without_time_the_scrub_fails(command: Command, world: World) -> None:
-    """A scrub that read nothing must not look successful."""
+def test_a_scrub_that_times_out_before_reading_anything_exits_7(command: Command, world: World) -> None:
+    """Such a scrub must not look successful. A timeout of zero is a usage error."""
     world.add(0)
     answer = command("scrub", "--every-days", "1", "--timeout", "1us")
     assert answer.code == 7

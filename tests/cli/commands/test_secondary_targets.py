@@ -13,7 +13,7 @@ pytestmark = pytest.mark.usefixtures("server")
 
 @pytest.fixture
 def configure(world):
-    """Gives the document these secondary targets, each a folder of its name."""
+    """A function that configures these secondary targets, each in a folder of the same name."""
 
     def write(retention=None, **targets):
         for name in targets:
@@ -26,7 +26,7 @@ def configure(world):
 
 
 def backups(world, name="target"):
-    """The keys of the backups with a receipt in this folder."""
+    """Return the keys of the backups that have a receipt in this folder."""
     folder = world.folder / name
     return {
         str(each.relative_to(folder))
@@ -35,8 +35,8 @@ def backups(world, name="target"):
     }
 
 
-def test_each_target_gets_a_copy_and_keeps_by_its_own_rules(command, world, configure):
-    """No copy brings back what its target's policy would delete at once."""
+def test_backup_copies_to_each_secondary_target_and_applies_its_own_retention(command, world, configure):
+    """A backup that a target's policy would delete at once is not copied there."""
     old = [world.add(day) for day in range(4)]
     configure(all={}, two={"retention": {"maxCount": 2}})
     first = command("backup", "-o", "json")
@@ -52,8 +52,8 @@ def test_each_target_gets_a_copy_and_keeps_by_its_own_rules(command, world, conf
     assert command("verify", "--all", "--target", (world.folder / "two").as_uri(), config=None).code == 0
 
 
-def test_each_target_deletes_in_batches(command, world, configure):
-    """The smaller one gets nothing back that it has dropped, while the primary target still has it."""
+def test_each_target_prunes_in_batches_and_pruned_backups_are_not_copied_again(command, world, configure):
+    """The primary target still has the backups that the smaller secondary has dropped."""
     for day in range(250):
         world.add(-day, body=b"".join(build_archive(RECORDS, index=1, term=1)))
     shutil.copytree(world.target, world.folder / "second")
@@ -66,8 +66,10 @@ def test_each_target_deletes_in_batches(command, world, configure):
     assert counts == [(250, 201), (251, 202), (252, 203), (253, 204), (254, 201)]
 
 
-def test_a_fallback_takes_the_backup_and_somebody_is_told(command, world, configure):
-    """Exit 0. The others get the backup as soon as they can, and the end of the trouble is told, too."""
+def test_a_fallback_takes_the_backup_and_a_notification_fires_until_the_primary_is_back(
+    command, world, configure
+):
+    """The run exits 0. The other targets get the backup as soon as they can."""
     configure(plain={}, offsite={"fallback": True})
     world.target.rmdir()
     with Hook() as hook:
@@ -84,8 +86,8 @@ def test_a_fallback_takes_the_backup_and_somebody_is_told(command, world, config
     assert backups(world) == backups(world, "offsite") == backups(world, "plain") == {key, again["key"]}
 
 
-def test_a_dead_secondary_costs_nothing_and_catches_up(command, world, configure):
-    """The next target still gets its copy."""
+def test_an_unavailable_secondary_does_not_fail_the_backup_and_catches_up_later(command, world, configure):
+    """A CopyFailed notification fires, and the next target still gets its copy."""
     configure(dead={}, alive={})
     (world.folder / "dead").rmdir()
     with Hook() as hook:
@@ -100,8 +102,9 @@ def test_a_dead_secondary_costs_nothing_and_catches_up(command, world, configure
     assert backups(world, "dead") == backups(world)
 
 
-def test_all_targets_fail(command, world, configure):
-    """The error is the primary target's."""
+def test_if_the_primary_and_the_fallback_fail_backup_exits_5_with_the_primarys_error(
+    command, world, configure
+):
     configure(offsite={"fallback": True})
     world.target.rmdir()
     (world.folder / "offsite").rmdir()
@@ -110,15 +113,15 @@ def test_all_targets_fail(command, world, configure):
     assert "the target offsite also failed" in answer.err
 
 
-def test_a_target_with_a_schedule_waits_for_its_slot(command, world, configure):
-    """Its first copy comes at once."""
+def test_a_scheduled_secondary_gets_its_first_copy_at_once_and_then_waits_for_its_slot(
+    command, world, configure
+):
     configure(yearly={"schedule": "0 0 29 2 *"})
     assert [command("backup").code for _ in range(2)] == [0, 0]
     assert (len(backups(world)), len(backups(world, "yearly"))) == (2, 1)
 
 
-def test_copy_takes_a_name(command, world, configure):
-    """And asks for one if there are several."""
+def test_with_several_secondaries_copy_requires_into_and_fills_only_that_target(command, world, configure):
     key = world.add(0)
     configure(one={}, two={})
     assert "one, two" in command("copy").error_line
@@ -127,8 +130,8 @@ def test_copy_takes_a_name(command, world, configure):
     assert (backups(world, "one"), backups(world, "two")) == (set(), {key})
 
 
-def test_a_copy_names_what_its_max_age_leaves_out(command, world):
-    """Each time, since the gap stays."""
+def test_the_result_of_copy_counts_the_backups_skipped_for_max_age(command, world):
+    """The skipped backup is a permanent gap in the second target."""
     world.add(0)
     second = shutil.copytree(world.target, world.folder / "second")
     world.add(1)
@@ -138,8 +141,13 @@ def test_a_copy_names_what_its_max_age_leaves_out(command, world):
     assert "skipped: 1 backup older than maxAge" in (world.folder / "result.json").read_text()
 
 
-def test_health_counts_a_fallback_and_warns_of_each_target(command, world, configure):
-    """A target that is no fallback never makes the cluster healthy, and silence is no verdict."""
+def test_health_counts_a_fallbacks_backup_as_recent_and_warns_of_each_failing_target(
+    command, world, configure
+):
+    """A backup that only an ordinary secondary has does not make the cluster healthy.
+
+    If the primary target is unavailable and no other has a backup, the status is unknown.
+    """
 
     def health(*more):
         answer = command("health", "--max-age", "1h", "-o", "json", *more)
@@ -167,8 +175,8 @@ def test_health_counts_a_fallback_and_warns_of_each_target(command, world, confi
     )
 
 
-def test_the_older_field_gets_copies_from_cron(command, world):
-    """By its schedule and its `maxAge`, unless the backup is for one target alone."""
+def test_backup_copies_to_spec_backup_copy_by_its_schedule_and_max_age(command, world):
+    """A backup with --target-name makes no copies."""
     world.add(0)
     (world.folder / "copy").mkdir()
     target = {"provider": "file", "path": str(world.folder / "copy")}

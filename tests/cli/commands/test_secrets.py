@@ -1,4 +1,4 @@
-"""`secrets`: single secrets of a backup, read without any server."""
+"""`secrets`: reads individual secrets from a backup, without a server."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ FACTS = json.loads(GENUINE.with_name("snapshot.json").read_text())
 
 @pytest.fixture
 def secrets(command: Command, tmp_path: Path) -> Command:
-    """Runs `secrets` on the genuine snapshot with its key."""
+    """A function that runs `secrets` on a real server's snapshot, with its unseal key."""
     keys = tmp_path / "keys"
     keys.write_text(FACTS["unseal_key"])
 
@@ -25,14 +25,12 @@ def secrets(command: Command, tmp_path: Path) -> Command:
     return run
 
 
-def test_the_engines(secrets: Command) -> None:
-    """Without a path."""
+def test_secrets_list_without_a_path_lists_the_engines(secrets: Command) -> None:
     answer = secrets("list", "--output", "json")
     assert {"namespace": "", "path": "secret/", "type": "kv", "version": 2} in answer.json
 
 
-def test_the_names_below_a_path(secrets: Command) -> None:
-    """In their order, with the current version, and without any value."""
+def test_secrets_list_shows_sorted_paths_and_versions_but_no_values(secrets: Command) -> None:
     answer = secrets("list", "secret/app")
     assert answer.out.splitlines()[:2] == [
         "PATH           VERSION  STATE",
@@ -42,8 +40,8 @@ def test_the_names_below_a_path(secrets: Command) -> None:
     assert "fixture-" not in answer.out
 
 
-def test_one_secret(secrets: Command) -> None:
-    """As `kv get` prints it, as the API answers it, and one field alone."""
+def test_secrets_get_prints_a_secret_as_a_table_as_json_or_as_a_single_field(secrets: Command) -> None:
+    """The table resembles that of `kv get`, and the JSON resembles the API's response."""
     assert "\n==== Data ====\n" in secrets("get", "secret/app/7").out
     found = secrets("get", "secret/app/7", "--output", "json").json["data"]
     assert found["metadata"]["version"] == 1
@@ -68,14 +66,15 @@ def test_one_secret(secrets: Command) -> None:
         (("identity/x", "--raw"), "there is no such storage entry"),
     ],
 )
-def test_what_is_not_there(secrets: Command, arguments: tuple[str, ...], why: str) -> None:
-    """Each error describes what exists instead."""
+def test_getting_a_missing_secret_version_or_field_exits_1_with_a_specific_error(
+    secrets: Command, arguments: tuple[str, ...], why: str
+) -> None:
+    """Where possible, the error says what exists instead."""
     answer = secrets("get", *arguments)
     assert (answer.code, answer.out) == (1, "")
     assert why in answer.error_line
 
 
-def test_storage_entries_of_other_engines(secrets: Command) -> None:
-    """They are printed unchanged."""
+def test_the_raw_option_lists_and_prints_the_storage_entries_of_a_non_kv_engine(secrets: Command) -> None:
     names = [each["path"] for each in secrets("list", "identity", "--raw", "--output", "json").json]
     assert isinstance(secrets("get", names[0], "--raw").json, dict)

@@ -1,4 +1,4 @@
-"""`secrets` leaves nothing out silently, and calls nothing present that it cannot read."""
+"""`secrets` never silently omits a secret, and never shows an unreadable one as present."""
 
 from __future__ import annotations
 
@@ -37,7 +37,10 @@ Secrets = Callable[..., Answer]
 
 @pytest.fixture
 def secrets(command: Command, world: World, tmp_path: Path) -> Secrets:
-    """Runs `secrets` on a stored backup with changes. `diff` compares the unchanged snapshot with it."""
+    """A function that runs `secrets` on a stored backup with altered records.
+
+    `diff` compares the original snapshot with that backup. Damage must be recorded exactly for exit code 6.
+    """
     keys = write_keys(tmp_path / "keys", KEY)
 
     def run(changes: Changes, name: str, *arguments: str) -> Answer:
@@ -66,8 +69,9 @@ def secrets(command: Command, world: World, tmp_path: Path) -> Secrets:
         ({METADATA: encrypted(METADATA, b"new")}, 0, None, "1 record of unknown format"),
     ],
 )
-def test_a_list(secrets: Secrets, changes: Changes, code: int, state: str | None, expected_text: str) -> None:
-    """The other secrets are listed as ever."""
+def test_secrets_list_flags_a_missing_or_unreadable_record_and_lists_the_others(
+    secrets: Secrets, changes: Changes, code: int, state: str | None, expected_text: str
+) -> None:
     answer = secrets(changes, "list", "secret", "--output", "json")
     states = {row["path"]: row["state"] for row in answer.json}
     assert (answer.code, states.pop("secret/app/7", None)) == (code, state)
@@ -78,8 +82,10 @@ def test_a_list(secrets: Secrets, changes: Changes, code: int, state: str | None
 @pytest.mark.parametrize(
     ("value", "state"), [(None, "no value"), (seal_wrapped(RECORDS[VALUE]), "unreadable")]
 )
-def test_a_diff_shows_what_a_list_shows(secrets: Secrets, value: bytes | None, state: str) -> None:
-    """Also if the metadata is the same. A gap is counted once."""
+def test_secrets_diff_reports_a_missing_or_unreadable_value_as_changed(
+    secrets: Secrets, value: bytes | None, state: str
+) -> None:
+    """The metadata is the same in both backups. An unreadable record is counted once."""
     answer = secrets({VALUE: value}, "diff", "--output", "json")
     rows = [(row["change"], row["path"], row["newState"]) for row in answer.json]
     assert (rows, "1 record" in answer.err) == ([("changed", "secret/app/7", state)], value is not None)
@@ -87,27 +93,29 @@ def test_a_diff_shows_what_a_list_shows(secrets: Secrets, value: bytes | None, s
 
 @pytest.mark.parametrize("name", ["get", "diff"])
 @pytest.mark.parametrize("path", [VALUE, METADATA, SALT, MOUNT], ids=["value", "metadata", "salt", "mount"])
-def test_a_damaged_secret_is_not_called_missing_or_unchanged(
+def test_get_and_diff_exit_6_for_a_damaged_secret_and_do_not_report_it_as_removed(
     secrets: Secrets, name: str, path: bytes
 ) -> None:
-    """Wherever the damage is on the way to its value."""
+    """The damage may be in any record that is needed to reach the value."""
     answer = secrets({path: flipped(RECORDS[path])}, name, "secret/app/7")
     assert (answer.code, "RecordsUnreadable" in answer.error_line) == (6, True)
     assert "removed" not in answer.out
 
 
 @pytest.mark.parametrize("path", [VALUE, METADATA], ids=["value", "metadata"])
-def test_damage_does_not_block_other_secrets(secrets: Secrets, path: bytes) -> None:
-    """They may be all that is left."""
+def test_a_secret_can_be_read_although_another_secrets_record_is_damaged(
+    secrets: Secrets, path: bytes
+) -> None:
+    """The intact secrets may be all that the user has left."""
     assert secrets({path: flipped(RECORDS[path])}, "get", "secret/app/8").code == 0
 
 
 @pytest.mark.parametrize("spoil", [flipped, seal_wrapped])
 @pytest.mark.parametrize("path", [VALUE, METADATA, SALT, MOUNT], ids=["value", "metadata", "salt", "mount"])
-def test_an_unreadable_secret_does_not_vanish_from_its_history(
+def test_secrets_history_lists_a_backup_with_an_unreadable_secret_as_not_opened(
     command: Command, world: World, tmp_path: Path, path: bytes, spoil: Callable[[bytes], bytes]
 ) -> None:
-    """The backup is named instead, and is not offered for a restore."""
+    """The secret is not shown as removed, and that backup is not offered for a restore."""
     good, bad = world.add(0, body=altered({})), world.add(1, body=altered({path: spoil(RECORDS[path])}))
     keys = write_keys(tmp_path / "keys", KEY)
     found = command("secrets", "history", "secret/app/7", "--unseal-keys", keys, "--output", "json").json
@@ -115,15 +123,14 @@ def test_an_unreadable_secret_does_not_vanish_from_its_history(
     assert [each["key"] for each in found["notOpened"]] == [bad]
 
 
-def test_a_seal_wrapped_secret(secrets: Secrets) -> None:
-    """It is neither missing nor damaged."""
+def test_getting_a_seal_wrapped_secret_fails_as_seal_unsupported(secrets: Secrets) -> None:
+    """Such a secret is neither missing nor damaged."""
     assert (
         "SealUnsupported" in secrets({VALUE: seal_wrapped(RECORDS[VALUE])}, "get", "secret/app/7").error_line
     )
 
 
-def test_an_engine_in_the_middle_of_its_upgrade(secrets: Secrets) -> None:
-    """Secrets that still have the layout of version 1 are found."""
+def test_secrets_still_in_the_kv1_layout_during_an_upgrade_are_listed_and_read(secrets: Secrets) -> None:
     path = FOLDER.rsplit(b"/", 2)[0] + b"/waiting"
     changes = {path: encrypted(path, b'{"a": "b"}')}
     assert {"path": "secret/waiting"} in secrets(changes, "list", "secret", "--output", "json").json
@@ -142,8 +149,10 @@ def test_an_engine_in_the_middle_of_its_upgrade(secrets: Secrets) -> None:
         (("get", "secret/data/app/7"), 1, "as for kv get: secret/app/7"),
     ],
 )
-def test_a_mistyped_path(secrets: Secrets, arguments: tuple[str, ...], code: int, expected_text: str) -> None:
-    """It never looks like an answer."""
+def test_a_mistyped_path_gives_an_error_or_a_warning_instead_of_an_empty_result(
+    secrets: Secrets, arguments: tuple[str, ...], code: int, expected_text: str
+) -> None:
+    """Extra slashes around a correct path are accepted."""
     answer = secrets({}, *arguments)
     assert answer.code == code
     assert expected_text in answer.err

@@ -19,7 +19,7 @@ TOKEN = next(path for path in RECORDS if path.startswith(b"sys/token/id/"))
 
 @pytest.fixture
 def revoked(command, world, tmp_path):
-    """Compares the snapshot with a changed copy. The copy has no time, like a resealed one."""
+    """A function that compares the snapshot with an altered copy, which has no time, like a resealed one."""
     keys = write_keys(tmp_path / "keys", KEY)
 
     def run(changes, *arguments):
@@ -40,8 +40,8 @@ def revoked(command, world, tmp_path):
     ],
     ids=["kept", "revoked", "damaged", "seal-wrapped", "unknown format"],
 )
-def test_an_unreadable_token_does_not_count_as_revoked(revoked, value, code, actions):
-    """The command prints the rows before it fails."""
+def test_a_deleted_token_is_listed_to_revoke_and_an_unreadable_one_to_review(revoked, value, code, actions):
+    """For an unreadable token, the command prints the rows before it fails."""
     answer = revoked({TOKEN: value}, "--output", "json")
     assert (answer.code, [row["action"] for row in answer.json]) == (code, actions)
 
@@ -56,8 +56,8 @@ def test_an_unreadable_token_does_not_count_as_revoked(revoked, value, code, act
     ],
     ids=["other cluster", "damaged cluster ID", "values", "path"],
 )
-def test_a_failure_prints_no_all_clear(revoked, changes, arguments, code):
-    """Nor does it list another cluster's tokens."""
+def test_a_failed_revoked_comparison_prints_nothing_to_stdout(revoked, changes, arguments, code):
+    """It must neither give an all-clear nor list another cluster's tokens."""
     answer = revoked(changes, *arguments)
     assert (answer.code, answer.out) == (code, "")
 
@@ -77,7 +77,7 @@ def store_backup(world, day, kind="", server="vault-0", *, timed=True):
 
 @pytest.fixture
 def compare(command, tmp_path):
-    """Runs the comparison, which must print an empty list and succeed, and returns its warnings."""
+    """A function that compares two backups, asserts an empty result, and returns the warnings."""
     keys = write_keys(tmp_path / "keys", KEY)
 
     def run(old, new):
@@ -89,7 +89,8 @@ def compare(command, tmp_path):
 
 
 SAFETY = {"kind": PRE_RESTORE_KIND}
-#: OLD is from day 2, and NEW from day 6. The backups by day, and the day of the one that the warning names.
+#: OLD is from day 2, and NEW from day 6. Each case has the backups by day, and the day of the backup that the
+#: warning names.
 HISTORIES = {
     "one restore": ({2: {}, 4: {}, 6: SAFETY}, None),
     "two restores": ({2: {}, 4: SAFETY, 6: SAFETY}, 4),
@@ -105,22 +106,24 @@ HISTORIES = {
 
 
 @pytest.mark.parametrize(("history", "named_day"), HISTORIES.values(), ids=HISTORIES)
-def test_the_oldest_safety_backup_between_old_and_new_is_named(world, compare, history, named_day):
-    """The restore that followed it undid revocations, which NEW therefore cannot show."""
+def test_a_warning_names_the_oldest_safety_backup_between_the_compared_backups(
+    world, compare, history, named_day
+):
+    """The restore after that safety backup undid revocations, so the newer backup cannot show them."""
     ids = {day: display_id(str(store_backup(world, day, **options))) for day, options in history.items()}
     warnings = compare(ids[2], ids[6])
     assert [day for day in ids if ids[day] in warnings] == ([named_day] if named_day else [])
     assert bool(warnings) == bool(named_day)
 
 
-def test_local_files_are_compared_without_looking_for_restores(world, compare, tmp_path):
+def test_comparing_local_files_does_not_warn_of_restores_in_the_configured_store(world, compare, tmp_path):
     """The configured store may belong to another cluster."""
     store_backup(world, 4, **SAFETY)
     old, new = (store_backup(world, day).rename(tmp_path / f"{day}.snap") for day in (2, 6))
     assert compare(str(old), str(new)) == ""
 
 
-def test_a_failed_search_for_restores_only_warns(world, compare, monkeypatch):
+def test_a_failed_listing_in_the_search_for_restores_is_only_a_warning(world, compare, monkeypatch):
     """The store lists the backups once for OLD and once for NEW, and then fails."""
     old, new = (store_backup(world, day).name for day in (2, 6))
     listings = [FolderStore.list] * 2

@@ -1,4 +1,4 @@
-"""Commands on a bucket with archived backups, lifecycle rules, and a region of its own."""
+"""Commands on a bucket with archived backups, lifecycle rules, or a non-default region."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from tests.harness.storage.tiered_s3 import BUCKET, TIERING, TieredS3, tag_set
 
 from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
 
-#: The day of `World.add` on which the oldest backup of a test was taken: 200 days ago.
+#: The day number for `World.add` of a test's oldest backup: 200 days ago.
 LONG_AGO = (datetime.now(UTC) - FIRST).days - 200
 
 
 @pytest.fixture
 def bucket(world):
-    """The world's folder as a bucket, which the document names."""
+    """A fake S3 bucket that serves the world's folder, and is the document's target."""
     secret = world.folder / "secrets" / "keys"
     secret.mkdir()
     for name in ("accessKeyId", "secretAccessKey"):
@@ -31,26 +31,26 @@ def bucket(world):
 
 
 def target_of(bucket, **more):
-    """The target of a document."""
+    """Return a document's target for this bucket."""
     keys = {"credentialsSecretRef": {"name": "keys"}}
     return {"bucket": BUCKET, "endpoint": bucket.url, "usePathStyle": True, **keys, **more}
 
 
 def configure(world, bucket, target=None, **backup):
-    """Write the document, with more fields."""
+    """Write the document with this bucket as its target, and with any extra fields."""
     world.configure(world.document(target=target_of(bucket, **target or {}), **backup))
 
 
 def old_backups(world, count, first=LONG_AGO):
-    """The keys of so many old backups, the oldest first."""
+    """Store `count` old backups, and return their keys, oldest first."""
     keys = [world.add(first + each, body=snapshot(each + 1)) for each in range(count)]
     for day, key in enumerate(keys, first):
         os.utime(world.target / key, ((FIRST + day * DAY).timestamp(),) * 2)
     return keys
 
 
-def test_list_knows_the_tiers(world, bucket, command):
-    """Of each kind, with one LIST. A thawed backup is readable, one that is being thawed is not."""
+def test_list_marks_archived_backups_of_each_tier_with_a_single_list_request(world, bucket, command):
+    """A thawed backup is readable. A backup that is still thawing counts as archived."""
     deep, tiering, thawing, thawed, _ = old_backups(world, 5)
     bucket.archive(deep, thawing, thawed)
     bucket.archive(tiering, storage_class=TIERING)
@@ -64,8 +64,8 @@ def test_list_knows_the_tiers(world, bucket, command):
 
 
 @pytest.mark.parametrize("suffix", ["", ".json"], ids=["backups", "receipts"])
-def test_a_scrub_reaches_the_readable_backups(world, bucket, command, suffix):
-    """Archived ones cost no budget, and are neither damaged nor verified."""
+def test_scrub_skips_archived_backups_and_spends_its_budget_on_readable_ones(world, bucket, command, suffix):
+    """Archived backups are reported as not checked, and are not marked as damaged."""
     keys = old_backups(world, 4)
     bucket.archive(*(key + suffix for key in keys[:2]))
     for key, later in zip(keys[2:], (1, 0), strict=True):
@@ -78,8 +78,7 @@ def test_a_scrub_reaches_the_readable_backups(world, bucket, command, suffix):
     assert not [name for name in world.files() if ".damaged-" in name]
 
 
-def test_a_class_named_glacier_that_can_be_read(world, bucket, command):
-    """Its backups are not archived."""
+def test_backups_in_a_glacier_class_that_is_instantly_readable_are_not_archived(world, bucket, command):
     keys = old_backups(world, 2)
     bucket.archive(*keys, storage_class="GLACIER")
     bucket.instant = True
@@ -88,8 +87,8 @@ def test_a_class_named_glacier_that_can_be_read(world, bucket, command):
 
 
 @pytest.mark.parametrize("suffix", ["", ".json"], ids=["backup", "receipt"])
-def test_verify_does_not_call_an_archived_backup_failed(world, bucket, command, suffix):
-    """Programs get the verdict and the exit code that they know."""
+def test_verify_shows_an_archived_backup_as_not_checked_and_exits_5(world, bucket, command, suffix):
+    """The JSON verdict is still "Failed", so scripts get a verdict and an exit code that they know."""
     old, _ = old_backups(world, 2)
     bucket.archive(old + suffix)
     answer = command("verify", "--all")
@@ -99,8 +98,8 @@ def test_verify_does_not_call_an_archived_backup_failed(world, bucket, command, 
     assert (found["verdict"], found["reason"]) == ("Failed", "ObjectArchived")
 
 
-def test_download_prints_the_command_that_thaws(world, bucket, command):
-    """For the backup and its receipt at once. After the thaw, the backup alone is enough."""
+def test_download_of_an_archived_backup_prints_the_aws_command_that_thaws_it(world, bucket, command):
+    """The command covers the snapshot and its receipt. A thawed snapshot alone is enough to download."""
     key, tiering = old_backups(world, 2)
     bucket.archive(key, f"{key}.json")
     bucket.archive(tiering, storage_class=TIERING)
@@ -115,8 +114,10 @@ def test_download_prints_the_command_that_thaws(world, bucket, command):
     assert (answer.code, "against its internal checksums only" in answer.err) == (0, True)
 
 
-def test_a_thawed_backup_is_restored_without_its_receipt(world, server, command, bucket):
-    """By its key. --latest takes no older backup in its place."""
+def test_a_thawed_backup_with_an_archived_receipt_is_restored_by_key_but_not_as_latest(
+    world, server, command, bucket
+):
+    """--latest fails rather than restore an older backup instead."""
     site = RestoreWorld(world, server, command)
     configure(world, bucket)
     bucket.archive(site.key, f"{site.key}.json")
@@ -128,8 +129,11 @@ def test_a_thawed_backup_is_restored_without_its_receipt(world, server, command,
     assert "y" not in site.data
 
 
-def test_all_objects_of_a_backup_are_archived(world, bucket, command):
-    """As on Azure, whose rules know no smallest size. The commands go on, and say what they do not know."""
+def test_report_list_and_unpin_succeed_when_all_objects_of_a_backup_are_archived(world, bucket, command):
+    """This happens on Azure, whose lifecycle rules have no minimum object size.
+
+    The report says that the receipt is archived, and does not count that backup as good or as failed.
+    """
     old, cold, new = old_backups(world, 3)
     for arguments in (("verify", old), ("pin", old)):
         assert command(*arguments).code == 0
@@ -143,8 +147,8 @@ def test_all_objects_of_a_backup_are_archived(world, bucket, command):
         assert command(*arguments).code == 0, arguments
 
 
-def test_retention_keeps_a_backup_whose_receipt_is_archived(world, bucket, command):
-    """It fails only if that backup should go. One with a readable receipt is deleted in any tier."""
+def test_prune_keeps_an_expired_backup_whose_receipt_is_archived_and_exits_5(world, bucket, command):
+    """It fails only if that backup is due for deletion. With a readable receipt, any tier is deleted."""
     cold, unread, new = old_backups(world, 3)
     bucket.archive(cold, unread, f"{unread}.json")
     configure(world, bucket, retention={"maxCount": 1})
@@ -156,8 +160,7 @@ def test_retention_keeps_a_backup_whose_receipt_is_archived(world, bucket, comma
     assert command("prune").code == 0
 
 
-def test_copy_leaves_out_old_archived_backups(world, bucket, command):
-    """But it fails without a copy of the newest one."""
+def test_copy_skips_old_archived_backups_but_exits_5_if_the_newest_is_archived(world, bucket, command):
     old, new = old_backups(world, 2)
     (world.folder / "second").mkdir()
     into = ("copy", "--into", f"file://{world.folder}/second")
@@ -169,8 +172,7 @@ def test_copy_leaves_out_old_archived_backups(world, bucket, command):
 
 
 @pytest.mark.parametrize("suffix", ["", ".json"], ids=["backup", "receipt"])
-def test_health_reports_an_archived_newest_backup(world, bucket, command, suffix):
-    """Older ones are no finding."""
+def test_health_reports_an_archived_backup_only_if_it_is_the_newest(world, bucket, command, suffix):
     old, new = old_backups(world, 2)
     bucket.archive(old + suffix)
     assert command("health", "--max-age", "300d").code == 0
@@ -183,12 +185,12 @@ def test_health_reports_an_archived_newest_backup(world, bucket, command, suffix
 
 
 def rule(action):
-    """The bucket's rules: one for all objects."""
+    """Return a lifecycle configuration with one rule for all objects."""
     return f"<LifecycleConfiguration><Rule><Status>Enabled</Status>{action}</Rule></LifecycleConfiguration>"
 
 
 def lifecycle_line(bucket, command):
-    """The line of `check` about the rules."""
+    """Run `check`, and return its line about the lifecycle rules."""
     url = f"s3://{BUCKET}?endpoint={bucket.url}&pathStyle=true"
     store = ("--target", url, "--cluster", "default/prod", "--credentials", "secrets/keys")
     lines = command("check", *store, "--output", "json", config=None).json["lines"]
@@ -196,7 +198,7 @@ def lifecycle_line(bucket, command):
 
 
 def moved(when, storage_class):
-    """A transition."""
+    """Return the XML of a transition to a storage class."""
     return f"<Transition>{when}<StorageClass>{storage_class}</StorageClass></Transition>"
 
 
@@ -213,21 +215,23 @@ def moved(when, storage_class):
         ),
     ],
 )
-def test_check_reads_transitions_and_dates(bucket, command, action, state, words):
-    """A rule that takes recent backups is a warning."""
+def test_check_warns_of_lifecycle_rules_that_archive_or_delete_recent_backups(
+    bucket, command, action, state, words
+):
+    """A rule with a fixed date affects backups of any age. Archiving after 90 days passes."""
     bucket.rules = rule(action)
     line = lifecycle_line(bucket, command)
     assert (line["state"], words in line["words"]) == (state, True), line
 
 
 def printed_rules(command):
-    """The rules of `policy` as XML, and its notes."""
+    """Return the lifecycle rules that `policy` prints as XML, and its notes."""
     printed = command("policy", "lifecycle", "--output", "json").json["lifecycle"]
     return printed["files"]["lifecycle.xml"], " ".join(printed["notes"])
 
 
-def test_a_rule_that_deletes_pinned_backups(world, bucket, command):
-    """`policy`, `pin` and `check` warn. A pin that ends before the rule acts needs no warning."""
+def test_policy_pin_and_check_warn_of_a_lifecycle_rule_that_deletes_pinned_backups(world, bucket, command):
+    """A pin that expires before the rule applies needs no warning."""
     configure(world, bucket, retention={"maxAge": "300d"})
     (key,) = old_backups(world, 1)
     bucket.rules, notes = printed_rules(command)
@@ -242,16 +246,16 @@ def test_a_rule_that_deletes_pinned_backups(world, bucket, command):
     assert (line["state"], f"the pinned backup {key}" in line["words"]) == ("Warning", True)
 
 
-def test_pin_claims_no_rule_that_it_has_not_seen(world, bucket, command):
-    """Only `check` says that the credentials may not read the rules."""
+def test_pin_does_not_warn_if_the_lifecycle_rules_are_absent_or_unreadable(world, bucket, command):
+    """Only `check` reports that the credentials may not read the rules."""
     (key,) = old_backups(world, 1)
     assert command("pin", key).err == ""
     bucket.rules = None
     assert (command("pin", key).err, lifecycle_line(bucket, command)["state"]) == ("", "NotPermitted")
 
 
-def test_a_rule_with_the_tag_spares_pinned_backups(world, bucket, command):
-    """The backup, its receipt and the pin leave the rule. After `unpin` they are subject to it again."""
+def test_pin_retags_a_backups_objects_to_exempt_them_from_a_tag_based_expiry_rule(world, bucket, command):
+    """The snapshot, the receipt and the pin are all tagged. `unpin` restores the expiry tag."""
     configure(world, bucket, {"tags": {EXPIRY_TAG: EXPIRY_TAG_EXPIRES}}, retention={"maxAge": "300d"})
     (key,) = old_backups(world, 1)
     bucket.tags = dict.fromkeys((key, f"{key}.json"), tag_set(EXPIRY_TAG, EXPIRY_TAG_EXPIRES))
@@ -265,8 +269,8 @@ def test_a_rule_with_the_tag_spares_pinned_backups(world, bucket, command):
 
 
 @pytest.mark.parametrize("order", [("verify", "pin"), ("pin", "verify")], ids="-".join)
-def test_a_record_of_damage_stays_with_a_pinned_backup(world, bucket, command, order):
-    """Without it, the backup would count as good again."""
+def test_a_pinned_backups_damage_record_is_also_exempted_from_the_expiry_rule(world, bucket, command, order):
+    """If the record expired first, the backup would count as good again."""
     configure(world, bucket, {"tags": {EXPIRY_TAG: EXPIRY_TAG_EXPIRES}})
     (key,) = old_backups(world, 1)
     (world.target / key).write_bytes(snapshot(9))
@@ -291,8 +295,10 @@ def test_a_record_of_damage_stays_with_a_pinned_backup(world, bucket, command, o
         ("ap-south-1", "eu-central-1", "eu-west-1", "ap-south-1"),
     ],
 )
-def test_the_region(world, bucket, command, monkeypatch, document, secret, variable, of_bucket):
-    """The Secret and the environment replace the default, unless the bucket is in the default region."""
+def test_the_s3_region_comes_from_the_document_then_the_secret_then_aws_region(
+    world, bucket, command, monkeypatch, document, secret, variable, of_bucket
+):
+    """In the document, us-east-1 counts as unset. A bucket in us-east-1 is still found after one retry."""
     bucket.region = of_bucket
     configure(world, bucket, {"region": document} if document else {})
     (world.folder / "secrets" / "keys" / "region").write_text(secret)
@@ -305,8 +311,10 @@ def test_the_region(world, bucket, command, monkeypatch, document, secret, varia
 
 
 @pytest.mark.usefixtures("bucket")
-def test_an_error_is_that_of_the_buckets_region(world, command, monkeypatch):
-    """The region of the pod does not hide what is wrong with a bucket in the default region."""
+def test_a_wrong_aws_region_does_not_hide_the_real_error_of_a_default_region_bucket(
+    world, command, monkeypatch
+):
+    """A pod's AWS_REGION may differ from the bucket's region."""
     monkeypatch.setenv("AWS_REGION", "eu-west-1")
 
     def answer(request):

@@ -1,4 +1,4 @@
-"""`verify`: backups are read again, and proven."""
+"""`verify`: reads stored backups back, and checks them."""
 
 from __future__ import annotations
 
@@ -26,14 +26,13 @@ from bao_backup.terminal.progress import LogReporter
 
 
 def flip(file: Path, place: int) -> None:
-    """Change one byte of a file."""
+    """Flip one bit of a file."""
     body = bytearray(file.read_bytes())
     body[place] ^= 1
     file.write_bytes(body)
 
 
-def test_a_good_one_is_proven(command: Command, world: World) -> None:
-    """A row, a count, and exit code 0."""
+def test_verify_of_a_good_backup_prints_a_verified_row_and_exits_0(command: Command, world: World) -> None:
     key = world.add(0)
     answer = command("verify", "latest")
     assert answer.code == 0
@@ -42,15 +41,16 @@ def test_a_good_one_is_proven(command: Command, world: World) -> None:
     assert "1 verified, 0 adopted, 0 failed" in answer.err
 
 
-def test_quiet_says_nothing(command: Command, world: World) -> None:
-    """Only the answer."""
+def test_a_quiet_verify_writes_nothing_to_stderr(command: Command, world: World) -> None:
     world.add(0)
     answer = command("verify", "latest", "--quiet")
     assert (answer.code, answer.err) == (0, "")
 
 
-def test_all_goes_on_after_one_that_is_wrong(command: Command, world: World) -> None:
-    """The exit code is that of the failed backup, and its row has the reason and a warning."""
+def test_verify_all_reports_both_the_good_and_the_corrupt_backup_and_exits_6(
+    command: Command, world: World
+) -> None:
+    """The row of the corrupt backup has the reason, and a warning not to restore it."""
     bad, good = world.add(0), world.add(1)
     flip(world.target / bad, -20)
     answer = command("verify", "--all")
@@ -63,8 +63,9 @@ def test_all_goes_on_after_one_that_is_wrong(command: Command, world: World) -> 
     assert "1 verified, 0 adopted, 1 failed" in answer.err
 
 
-def test_what_is_not_what_its_receipt_says(command: Command, world: World) -> None:
-    """A whole snapshot under another's receipt is refused, too."""
+def test_a_valid_snapshot_that_does_not_match_its_receipt_fails_as_stored_differs(
+    command: Command, world: World
+) -> None:
     old, new = world.add(0), world.add(1)
     (world.target / new).write_bytes((world.target / old).read_bytes())
     answer = command("verify", "latest", "--output", "json")
@@ -73,8 +74,9 @@ def test_what_is_not_what_its_receipt_says(command: Command, world: World) -> No
     assert (verdict["verdict"], verdict["reason"], verdict["exitCode"]) == ("Failed", "StoredDiffers", 6)
 
 
-def test_an_unproven_one_is_adopted(command: Command, world: World) -> None:
-    """Its receipt is written, and it is an ordinary backup from then on."""
+def test_verify_unproven_adopts_a_snapshot_by_writing_its_missing_receipt(
+    command: Command, world: World
+) -> None:
     world.add(0)
     key = world.add(1, proven=False)
     answer = command("verify", "--unproven", "--output", "json")
@@ -84,16 +86,17 @@ def test_an_unproven_one_is_adopted(command: Command, world: World) -> None:
     assert command("verify", "--unproven", "--output", "json").json == []
 
 
-def test_an_unproven_one_that_is_cut_off_is_not_adopted(command: Command, world: World) -> None:
-    """No receipt for half a snapshot."""
+def test_a_truncated_snapshot_without_a_receipt_exits_6_and_is_not_adopted(
+    command: Command, world: World
+) -> None:
     key = world.add(0, proven=False, body=b"\x1f\x8b\x08\0\0\0\0\0\0\xff")
     answer = command("verify", "--unproven")
     assert answer.code == 6
     assert world.files() == {key}
 
 
-def test_none_to_verify(command: Command) -> None:
-    """A cluster without any backup is never all right; one without unproven backups is."""
+def test_with_no_backups_verify_all_exits_5_but_verify_unproven_exits_0(command: Command) -> None:
+    """Having no backup is a problem. Having no unproven backup is not."""
     answer = command("verify", "--all")
     assert answer.code == 5
     assert "there is no backup" in answer.err
@@ -103,8 +106,7 @@ def test_none_to_verify(command: Command) -> None:
 
 
 @pytest.mark.parametrize("selection", ["--class=pre-upgrade", "--since=2099-01-01", "--until=2001-01-01"])
-def test_a_selection_that_matches_nothing(command, world, selection):
-    """It is no failure where the cluster has backups, and still one where it has none."""
+def test_a_filter_that_matches_nothing_exits_0_unless_there_are_no_backups_at_all(command, world, selection):
     assert command("verify", "--all", selection).code == 5
     world.add(0)
     answer = command("verify", "--all", selection, "--output", "json")
@@ -112,8 +114,8 @@ def test_a_selection_that_matches_nothing(command, world, selection):
     assert "no backup matches the selection; the cluster has 1" in answer.err
 
 
-def test_a_signal_leaves_the_verdicts_until_then(world: World) -> None:
-    """Hours of reading are not lost by Ctrl-C."""
+def test_an_interrupted_verify_keeps_the_verdicts_reached_so_far(world: World) -> None:
+    """Ctrl-C must not throw away hours of reading."""
     keys = [world.add(day) for day in range(3)]
     store = MemoryStore()
     for key in world.files():
@@ -131,7 +133,7 @@ def test_a_signal_leaves_the_verdicts_until_then(world: World) -> None:
 
 
 def modification_times(folder):
-    """Of folders too, which show a file that was written and deleted again."""
+    """Return all modification times. A folder's time reveals a file that was created and deleted again."""
     return {path: path.stat().st_mtime_ns for path in folder.rglob("*")}
 
 
@@ -148,8 +150,10 @@ def modification_times(folder):
         (True, "drill", 6),
     ],
 )
-def test_read_only_changes_nothing(command, world, selection, proven, steps, code):
-    """Whether the backup is good, unproven, damaged, marked or repaired."""
+def test_verify_read_only_gives_its_verdict_without_modifying_the_target(
+    command, world, selection, proven, steps, code
+):
+    """The backup may be good, unproven, damaged, marked as damaged, or repaired."""
     key = world.add(0, proven=proven)
     for step in steps.split():
         if step == "flip":
@@ -166,15 +170,14 @@ def test_read_only_changes_nothing(command, world, selection, proven, steps, cod
 
 
 def mark_failed_drill(world, key):
-    """Record damage that reading cannot disprove."""
+    """Mark the backup as damaged by a failed drill, which reading it cannot disprove."""
     clock = SystemClock()
     store = FolderStore(world.target)
     source = open_source(store, store.head(key), RunContext(clock, Cancellation(clock), LogReporter()))
     record_damage(source, DrillFailedError("drill", "the server does not start"))
 
 
-def test_read_only_covers_every_target(command, world, tmp_path):
-    """The copy is damaged, and the original is good."""
+def test_verify_read_only_finds_a_damaged_copy_and_modifies_neither_target(command, world, tmp_path):
     key = world.add(0)
     far = shutil.copytree(world.target, tmp_path / "far")
     flip(far / key, -20)
@@ -186,8 +189,11 @@ def test_read_only_covers_every_target(command, world, tmp_path):
     assert (modification_times(world.target), modification_times(far)) == before
 
 
-def test_a_folder_without_receipts_may_be_the_operators(command, world):
-    """One warning precedes the first read. A folder with a receipt gets none."""
+def test_verify_warns_once_about_max_count_in_a_folder_without_any_receipt(command, world):
+    """The folder may belong to the OpenBao operator, whose retention would count the new receipts.
+
+    The warning comes before the first read.
+    """
     keys = [world.add(day, proven=False) for day in range(2)]
     answer = command("verify", "--all")
     assert (answer.code, answer.err.count("maxCount")) == (0, 1)

@@ -1,4 +1,4 @@
-"""The fixtures for restores by command."""
+"""Fixtures for the tests of the `restore` command."""
 
 from __future__ import annotations
 
@@ -12,5 +12,5 @@ from bao_backup.adapters.devserver import DevelopmentServer
 
 @pytest.fixture
 def site(world: World, server: DevelopmentServer, command: Command) -> RestoreWorld:
-    """New data at the server, old data in the folder."""
+    """A server with new data, and a folder with a backup of its old data."""
     return RestoreWorld(world, server, command)

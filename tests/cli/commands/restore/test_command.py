@@ -1,4 +1,4 @@
-"""`restore` by command, in this process, on the development server: choices, answers, exit codes."""
+"""`restore`, run in-process against the development server: selection, output and exit codes."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from bao_backup.core.storage.providers import Provider
 
 @pytest.fixture
 def fresh() -> Iterator[DevelopmentServer]:
-    """A new cluster with other keys."""
+    """A new cluster with different unseal keys."""
     with DevelopmentServer(DevelopmentCluster()) as server:
         yield server
 
@@ -40,7 +40,7 @@ def fresh() -> Iterator[DevelopmentServer]:
 
 
 def choices(site: RestoreWorld) -> dict[str, list[str]]:
-    """Each way to select a backup."""
+    """Return the options for each way of selecting the backup."""
     return {
         "whole key": ["--key", site.key],
         "last part": ["--key", Path(site.key).name],
@@ -52,8 +52,10 @@ def choices(site: RestoreWorld) -> dict[str, list[str]]:
 
 
 @pytest.mark.parametrize("how", ["whole key", "last part", "short id", "latest", "before", "file"])
-def test_the_old_data_is_back_and_the_new_is_gone(site: RestoreWorld, how: str) -> None:
-    """The overwritten data is in a safety backup, and a printed command restores it."""
+def test_restore_replaces_the_data_with_the_selected_backup_and_prints_an_undo_command(
+    site: RestoreWorld, how: str
+) -> None:
+    """The undo command restores the safety backup, which has the overwritten data."""
     answer = site.command("restore", *choices(site)[how], "--yes")
     assert answer.code == 0, answer.err
     assert site.data == {"x": OLD}
@@ -66,14 +68,14 @@ def test_the_old_data_is_back_and_the_new_is_gone(site: RestoreWorld, how: str) 
 
 
 @pytest.mark.parametrize("deadline", ["9s", "soon", "169h"])
-def test_a_deadline_that_is_none(site: RestoreWorld, deadline: str) -> None:
-    """Before anything is read."""
+def test_a_malformed_or_out_of_range_deadline_exits_1_before_the_safety_backup(
+    site: RestoreWorld, deadline: str
+) -> None:
     answer = site.command("restore", "--latest", "--yes", "--deadline", deadline)
     assert (answer.code, site.safety_keys()) == (1, [])
 
 
-def test_a_deadline_is_chosen(site: RestoreWorld) -> None:
-    """The way back contains the deadline, too."""
+def test_the_deadline_option_is_parsed_and_repeated_in_the_undo_command(site: RestoreWorld) -> None:
     answer = site.command("restore", "--latest", "--yes", "--deadline", "12h")
     assert answer.code == 0, answer.err
     assert "--deadline 12h" in answer.out.splitlines()[-2]
@@ -88,8 +90,10 @@ def test_a_deadline_is_chosen(site: RestoreWorld) -> None:
 
 @pytest.mark.parametrize("content", ["", "s.one s.two"])
 @pytest.mark.parametrize("document", [True, False])
-def test_a_token_file_without_a_token(site: RestoreWorld, document: bool, content: str) -> None:
-    """The hint names the option, not a document."""
+def test_an_empty_or_malformed_token_file_exits_2_with_a_hint_about_the_option(
+    site: RestoreWorld, document: bool, content: str
+) -> None:
+    """The hint names --token-file, and not a field of the document."""
     file = site.token()
     file.write_text(content)
     where = ["--to", site.server.address, "--token-file", str(file)]
@@ -104,16 +108,14 @@ def test_a_token_file_without_a_token(site: RestoreWorld, document: bool, conten
     assert site.data == {"x": NEW, "y": NEW}
 
 
-def test_the_way_back_is_a_command_that_works(site: RestoreWorld) -> None:
-    """The printed command works, with --yes."""
+def test_the_printed_undo_command_brings_back_the_overwritten_data(site: RestoreWorld) -> None:
     answer = site.command("restore", "--latest", "--yes")
     back = shlex.split(answer.out.splitlines()[-2].removeprefix("To undo this restore, run: "))
     assert site.command(*back[1:], "--yes", config=None).code == 0
     assert site.data == {"x": NEW, "y": NEW}
 
 
-def test_what_is_overwritten_by_what_is_shown(site: RestoreWorld) -> None:
-    """The output describes the cluster, the backup, and the location of the safety backup."""
+def test_a_verbose_restore_describes_the_cluster_the_backup_and_the_safety_backup(site: RestoreWorld) -> None:
     answer = site.command("restore", "--latest", "--yes", "--verbose")
     stderr = answer.err
     body = (site.world.target / site.key).read_bytes()
@@ -136,8 +138,8 @@ def test_what_is_overwritten_by_what_is_shown(site: RestoreWorld) -> None:
     assert "holds 15 of the 16 records of the backup; the server itself changed the other one" in answer.out
 
 
-def test_without_verbose_it_fits_a_screen(site: RestoreWorld) -> None:
-    """What the decision needs, the long steps, and what to do next."""
+def test_without_verbose_restore_prints_only_its_18_essential_lines(site: RestoreWorld) -> None:
+    """The output fits one screen: the facts for the decision, the long steps, and what to do next."""
     answer = site.command("restore", "--latest", "--yes")
     lines = [line for line in (answer.err + answer.out).splitlines() if not line.startswith("waiting for")]
     assert [line.split()[0] for line in lines] == [
@@ -146,8 +148,7 @@ def test_without_verbose_it_fits_a_screen(site: RestoreWorld) -> None:
     ]
 
 
-def test_json_is_the_result_and_nothing_else(site: RestoreWorld) -> None:
-    """Standard output only has the result, also after a failure."""
+def test_with_json_output_stdout_is_only_the_result_on_success_and_on_failure(site: RestoreWorld) -> None:
     answer = site.command("restore", "--latest", "--yes", "--output", "json")
     assert (answer.code, answer.json["outcome"], answer.json["key"]) == (0, "Succeeded", site.key)
     assert [answer.json["safetyKey"]] == site.safety_keys()
@@ -155,8 +156,7 @@ def test_json_is_the_result_and_nothing_else(site: RestoreWorld) -> None:
     assert (failed.code, failed.json["reason"], failed.json["exitCode"]) == (5, "ObjectNotFound", 5)
 
 
-def test_no_secret_is_told(site: RestoreWorld) -> None:
-    """No output contains a secret."""
+def test_restore_prints_no_token_or_password_even_with_verbose(site: RestoreWorld) -> None:
     secrets = site.secrets()
     answers = [site.command("restore", "--latest", "--yes", "--verbose", "--output", "json")]
     answers.append(
@@ -179,16 +179,16 @@ def test_no_secret_is_told(site: RestoreWorld) -> None:
         ("--from x --target file:///tmp", "--from and --target both name a backup"),
     ],
 )
-def test_wrong_usage(site: RestoreWorld, arguments: str, why: str) -> None:
-    """The exit code is 1, with one line, and the server gets no request."""
+def test_wrong_usage_of_restore_exits_1_with_the_reason_and_takes_no_safety_backup(
+    site: RestoreWorld, arguments: str, why: str
+) -> None:
     answer = site.command("restore", *arguments.split(), "--yes")
     assert (answer.code, answer.out) == (1, "")
     assert why in answer.error_line
     assert site.safety_keys() == []
 
 
-def test_without_a_terminal_nobody_is_asked(site: RestoreWorld) -> None:
-    """Exit 1 before anything."""
+def test_restore_without_a_terminal_or_yes_exits_1_and_changes_no_data(site: RestoreWorld) -> None:
     answer = site.command("restore", "--latest")
     assert (answer.code, answer.out) == (1, "")
     assert answer.err.splitlines() == [answer.error_line]
@@ -196,8 +196,7 @@ def test_without_a_terminal_nobody_is_asked(site: RestoreWorld) -> None:
     assert site.data == {"x": NEW, "y": NEW}
 
 
-def test_one_until_a_time(site: RestoreWorld) -> None:
-    """Without such a backup, the error describes the existing ones."""
+def test_before_a_time_with_no_earlier_backup_exits_5_and_counts_the_later_ones(site: RestoreWorld) -> None:
     answer = site.command("restore", "--before", "1h", "--yes")
     assert answer.code == 5
     assert "1 later one" in answer.error_line
@@ -206,10 +205,10 @@ def test_one_until_a_time(site: RestoreWorld) -> None:
 @pytest.mark.parametrize(
     "options", [["--cluster", "other"], ["--force"], ["--expect-sha256", "0"], ["--yes"]]
 )
-def test_an_option_that_would_not_count_in_a_job_is_refused(
+def test_in_a_job_an_option_that_would_be_ignored_exits_1(
     site: RestoreWorld, monkeypatch: pytest.MonkeyPatch, options: list[str]
 ) -> None:
-    """Otherwise another cluster would be overwritten, without a question."""
+    """Otherwise the wrong cluster could be overwritten without a confirmation."""
     for name, value in to_environment(job(site)).items():
         monkeypatch.setenv(name, value)
     answer = site.command("restore", *options, config=None)
@@ -219,21 +218,22 @@ def test_an_option_that_would_not_count_in_a_job_is_refused(
 
 @pytest.mark.parametrize("option", ["--expect-sha256", "--expect-version", "--expect-cluster-id", "--before"])
 @pytest.mark.parametrize("value", ["", " "])
-def test_an_expectation_that_is_empty_is_none(site: RestoreWorld, option: str, value: str) -> None:
-    """An unset variable must not disable a check."""
+def test_an_empty_value_for_an_expect_or_before_option_exits_1(
+    site: RestoreWorld, option: str, value: str
+) -> None:
+    """An unset shell variable must not disable a check."""
     answer = site.command("restore", "--latest", "--yes", option, value)
     assert (answer.code, f"{option} is empty" in answer.error_line) == (1, True)
     assert site.command("restore", "--latest", "--yes", "--expect-sha256", "sha256:").code == 1
     assert site.data == {"x": NEW, "y": NEW}
 
 
-def test_a_date_is_its_beginning(site: RestoreWorld) -> None:
-    """A backup of that day is not before it."""
+def test_before_a_date_excludes_a_backup_taken_on_that_date(site: RestoreWorld) -> None:
     day = Path(site.key).name[:10]
     assert site.command("restore", "--before", day, "--yes").code == 5
 
 
-# --- how it ends ---------------------------------------------------------------------------------
+# --- failures and exit codes ---------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -253,8 +253,10 @@ def test_a_date_is_its_beginning(site: RestoreWorld) -> None:
         ("slow", "--latest", 9, "RestoreUnknown"),
     ],
 )
-def test_exit_codes(site: RestoreWorld, spoil: str, arguments: str, code: int, reason: str) -> None:
-    """Each failure has its exit code, and one line with a hint."""
+def test_each_restore_failure_maps_to_its_exit_code_and_reason(
+    site: RestoreWorld, spoil: str, arguments: str, code: int, reason: str
+) -> None:
+    """If the server may have been changed, the output also says how to check and undo the restore."""
     body = site.world.target / site.key
     if spoil == "password":
         (site.world.folder / "secrets" / "login" / "password").write_text("wrong")
@@ -293,8 +295,7 @@ def test_exit_codes(site: RestoreWorld, spoil: str, arguments: str, code: int, r
     site.cluster.settled.wait()
 
 
-def test_without_a_safety_backup_there_is_no_way_back(site: RestoreWorld) -> None:
-    """The command warns of that."""
+def test_restore_without_a_safety_backup_warns_that_it_cannot_be_undone(site: RestoreWorld) -> None:
     answer = site.command("restore", "--latest", "--yes", "--no-safety-backup")
     assert answer.code == 0
     assert "warning: there is no safety backup, so this restore cannot be undone" in answer.err
@@ -302,11 +303,13 @@ def test_without_a_safety_backup_there_is_no_way_back(site: RestoreWorld) -> Non
     assert "To undo" not in answer.out
 
 
-# --- to where ------------------------------------------------------------------------------------
+# --- which server and target ---------------------------------------------------------------------
 
 
-def test_into_another_server_by_the_document(site: RestoreWorld, fresh: DevelopmentServer) -> None:
-    """Without force it is refused. With force, the old keys open the server, which has the old data."""
+def test_a_restore_into_another_cluster_needs_force_and_leaves_it_sealed(
+    site: RestoreWorld, fresh: DevelopmentServer
+) -> None:
+    """The backup's unseal key then unseals that server, which has the backup's data."""
     token = site.world.folder / "new-token"
     token.write_text(fresh.cluster.root_token)
     options = ["--latest", "--yes", "--to", fresh.address, "--token-file", str(token)]
@@ -321,8 +324,10 @@ def test_into_another_server_by_the_document(site: RestoreWorld, fresh: Developm
 
 
 @pytest.mark.parametrize("named", ["", "default/prod"])
-def test_without_any_document(site: RestoreWorld, named: str) -> None:
-    """The bucket is left, and a server with a token."""
+def test_restore_and_its_undo_command_work_with_only_a_target_an_address_and_a_token(
+    site: RestoreWorld, named: str
+) -> None:
+    """After a disaster, there may be no document: only the bucket, and a server with a token."""
     site.world.config.unlink()
     options = ["--target", f"file://{site.world.target}", "--to", site.server.address]
     cluster = ["--cluster", named] if named else []
@@ -339,13 +344,15 @@ def test_without_any_document(site: RestoreWorld, named: str) -> None:
     ]
     needed = f"a token that is valid after the restore: put it in {site.token()}"
     assert answer.out.splitlines()[-3] == f"To undo this restore, you need {needed}"
-    site.token()  # the root token is the snapshot's now: the same here
+    site.token()  # the restore brings back the snapshot's root token, which is the same here
     assert site.command(*back[1:], "--yes", config=None).code == 0
     assert site.data == {"x": NEW, "y": NEW}
 
 
-def test_the_shells_server_is_enough(site: RestoreWorld, monkeypatch: pytest.MonkeyPatch) -> None:
-    """If `bao` works in the shell, only a target is needed. The way back names the server."""
+def test_restore_without_a_document_uses_bao_addr_and_bao_token(
+    site: RestoreWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The undo command names the server explicitly."""
     monkeypatch.setenv("BAO_ADDR", site.server.address)
     monkeypatch.setenv("BAO_TOKEN", site.token().read_text().strip())
     target = f"file://{site.world.target}"
@@ -358,8 +365,9 @@ def test_the_shells_server_is_enough(site: RestoreWorld, monkeypatch: pytest.Mon
     assert f"--to {site.server.address}" in back
 
 
-def test_a_whole_key_names_its_cluster(site: RestoreWorld) -> None:
-    """The target has several clusters, and no option names one."""
+def test_with_several_clusters_in_the_target_a_full_key_selects_one_but_latest_fails(
+    site: RestoreWorld,
+) -> None:
     other = site.world.target / "team" / "other" / Path(site.key).name
     other.parent.mkdir(parents=True)
     other.write_bytes(b"x")
@@ -380,32 +388,35 @@ def test_a_whole_key_names_its_cluster(site: RestoreWorld) -> None:
         ("--key x/y --target file:///tmp --to http://127.0.0.1:1 --token-file x", "does not name a cluster"),
     ],
 )
-def test_too_little_without_a_document(site: RestoreWorld, arguments: str, why: str) -> None:
-    """The exit code is 1, and the error names the missing options."""
+def test_missing_options_without_a_document_exit_1_and_are_named_in_the_error(
+    site: RestoreWorld, arguments: str, why: str
+) -> None:
     answer = site.command("restore", *arguments.split(), "--yes", config=None)
     assert answer.code == 1
     assert why in answer.error_line
 
 
 @pytest.mark.parametrize("option", ["--token-file", "--ca-file"])
-def test_a_file_that_is_not_there_is_told_before_anything_is_read(site: RestoreWorld, option: str) -> None:
-    """The error names the option. Verifying a backup may take an hour."""
+def test_a_missing_token_or_ca_file_exits_1_before_the_backup_is_read(
+    site: RestoreWorld, option: str
+) -> None:
+    """Verifying a backup may take an hour."""
     answer = site.command("restore", "--latest", "--yes", option, "nowhere.txt")
     assert answer.code == 1
     assert answer.err.splitlines() == [answer.error_line]
     assert f"{option} nowhere.txt is missing or unreadable; check the file's path" in answer.error_line
 
 
-def test_a_file_and_a_server_are_enough(site: RestoreWorld) -> None:
-    """This works without a safety backup."""
+def test_restore_from_a_file_with_no_safety_backup_needs_no_document_or_target(site: RestoreWorld) -> None:
     options = ["--to", site.server.address, "--token-file", str(site.token()), "--no-safety-backup", "--yes"]
     answer = site.command("restore", "--from", str(site.file()), *options, config=None)
     assert answer.code == 0, answer.err
     assert site.data == {"x": OLD}
 
 
-def test_another_target_than_the_documents(site: RestoreWorld, tmp_path: Path) -> None:
-    """The safety backup still goes to the cluster's own target."""
+def test_restoring_from_another_target_puts_the_safety_backup_in_the_documents_target(
+    site: RestoreWorld, tmp_path: Path
+) -> None:
     elsewhere = tmp_path / "elsewhere"
     site.world.target.rename(elsewhere)
     site.world.target.mkdir()
@@ -415,8 +426,8 @@ def test_another_target_than_the_documents(site: RestoreWorld, tmp_path: Path) -
     assert len(site.safety_keys()) == 1
 
 
-def test_a_url_is_never_swapped_for_the_copy_in_another_store(site: RestoreWorld) -> None:
-    """Whoever names the offsite copy may distrust the primary target."""
+def test_a_backup_url_in_another_store_exits_1_instead_of_using_the_primarys_copy(site: RestoreWorld) -> None:
+    """A user who names the offsite copy may distrust the primary target."""
     for store in ("s3://offsite", f"file://{site.world.folder}/offsite"):
         answer = site.command("restore", f"{store}/{site.key}", "--yes")
         assert (answer.code, site.safety_keys()) == (1, [])
@@ -441,8 +452,7 @@ def test_a_url_is_never_swapped_for_the_copy_in_another_store(site: RestoreWorld
     assert (site.command("restore", url, "--yes").code, site.data) == (0, {"x": OLD})
 
 
-def test_the_documents_role_for_restores(site: RestoreWorld) -> None:
-    """A JWT login uses the cluster's role for restores, if there is one."""
+def test_restore_logs_in_with_the_jwt_role_from_spec_restore(site: RestoreWorld) -> None:
     document = site.world.document()
     backup = document["spec"]["backup"]
     del backup["tokenSecretRef"]
@@ -461,7 +471,7 @@ def test_the_documents_role_for_restores(site: RestoreWorld) -> None:
 
 
 def lock_of(site: RestoreWorld, state: Path, *, take: OperationLock | None = None) -> OperationLock | None:
-    """The cluster's lock in the manager's memory; with `take`, after it was written there."""
+    """Return the cluster's lock from the manager's database, after writing `take` there if it is given."""
     with closing(Database(state / DATABASE_FILE)) as database:
         clusters = ClusterTable(database)
         if clusters.get("default/prod") is None:
@@ -474,8 +484,10 @@ def lock_of(site: RestoreWorld, state: Path, *, take: OperationLock | None = Non
 
 
 @pytest.mark.parametrize("named", [True, False])
-def test_a_backup_of_the_manager_is_waited_for(site: RestoreWorld, tmp_path: Path, named: bool) -> None:
-    """The restore is refused at once, also with the default folder."""
+def test_restore_exits_1_while_the_manager_holds_the_lock_for_a_backup(
+    site: RestoreWorld, tmp_path: Path, named: bool
+) -> None:
+    """The restore does not wait. It also finds the lock in the default state directory."""
     state = tmp_path / ("of-serve" if named else "state")
     held = lock_state_directory(state)
     lock_of(site, state, take=OperationLock(operation="Backup", holder=LOCK_HOLDER, message="backup-1"))
@@ -487,8 +499,9 @@ def test_a_backup_of_the_manager_is_waited_for(site: RestoreWorld, tmp_path: Pat
     os.close(held)
 
 
-def test_beside_a_manager_the_lock_is_held_and_given_back(site: RestoreWorld, tmp_path: Path) -> None:
-    """The way back names the folder, too."""
+def test_restore_with_state_leaves_no_lock_and_repeats_state_in_the_undo_command(
+    site: RestoreWorld, tmp_path: Path
+) -> None:
     state = tmp_path / "of-serve"
     os.close(lock_state_directory(state))
     lock_of(site, state)
@@ -497,8 +510,7 @@ def test_beside_a_manager_the_lock_is_held_and_given_back(site: RestoreWorld, tm
     assert f"--state {state}" in answer.out.splitlines()[-2]
 
 
-def test_a_state_folder_that_is_none(site: RestoreWorld) -> None:
-    """A folder that was given must exist."""
+def test_restore_with_a_missing_state_directory_exits_1(site: RestoreWorld) -> None:
     answer = site.command("restore", "--latest", "--yes", "--state", "nowhere")
     assert (
         answer.code,
@@ -510,7 +522,7 @@ def test_a_state_folder_that_is_none(site: RestoreWorld) -> None:
 
 
 def job(site: RestoreWorld) -> RestoreSettings:
-    """The environment that the manager sets."""
+    """Return the settings that the manager passes to a restore Job."""
     settings = load_settings(site.world.config, None, None)
     where = BackupLocation(
         target=Target(provider=Provider.FILE, path=str(site.world.target)), prefix=settings.prefix
@@ -526,8 +538,9 @@ def job(site: RestoreWorld) -> RestoreSettings:
     )
 
 
-def test_a_job_asks_nothing(site: RestoreWorld, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """It uses the environment, and writes its result into the configured file."""
+def test_a_job_restores_from_its_environment_without_a_prompt_and_writes_its_result(
+    site: RestoreWorld, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     for name, value in to_environment(job(site)).items():
         monkeypatch.setenv(name, value)
     file = tmp_path / "termination-log"
@@ -539,10 +552,9 @@ def test_a_job_asks_nothing(site: RestoreWorld, monkeypatch: pytest.MonkeyPatch,
     assert f"overwrites: default/prod ({site.cluster.name})" in answer.err
 
 
-def test_a_jobs_failure_has_a_result(
+def test_a_job_with_invalid_settings_exits_1_and_still_writes_a_result(
     site: RestoreWorld, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """Also if the settings are unreadable."""
     monkeypatch.setenv("RESTORE_CONFIG", "{}")
     file = tmp_path / "termination-log"
     answer = site.command("restore", "--result", str(file), config=None)
@@ -550,7 +562,7 @@ def test_a_jobs_failure_has_a_result(
     assert '"reason":"InvalidConfiguration"' in file.read_text()
 
 
-def test_a_jobs_environment_and_options_do_not_go_together(
+def test_selecting_a_backup_by_option_while_restore_config_is_set_exits_1(
     site: RestoreWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The combination is ambiguous."""
@@ -562,8 +574,8 @@ def test_a_jobs_environment_and_options_do_not_go_together(
     assert "--latest" in answer.error_line
 
 
-def test_the_way_back_keeps_the_other_options(site: RestoreWorld) -> None:
-    """It drops only what was about the restored backup, and the confirmation."""
+def test_the_undo_command_keeps_wait_and_deadline_but_drops_selection_and_yes(site: RestoreWorld) -> None:
+    """It also drops the --expect options, which describe the restored backup."""
     options = ("--wait", "7s", "--deadline", "9m", "--expect-version", "2.4.4")
     back = site.command("restore", "--latest", "--yes", *options).out.splitlines()[-2]
     assert " --wait 7s" in back

@@ -1,4 +1,4 @@
-"""`restore` on a terminal shows what it would overwrite, and asks."""
+"""`restore` on a terminal shows what it would overwrite, and asks for confirmation."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from bao_backup.adapters.devserver import DevelopmentCluster
 from bao_backup.core.catalog.names import display_id
 
 QUESTION = "Type default/prod to continue"
-#: The program, with a restore that asks a development server again at once.
+#: Runs the command line.
 PROGRAM = """
 import sys
 from bao_backup.cli.main import main
@@ -32,7 +32,7 @@ _CODES = re.compile(rb"\x1b\[[0-9;?]*[A-Za-z]")
 
 
 class Terminal:
-    """The program on a terminal, and its output there."""
+    """A `restore` process on a pseudo-terminal, and the output that it has shown there."""
 
     def __init__(self, site: RestoreWorld, *arguments: str, **variables: str) -> None:
         self._ours, theirs = pty.openpty()
@@ -50,18 +50,18 @@ class Terminal:
         self.shown = ""
 
     def until(self, pattern: str) -> None:
-        """Read until it shows a match of this regular expression."""
+        """Read until the output matches this regular expression."""
         end = time.monotonic() + TIMEOUT
         while not re.search(pattern, self.shown):
             assert time.monotonic() < end, self.shown
             assert self._read(), self.shown
 
     def type(self, text: str) -> None:
-        """As a person does."""
+        """Type text at the terminal."""
         os.write(self._ours, text.encode())
 
     def end(self) -> int:
-        """Read on to its end; its exit code."""
+        """Read the remaining output, and return the exit code."""
         while self._read():
             pass
         return self.process.wait(TIMEOUT)
@@ -73,7 +73,7 @@ class Terminal:
         return self.process.stdout.read()
 
     def close(self) -> None:
-        """End it, whatever it does."""
+        """Kill the process, and close the terminal."""
         self.process.kill()
         self.process.wait()
         os.close(self._ours)
@@ -93,15 +93,16 @@ class Terminal:
 
 @pytest.fixture
 def terminal(site: RestoreWorld) -> Iterator[Terminal]:
-    """A restore that asks."""
+    """A `restore --latest` that prompts for confirmation."""
     terminal = Terminal(site, "--latest")
     yield terminal
     terminal.close()
 
 
 @pytest.mark.parametrize("answer", ["default/prod", "yes"])
-def test_the_clusters_name_is_a_yes(site: RestoreWorld, terminal: Terminal, answer: str) -> None:
-    """The cluster's name and "yes" are accepted. Nothing is changed before."""
+def test_restore_starts_only_after_the_user_types_the_clusters_name_or_yes(
+    site: RestoreWorld, terminal: Terminal, answer: str
+) -> None:
     terminal.until(f"{QUESTION}.*:")
     assert answer in terminal.shown[terminal.shown.index(QUESTION) :], "the prompt names the answer"
     assert f"backup         file://{site.world.target}/{site.key}" in terminal.shown
@@ -116,14 +117,15 @@ def test_the_clusters_name_is_a_yes(site: RestoreWorld, terminal: Terminal, answ
 
 
 def with_warnings(site: RestoreWorld) -> None:
-    """The server is another cluster, with other keys."""
+    """Give the server another cluster id and other keys, so that a restore warns."""
     site.cluster.barrier = DevelopmentCluster().barrier
     site.cluster.id = DevelopmentCluster().id
 
 
 @pytest.mark.parametrize(("answer", "code"), [("yes", 4), ("no", 1)])
-def test_what_was_asked_about_is_not_told_again(site: RestoreWorld, answer: str, code: int) -> None:
-    """Warnings are only shown before the question."""
+def test_warnings_shown_before_the_prompt_are_not_repeated_after_it(
+    site: RestoreWorld, answer: str, code: int
+) -> None:
     with_warnings(site)
     with closing(Terminal(site, "--latest", "--force")) as terminal:
         terminal.until(QUESTION)
@@ -135,7 +137,7 @@ def test_what_was_asked_about_is_not_told_again(site: RestoreWorld, answer: str,
 
 
 def test_with_yes_each_warning_is_shown_once(site: RestoreWorld) -> None:
-    """The proposal has them, so the end does not repeat them."""
+    """The proposal shows the warnings, so the final output does not repeat them."""
     with_warnings(site)
     shown = site.command("restore", "--latest", "--force", "--yes").err.splitlines()
     warnings = [line for line in shown if line.startswith("warning: ")]
@@ -143,8 +145,8 @@ def test_with_yes_each_warning_is_shown_once(site: RestoreWorld) -> None:
     assert len(warnings) == len(set(warnings))
 
 
-def test_what_to_do_next_follows_the_outcome(site: RestoreWorld) -> None:
-    """After a restore into a new server, the server has the backup, and the next step is to restart it."""
+def test_a_forced_restore_into_a_new_server_says_to_restart_and_unseal_it(site: RestoreWorld) -> None:
+    """The next step follows the outcome, which is that the server has the backup but is sealed."""
     with_warnings(site)
     with closing(Terminal(site, "--latest", "--force")) as terminal:
         terminal.until(QUESTION)
@@ -162,11 +164,13 @@ class Held(threading.Event):
     release = threading.Event.set
 
     def set(self) -> None:
-        """Ignore the server."""
+        """Ignore the server's call."""
 
 
-def test_the_line_says_that_it_waits_for_the_server(site: RestoreWorld) -> None:
-    """With the time since the snapshot was sent, not with the speed of the transfer."""
+def test_after_the_upload_the_progress_line_shows_the_time_spent_waiting_for_the_server(
+    site: RestoreWorld,
+) -> None:
+    """The line shows the time since the snapshot was sent, rather than a transfer speed."""
     site.cluster.apply_seconds = 0.01
     site.cluster.settled = settled = Held()
     settled.release()
@@ -177,8 +181,9 @@ def test_the_line_says_that_it_waits_for_the_server(site: RestoreWorld) -> None:
         assert terminal.end() == 0
 
 
-def test_the_time_that_a_person_takes_does_not_count(site: RestoreWorld) -> None:
-    """The deadline does not run during the question."""
+def test_time_spent_at_the_confirmation_prompt_does_not_count_towards_the_deadline(
+    site: RestoreWorld,
+) -> None:
     with closing(Terminal(site, "--latest", "--deadline", "30s")) as terminal:
         terminal.until(QUESTION)
         time.sleep(31)
@@ -189,8 +194,10 @@ def test_the_time_that_a_person_takes_does_not_count(site: RestoreWorld) -> None
 
 
 @pytest.mark.parametrize("answer", ["\n", "y\n", "default/other\n", "\x04"])
-def test_anything_else_is_no(site: RestoreWorld, terminal: Terminal, answer: str) -> None:
-    """The exit code is 1, and nothing was changed."""
+def test_any_other_answer_at_the_prompt_exits_1_and_changes_nothing(
+    site: RestoreWorld, terminal: Terminal, answer: str
+) -> None:
+    """Only "yes" and the cluster's name confirm the restore."""
     terminal.until(QUESTION)
     terminal.type(answer)
     assert terminal.end() == 1
@@ -199,8 +206,10 @@ def test_anything_else_is_no(site: RestoreWorld, terminal: Terminal, answer: str
     assert (site.data, site.safety_keys()) == ({"x": NEW, "y": NEW}, [])
 
 
-def test_what_was_typed_before_the_question_is_no_answer(site: RestoreWorld, terminal: Terminal) -> None:
-    """Neither a yes, nor the impatient return that would be a no."""
+def test_input_typed_before_the_confirmation_prompt_is_ignored(
+    site: RestoreWorld, terminal: Terminal
+) -> None:
+    """This covers both a "yes" and an impatient Return, which would count as a no."""
     terminal.type("\nyes\n")
     terminal.until(QUESTION)
     time.sleep(0.5)
@@ -212,8 +221,9 @@ def test_what_was_typed_before_the_question_is_no_answer(site: RestoreWorld, ter
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_a_signal_ends_the_asking(site: RestoreWorld, terminal: Terminal, number: signal.Signals) -> None:
-    """The exit code is 7, nothing was changed, and the error says so."""
+def test_a_signal_at_the_confirmation_prompt_exits_7_and_changes_nothing(
+    site: RestoreWorld, terminal: Terminal, number: signal.Signals
+) -> None:
     terminal.until(QUESTION)
     os.kill(terminal.process.pid, number)
     assert terminal.end() == 7
@@ -222,8 +232,7 @@ def test_a_signal_ends_the_asking(site: RestoreWorld, terminal: Terminal, number
     assert (site.data, site.safety_keys()) == ({"x": NEW, "y": NEW}, [])
 
 
-def test_a_pipe_is_no_terminal(site: RestoreWorld) -> None:
-    """A yes that is piped in is not read."""
+def test_a_yes_piped_to_stdin_does_not_confirm_the_restore(site: RestoreWorld) -> None:
     done = subprocess.run(
         [sys.executable, "-c", PROGRAM, "restore", "--config", str(site.world.config), "--latest"],
         env=plain_environment(),

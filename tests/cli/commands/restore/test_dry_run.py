@@ -10,13 +10,13 @@ from bao_backup.adapters.devserver import DevelopmentCluster
 
 
 def everything(site):
-    """All files of the world, the server's data and tokens, and the number of snapshots that it received."""
+    """Return the world's files, the server's data and tokens, and the number of snapshots it received."""
     files = {path: path.read_bytes() for path in site.world.folder.rglob("*") if path.is_file()}
     return files, site.data, set(site.cluster.tokens), site.cluster.submissions
 
 
 def become_another_cluster(site):
-    """The server gets other keys and another id."""
+    """Give the server other keys and another cluster id."""
     site.cluster.barrier, site.cluster.id = DevelopmentCluster().barrier, DevelopmentCluster().id
 
 
@@ -28,8 +28,8 @@ def damage(site):
 
 
 @pytest.mark.parametrize("words", [(), ("--yes",), ("--force",), ("--no-safety-backup",)])
-def test_it_shows_what_the_restore_shows_and_changes_nothing(site, words):
-    """It needs neither a terminal nor --yes."""
+def test_a_dry_run_prints_the_same_proposal_as_the_restore_and_changes_nothing(site, words):
+    """A dry run needs neither a terminal nor --yes."""
     before = everything(site)
     dry = site.command("restore", "latest", "--dry-run", *words)
     assert (dry.code, everything(site)) == (0, before), dry.err
@@ -50,8 +50,8 @@ def test_it_shows_what_the_restore_shows_and_changes_nothing(site, words):
         (None, ("--init",), "AlreadyInitialized"),
     ],
 )
-def test_it_is_refused_as_the_restore_is(site, prepare, words, reason):
-    """Not even the damage that it finds is recorded."""
+def test_a_dry_run_fails_with_the_same_exit_code_and_reason_as_the_real_restore(site, prepare, words, reason):
+    """The dry run changes nothing. It does not even record the damage that it finds."""
     if prepare:
         prepare(site)
     before = everything(site)
@@ -63,8 +63,7 @@ def test_it_is_refused_as_the_restore_is(site, prepare, words, reason):
     assert dry.code != 0
 
 
-def test_json_has_the_plan_and_the_warnings(site):
-    """Of a forced restore that would seal the server."""
+def test_the_json_of_a_forced_dry_run_has_the_plan_and_the_printed_warnings(site):
     become_another_cluster(site)
     dry = site.command("restore", "latest", "--dry-run", "--force", "--json")
     assert (dry.code, dry.json["reason"], dry.json["key"]) == (0, "RestorePlanned", site.key)
@@ -76,21 +75,19 @@ def test_json_has_the_plan_and_the_warnings(site):
 
 
 @pytest.mark.parametrize("words", [("--find-out",), ("--result", "result.json")])
-def test_options_that_contradict_it(site, words):
-    """Neither is ignored."""
+def test_dry_run_with_find_out_or_result_exits_1(site, words):
     refused = site.command("restore", "latest", "--dry-run", *words)
     assert (refused.code, words[0] in refused.error_line) == (1, True)
 
 
-def test_a_job_does_not_ignore_it(site, monkeypatch):
-    """It would restore."""
+def test_dry_run_in_a_jobs_environment_exits_1_instead_of_being_ignored(site, monkeypatch):
+    """If the option were ignored, the Job would really restore."""
     monkeypatch.setenv("RESTORE_CONFIG", "{}")
     refused = site.command("restore", "--dry-run", config=None)
     assert (refused.code, "--dry-run would be ignored" in refused.error_line) == (1, True)
 
 
-def test_the_api_plans_a_restore(site):
-    """It returns the proposal."""
+def test_plan_restore_in_the_python_api_returns_the_proposal_and_changes_nothing(site):
     server = api.Server([site.server.address], token_file=site.token())
     before = everything(site)
     proposal = api.open_catalogue(site.world.target.as_uri(), "default/prod").plan_restore("latest", server)
@@ -98,8 +95,8 @@ def test_the_api_plans_a_restore(site):
     assert site.data == {"x": NEW, "y": NEW}
 
 
-def test_an_encrypted_copy_stands_in_for_a_damaged_backup(site):
-    """It needs the identity as the restore does, and neither target is changed."""
+def test_a_dry_run_uses_the_encrypted_copy_of_a_damaged_backup_given_an_identity(site):
+    """Neither target is changed."""
     identity, key_file = x25519.Identity.generate(), site.world.folder / "identity"
     key_file.write_text(str(identity))
     (far := site.world.folder / "far").mkdir()

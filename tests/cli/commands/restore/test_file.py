@@ -15,7 +15,7 @@ GENUINE = (Path(__file__).parents[3] / "data" / "openbao-2.4.4" / "snapshot.snap
 
 
 def archive(name: str) -> bytes:
-    """An archive with one file of this name."""
+    """Return a tar archive with one file of this name."""
     out = io.BytesIO()
     with tarfile.open(fileobj=out, mode="w") as tar:
         member = tarfile.TarInfo(name)
@@ -40,10 +40,10 @@ FILES: dict[str, tuple[Callable[[], bytes], str, str]] = {
 
 
 @pytest.mark.parametrize("kind", FILES)
-def test_what_is_no_snapshot(
+def test_restore_from_an_invalid_file_fails_with_its_path_the_problem_and_a_hint(
     command: Command, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str
 ) -> None:
-    """The error has the path, the problem and a hint, and no server gets a request."""
+    """No server listens at the address, so the file is checked before any request."""
     content, reason, why = FILES[kind]
     monkeypatch.chdir(tmp_path)
     Path("some.snap").write_bytes(content())

@@ -1,4 +1,4 @@
-"""`restore --find-out` finds out whose data a server has, at any time after a restore."""
+"""`restore --find-out` determines which data a server has, at any time after a restore."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ import pytest
 from tests.cli.commands.restore.world import RestoreWorld
 
 
-def test_the_backups_data_is_recognised(site: RestoreWorld) -> None:
-    """It uses the safety backup, sends no snapshot, and asks no question."""
+def test_find_out_after_a_restore_reports_the_backups_data_and_sends_no_snapshot(site: RestoreWorld) -> None:
     assert site.command("restore", "--latest", "--yes").code == 0
     (safety,) = site.safety_keys()
     sent = site.cluster.submissions
@@ -20,8 +19,7 @@ def test_the_backups_data_is_recognised(site: RestoreWorld) -> None:
     assert site.cluster.submissions == sent
 
 
-def test_short_ids_name_both_backups(site: RestoreWorld) -> None:
-    """--key and --former take the id that `list` shows, also without a document."""
+def test_find_out_accepts_short_ids_for_key_and_former_without_a_document(site: RestoreWorld) -> None:
     assert site.command("restore", "--latest", "--yes").code == 0
     key, former = (name[-13:-5] for name in (site.key, *site.safety_keys()))
     where = ["--target", f"file://{site.world.target}", "--to", site.server.address]
@@ -32,8 +30,7 @@ def test_short_ids_name_both_backups(site: RestoreWorld) -> None:
     assert answer.code == 0, answer.err
 
 
-def test_as_json(site: RestoreWorld) -> None:
-    """With every figure of the comparison."""
+def test_the_json_of_find_out_counts_the_backups_witness_records_on_the_server(site: RestoreWorld) -> None:
     assert site.command("restore", "--latest", "--yes").code == 0
     (safety,) = site.safety_keys()
     answer = site.command("restore", "--find-out", "--key", site.key, "--former", safety, "--output", "json")
@@ -43,8 +40,10 @@ def test_as_json(site: RestoreWorld) -> None:
     assert "beforeWitnessesHeld" not in found
 
 
-def test_the_data_from_before_is_recognised(site: RestoreWorld) -> None:
-    """After a restore there and back, the server has the old data."""
+def test_find_out_exits_4_if_the_server_still_has_the_data_from_before_the_restore(
+    site: RestoreWorld,
+) -> None:
+    """The test undoes a restore to produce that state."""
     assert site.command("restore", "--latest", "--yes").code == 0
     (safety,) = site.safety_keys()
     assert site.command("restore", "--key", safety, "--yes").code == 0
@@ -54,8 +53,7 @@ def test_the_data_from_before_is_recognised(site: RestoreWorld) -> None:
     assert "it still holds the data from before" in answer.error_line
 
 
-def test_without_the_data_from_before_it_may_be_unknown(site: RestoreWorld) -> None:
-    """Then the remedy is to name its backup."""
+def test_an_inconclusive_find_out_exits_9_and_suggests_the_former_option(site: RestoreWorld) -> None:
     answer = site.command("restore", "--find-out", "--latest")
     assert answer.code == 9
     assert "--former KEY" in answer.error_line
@@ -72,8 +70,9 @@ def test_without_the_data_from_before_it_may_be_unknown(site: RestoreWorld) -> N
         (("--latest", "--find-out", "--kubernetes"), "and cannot use --kubernetes"),
     ],
 )
-def test_options_that_do_not_go_together(site: RestoreWorld, options: tuple[str, ...], why: str) -> None:
-    """Each is named."""
+def test_conflicting_find_out_options_exit_1_and_are_named_in_the_error(
+    site: RestoreWorld, options: tuple[str, ...], why: str
+) -> None:
     answer = site.command("restore", *options)
     assert answer.code == 1
     assert why in answer.error_line

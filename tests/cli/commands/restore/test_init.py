@@ -1,4 +1,7 @@
-"""What `restore --init` refuses without a new server. `tests/servers/restore/test_init.py` has the rest."""
+"""Refusals of `restore --init` that need no new server.
+
+The rest is in `tests/servers/restore/test_init.py`.
+"""
 
 import pytest
 from tests.cli.commands.restore.test_replaced_cluster import fill, lose_all
@@ -15,21 +18,20 @@ from tests.cli.commands.restore.test_replaced_cluster import fill, lose_all
     ],
 )
 def test_wrong_options_are_refused_before_the_backup_is_read(site, words, expected_text):
-    """None of them is silently ignored."""
     refused = site.command("restore", "--latest", "--yes", *words)
     assert (refused.code, expected_text in refused.error_line, "verifying" in refused.err) == (1, True, False)
 
 
-def test_the_living_server_of_the_document_is_refused(site):
-    """Also if --to names another address."""
+def test_restore_init_exits_4_if_the_documents_server_is_already_initialized(site):
+    """This holds even if --to names another address."""
     for servers in ((), ("--to", "http://127.0.0.1:9")):
         refused = site.command("restore", "--latest", "--yes", "--init", *servers)
         assert (refused.code, site.cluster.submissions) == (4, 0)
         assert "AlreadyInitialized" in refused.error_line
 
 
-def test_the_backup_of_an_emptier_new_cluster_is_not_taken_unattended(site):
-    """The printed command restores the fuller backup, into new servers as well."""
+def test_unattended_init_refuses_an_empty_new_clusters_backup_and_offers_the_full_one(site):
+    """The suggested command keeps --init."""
     full = fill(site)
     lose_all(site, "new")
     refused = site.command("restore", "--latest", "--yes", "--init")

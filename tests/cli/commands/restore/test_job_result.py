@@ -1,4 +1,4 @@
-"""What the result of a Job tells the manager: hints with fields, all warnings, the safety backup's target."""
+"""The result of a restore Job: hints that name fields, all warnings, and the safety backup's target."""
 
 import json
 import shutil
@@ -13,7 +13,7 @@ from bao_backup.core.restore.settings import BackupChoice, OtherSource, to_envir
 
 @pytest.fixture
 def run_job(site, monkeypatch, tmp_path):
-    """Runs a Job with changed settings, and returns its result and its log."""
+    """A function that runs a Job with changed settings, and returns its result and its log."""
 
     def run(**changes):
         for name, value in to_environment(replace(job(site), **changes)).items():
@@ -36,35 +36,35 @@ def with_dead_primary(site):
 
 
 @pytest.mark.parametrize("part", [slice(None), slice(-13, -5), slice(13)], ids=["name", "short id", "hour"])
-def test_a_name_without_its_folder_finds_the_backup(site, run_job, part):
-    """An applied OpenBaoRestore passes it on as it was typed."""
+def test_a_job_finds_the_backup_by_its_file_name_short_id_or_time_prefix(site, run_job, part):
+    """An OpenBaoRestore passes the key on as the user typed it."""
     result, _ = run_job(choice=BackupChoice(key=site.key.rpartition("/")[2][part]))
     assert (result["outcome"], result["key"]) == ("Succeeded", site.key)
 
 
 def test_the_key_of_an_encrypted_copy_finds_the_plain_backup(site, run_job):
-    """With a single target, as with several."""
+    """This works with a single target, just as it does with several."""
     result, _ = run_job(choice=BackupChoice(key=f"{site.key}.age"))
     assert (result["outcome"], result["key"]) == ("Succeeded", site.key)
 
 
-def test_a_failed_lookup_names_fields_and_keeps_its_warnings(run_job, with_dead_primary):
-    """Neither the result nor the log names an option."""
+def test_a_jobs_failed_lookup_suggests_a_document_field_and_keeps_its_warnings(run_job, with_dead_primary):
+    """Neither the result nor the log suggests a command-line option."""
     result, log = run_job(**with_dead_primary, choice=BackupChoice(latest=True))
     assert "name a target with spec.source.targetName" in result["message"]
     assert ("--target" in result["message"], "--target" in log) == (False, False)
     assert any("primary" in warning for warning in result["warnings"])
 
 
-def test_the_fallback_that_takes_the_safety_backup_is_named(site, run_job, with_dead_primary):
-    """The manager knows only the target that the document asked for."""
+def test_a_jobs_result_names_the_fallback_that_took_the_safety_backup(site, run_job, with_dead_primary):
+    """The manager itself knows only the target that the document specified."""
     result, _ = run_job(**with_dead_primary)
     assert (result["outcome"], result["target"], result["sourceTarget"]) == ("Succeeded", "far", "far")
     assert (site.world.folder / "far" / result["safetyKey"]).is_file()
 
 
-def test_a_failure_after_the_choice_keeps_the_warnings_about_the_backup(site, run_job):
-    """The newest backup was passed over, and then the older one is not the expected one."""
+def test_a_job_that_fails_after_choosing_a_backup_keeps_the_warning_about_a_skipped_one(site, run_job):
+    """The newest backup is skipped for its broken receipt, and the older one has an unexpected version."""
     newer = site.command("backup", "-o", "json").json["key"]
     (site.world.target / f"{newer}.json").write_text("{")
     result, _ = run_job(choice=BackupChoice(latest=True, version="0.0.1"))

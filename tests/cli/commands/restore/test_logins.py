@@ -1,4 +1,4 @@
-"""Whose login restores, and whose compares the data afterwards."""
+"""Which login performs a restore, and which one compares the data afterwards."""
 
 from __future__ import annotations
 
@@ -30,10 +30,10 @@ from bao_backup.cli.commands.restore.messages import CHECK_NEEDS_LOGIN, CHECK_PR
         ("deleted", "root", "", 0, True),
     ],
 )
-def test_when_the_shells_login_restores(
+def test_at_a_terminal_restore_falls_back_to_bao_token_if_the_documents_login_cannot(
     site: RestoreWorld, user: str, shell: str, options: str, code: int, uses_shell: bool
 ) -> None:
-    """Only for a person at a terminal, at the server of BAO_ADDR, and if the document's login may not."""
+    """The shell's token is used only for the server at BAO_ADDR, and not with --yes or --token-file."""
     site.login(user.replace("deleted", "backup"))
     if user == "deleted":
         del site.cluster.logins.users["backup"]
@@ -55,8 +55,10 @@ def test_when_the_shells_login_restores(
     assert "Secret that the document" not in terminal.shown
 
 
-def test_not_without_a_terminal(site: RestoreWorld, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The refusal names another login, and no rule for the backups' policy."""
+def test_without_a_terminal_restore_does_not_fall_back_to_bao_token_and_exits_4(
+    site: RestoreWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The error suggests another login, and not more capabilities for the backup policy."""
     site.login("backup")
     monkeypatch.setenv("BAO_ADDR", site.server.address)
     monkeypatch.setenv("BAO_TOKEN", site.cluster.root_token)
@@ -65,14 +67,16 @@ def test_not_without_a_terminal(site: RestoreWorld, monkeypatch: pytest.MonkeyPa
 
 
 def new_token(site: RestoreWorld) -> list[str]:
-    """The option for a token that is newer than the backup."""
+    """Return the option for a token that is newer than the backup, so that the restore erases it."""
     site.login("backup")
     (site.world.folder / "new").write_text(site.cluster.grant(("default", "restore")))
     return ["--token-file", "new"]
 
 
-def test_the_documents_login_compares_after_the_token_is_erased(site: RestoreWorld) -> None:
-    """In the restore, and in a later check that still names the token."""
+def test_if_the_restore_erases_the_given_token_the_documents_login_compares_the_data(
+    site: RestoreWorld,
+) -> None:
+    """This also holds for a later --find-out that still names the erased token."""
     token = new_token(site)
     answer = site.command("restore", "latest", *token, "--yes", "--verbose")
     assert (answer.code, site.data, "warning" in answer.err) == (0, {"x": OLD}, False), answer.err
@@ -81,8 +85,10 @@ def test_the_documents_login_compares_after_the_token_is_erased(site: RestoreWor
 
 
 @pytest.mark.parametrize("by_path", [False, True])
-def test_the_documents_login_goes_to_no_other_address(site: RestoreWorld, *, by_path: bool) -> None:
-    """Then no login is left, and the printed check asks for one instead of naming the erased token."""
+def test_the_documents_login_is_not_used_for_the_comparison_at_another_address(
+    site: RestoreWorld, *, by_path: bool
+) -> None:
+    """No login is left then, so the printed check asks for one instead of naming the erased token."""
     token = new_token(site)
     site.world.spec["connection"] = {"addresses": [f"http://127.0.0.1:{free_ports(1)[0]}"]}
     site.login("backup")

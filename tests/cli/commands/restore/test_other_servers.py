@@ -1,4 +1,4 @@
-"""A restore with --to leaves traces of other servers in the cluster's folder."""
+"""A restore with --to leaves safety backups of other servers in the cluster's folder."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from bao_backup.terminal.progress import LogReporter
 
 
 def add_safety_backup(world, day, node):
-    """A safety backup of this node, with a policy that has the node's name."""
+    """Store a safety backup of this node, with a policy that is named after the node."""
     taken = FIRST + day * DAY
     key = backup_key("default/prod", taken, f"{day:08x}", PRE_RESTORE_KIND)
     records = (*RECORDS, (f"sys/policy/of-{node}".encode(), b"-"))
@@ -27,8 +27,8 @@ def add_safety_backup(world, day, node):
     (world.target / receipt_key(key)).write_bytes(receipt_of(key, body, taken))
 
 
-def test_standbys_are_judged_by_the_safety_backup_of_their_own_servers(world):
-    """Without --former, the newest one is taken, unless it is of other servers."""
+def test_without_former_the_standby_check_uses_the_newest_safety_backup_of_its_servers(world):
+    """Safety backups of other servers are skipped. If the members are unknown, the newest one is used."""
     key = world.add(0)
     add_safety_backup(world, 1, "own")
     add_safety_backup(world, 2, "trial")

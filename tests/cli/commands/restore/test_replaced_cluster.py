@@ -1,4 +1,7 @@
-"""After a disaster, the schedule backs up the new, empty server. No unattended restore takes that backup."""
+"""After a disaster, the schedule backs up the new, empty server.
+
+An unattended restore refuses that backup.
+"""
 
 import shutil
 
@@ -38,13 +41,13 @@ def lose_all(site, cluster_id):
 def full(site):
     """The last backup before the disaster. The target `far` has a copy."""
     add_target(site.world, place(site.world, "far"))
-    site.command("copy")  # within one second, the order of arrival is that of the backups
+    site.command("copy")  # within one second, backups are ordered by their arrival
     return fill(site)
 
 
 @pytest.mark.parametrize("picked", [(), ("--target-name", "primary"), ("--target-name", "far")])
-def test_the_refusal_prints_the_restore_of_the_fuller_backup(site, full, picked):
-    """Also after several backups of the empty server."""
+def test_latest_from_a_new_empty_cluster_is_refused_with_a_command_for_the_full_backup(site, full, picked):
+    """This holds even after several backups of the empty server."""
     lose_all(site, "new")
     newest = back_up(site)
     refused = site.command("restore", "--latest", "--yes", *picked)
@@ -55,8 +58,8 @@ def test_the_refusal_prints_the_restore_of_the_fuller_backup(site, full, picked)
 
 
 @pytest.mark.parametrize("picked", [(), ("--target-name", "primary")])
-def test_the_key_latest_is_refused_like_the_option(site, full, picked):
-    """Other commands take this word for a key, so people give it here, too."""
+def test_key_latest_refuses_a_new_empty_clusters_backup_like_the_latest_option(site, full, picked):
+    """Other commands accept `latest` as a key, so users pass it here, too."""
     lose_all(site, "new")
     refused = site.command("restore", "--key", "latest", "--yes", *picked)
     assert (refused.code, site.cluster.submissions) == (6, 0)
@@ -64,8 +67,8 @@ def test_the_key_latest_is_refused_like_the_option(site, full, picked):
     assert (full in again, site.command(*again, config=None).code, "s7" in site.data) == (True, 0, True)
 
 
-def test_a_secondary_target_shows_the_loss_if_the_primary_one_was_lost_too(site, full):
-    """The primary target holds nothing but the empty server's backup, so it has no mark."""
+def test_latest_is_refused_if_only_a_secondary_target_has_the_full_earlier_backup(site, full):
+    """The primary target was lost too. It has only the empty server's backup, and therefore no mark."""
     shutil.rmtree(site.world.target / "default")
     lose_all(site, "new")
     refused = site.command("restore", "--latest", "--yes")
@@ -74,8 +77,8 @@ def test_a_secondary_target_shows_the_loss_if_the_primary_one_was_lost_too(site,
     assert (full in again, site.command(*again, config=None).code, "s7" in site.data) == (True, 0, True)
 
 
-def test_a_job_and_a_program_refuse(site, full, monkeypatch):
-    """Each names the fuller backup in its own terms."""
+def test_a_job_and_the_python_api_refuse_a_new_empty_clusters_backup_as_latest(site, full, monkeypatch):
+    """Each hint names the full backup in the terms of its own interface."""
     lose_all(site, "new")
     far = api.open_catalogue((site.world.folder / "far").as_uri(), "default/prod")
     server = api.Server(addresses=(site.server.address,), token_file=site.token())
@@ -92,8 +95,8 @@ def test_a_job_and_a_program_refuse(site, full, monkeypatch):
 
 @pytest.mark.parametrize("way", ["accept", "expected id", "same id", "restored"])
 @pytest.mark.usefixtures("full")
-def test_what_lets_latest_through(site, way):
-    """An accepted loss, an expected cluster, a loss within one cluster, and data that is back."""
+def test_latest_is_restored_if_the_loss_is_accepted_expected_undone_or_in_one_cluster(site, way):
+    """The refusal is only for a new cluster's backup that lacks the old cluster's data."""
     empty = lose_all(site, site.cluster.id if way == "same id" else "new")
     if way == "accept":  # `far` keeps its mark until the next copy
         assert site.command("accept", empty).code == 0
@@ -105,8 +108,8 @@ def test_what_lets_latest_through(site, way):
 
 
 @pytest.mark.usefixtures("full")
-def test_after_two_disasters_the_refusal_names_the_last_full_backup(site):
-    """Neither the one before the first disaster, nor that of a new cluster that was lost again."""
+def test_after_several_disasters_the_refusal_names_the_last_full_backup(site):
+    """It names neither the backup before the first disaster, nor that of a partly refilled new cluster."""
     lose_all(site, "second")
     last_full = fill(site)
     lose_all(site, "third")
@@ -115,8 +118,7 @@ def test_after_two_disasters_the_refusal_names_the_last_full_backup(site):
     assert printed(site.command("restore", "--latest", "--yes").error_line)[-1] == last_full
 
 
-def test_retention_does_not_end_the_refusal(site, full):
-    """The empty server makes more backups than retention keeps."""
+def test_latest_is_still_refused_after_more_empty_backups_than_retention_keeps(site, full):
     document = yaml.safe_load(site.world.config.read_text())
     document["spec"]["backup"]["retention"] = {"maxCount": 1}
     site.world.configure(document)

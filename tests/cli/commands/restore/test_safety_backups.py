@@ -1,4 +1,4 @@
-"""What becomes of safety backups: those of the cluster, and those of a trial restore into other servers."""
+"""Storing and discarding safety backups, including those of a trial restore into other servers."""
 
 import shlex
 
@@ -7,8 +7,11 @@ import pytest
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 
 
-def test_discard_deletes_a_safety_backup_and_no_other(site):
-    """Retention never would. It needs a confirmation, and the report shows who did it."""
+def test_discard_deletes_a_safety_backup_without_the_good_option_and_records_why(site):
+    """Retention never deletes a safety backup.
+
+    A confirmation is needed, and an ordinary backup is refused.
+    """
     assert site.command("restore", "latest", "--yes").code == 0
     (safety,) = site.safety_keys()
     unconfirmed = site.command("discard", safety)
@@ -20,8 +23,7 @@ def test_discard_deletes_a_safety_backup_and_no_other(site):
     assert (trace["backup"], trace["reason"]) == (safety, "the restore was right")
 
 
-def test_a_safety_backup_that_is_the_last_good_one_stays(site):
-    """Until the cluster has been backed up again."""
+def test_discard_refuses_a_safety_backup_while_it_is_the_last_good_backup(site):
     assert site.command("restore", "latest", "--yes").code == 0
     (safety,) = site.safety_keys()
     (site.world.target / site.key).unlink()
@@ -32,8 +34,8 @@ def test_a_safety_backup_that_is_the_last_good_one_stays(site):
     assert (site.command("discard", safety, "--yes").code, site.safety_keys()) == (0, [])
 
 
-def test_that_of_a_trial_restore_is_not_taken_for_the_clusters_data(site):
-    """It is in the cluster's folder, but neither `latest` nor the next backup's predecessor."""
+def test_a_trial_restores_safety_backup_is_neither_latest_nor_a_predecessor(site):
+    """It has another server's data, although it is in the cluster's folder."""
     with DevelopmentServer(DevelopmentCluster()) as other:
         token = site.world.folder / "other-token"
         token.write_text(other.cluster.root_token)
@@ -47,8 +49,8 @@ def test_that_of_a_trial_restore_is_not_taken_for_the_clusters_data(site):
 
 
 @pytest.mark.parametrize("by_path", [False, True])
-def test_it_goes_below_the_prefix_that_the_key_has(site, by_path):
-    """The target is the whole bucket, and only the key names the path prefix. The printed undo finds it."""
+def test_the_safety_backup_is_stored_under_the_path_prefix_of_the_restored_key(site, by_path):
+    """The target is the whole bucket, and only the key has the prefix. The undo command finds the backup."""
     folder = site.world.target
     (folder / "team").mkdir()
     (folder / "default").rename(folder / "team/default")

@@ -1,4 +1,4 @@
-"""`restore` with trusted keys, by command, on the development server."""
+"""`restore` with trusted keys, against the development server."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ class SignedWorld(RestoreWorld):
         super().__init__(world, server, command)
 
     def login(self, user: str) -> None:
-        """Let the document log in as this user, and sign."""
+        """Configure the document to log in as this user, and to sign backups."""
         super().login(user)
         self._set("signing", {"secretRef": {"name": "signing"}})
 
     def trust(self, public_key: Path) -> None:
-        """Let only this key's signatures count."""
+        """Configure the document to trust only this key."""
         key = "".join(public_key.read_text().splitlines()[1:-1])
         self._set("trustedKeys", [{"publicKey": key}])
 
@@ -45,13 +45,13 @@ class SignedWorld(RestoreWorld):
 
 @pytest.fixture
 def site(world: World, server: DevelopmentServer, command: Command) -> SignedWorld:
-    """New data at the server, signed old data in the folder."""
+    """A server with new data, and a folder with a signed backup of its old data."""
     return SignedWorld(world, server, command)
 
 
 @pytest.fixture
 def other_key(tmp_path: Path) -> Path:
-    """A public key without signatures."""
+    """A public key that has signed nothing."""
     file = tmp_path / "other.pub"
     file.write_bytes(generate_key().public)
     return file
@@ -59,8 +59,10 @@ def other_key(tmp_path: Path) -> Path:
 
 @pytest.mark.parametrize("by", ["the document", "an option"])
 @pytest.mark.parametrize("which", ["--latest", "--key"])
-def test_only_a_trusted_backup_is_restored(site: SignedWorld, other_key: Path, by: str, which: str) -> None:
-    """The keys come from the document or the option. For other backups, the server gets no request."""
+def test_with_trusted_keys_restore_exits_6_unless_one_of_them_signed_the_backup(
+    site: SignedWorld, other_key: Path, by: str, which: str
+) -> None:
+    """The keys come from the document or from --trusted-key."""
     options = [which, *([site.key] if which == "--key" else []), "--yes"]
     for key, code in ((other_key, 6), (site.public_key, 0)):
         if by == "the document":
@@ -74,8 +76,10 @@ def test_only_a_trusted_backup_is_restored(site: SignedWorld, other_key: Path, b
 
 
 @pytest.mark.parametrize("signed", [True, False])
-def test_the_way_back_works(site: SignedWorld, signed: bool) -> None:
-    """Without the private key on this machine, the way back uses a file."""
+def test_the_undo_command_works_with_trusted_keys_even_if_the_safety_backup_is_unsigned(
+    site: SignedWorld, signed: bool
+) -> None:
+    """Without the private key on this machine, the undo downloads the safety backup and restores the file."""
     site.trust(site.public_key)
     if not signed:
         site.private_key.unlink()
@@ -92,8 +96,7 @@ def test_the_way_back_works(site: SignedWorld, signed: bool) -> None:
     assert site.data == {"x": NEW, "y": NEW}
 
 
-def test_without_a_document(site: SignedWorld, other_key: Path) -> None:
-    """The option is enough."""
+def test_the_trusted_key_option_is_enforced_without_a_document(site: SignedWorld, other_key: Path) -> None:
     where = ["--target", f"file://{site.world.target}", "--to", site.server.address]
     login = ["--token-file", str(site.token())]
     for key, code in ((other_key, 6), (site.public_key, 0)):
@@ -103,8 +106,9 @@ def test_without_a_document(site: SignedWorld, other_key: Path) -> None:
     assert site.data == {"x": OLD}
 
 
-def test_a_file_has_no_signature(site: SignedWorld) -> None:
-    """So an option that asks for one is refused."""
+def test_restore_from_a_file_with_trusted_key_exits_1_because_a_file_has_no_signature(
+    site: SignedWorld,
+) -> None:
     options = ["--from", str(site.file()), "--trusted-key", str(site.public_key)]
     answer = site.command("restore", *options, "--yes")
     assert (answer.code, "a file has no signature" in answer.error_line) == (1, True)

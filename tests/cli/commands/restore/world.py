@@ -1,4 +1,4 @@
-"""A development server with new data, a folder with the backup of its old data, and restores by command."""
+"""The setup for `restore`: a development server with new data, and a backup of its old data in a folder."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ OLD, NEW = {"data": "old"}, {"data": "new"}
 
 
 class RestoreWorld:
-    """The documents of `World`, with a login that may restore."""
+    """A `World` with one backup, whose document has a login that is permitted to restore."""
 
     def __init__(self, world: World, server: DevelopmentServer, command: Command) -> None:
         self.world, self.server, self.command = world, server, command
@@ -28,7 +28,7 @@ class RestoreWorld:
         self.cluster.write("y", dict(NEW))
 
     def login(self, user: str) -> None:
-        """Let the document log in as this user."""
+        """Configure the document to log in as this user."""
         folder = self.world.folder / "secrets" / "login"
         folder.mkdir(parents=True, exist_ok=True)
         (folder / "username").write_text(user)
@@ -40,13 +40,13 @@ class RestoreWorld:
         self.world.configure(document)
 
     def token(self) -> Path:
-        """A file with the root token."""
+        """Write the root token to a file, and return its path."""
         file = self.world.folder / "token"
         file.write_text(self.cluster.root_token)
         return file
 
     def file(self) -> Path:
-        """The backup as a downloaded file."""
+        """Copy the backup to a local file, and return its path."""
         file = self.world.folder / "vault.snap"
         file.write_bytes((self.world.target / self.key).read_bytes())
         return file
@@ -57,17 +57,17 @@ class RestoreWorld:
         return {name: dict(secret.data) for name, secret in self.cluster.secrets.items()}
 
     def safety_keys(self) -> list[str]:
-        """The keys of the safety backups."""
+        """Return the keys of the safety backups."""
         return sorted(
             name for name in self.world.files() if "/pre-restore-" in name and name.endswith(".snap")
         )
 
     def secrets(self) -> list[str]:
-        """The secrets that no output may contain."""
+        """Return the tokens and passwords that no output may contain."""
         return [self.cluster.root_token, *self.cluster.logins.users.values(), *self.cluster.tokens]
 
 
 def result_of(out: str) -> dict[str, Any]:
-    """The one JSON document that was printed."""
+    """Parse the single JSON document that a command printed."""
     found: dict[str, Any] = json.loads(out)
     return found
