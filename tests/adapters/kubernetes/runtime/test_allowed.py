@@ -12,7 +12,7 @@ from tests.adapters.kubernetes.manifests.expected import (
     restore_of,
     run_of,
 )
-from tests.adapters.kubernetes.runtime.site import NAMESPACE, RUN, THE_RUN, Site, cluster
+from tests.adapters.kubernetes.runtime.site import NAMESPACE, THE_RUN, Site, cluster
 
 from bao_backup.adapters.kubernetes.api.client import JOBS, NETWORK_POLICIES, SERVICE_ACCOUNTS
 from bao_backup.adapters.kubernetes.manifests import restore_objects, run_objects, task_objects
@@ -35,12 +35,12 @@ def test_a_document_that_violates_the_allowlist_is_invalid_with_each_fields_path
     Site(cluster(**ATTACK)).run(work)
 
 
-def test_starting_a_run_of_a_disallowed_document_creates_no_job_and_fails_the_run() -> None:
+def test_starting_a_run_of_a_disallowed_document_creates_no_objects_and_fails_the_run() -> None:
     """The document may have changed since the manager decided to start the run."""
 
     async def work(site: Site) -> None:
         await site.runtime.start(site.uid, THE_RUN)
-        assert [site.server.find(kind, NAMESPACE, RUN) for kind in (JOBS, SERVICE_ACCOUNTS)] == [None, None]
+        assert [site.server.all(kind) for kind in (JOBS, SERVICE_ACCOUNTS, NETWORK_POLICIES)] == [[], [], []]
         (run,) = (await site.see()).runs
         assert run.result is not None
         assert run.result.reason == "InvalidDocument"
