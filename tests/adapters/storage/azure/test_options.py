@@ -57,9 +57,9 @@ def test_said_of_each_blob(azurite: Azurite, container: str, key: str) -> None:
     store.put(NAME, blocks(6))
     store.create(RECEIPT, b"{}")
     assert read(store, NAME) == b"".join(blocks(6))
-    said = azurite.root.call_api("HEAD", f"/{container}/{key}").headers
-    assert said["x-ms-access-tier"] == "Cool"
-    assert (said["x-ms-meta-team"], said["x-ms-meta-ticket_1"]) == ("platform, two", "a=b;c")
+    headers = azurite.root.call_api("HEAD", f"/{container}/{key}").headers
+    assert headers["x-ms-access-tier"] == "Cool"
+    assert (headers["x-ms-meta-team"], headers["x-ms-meta-ticket_1"]) == ("platform, two", "a=b;c")
     tags = ET.fromstring(azurite.root.call_api("GET", f"/{container}/{key}", {"comp": "tags"}).body)
     found = [(tag.findtext("Key"), tag.findtext("Value")) for tag in tags.iter("Tag")]
     assert found == [("team", "vault + co/1")]

@@ -252,8 +252,10 @@ def test_may_not(azurite: Azurite, container: str) -> None:
     for act in (acts(store)[index] for index in (0, 1, 5)):
         with pytest.raises(StorageDeniedError) as raised:
             act()
-        said = f"{raised.value!r} {raised.value.message} {raised.value.details} {raised.value.__cause__!r}"
-        assert access.partition("sig=")[2] not in said
+        error_text = (
+            f"{raised.value!r} {raised.value.message} {raised.value.details} {raised.value.__cause__!r}"
+        )
+        assert access.partition("sig=")[2] not in error_text
     assert azurite.root.keys_in(container) == [NAME]
 
 
@@ -322,5 +324,7 @@ def test_no_secrets(through_proxy: Store, proxy: FaultyProxy) -> None:
     for act in acts(through_proxy):
         with pytest.raises(StorageError) as raised:
             act()
-        said = f"{raised.value!r} {raised.value.message} {raised.value.details} {raised.value.__cause__!r}"
-        assert KEY not in said
+        error_text = (
+            f"{raised.value!r} {raised.value.message} {raised.value.details} {raised.value.__cause__!r}"
+        )
+        assert KEY not in error_text

@@ -61,7 +61,7 @@ def trusted(tmp_path_factory: pytest.TempPathFactory) -> Authority:
 
 
 @pytest.fixture
-def asking(trusted: Authority) -> RequestContext:
+def request_context(trusted: Authority) -> RequestContext:
     """For a container."""
     return RequestContext(
         "log in to azure://a/b", trusted.client_context, ErrorTranslator("azure://a/b"), wait=lambda _: None
@@ -102,27 +102,27 @@ def in_an_hour(granted: GrantedAccess) -> bool:
     return granted.expires is not None and abs(granted.expires.timestamp() - time.time() - 3600) < 60
 
 
-def failure(identity: Fetched, asking: RequestContext, type_: type[StorageError]) -> StorageError:
+def failure(identity: Fetched, request_context: RequestContext, type_: type[StorageError]) -> StorageError:
     """The error. It has exactly this type, one line, and no secret."""
     with pytest.raises(StorageError) as raised:
-        fetch_token(identity, asking)
+        fetch_token(identity, request_context)
     error = raised.value
     assert type(error) is type_, error.message
     assert "\n" not in error.message
-    said = f"{error!r} {error.message} {error.details} {error.__cause__!r}"
-    assert not [secret for secret in ("hush", SECRET) if secret in said]
+    error_text = f"{error!r} {error.message} {error.details} {error.__cause__!r}"
+    assert not [secret for secret in ("hush", SECRET) if secret in error_text]
     return error
 
 
-def test_client_secret(entra: Entra, asking: RequestContext) -> None:
+def test_client_secret(entra: Entra, request_context: RequestContext) -> None:
     """The endpoint is looked up. Then the secret is in the body of one request, and not in its URL."""
-    granted = fetch_token(ClientSecret(entra.url, TENANT, CLIENT, SECRET), asking)
+    granted = fetch_token(ClientSecret(entra.url, TENANT, CLIENT, SECRET), request_context)
     assert granted.access == Bearer(GIVEN)
     assert in_an_hour(granted)
-    _, asked = entra.requests
-    assert (asked.method, asked.target) == ("POST", Entra.PATH)
-    assert asked.headers["content-type"] == "application/x-www-form-urlencoded"
-    assert parse_qs(asked.text) == {
+    _, request = entra.requests
+    assert (request.method, request.target) == ("POST", Entra.PATH)
+    assert request.headers["content-type"] == "application/x-www-form-urlencoded"
+    assert parse_qs(request.text) == {
         "grant_type": ["client_credentials"],
         "client_id": [CLIENT],
         "client_info": ["1"],
@@ -131,10 +131,10 @@ def test_client_secret(entra: Entra, asking: RequestContext) -> None:
     }
 
 
-def test_federated_token(entra: Entra, asking: RequestContext, token_file: Path) -> None:
+def test_federated_token(entra: Entra, request_context: RequestContext, token_file: Path) -> None:
     """The pod's token is sent, and read again each time."""
     identity = FederatedToken(entra.url, TENANT, CLIENT, str(token_file))
-    assert fetch_token(identity, asking).access == Bearer(GIVEN)
+    assert fetch_token(identity, request_context).access == Bearer(GIVEN)
     assert parse_qs(entra.requests[0].text) == {
         "grant_type": ["client_credentials"],
         "client_id": [CLIENT],
@@ -143,34 +143,34 @@ def test_federated_token(entra: Entra, asking: RequestContext, token_file: Path)
         "scope": [f"{RESOURCE}.default"],
     }
     token_file.write_text("hush.of.another")
-    failure(identity, asking, StorageLoginError)
+    failure(identity, request_context, StorageLoginError)
     token_file.unlink()
-    assert "token file" in failure(identity, asking, StorageLoginError).why
+    assert "token file" in failure(identity, request_context, StorageLoginError).why
 
 
-def test_managed_identity(asking: RequestContext, machine_of) -> None:
+def test_managed_identity(request_context: RequestContext, machine_of) -> None:
     """The request names one resource, and one identity if the machine has several."""
     with Machine(issue=lambda _seconds: GIVEN, client=CLIENT) as machine:
-        granted = fetch_token(machine_of(machine, CLIENT), asking)
+        granted = fetch_token(machine_of(machine, CLIENT), request_context)
         assert granted.access == Bearer(GIVEN)
         assert in_an_hour(granted)
-        (asked,) = machine.requests
-        assert asked.headers["metadata"] == "true"
+        (request,) = machine.requests
+        assert request.headers["metadata"] == "true"
         query = {"api-version": ["2018-02-01"], "resource": [RESOURCE], "client_id": [CLIENT]}
-        assert parse_qs(urlsplit(asked.target).query) == query
-        failure(machine_of(machine, "unknown"), asking, StorageLoginError)
+        assert parse_qs(urlsplit(request.target).query) == query
+        failure(machine_of(machine, "unknown"), request_context, StorageLoginError)
 
 
-def test_identity_of_app_service(asking: RequestContext, machine_of) -> None:
+def test_identity_of_app_service(request_context: RequestContext, machine_of) -> None:
     """It wants to see the header that it gave, which no error shows."""
     with Machine("hush-header", lambda _seconds: GIVEN) as service:
-        assert fetch_token(machine_of(service, header="hush-header"), asking).access == Bearer(GIVEN)
+        assert fetch_token(machine_of(service, header="hush-header"), request_context).access == Bearer(GIVEN)
         assert service.requests[0].headers["x-identity-header"] == "hush-header"
-        failure(machine_of(service, header="hush-wrong"), asking, StorageLoginError)
+        failure(machine_of(service, header="hush-wrong"), request_context, StorageLoginError)
 
 
 @pytest.mark.parametrize(
-    ("said", "type_"),
+    ("response", "type_"),
     [
         (HttpResponse(429, "{}"), StorageThrottledError),
         (HttpResponse(503, "busy"), StorageUnavailableError),
@@ -183,44 +183,50 @@ def test_identity_of_app_service(asking: RequestContext, machine_of) -> None:
     ids=str,
 )
 def test_odd_answers(
-    entra: Entra, asking: RequestContext, said: HttpResponse, type_: type[StorageError]
+    entra: Entra, request_context: RequestContext, response: HttpResponse, type_: type[StorageError]
 ) -> None:
     """Answers without a token are errors, and a busy service can be asked again."""
-    entra.override = said
-    failure(ClientSecret(entra.url, TENANT, CLIENT, SECRET), asking, type_)
+    entra.override = response
+    failure(ClientSecret(entra.url, TENANT, CLIENT, SECRET), request_context, type_)
 
 
 @pytest.mark.parametrize(
-    "said", [HANG_UP, *(HttpResponse(status, "{}") for status in (404, 410, 429, 500))], ids=str
+    "response", [HANG_UP, *(HttpResponse(status, "{}") for status in (404, 410, 429, 500))], ids=str
 )
-def test_a_machine_that_is_not_ready(asking: RequestContext, machine_of, said: HttpResponse) -> None:
+def test_a_machine_that_is_not_ready(
+    request_context: RequestContext, machine_of, response: HttpResponse
+) -> None:
     """Azure calls these answers temporary. They are repeated, but not for ever."""
     with Machine(issue=lambda _seconds: GIVEN) as machine:
-        machine.override = said
+        machine.override = response
         with pytest.raises(StorageError) as raised:
-            fetch_token(machine_of(machine), asking)
-        assert raised.value.transient == (said.status in (410, 429, 500))
+            fetch_token(machine_of(machine), request_context)
+        assert raised.value.transient == (response.status in (410, 429, 500))
 
         def recover(_seconds: float) -> None:
             machine.override = None
 
-        assert fetch_token(machine_of(machine), asking._replace(wait=recover)).access == Bearer(GIVEN)
+        assert fetch_token(machine_of(machine), request_context._replace(wait=recover)).access == Bearer(
+            GIVEN
+        )
 
 
-def test_not_there(asking: RequestContext, tmp_path: Path) -> None:
+def test_not_there(request_context: RequestContext, tmp_path: Path) -> None:
     """A missing token service is unreachable. A machine without a service has no identity."""
-    failure(ClientSecret("https://127.0.0.1:9", TENANT, CLIENT, SECRET), asking, StorageUnreachableError)
-    error = failure(ManagedIdentity("http://127.0.0.1:9/x", "", ""), asking, StorageLoginError)
+    failure(
+        ClientSecret("https://127.0.0.1:9", TENANT, CLIENT, SECRET), request_context, StorageUnreachableError
+    )
+    error = failure(ManagedIdentity("http://127.0.0.1:9/x", "", ""), request_context, StorageLoginError)
     assert error.why.startswith("no credentials were found")
     assert "accountKey" in error.hint
     stranger = Authority(tmp_path / "stranger")
     with Entra(stranger.server_context("entra")) as service:
-        failure(ClientSecret(service.url, TENANT, CLIENT, SECRET), asking, StorageUntrustedError)
+        failure(ClientSecret(service.url, TENANT, CLIENT, SECRET), request_context, StorageUntrustedError)
         assert service.requests == []
 
 
 @pytest.mark.parametrize("form", ["pem", "pkcs12"])
-def test_a_certificate(form, trusted, asking, tmp_path):
+def test_a_certificate(form, trusted, request_context, tmp_path):
     """Its key signs the request. The authority is named without a scheme."""
     key, name = rsa.generate_private_key(65537, 2048), x509.Name.from_rfc4514_string("CN=app")
     period = datetime(2026, 1, 1, tzinfo=UTC), datetime(2099, 1, 1, tzinfo=UTC)
@@ -248,17 +254,17 @@ def test_a_certificate(form, trusted, asking, tmp_path):
             "AZURE_CLIENT_CERTIFICATE_PASSWORD": "hush",
         }
         identity = ambient_identity({"clientId": CLIENT, "tenantId": TENANT}, variables, "open it")
-        assert fetch_token(identity, asking).access == Bearer(GIVEN)
+        assert fetch_token(identity, request_context).access == Bearer(GIVEN)
         assert (
             "AZURE_CLIENT_CERTIFICATE_PASSWORD"
-            in failure(identity._replace(password="hush2"), asking, StorageLoginError).hint
+            in failure(identity._replace(password="hush2"), request_context, StorageLoginError).hint
         )
         file.unlink()
-        assert str(file) in failure(identity, asking, StorageLoginError).doing
+        assert str(file) in failure(identity, request_context, StorageLoginError).doing
 
 
 @pytest.mark.parametrize(
-    ("az", "named", "of_machine", "used", "told"),
+    ("az", "named", "of_machine", "used", "expected_notices"),
     [
         ("valid", "", "", "az", ["the Azure CLI login"]),
         ("valid", CLIENT, CLIENT, "machine", []),
@@ -270,7 +276,7 @@ def test_a_certificate(form, trusted, asking, tmp_path):
     ],
 )
 def test_a_login_of_az_and_a_managed_identity(
-    az, named, of_machine, used, told, asking, tmp_path, monkeypatch
+    az, named, of_machine, used, expected_notices, request_context, tmp_path, monkeypatch
 ):
     """A named identity comes first, and each stands in for the other. The library runs the program `az`."""
     given = json.dumps({"accessToken": "az", "expires_on": 4102444800, "expiresOn": "2100-01-01 00:00:00"})
@@ -280,14 +286,14 @@ def test_a_login_of_az_and_a_managed_identity(
     accounts = [] if az == "logged out" else [{"id": "1"}]
     (tmp_path / "azureProfile.json").write_text(json.dumps({"subscriptions": accounts}), "utf-8-sig")
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
-    heard = []
-    with Machine(issue=lambda _: "machine", client=of_machine) as machine, listen_for_logins(heard.append):
+    notices = []
+    with Machine(issue=lambda _: "machine", client=of_machine) as machine, listen_for_logins(notices.append):
         monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
         variables = {**os.environ, "AZURE_CONFIG_DIR": str(tmp_path), USER_LOGIN_VARIABLE: "true"}
         identity = ambient_identity({"clientId": named}, variables, "open it")
         if used:
-            granted = fetch_token(identity, asking)
+            granted = fetch_token(identity, request_context)
             assert (granted.access.token, bool(granted.metadata_url)) == (used, used == "machine")
         else:
-            assert "az login" in failure(identity, asking, StorageLoginError).hint
-    assert [each.partition(",")[0] for each in heard] == told
+            assert "az login" in failure(identity, request_context, StorageLoginError).hint
+    assert [each.partition(",")[0] for each in notices] == expected_notices

@@ -21,7 +21,7 @@ from bao_backup.ports import Store
 class Empty(Service):
     """An account in which nothing is."""
 
-    def answer(self, _asked: HttpRequest) -> HttpResponse:
+    def answer(self, _request: HttpRequest) -> HttpResponse:
         return HttpResponse(404)
 
 
@@ -65,9 +65,9 @@ def test_variables_of_the_library(
     monkeypatch.setenv(name, value)
     with pytest.raises(ObjectNotFoundError):
         opened(empty.url).head("key")
-    (asked,) = empty.requests
-    assert asked.target == "/acme/bucket/key"
-    assert asked.headers["authorization"].startswith("SharedKey acme:")
+    (request,) = empty.requests
+    assert request.target == "/acme/bucket/key"
+    assert request.headers["authorization"].startswith("SharedKey acme:")
 
 
 @pytest.mark.parametrize("name", INTERFERING_VARIABLES)

@@ -25,7 +25,7 @@ from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
 pytestmark = pytest.mark.servers
 
 PROGRAM = "from bao_backup.cli.main import run; run()"
-ASKING = RequestContext("log in", ssl.create_default_context, ErrorTranslator("it"))
+REQUEST_CONTEXT = RequestContext("log in", ssl.create_default_context, ErrorTranslator("it"))
 
 
 def run(program: str, *arguments: str, **variables: str) -> Answer:
@@ -86,11 +86,11 @@ def test_a_login_of_gcloud(tmp_path: Path) -> None:
         }
         identity = of_gcloud(tmp_path, login)
         assert identity.description == "the gcloud login (application default credentials)"
-        assert gcs_services.fetch_token(identity, ASKING).token == "of-a-person"
+        assert gcs_services.fetch_token(identity, REQUEST_CONTEXT).token == "of-a-person"
     # The name resolves nowhere, and is refused before that.
     exposed = of_gcloud(tmp_path, login | {"token_url": "http://sts.invalid/token"})
     with pytest.raises(ConfigurationError, match="without TLS"):
-        gcs_services.fetch_token(exposed, ASKING)
+        gcs_services.fetch_token(exposed, REQUEST_CONTEXT)
 
 
 def test_a_login_of_gcloud_runs_no_program(tmp_path: Path) -> None:

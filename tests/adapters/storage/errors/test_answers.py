@@ -84,9 +84,9 @@ def check_form(error: BaoBackupError, vendor: str, act: str) -> None:
     assert len(error.message) < 500
     for word in ("Debug source", "Error performing", "RetryError", "http://", "?", "<"):
         assert word not in error.message
-    said = f"{error!r} {error.message} {error.details} {error.__cause__!r}"
+    error_text = f"{error!r} {error.message} {error.details} {error.__cause__!r}"
     for secret in (SECRET, SESSION, SIGNATURE, "BEGIN PRIVATE KEY", "eyJ"):
-        assert secret not in said
+        assert secret not in error_text
 
 
 # --- each answer that the vendors document ------------------------------------------------------------
@@ -174,7 +174,7 @@ def test_a_code_of_another_vendor(vendor: str) -> None:
 # --- what has to be told apart, as the vendors say it ------------------------------------------------
 
 
-class Told(NamedTuple):
+class ErrorCase(NamedTuple):
     """An answer of a vendor, and the expected parts of the error."""
 
     vendor: str
@@ -205,10 +205,10 @@ def azure(
     status: int, code: str, message: str, detail: str = "", after: timedelta = timedelta()
 ) -> HttpResponse:
     """An answer of Azure Blob Storage, whose clock is `after` ours."""
-    said = f"{message}\nRequestId:6a8fbfd4-501e-0012\nTime:@{after.total_seconds():.0f}@"
+    full_message = f"{message}\nRequestId:6a8fbfd4-501e-0012\nTime:@{after.total_seconds():.0f}@"
     more = f"<AuthenticationErrorDetail>{detail}</AuthenticationErrorDetail>" if detail else ""
     head = f'<?xml version="1.0" encoding="utf-8"?><Error><Code>{code}</Code>'
-    text = f"{head}<Message>{said}</Message>{more}</Error>"
+    text = f"{head}<Message>{full_message}</Message>{more}</Error>"
     return HttpResponse(status, text, {"x-ms-error-code": code})
 
 
@@ -221,42 +221,44 @@ FAILED = "Server failed to authenticate the request. Make sure the value of Auth
 NO_IDENTITY = (
     "arn:aws:iam::123456789012:user/backup is not authorized to perform: s3:PutObject on resource: x"
 )
-TOLD = [
+ERROR_CASES = [
     # No such bucket.
-    Told(
+    ErrorCase(
         "s3",
         s3(404, "NoSuchBucket", "The specified bucket does not exist"),
         "BucketNotFound",
         ("the bucket does not exist", "create it"),
     ),
-    Told(
+    ErrorCase(
         "gs",
         gs(404, "notFound", "The specified bucket does not exist."),
         "BucketNotFound",
         ("the bucket does not exist",),
     ),
-    Told("gs", s3(404, "NoSuchBucket"), "BucketNotFound", ("the bucket does not exist",), "list"),
-    Told(
+    ErrorCase("gs", s3(404, "NoSuchBucket"), "BucketNotFound", ("the bucket does not exist",), "list"),
+    ErrorCase(
         "azure",
         azure(404, "ContainerNotFound", "The specified container does not exist."),
         "BucketNotFound",
         ("the bucket does not exist",),
     ),
     # Wrong keys.
-    Told("s3", s3(403, "InvalidAccessKeyId"), "StorageLoginFailed", ("does not recognize the access key",)),
-    Told(
+    ErrorCase(
+        "s3", s3(403, "InvalidAccessKeyId"), "StorageLoginFailed", ("does not recognize the access key",)
+    ),
+    ErrorCase(
         "s3",
         s3(403, "SignatureDoesNotMatch"),
         "StorageLoginFailed",
         ("the secret key does not match the access key",),
     ),
-    Told(
+    ErrorCase(
         "gs",
         gs(401, "authError", "Invalid Credentials"),
         "StorageLoginFailed",
         ("rejected the credentials",),
     ),
-    Told(
+    ErrorCase(
         "azure",
         azure(
             403,
@@ -268,19 +270,19 @@ TOLD = [
         ("rejected the credentials",),
     ),
     # Expired token.
-    Told(
+    ErrorCase(
         "s3",
         s3(400, "ExpiredToken", "The provided token has expired."),
         "StorageLoginExpired",
         ("have expired", "provide new credentials"),
     ),
-    Told(
+    ErrorCase(
         "gs",
         gs(401, "authError", "Invalid Credentials: token expired"),
         "StorageLoginExpired",
         ("have expired",),
     ),
-    Told(
+    ErrorCase(
         "azure",
         azure(
             403,
@@ -291,32 +293,34 @@ TOLD = [
         "StorageLoginExpired",
         ("have expired",),
     ),
-    Told(
+    ErrorCase(
         "azure",
         azure(401, "InvalidAuthenticationInfo", FAILED, "Lifetime validation failed. The token is expired."),
         "StorageLoginExpired",
         ("have expired",),
     ),
     # Denied action: which one.
-    Told(
+    ErrorCase(
         "s3",
         s3(403, "AccessDenied", f"User: {NO_IDENTITY}"),
         "StorageDenied",
         ("grant these credentials s3:PutObject",),
     ),
-    Told("s3", s3(403, "AccessDenied", "Access Denied"), "StorageDenied", ("s3:GetObject",), "get"),
-    Told("s3", s3(403, "AccessDenied", "Access Denied"), "StorageDenied", ("s3:ListBucket",), "list"),
-    Told("s3", s3(403, "AccessDenied", "Access Denied"), "StorageDenied", ("s3:DeleteObject",), "delete"),
-    Told(
+    ErrorCase("s3", s3(403, "AccessDenied", "Access Denied"), "StorageDenied", ("s3:GetObject",), "get"),
+    ErrorCase("s3", s3(403, "AccessDenied", "Access Denied"), "StorageDenied", ("s3:ListBucket",), "list"),
+    ErrorCase(
+        "s3", s3(403, "AccessDenied", "Access Denied"), "StorageDenied", ("s3:DeleteObject",), "delete"
+    ),
+    ErrorCase(
         "s3", s3(403, "AccessDenied", "Access Denied"), "StorageDenied", ("s3:AbortMultipartUpload",), "sweep"
     ),
-    Told(
+    ErrorCase(
         "s3",
         s3(403, "AccessDenied", "User: x is not authorized to perform: s3:PutObjectTagging on resource: y"),
         "StorageDenied",
         ("s3:PutObjectTagging",),
     ),
-    Told(
+    ErrorCase(
         "gs",
         gs(
             403,
@@ -326,28 +330,28 @@ TOLD = [
         "StorageDenied",
         ("grant these credentials storage.objects.create",),
     ),
-    Told(
+    ErrorCase(
         "gs",
         s3(403, "AccessDenied", "Access denied."),
         "StorageDenied",
         ("storage.objects.delete",),
         "delete",
     ),
-    Told(
+    ErrorCase(
         "gs",
         gs(403, "forbidden", "Caller does not have storage.objects.delete access to the object."),
         "StorageDenied",
         ("this needs storage.objects.delete; if there is a prune Secret",),
         "put",
     ),
-    Told(
+    ErrorCase(
         "gs",
         gs(403, "forbidden", "Caller does not have storage.objects.delete access to the object."),
         "ObjectExists",
         ("already exists",),
         "create",
     ),
-    Told(
+    ErrorCase(
         "azure",
         azure(
             403,
@@ -358,14 +362,14 @@ TOLD = [
         ("blobs/delete", "SAS permissions: d"),
         "delete",
     ),
-    Told(
+    ErrorCase(
         "azure",
         azure(403, "AuthorizationFailure", "This request is not authorized"),
         "StorageDenied",
         ("network", "firewall"),
     ),
     # Wrong region.
-    Told(
+    ErrorCase(
         "s3",
         s3(
             400,
@@ -376,7 +380,7 @@ TOLD = [
         "StorageWrongRegion",
         ("region", "eu-west-1"),
     ),
-    Told(
+    ErrorCase(
         "s3",
         s3(
             400,
@@ -386,14 +390,14 @@ TOLD = [
         "StorageWrongRegion",
         ("eu-central-1",),
     ),
-    Told(
+    ErrorCase(
         "s3",
         s3(301, "PermanentRedirect", "", x_amz_bucket_region="eu-west-3"),
         "StorageWrongRegion",
         ("eu-west-3",),
         "sweep",
     ),
-    Told(
+    ErrorCase(
         "s3",
         s3(301, "PermanentRedirect", "", "<Endpoint>bucket.s3.eu-west-3.amazonaws.com</Endpoint>"),
         "StorageWrongRegion",
@@ -401,7 +405,7 @@ TOLD = [
         "sweep",
     ),
     # Clock skew.
-    Told(
+    ErrorCase(
         "s3",
         s3(
             403,
@@ -412,8 +416,8 @@ TOLD = [
         "StorageClockSkewed",
         ("20 min behind the store's", "NTP"),
     ),
-    Told("s3", s3(403, "RequestTimeTooSkewed"), "StorageClockSkewed", ("clock is wrong",)),
-    Told(
+    ErrorCase("s3", s3(403, "RequestTimeTooSkewed"), "StorageClockSkewed", ("clock is wrong",)),
+    ErrorCase(
         "azure",
         azure(
             403,
@@ -425,75 +429,75 @@ TOLD = [
         "StorageClockSkewed",
         ("31 min behind the store's",),
     ),
-    Told(
+    ErrorCase(
         "azure",
         azure(403, "AuthenticationFailed", FAILED, "", timedelta(hours=-3)),
         "StorageClockSkewed",
         ("3.0 h ahead of the store's",),
         "get",
     ),
-    Told(
+    ErrorCase(
         "s3",
         s3(403, "InvalidAccessKeyId", date="Tue, 02 Jan 2001 00:00:00 GMT"),
         "StorageClockSkewed",
         ("days ahead of the store's",),
         "sweep",
     ),
-    Told(
+    ErrorCase(
         "gs",
         replace(gs(401, "authError", "Invalid JWT"), headers={"Date": "Tue, 02 Jan 2001 00:00:00 GMT"}),
         "StorageClockSkewed",
         ("days ahead of the store's",),
     ),
     # Throttled.
-    Told(
+    ErrorCase(
         "s3",
         s3(503, "SlowDown", "Please reduce your request rate."),
         "StorageThrottled",
         ("is throttling requests", "later"),
     ),
-    Told("s3", HttpResponse(429), "StorageThrottled", ("is throttling requests",)),
-    Told(
+    ErrorCase("s3", HttpResponse(429), "StorageThrottled", ("is throttling requests",)),
+    ErrorCase(
         "gs",
         gs(429, "rateLimitExceeded", "The rate limit is exceeded"),
         "StorageThrottled",
         ("is throttling requests",),
     ),
-    Told(
+    ErrorCase(
         "azure",
         azure(503, "ServerBusy", "Operations per second is over the account limit."),
         "StorageThrottled",
         ("is throttling requests",),
     ),
     # Quota.
-    Told("s3", s3(400, "XMinioAdminBucketQuotaExceeded"), "StorageQuotaReached", ("quota",)),
-    Told("s3", s3(507, "XMinioStorageFull"), "StorageFull", ("no space left",)),
-    Told("gs", gs(403, "quotaExceeded", "The quota is exceeded"), "StorageQuotaReached", ("quota",)),
+    ErrorCase("s3", s3(400, "XMinioAdminBucketQuotaExceeded"), "StorageQuotaReached", ("quota",)),
+    ErrorCase("s3", s3(507, "XMinioStorageFull"), "StorageFull", ("no space left",)),
+    ErrorCase("gs", gs(403, "quotaExceeded", "The quota is exceeded"), "StorageQuotaReached", ("quota",)),
     # Precondition.
-    Told(
+    ErrorCase(
         "s3",
         s3(412, "PreconditionFailed"),
         "ObjectExists",
         ("already exists", "nothing was overwritten"),
         "create",
     ),
-    Told(
+    ErrorCase(
         "gs",
         gs(412, "conditionNotMet", "Precondition Failed"),
         "ObjectExists",
         ("already exists",),
         "create",
     ),
-    Told(
+    ErrorCase(
         "azure",
         azure(409, "BlobAlreadyExists", "The specified blob already exists."),
         "ObjectExists",
         ("already",),
         "create",
     ),
-    Told("s3", s3(412, "PreconditionFailed"), "ObjectChanged", ("the object was replaced",), "get"),
-    Told("gs", s3(412, "PreconditionFailed"), "ObjectChanged", ("the object was replaced",), "get"),
-    Told(
+    ErrorCase("s3", s3(412, "PreconditionFailed"), "ObjectChanged", ("the object was replaced",), "get"),
+    ErrorCase("gs", s3(412, "PreconditionFailed"), "ObjectChanged", ("the object was replaced",), "get"),
+    ErrorCase(
         "azure",
         azure(412, "ConditionNotMet", "The condition"),
         "ObjectChanged",
@@ -501,8 +505,8 @@ TOLD = [
         "get",
     ),
     # A conflict that is none of names, though the library takes it for one.
-    Told("s3", s3(409, "OperationAborted"), "StorageUnavailable", ("is unavailable",)),
-    Told(
+    ErrorCase("s3", s3(409, "OperationAborted"), "StorageUnavailable", ("is unavailable",)),
+    ErrorCase(
         "azure",
         azure(409, "ContainerBeingDeleted", "The container is being deleted."),
         "BucketNotFound",
@@ -510,76 +514,76 @@ TOLD = [
         "create",
     ),
     # Locked, archived, and keys that are gone.
-    Told(
+    ErrorCase(
         "s3",
         s3(403, "AccessDenied", "Access Denied because object protected by object lock."),
         "ObjectLocked",
         ("lock",),
         "delete",
     ),
-    Told(
+    ErrorCase(
         "s3",
         s3(400, "InvalidRequest", "Object is WORM protected and cannot be overwritten"),
         "ObjectLocked",
         ("lock",),
         "delete",
     ),
-    Told(
+    ErrorCase(
         "gs",
         s3(403, "AccessDenied", "Object is subject to bucket's retention policy"),
         "ObjectLocked",
         ("retention",),
         "delete",
     ),
-    Told(
+    ErrorCase(
         "azure", azure(409, "BlobImmutableDueToPolicy", "immutable"), "ObjectLocked", ("retention",), "delete"
     ),
-    Told(
+    ErrorCase(
         "s3",
         s3(403, "InvalidObjectState", "not valid for the object's storage class"),
         "ObjectArchived",
         ("archive tier",),
         "get",
     ),
-    Told("azure", azure(409, "BlobArchived", "archived"), "ObjectArchived", ("archive tier",), "get"),
-    Told(
+    ErrorCase("azure", azure(409, "BlobArchived", "archived"), "ObjectArchived", ("archive tier",), "get"),
+    ErrorCase(
         "s3",
         s3(400, "KMS.DisabledException", "arn:aws:kms:x is disabled."),
         "StorageKeyUnusable",
         ("disabled",),
     ),
-    Told(
+    ErrorCase(
         "s3",
         s3(403, "AccessDenied", "User: x is not authorized to perform: kms:GenerateDataKey on resource: y"),
         "StorageKeyUnusable",
         ("grant kms:GenerateDataKey and kms:Decrypt on the key",),
     ),
-    Told(
+    ErrorCase(
         "gs",
         gs(403, "forbidden", "Permission denied on Cloud KMS key. Please ensure"),
         "StorageKeyUnusable",
         ("key",),
     ),
     # Billing.
-    Told(
+    ErrorCase(
         "gs",
         gs(403, "forbidden", "The billing account for the owning project is disabled"),
         "StorageDenied",
         ("billing",),
     ),
-    Told(
+    ErrorCase(
         "gs",
         gs(400, "UserProjectMissing", "Bucket is a requester pays bucket"),
         "StorageDenied",
         ("Requester Pays",),
     ),
-    Told(
+    ErrorCase(
         "gs",
         gs(400, "required", "Bucket is a requester pays bucket but no user project provided."),
         "StorageDenied",
         ("the bucket uses Requester Pays", "check the project's billing"),
     ),
-    Told(
+    ErrorCase(
         "azure",
         azure(403, "AccountIsDisabled", "The account is disabled."),
         "StorageDenied",
@@ -589,23 +593,25 @@ TOLD = [
 
 
 @pytest.mark.parametrize(
-    "told", TOLD, ids=[f"{told.vendor}-{told.reason}-{told.act}-{number}" for number, told in enumerate(TOLD)]
+    "case",
+    ERROR_CASES,
+    ids=[f"{case.vendor}-{case.reason}-{case.act}-{number}" for number, case in enumerate(ERROR_CASES)],
 )
-def test_told_apart(server: Answering, told: Told) -> None:
+def test_told_apart(server: Answering, case: ErrorCase) -> None:
     """Different answers have different reasons, with the details that a person needs."""
-    server.reply = replace(told.reply, body=MOMENT.sub(moment, str(told.reply.body)))
-    error = failure(told.vendor, told.act, server)
+    server.reply = replace(case.reply, body=MOMENT.sub(moment, str(case.reply.body)))
+    error = failure(case.vendor, case.act, server)
     assert error is not None
-    check_form(error, told.vendor, told.act)
-    assert error.reason == told.reason
-    for words in told.words:
+    check_form(error, case.vendor, case.act)
+    assert error.reason == case.reason
+    for words in case.words:
         assert words in error.message
     assert "c2lnbmF0dXJl" not in error.details
 
 
 def test_nothing_of_the_issue_is_left_out() -> None:
     """There is a case for each type of failure of each vendor."""
-    told = {(each.vendor, each.reason) for each in TOLD}
+    covered = {(each.vendor, each.reason) for each in ERROR_CASES}
     of_all = [
         "BucketNotFound",
         "StorageLoginFailed",
@@ -614,13 +620,13 @@ def test_nothing_of_the_issue_is_left_out() -> None:
         "StorageThrottled",
     ]
     of_all += ["StorageClockSkewed", "ObjectExists", "ObjectChanged", "ObjectLocked"]
-    assert {(vendor, reason) for vendor in VENDORS for reason in of_all} <= told
+    assert {(vendor, reason) for vendor in VENDORS for reason in of_all} <= covered
     # Google and Azure have no regions in their addresses; no code of Azure's for a quota is known.
     assert {
         ("s3", "StorageWrongRegion"),
         ("s3", "StorageQuotaReached"),
         ("gs", "StorageQuotaReached"),
-    } <= told
+    } <= covered
 
 
 @pytest.mark.parametrize(("vendor", "act"), [(vendor, act) for vendor in VENDORS for act in acts_of(vendor)])
@@ -725,10 +731,7 @@ def test_in_an_upload(server: Answering, stage: str, reply: HttpResponse, reason
     assert error is not None
     check_form(error, "s3", "put in parts")
     assert error.reason == reason
-    assert any(
-        policy_request.startswith("DELETE ") and "uploadId=upload-1" in policy_request
-        for policy_request in server.request_lines
-    )
+    assert any(line.startswith("DELETE ") and "uploadId=upload-1" in line for line in server.request_lines)
 
 
 # --- no answer at all --------------------------------------------------------------------------------

@@ -60,28 +60,30 @@ def server(trusted: Authority) -> Iterator[Answering]:
 
 
 @pytest.fixture
-def ask(server: Answering, trusted: Authority, tmp_path: Path) -> Callable[[str], StorageError]:
+def fail_login(server: Answering, trusted: Authority, tmp_path: Path) -> Callable[[str], StorageError]:
     """Ask a service for an identity; it refuses."""
     (tmp_path / "token").write_text(TOKEN)
     file = str(tmp_path / "token")
 
-    def asking(service: str) -> StorageError:
-        told = RequestContext(
+    def log_in(service: str) -> StorageError:
+        context = RequestContext(
             "log in to it", trusted.client_context, ErrorTranslator("s3://bucket"), wait=lambda _: None
         )
         acts: dict[str, Callable[[], object]] = {
             STS: lambda: s3_services.fetch_keys(
-                WebIdentity(ROLE, file, TokenService(f"{server.url}/", False), "tests"), told
+                WebIdentity(ROLE, file, TokenService(f"{server.url}/", False), "tests"), context
             ),
             POD: lambda: s3_services.fetch_keys(
-                ContainerIdentity(f"{server.url}/v1/credentials", file, ""), told
+                ContainerIdentity(f"{server.url}/v1/credentials", file, ""), context
             ),
-            ENTRA: lambda: azure_services.fetch_token(ClientSecret(server.url, TENANT, CLIENT, SECRET), told),
+            ENTRA: lambda: azure_services.fetch_token(
+                ClientSecret(server.url, TENANT, CLIENT, SECRET), context
+            ),
             GOOGLE: lambda: gcs_services.fetch_token(
                 gcs_identity.choose_identity(
                     {"credentials.json": external_account(server.url, file)}, {}, "open it"
                 ),
-                told,
+                context,
             ),
         }
         with pytest.raises(StorageError) as raised:
@@ -92,11 +94,11 @@ def ask(server: Answering, trusted: Authority, tmp_path: Path) -> Callable[[str]
         assert error.hint
         assert len(error.message.splitlines()) == 1
         assert "?" not in error.message
-        said = f"{error!r} {error.message} {error.details} {error.__cause__!r}"
-        assert not [secret for secret in (TOKEN, SECRET) if secret in said]
+        error_text = f"{error!r} {error.message} {error.details} {error.__cause__!r}"
+        assert not [secret for secret in (TOKEN, SECRET) if secret in error_text]
         return error
 
-    return asking
+    return log_in
 
 
 def reply_of(service: str, code: str, says: str = "", status: int = 400) -> HttpResponse:
@@ -105,11 +107,11 @@ def reply_of(service: str, code: str, says: str = "", status: int = 400) -> Http
     match service:
         case "sts":
             message = f"<Message>{words.replace(SECRET, '')}</Message>"
-            told = f"<Error><Type>Sender</Type><Code>{code}</Code>{message}</Error>"
-            return HttpResponse(status, f"<ErrorResponse>{told}<RequestId>1</RequestId></ErrorResponse>")
+            element = f"<Error><Type>Sender</Type><Code>{code}</Code>{message}</Error>"
+            return HttpResponse(status, f"<ErrorResponse>{element}<RequestId>1</RequestId></ErrorResponse>")
         case "pod":
-            said = f"operation error EKS Auth: AssumeRoleForPodIdentity, StatusCode: 400, {code}: {words}"
-            return HttpResponse(status, f"[1a2b]: (error fetching credentials): {said}")
+            line = f"operation error EKS Auth: AssumeRoleForPodIdentity, StatusCode: 400, {code}: {words}"
+            return HttpResponse(status, f"[1a2b]: (error fetching credentials): {line}")
         case "entra" if code.startswith("AADSTS"):
             description = f"{code}: {says} {SECRET} Trace ID: 1"
             return HttpResponse(
@@ -124,10 +126,10 @@ def reply_of(service: str, code: str, says: str = "", status: int = 400) -> Http
 
 
 @pytest.mark.parametrize("each", IDENTITIES, ids=str)
-def test_each_code(ask: Callable[[str], StorageError], server: Answering, each: Documented) -> None:
+def test_each_code(fail_login: Callable[[str], StorageError], server: Answering, each: Documented) -> None:
     """Each code of each service has the reason and the remedy that its documents call for."""
     server.reply = reply_of(each.service, each.code, each.message, each.status)
-    error = ask(each.service)
+    error = fail_login(each.service)
     assert error.reason == each.reason
     assert each.remedy in error.message
     assert error.why.endswith(f"({each.status} {each.code})")
@@ -153,7 +155,7 @@ def test_each_row_has_a_documented_answer() -> None:
     ],
 )
 def test_without_a_code(
-    ask: Callable[[str], StorageError],
+    fail_login: Callable[[str], StorageError],
     server: Answering,
     service: str,
     status: int,
@@ -161,7 +163,7 @@ def test_without_a_code(
 ) -> None:
     """An answer with only a status is a refused login, or an unavailable service."""
     server.reply = HttpResponse(status, "<html>no</html>")
-    error = ask(service)
+    error = fail_login(service)
     assert type(error) is type_
     assert f"({status})" in error.why
 
@@ -175,10 +177,10 @@ def test_without_a_code(
         (GOOGLE, "invalid_grant"),
     ],
 )
-def test_clock(ask: Callable[[str], StorageError], server: Answering, service: str, code: str) -> None:
+def test_clock(fail_login: Callable[[str], StorageError], server: Answering, service: str, code: str) -> None:
     """A login is refused, and the service's clock is another: that is why."""
     server.reply = replace(reply_of(service, code), headers=LONG_AGO)
-    error = ask(service)
+    error = fail_login(service)
     assert type(error) is storage_errors.StorageClockError
     assert "days ahead of the store's" in error.message
 
@@ -222,7 +224,7 @@ def test_clock(ask: Callable[[str], StorageError], server: Answering, service: s
     ],
 )
 def test_told_apart(
-    ask: Callable[[str], StorageError],
+    fail_login: Callable[[str], StorageError],
     server: Answering,
     service: str,
     reply: HttpResponse,
@@ -231,7 +233,7 @@ def test_told_apart(
 ) -> None:
     """The error says what to correct, and has its own reason."""
     server.reply = reply
-    error = ask(service)
+    error = fail_login(service)
     assert error.reason == reason
     assert words in error.message
 

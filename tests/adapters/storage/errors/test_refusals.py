@@ -45,8 +45,8 @@ def failure(store: Store, act: str) -> BaoBackupError:
     assert len(error.message.splitlines()) == 1
     assert "Debug source" not in error.message
     assert store.location in error.doing
-    said = f"{error!r} {error.message} {error.details} {error.__cause__!r}"
-    assert not [secret for secret in (SECRET, KEY, "sig=ey", "BEGIN") if secret in said]
+    error_text = f"{error!r} {error.message} {error.details} {error.__cause__!r}"
+    assert not [secret for secret in (SECRET, KEY, "sig=ey", "BEGIN") if secret in error_text]
     return error
 
 

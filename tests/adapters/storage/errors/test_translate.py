@@ -41,7 +41,7 @@ SETTINGS = Target(bucket="bucket", endpoint="https://127.0.0.1:9", max_retries=0
 KEYS = {"accessKeyId": "id", "secretAccessKey": "secret-value"}
 
 
-def said(text: str) -> BaoBackupError:
+def translated(text: str) -> BaoBackupError:
     """The translated error for a general error with this text."""
     return TRANSLATOR.translate(exceptions.GenericError(text), "upload", "key")
 
@@ -71,7 +71,7 @@ def said(text: str) -> BaoBackupError:
 )
 def test_statuses(status: int, reason: str, words: str) -> None:
     """A status without a code has its HTTP meaning. An upload never reports a missing object."""
-    error = said(f"Server returned non-2xx status code: {status} Words: ")
+    error = translated(f"Server returned non-2xx status code: {status} Words: ")
     assert error.reason == reason
     assert words in error.message
 
@@ -147,7 +147,7 @@ FAULTS = {
 def test_words(words: str) -> None:
     """Each transport error is recognised by its name in the debug text."""
     reason, message = FAULTS[words]
-    error = said(f"HTTP error\n\nDebug source:\n kind: {words} }}")
+    error = translated(f"HTTP error\n\nDebug source:\n kind: {words} }}")
     assert error.reason == reason
     assert message in error.message
 
@@ -159,9 +159,9 @@ def test_no_sign_is_untested() -> None:
 
 def test_unknown() -> None:
     """An unknown 5xx can be retried, other unknown errors cannot."""
-    assert isinstance(said("status code: 599 Odd"), StorageUnavailableError)
-    assert type(said("status code: 418 Odd")) is StorageError
-    assert type(said("something else")) is StorageError
+    assert isinstance(translated("status code: 599 Odd"), StorageUnavailableError)
+    assert type(translated("status code: 418 Odd")) is StorageError
+    assert type(translated("something else")) is StorageError
 
 
 def test_every_class() -> None:
@@ -232,7 +232,7 @@ def test_redacted() -> None:
         "&x-amz-security-token=tok&uploadId=42 <AWSAccessKeyId>SECRET-KEY-ID</AWSAccessKeyId>"
         "<StringToSign>AWS4\nline</StringToSign> s3cr3t "
     )
-    details = said(text + "x" * 10_000).details
+    details = translated(text + "x" * 10_000).details
     for secret in ("SECRET-KEY-ID", "abc123", "tok&", "AWS4", "s3cr3t"):
         assert secret not in details
     assert "uploadId=42" in details
@@ -359,18 +359,18 @@ def test_credentials_go_over_plain_http_only_where_that_is_allowed(vendor: str) 
 
 def test_a_sweep_follows_no_redirect() -> None:
     """Session tokens are only sent to the configured host."""
-    asked = "/bucket/?uploads="
+    path = "/bucket/?uploads="
     with ScriptedServer({}) as elsewhere, ScriptedServer({}) as server:
-        server.scripts[asked] = reply(307, b"", f"Location: {elsewhere.url}{asked}")
+        server.scripts[path] = reply(307, b"", f"Location: {elsewhere.url}{path}")
         settings = msgspec.structs.replace(SETTINGS, endpoint=server.url)
         store = open_store(settings, {**KEYS, "sessionToken": "session-token"})
         with pytest.raises(StorageError, match=r"at another endpoint \(307\)"):
             store.sweep("backups")
-        assert [seen.path for seen in server.seen] == [asked]
+        assert [seen.path for seen in server.seen] == [path]
         assert elsewhere.seen == []
 
 
-LIBRARYS: dict[str, Callable[[Store], object]] = {
+LIBRARY_OPERATIONS: dict[str, Callable[[Store], object]] = {
     "head": lambda store: store.head("folder/key"),
     "get": lambda store: b"".join(store.get("folder/key")),
     "list": lambda store: list(store.list("folder")),
@@ -394,7 +394,7 @@ def of_kind(provider: str, url: str) -> Store:
     return open_store(settings, {**KEYS, "sessionToken": "session-token"})
 
 
-@pytest.mark.parametrize("act", LIBRARYS)
+@pytest.mark.parametrize("act", LIBRARY_OPERATIONS)
 @pytest.mark.parametrize("provider", ["s3", "azure"])
 def test_the_library_reaches_no_other_host(provider: str, act: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """It would follow a redirect, and send session tokens and, as `referer`, signatures of URLs there."""
@@ -403,7 +403,7 @@ def test_the_library_reaches_no_other_host(provider: str, act: str, monkeypatch:
         monkeypatch.delenv(name.upper(), raising=False)
     with redirecting_to("127.0.0.2") as (url, elsewhere):
         with pytest.raises(StorageRegionError) as raised:
-            LIBRARYS[act](of_kind(provider, url))
+            LIBRARY_OPERATIONS[act](of_kind(provider, url))
         assert elsewhere == []
     assert raised.value.message.count("\n") == 0
 

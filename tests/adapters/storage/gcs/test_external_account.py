@@ -66,7 +66,7 @@ class Google:
         self.callers.append(signed_caller(token, SECRETS))
         return self.callers[-1] is not None
 
-    def asked_with(
+    def log_in(
         self, source: Mapping[str, Any], environment: Mapping[str, str] | None = None, *, proxy: str = ""
     ) -> str:
         """The token that this source leads to."""
@@ -88,7 +88,7 @@ class Google:
     ) -> StorageError:
         """The error. It has exactly this type, one line, and no secret."""
         with pytest.raises(StorageError) as raised:
-            self.asked_with(source, environment)
+            self.log_in(source, environment)
         error = raised.value
         assert type(error) is type_, error.message
         assert "\n" not in error.message
@@ -118,7 +118,7 @@ def test_a_field_of_a_file(google: Google, tmp_path: Path) -> None:
     file = tmp_path / "token.json"
     source = {"file": str(file), "format": JSON}
     file.write_text(OF_JSON)
-    assert google.asked_with(source) == "ya29.hush-federated"
+    assert google.log_in(source) == "ya29.hush-federated"
     file.write_text('{"access_token": "hush.of.another"}')
     google.refused(source, StorageLoginError)
     for wrong in (
@@ -141,13 +141,13 @@ def test_a_service(google: Google, trusted: Authority, tls: bool, body: str, for
     """One of this machine by plain HTTP, others by https; it sees the headers that are given."""
     with TokenGiver(body, trusted.server_context("giver") if tls else None) as giver:
         source = {"url": f"{giver.url}/token?resource=hush", "headers": giver.HEADERS, **form}
-        assert google.asked_with(source) == "ya29.hush-federated"
+        assert google.log_in(source) == "ya29.hush-federated"
         giver.body = "hush.of.another"
         google.refused(source, StorageLoginError)
 
 
 @pytest.mark.parametrize(
-    ("said", "type_"),
+    ("response", "type_"),
     [
         (HttpResponse(401, "hush.of.pod"), StorageLoginError),
         (HttpResponse(404, '{"access_token": "hush"}'), StorageLoginError),
@@ -159,10 +159,10 @@ def test_a_service(google: Google, trusted: Authority, tls: bool, body: str, for
     ],
     ids=str,
 )
-def test_a_service_that_gives_none(google: Google, said: HttpResponse, type_: type[StorageError]) -> None:
+def test_a_service_that_gives_none(google: Google, response: HttpResponse, type_: type[StorageError]) -> None:
     """An answer without a token is distinguished from a busy service, and is not shown."""
     with TokenGiver("") as giver:
-        giver.override = said
+        giver.override = response
         error = google.refused({"url": f"{giver.url}/token?resource=hush"}, type_)
         assert f"the token from {giver.url}/token" in error.doing
     assert google.exchange.requests == []
@@ -181,7 +181,7 @@ def test_a_service_of_the_machine_is_asked_directly(google: Google) -> None:
     """Only Google is asked through the proxy."""
     with TokenGiver("hush.of.pod") as giver, ForwardProxy(google.exchange.url) as proxy:
         source = {"url": f"{giver.url}/token?resource=hush", "headers": giver.HEADERS}
-        assert google.asked_with(source, proxy=proxy.url) == "ya29.hush-federated"
+        assert google.log_in(source, proxy=proxy.url) == "ya29.hush-federated"
         assert {method for method, _ in proxy.destinations} == {"CONNECT"}
         assert len(giver.requests) == 1
 
@@ -260,13 +260,13 @@ def test_an_identity_at_aws(
     if service is not None:
         service.__enter__()
     try:
-        assert google.asked_with(AMAZON, environment) == "ya29.hush-federated"
+        assert google.log_in(AMAZON, environment) == "ya29.hush-federated"
     finally:
         if service is not None:
             service.__exit__(None, None, None)
     assert google.callers == [Caller("AKIDOFTESTS", "hush-session", "eu-north-1")]
-    (asked,) = google.exchange.requests
-    form = parse_qs(asked.text)
+    (request,) = google.exchange.requests
+    form = parse_qs(request.text)
     assert form["subject_token_type"] == [AMAZON_TYPE]
     assert form["audience"] == [AUDIENCE]
 

@@ -79,7 +79,7 @@ def trusted(tmp_path: Path) -> Authority:
 
 
 @pytest.fixture
-def asking(trusted: Authority) -> RequestContext:
+def request_context(trusted: Authority) -> RequestContext:
     """For a bucket."""
     return RequestContext(
         "log in to gs://bucket", trusted.client_context, ErrorTranslator("gs://bucket"), wait=lambda _: None
@@ -101,10 +101,10 @@ def token_file(tmp_path: Path) -> Path:
     return tmp_path / "token"
 
 
-def failure(identity: Identity, asking: RequestContext, type_: type[StorageError]) -> StorageError:
+def failure(identity: Identity, request_context: RequestContext, type_: type[StorageError]) -> StorageError:
     """The error. It has exactly this type, one line, and no secret."""
     with pytest.raises(StorageError) as raised:
-        fetch_token(identity, asking)
+        fetch_token(identity, request_context)
     error = raised.value
     assert type(error) is type_, error.message
     assert "\n" not in error.message
@@ -230,9 +230,9 @@ def test_key_that_is_cut(cut: int) -> None:
 # --- tokens --------------------------------------------------------------------------------------
 
 
-def test_token_of_a_key(asking: RequestContext) -> None:
+def test_token_of_a_key(request_context: RequestContext) -> None:
     """The token is signed here, for one hour and only for storage, without a request."""
-    token = fetch_token(chosen(KEY.file), asking)
+    token = fetch_token(chosen(KEY.file), request_context)
     begin = KEY.claims(token.token)["iat"]
     assert abs(begin - time.time()) < 60
     assert KEY.claims(token.token) == {
@@ -245,18 +245,18 @@ def test_token_of_a_key(asking: RequestContext) -> None:
     assert int(token.expires.timestamp()) == begin + 3600
 
 
-def test_token_of_a_machine(asking: RequestContext) -> None:
+def test_token_of_a_machine(request_context: RequestContext) -> None:
     """The metadata service gets one scope, and the required header."""
     with GoogleMetadata() as metadata:
-        token = fetch_token(MachineIdentity(metadata.url), asking)
+        token = fetch_token(MachineIdentity(metadata.url), request_context)
         assert token.token == "ya29.hush-1"
         assert abs(token.expires.timestamp() - time.time() - 3599) < 60
-        (asked,) = metadata.issued
-        assert parse_qs(urlsplit(asked.target).query) == {"scopes": [READ_WRITE_SCOPE]}
-        failure(MachineIdentity(f"{metadata.url}/elsewhere"), asking, StorageLoginError)
+        (request,) = metadata.issued
+        assert parse_qs(urlsplit(request.target).query) == {"scopes": [READ_WRITE_SCOPE]}
+        failure(MachineIdentity(f"{metadata.url}/elsewhere"), request_context, StorageLoginError)
 
 
-def test_a_new_pod(asking: RequestContext) -> None:
+def test_a_new_pod(request_context: RequestContext) -> None:
     """The metadata service of GKE is not ready for it at first."""
     waited: list[float] = []
     with GoogleMetadata() as metadata:
@@ -267,27 +267,30 @@ def test_a_new_pod(asking: RequestContext) -> None:
             if sum(waited) > 10:
                 metadata.override = None
 
-        assert fetch_token(MachineIdentity(metadata.url), asking._replace(wait=wait)).token == "ya29.hush-1"
+        assert (
+            fetch_token(MachineIdentity(metadata.url), request_context._replace(wait=wait)).token
+            == "ya29.hush-1"
+        )
 
 
-def test_a_slow_machine(asking: RequestContext) -> None:
+def test_a_slow_machine(request_context: RequestContext) -> None:
     """The time limit for connecting is not that for the answer."""
 
     class Slow(GoogleMetadata):
-        def answer(self, asked):
-            time.sleep(METADATA_CONNECT_TIMEOUT + 0.5 if asked.path.endswith("/token") else 0)
-            return super().answer(asked)
+        def answer(self, request):
+            time.sleep(METADATA_CONNECT_TIMEOUT + 0.5 if request.path.endswith("/token") else 0)
+            return super().answer(request)
 
     with Slow() as metadata:
-        assert fetch_token(MachineIdentity(metadata.url), asking).token == "ya29.hush-1"
+        assert fetch_token(MachineIdentity(metadata.url), request_context).token == "ya29.hush-1"
 
 
-def test_token_exchange(exchange: TokenExchange, asking: RequestContext, token_file: Path) -> None:
+def test_token_exchange(exchange: TokenExchange, request_context: RequestContext, token_file: Path) -> None:
     """The token is in the body of one request, and its file is read again each time."""
     identity = chosen(external_account(exchange.url, str(token_file)))
-    assert fetch_token(identity, asking).token == "ya29.hush-federated"
-    (asked,) = exchange.requests
-    assert parse_qs(asked.text) == {
+    assert fetch_token(identity, request_context).token == "ya29.hush-federated"
+    (request,) = exchange.requests
+    assert parse_qs(request.text) == {
         "grant_type": ["urn:ietf:params:oauth:grant-type:token-exchange"],
         "audience": [AUDIENCE],
         "scope": [READ_WRITE_SCOPE],
@@ -296,14 +299,16 @@ def test_token_exchange(exchange: TokenExchange, asking: RequestContext, token_f
         "subject_token": ["hush.of.pod"],
     }
     token_file.write_text("hush.of.another")
-    failure(identity, asking, StorageLoginError)
+    failure(identity, request_context, StorageLoginError)
     token_file.unlink()
-    assert "token file" in failure(identity, asking, StorageLoginError).why
+    assert "token file" in failure(identity, request_context, StorageLoginError).why
 
 
-def test_impersonation(exchange: TokenExchange, asking: RequestContext, token_file: Path) -> None:
+def test_impersonation(exchange: TokenExchange, request_context: RequestContext, token_file: Path) -> None:
     """The exchanged token is used to impersonate the service account, whose token is only for storage."""
-    token = fetch_token(chosen(external_account(exchange.url, str(token_file), account=True)), asking)
+    token = fetch_token(
+        chosen(external_account(exchange.url, str(token_file), account=True)), request_context
+    )
     assert token.token == "ya29.hush-account"
     assert token.expires is not None
     assert abs(token.expires.timestamp() - time.time() - 3600) < 60
@@ -313,7 +318,7 @@ def test_impersonation(exchange: TokenExchange, asking: RequestContext, token_fi
 
 
 @pytest.mark.parametrize(
-    ("said", "type_"),
+    ("response", "type_"),
     [
         (HttpResponse(429, "{}"), StorageThrottledError),
         (HttpResponse(503, "busy"), StorageUnavailableError),
@@ -327,19 +332,23 @@ def test_impersonation(exchange: TokenExchange, asking: RequestContext, token_fi
 )
 def test_odd_answers(
     exchange: TokenExchange,
-    asking: RequestContext,
+    request_context: RequestContext,
     token_file: Path,
-    said: HttpResponse,
+    response: HttpResponse,
     type_: type[StorageError],
 ) -> None:
     """Answers without a token are errors, and a busy service can be asked again."""
-    exchange.override = said
-    failure(chosen(external_account(exchange.url, str(token_file))), asking, type_)
+    exchange.override = response
+    failure(chosen(external_account(exchange.url, str(token_file))), request_context, type_)
 
 
-def test_not_there(asking: RequestContext, token_file: Path) -> None:
+def test_not_there(request_context: RequestContext, token_file: Path) -> None:
     """A missing token service is unreachable. A machine without a service has no identity."""
-    failure(chosen(external_account("https://127.0.0.1:9", str(token_file))), asking, StorageUnreachableError)
-    error = failure(MachineIdentity("http://127.0.0.1:9/x"), asking, StorageLoginError)
+    failure(
+        chosen(external_account("https://127.0.0.1:9", str(token_file))),
+        request_context,
+        StorageUnreachableError,
+    )
+    error = failure(MachineIdentity("http://127.0.0.1:9/x"), request_context, StorageLoginError)
     assert error.why.startswith("no credentials were found")
     assert "credentials.json" in error.hint

@@ -113,5 +113,5 @@ def test_on_a_server(fake_gcs: FakeGcs, gcs_bucket: str) -> None:
     put_both(store)
     for key, body in (("body", b"".join(blocks(6))), ("receipt", b"{}")):
         assert fake_gcs.get(gcs_bucket, key) == body
-        said = fake_gcs.call_api("GET", f"/storage/v1/b/{gcs_bucket}/o/{key}").json()
-        assert (said["storageClass"], said["metadata"]) == ("NEARLINE", {"team": "a b"})
+        resource = fake_gcs.call_api("GET", f"/storage/v1/b/{gcs_bucket}/o/{key}").json()
+        assert (resource["storageClass"], resource["metadata"]) == ("NEARLINE", {"team": "a b"})

@@ -233,8 +233,10 @@ def test_refused(proxied: Proxied, status: int, code: str, type_: type[StorageEr
             continue
         with pytest.raises(type_) as raised:
             act()
-        said = f"{raised.value!r} {raised.value.message} {raised.value.details} {raised.value.__cause__!r}"
-        assert "eyJ" not in said
+        error_text = (
+            f"{raised.value!r} {raised.value.message} {raised.value.details} {raised.value.__cause__!r}"
+        )
+        assert "eyJ" not in error_text
 
 
 # --- on the way ------------------------------------------------------------------------------------

@@ -103,11 +103,11 @@ def test_odd_part_size() -> None:
         put(service, 1, 12 * MIB + 1, part_size=PART + QUANTUM - 1)
 
 
-@pytest.mark.parametrize("befalls", HARMLESS)
+@pytest.mark.parametrize("fault", HARMLESS)
 @pytest.mark.parametrize("nth", range(4))
-def test_goes_on(befalls: UploadFault, nth: int) -> None:
+def test_goes_on(fault: UploadFault, nth: int) -> None:
     """After any fault, the upload continues at the service's position, and no byte is stored twice."""
-    with ResumableService(*[UploadFault.NOTHING] * nth, befalls) as service:
+    with ResumableService(*[UploadFault.NOTHING] * nth, fault) as service:
         put(service, 18)
 
 
@@ -124,10 +124,10 @@ def test_any_order(befalls: list[UploadFault], sizes: list[int]) -> None:
         assert service.objects == {"key": b"".join(chunks)}
 
 
-@pytest.mark.parametrize("befalls", [UploadFault.BUSY, UploadFault.FORGETS, UploadFault.STANDS_STILL])
-def test_gives_up(befalls: UploadFault) -> None:
+@pytest.mark.parametrize("fault", [UploadFault.BUSY, UploadFault.FORGETS, UploadFault.STANDS_STILL])
+def test_gives_up(fault: UploadFault) -> None:
     """If the service stays busy, loses the upload or accepts no more, nothing becomes visible."""
-    with ResumableService(UploadFault.NOTHING, *[befalls] * 20) as service:
+    with ResumableService(UploadFault.NOTHING, *[fault] * 20) as service:
         with pytest.raises(StorageUnavailableError):
             opened(service, max_retries=2, retry_timeout_seconds=1).put("key", blocks(12))
         assert service.objects == {}
@@ -174,10 +174,10 @@ class Flaky:
 
     def __init__(self, *errors: StorageError) -> None:
         self.errors = list(errors)
-        self.asked = 0
+        self.calls = 0
 
     def __call__(self) -> str:
-        self.asked += 1
+        self.calls += 1
         if self.errors:
             error = self.errors.pop(0)
             raise type(error)(error.doing, error.why)
@@ -198,7 +198,7 @@ def test_patience() -> None:
 
 
 @pytest.mark.parametrize(
-    ("errors", "of", "asked"),
+    ("errors", "target", "expected_calls"),
     [
         ([BUSY] * 9, PATIENT, 5),
         ([BUSY] * 9, Target(provider=Provider.GCS, max_retries=4, retry_timeout_seconds=0), 1),
@@ -206,9 +206,9 @@ def test_patience() -> None:
         ([StorageDeniedError("ask", "no")], PATIENT, 1),
     ],
 )
-def test_impatience(errors: list[StorageError], of: Target, asked: int) -> None:
+def test_impatience(errors: list[StorageError], target: Target, expected_calls: int) -> None:
     """Retries are limited by the settings. Permanent failures are not retried."""
     flaky = Flaky(*errors)
     with pytest.raises(type(errors[0])):
-        call_with_retries(flaky, of, lambda _seconds: None)
-    assert flaky.asked == asked
+        call_with_retries(flaky, target, lambda _seconds: None)
+    assert flaky.calls == expected_calls

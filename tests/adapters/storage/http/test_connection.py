@@ -112,7 +112,7 @@ def test_everything_goes_through_the_proxy(reached: tuple[Reached, ForwardProxy]
     place, proxy = reached
     use_all(replace(place.settings, proxy=proxy.url), place.credentials)
     host = place.settings.endpoint.split("/")[2]
-    assert {asked for _, asked in proxy.destinations} == {host}
+    assert {destination for _, destination in proxy.destinations} == {host}
     assert {method for method, _ in proxy.destinations} >= {"PUT", "GET", "HEAD", "DELETE"}
 
 
@@ -239,7 +239,7 @@ def test_our_own_requests_are_repeated_so_often(retries: int) -> None:
         )
         with pytest.raises(StorageUnavailableError):
             open_store(settings, ACCOUNT_FILE).put(KEY, blocks(1))
-        assert sum(asked.startswith("PUT bytes 0-") for asked in service.request_summaries) == retries + 1
+        assert sum(summary.startswith("PUT bytes 0-") for summary in service.request_summaries) == retries + 1
 
 
 @pytest.mark.servers

@@ -63,7 +63,7 @@ def test_s3(minio: Minio, bucket: str, proxy: FaultyProxy) -> None:
 
 
 @pytest.mark.parametrize(
-    ("page", "token", "asked"),
+    ("page", "token", "expected_starts"),
     [
         (slice(10, None), "", []),
         (slice(10, 20), "more", ["k/019"]),
@@ -76,9 +76,9 @@ def test_s3(minio: Minio, bucket: str, proxy: FaultyProxy) -> None:
     ],
     ids=["all", "cut", "empty", "cut silently", "from the start", "unsorted", "refused", "invalid"],
 )
-def test_a_short_page_hides_nothing(page, token, asked):
+def test_a_short_page_hides_nothing(page, token, expected_starts):
     """Whatever a store makes of the request: a pin that is not listed would be deleted."""
-    count = 20 if not asked else 2 * SHORT_PAGE_SIZE
+    count = 20 if not expected_starts else 2 * SHORT_PAGE_SIZE
     objects = [Stored(key=f"k/{number:03}", size=1, modified=datetime.now(UTC)) for number in range(count)]
     begun = []
 
@@ -92,7 +92,7 @@ def test_a_short_page_hides_nothing(page, token, asked):
         return (stored for stored in objects if stored.key > after)
 
     assert list(list_after("k/009", short_page, list_all)) == objects[10:]
-    assert begun == asked
+    assert begun == expected_starts
 
 
 @pytest.mark.servers
@@ -119,7 +119,7 @@ def google_page(method: str, path: str) -> HttpResponse | None:
     names = sorted(name for name in [*NAMES, *BESIDE] if name.startswith(query["prefix"][0]))
     start = int(query.get("continuation-token", ["0"])[0])
     page, end = names[start : start + 1000], start + 1000
-    told = "".join(
+    contents = "".join(
         f"<Contents><Key>{name}</Key><Generation>1</Generation><LastModified>2026-11-22T02:00:00.000Z"
         f'</LastModified><ETag>"etag"</ETag><Size>7</Size></Contents>'
         for name in page
@@ -128,7 +128,7 @@ def google_page(method: str, path: str) -> HttpResponse | None:
     cut = json.dumps(end < len(names))
     head = '<?xml version="1.0" encoding="UTF-8"?><ListBucketResult xmlns="http://doc.s3.amazonaws.com/2006-03-01">'
     return HttpResponse(
-        200, f"{head}<Name>bucket</Name><IsTruncated>{cut}</IsTruncated>{more}{told}</ListBucketResult>"
+        200, f"{head}<Name>bucket</Name><IsTruncated>{cut}</IsTruncated>{more}{contents}</ListBucketResult>"
     )
 
 

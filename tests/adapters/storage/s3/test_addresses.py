@@ -80,7 +80,7 @@ def lockable(site: Site) -> str:
     return name
 
 
-def all_that_is_asked(store: Store, site: Site, bucket: str) -> dict[str, Callable[[], object]]:
+def operations(store: Store, site: Site, bucket: str) -> dict[str, Callable[[], object]]:
     """Use each operation once, with the library's requests and ours."""
 
     def sweep() -> None:
@@ -116,13 +116,13 @@ def test_every_request_is_addressed_and_signed_so(site: Site, lockable: str, pat
     )
     for number in range(3):
         site.server.root.put(lockable, f"{FOLDER}/{number}", b"x")
-    for act in all_that_is_asked(store, site, lockable).values():
+    for act in operations(store, site, lockable).values():
         act()
     assert read(store, KEY) == b"".join(blocks(12))
     assert [stored.key for stored in store.list(FOLDER)] == [KEY, f"{KEY}.json"]
     assert store.describe().lock is True
     expected = site.host if path_style else f"{lockable}.{site.host}"
-    assert {asked for _, asked in site.proxy.destinations} == {expected}
+    assert {destination for _, destination in site.proxy.destinations} == {expected}
 
 
 def test_a_name_with_dots_is_in_the_path(site: Site) -> None:
@@ -132,7 +132,7 @@ def test_a_name_with_dots_is_in_the_path(site: Site) -> None:
     store = site.opened("with.dots")
     store.create(KEY, b"body")
     assert store.sweep(FOLDER, 0.5) == 0
-    assert {asked for _, asked in site.proxy.destinations} == {site.host}
+    assert {destination for _, destination in site.proxy.destinations} == {site.host}
 
 
 @pytest.mark.parametrize("path_style", [False, True])
@@ -155,7 +155,7 @@ def test_the_region_of_the_secret_counts(site: Site, lockable: str, path_style: 
 def test_another_region(site: Site, lockable: str, path_style: bool) -> None:
     """Each request with a detailed answer reports the right region."""
     store = site.opened(lockable, region="us-east-1", use_path_style=path_style)
-    for name, act in all_that_is_asked(store, site, lockable).items():
+    for name, act in operations(store, site, lockable).items():
         if name == "delete_many":
             assert all(
                 isinstance(each, StorageRegionError) for each in store.delete_many(["a", "b"]).values()
@@ -172,7 +172,7 @@ def test_another_region(site: Site, lockable: str, path_style: bool) -> None:
 def test_an_unknown_ca(site: Site, lockable: str, path_style: bool) -> None:
     """No request of either kind is sent to a server whose certificate does not verify."""
     store = site.opened(lockable, trusted=False, use_path_style=path_style)
-    for name, act in all_that_is_asked(store, site, lockable).items():
+    for name, act in operations(store, site, lockable).items():
         if name == "delete_many":
             refused = store.delete_many(["a", "b"]).values()
             assert {type(error) for error in refused} == {StorageUntrustedError}

@@ -54,11 +54,11 @@ def live(store: Store, key: str) -> None:
 
 def test_a_life(locking: Minio) -> None:
     """Every request is signed for the region, and no name is written twice without a condition."""
-    with StrictS3(locking.url, locks=False) as front:
-        store = open_store(Target(bucket="plain", endpoint=front.url), s3_credentials(locking))
+    with StrictS3(locking.url, locks=False) as proxy:
+        store = open_store(Target(bucket="plain", endpoint=proxy.url), s3_credentials(locking))
         live(store, KEY)
         assert store.delete_many([KEY, f"{KEY}.json"]) == {}
-        assert front.refused == []
+        assert proxy.refused == []
 
 
 @pytest.mark.parametrize(
@@ -73,12 +73,12 @@ def test_a_life(locking: Minio) -> None:
 def test_a_bucket_that_locks(locking: Minio, option: dict[str, object]) -> None:
     """Objects that are locked have a checksum without any further option."""
     key = KEY.replace("0123abcd", f"{abs(hash(str(option))):08x}"[:8])
-    with StrictS3(locking.url, locks=True) as front:
-        target = Target(bucket="locking", endpoint=front.url)
+    with StrictS3(locking.url, locks=True) as proxy:
+        target = Target(bucket="locking", endpoint=proxy.url)
         store = open_store(replace(target, **option), s3_credentials(locking))
         store.put(key, blocks(12))
         store.create(f"{key}.json", b"{}")
-        assert front.refused == []
+        assert proxy.refused == []
         locked = store.head(key)
     assert locked.modified <= datetime.now(UTC)
 
@@ -87,8 +87,8 @@ def test_a_bucket_that_locks(locking: Minio, option: dict[str, object]) -> None:
 def test_a_bucket_that_locks_by_itself(locking: Minio, first: str) -> None:
     """No option is needed: after one refusal, checksums are sent. Only a large upload has to start again."""
     key = f"{KEY}-{first}"
-    with StrictS3(locking.url, locks=True, once=False) as front:
-        store = open_store(Target(bucket="locking", endpoint=front.url), s3_credentials(locking))
+    with StrictS3(locking.url, locks=True, once=False) as proxy:
+        store = open_store(Target(bucket="locking", endpoint=proxy.url), s3_credentials(locking))
         if first == "small":
             store.create(f"{key}.first", b"{}")
         elif first == "stream":
@@ -101,7 +101,7 @@ def test_a_bucket_that_locks_by_itself(locking: Minio, first: str) -> None:
         store.put(key, blocks(12))
         store.create(f"{key}.json", b"{}")
         # By name, since another part of the first upload may be refused late.
-        assert front.refused_paths == {f"/locking/{key}.first"}
+        assert proxy.refused_paths == {f"/locking/{key}.first"}
         assert read(store, key) == b"".join(blocks(12))
 
 
@@ -110,17 +110,17 @@ def test_a_copy_into_a_bucket_that_locks_by_itself(locking, tmp_path):
     world = World(tmp_path)
     key = world.add(0, body=b"".join(build_archive([(b"logical/a", Random(0).randbytes(9 * MIB))])))
     credentials = s3_credentials(locking)
-    with StrictS3(locking.url, locks=True, once=False) as front:
-        into = open_catalogue(f"s3://locking?endpoint={front.url}", "default/prod", credentials=credentials)
+    with StrictS3(locking.url, locks=True, once=False) as proxy:
+        into = open_catalogue(f"s3://locking?endpoint={proxy.url}", "default/prod", credentials=credentials)
         open_catalogue(f"file://{world.target}", "default/prod").copy(into)
-        assert front.refused
+        assert proxy.refused
         assert [(each.key, each.proven) for each in into.backups()] == [(key, True)]
 
 
 def test_the_wrong_region(locking: Minio) -> None:
     """A signature for another region is refused, and the error names the right one."""
-    with StrictS3(locking.url, locks=False, region="eu-central-1") as front:
-        store = open_store(Target(bucket="plain", endpoint=front.url), s3_credentials(locking))
+    with StrictS3(locking.url, locks=False, region="eu-central-1") as proxy:
+        store = open_store(Target(bucket="plain", endpoint=proxy.url), s3_credentials(locking))
         with pytest.raises(StorageError) as raised:
             store.create(KEY, b"{}")
     assert raised.value.reason == "StorageWrongRegion"

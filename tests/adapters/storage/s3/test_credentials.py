@@ -30,7 +30,7 @@ class Source:
     def __init__(self, *answers: float | StorageError | None) -> None:
         """Seconds that keys last, None for ever, or an error."""
         self.answers = list(answers)
-        self.asked = 0
+        self.fetches = 0
         self.now = BEGIN
         self.translator = ErrorTranslator("s3://bucket")
         self.waited: list[float] = []
@@ -38,12 +38,12 @@ class Source:
 
     def fetch(self) -> IssuedKeys:
         """The next answer."""
-        answer = self.answers[min(self.asked, len(self.answers) - 1)]
-        self.asked += 1
+        answer = self.answers[min(self.fetches, len(self.answers) - 1)]
+        self.fetches += 1
         if isinstance(answer, StorageError):
             raise answer
         expires = None if answer is None else self.now + timedelta(seconds=answer)
-        return IssuedKeys(Keys(f"key-{self.asked}", f"hush-{self.asked}", "token"), expires)
+        return IssuedKeys(Keys(f"key-{self.fetches}", f"hush-{self.fetches}", "token"), expires)
 
     def after(self, seconds: float) -> str:
         """The key that is used after this time."""
@@ -58,7 +58,7 @@ def keys_at(source: Source, moments: Sequence[float]) -> list[str]:
 
 def test_nothing_is_asked_before_it_is_needed() -> None:
     """Creating the provider sends no request."""
-    assert Source(3600).asked == 0
+    assert Source(3600).fetches == 0
 
 
 def test_keys_that_do_not_end() -> None:
@@ -94,7 +94,7 @@ def test_a_renewal_that_fails() -> None:
     source = Source(900, REFUSED, REFUSED, 900)
     pause = RENEWAL_BACKOFF.total_seconds()
     assert keys_at(source, [0, 700, 701, 700 + pause - 1]) == ["key-1"] * 4
-    assert source.asked == 2
+    assert source.fetches == 2
     assert keys_at(source, [700 + pause, 700 + 2 * pause]) == ["key-1", "key-4"]
 
 
@@ -123,17 +123,17 @@ def test_a_service_that_is_busy() -> None:
     source = Source(BUSY)
     with pytest.raises(StorageUnavailableError):
         source.after(0)
-    assert source.asked == MAX_ATTEMPTS
+    assert source.fetches == MAX_ATTEMPTS
     assert source.waited == [FIRST_RETRY_DELAY, 2 * FIRST_RETRY_DELAY]
     source = Source(REFUSED)
     with pytest.raises(StorageLoginError):
         source.after(0)
-    assert source.asked == 1
+    assert source.fetches == 1
 
 
 def test_secrets_stay_unsaid() -> None:
     """The keys of the moment and those before are in no details."""
     source = Source(1)
     keys_at(source, [0, 2])
-    said = source.translator.redact("key-1 hush-1 key-2 hush-2 token")
-    assert said == "REDACTED REDACTED REDACTED REDACTED REDACTED"
+    redacted = source.translator.redact("key-1 hush-1 key-2 hush-2 token")
+    assert redacted == "REDACTED REDACTED REDACTED REDACTED REDACTED"

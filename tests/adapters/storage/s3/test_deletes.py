@@ -34,7 +34,7 @@ class Bucket:
 
     many: Callable[[list[str]], Answer]
     one: Callable[[str], Answer] = lambda _key: (204, "")
-    asked: list[str] = field(default_factory=list)
+    requests: list[str] = field(default_factory=list)
     store: Store | None = None
 
 
@@ -56,25 +56,25 @@ def refusal(status: int, code: str) -> Answer:
 @pytest.fixture
 def bucket() -> Iterator[Bucket]:
     """A bucket on loopback that accepts everything by default."""
-    told = Bucket(lambda _keys: result())
+    state = Bucket(lambda _keys: result())
 
     def answer(request: HttpRequest) -> HttpResponse:
         if "object-lock" in request.target:
             return HttpResponse(*refusal(404, "ObjectLockConfigurationNotFoundError"))
         if request.method == "DELETE":
-            told.asked.append(f"one {request.target}")
-            return HttpResponse(*told.one(request.target))
+            state.requests.append(f"one {request.target}")
+            return HttpResponse(*state.one(request.target))
         digest = base64.b64encode(hashlib.md5(request.body, usedforsecurity=False).digest()).decode()
         assert request.headers["content-md5"] == digest
         assert "content-md5" in request.headers["authorization"]
         names = [key.text or "" for key in ET.fromstring(request.body).iter(f"{{{SPACE}}}Key")]
-        told.asked.append(f"many {len(names)}")
-        return HttpResponse(*told.many(names))
+        state.requests.append(f"many {len(names)}")
+        return HttpResponse(*state.many(names))
 
     with HttpServer(answer) as server:
         settings = Target(bucket="b", endpoint=server.url, use_path_style=True, max_retries=1)
-        told.store = open_store(settings, {"accessKeyId": "id", "secretAccessKey": "key"})
-        yield told
+        state.store = open_store(settings, {"accessKeyId": "id", "secretAccessKey": "key"})
+        yield state
 
 
 def deleted(bucket: Bucket, keys: list[str] = KEYS) -> dict[str, type[StorageError]]:
@@ -93,7 +93,7 @@ def test_each_refusal_is_told_with_its_key(bucket: Bucket, space: str) -> None:
         space=space,
     )
     assert deleted(bucket) == {"a/1.snap": ObjectLockedError}
-    assert [asked.partition(" ")[0] for asked in bucket.asked] == ["many", "one"]
+    assert [request.partition(" ")[0] for request in bucket.requests] == ["many", "one"]
     bucket.one = lambda _path: refusal(503, "SlowDown")
     assert deleted(bucket) == {"a/1.snap": ObjectLockedError, "a/2 ü&.snap": StorageThrottledError}
 
@@ -111,7 +111,7 @@ def test_codes_of_other_stores(bucket: Bucket) -> None:
 def test_thousands_are_a_request_a_thousand(bucket: Bucket) -> None:
     """No request has more than 1,000 keys. A single key gets a normal request."""
     assert deleted(bucket, [f"a/{number}" for number in range(2001)]) == {}
-    assert bucket.asked == ["many 1000", "many 1000", "one /b/a/2000"]
+    assert bucket.requests == ["many 1000", "many 1000", "one /b/a/2000"]
 
 
 @pytest.mark.parametrize(
@@ -129,7 +129,7 @@ def test_a_store_that_does_not_take_it_is_asked_for_each(bucket: Bucket, answer:
     bucket.many = lambda _keys: answer
     bucket.one = lambda path: refusal(403, "AccessDenied") if path.endswith("3.snap") else (204, "")
     assert deleted(bucket) == {"a/3.snap": StorageDeniedError}
-    assert len(bucket.asked) == 4
+    assert len(bucket.requests) == 4
 
 
 @pytest.mark.parametrize(
@@ -145,7 +145,7 @@ def test_a_store_that_takes_nothing_is_not_asked_for_each(
     """Wrong credentials affect all objects. Temporary failures are retried."""
     bucket.many = lambda _keys: answer
     assert deleted(bucket) == dict.fromkeys(KEYS, kind)
-    assert bucket.asked == ["many 3"] * requests
+    assert bucket.requests == ["many 3"] * requests
 
 
 @pytest.mark.parametrize(

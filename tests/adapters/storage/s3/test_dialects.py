@@ -135,7 +135,7 @@ def with_uploads(listed: HttpResponse, *looks: HttpResponse) -> Callable[[str, s
 
 def aborted(server: Answering) -> int:
     """How many uploads were aborted."""
-    return sum(asked.startswith("DELETE ") for asked in server.request_lines)
+    return sum(line.startswith("DELETE ") for line in server.request_lines)
 
 
 @pytest.mark.parametrize("space", [AMAZON, "", ' xmlns="urn:another"'])
@@ -208,9 +208,7 @@ def test_sweep_of_ours_alone_on_every_page(server: Answering) -> None:
 
     server.first = first
     assert open_vendor("s3", server.url).sweep(FOLDER) == 2
-    ended = {
-        asked.rpartition("uploadId=")[2] for asked in server.request_lines if asked.startswith("DELETE ")
-    }
+    ended = {line.rpartition("uploadId=")[2] for line in server.request_lines if line.startswith("DELETE ")}
     assert ended == {"ours", "receipt"}
 
 
@@ -455,7 +453,7 @@ def test_encryption_that_is_ignored(server: Answering, found: str, works: bool) 
     else:
         with pytest.raises(StorageError, match="AES256 encryption was requested"):
             store.create(KEY, b"body")
-    assert any(asked.startswith("DELETE ") for asked in server.request_lines) is not works
+    assert any(line.startswith("DELETE ") for line in server.request_lines) is not works
 
 
 # --- the address -------------------------------------------------------------------------------
@@ -483,7 +481,7 @@ def test_the_environments_endpoint(server: Answering, monkeypatch: pytest.Monkey
         store.head(KEY)
     with suppress(StorageError):
         store.sweep(FOLDER)
-    assert [asked.partition(" ")[0] for asked in server.request_lines] == ["HEAD", "GET"]
+    assert [line.partition(" ")[0] for line in server.request_lines] == ["HEAD", "GET"]
 
 
 def test_an_unreachable_endpoint_is_probed_for_one_region(server, monkeypatch):

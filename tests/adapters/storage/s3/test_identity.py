@@ -96,7 +96,7 @@ def test_a_token_of_the_environment() -> None:
 
 
 @pytest.mark.parametrize(
-    ("environment", "credentials", "role", "says"),
+    ("environment", "credentials", "role", "expected_text"),
     [
         ({}, {"accessKeyId": "id"}, "", "only one of accessKeyId and"),
         ({"AWS_SECRET_ACCESS_KEY": "hush"}, {}, "", "only one of accessKeyId and"),
@@ -110,9 +110,11 @@ def test_a_token_of_the_environment() -> None:
         (WEB | {"AWS_ENDPOINT_URL_STS": "http://hush.example"}, {}, "", "must use https"),
     ],
 )
-def test_cannot_work(environment: dict[str, str], credentials: dict[str, str], role: str, says: str) -> None:
+def test_cannot_work(
+    environment: dict[str, str], credentials: dict[str, str], role: str, expected_text: str
+) -> None:
     """Half an identity, or two that exclude one another, are refused; no value is repeated."""
-    with pytest.raises(ConfigurationError, match=says) as raised:
+    with pytest.raises(ConfigurationError, match=expected_text) as raised:
         choose(environment, credentials, role_arn=role)
     assert "hush" not in raised.value.message
 

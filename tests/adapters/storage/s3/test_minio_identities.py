@@ -114,8 +114,10 @@ def refusal(store: Store, secrets: Mapping[str, str]) -> StorageError:
     for act in acts:
         with pytest.raises(StorageLoginError) as raised:
             act()
-        said = f"{raised.value!r} {raised.value.message} {raised.value.details} {raised.value.__cause__!r}"
-        assert not [name for name, value in secrets.items() if value in said]
+        error_text = (
+            f"{raised.value!r} {raised.value.message} {raised.value.details} {raised.value.__cause__!r}"
+        )
+        assert not [name for name, value in secrets.items() if value in error_text]
         errors.append(raised.value)
     assert len({error.message for error in errors}) == 1
     return errors[0]

@@ -77,8 +77,8 @@ def put_both(store: Store) -> None:
 
 def headers_of(minio: Minio, bucket: str, key: str, **more: str) -> dict[str, str]:
     """What a HEAD says."""
-    asked = {name.replace("_", "-"): value for name, value in more.items()}
-    return dict(minio.root.call_api("HEAD", f"/{bucket}/{key}", headers=asked).headers)
+    request_headers = {name.replace("_", "-"): value for name, value in more.items()}
+    return dict(minio.root.call_api("HEAD", f"/{bucket}/{key}", headers=request_headers).headers)
 
 
 def retention_of(minio: Minio, bucket: str, key: str) -> tuple[str, datetime]:
@@ -102,16 +102,16 @@ def test_metadata(locking: Minio, lockable: str, key: str) -> None:
         tags={"team": "vault + co/1"},
     )
     put_both(store)
-    said = headers_of(locking, lockable, key)
-    assert (said["x-amz-meta-team"], said["x-amz-meta-ticket_1"]) == ("platform, two", "a=b;c")
-    assert said["x-amz-storage-class"] == "REDUCED_REDUNDANCY"
+    headers = headers_of(locking, lockable, key)
+    assert (headers["x-amz-meta-team"], headers["x-amz-meta-ticket_1"]) == ("platform, two", "a=b;c")
+    assert headers["x-amz-storage-class"] == "REDUCED_REDUNDANCY"
     tags = locking.root.call_api("GET", f"/{lockable}/{key}", {"tagging": ""}).body
     assert b"<Key>team</Key><Value>vault + co/1</Value>" in tags
 
 
 @pytest.mark.parametrize("key", [KEY, RECEIPT])
 @pytest.mark.parametrize(
-    ("options", "said"),
+    ("options", "expected_headers"),
     [
         ({"sse": "AES256"}, {"x-amz-server-side-encryption": "AES256"}),
         (
@@ -125,12 +125,12 @@ def test_metadata(locking: Minio, lockable: str, key: str) -> None:
     ids=["SSE-S3", "SSE-KMS"],
 )
 def test_encryption(
-    locking: Minio, lockable: str, key: str, options: dict[str, str], said: dict[str, str]
+    locking: Minio, lockable: str, key: str, options: dict[str, str], expected_headers: dict[str, str]
 ) -> None:
     """The store reports the encryption and the key of each object, which is readable as usual."""
     put_both(opened(locking, lockable, **options))
     found = headers_of(locking, lockable, key)
-    assert {name: found.get(name) for name in said} == said
+    assert {name: found.get(name) for name in expected_headers} == expected_headers
 
 
 def test_encryption_key_unknown(locking: Minio, lockable: str) -> None:
@@ -148,10 +148,10 @@ def test_encryption_key_unknown(locking: Minio, lockable: str) -> None:
 def test_checksum(locking: Minio, lockable: str, checksum: str, kind: str, end: str) -> None:
     """The store keeps the checksum: of two parts, or of the whole object."""
     put_both(opened(locking, lockable, checksum=checksum))
-    said = headers_of(locking, lockable, KEY, x_amz_checksum_mode="ENABLED")
-    found = said[f"x-amz-checksum-{checksum.lower()}"]
+    headers = headers_of(locking, lockable, KEY, x_amz_checksum_mode="ENABLED")
+    found = headers[f"x-amz-checksum-{checksum.lower()}"]
     # MinIO names the type only if it is not the default.
-    assert said.get("x-amz-checksum-type", "COMPOSITE") == kind
+    assert headers.get("x-amz-checksum-type", "COMPOSITE") == kind
     assert found.endswith(end)
     assert ("-" in found) == bool(end)
 

@@ -30,7 +30,7 @@ BODY = b"".join(blocks(PROBE_THRESHOLD_BYTES // MIB + 1))
 SIGNED, CHEAP = (False, False), (True, True)
 
 
-class Front(FaultyProxy):
+class RecordingProxy(FaultyProxy):
     """Ends TLS, and notes how the parts of the real upload are protected."""
 
     def __init__(self, *arguments) -> None:
@@ -57,23 +57,23 @@ class Front(FaultyProxy):
 
 
 @pytest.fixture
-def front(minio_tls, authority) -> Iterator[Front]:
+def recorder(minio_tls, authority) -> Iterator[RecordingProxy]:
     """The way to an empty bucket. No test may leave an unfinished upload."""
     minio_tls.root.make_bucket(BUCKET)
-    with Front(minio_tls.url, authority) as proxy:
-        yield proxy
+    with RecordingProxy(minio_tls.url, authority) as started:
+        yield started
     left = minio_tls.root.uploads(BUCKET)
     minio_tls.root.remove_bucket(BUCKET)
     assert left == []
 
 
 @pytest.fixture
-def put(front, minio_tls):
+def put(recorder, minio_tls):
     """Uploads chunks through the proxy, with these options of the target."""
 
     def put(chunks=(BODY[:MIB], BODY[MIB:]), **options):
         patient = {"max_retries": 0, "connect_timeout_seconds": 120, "request_timeout_seconds": 300}
-        target = Target(bucket=BUCKET, endpoint=front.url, **(patient | options))
+        target = Target(bucket=BUCKET, endpoint=recorder.url, **(patient | options))
         credentials = {**s3_credentials(minio_tls), "caCert": minio_tls.ca_file.read_text()}
         return open_store(target, credentials).put(KEY, iter(chunks))
 
@@ -89,33 +89,33 @@ def put(front, minio_tls):
         ({"insecure_skip_verify": True}, SIGNED),
     ],
 )
-def test_options(front, put, minio_tls, options, parts):
+def test_options(recorder, put, minio_tls, options, parts):
     """The object is whole either way."""
     put(**options)
-    assert front.parts == {parts}
+    assert recorder.parts == {parts}
     assert minio_tls.root.get(BUCKET, KEY) == BODY
 
 
-def test_a_small_object(front, put):
+def test_a_small_object(recorder, put):
     """It needs no probe."""
     assert put([BODY[:PROBE_THRESHOLD_BYTES]]).size == PROBE_THRESHOLD_BYTES
-    assert (front.parts, front.count(Call.INITIATE), front.count(Call.HEAD)) == ({SIGNED}, 1, 0)
+    assert (recorder.parts, recorder.count(Call.INITIATE), recorder.count(Call.HEAD)) == ({SIGNED}, 1, 0)
 
 
 def test_plain_http(minio, bucket, monkeypatch):
     """Only the signature protects a part from changes on the way, so no variable switches it off."""
     monkeypatch.setenv("AWS_UNSIGNED_PAYLOAD", "true")
-    with Front(minio.url) as front:
-        open_store(Target(bucket=bucket, endpoint=front.url), s3_credentials(minio)).put(KEY, iter([BODY]))
-    assert (front.parts, front.count(Call.HEAD)) == ({SIGNED}, 0)
+    with RecordingProxy(minio.url) as recorder:
+        open_store(Target(bucket=bucket, endpoint=recorder.url), s3_credentials(minio)).put(KEY, iter([BODY]))
+    assert (recorder.parts, recorder.count(Call.HEAD)) == ({SIGNED}, 0)
 
 
-def test_a_changed_part(front, put, minio_tls):
+def test_a_changed_part(recorder, put, minio_tls):
     """The store refuses it, and nothing is stored."""
-    front.spoils = True
+    recorder.spoils = True
     with pytest.raises(StorageUnavailableError, match="corrupted in transit"):
         put()
-    assert front.parts == {CHEAP}
+    assert recorder.parts == {CHEAP}
     assert minio_tls.root.keys_in(BUCKET) == []
 
 
@@ -137,15 +137,15 @@ DOUBTS = {
 
 
 @pytest.mark.parametrize("doubt", DOUBTS)
-def test_any_doubt_keeps_the_signature(front, put, doubt):
+def test_any_doubt_keeps_the_signature(recorder, put, doubt):
     """The upload succeeds all the same."""
-    front.set(DOUBTS[doubt])
+    recorder.set(DOUBTS[doubt])
     assert put().size == len(BODY)
-    assert front.parts == {SIGNED}
-    assert front.count(Call.DELETE) == front.count(Call.PUT) == 0
+    assert recorder.parts == {SIGNED}
+    assert recorder.count(Call.DELETE) == recorder.count(Call.PUT) == 0
 
 
-def test_a_source_that_fails_early(front, put):
+def test_a_source_that_fails_early(recorder, put):
     """Its error is raised, and never retried: the second attempt would store a part of the data."""
     error = StorageUnavailableError("read", "the other store broke off")
 
@@ -156,7 +156,7 @@ def test_a_source_that_fails_early(front, put):
     with pytest.raises(StorageUnavailableError) as raised:
         put(chunks(), max_retries=2)
     assert raised.value is error
-    assert front.seen == []
+    assert recorder.seen == []
 
 
 @pytest.mark.parametrize("token", [None, "of-a-session"])

@@ -127,6 +127,8 @@ def test_no_secrets(s3_settings: Target, minio: Minio, proxy: FaultyProxy) -> No
     for act in acts:
         with pytest.raises(StorageError) as raised:
             act()
-        said = f"{raised.value!r} {raised.value.message} {raised.value.details} {raised.value.__cause__!r}"
-        assert keys_.access_key not in said
-        assert keys_.secret_key not in said
+        error_text = (
+            f"{raised.value!r} {raised.value.message} {raised.value.details} {raised.value.__cause__!r}"
+        )
+        assert keys_.access_key not in error_text
+        assert keys_.secret_key not in error_text

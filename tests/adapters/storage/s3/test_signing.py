@@ -44,18 +44,18 @@ Set = Callable[[Mapping[str, str]], None]
 class Bucket(TokenService):
     """An empty bucket that accepts every key, with a token service at the same address."""
 
-    def answer(self, asked: HttpRequest) -> HttpResponse:
-        if asked.method == "POST" and asked.target == "/":
-            return super().answer(asked)
-        return HttpResponse(200, NO_UPLOADS) if "uploads=" in asked.target else HttpResponse(404)
+    def answer(self, request: HttpRequest) -> HttpResponse:
+        if request.method == "POST" and request.target == "/":
+            return super().answer(request)
+        return HttpResponse(200, NO_UPLOADS) if "uploads=" in request.target else HttpResponse(404)
 
     @property
     def signers(self) -> list[tuple[str, str]]:
         """Key and session token of each request to the bucket."""
         return [
-            (_key(asked.headers["authorization"]), asked.headers.get("x-amz-security-token", ""))
-            for asked in self.requests
-            if "authorization" in asked.headers
+            (_key(request.headers["authorization"]), request.headers.get("x-amz-security-token", ""))
+            for request in self.requests
+            if "authorization" in request.headers
         ]
 
 
@@ -247,7 +247,7 @@ def test_rotation(bucket: Bucket, issuer: Issuer, token_file: Path, variables: S
         use(store)
         assert store.sweep("") == 0
     assert [key for key, _ in bucket.signers] == ["ASIA1", "ASIA1", "ASIA2", "ASIA2"]
-    tokens = [parse_qs(asked.text)["WebIdentityToken"] for asked in bucket.requests if asked.body]
+    tokens = [parse_qs(request.text)["WebIdentityToken"] for request in bucket.requests if request.body]
     assert tokens == [[TOKEN], [TOKEN + "-rotated"]]
 
 
