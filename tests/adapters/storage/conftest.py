@@ -1,4 +1,4 @@
-"""A bucket in MinIO, behind a proxy that causes faults."""
+"""Fixtures for a MinIO bucket behind a fault-injecting proxy."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ def proxy(minio: Minio) -> Iterator[FaultyProxy]:
 
 @pytest.fixture
 def s3_settings(proxy: FaultyProxy, bucket: str) -> Target:
-    """A bucket through the proxy; few and quick repetitions."""
+    """A target that reaches the bucket through the proxy, with 5 MiB parts and only two retries."""
     return Target(bucket=bucket, endpoint=proxy.url, part_size=5 * MIB, max_retries=2)
 
 
 @pytest.fixture
 def s3_store(s3_settings: Target, minio: Minio) -> Store:
-    """The adapter, opened."""
+    """The S3 store, opened on the proxied bucket."""
     return open_store(s3_settings, s3_credentials(minio))

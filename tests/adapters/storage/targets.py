@@ -1,4 +1,4 @@
-"""Targets for tests that give each option by its own name, wherever the target has it."""
+"""Builds targets from flat keyword options, whether they belong to the target or to its provider."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ _PARTS = {
 
 
 def target_with(provider: Provider = Provider.S3, **options: Any) -> Target:
-    """The target with these options. Unknown fields belong to its provider."""
-    # Without a region of its own, the one beside the credentials counts.
+    """Return a target with these options. Those that `Target` lacks go into the provider's section."""
+    # The region is empty by default, so that the region stored with the credentials applies.
     own = {"region": ""} | {
         name: value for name, value in options.items() if name in Target.__struct_fields__
     }

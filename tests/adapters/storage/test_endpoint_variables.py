@@ -1,4 +1,4 @@
-"""obstore reads the environment by itself. No variable may send a request away from the target."""
+"""obstore reads the environment itself, but no variable may redirect requests away from the target."""
 
 from contextlib import suppress
 
@@ -7,7 +7,7 @@ from tests.adapters.storage.errors.answering import ACTS, Answering, open_vendor
 
 from bao_backup.core.errors.storage import StorageError
 
-#: Stands for the URL of another store.
+#: A placeholder for the URL of a second server.
 OTHER = "{other}"
 VARIABLES = [
     ("s3", "AWS_ENDPOINT_URL_S3", OTHER),
@@ -43,8 +43,9 @@ def requests_at(server, vendor):
 
 
 @pytest.mark.parametrize(("vendor", "name", "value"), VARIABLES)
-def test_a_variable_redirects_nothing(monkeypatch, vendor, name, value):
-    """The target's server gets the same requests as without the variable."""
+def test_endpoint_proxy_and_bucket_variables_do_not_redirect_requests_from_the_target(
+    monkeypatch, vendor, name, value
+):
     with Answering() as named, Answering() as other:
         expected = requests_at(named, vendor)
         assert len(expected) >= 3

@@ -1,4 +1,4 @@
-"""Every request of a backup, a copy, a restore and a prune fails once, on each store, and all four succeed.
+"""Backup, copy, restore and prune succeed on each store although each request fails at first.
 
 The faults are those that the vendors' SDKs retry: botocore's standard and legacy modes, azure-core's
 RetryPolicy, and Cloud Storage documentation, "Retry strategy".
@@ -55,11 +55,11 @@ WITH_BODY = (Call.PUT, Call.PART, Call.COMPLETE, Call.DELETE_MANY)
 
 
 def answer(status, code="Unheard"):
-    """The store refuses the request."""
+    """Return a fault that responds with this status and error code."""
     return CallFault(Kind.ANSWER, status=status, code=code)
 
 
-#: name -> the faults of each request in turn, the calls that they can befall, and the stores that have them
+#: name -> (the faults that each request gets in turn, the calls affected, the stores that have this fault)
 WAYS = {
     "reset": ([CallFault(Kind.DROP)], ALL, STORES),
     "done, then reset": ([CallFault(Kind.LOSE)], ALL, STORES),
@@ -70,7 +70,7 @@ WAYS = {
     "400 RequestTimeout": ([answer(400, "RequestTimeout")], WITH_BODY, ["s3"]),
     "499, as MinIO shuts down": ([answer(499, "ClientDisconnected")], ALL, ["s3"]),
     "400 BadDigest": ([answer(400, "BadDigest")], WITH_BODY, ["s3"]),
-    # An answer to HEAD has no code, so no SDK retries it.
+    # A response to HEAD has no error code, so no SDK retries it.
     "400 Throttling": ([answer(400, "Throttling")], {*ALL} - {Call.HEAD}, ["s3"]),
     "200 InternalError": ([answer(200, "InternalError")], (Call.COMPLETE, Call.DELETE_MANY), ["s3"]),
 }
@@ -84,7 +84,7 @@ class Hasty(Target, frozen=True, kw_only=True):
 
 
 class Service(NamedTuple):
-    """A server behind a proxy."""
+    """A storage server behind a fault-injecting proxy."""
 
     proxy: FaultyProxy
     target: Target
@@ -92,7 +92,7 @@ class Service(NamedTuple):
     make_bucket: object
 
     def open(self, **changes):
-        """A new bucket, and no faults."""
+        """Clear the proxy's faults, and open a store on a new bucket."""
         self.proxy.set()
         bucket = f"hiccups-{next(_number)}"
         self.make_bucket(bucket)
@@ -101,21 +101,24 @@ class Service(NamedTuple):
 
 @pytest.fixture(scope="module")
 def minio(servers_folder) -> Iterator[Minio]:
-    """Not the shared one: lost answers leave unfinished uploads, which MinIO lists for every bucket."""
+    """A MinIO for this module alone.
+
+    Lost responses leave unfinished uploads, and MinIO lists those for every bucket.
+    """
     with Minio(servers_folder / "minio-hiccups", build.binary("minio")) as server:
         yield server
 
 
 @pytest.fixture(scope="module")
 def s3(minio) -> Iterator[Service]:
-    """MinIO."""
+    """MinIO behind a proxy."""
     with FaultyProxy(minio.url) as proxy:
         yield Service(proxy, Target(endpoint=proxy.url), s3_credentials(minio), minio.root.make_bucket)
 
 
 @pytest.fixture(scope="module")
 def azure(azurite) -> Iterator[Service]:
-    """Azurite."""
+    """Azurite behind a proxy."""
     with FaultyProxy(azurite.url.removesuffix(f"/{ACCOUNT}")) as proxy:
         options = AzureOptions(storage_account=ACCOUNT)
         target = Target(provider=Provider.AZURE, endpoint=f"{proxy.url}/{ACCOUNT}", azure=options)
@@ -124,7 +127,7 @@ def azure(azurite) -> Iterator[Service]:
 
 @pytest.fixture(scope="module")
 def gcs(servers_folder) -> Iterator[Service]:
-    """A fake-gcs-server that knows its proxy's address."""
+    """A fake-gcs-server behind a proxy, configured with the proxy's address."""
     (port,) = free_ports(1)
     binary, folder = build.binary("fake-gcs-server"), servers_folder / "gcs-hiccups"
     with (
@@ -136,12 +139,12 @@ def gcs(servers_folder) -> Iterator[Service]:
 
 
 def context_of(site):
-    """For one flow."""
+    """Return a new run context for one flow on the site."""
     return RunContext(site.clock, site.stop, site.reporter)
 
 
 def back_up(site, key):
-    """A backup of the site's present data."""
+    """Back up the site's current data under `key`, and return the result."""
     bao = MemoryBao(site.cluster)
     return BackupFlow(run_to(key), bao=bao, store=site.store, context=context_of(site), retry=QUICK).take()
 
@@ -149,8 +152,8 @@ def back_up(site, key):
 @pytest.mark.parametrize(
     ("name", "way"), [(name, way) for name in STORES for way in WAYS if name in WAYS[way][2]]
 )
-def test_every_request_fails_once(request, name, way):
-    """With the default retries, and without a warning."""
+def test_backup_copy_restore_and_prune_succeed_when_each_request_fails_transiently(request, name, way):
+    """The default retry settings are enough, and the backup reports no warning."""
     service, site = request.getfixturevalue(name), RestoreSite()
     elsewhere, site.store = site.store, service.open()
     faults, calls, _ = WAYS[way]
@@ -179,10 +182,10 @@ def test_every_request_fails_once(request, name, way):
 
 
 @pytest.mark.parametrize("name", STORES)
-def test_every_request_times_out_once(request, name):
-    """The operations of the port side by side, since each request takes a whole timeout."""
+def test_store_operations_succeed_when_each_request_times_out_once(request, name):
+    """The operations run concurrently, because each request waits for a whole timeout."""
     service = request.getfixturevalue(name)
-    # On a busy machine, more requests time out than are meant to.
+    # Allow many retries: on a busy machine, more requests time out than intended.
     store = service.open(request_timeout_seconds=1, max_retries=20, retry_timeout_seconds=600)
     for key in ("get", "head", "replace", "delete", "many/1", "many/2", "list/1"):
         store.create(key, b"old")
@@ -204,8 +207,7 @@ def test_every_request_times_out_once(request, name):
     assert keys(store) == ["create", "get", "head", "list/1", "put", "replace"]
 
 
-def test_lost_answers_still_lock(s3, minio):
-    """A backup and a receipt that arrived unconfirmed are locked, and neither is sent twice."""
+def test_uploads_whose_responses_are_lost_are_locked_and_stored_only_once(s3, minio):
     lockable = s3._replace(make_bucket=minio.root.make_lockable)
     store = lockable.open(object_lock=ObjectLock(mode=LockMode.GOVERNANCE, days=1))
     s3.proxy.round = Hiccups(CallFault(Kind.LOSE))
@@ -218,8 +220,7 @@ def test_lost_answers_still_lock(s3, minio):
     assert minio.root.call_api("GET", f"/{bucket}", {"versions": ""}).body.count(b"<Version>") == 2
 
 
-def test_another_object_is_not_taken_for_ours(s3):
-    """Even if it has the same size."""
+def test_a_failed_write_does_not_mistake_an_existing_object_of_equal_size_for_its_own(s3):
     store = s3.open()
     store.put(KEY, blocks(1, 100, seed=1))
     s3.proxy.set(CallFault(Kind.DROP, Call.PUT), CallFault(Kind.ANSWER, Call.COMPLETE, times=None))
@@ -227,12 +228,12 @@ def test_another_object_is_not_taken_for_ours(s3):
         store.create(KEY, bytes(100))
     with pytest.raises(StorageUnavailableError) as raised:
         store.put(KEY, blocks(1, 100, seed=2))
-    assert not raised.value.restartable  # the retries are used up
+    assert not raised.value.restartable  # the retries are exhausted
 
 
 @pytest.mark.parametrize(("retries", "uploads"), [(5, 3), (0, 1)])
-def test_restarts_end(s3, retries, uploads):
-    """A part that always fails ends the run, and leaves nothing."""
+def test_a_part_that_always_fails_ends_the_backup_after_a_limited_number_of_uploads(s3, retries, uploads):
+    """Each upload is aborted, and no object is left behind."""
     site = RestoreSite()
     site.store = s3.open(max_retries=retries)
     site.store.create(f"{PREFIX}/other", b"")

@@ -1,4 +1,4 @@
-"""The supported options of each kind of store are the same everywhere."""
+"""Document validation and the adapters agree on which options each provider supports."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ CREDENTIALS = {
     "gcs": {"credentials.json": AccountKey().file},
     "file": {},
 }
-# field of the document, a value of it, and the settings that it becomes
+# (document field, a sample value, the target settings that it becomes)
 OPTIONS: list[tuple[str, Any, dict[str, Any]]] = [
     ("storageClass", "STANDARD", {"storage_class": "STANDARD"}),
     ("tags", {"a": "b"}, {"tags": {"a": "b"}}),
@@ -43,7 +43,7 @@ OPTIONS: list[tuple[str, Any, dict[str, Any]]] = [
 
 
 def document_of(provider: str) -> dict[str, Any]:
-    """The changes that give a document such a store."""
+    """Return the changes that make the sample document use this provider."""
     needed: dict[str, dict[str, Any]] = {
         "file": {f"{TARGET}.path": "/backups", f"{TARGET}.bucket": DELETE},
         "azure": {f"{TARGET}.azure": {"storageAccount": "account"}},
@@ -52,17 +52,19 @@ def document_of(provider: str) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("provider", Provider)
-def test_what_is_lacked_is_an_option(provider: Provider) -> None:
-    """A record that names another field is wrong."""
+def test_each_field_that_a_provider_lists_as_unsupported_is_a_known_option(provider: Provider) -> None:
     assert set(provider.facts.unsupported_fields) <= {field for field, *_ in OPTIONS}
 
 
 @pytest.mark.parametrize("provider", Provider)
 @pytest.mark.parametrize(("field", "value", "options"), OPTIONS, ids=[field for field, *_ in OPTIONS])
-def test_an_option_is_there_or_refused_with_its_reason(
+def test_an_unsupported_option_is_refused_with_a_reason_and_a_supported_one_opens(
     provider: Provider, field: str, value: object, options: dict[str, Any], tmp_path: Path
 ) -> None:
-    """By the document, with its path; the others reach the store."""
+    """Validation reports an option that the provider lacks under its path in the document.
+
+    With any other option, the document is valid and the store can be opened.
+    """
     problems = problems_of(document({**document_of(provider), f"{TARGET}.{field}": value}))
     why = provider.facts.unsupported_fields.get(field)
     if why is not None:

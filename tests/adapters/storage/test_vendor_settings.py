@@ -1,6 +1,7 @@
-"""Each variable of the vendors' libraries is read by us, left to the library, or set aside with a reason.
+"""Each environment variable of the cloud SDKs is read by us, left to the SDK, or ignored for a reason.
 
-The libraries give the list. A new release that adds a variable fails here until somebody has decided.
+The list comes from the SDKs themselves, so a release that adds a variable fails here until someone decides
+how to treat it.
 """
 
 import re
@@ -45,7 +46,7 @@ NOT_READ = {
 
 
 def of_vendors():
-    """The names of all their variables."""
+    """Yield the names of the environment variables that the Azure, Google and AWS libraries define."""
     for constants in (EnvironmentVariables, environment_vars):
         yield from (
             text for name, text in vars(constants).items() if name.isupper() and isinstance(text, str)
@@ -54,8 +55,8 @@ def of_vendors():
         yield from [named] if isinstance(named, str) else named or ()
 
 
-def test_no_variable_is_overlooked():
-    """And no reason outlives its variables."""
+def test_each_cloud_sdk_variable_is_read_by_the_adapters_or_listed_with_a_reason():
+    """Each pattern in the list of reasons must also still match a variable."""
     source = "".join(file.read_text() for file in Path(storage.__file__).parent.rglob("*.py"))
     unread = set(of_vendors()) - set(re.findall(r'"([A-Z][A-Z0-9_]+)"', source))
     patterns = " ".join(NOT_READ.values()).split()
@@ -66,8 +67,10 @@ def test_no_variable_is_overlooked():
 @pytest.mark.parametrize("endpoint", ["", "http://127.0.0.1:9/"])
 @pytest.mark.parametrize("mode", ["", "IPv4", "IPv6"])
 @pytest.mark.parametrize("older", ["", "true"])
-def test_the_metadata_service_of_aws_is_where_botocore_looks(endpoint, mode, older, monkeypatch, tmp_path):
-    """Neither sends anything."""
+def test_the_aws_metadata_url_matches_botocores_for_the_same_variables(
+    endpoint, mode, older, monkeypatch, tmp_path
+):
+    """Both sides only compute the URL; no request is sent."""
     names = (
         "AWS_EC2_METADATA_SERVICE_ENDPOINT",
         "AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE",

@@ -1,4 +1,4 @@
-"""Which account of Azure, where, and as whom: from settings, credentials and the environment."""
+"""How the Azure account, endpoint and identity are chosen from settings, credentials and environment."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ IMDS = "http://169.254.169.254/metadata/identity/oauth2/token"
 def chosen(
     credentials: dict[str, str], environment: dict[str, str] | None = None, **settings: Any
 ) -> StorageAccount:
-    """The account for these."""
+    """Return the storage account chosen for these credentials, variables and target settings."""
     of = target_with(Provider.AZURE, bucket="backups", **{"storage_account": "acme", **settings})
     return choose_account(of, credentials, environment or {}, "open azure")
 
@@ -85,8 +85,10 @@ def chosen(
         ({}, {"IDENTITY_ENDPOINT": "http://127.0.0.1:9/msi"}, ManagedIdentity(IMDS, "", "")),
     ],
 )
-def test_identity(credentials: dict[str, str], environment: dict[str, str], identity: Identity) -> None:
-    """Given credentials come before the identity of the environment, and the Secret before variables."""
+def test_explicit_credentials_take_precedence_over_the_identity_of_the_environment(
+    credentials: dict[str, str], environment: dict[str, str], identity: Identity
+) -> None:
+    """The Secret also takes precedence over variables. With neither, the managed identity is used."""
     assert chosen(credentials, environment).identity == identity
 
 
@@ -102,8 +104,10 @@ def test_identity(credentials: dict[str, str], environment: dict[str, str], iden
         ("AzureCliCredential", POD, "AzLogin"),
     ],
 )
-def test_the_variable_that_narrows_the_choice(tmp_path, monkeypatch, allowed, more, kind):
-    """AZURE_TOKEN_CREDENTIALS keeps a person's login away from a server."""
+def test_azure_token_credentials_restricts_which_kind_of_identity_is_chosen(
+    tmp_path, monkeypatch, allowed, more, kind
+):
+    """The variable AZURE_TOKEN_CREDENTIALS can keep a server from using a user's `az login`."""
     (tmp_path / "azureProfile.json").write_text('{"subscriptions": [{}]}')
     (tmp_path / "az").touch(0o700)
     monkeypatch.setattr("bao_backup.adapters.storage.azure.identity.is_user_login_allowed", lambda _: True)
@@ -111,8 +115,7 @@ def test_the_variable_that_narrows_the_choice(tmp_path, monkeypatch, allowed, mo
     assert type(chosen({}, login | more).identity).__name__ == kind
 
 
-def test_the_usual_authority() -> None:
-    """Without a variable it is the public cloud's."""
+def test_without_an_authority_variable_the_public_cloud_authority_is_used() -> None:
     of_pod = {name: value for name, value in POD.items() if name != "AZURE_AUTHORITY_HOST"}
     assert chosen({}, of_pod).identity == FederatedToken(DEFAULT_AUTHORITY, "tenant", "client", "/token")
 
@@ -140,19 +143,19 @@ def test_the_usual_authority() -> None:
         ),
     ],
 )
-def test_where(credentials: dict[str, str], settings: dict[str, str], url: str) -> None:
-    """The endpoint that is set, that of the connection string, or the account's in the cloud."""
+def test_account_url_comes_from_the_endpoint_then_the_connection_string_then_the_default(
+    credentials: dict[str, str], settings: dict[str, str], url: str
+) -> None:
     account = chosen(credentials, {}, **settings)
     assert (account.name, account.url) == ("acme", url)
 
 
-def test_account_of_the_environment() -> None:
-    """The variable names the account if nothing else does."""
+def test_azure_storage_account_variable_names_the_account_if_the_target_does_not() -> None:
     assert chosen({"accountKey": KEY}, {"AZURE_STORAGE_ACCOUNT": "else"}, storage_account="").name == "else"
 
 
-def test_connection_string() -> None:
-    """Each field ends at the first "=": keys and signatures hold more of them."""
+def test_connection_string_fields_are_split_at_their_first_equals_sign() -> None:
+    """Keys and signatures contain further "=" characters."""
     assert parse_connection_string(f"{STRING};;", "open") == {
         "defaultendpointsprotocol": "https",
         "accountname": "acme",
@@ -186,10 +189,10 @@ def test_connection_string() -> None:
     ],
     ids=str,
 )
-def test_cannot_work(
+def test_contradictory_incomplete_or_malformed_credentials_are_refused_without_a_leak(
     credentials: dict[str, str], environment: dict[str, str], settings: dict[str, str]
 ) -> None:
-    """Contradictory or incomplete credentials are refused before any request, and not repeated."""
+    """The configuration error comes before any request, and its message does not quote the secret."""
     with pytest.raises(ConfigurationError) as raised:
         chosen(credentials, environment, **settings)
     assert "hush" not in raised.value.message

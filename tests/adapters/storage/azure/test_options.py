@@ -1,6 +1,6 @@
-"""Options of a target on Azure, checked on Azurite.
+"""Options of an Azure target, checked against Azurite.
 
-Locks are checked on a stand-in, because Azurite has none.
+Locks are checked against a stand-in, because Azurite does not support them.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ RECEIPT = f"{NAME}.json"
 
 
 def opened(url: str, container: str, credentials: dict[str, str] | None = None, **options: Any) -> Store:
-    """The container with these options."""
+    """Open a store on the container with these target options."""
     settings = Target(
         provider=Provider.AZURE,
         bucket=container,
@@ -45,8 +45,9 @@ def opened(url: str, container: str, credentials: dict[str, str] | None = None, 
 
 @pytest.mark.servers
 @pytest.mark.parametrize("key", [NAME, RECEIPT])
-def test_said_of_each_blob(azurite: Azurite, container: str, key: str) -> None:
-    """Body and receipt both have the access tier, the tags and the metadata of the target."""
+def test_snapshot_and_receipt_get_the_targets_access_tier_tags_and_metadata(
+    azurite: Azurite, container: str, key: str
+) -> None:
     store = opened(
         azurite.url,
         container,
@@ -69,12 +70,12 @@ def test_said_of_each_blob(azurite: Azurite, container: str, key: str) -> None:
 
 
 def by_key(_azurite: Azurite) -> dict[str, str]:
-    """The account's key, which signs each request."""
+    """Return credentials with the account key, which signs each request."""
     return {"accountKey": KEY}
 
 
 def by_signature(azurite: Azurite) -> dict[str, str]:
-    """A signature in the URL."""
+    """Return credentials with a SAS token, which is sent in the URL."""
     return {"sasToken": azurite.root.shared_access()}
 
 
@@ -83,14 +84,14 @@ def by_signature(azurite: Azurite) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("mode", "word"), [(LockMode.GOVERNANCE, "Unlocked"), (LockMode.COMPLIANCE, "Locked")]
 )
-def test_lock(
+def test_snapshot_and_receipt_are_locked_in_the_configured_mode_for_the_configured_days(
     azurite: Azurite,
     container: str,
     mode: LockMode,
     word: str,
     credentials: Callable[[Azurite], dict[str, str]],
 ) -> None:
-    """Backup and receipt are locked for the configured time, from the beginning of their uploads."""
+    """The period counts from the start of each upload."""
     with Immutable(azurite) as site:
         store = opened(site.url, container, credentials(azurite), object_lock=ObjectLock(mode=mode, days=3))
         before = datetime.now(UTC).replace(microsecond=0)
@@ -104,8 +105,10 @@ def test_lock(
 
 @pytest.mark.servers
 @pytest.mark.parametrize("heeds", [None, False])
-def test_lock_where_there_is_none(azurite: Azurite, container: str, heeds: bool | None) -> None:
-    """If the service refuses or ignores the lock, the error says what is needed, and nothing stays."""
+def test_an_upload_fails_and_leaves_no_blob_if_the_service_refuses_or_ignores_the_lock(
+    azurite: Azurite, container: str, heeds: bool | None
+) -> None:
+    """The hint says that version-level immutability is needed."""
     with Immutable(azurite, heeds=False) as site:
         url = azurite.url if heeds is None else site.url
         store = opened(url, container, object_lock=ObjectLock(mode=LockMode.COMPLIANCE, days=1))
@@ -124,8 +127,8 @@ def test_lock_where_there_is_none(azurite: Azurite, container: str, heeds: bool 
 
 
 @pytest.mark.servers
-def test_archived_blobs(azurite, container):
-    """The listing tells them, and the error has the commands that thaw backup and receipt."""
+def test_archived_blobs_are_listed_as_archived_and_a_read_fails_with_rehydrate_commands(azurite, container):
+    """The hint has an `az` command for both the snapshot and its receipt."""
     store = opened(azurite.url, container)
     for key in (NAME, RECEIPT, "readable"):
         store.create(key, b"x")
@@ -145,8 +148,8 @@ def test_archived_blobs(azurite, container):
 
 
 @pytest.mark.servers
-def test_a_pin_changes_the_tag(azurite, container):
-    """And no other one. A blob without the tag cannot be exempted."""
+def test_pinning_and_unpinning_change_the_expiry_tag_and_keep_other_tags(azurite, container):
+    """A blob without the expiry tag cannot be exempted from expiry."""
     store = opened(azurite.url, container, tags={"team": "a", EXPIRY_TAG: EXPIRY_TAG_EXPIRES})
     store.create(NAME, b"x")
     for until, value in ((FOREVER, "pinned"), (None, EXPIRY_TAG_EXPIRES)):

@@ -1,4 +1,4 @@
-"""Azure's identities and refusals, on Azurite."""
+"""Authentication, refusals and transient faults of the Azure store, checked against Azurite."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def secure(azurite_tls: Azurite) -> Iterator[Azurite]:
 
 @pytest.fixture
 def authorities(secure: Azurite) -> dict[str, str]:
-    """A Secret that holds the CA alone."""
+    """The contents of a Secret that holds only Azurite's CA certificate."""
     assert secure.ca_file is not None
     return {"caCert": secure.ca_file.read_text()}
 
@@ -64,12 +64,12 @@ def proxy(azurite: Azurite) -> Iterator[FaultyProxy]:
 
 @pytest.fixture
 def through_proxy(proxy: FaultyProxy, container: str) -> Store:
-    """The adapter, opened; few and quick repetitions."""
+    """The store, opened through the proxy, with only two retries."""
     return opened(f"{proxy.url}/{ACCOUNT}", {"accountKey": KEY}, container, max_retries=2)
 
 
 def opened(url: str, credentials: Mapping[str, str], container: str = CONTAINER, **changes: Any) -> Store:
-    """The container, with few retries."""
+    """Open a store on the container, by default with a single retry."""
     settings = Target(
         provider=Provider.AZURE,
         bucket=container,
@@ -83,7 +83,7 @@ def opened(url: str, credentials: Mapping[str, str], container: str = CONTAINER,
 
 
 def does_all(store: Store) -> None:
-    """Check that everything works that a run does with its store."""
+    """Assert that upload, create, read, head, list and a repeated delete succeed."""
     store.put(NAME, blocks(12))
     store.create(f"{NAME}.json", b"{}")
     assert read(store) == b"".join(blocks(12))
@@ -95,7 +95,7 @@ def does_all(store: Store) -> None:
 
 
 def acts(store: Store) -> list[Callable[[], object]]:
-    """All operations of a store."""
+    """Return one call each of put, create, list, head, get and delete, in that order."""
     return [
         lambda: store.put(NAME, blocks(1)),
         lambda: store.create(NAME, b"x"),
@@ -109,36 +109,40 @@ def acts(store: Store) -> list[Callable[[], object]]:
 # --- identities --------------------------------------------------------------------------------
 
 
-def test_connection_string(secure: Azurite, authorities: dict[str, str]) -> None:
-    """It alone is enough: account, endpoint and key are in it."""
+def test_a_connection_string_with_account_endpoint_and_key_is_enough_to_use_the_store(
+    secure: Azurite, authorities: dict[str, str]
+) -> None:
     text = f"DefaultEndpointsProtocol=https;AccountName={ACCOUNT};AccountKey={KEY};BlobEndpoint={secure.url};"
     does_all(opened("", authorities | {"connectionString": text}))
 
 
-def test_shared_access(secure: Azurite, authorities: dict[str, str]) -> None:
-    """A signature (SAS), with and without the mark before it."""
+def test_a_sas_token_authenticates_with_or_without_a_leading_question_mark(
+    secure: Azurite, authorities: dict[str, str]
+) -> None:
     for mark in ("", "?"):
         does_all(opened(secure.url, authorities | {"sasToken": mark + secure.root.shared_access()}))
 
 
-def test_shared_access_with_a_bare_plus(secure: Azurite, authorities: dict[str, str]) -> None:
-    """Some tools show the signature without its escapes: it does all that the escaped one does."""
+def test_a_sas_token_with_an_unescaped_plus_sign_authenticates(
+    secure: Azurite, authorities: dict[str, str]
+) -> None:
+    """Some tools display the signature without its percent-encoding."""
     accesses = (secure.root.shared_access(seconds=seconds) for seconds in range(3600, 7200))
     access = next(each for each in accesses if "%2B" in each)
     does_all(opened(secure.url, authorities | {"sasToken": access.replace("%2B", "+")}))
 
 
-def test_shared_access_of_a_connection_string(secure: Azurite, authorities: dict[str, str]) -> None:
-    """A connection string may contain a signature instead of a key."""
+def test_a_connection_string_with_a_sas_token_instead_of_a_key_authenticates(
+    secure: Azurite, authorities: dict[str, str]
+) -> None:
     access = secure.root.shared_access()
     text = f"BlobEndpoint={secure.url};AccountName={ACCOUNT};SharedAccessSignature={access}"
     does_all(opened("", authorities | {"connectionString": text}))
 
 
-def test_client_secret(
+def test_a_client_secret_is_exchanged_once_for_a_token_that_all_operations_use(
     secure: Azurite, authorities: dict[str, str], authority: Authority, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The secret is exchanged once for a token, which works for everything."""
     with Entra(authority.server_context("entra")) as entra:
         monkeypatch.setenv("AZURE_AUTHORITY_HOST", entra.url)
         application = {"tenantId": TENANT, "clientId": CLIENT, "clientSecret": SECRET}
@@ -146,14 +150,13 @@ def test_client_secret(
         assert [path for path in entra.paths if path.startswith("POST")] == [f"POST {Entra.PATH}"]
 
 
-def test_workload_identity(
+def test_workload_identity_variables_alone_authenticate_with_one_token_request(
     secure: Azurite,
     authorities: dict[str, str],
     authority: Authority,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """The variables of Azure Workload Identity in a pod are enough."""
     (tmp_path / "token").write_text("token.of.pod\n")
     with Entra(authority.server_context("entra"), lambda proof: proof == "token.of.pod") as entra:
         variables = {
@@ -168,20 +171,18 @@ def test_workload_identity(
         assert len(entra.requests) == 1
 
 
-def test_managed_identity(
+def test_without_credentials_the_managed_identity_is_used_with_one_token_request(
     secure: Azurite, authorities: dict[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Without credentials, the machine's service is asked."""
     with Machine() as machine:
         monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
         does_all(opened(secure.url, authorities))
         assert len(machine.requests) == 1
 
 
-def test_one_of_several_managed_identities(
+def test_client_id_in_the_secret_selects_the_managed_identity_on_a_vm_and_app_service(
     secure: Azurite, authorities: dict[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The Secret selects the identity of a machine or a container (App Service)."""
     which = authorities | {"clientId": CLIENT}
     with Machine(client=CLIENT) as machine:
         monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
@@ -195,8 +196,9 @@ def test_one_of_several_managed_identities(
         assert len(service.requests) == 1
 
 
-def test_no_identity(secure: Azurite, authorities: dict[str, str], monkeypatch: pytest.MonkeyPatch) -> None:
-    """Without any identity, the login fails, and the hint says what to give."""
+def test_without_any_identity_operations_fail_with_a_login_error_that_suggests_a_key(
+    secure: Azurite, authorities: dict[str, str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     with Machine(client="another") as machine:
         monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
         for act in acts(opened(secure.url, authorities)):
@@ -205,14 +207,14 @@ def test_no_identity(secure: Azurite, authorities: dict[str, str], monkeypatch: 
             assert "accountKey" in raised.value.hint
 
 
-def test_renewed_token(secure: Azurite, authorities: dict[str, str], monkeypatch: pytest.MonkeyPatch) -> None:
-    """A token that ends is replaced by the next in the middle of an upload, without a restart."""
-
+def test_a_token_near_expiry_is_renewed_during_an_upload_without_restarting_it(
+    secure: Azurite, authorities: dict[str, str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     def source() -> Iterator[bytes]:
         yield from blocks(11)
         wait_until("a first block", lambda: NAME in secure.root.unfinished(CONTAINER), seconds=30)
-        clock.shift(215)  # to the present: less than a quarter of its life is left
-        time.sleep(0.2)  # the library keeps an answer for 0.1 s of its own clock
+        clock.shift(215)  # to the present: less than a quarter of the token's lifetime is left
+        time.sleep(0.2)  # the library caches a token for 0.1 s by its own clock
         yield from blocks(12, seed=8)
 
     with time_machine.travel(time.time() - 215) as clock, Machine(lives=(280, 3600)) as machine:
@@ -225,8 +227,7 @@ def test_renewed_token(secure: Azurite, authorities: dict[str, str], monkeypatch
 # --- refusals ----------------------------------------------------------------------------------
 
 
-def test_wrong_container(azurite: Azurite) -> None:
-    """A missing container is an error, and is not created."""
+def test_a_missing_container_raises_bucket_not_found_and_is_not_created(azurite: Azurite) -> None:
     store = opened(azurite.url, {"accountKey": KEY}, "missing")
     for act in (acts(store)[index] for index in (0, 1, 2, 4, 5)):
         with pytest.raises(BucketNotFoundError):
@@ -234,8 +235,10 @@ def test_wrong_container(azurite: Azurite) -> None:
     assert azurite.root.request("GET", "/missing", {"restype": "container"}).status == 404
 
 
-def test_wrong_key(azurite: Azurite, container: str) -> None:
-    """The key of another account is refused. The answer to HEAD has no more details."""
+def test_a_wrong_account_key_raises_a_login_error_that_does_not_contain_the_key(
+    azurite: Azurite, container: str
+) -> None:
+    """`head` raises StorageDeniedError instead, because a response to HEAD has no details."""
     wrong = base64.b64encode(b"another account's key, as long as the right one is, to the byte..").decode()
     for number, act in enumerate(acts(opened(azurite.url, {"accountKey": wrong}, container))):
         with pytest.raises(StorageDeniedError if number == 3 else StorageLoginError) as raised:
@@ -243,8 +246,9 @@ def test_wrong_key(azurite: Azurite, container: str) -> None:
         assert wrong not in f"{raised.value!r} {raised.value.details}"
 
 
-def test_may_not(azurite: Azurite, container: str) -> None:
-    """The error for a missing right does not show the signature."""
+def test_a_read_only_sas_token_is_denied_writes_and_the_error_hides_the_signature(
+    azurite: Azurite, container: str
+) -> None:
     azurite.root.put(container, NAME, b"body")
     access = azurite.root.shared_access("rl")
     store = opened(azurite.url, {"sasToken": access}, container)
@@ -259,16 +263,18 @@ def test_may_not(azurite: Azurite, container: str) -> None:
     assert azurite.root.keys_in(container) == [NAME]
 
 
-def test_old_signature(azurite: Azurite, container: str) -> None:
-    """An expired signature is refused."""
+def test_an_expired_sas_token_raises_a_login_error_or_for_head_a_denial(
+    azurite: Azurite, container: str
+) -> None:
     access = azurite.root.shared_access(seconds=-60)
     for number, act in enumerate(acts(opened(azurite.url, {"sasToken": access}, container))):
         with pytest.raises(StorageDeniedError if number == 3 else StorageLoginError):
             act()
 
 
-def test_tls(secure: Azurite, authorities: dict[str, str]) -> None:
-    """A private CA is trusted when it is given, and only then, unless verification is switched off."""
+def test_a_private_ca_is_untrusted_unless_it_is_given_or_verification_is_off(
+    secure: Azurite, authorities: dict[str, str]
+) -> None:
     does_all(opened(secure.url, authorities | {"accountKey": KEY}))
     does_all(opened(secure.url, {"accountKey": KEY}, insecure_skip_verify=True))
     for act in acts(opened(secure.url, {"accountKey": KEY})):
@@ -276,11 +282,11 @@ def test_tls(secure: Azurite, authorities: dict[str, str]) -> None:
             act()
 
 
-# --- on the way --------------------------------------------------------------------------------
+# --- faults in transit -------------------------------------------------------------------------
 
 
-def test_single_errors(through_proxy: Store, proxy: FaultyProxy) -> None:
-    """After one error 503, the request is repeated, also for our own deletes."""
+def test_put_get_delete_and_head_succeed_after_a_single_503(through_proxy: Store, proxy: FaultyProxy) -> None:
+    """The adapter sends deletes itself, without the library, and must retry those too."""
     for call in (Call.PUT, Call.GET, Call.DELETE, Call.HEAD):
         proxy.set(CallFault(CallFaultKind.ANSWER, call, status=503, code="ServerBusy"))
         does_all(through_proxy)
@@ -289,8 +295,9 @@ def test_single_errors(through_proxy: Store, proxy: FaultyProxy) -> None:
         through_proxy.delete(NAME)
 
 
-def test_busy(through_proxy: Store, proxy: FaultyProxy) -> None:
-    """A store that stays busy is an error that can be retried later."""
+def test_a_store_that_keeps_responding_503_raises_storage_unavailable(
+    through_proxy: Store, proxy: FaultyProxy
+) -> None:
     proxy.set(CallFault(CallFaultKind.ANSWER, times=ALWAYS, status=503, code="ServerBusy"))
     for act in acts(through_proxy):
         with pytest.raises(StorageUnavailableError):
@@ -298,16 +305,19 @@ def test_busy(through_proxy: Store, proxy: FaultyProxy) -> None:
 
 
 @pytest.mark.parametrize("kind", [CallFaultKind.RESET, CallFaultKind.CLOSE])
-def test_get_resumes(through_proxy: Store, proxy: FaultyProxy, kind: CallFaultKind) -> None:
-    """A broken read continues at the same byte."""
+def test_a_download_that_breaks_off_twice_resumes_and_returns_the_whole_blob(
+    through_proxy: Store, proxy: FaultyProxy, kind: CallFaultKind
+) -> None:
     through_proxy.put(NAME, blocks(40))
     proxy.set(CallFault(kind, Call.GET, times=2, at=0.4))
     assert read(through_proxy) == b"".join(blocks(40))
     assert proxy.count(Call.GET) > 2
 
 
-def test_get_replaced(through_proxy: Store, proxy: FaultyProxy, azurite: Azurite, container: str) -> None:
-    """A read that breaks off is never finished with another object's bytes."""
+def test_a_resumed_download_raises_object_changed_if_the_blob_was_replaced(
+    through_proxy: Store, proxy: FaultyProxy, azurite: Azurite, container: str
+) -> None:
+    """The rest of the download must not come from another object."""
     through_proxy.put(NAME, blocks(40, seed=1))
     proxy.set(CallFault(CallFaultKind.CLOSE, Call.GET, at=0.5))
     chunks = through_proxy.get(NAME)
@@ -318,8 +328,9 @@ def test_get_replaced(through_proxy: Store, proxy: FaultyProxy, azurite: Azurite
     assert first == b"".join(blocks(40, seed=1))[: len(first)]
 
 
-def test_no_secrets(through_proxy: Store, proxy: FaultyProxy) -> None:
-    """No error contains a credential, whatever the store answers."""
+def test_errors_do_not_contain_the_account_key_even_if_the_response_does(
+    through_proxy: Store, proxy: FaultyProxy
+) -> None:
     proxy.set(CallFault(CallFaultKind.ANSWER, times=ALWAYS, status=403, code=f"X</Code>{KEY}<Code>"))
     for act in acts(through_proxy):
         with pytest.raises(StorageError) as raised:

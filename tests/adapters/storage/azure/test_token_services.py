@@ -1,4 +1,4 @@
-"""Requests to Azure's token services, and the meaning of their answers."""
+"""Requests to Azure's token services, and how their responses are interpreted."""
 
 from __future__ import annotations
 
@@ -56,13 +56,13 @@ GIVEN = token()
 
 @pytest.fixture(scope="module")
 def trusted(tmp_path_factory: pytest.TempPathFactory) -> Authority:
-    """The trusted CAs."""
+    """The CA that the client trusts."""
     return Authority(tmp_path_factory.mktemp("authority"))
 
 
 @pytest.fixture
 def request_context(trusted: Authority) -> RequestContext:
-    """For a container."""
+    """A request context for logging in to a container, with no wait between retries."""
     return RequestContext(
         "log in to azure://a/b", trusted.client_context, ErrorTranslator("azure://a/b"), wait=lambda _: None
     )
@@ -70,7 +70,7 @@ def request_context(trusted: Authority) -> RequestContext:
 
 @pytest.fixture
 def entra(trusted: Authority) -> Iterator[Entra]:
-    """A token service that trusts one token."""
+    """An Entra ID stand-in that accepts one pod token as a client assertion."""
     context = trusted.server_context("entra")
     with Entra(context, lambda assertion: assertion == "hush.of.pod", lambda: GIVEN) as service:
         yield service
@@ -85,7 +85,10 @@ def token_file(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def machine_of(monkeypatch: pytest.MonkeyPatch) -> Callable[..., ManagedIdentity]:
-    """The identity of a machine. The library reads its address from the environment."""
+    """A function that returns the managed identity served by a metadata stand-in.
+
+    It sets variables, because the library reads the service's address from the environment.
+    """
 
     def choose(service: Machine, client: str = "", header: str = "") -> ManagedIdentity:
         monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", service.url)
@@ -98,12 +101,12 @@ def machine_of(monkeypatch: pytest.MonkeyPatch) -> Callable[..., ManagedIdentity
 
 
 def in_an_hour(granted: GrantedAccess) -> bool:
-    """Whether it lasts an hour, within some seconds."""
+    """Return whether the access expires in an hour, give or take a minute."""
     return granted.expires is not None and abs(granted.expires.timestamp() - time.time() - 3600) < 60
 
 
 def failure(identity: Fetched, request_context: RequestContext, type_: type[StorageError]) -> StorageError:
-    """The error. It has exactly this type, one line, and no secret."""
+    """Return the error of `fetch_token`, asserting that it has exactly this type, one line and no secret."""
     with pytest.raises(StorageError) as raised:
         fetch_token(identity, request_context)
     error = raised.value
@@ -114,8 +117,10 @@ def failure(identity: Fetched, request_context: RequestContext, type_: type[Stor
     return error
 
 
-def test_client_secret(entra: Entra, request_context: RequestContext) -> None:
-    """The endpoint is looked up. Then the secret is in the body of one request, and not in its URL."""
+def test_a_client_secret_is_exchanged_for_a_token_in_the_body_of_one_post(
+    entra: Entra, request_context: RequestContext
+) -> None:
+    """The first request looks up the token endpoint. The secret must not be in the URL."""
     granted = fetch_token(ClientSecret(entra.url, TENANT, CLIENT, SECRET), request_context)
     assert granted.access == Bearer(GIVEN)
     assert in_an_hour(granted)
@@ -131,8 +136,10 @@ def test_client_secret(entra: Entra, request_context: RequestContext) -> None:
     }
 
 
-def test_federated_token(entra: Entra, request_context: RequestContext, token_file: Path) -> None:
-    """The pod's token is sent, and read again each time."""
+def test_the_federated_token_file_is_reread_and_sent_as_assertion_for_each_login(
+    entra: Entra, request_context: RequestContext, token_file: Path
+) -> None:
+    """An untrusted token or a missing file raises a login error."""
     identity = FederatedToken(entra.url, TENANT, CLIENT, str(token_file))
     assert fetch_token(identity, request_context).access == Bearer(GIVEN)
     assert parse_qs(entra.requests[0].text) == {
@@ -148,8 +155,10 @@ def test_federated_token(entra: Entra, request_context: RequestContext, token_fi
     assert "token file" in failure(identity, request_context, StorageLoginError).why
 
 
-def test_managed_identity(request_context: RequestContext, machine_of) -> None:
-    """The request names one resource, and one identity if the machine has several."""
+def test_a_managed_identity_request_names_the_resource_and_client_id_and_gets_a_token(
+    request_context: RequestContext, machine_of
+) -> None:
+    """An unknown client ID raises a login error."""
     with Machine(issue=lambda _seconds: GIVEN, client=CLIENT) as machine:
         granted = fetch_token(machine_of(machine, CLIENT), request_context)
         assert granted.access == Bearer(GIVEN)
@@ -161,8 +170,9 @@ def test_managed_identity(request_context: RequestContext, machine_of) -> None:
         failure(machine_of(machine, "unknown"), request_context, StorageLoginError)
 
 
-def test_identity_of_app_service(request_context: RequestContext, machine_of) -> None:
-    """It wants to see the header that it gave, which no error shows."""
+def test_an_app_service_login_sends_the_identity_header_and_errors_hide_its_value(
+    request_context: RequestContext, machine_of
+) -> None:
     with Machine("hush-header", lambda _seconds: GIVEN) as service:
         assert fetch_token(machine_of(service, header="hush-header"), request_context).access == Bearer(GIVEN)
         assert service.requests[0].headers["x-identity-header"] == "hush-header"
@@ -182,10 +192,10 @@ def test_identity_of_app_service(request_context: RequestContext, machine_of) ->
     ],
     ids=str,
 )
-def test_odd_answers(
+def test_an_entra_response_without_a_usable_token_raises_the_matching_error_type(
     entra: Entra, request_context: RequestContext, response: HttpResponse, type_: type[StorageError]
 ) -> None:
-    """Answers without a token are errors, and a busy service can be asked again."""
+    """429 means throttled and 503 unavailable, so both can be retried. The others are login errors."""
     entra.override = response
     failure(ClientSecret(entra.url, TENANT, CLIENT, SECRET), request_context, type_)
 
@@ -193,10 +203,10 @@ def test_odd_answers(
 @pytest.mark.parametrize(
     "response", [HANG_UP, *(HttpResponse(status, "{}") for status in (404, 410, 429, 500))], ids=str
 )
-def test_a_machine_that_is_not_ready(
+def test_a_metadata_service_that_is_not_ready_is_retried_a_limited_number_of_times(
     request_context: RequestContext, machine_of, response: HttpResponse
 ) -> None:
-    """Azure calls these answers temporary. They are repeated, but not for ever."""
+    """Azure documents these responses as temporary. A service that recovers in time yields a token."""
     with Machine(issue=lambda _seconds: GIVEN) as machine:
         machine.override = response
         with pytest.raises(StorageError) as raised:
@@ -211,8 +221,13 @@ def test_a_machine_that_is_not_ready(
         )
 
 
-def test_not_there(request_context: RequestContext, tmp_path: Path) -> None:
-    """A missing token service is unreachable. A machine without a service has no identity."""
+def test_an_unreachable_or_untrusted_token_service_raises_the_matching_error(
+    request_context: RequestContext, tmp_path: Path
+) -> None:
+    """An Entra ID that is down is unreachable, and one with an unknown CA is untrusted and gets no request.
+
+    A missing metadata service means that no credentials were found.
+    """
     failure(
         ClientSecret("https://127.0.0.1:9", TENANT, CLIENT, SECRET), request_context, StorageUnreachableError
     )
@@ -226,8 +241,10 @@ def test_not_there(request_context: RequestContext, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("form", ["pem", "pkcs12"])
-def test_a_certificate(form, trusted, request_context, tmp_path):
-    """Its key signs the request. The authority is named without a scheme."""
+def test_a_client_certificate_in_pem_or_pkcs12_signs_the_token_request(
+    form, trusted, request_context, tmp_path
+):
+    """The authority host is given without a scheme. A wrong password or a missing file is a login error."""
     key, name = rsa.generate_private_key(65537, 2048), x509.Name.from_rfc4514_string("CN=app")
     period = datetime(2026, 1, 1, tzinfo=UTC), datetime(2099, 1, 1, tzinfo=UTC)
     certificate = x509.CertificateBuilder(name, name, key.public_key(), 1, *period).sign(key, hashes.SHA256())
@@ -275,10 +292,13 @@ def test_a_certificate(form, trusted, request_context, tmp_path):
         ("logged out", "", "", "machine", []),
     ],
 )
-def test_a_login_of_az_and_a_managed_identity(
+def test_az_login_and_managed_identity_fall_back_to_each_other(
     az, named, of_machine, used, expected_notices, request_context, tmp_path, monkeypatch
 ):
-    """A named identity comes first, and each stands in for the other. The library runs the program `az`."""
+    """A managed identity named by client ID is tried first; otherwise the Azure CLI login is.
+
+    The library runs the program `az`, so the test puts a script of that name on the PATH.
+    """
     given = json.dumps({"accessToken": "az", "expires_on": 4102444800, "expiresOn": "2100-01-01 00:00:00"})
     script = f"echo '{given}'" if az == "valid" else "echo 'AADSTS700082: hush has expired' >&2; exit 1"
     (tmp_path / "az").write_text(f"#!/bin/sh\n{script}\n")

@@ -19,7 +19,7 @@ from bao_backup.ports import Store
 
 
 class Empty(Service):
-    """An account in which nothing is."""
+    """A storage account that responds to every request with 404."""
 
     def answer(self, _request: HttpRequest) -> HttpResponse:
         return HttpResponse(404)
@@ -27,13 +27,13 @@ class Empty(Service):
 
 @pytest.fixture
 def empty() -> Iterator[Empty]:
-    """The account."""
+    """A running empty account."""
     with Empty() as service:
         yield service
 
 
 def opened(url: str) -> Store:
-    """A container there."""
+    """Open a store on a container at this URL, with an account key and no retries."""
     settings = Target(
         provider=Provider.AZURE,
         bucket="bucket",
@@ -58,10 +58,9 @@ def opened(url: str) -> Store:
         ("AZURE_CREDENTIAL_TYPE", "client_secret"),
     ],
 )
-def test_variables_of_the_library(
+def test_library_variables_do_not_override_the_targets_account_container_or_key(
     empty: Empty, name: str, value: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """They change nothing: account, container and key are the given ones."""
     monkeypatch.setenv(name, value)
     with pytest.raises(ObjectNotFoundError):
         opened(empty.url).head("key")
@@ -71,8 +70,9 @@ def test_variables_of_the_library(
 
 
 @pytest.mark.parametrize("name", INTERFERING_VARIABLES)
-def test_variables_that_interfere(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Variables that cannot be overridden are refused. The error does not show their values."""
+def test_a_variable_that_cannot_be_overridden_is_refused_without_showing_its_value(
+    name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv(name, "hush")
     with pytest.raises(ConfigurationError, match=f"{name} is set") as raised:
         opened("http://127.0.0.1:9")

@@ -33,26 +33,25 @@ RIGHTS = [
 
 
 def chosen(given: Mapping[str, str]) -> tuple[str, str]:
-    """A pair of keys. Both are required."""
+    """Return the access key and the secret key, or raise if either is missing."""
     if not given.get("accessKeyId") or not given.get("secretAccessKey"):
         raise ConfigurationError("choose", "a half")
     return given["accessKeyId"], given["secretAccessKey"]
 
 
 def pair(name: str) -> dict[str, str]:
-    """Keys as a Secret has them."""
+    """Return a Secret's contents with keys derived from `name`."""
     return {"accessKeyId": f"key-{name}", "secretAccessKey": f"secret-{name}"}
 
 
-def test_without_a_way_to_read_them_again_they_stay() -> None:
-    """The environment of a process does not change."""
+def test_credentials_without_a_reload_function_are_kept_and_have_no_reload_time() -> None:
+    """This applies to credentials from the environment, which does not change during a process."""
     fresh = ReloadedCredentials(("key", "secret"), chosen, None, pair("a"))
     assert fresh() == ("key", "secret")
     assert fresh.next_reload_time() is None
 
 
-def test_they_are_those_that_are_there_now() -> None:
-    """Each time; and they count for a short while."""
+def test_changed_credentials_are_returned_at_once_and_are_due_for_reload_soon() -> None:
     there = pair("a")
     fresh = ReloadedCredentials(chosen(there), chosen, lambda: dict(there), there)
     assert fresh() == ("key-a", "secret-a")
@@ -63,9 +62,7 @@ def test_they_are_those_that_are_there_now() -> None:
     assert timedelta() < until - datetime.now(UTC) <= RELOAD_INTERVAL
 
 
-def test_what_cannot_be_used_changes_nothing() -> None:
-    """Missing, incomplete and half-replaced Secrets are ignored."""
-
+def test_a_missing_incomplete_or_half_replaced_secret_keeps_the_old_credentials() -> None:
     def gone() -> Mapping[str, str]:
         raise ConfigurationError("read", "gone")
 
@@ -79,16 +76,20 @@ def test_what_cannot_be_used_changes_nothing() -> None:
         assert ReloadedCredentials(chosen(pair("a")), chosen, again, pair("a"))() == ("key-a", "secret-a")
 
 
-def test_another_kind_is_none_of_them() -> None:
-    """A store that uses keys never changes to another type of identity."""
+def test_reloaded_credentials_of_another_identity_type_are_ignored() -> None:
     fresh: ReloadedCredentials[object] = ReloadedCredentials(
         ("key", "secret"), lambda _given: "a role", dict, {}
     )
     assert fresh() == ("key", "secret")
 
 
-def test_keys_that_are_gone_are_not_replaced_by_the_environments(monkeypatch: pytest.MonkeyPatch) -> None:
-    """During a replacement, the files may be missing for a moment. A region and a CA are not keys."""
+def test_keys_missing_from_the_secret_are_not_replaced_by_keys_from_the_environment(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """While a Secret is replaced, its files may be missing for a moment.
+
+    A region or a CA that is left in it does not count as credentials.
+    """
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "key-of-another")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "secret-of-another")
     settings = Target(bucket="bucket")
@@ -101,8 +102,8 @@ def test_keys_that_are_gone_are_not_replaced_by_the_environments(monkeypatch: py
         assert ReloadedCredentials(choose(pair("a")), choose, left.copy, pair("a"))() == choose(pair("a"))
 
 
-def test_who_never_was_among_them_may_be_replaced_elsewhere() -> None:
-    """If the Secret only has a CA, credentials in the file of a variable may change."""
+def test_credentials_from_outside_the_secret_are_reloaded_if_it_holds_only_a_ca() -> None:
+    """They may come from a file that a variable names, and that file can change."""
     elsewhere = ["one"]
     only_a_ca = {"caCert": "a CA"}
     fresh = ReloadedCredentials("one", lambda _given: elsewhere[0], only_a_ca.copy, only_a_ca)
@@ -114,14 +115,14 @@ def test_who_never_was_among_them_may_be_replaced_elsewhere() -> None:
 
 
 def write(folder: Path, **files: str) -> None:
-    """Write a Secret in the format of a mount."""
+    """Write a Secret as it is mounted: one file for each key."""
     folder.mkdir(exist_ok=True)
     for name, value in files.items():
         (folder / name).write_text(value)
 
 
 def source(exchange: Callable[[], None]) -> Iterator[bytes]:
-    """Two halves, and between them the old credentials end."""
+    """Yield the two halves of an upload, and call `exchange` between them to rotate the credentials."""
     yield from blocks(11)
     exchange()
     yield from blocks(12, seed=8)
@@ -131,8 +132,10 @@ BODY = b"".join([*blocks(11), *blocks(12, seed=8)])
 
 
 @pytest.mark.servers
-def test_s3(minio: Minio, bucket: str, tmp_path: Path) -> None:
-    """Between two uploads the first user is deleted. Uploads and sweeps use the new keys."""
+def test_s3_keys_rotated_during_an_upload_are_used_for_the_rest_and_for_a_sweep(
+    minio: Minio, bucket: str, tmp_path: Path
+) -> None:
+    """The first user is deleted halfway through the upload."""
     users = [minio.add_user(f"fresh-{number}", "secret-of-fresh", RIGHTS, [bucket]) for number in (1, 2)]
     folder = tmp_path / "secret"
 
@@ -141,9 +144,7 @@ def test_s3(minio: Minio, bucket: str, tmp_path: Path) -> None:
 
     def exchange() -> None:
         give(users[1].keys)
-        time.sleep(
-            RELOAD_INTERVAL.total_seconds()
-        )  # anyone who replaces keys lets the old ones live for a while
+        time.sleep(RELOAD_INTERVAL.total_seconds())  # in a real rotation, the old keys stay valid for a while
         minio.remove_user("fresh-1")
 
     give(users[0].keys)
@@ -158,8 +159,10 @@ def test_s3(minio: Minio, bucket: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.servers
-def test_azure(azurite: Azurite, container: str, tmp_path: Path) -> None:
-    """A signature that has ended is followed by the next one, for the library and for our own requests."""
+def test_an_azure_sas_token_that_expires_during_an_upload_is_replaced_by_the_new_one(
+    azurite: Azurite, container: str, tmp_path: Path
+) -> None:
+    """The new token is used both by the library (the upload) and by our own requests (the delete)."""
     folder = tmp_path / "secret"
     seconds = int(RELOAD_INTERVAL.total_seconds()) + 2
     first = azurite.root.shared_access(seconds=seconds)
@@ -185,8 +188,7 @@ def test_azure(azurite: Azurite, container: str, tmp_path: Path) -> None:
         open_store(settings, {"sasToken": first}).head(KEY)
 
 
-def test_google(tmp_path: Path) -> None:
-    """Each token is signed with the present key."""
+def test_a_google_key_replaced_after_opening_the_store_signs_the_next_token(tmp_path: Path) -> None:
     keys, folder = [AccountKey(), AccountKey()], tmp_path / "secret"
     write(folder, **{"credentials.json": keys[0].file})
     with ResumableService() as service:

@@ -1,4 +1,4 @@
-"""The cloud logins of a person, read by the vendors' own libraries."""
+"""A user's own cloud logins (AWS profile, gcloud), read by the vendors' libraries."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ REQUEST_CONTEXT = RequestContext("log in", ssl.create_default_context, ErrorTran
 
 
 def run(program: str, *arguments: str, **variables: str) -> Answer:
-    """Run the program without other settings of this machine."""
+    """Run the program in a subprocess that does not inherit this machine's settings."""
     done = subprocess.run(
         [sys.executable, "-c", program, *arguments],
         env=plain_environment(**variables) | {"PATH": variables.get("PATH", os.environ["PATH"])},
@@ -40,8 +40,8 @@ def run(program: str, *arguments: str, **variables: str) -> Answer:
     return Answer(done.returncode, done.stdout, done.stderr)
 
 
-def test_a_profile_of_aws_that_assumes_a_role(tmp_path: Path) -> None:
-    """`check` names the login. A run in a Job has no options, and does not use the profile."""
+def test_check_uses_and_names_an_aws_profile_that_assumes_a_role(tmp_path: Path) -> None:
+    """With user logins disabled, as for a run in a Job, the profile is not used."""
     (tmp_path / ".aws").mkdir()
     (tmp_path / ".aws" / "config").write_text(
         "[profile team-a]\nregion = eu-central-1\nsource_profile = base\n"
@@ -61,15 +61,19 @@ def test_a_profile_of_aws_that_assumes_a_role(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("options", ["", "&region=eu-central-1"])
-def test_a_profile_that_cannot_be_used(tmp_path: Path, options: str) -> None:
-    """The error names the cause, whether the profile is first needed for the region or for the keys."""
+def test_an_unknown_aws_profile_fails_with_a_hint_to_correct_the_variable(
+    tmp_path: Path, options: str
+) -> None:
+    """The hint is the same whether the profile is first needed for the region or for the keys."""
     target = f"s3://backups?endpoint=http://127.0.0.1:1{options}"
     answer = run(PROGRAM, "list", "--target", target, HOME=str(tmp_path), AWS_PROFILE="typo")
     assert "correct AWS_PROFILE" in answer.error_line
 
 
-def test_a_login_of_gcloud(tmp_path: Path) -> None:
-    """As `gcloud auth application-default login` writes it for a person of another identity provider."""
+def test_a_gcloud_workforce_login_yields_a_token_but_a_remote_http_token_url_is_refused(
+    tmp_path: Path,
+) -> None:
+    """`gcloud auth application-default login` writes such a file for a user of another identity provider."""
 
     def answer(_: HttpRequest) -> HttpResponse:
         return HttpResponse(200, json.dumps({"access_token": "of-a-person", "expires_in": 3600}))
@@ -87,21 +91,20 @@ def test_a_login_of_gcloud(tmp_path: Path) -> None:
         identity = of_gcloud(tmp_path, login)
         assert identity.description == "the gcloud login (application default credentials)"
         assert gcs_services.fetch_token(identity, REQUEST_CONTEXT).token == "of-a-person"
-    # The name resolves nowhere, and is refused before that.
+    # The host name does not resolve, and the URL is refused before any lookup.
     exposed = of_gcloud(tmp_path, login | {"token_url": "http://sts.invalid/token"})
     with pytest.raises(ConfigurationError, match="without TLS"):
         gcs_services.fetch_token(exposed, REQUEST_CONTEXT)
 
 
-def test_a_login_of_gcloud_runs_no_program(tmp_path: Path) -> None:
-    """Not for the account that impersonates another either."""
+def test_a_gcloud_impersonation_login_whose_source_is_an_executable_is_refused(tmp_path: Path) -> None:
     source = {"type": "external_account", "credential_source": {"executable": {"command": "/bin/true"}}}
     with pytest.raises(ConfigurationError, match="does not run"):
         of_gcloud(tmp_path, {"type": "impersonated_service_account", "source_credentials": source})
 
 
 def of_gcloud(folder: Path, login: dict[str, object]) -> gcs_identity.Identity:
-    """The identity of a person with this login."""
+    """Write this gcloud login to the folder, and return the identity that is chosen from it."""
     (folder / "application_default_credentials.json").write_text(json.dumps(login))
     return gcs_identity.choose_identity(
         {}, {"CLOUDSDK_CONFIG": str(folder), USER_LOGIN_VARIABLE: "true"}, "open it"

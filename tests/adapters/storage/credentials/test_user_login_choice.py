@@ -1,4 +1,4 @@
-"""When the cloud login of a person counts: decided from variables and files alone."""
+"""When a user's own cloud login is chosen. The choice depends only on variables and files."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ ROLE = "arn:aws:iam::1:role/x"
 
 
 def choose(environment: dict[str, str], role: str = "") -> Identity:
-    """The identity for a bucket."""
+    """Return the identity chosen for an S3 target with an empty Secret."""
     return choose_identity(target_with(bucket="b", role_arn=role), {}, "eu-central-1", environment, "open it")
 
 
@@ -39,22 +39,23 @@ def choose(environment: dict[str, str], role: str = "") -> Identity:
     ],
     ids=["a profile", "with a role", "keys first", "a token of the pod first", "not asked", "refused"],
 )
-def test_a_profile_of_aws(environment: dict[str, str], role: str, expected: type[Identity]) -> None:
-    """A profile comes after explicit credentials, and only counts if it is allowed."""
+def test_an_aws_profile_is_chosen_only_if_allowed_and_no_keys_or_pod_token_are_set(
+    environment: dict[str, str], role: str, expected: type[Identity]
+) -> None:
     found = choose(environment, role)
     assert type(found) is expected
     if isinstance(found, Profile):
         assert (found.name, found.role) == ("team-a", role)
 
 
-def test_a_role_without_a_login_is_refused() -> None:
-    """Nothing could assume the role."""
+def test_a_role_without_a_token_file_or_an_allowed_profile_is_refused() -> None:
+    """There are no credentials with which to assume the role."""
     with pytest.raises(ConfigurationError, match="without a token file"):
         choose({"AWS_PROFILE": "team-a"}, ROLE)
 
 
-def test_files_count_only_for_a_person(tmp_path: Path) -> None:
-    """Files in ~/.aws replace the machine's role only for a person, and only if they have a login."""
+def test_aws_files_are_chosen_only_if_user_logins_are_allowed_and_they_hold_a_login(tmp_path: Path) -> None:
+    """Otherwise the files in ~/.aws are ignored, and the instance role is used."""
     (tmp_path / ".aws").mkdir()
     user = {USER_LOGIN_VARIABLE: "true", "HOME": str(tmp_path)}
     (tmp_path / ".aws" / "config").write_text("[default]\nregion = a\n[profile other]\nsso_session = a\n")

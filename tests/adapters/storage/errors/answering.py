@@ -1,4 +1,4 @@
-"""A store that gives the same answer to every request, and all operations of the port."""
+"""A server that gives the same response to every request, and a table of the store's operations."""
 
 from __future__ import annotations
 
@@ -18,16 +18,16 @@ from bao_backup.core.storage.providers import Provider
 from bao_backup.ports import Store
 
 ACCOUNT = "account"
-#: What must be seen nowhere, though answers repeat it.
+#: Secrets that must not appear in any error, even if a response repeats them.
 SECRET = "c2VjcmV0LW9mLXRoZS10ZXN0cw=="
 SESSION = "session-token-of-the-tests"
 SIGNATURE = "signature-of-the-tests"
-#: A signature (SAS) that is not checked by anybody here.
+#: A SAS token. No server in these tests validates it.
 SHARED_ACCESS = f"sv=2021-12-02&ss=b&srt=co&sp=racwdl&se=2099-01-01T00:00:00Z&sig={SIGNATURE}"
 GOOGLE = AccountKey()
 SECRETS: Mapping[str, str] = {"s3": f"{SECRET} {SESSION}", "gs": "", "azure": SHARED_ACCESS}
 
-#: By their names, as the parameters of tests: what the port offers, and by which verb errors call it.
+#: Test parameter -> (the verb that error messages use for the operation, a call of the operation).
 ACTS: Mapping[str, tuple[str, Callable[[Store], object]]] = {
     "put": ("upload", lambda store: store.put(KEY, iter([b"body"]))),
     "put in parts": ("upload", lambda store: store.put(KEY, blocks(12))),
@@ -40,14 +40,14 @@ ACTS: Mapping[str, tuple[str, Callable[[Store], object]]] = {
 }
 
 
-#: In an answer's body: what the request came with, as careless servers repeat it.
+#: In a response body, replaced by the request's Authorization header and URL, which careless servers echo.
 ECHO = "{what came}"
-#: What it says as long as nobody has chosen.
+#: The response until a test sets another.
 NOTHING = HttpResponse(500)
 
 
 class Answering(HttpServer):
-    """A server that answers everything with `reply`, except for the methods and paths in `first`."""
+    """A server that responds with `reply`, unless `first` returns a response for the method and path."""
 
     def __init__(self, context: ssl.SSLContext | None = None) -> None:
         self.reply = NOTHING
@@ -70,7 +70,7 @@ def _text(body: str | bytes) -> str:
 
 
 def open_vendor(vendor: str, url: str, **changes: Any) -> Store:
-    """The store of a vendor ("s3", "gs", "azure") at this URL, opened by its adapter; no second tries."""
+    """Open the store of a vendor ("s3", "gs", "azure") at this URL, by default without retries."""
     provider = Provider({"gs": "gcs"}.get(vendor, vendor))
     credentials: dict[str, dict[str, str]] = {
         "s3": {"accessKeyId": "id-of-tests", "secretAccessKey": SECRET, "sessionToken": SESSION},

@@ -1,6 +1,6 @@
-"""What stores and their token services answer, and what a person has to read then.
+"""Documented error responses of stores and token services, with the reason and hint a user should see.
 
-The expected words were written by hand, and none comes from the program's own tables. Sources: Amazon S3 API
+The expected texts are spelled out here; none is taken from the program's own tables. Sources: Amazon S3 API
 Reference, "Error responses"; AWS STS API Reference, "AssumeRoleWithWebIdentity"; Amazon EKS API Reference,
 "AssumeRoleForPodIdentity"; MinIO and Garage for codes of their own; Cloud Storage documentation, "HTTP status
 and error codes" for JSON and for XML; Azure Storage REST API Reference, "Blob service error codes"; Microsoft
@@ -16,7 +16,7 @@ _ANSWER = re.compile(r"(\d{3}) ([A-Za-z.:0-9_]+?)(?:: (.*))?")
 
 
 class Documented(NamedTuple):
-    """A documented answer, with the expected reason and parts of the hint."""
+    """A documented error response, with the expected reason and a part of the expected hint."""
 
     service: str
     status: int
@@ -30,7 +30,7 @@ class Documented(NamedTuple):
 
 
 def _all(service: str, reason: str, remedy: str, *answers: str) -> tuple[Documented, ...]:
-    """Answers that call for the same: each "STATUS CODE" or "STATUS CODE: MESSAGE"."""
+    """Parse responses that share a reason and a remedy. Each is "STATUS CODE" or "STATUS CODE: MESSAGE"."""
     found = []
     for answer in answers:
         match = _ANSWER.fullmatch(answer)

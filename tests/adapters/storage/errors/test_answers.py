@@ -1,4 +1,4 @@
-"""Each documented refusal of a store gives the right error in the real adapter."""
+"""The real adapters turn each documented error response of a store into the expected error."""
 
 from __future__ import annotations
 
@@ -42,26 +42,26 @@ TABLES: Mapping[str, StoreErrors] = {
     "azure": azure_codes.STORE_ERRORS,
 }
 VENDORS = tuple(TABLES)
-#: Those which put in XML what Google's JSON API says as a `reason`.
+#: Matches the `reason` codes of Google's JSON API, which start in lower case, unlike the XML codes.
 JSON_CODE = re.compile(r"[a-z][A-Za-z]+")
-#: In an answer's body: its moment, so many seconds after the test's.
+#: In a response body, a placeholder for the time that many seconds from now.
 MOMENT = re.compile(r"@(-?\d+)@")
 
 
 @pytest.fixture(scope="module")
 def server() -> Iterator[Answering]:
-    """One server for all of them."""
+    """One server that all tests of this module share."""
     with Answering() as started:
         yield started
 
 
 def acts_of(vendor: str) -> list[str]:
-    """The operations of this vendor's store. Only S3 has a sweep."""
+    """Return the names of the operations of this vendor's store. Only S3 has a sweep."""
     return [name for name in ACTS if name != "sweep" or vendor == "s3"]
 
 
 def failure(vendor: str, act: str, server: Answering) -> BaoBackupError | None:
-    """The error of the adapter. None if there is none."""
+    """Run the operation against the server, and return the adapter's error, or None if it succeeds."""
     try:
         ACTS[act][1](open_vendor(vendor, server.url))
     except BaoBackupError as error:
@@ -70,9 +70,12 @@ def failure(vendor: str, act: str, server: Answering) -> BaoBackupError | None:
 
 
 def check_form(error: BaoBackupError, vendor: str, act: str) -> None:
-    """Check the error: one line with action, object, reason and hint, without library text and secrets."""
+    """Assert that the error is one line with action, object, reason and hint.
+
+    It must contain neither the library's raw text nor a secret.
+    """
     verb, place = ACTS[act][0], {"azure": "azure://account"}.get(vendor, f"{vendor}:/")
-    # Where a store takes no condition, a create looks first whether there is such an object.
+    # On a store without conditional writes, a create first checks whether the object exists.
     tried = {"create": {"create", "upload", "inspect"}}.get(act, {verb})
     assert any(error.doing.startswith(f"{each} {place}/bucket") for each in tried), error.doing
     assert KEY in error.doing or act in ("list", "sweep")
@@ -89,11 +92,11 @@ def check_form(error: BaoBackupError, vendor: str, act: str) -> None:
         assert secret not in error_text
 
 
-# --- each answer that the vendors document ------------------------------------------------------------
+# --- each response that the vendors document ----------------------------------------------------------
 
 
 def reply_of(each: Documented) -> HttpResponse:
-    """The answer in the vendor's format. It contains secrets where a server may repeat them."""
+    """Return the response in the vendor's format, with secrets wherever a server might echo them."""
     message = f"Words. {each.message} {SECRETS[each.service]} {ECHO}"
     if each.service == "gs" and JSON_CODE.fullmatch(each.code):
         reasons = f'[{{"message": "{message}", "domain": "global", "reason": "{each.code}"}}]'
@@ -104,14 +107,14 @@ def reply_of(each: Documented) -> HttpResponse:
 
 
 def acts_that_get(each: Documented) -> list[str]:
-    """The requests that can get such an answer. Google's JSON API is only used for uploads."""
+    """Return the operations that can get this response. Google's JSON API is only used for uploads."""
     if each.service == "gs" and JSON_CODE.fullmatch(each.code):
         return ["put", "put in parts", "create"]
     return acts_of(each.service)
 
 
 def cases() -> list[tuple[Documented, str]]:
-    """Every code at an upload. At the other requests, one code for each meaning, status and format."""
+    """Return every code for an upload, and for other operations one per meaning, status and format."""
     chosen: dict[tuple[object, ...], tuple[Documented, str]] = {}
     for each in STORES:
         in_json = JSON_CODE.fullmatch(each.code) is not None
@@ -125,38 +128,40 @@ CASES = cases()
 
 
 @pytest.mark.parametrize(("each", "act"), CASES, ids=[f"{each}-{act}" for each, act in CASES])
-def test_each_code(server: Answering, each: Documented, act: str) -> None:
-    """A documented code has the reason and the remedy that it calls for."""
+def test_each_documented_store_error_code_maps_to_its_reason_and_remedy(
+    server: Answering, each: Documented, act: str
+) -> None:
+    """A response to HEAD has no code, so for `head` only the form of the error is checked."""
     server.reply = reply_of(each)
     error = failure(each.service, act, server)
     if act == "delete" and each.reason == "ObjectNotFound":
-        assert error is None  # that there is nothing to delete is no failure
+        assert error is None  # deleting a missing object is not a failure
         return
     if act == "sweep" and each.code == "NoSuchUpload":
-        assert error is None  # some stores say so of a bucket without unfinished uploads
+        assert error is None  # some stores respond so for a bucket without unfinished uploads
         return
     assert error is not None
     check_form(error, each.service, act)
     if act == "head" or "inspect" in error.doing:
-        return  # it has no body, see below
+        return  # a response to HEAD has no body, and is tested below
     if act == "create" and each.status == 412 and each.reason == "ObjectChanged":
         assert error.reason == "ObjectExists"
         return
     assert error.reason == each.reason
     is_denied_deletion = act == "delete" and each.remedy == "grant these credentials"
     assert ("prune Secret" if is_denied_deletion else each.remedy) in error.message
-    if each.status >= 400 or act == "sweep":  # the library keeps no code of a redirect
+    if each.status >= 400 or act == "sweep":  # the library drops the code of a redirect
         assert error.why.endswith(f"({each.status} {each.code})")
 
 
 def documented_for(vendor: str) -> list[Documented]:
-    """The answers of this vendor's store. Google's also uses codes of Amazon."""
+    """Return the documented responses of this vendor's store. Google's also uses Amazon's codes."""
     return [each for each in STORES if each.service in {vendor, "s3" if vendor == "gs" else vendor}]
 
 
 @pytest.mark.parametrize("vendor", VENDORS)
-def test_each_row_has_a_documented_answer(vendor: str) -> None:
-    """Every row of the tables is reachable, unique and tested."""
+def test_the_rows_of_a_vendors_error_table_match_its_documented_responses(vendor: str) -> None:
+    """Each documented response finds a row, and each row is found by a response, so none is untested."""
     table = TABLES[vendor].codes
     found = [find_row(table, each.code, f"Words. {each.message}") for each in documented_for(vendor)]
     assert None not in found
@@ -164,18 +169,17 @@ def test_each_row_has_a_documented_answer(vendor: str) -> None:
 
 
 @pytest.mark.parametrize("vendor", VENDORS)
-def test_a_code_of_another_vendor(vendor: str) -> None:
-    """Codes only count for their own vendor."""
+def test_an_error_code_matches_a_vendors_table_only_if_that_vendor_documents_it(vendor: str) -> None:
     own = {each.code for each in documented_for(vendor)}
     for each in STORES:
         assert (find_row(TABLES[vendor].codes, each.code, each.message) is None) == (each.code not in own)
 
 
-# --- what has to be told apart, as the vendors say it ------------------------------------------------
+# --- failures that must be distinguished, in the vendors' own words ----------------------------------
 
 
 class ErrorCase(NamedTuple):
-    """An answer of a vendor, and the expected parts of the error."""
+    """A vendor's response, with the expected reason and parts of the error message."""
 
     vendor: str
     reply: HttpResponse
@@ -185,7 +189,7 @@ class ErrorCase(NamedTuple):
 
 
 def s3(status: int, code: str, message: str = "", more: str = "", **headers: str) -> HttpResponse:
-    """As Amazon's S3."""
+    """Return an XML error response as Amazon S3 sends it."""
     sent = {name.replace("_", "-"): value for name, value in headers.items()}
     text = (
         f"<Error><Code>{code}</Code><Message>{message}</Message>{more}<RequestId>4442587FB7D0A2F9</RequestId>"
@@ -194,7 +198,7 @@ def s3(status: int, code: str, message: str = "", more: str = "", **headers: str
 
 
 def gs(status: int, reason: str, message: str) -> HttpResponse:
-    """As Google's JSON API."""
+    """Return an error response as Google's JSON API sends it."""
     error = f'{{"message": "{message}", "domain": "global", "reason": "{reason}"}}'
     return HttpResponse(
         status, f'{{"error": {{"code": {status}, "message": "{message}", "errors": [{error}]}}}}'
@@ -204,7 +208,7 @@ def gs(status: int, reason: str, message: str) -> HttpResponse:
 def azure(
     status: int, code: str, message: str, detail: str = "", after: timedelta = timedelta()
 ) -> HttpResponse:
-    """An answer of Azure Blob Storage, whose clock is `after` ours."""
+    """Return an error response of Azure Blob Storage, whose clock is ahead of ours by `after`."""
     full_message = f"{message}\nRequestId:6a8fbfd4-501e-0012\nTime:@{after.total_seconds():.0f}@"
     more = f"<AuthenticationErrorDetail>{detail}</AuthenticationErrorDetail>" if detail else ""
     head = f'<?xml version="1.0" encoding="utf-8"?><Error><Code>{code}</Code>'
@@ -213,7 +217,7 @@ def azure(
 
 
 def moment(match: re.Match[str]) -> str:
-    """As Azure writes it."""
+    """Return the time of a `MOMENT` placeholder in Azure's format."""
     return f"{datetime.now(UTC) + timedelta(seconds=int(match[1])):%Y-%m-%dT%H:%M:%S.%f}8Z"
 
 
@@ -299,7 +303,7 @@ ERROR_CASES = [
         "StorageLoginExpired",
         ("have expired",),
     ),
-    # Denied action: which one.
+    # Denied: the error names the missing permission.
     ErrorCase(
         "s3",
         s3(403, "AccessDenied", f"User: {NO_IDENTITY}"),
@@ -504,7 +508,7 @@ ERROR_CASES = [
         ("the object was replaced",),
         "get",
     ),
-    # A conflict that is none of names, though the library takes it for one.
+    # A 409 that does not mean "already exists", although the library treats it so.
     ErrorCase("s3", s3(409, "OperationAborted"), "StorageUnavailable", ("is unavailable",)),
     ErrorCase(
         "azure",
@@ -513,7 +517,7 @@ ERROR_CASES = [
         ("bucket",),
         "create",
     ),
-    # Locked, archived, and keys that are gone.
+    # Locked objects, archived objects and unusable KMS keys.
     ErrorCase(
         "s3",
         s3(403, "AccessDenied", "Access Denied because object protected by object lock."),
@@ -597,8 +601,10 @@ ERROR_CASES = [
     ERROR_CASES,
     ids=[f"{case.vendor}-{case.reason}-{case.act}-{number}" for number, case in enumerate(ERROR_CASES)],
 )
-def test_told_apart(server: Answering, case: ErrorCase) -> None:
-    """Different answers have different reasons, with the details that a person needs."""
+def test_realistic_vendor_error_responses_give_the_expected_reason_and_details(
+    server: Answering, case: ErrorCase
+) -> None:
+    """The details are what a user needs, such as the missing permission, the region or the clock skew."""
     server.reply = replace(case.reply, body=MOMENT.sub(moment, str(case.reply.body)))
     error = failure(case.vendor, case.act, server)
     assert error is not None
@@ -609,8 +615,7 @@ def test_told_apart(server: Answering, case: ErrorCase) -> None:
     assert "c2lnbmF0dXJl" not in error.details
 
 
-def test_nothing_of_the_issue_is_left_out() -> None:
-    """There is a case for each type of failure of each vendor."""
+def test_the_table_of_error_cases_covers_each_main_failure_reason_for_each_vendor() -> None:
     covered = {(each.vendor, each.reason) for each in ERROR_CASES}
     of_all = [
         "BucketNotFound",
@@ -621,7 +626,7 @@ def test_nothing_of_the_issue_is_left_out() -> None:
     ]
     of_all += ["StorageClockSkewed", "ObjectExists", "ObjectChanged", "ObjectLocked"]
     assert {(vendor, reason) for vendor in VENDORS for reason in of_all} <= covered
-    # Google and Azure have no regions in their addresses; no code of Azure's for a quota is known.
+    # Google and Azure have no regions in their addresses, and Azure has no known code for a quota.
     assert {
         ("s3", "StorageWrongRegion"),
         ("s3", "StorageQuotaReached"),
@@ -630,8 +635,9 @@ def test_nothing_of_the_issue_is_left_out() -> None:
 
 
 @pytest.mark.parametrize(("vendor", "act"), [(vendor, act) for vendor in VENDORS for act in acts_of(vendor)])
-def test_denied_names_the_permission(server: Answering, vendor: str, act: str) -> None:
-    """The error names the missing permission, even if the store does not."""
+def test_a_bare_403_raises_denied_with_a_hint_that_names_the_needed_permission(
+    server: Answering, vendor: str, act: str
+) -> None:
     server.reply = HttpResponse(403)
     error = failure(vendor, act, server)
     assert type(error) is storage_errors.StorageDeniedError
@@ -641,13 +647,13 @@ def test_denied_names_the_permission(server: Answering, vendor: str, act: str) -
     assert error.hint.startswith("grant these credentials") == (verb != "delete")
 
 
-#: As the providers write permissions.
+#: Matches a permission as the three providers spell them.
 PERMISSION = re.compile(r"s3:\w+|storage\.\w+\.\w+|Microsoft\.Storage[\w/]+")
 
 
 @pytest.mark.parametrize("provider", [Provider.S3, Provider.GCS, Provider.AZURE])
-def test_hints_name_what_a_policy_grants(provider: Provider) -> None:
-    """Who follows a hint ends with the rights that `policy` prints, and no others."""
+def test_permissions_named_in_hints_are_all_granted_by_the_generated_policy(provider: Provider) -> None:
+    """A user who follows a hint must not end up with more permissions than `policy` prints."""
     account = {"azure": {"storageAccount": "acme"}} if provider is Provider.AZURE else {}
     lock = {"objectLock": {"mode": "GOVERNANCE", "days": 3}}
     tags = {} if provider is Provider.GCS else {"tags": {"team": "blue"}}
@@ -659,7 +665,7 @@ def test_hints_name_what_a_policy_grants(provider: Provider) -> None:
     assert named <= set(granted)
 
 
-# --- answers without a body --------------------------------------------------------------------------
+# --- responses without a body ------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("vendor", VENDORS)
@@ -675,8 +681,10 @@ def test_hints_name_what_a_policy_grants(provider: Provider) -> None:
         (503, storage_errors.StorageUnavailableError, "is unavailable"),
     ],
 )
-def test_head(server: Answering, vendor: str, status: int, type_: type[StorageError], words: str) -> None:
-    """An answer to HEAD has no reason, so the error lists the possible ones."""
+def test_a_failed_head_maps_its_status_to_an_error_type_and_the_possible_causes(
+    server: Answering, vendor: str, status: int, type_: type[StorageError], words: str
+) -> None:
+    """A response to HEAD has no body, and therefore no error code."""
     server.reply = HttpResponse(status, "<Error><Code>NoSuchBucket</Code></Error>")
     error = failure(vendor, "head", server)
     assert type(error) is type_
@@ -684,7 +692,7 @@ def test_head(server: Answering, vendor: str, status: int, type_: type[StorageEr
     assert words in error.message
 
 
-# --- where an upload fails ---------------------------------------------------------------------------
+# --- failures during a multipart upload --------------------------------------------------------------
 
 BEGUN = HttpResponse(
     200,
@@ -709,10 +717,11 @@ BEGUN = HttpResponse(
     ],
     ids=lambda value: value if isinstance(value, str) else f"{value.status}",
 )
-def test_in_an_upload(server: Answering, stage: str, reply: HttpResponse, reason: str) -> None:
-    """Errors during an upload have the same text, and the upload is aborted."""
+def test_an_error_in_a_part_or_at_completion_keeps_its_reason_and_aborts_the_upload(
+    server: Answering, stage: str, reply: HttpResponse, reason: str
+) -> None:
     if (stage, reply.status) == ("part", 200):
-        return  # only the last request is answered before it is done
+        return  # only the completion request can get a 200 that carries an error
 
     def first(method: str, path: str) -> HttpResponse | None:
         if method == "POST" and "uploads" in path:
@@ -734,12 +743,11 @@ def test_in_an_upload(server: Answering, stage: str, reply: HttpResponse, reason
     assert any(line.startswith("DELETE ") and "uploadId=upload-1" in line for line in server.request_lines)
 
 
-# --- no answer at all --------------------------------------------------------------------------------
+# --- no response at all ------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(("vendor", "act"), [(vendor, act) for vendor in VENDORS for act in acts_of(vendor)])
-def test_unreachable(vendor: str, act: str) -> None:
-    """Nothing listens on the port."""
+def test_a_closed_port_raises_a_transient_unreachable_error(vendor: str, act: str) -> None:
     with pytest.raises(storage_errors.StorageUnreachableError) as raised:
         ACTS[act][1](open_vendor(vendor, "http://127.0.0.1:9"))
     check_form(raised.value, vendor, act)
@@ -747,8 +755,10 @@ def test_unreachable(vendor: str, act: str) -> None:
 
 
 @pytest.mark.parametrize(("vendor", "act"), [(vendor, act) for vendor in VENDORS for act in acts_of(vendor)])
-def test_untrusted(authority: Authority, vendor: str, act: str) -> None:
-    """The certificate is from an unknown CA."""
+def test_a_certificate_from_an_unknown_ca_raises_untrusted_before_any_request(
+    authority: Authority, vendor: str, act: str
+) -> None:
+    """The hint mentions caCert."""
     with ScriptedServer({}, authority.server_context(f"store-{vendor}")) as server:
         with pytest.raises(storage_errors.StorageUntrustedError) as raised:
             ACTS[act][1](open_vendor(vendor, server.url))
@@ -766,8 +776,13 @@ def test_untrusted(authority: Authority, vendor: str, act: str) -> None:
         ("azure", 401, "InvalidAuthenticationInfo", "never-expired", "StorageLoginFailed"),
     ],
 )
-def test_a_name_does_not_decide_the_reason(server, vendor, status, code, name, reason):
-    """The library's error quotes the URL, and the store's message may name the account."""
+def test_a_keyword_in_an_object_or_account_name_does_not_change_the_error_reason(
+    server, vendor, status, code, name, reason
+):
+    """The library's error quotes the URL, and the store's message may name the account.
+
+    Either can contain a word such as "hold", "region" or "expired".
+    """
     server.reply = reply_of(Documented(vendor, status, code, f"{name}@example.com is refused.", reason, ""))
     with pytest.raises(StorageError) as raised:
         next(open_vendor(vendor, server.url).get(f"{name}/{KEY}"))
@@ -777,7 +792,7 @@ def test_a_name_does_not_decide_the_reason(server, vendor, status, code, name, r
 @pytest.mark.parametrize("vendor", VENDORS)
 @pytest.mark.parametrize("act", ["get", "put"])
 @pytest.mark.parametrize("is_proxy", [False, True])
-def test_a_timeout_names_the_network(vendor, act, is_proxy):
+def test_a_timeout_raises_unavailable_with_a_hint_about_firewalls(vendor, act, is_proxy):
     """Dropped packets look like a store, or a proxy, that never responds."""
     with socket.create_server(("127.0.0.1", 0)) as silent:
         url = f"http://127.0.0.1:{silent.getsockname()[1]}"

@@ -1,4 +1,4 @@
-"""Each documented refusal of an identity service gives the right error."""
+"""Each documented error response of an identity service becomes the expected error."""
 
 from __future__ import annotations
 
@@ -48,20 +48,20 @@ LONG_AGO = {"Date": "Tue, 02 Jan 2001 00:00:00 GMT"}
 
 @pytest.fixture(scope="module")
 def trusted(tmp_path_factory: pytest.TempPathFactory) -> Authority:
-    """The trusted CAs."""
+    """The CA that the client trusts."""
     return Authority(tmp_path_factory.mktemp("authority"))
 
 
 @pytest.fixture(scope="module")
 def server(trusted: Authority) -> Iterator[Answering]:
-    """One server that is each of the services in turn."""
+    """One server that stands in for each identity service in turn."""
     with Answering(trusted.server_context("identities")) as started:
         yield started
 
 
 @pytest.fixture
 def fail_login(server: Answering, trusted: Authority, tmp_path: Path) -> Callable[[str], StorageError]:
-    """Ask a service for an identity; it refuses."""
+    """A function that logs in at the named service, checks the form of the error, and returns it."""
     (tmp_path / "token").write_text(TOKEN)
     file = str(tmp_path / "token")
 
@@ -102,7 +102,7 @@ def fail_login(server: Answering, trusted: Authority, tmp_path: Path) -> Callabl
 
 
 def reply_of(service: str, code: str, says: str = "", status: int = 400) -> HttpResponse:
-    """A refusal in the service's format. It repeats the credentials."""
+    """Return a refusal in the service's format that echoes the credentials."""
     words = f"Words. {says} {TOKEN} {SECRET}"
     match service:
         case "sts":
@@ -126,8 +126,9 @@ def reply_of(service: str, code: str, says: str = "", status: int = 400) -> Http
 
 
 @pytest.mark.parametrize("each", IDENTITIES, ids=str)
-def test_each_code(fail_login: Callable[[str], StorageError], server: Answering, each: Documented) -> None:
-    """Each code of each service has the reason and the remedy that its documents call for."""
+def test_each_documented_identity_service_code_maps_to_its_reason_and_remedy(
+    fail_login: Callable[[str], StorageError], server: Answering, each: Documented
+) -> None:
     server.reply = reply_of(each.service, each.code, each.message, each.status)
     error = fail_login(each.service)
     assert error.reason == each.reason
@@ -135,8 +136,8 @@ def test_each_code(fail_login: Callable[[str], StorageError], server: Answering,
     assert error.why.endswith(f"({each.status} {each.code})")
 
 
-def test_each_row_has_a_documented_answer() -> None:
-    """Every row of the tables is reachable and tested."""
+def test_the_rows_of_each_identity_error_table_match_its_documented_responses() -> None:
+    """Each row is found by a documented response, so none is unreachable or untested."""
     for service, table in TABLES.items():
         documented = [each for each in IDENTITIES if each.service == service]
         assert {find_row(table, each.code, each.message) for each in documented} == set(table)
@@ -154,14 +155,14 @@ def test_each_row_has_a_documented_answer() -> None:
         (503, StorageUnavailableError),
     ],
 )
-def test_without_a_code(
+def test_an_identity_response_without_a_code_maps_its_status_to_an_error_type(
     fail_login: Callable[[str], StorageError],
     server: Answering,
     service: str,
     status: int,
     type_: type[StorageError],
 ) -> None:
-    """An answer with only a status is a refused login, or an unavailable service."""
+    """400, 401 and 403 are login errors, 429 is throttling, and 5xx means unavailable."""
     server.reply = HttpResponse(status, "<html>no</html>")
     error = fail_login(service)
     assert type(error) is type_
@@ -177,8 +178,9 @@ def test_without_a_code(
         (GOOGLE, "invalid_grant"),
     ],
 )
-def test_clock(fail_login: Callable[[str], StorageError], server: Answering, service: str, code: str) -> None:
-    """A login is refused, and the service's clock is another: that is why."""
+def test_a_refused_login_with_a_date_header_far_off_is_reported_as_clock_skew(
+    fail_login: Callable[[str], StorageError], server: Answering, service: str, code: str
+) -> None:
     server.reply = replace(reply_of(service, code), headers=LONG_AGO)
     error = fail_login(service)
     assert type(error) is storage_errors.StorageClockError
@@ -223,7 +225,7 @@ def test_clock(fail_login: Callable[[str], StorageError], server: Answering, ser
         ),
     ],
 )
-def test_told_apart(
+def test_common_login_refusals_give_their_own_reason_and_say_what_to_correct(
     fail_login: Callable[[str], StorageError],
     server: Answering,
     service: str,
@@ -231,15 +233,16 @@ def test_told_apart(
     reason: str,
     words: str,
 ) -> None:
-    """The error says what to correct, and has its own reason."""
     server.reply = reply
     error = fail_login(service)
     assert error.reason == reason
     assert words in error.message
 
 
-def test_by_a_whole_store(server: Answering, trusted: Authority, tmp_path: Path) -> None:
-    """Requests to the store fail with the service's error, and the store gets no request."""
+def test_store_operations_fail_as_login_expired_when_sts_rejects_an_expired_token(
+    server: Answering, trusted: Authority, tmp_path: Path
+) -> None:
+    """The error's details do not contain the token."""
     (tmp_path / "token").write_text(TOKEN)
     server.reply = reply_of(STS, "ExpiredTokenException")
     server.requests.clear()

@@ -1,4 +1,4 @@
-"""Refusals of real servers name the wrong key, the missing bucket or the missing permission."""
+"""When a real server refuses, the error names the wrong key, missing bucket or missing permission."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from bao_backup.ports import Store
 pytestmark = pytest.mark.servers
 
 SECRET = "secret-of-the-tests"
-#: What a run needs at S3 for each thing that it does; what is denied when that alone is missing.
+#: S3 permission -> the operations that are denied when only that permission is missing.
 S3_RIGHTS: Mapping[str, tuple[str, ...]] = {
     "s3:PutObject": ("put", "put in parts", "create"),
     "s3:GetObject": ("get", "head"),
@@ -36,7 +36,7 @@ FOLDER = NAME.rpartition("/")[0]
 
 
 def failure(store: Store, act: str) -> BaoBackupError:
-    """The error. It is one line with action and hint, without a secret."""
+    """Return the operation's error, asserting that it is one line with action and hint, and no secret."""
     with pytest.raises(BaoBackupError) as raised:
         ACTS[act][1](store)
     error = raised.value
@@ -51,14 +51,18 @@ def failure(store: Store, act: str) -> BaoBackupError:
 
 
 def in_minio(minio: Minio, bucket: str, credentials: Mapping[str, str]) -> Store:
-    """A bucket, with few retries. It needs some: MinIO closes the connection after a refusal, unannounced."""
+    """Open a store on the MinIO bucket with two retries.
+
+    Some are needed, because MinIO closes the connection without notice after a refusal.
+    """
     settings = Target(bucket=bucket, endpoint=minio.url, max_retries=2, part_size=5 * 1024 * 1024)
     return open_store(settings, credentials)
 
 
 @pytest.mark.parametrize("act", ACTS)
-def test_s3_keys(minio: Minio, bucket: str, act: str) -> None:
-    """Unknown keys and wrong secrets are distinguished, except for HEAD."""
+def test_minio_errors_tell_an_unknown_access_key_from_a_wrong_secret_except_for_head(
+    minio: Minio, bucket: str, act: str
+) -> None:
     root = s3_credentials(minio)
     for credentials, words in (
         ({"accessKeyId": "nobody", "secretAccessKey": SECRET}, "does not recognize the access key"),
@@ -74,16 +78,20 @@ def test_s3_keys(minio: Minio, bucket: str, act: str) -> None:
 
 
 @pytest.mark.parametrize("act", ACTS)
-def test_s3_bucket(minio: Minio, act: str) -> None:
-    """A missing bucket is recognised. For HEAD, the object may be missing instead."""
+def test_a_missing_minio_bucket_is_reported_as_bucket_not_found_except_for_head(
+    minio: Minio, act: str
+) -> None:
+    """`head` reports ObjectNotFound, because either the object or the bucket may be missing."""
     error = failure(in_minio(minio, "no-such-bucket", s3_credentials(minio)), act)
     assert error.reason == ("ObjectNotFound" if act == "head" else "BucketNotFound")
     assert "the bucket does not exist" in error.why
 
 
 @pytest.mark.parametrize("right", S3_RIGHTS)
-def test_s3_right(minio: Minio, bucket: str, right: str) -> None:
-    """The error names the single missing right, and everything else works."""
+def test_a_missing_s3_permission_denies_its_operations_and_is_named_in_the_hint(
+    minio: Minio, bucket: str, right: str
+) -> None:
+    """Uploads, reads, listings and sweeps that do not need the permission still succeed."""
     name = f"without-{right.partition(':')[2].lower()}"
     rights = [each for each in S3_RIGHTS if each != right]
     user = minio.add_user(
@@ -101,7 +109,7 @@ def test_s3_right(minio: Minio, bucket: str, right: str) -> None:
 
 
 def in_azurite(azurite: Azurite, container: str, credentials: Mapping[str, str]) -> Store:
-    """A container, with little patience."""
+    """Open a store on the Azurite container with two retries."""
     settings = Target(
         provider=Provider.AZURE,
         bucket=container,
@@ -116,14 +124,15 @@ AZURE_ACTS = [act for act in ACTS if act not in ("sweep", "head")]
 
 
 @pytest.mark.parametrize("act", AZURE_ACTS)
-def test_azure_container(azurite: Azurite, act: str) -> None:
-    """A container that is not there."""
+def test_a_missing_azure_container_is_reported_as_bucket_not_found(azurite: Azurite, act: str) -> None:
     assert failure(in_azurite(azurite, "missing", {"accountKey": KEY}), act).reason == "BucketNotFound"
 
 
 @pytest.mark.parametrize("act", AZURE_ACTS)
-def test_azure_logins(azurite: Azurite, container: str, act: str) -> None:
-    """Azurite gives the same answer for a wrong key and an expired signature."""
+def test_a_wrong_azure_key_or_expired_sas_token_is_reported_as_a_failed_login(
+    azurite: Azurite, container: str, act: str
+) -> None:
+    """Azurite responds to both in the same way, so the error mentions expiry as a possible cause."""
     wrong = base64.b64encode(b"another account's key, as long as the right one is, to the byte..").decode()
     old = azurite.root.shared_access(seconds=-60)
     for credentials in ({"accountKey": wrong}, {"sasToken": old}):
@@ -136,8 +145,9 @@ def test_azure_logins(azurite: Azurite, container: str, act: str) -> None:
     ("missing", "acts"),
     [("cw", ("put", "put in parts", "create")), ("r", ("get",)), ("l", ("list",)), ("d", ("delete",))],
 )
-def test_azure_right(azurite: Azurite, container: str, missing: str, acts: tuple[str, ...]) -> None:
-    """The error names the missing letter of the signature."""
+def test_a_sas_token_that_lacks_a_permission_is_denied_and_the_hint_names_its_letter(
+    azurite: Azurite, container: str, missing: str, acts: tuple[str, ...]
+) -> None:
     azurite.root.put(container, NAME, b"body")
     access = azurite.root.shared_access("".join(letter for letter in "racwdl" if letter not in missing))
     for act in acts:
@@ -147,8 +157,10 @@ def test_azure_right(azurite: Azurite, container: str, missing: str, acts: tuple
 
 
 @pytest.mark.parametrize("act", ["put", "put in parts", "create"])
-def test_gcs_bucket(fake_gcs: FakeGcs, act: str) -> None:
-    """A bucket that is not there; fake-gcs-server answers the XML API's requests for one with 500."""
+def test_an_upload_to_a_missing_gcs_bucket_is_reported_as_bucket_not_found(
+    fake_gcs: FakeGcs, act: str
+) -> None:
+    """Only uploads are tested: for a missing bucket, fake-gcs-server responds to the XML API with 500."""
     settings = Target(provider=Provider.GCS, bucket="missing", endpoint=fake_gcs.url, max_retries=2)
     store = open_store(settings, {"credentials.json": AccountKey().file})
     assert failure(store, act).reason == "BucketNotFound"

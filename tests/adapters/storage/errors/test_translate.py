@@ -1,4 +1,4 @@
-"""Each row of the tables for the library's errors has the right meaning."""
+"""Translation of the storage library's errors, and the checks of endpoints, credentials and redirects."""
 
 from __future__ import annotations
 
@@ -69,8 +69,10 @@ def translated(text: str) -> BaoBackupError:
         (507, "StorageFull", "free up or add space"),
     ],
 )
-def test_statuses(status: int, reason: str, words: str) -> None:
-    """A status without a code has its HTTP meaning. An upload never reports a missing object."""
+def test_an_http_status_without_an_error_code_maps_to_its_reason_and_hint(
+    status: int, reason: str, words: str
+) -> None:
+    """For an upload, 404 means that no bucket is at this address, not that an object is missing."""
     error = translated(f"Server returned non-2xx status code: {status} Words: ")
     assert error.reason == reason
     assert words in error.message
@@ -78,8 +80,8 @@ def test_statuses(status: int, reason: str, words: str) -> None:
 
 @pytest.mark.parametrize("act", ["get", "delete"])
 @pytest.mark.parametrize("vendor", ["s3", "gs", "azure"])
-def test_unknown_code(vendor: str, act: str) -> None:
-    """An unknown code is reported. The error never says that the object exists, changed or is gone."""
+def test_an_unknown_error_code_is_quoted_in_a_generic_failure_or_denial(vendor: str, act: str) -> None:
+    """The status alone must not make the error claim that the object exists, has changed or is gone."""
     reasons = {403: "StorageDenied", **dict.fromkeys([400, 404, 409, 412, 416], "StorageFailed")}
     with Answering() as server:
         store = open_vendor(vendor, server.url)
@@ -93,15 +95,14 @@ def test_unknown_code(vendor: str, act: str) -> None:
 
 
 @pytest.mark.parametrize("code", ["NotFound", "not_found", "ObjectNotFound", "NoSuchObject"])
-def test_other_names_for_a_missing_object(code: str) -> None:
-    """Compatible stores have their own."""
+def test_alternative_404_codes_of_s3_compatible_stores_map_to_object_not_found(code: str) -> None:
     answer = exceptions.NotFoundError(f"status code: 404 <Code>{code}</Code>")
     assert TRANSLATOR.translate(answer, "read", "key").reason == "ObjectNotFound"
 
 
 @pytest.mark.parametrize("code", ["ObjectLockedByBucketPolicy", "OddConflict"])
-def test_create_refused_with_another_code(code: str) -> None:
-    """Cloudflare R2 checks its lock before the condition. The object shows what happened."""
+def test_a_create_refused_with_an_unusual_409_raises_exists_only_if_head_finds_it(code: str) -> None:
+    """Cloudflare R2 checks its lock before the condition, so only the object's presence shows the cause."""
     there = HttpResponse(200, "x", {"ETag": '"1"', "Last-Modified": "Wed, 25 Nov 2026 02:00:00 GMT"})
     with Answering() as server:
         server.reply = HttpResponse(409, f"<Error><Code>{code}</Code></Error>")
@@ -115,7 +116,7 @@ def test_create_refused_with_another_code(code: str) -> None:
             store.create("key", b"x")
 
 
-#: Words in the dump of a fault of the transport -> its reason, and what a person reads.
+#: A phrase in a transport error's debug text -> (the expected reason, a part of the expected message).
 FAULTS = {
     "UnknownIssuer": ("StorageUntrusted", "to the credentials as caCert"),
     "BadSignature": ("StorageUntrusted", "outdated"),
@@ -144,28 +145,25 @@ FAULTS = {
 
 
 @pytest.mark.parametrize("words", FAULTS)
-def test_words(words: str) -> None:
-    """Each transport error is recognised by its name in the debug text."""
+def test_each_transport_error_phrase_in_the_debug_text_maps_to_its_reason_and_message(words: str) -> None:
     reason, message = FAULTS[words]
     error = translated(f"HTTP error\n\nDebug source:\n kind: {words} }}")
     assert error.reason == reason
     assert message in error.message
 
 
-def test_no_sign_is_untested() -> None:
-    """The tables have no row beyond the cases above."""
+def test_the_tested_transport_phrases_are_exactly_those_of_the_translation_table() -> None:
     assert [words for words, _ in BY_PHRASE] == list(FAULTS)
 
 
-def test_unknown() -> None:
-    """An unknown 5xx can be retried, other unknown errors cannot."""
+def test_an_unknown_5xx_is_unavailable_and_other_unknown_errors_are_generic() -> None:
+    """Only the 5xx can be retried."""
     assert isinstance(translated("status code: 599 Odd"), StorageUnavailableError)
     assert type(translated("status code: 418 Odd")) is StorageError
     assert type(translated("something else")) is StorageError
 
 
-def test_every_class() -> None:
-    """Every exception that the library has is in the table."""
+def test_every_exception_class_of_obstore_is_in_the_translation_table() -> None:
     of_library = {each for _, each in inspect.getmembers(exceptions, inspect.isclass)}
     assert of_library <= set(BY_CLASS)
 
@@ -183,7 +181,7 @@ def test_every_class() -> None:
         (exceptions.NotSupportedError, "StorageFailed"),
         (exceptions.GenericError, "StorageFailed"),
         (exceptions.BaseError, "StorageFailed"),
-        # How the library was called: a defect of this program.
+        # These mean that this program called the library wrongly.
         (exceptions.InvalidPathError, "InternalError"),
         (exceptions.JoinError, "InternalError"),
         (exceptions.UnknownConfigurationKeyError, "InternalError"),
@@ -192,41 +190,45 @@ def test_every_class() -> None:
         (ValueError, "InternalError"),
     ],
 )
-def test_classes(type_: type[Exception], reason: str) -> None:
-    """Each exception class alone has a meaning. Defects are distinguished from errors of the store."""
+def test_an_exception_without_status_or_code_maps_to_a_reason_by_its_class(
+    type_: type[Exception], reason: str
+) -> None:
+    """Programming errors become InternalError, so that they are not blamed on the store."""
     error = TRANSLATOR.translate(type_("no status, no code"), "upload", "key")
     assert error.reason == reason
     assert error.doing == "upload s3://bucket/key"
 
 
-def test_exists() -> None:
-    """A refused create is ObjectExistsError, although it has the code of an outdated ETag."""
+def test_a_create_refused_with_precondition_failed_raises_object_exists() -> None:
+    """For other requests, the same code means an outdated ETag."""
     refused = exceptions.AlreadyExistsError("status code: 412 <Code>PreconditionFailed</Code>")
     assert isinstance(TRANSLATOR.translate(refused, "create", "key"), ObjectExistsError)
 
 
 class PanicException(BaseException):
-    """As the library's own: not an Exception."""
+    """Like the library's panic, this derives from BaseException and not from Exception."""
 
 
 @pytest.mark.parametrize("error", [PanicException("panicked"), MemoryError(), TypeError("str")])
-def test_defects(error: BaseException) -> None:
-    """A panic in the library is an error of this program, and does not fly past everybody."""
+def test_a_panic_memory_error_or_type_error_becomes_an_internal_error_naming_its_type(
+    error: BaseException,
+) -> None:
+    """A panic is not an Exception, so it would otherwise bypass every error handler."""
     with pytest.raises(InternalError) as raised, TRANSLATOR.translate_errors("upload", "key"):
         raise error
     assert type(error).__name__ in raised.value.why
 
 
 @pytest.mark.parametrize("error", [KeyboardInterrupt(), SystemExit(1), InternalError("do", "why")])
-def test_not_ours(error: BaseException) -> None:
-    """KeyboardInterrupt and SystemExit are passed on."""
+def test_keyboard_interrupt_system_exit_and_our_own_errors_pass_through_untranslated(
+    error: BaseException,
+) -> None:
     with pytest.raises(type(error)) as raised, TRANSLATOR.translate_errors("upload"):
         raise error
     assert raised.value is error
 
 
-def test_redacted() -> None:
-    """Keys, signatures and tokens are not in the details, which are not endless either."""
+def test_error_details_are_redacted_of_keys_signatures_and_tokens_and_truncated() -> None:
     text = (
         "GET https://host/k?X-Amz-Credential=SECRET-KEY-ID%2F2026&X-Amz-Signature=abc123"
         "&x-amz-security-token=tok&uploadId=42 <AWSAccessKeyId>SECRET-KEY-ID</AWSAccessKeyId>"
@@ -239,8 +241,7 @@ def test_redacted() -> None:
     assert len(details) == MAX_DETAILS_LENGTH
 
 
-def test_real_panic() -> None:
-    """A panic in the library becomes an error of this program."""
+def test_a_real_panic_in_obstore_becomes_an_internal_error() -> None:
     store = S3Store("bucket", endpoint="no url", access_key_id="id", secret_access_key="x")
     with pytest.raises(InternalError), TRANSLATOR.translate_errors("upload"):
         obstore.put(store, "key", b"x")
@@ -263,8 +264,8 @@ def test_real_panic() -> None:
         *("https://host?hunter2=1", "https://[::1", "https://host#hunter2", "s3://host"),
     ],
 )
-def test_endpoint(endpoint: str) -> None:
-    """An invalid endpoint is refused, and not repeated, because it may contain a password."""
+def test_an_invalid_endpoint_is_refused_without_being_quoted(endpoint: str) -> None:
+    """The endpoint may contain a password."""
     settings = Target(bucket="bucket", endpoint=endpoint)
     with pytest.raises(ConfigurationError) as raised:
         open_store(settings, KEYS)
@@ -283,8 +284,10 @@ def test_endpoint(endpoint: str) -> None:
         ("http://localhost:9000", "snaps", False, "http://localhost:9000", False),
     ],
 )
-def test_bucket_url(endpoint: str, bucket: str, path_style: bool, url: str, in_host: bool) -> None:
-    """The bucket is in the host name, unless the path style is configured or necessary."""
+def test_the_bucket_goes_in_the_host_name_unless_path_style_is_set_or_required(
+    endpoint: str, bucket: str, path_style: bool, url: str, in_host: bool
+) -> None:
+    """Path style is required for a bucket name with a dot, an IP address and localhost."""
     assert bucket_url(endpoint, bucket, path_style=path_style) == (url, in_host)
 
 
@@ -302,22 +305,22 @@ def test_bucket_url(endpoint: str, bucket: str, path_style: bool, url: str, in_h
     ],
     ids=str,
 )
-def test_cannot_work(change: dict[str, Any], credentials: dict[str, str]) -> None:
-    """Settings or credentials that cannot work are refused before anything is sent."""
+def test_unusable_s3_settings_or_credentials_are_refused_on_opening_without_a_leak(
+    change: dict[str, Any], credentials: dict[str, str]
+) -> None:
     settings = msgspec.convert({"provider": "s3", "bucket": "bucket", **change}, Target)
     with pytest.raises(ConfigurationError) as raised:
         open_store(settings, credentials)
     assert "secret-value" not in raised.value.message
 
 
-def test_no_credentials() -> None:
-    """If the machine's service is disabled, the error comes before any request."""
+def test_opening_without_credentials_fails_when_the_metadata_service_is_disabled() -> None:
     with pytest.raises(ConfigurationError, match="no credentials were found"):
         open_store(SETTINGS, {})
 
 
-def test_role() -> None:
-    """A missing token file of a role is an error. No other identity is tried."""
+def test_a_role_whose_token_file_is_missing_fails_with_an_error_about_that_file() -> None:
+    """The store must not fall back to another identity."""
     settings = msgspec.structs.replace(
         SETTINGS,
         s3=S3Options(sts_endpoint="https://127.0.0.1:9"),
@@ -332,8 +335,8 @@ def _attempts(settings: Target) -> list[Callable[[], object]]:
     return [lambda: store.head("key"), lambda: list(store.list("")), lambda: store.sweep("")]
 
 
-def test_unreachable() -> None:
-    """Refused connections and unknown names are errors at once."""
+def test_a_refused_connection_or_unknown_host_quickly_raises_unreachable() -> None:
+    """For an unknown host, the error names the host with the bucket in it, and suggests usePathStyle."""
     begun = time.monotonic()
     for endpoint in ("http://127.0.0.1:9", "http://nowhere.invalid"):
         settings = Target(
@@ -349,16 +352,16 @@ def test_unreachable() -> None:
 
 
 @pytest.mark.parametrize("vendor", ["s3", "gs", "azure"])
-def test_credentials_go_over_plain_http_only_where_that_is_allowed(vendor: str) -> None:
-    """A key's signature, a bearer or a SAS, and the backups that come back."""
+def test_a_remote_http_endpoint_is_refused_unless_allow_insecure_is_set(vendor: str) -> None:
+    """Plain HTTP would expose request signatures, bearer tokens, SAS tokens and the downloaded backups."""
     with pytest.raises(ConfigurationError, match="plain HTTP lets anyone on the network path") as caught:
         open_vendor(vendor, "http://store.invalid:9000")
     assert "allowInsecure" in caught.value.hint
     open_vendor(vendor, "http://store.invalid:9000", allow_insecure=True)
 
 
-def test_a_sweep_follows_no_redirect() -> None:
-    """Session tokens are only sent to the configured host."""
+def test_a_sweep_fails_on_a_redirect_instead_of_following_it() -> None:
+    """The session token must only be sent to the configured host."""
     path = "/bucket/?uploads="
     with ScriptedServer({}) as elsewhere, ScriptedServer({}) as server:
         server.scripts[path] = reply(307, b"", f"Location: {elsewhere.url}{path}")
@@ -381,7 +384,7 @@ LIBRARY_OPERATIONS: dict[str, Callable[[Store], object]] = {
 
 
 def of_kind(provider: str, url: str) -> Store:
-    """A store of this type at a server, with a secret besides its signatures."""
+    """Open a store of this provider at the URL, with a SAS or session token that a redirect could leak."""
     if provider == "azure":
         settings = Target(
             provider=Provider.AZURE,
@@ -396,8 +399,10 @@ def of_kind(provider: str, url: str) -> Store:
 
 @pytest.mark.parametrize("act", LIBRARY_OPERATIONS)
 @pytest.mark.parametrize("provider", ["s3", "azure"])
-def test_the_library_reaches_no_other_host(provider: str, act: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It would follow a redirect, and send session tokens and, as `referer`, signatures of URLs there."""
+def test_a_redirect_to_another_host_raises_a_region_error_and_is_not_followed(
+    provider: str, act: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The library would otherwise send the session token and, as `referer`, the signed URL there."""
     for name in ("http_proxy", "https_proxy", "all_proxy"):
         monkeypatch.delenv(name, raising=False)
         monkeypatch.delenv(name.upper(), raising=False)

@@ -25,17 +25,17 @@ LEFT_OVER = ".bao-backup-0123456789abcdef.partial"
 
 @pytest.fixture
 def store(tmp_path: Path) -> Store:
-    """The folder `tmp_path`, opened."""
+    """A folder store on `tmp_path`."""
     return open_store(Target(provider=Provider.FILE, path=str(tmp_path)), {})
 
 
 def opened(folder: Path, **calls: Any) -> Store:
-    """The folder, on a file system with these results of system calls."""
+    """Open a folder store whose system calls are replaced by these functions."""
     return FolderStore(str(folder), calls=SystemCalls(**calls))
 
 
 def locking_after(act: Callable[[], object]) -> Callable[[int, int], None]:
-    """flock(2), with an action of another program before its first call."""
+    """Return a flock(2) that first runs `act` once, to simulate another program's interference."""
     waiting = [act]
 
     def flock(file: int, operation: int) -> None:
@@ -53,27 +53,28 @@ def remove_partial(folder: Path) -> None:
 
 
 def failing(*_values: object, **_options: object) -> None:
-    """A system call on a disk that is broken."""
+    """Raise EIO, like a system call on a broken disk."""
     raise OSError(errno.EIO, os.strerror(errno.EIO))
 
 
-def test_short_writes(tmp_path: Path) -> None:
-    """If the system writes only a part of a chunk, the rest follows."""
+def test_an_upload_is_complete_even_if_write_calls_write_only_part_of_a_chunk(tmp_path: Path) -> None:
     store = opened(tmp_path, write=lambda file, body: os.write(file, body[:100_000]))
     store.put(KEY, blocks(2))
     assert read(store) == b"".join(blocks(2))
 
 
-def test_a_link_that_fails_is_no_lack_of_links(tmp_path: Path) -> None:
-    """Only a file system without hard links gets its objects without them."""
+def test_an_io_error_from_link_fails_the_create_and_keeps_conditional_writes_on(tmp_path: Path) -> None:
+    """The fallback without hard links is only for file systems that do not support them."""
     store = opened(tmp_path, link=failing)
     with pytest.raises(StorageError):
         store.create(KEY, b"x")
     assert (keys(store), store.conditional) == ([], True)
 
 
-def test_the_first_error_is_reported(store: Store, tmp_path: Path) -> None:
-    """If the partial file cannot be removed either, a later sweep removes it."""
+def test_a_failed_cleanup_of_the_partial_file_does_not_mask_the_sources_error(
+    store: Store, tmp_path: Path
+) -> None:
+    """A later sweep removes the partial file."""
 
     def source() -> Iterator[bytes]:
         yield b"x"
@@ -85,8 +86,8 @@ def test_the_first_error_is_reported(store: Store, tmp_path: Path) -> None:
 
 
 @pytest.mark.system
-def test_no_file_stays_open(store: Store, tmp_path: Path) -> None:
-    """A manager that runs for months does not run out of file descriptors."""
+def test_writes_deletes_and_sweeps_leak_no_file_descriptors(store: Store, tmp_path: Path) -> None:
+    """A manager runs for months, and would eventually run out of them."""
     store.create("a", b"x")
     before = os.listdir("/proc/self/fd")
     store.put("b", blocks(1))
@@ -97,16 +98,17 @@ def test_no_file_stays_open(store: Store, tmp_path: Path) -> None:
     assert os.listdir("/proc/self/fd") == before
 
 
-def test_a_sweep_that_was_faster_than_the_lock(tmp_path: Path) -> None:
-    """If a sweep removes the new file before it is locked, the writer creates another one."""
+def test_an_upload_succeeds_if_a_sweep_removes_its_partial_file_before_it_is_locked(tmp_path: Path) -> None:
+    """The writer creates another partial file."""
     store = opened(tmp_path, flock=locking_after(lambda: remove_partial(tmp_path)))
     store.put("name", iter([b"whole"]))
     assert read(store, "name") == b"whole"
 
 
 @pytest.mark.parametrize("before", ["open", "flock"])
-def test_two_sweeps_at_once(tmp_path: Path, before: str) -> None:
-    """A file that another sweep removed is not an error, and is not counted twice."""
+def test_a_sweep_ignores_and_does_not_count_a_file_that_another_sweep_just_removed(
+    tmp_path: Path, before: str
+) -> None:
     left_over = tmp_path / LEFT_OVER
     left_over.touch()
 
@@ -119,7 +121,7 @@ def test_two_sweeps_at_once(tmp_path: Path, before: str) -> None:
 
 
 def change(store: Store, method: str) -> None:
-    """Change the present object with this method of the port."""
+    """Replace or delete the object "name" with this conditional method of the store."""
     seen = store.head("name")
     if method == "replace":
         store.replace(seen, b"ours")
@@ -128,8 +130,9 @@ def change(store: Store, method: str) -> None:
 
 
 @pytest.mark.parametrize("method", ["replace", "delete_if_unchanged"])
-def test_an_object_that_another_program_is_changing(store: Store, tmp_path: Path, method: str) -> None:
-    """Only the program with the lock changes the object. The other one gets ObjectChangedError."""
+def test_replacing_or_deleting_a_file_locked_by_another_program_raises_object_changed(
+    store: Store, tmp_path: Path, method: str
+) -> None:
     store.create("name", b"first")
     with (tmp_path / "name").open("rb") as other:
         fcntl.flock(other, fcntl.LOCK_EX)
@@ -138,8 +141,10 @@ def test_an_object_that_another_program_is_changing(store: Store, tmp_path: Path
     assert read(store, "name") == b"first"
 
 
-def test_an_object_that_changed_right_before_it_was_locked(store: Store, tmp_path: Path) -> None:
-    """The lock is on the old file then, and the new one stays."""
+def test_a_conditional_delete_fails_if_the_file_is_replaced_just_before_the_lock(
+    store: Store, tmp_path: Path
+) -> None:
+    """The lock is then held on the old file, and the new file must be kept."""
     store.create("name", b"first")
     seen = store.head("name")
     (tmp_path / "new").write_bytes(b"other")
@@ -149,7 +154,6 @@ def test_an_object_that_changed_right_before_it_was_locked(store: Store, tmp_pat
     assert read(store, "name") == b"other"
 
 
-def test_a_name_that_only_begins_like_a_partial_file(store: Store) -> None:
-    """It is an object as any other."""
+def test_a_name_that_only_starts_like_a_partial_file_is_listed_and_not_swept(store: Store) -> None:
     store.put(f"{LEFT_OVER}.txt", blocks(1))
     assert (keys(store), store.sweep("")) == ([f"{LEFT_OVER}.txt"], 0)

@@ -1,4 +1,4 @@
-"""Details of the folder store: syncing, links, rights, and full disks."""
+"""Details of the folder store: fsync, links, permissions and full disks."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ from bao_backup.ports import Store
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Path:
-    """The target, with another file in it."""
+    """An empty target folder inside `tmp_path`, so that tests can also put files outside it."""
     inside = tmp_path / "target"
     inside.mkdir()
     return inside
@@ -44,12 +44,12 @@ def folder(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def store(folder: Path) -> Store:
-    """The folder, opened."""
+    """A store on the target folder."""
     return open_store(Target(provider=Provider.FILE, path=str(folder)), {})
 
 
 def calls_of(names: set[str], act: Any) -> list[str]:
-    """Which of the functions of `os` are called, in order."""
+    """Run `act`, and return its calls of these `os` functions, in order."""
     seen: list[str] = []
 
     def watch(_frame: FrameType, event: str, function: Any) -> None:
@@ -66,8 +66,8 @@ def calls_of(names: set[str], act: Any) -> list[str]:
     return seen
 
 
-def test_synced(store: Store) -> None:
-    """New folders, the file, and its folder after the renaming are synced, in this order."""
+def test_writes_and_deletes_fsync_new_folders_the_file_and_its_folder_in_order(store: Store) -> None:
+    """New folders are synced first, then the file before its rename or link, then its folder."""
     watched = {"mkdir", "fsync", "rename", "link", "unlink"}
     made = ["mkdir", "fsync"] * 2
     assert calls_of(watched, lambda: store.put("a/b/c", blocks(2))) == [*made, "fsync", "rename", "fsync"]
@@ -76,9 +76,9 @@ def test_synced(store: Store) -> None:
     assert calls_of(watched, lambda: store.delete("a/b/e")) == ["unlink", "fsync"]
 
 
-def test_under_way(store: Store, folder: Path) -> None:
-    """During a write there is one hidden file, and no file with the object's name."""
-
+def test_an_upload_in_progress_is_one_hidden_file_that_gets_its_name_at_the_end(
+    store: Store, folder: Path
+) -> None:
     def source() -> Iterator[bytes]:
         for block in blocks(3):
             yield block
@@ -90,8 +90,7 @@ def test_under_way(store: Store, folder: Path) -> None:
     assert [path.name for path in folder.rglob("*") if path.is_file()] == [KEY.rsplit("/", 1)[1]]
 
 
-def test_modes(store: Store, folder: Path) -> None:
-    """Files and folders are for the owner and the group at most."""
+def test_new_folders_get_mode_750_and_files_640_even_with_umask_0(store: Store, folder: Path) -> None:
     before = os.umask(0)
     try:
         store.put("a/b", blocks(1))
@@ -103,8 +102,10 @@ def test_modes(store: Store, folder: Path) -> None:
     ]
 
 
-def test_folder_missing(store: Store, folder: Path) -> None:
-    """A missing folder (an unmounted volume) is an error, and is never created."""
+def test_a_missing_target_folder_raises_bucket_not_found_and_is_not_created(
+    store: Store, folder: Path
+) -> None:
+    """A missing folder may be an unmounted volume."""
     folder.rmdir()
     for act in (
         lambda: store.put(KEY, blocks(1)),
@@ -120,8 +121,7 @@ def test_folder_missing(store: Store, folder: Path) -> None:
     assert not folder.exists()
 
 
-def test_what_is_not_there_makes_no_folders(store: Store, folder: Path) -> None:
-    """Reading, deleting and sweeping create nothing."""
+def test_reading_deleting_or_sweeping_a_missing_key_creates_no_folders(store: Store, folder: Path) -> None:
     seen = store.put("other", blocks(1))
     for act in (
         lambda: next(store.get(KEY)),
@@ -138,8 +138,8 @@ def test_what_is_not_there_makes_no_folders(store: Store, folder: Path) -> None:
 
 
 @pytest.mark.parametrize("number", [errno.ENOLCK, errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL])
-def test_a_file_system_without_locks(folder: Path, number: int) -> None:
-    """It works for backups, but nothing is swept, because living writers are unknown."""
+def test_without_flock_support_writes_work_but_a_sweep_keeps_partial_files(folder: Path, number: int) -> None:
+    """Without locks, a sweep cannot tell whether a file's writer is still running."""
 
     def refuse(_file: int, _operation: int) -> None:
         raise OSError(number, os.strerror(number))
@@ -156,8 +156,8 @@ def test_a_file_system_without_locks(folder: Path, number: int) -> None:
     assert (keys(store), store.sweep(""), unfinished.exists()) == ([KEY], 0, True)
 
 
-def test_a_lock_that_fails_for_another_reason(folder: Path) -> None:
-    """An error of the disk does not count as missing support for locks."""
+def test_an_io_error_from_flock_fails_the_upload(folder: Path) -> None:
+    """A disk error must not be mistaken for missing lock support."""
 
     def fail(_file: int, _operation: int) -> None:
         raise OSError(errno.EIO, "input/output error")
@@ -168,15 +168,15 @@ def test_a_lock_that_fails_for_another_reason(folder: Path) -> None:
     assert keys(store) == []
 
 
-def test_relative_path() -> None:
-    """A relative path is refused."""
+def test_a_relative_target_path_is_refused() -> None:
     with pytest.raises(ConfigurationError):
         open_store(Target(provider=Provider.FILE, path="backups"), {})
 
 
 @pytest.mark.parametrize("key", ["link/file", "link/deeper/file"])
-def test_linked_folder(store: Store, folder: Path, key: str) -> None:
-    """A link in the folder leads nowhere: not in writing, reading, listing or deleting."""
+def test_a_symlinked_folder_is_not_followed_by_writes_reads_listings_or_deletes(
+    store: Store, folder: Path, key: str
+) -> None:
     outside = folder.parent / "outside"
     (outside / "deeper").mkdir(parents=True)
     for secret in (outside / "file", outside / "deeper" / "file"):
@@ -196,8 +196,9 @@ def test_linked_folder(store: Store, folder: Path, key: str) -> None:
     assert sorted(path.name for path in outside.rglob("*")) == ["deeper", "file", "file"]
 
 
-def test_linked_file(store: Store, folder: Path) -> None:
-    """A symbolic link is not read. A put replaces it, and does not change its target."""
+def test_a_symlinked_file_is_not_read_and_a_put_replaces_the_link_not_its_target(
+    store: Store, folder: Path
+) -> None:
     outside = folder.parent / "outside"
     outside.write_text("secret")
     (folder / "name").symlink_to(outside)
@@ -210,8 +211,10 @@ def test_linked_file(store: Store, folder: Path) -> None:
 
 
 @pytest.mark.system  # macOS refuses a name that is not UTF-8
-def test_other_things(store: Store, folder: Path) -> None:
-    """Named pipes and invalid names are not objects, and block nothing."""
+def test_named_pipes_and_non_utf8_names_are_not_listed_and_a_pipe_reads_as_missing(
+    store: Store, folder: Path
+) -> None:
+    """Reading the pipe must not block."""
     os.mkfifo(folder / "pipe")
     (folder / os.fsdecode(b"not\xfftext")).touch()
     (folder / "file").touch()
@@ -220,8 +223,7 @@ def test_other_things(store: Store, folder: Path) -> None:
         next(store.get("pipe"))
 
 
-def test_file_in_the_way(store: Store) -> None:
-    """A file instead of a folder, or the reverse, is an error that changes nothing."""
+def test_writing_fails_and_changes_nothing_if_a_file_and_a_folder_would_share_a_path(store: Store) -> None:
     store.create("a/b", b"x")
     for key in ("a", "a/b/c"):
         with pytest.raises(StorageError):
@@ -231,14 +233,12 @@ def test_file_in_the_way(store: Store) -> None:
     assert (keys(store), read(store, "a/b")) == (["a/b"], b"x")
 
 
-def test_partial_name(store: Store) -> None:
-    """The name of a partial file is not a valid key."""
+def test_a_key_named_like_a_partial_file_is_refused(store: Store) -> None:
     with pytest.raises(ConfigurationError):
         store.put("a/.bao-backup-0123456789abcdef.partial", blocks(1))
 
 
-def test_shortened(store: Store, folder: Path) -> None:
-    """A file that gets shorter while it is read is noticed."""
+def test_a_file_truncated_during_a_read_raises_a_storage_error(store: Store, folder: Path) -> None:
     store.put(KEY, blocks(3))
     chunks = store.get(KEY)
     next(chunks)
@@ -247,8 +247,8 @@ def test_shortened(store: Store, folder: Path) -> None:
         b"".join(chunks)
 
 
-def test_replaced(store: Store) -> None:
-    """A file that is replaced while it is read is read to its end, and the next read notices."""
+def test_a_file_replaced_during_a_read_is_read_whole_and_its_old_etag_then_fails(store: Store) -> None:
+    """The running read returns the old content. The next read with that ETag raises ObjectChangedError."""
     etag = store.put(KEY, blocks(3, seed=1)).etag
     chunks = store.get(KEY, etag=etag)
     first = next(chunks)
@@ -258,7 +258,7 @@ def test_replaced(store: Store) -> None:
         next(store.get(KEY, etag=etag))
 
 
-#: The reason for each error of the system that has one of its own, by what errno(3) says of it.
+#: Reason -> the errno values that map to it, following errno(3). All others are StorageFailed.
 REASONS = {
     "StorageFull": {errno.ENOSPC, errno.EFBIG},
     "StorageQuotaReached": {errno.EDQUOT},
@@ -273,8 +273,7 @@ REASONS = {
 
 
 @pytest.mark.parametrize("number", sorted(errno.errorcode))
-def test_system_errors(number: int) -> None:
-    """Each error of the system is translated, with path, reason and the system's text."""
+def test_each_errno_maps_to_its_reason_with_the_path_and_the_systems_message(number: int) -> None:
     with pytest.raises(StorageError) as raised, Disk("/target").translate_errors("write", "key"):
         raise OSError(number, os.strerror(number))
     expected = next((reason for reason, numbers in REASONS.items() if number in numbers), "StorageFailed")
@@ -283,8 +282,10 @@ def test_system_errors(number: int) -> None:
     assert os.strerror(number) in raised.value.details
 
 
-def test_a_sweep_between_name_and_lock(store: Store, folder: Path) -> None:
-    """A sweep that locks a new file removes only this file, and the upload continues."""
+def test_an_upload_succeeds_if_a_sweep_locks_and_removes_its_new_partial_file(
+    store: Store, folder: Path
+) -> None:
+    """The sweep takes the lock between the file's creation and the writer's own flock."""
     locked: list[tuple[Path, int]] = []
 
     def be_faster(_frame: FrameType, event: str, function: Any) -> None:
@@ -337,8 +338,8 @@ print([stored.size for stored in store.list("")])
 
 
 @pytest.mark.system
-def test_disk_full(folder: Path) -> None:
-    """A full disk has its own error, the incomplete file is removed, and smaller files can be written."""
+def test_a_full_disk_raises_storage_full_and_the_partial_file_is_removed(folder: Path) -> None:
+    """A smaller file can be written afterwards."""
     script = 'mount -t tmpfs -o size=8m tmpfs "$1" && exec "$2" -c "$3" "$1"'
     done = subprocess.run(
         ["unshare", "-rm", "sh", "-c", script, "sh", str(folder), sys.executable, FULL_DISK],
@@ -354,7 +355,7 @@ def test_disk_full(folder: Path) -> None:
 
 @pytest.fixture
 def shared() -> Iterator[Path]:
-    """A target that an ordinary user can read, with the system's `lost+found`."""
+    """A target folder with an unreadable `lost+found`, accessed as an ordinary user."""
     with tempfile.TemporaryDirectory() as place:
         folder = Path(place)
         folder.chmod(0o755)
@@ -369,16 +370,17 @@ def shared() -> Iterator[Path]:
             (folder / "lost+found").chmod(0o700)
 
 
-def test_a_folder_of_the_system_is_passed_over(shared: Path) -> None:
-    """Listing does not need the right to read `lost+found`."""
+def test_listing_the_target_skips_an_unreadable_lost_and_found_folder(shared: Path) -> None:
+    """Listing `lost+found` itself fails."""
     store = open_store(Target(provider=Provider.FILE, path=str(shared)), {})
     assert list(store.list("")) == []
     with pytest.raises(StorageError, match=r"lost\+found"):
         list(store.list("lost+found"))
 
 
-def test_deep_folders(store: Store, folder: Path) -> None:
-    """Folders may be nested more deeply than Python's recursion limit."""
+def test_listing_succeeds_with_folders_nested_deeper_than_the_recursion_limit(
+    store: Store, folder: Path
+) -> None:
     place = os.open(folder, os.O_RDONLY)
     for _ in range(1200):
         os.mkdir("d", dir_fd=place)
@@ -388,12 +390,14 @@ def test_deep_folders(store: Store, folder: Path) -> None:
     try:
         assert list(store.list("")) == []
     finally:
-        subprocess.run(["rm", "-rf", folder / "d"], check=True)  # it is too deep for Python's own
+        subprocess.run(["rm", "-rf", folder / "d"], check=True)  # too deep for shutil.rmtree
 
 
 @pytest.mark.parametrize("number", [errno.EPERM, errno.ENOTSUP, errno.ENOSYS, errno.EMLINK])
-def test_without_hard_links(tmp_path: Path, number: int) -> None:
-    """On a file system without hard links an object is looked for first, and that limit is known."""
+def test_without_hard_links_create_still_refuses_an_existing_key_but_is_not_atomic(
+    tmp_path: Path, number: int
+) -> None:
+    """The store checks for the object first, and reports that its writes are not conditional."""
 
     def refuse(*_names: object, **_folders: object) -> None:
         raise OSError(number, os.strerror(number))
@@ -411,13 +415,15 @@ def test_without_hard_links(tmp_path: Path, number: int) -> None:
 
 
 def mounted(path: Path) -> Store:
-    """A folder that requires a mounted disk."""
+    """Open a store with requireMount on this path."""
     return open_store(Target(provider=Provider.FILE, path=str(path), require_mount=True), {})
 
 
 @pytest.mark.parametrize("act", ["create", "put", "list", "head", "delete", "sweep", "describe"])
-def test_nothing_is_done_without_the_disk(folder: Path, act: str) -> None:
-    """With requireMount, a plain folder is refused, because an unmounted disk leaves one."""
+def test_with_require_mount_operations_on_a_plain_folder_fail_and_write_nothing(
+    folder: Path, act: str
+) -> None:
+    """An unmounted disk leaves a plain folder behind."""
     store = mounted(folder)
     acts = {
         "create": lambda: store.create(KEY, b"x"),
@@ -435,8 +441,7 @@ def test_nothing_is_done_without_the_disk(folder: Path, act: str) -> None:
 
 @pytest.mark.system
 @pytest.mark.skipif(not os.path.ismount("/dev/shm"), reason="no file system is mounted at /dev/shm")
-def test_a_mounted_disk_is_a_store() -> None:
-    """The mount point itself, and no folder below it."""
+def test_require_mount_accepts_a_mount_point_but_not_a_folder_below_it() -> None:
     with tempfile.TemporaryDirectory(dir="/dev/shm") as below:
         name = Path(below).name
         store = mounted(Path("/dev/shm"))

@@ -53,7 +53,7 @@ OF_ENVIRONMENT = {"AWS_ACCESS_KEY_ID": "AKIDOFTESTS", "AWS_SECRET_ACCESS_KEY": "
 
 
 class Google:
-    """A token service that trusts one token or signer, and a client for it."""
+    """A stand-in for Google's STS that trusts one token or AWS signer, and a client for it."""
 
     def __init__(self, authority: Authority) -> None:
         self.callers: list[Caller | None] = []
@@ -69,7 +69,7 @@ class Google:
     def log_in(
         self, source: Mapping[str, Any], environment: Mapping[str, str] | None = None, *, proxy: str = ""
     ) -> str:
-        """The token that this source leads to."""
+        """Log in with this credential source, and return the access token."""
         given = {"credentials.json": external_account(self.exchange.url, "", source=source)}
         identity = choose_identity(given, environment or {}, "open gs://bucket")
         context = self._authority.client_context
@@ -86,7 +86,7 @@ class Google:
         type_: type[StorageError],
         environment: Mapping[str, str] | None = None,
     ) -> StorageError:
-        """The error. It has exactly this type, one line, and no secret."""
+        """Return the login's error, asserting that it has exactly this type, one line and no secret."""
         with pytest.raises(StorageError) as raised:
             self.log_in(source, environment)
         error = raised.value
@@ -98,23 +98,25 @@ class Google:
 
 @pytest.fixture
 def trusted(tmp_path: Path) -> Authority:
-    """The trusted CAs."""
+    """The CA that the client trusts."""
     return Authority(tmp_path / "authority")
 
 
 @pytest.fixture
 def google(trusted: Authority) -> Iterator[Google]:
-    """Started."""
+    """A running STS stand-in with its client."""
     google = Google(trusted)
     with google.exchange:
         yield google
 
 
-# --- a file, a service ---------------------------------------------------------------------------
+# --- a subject token from a file or a URL --------------------------------------------------------
 
 
-def test_a_field_of_a_file(google: Google, tmp_path: Path) -> None:
-    """A token may be a field of JSON, and is read again each time."""
+def test_a_subject_token_in_a_json_file_field_is_reread_for_each_login(
+    google: Google, tmp_path: Path
+) -> None:
+    """A file without a usable field, or a missing file, raises a login error that says so."""
     file = tmp_path / "token.json"
     source = {"file": str(file), "format": JSON}
     file.write_text(OF_JSON)
@@ -137,8 +139,10 @@ def test_a_field_of_a_file(google: Google, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("body", "form"), [("hush.of.pod\n", {}), (OF_JSON, {"format": JSON})])
 @pytest.mark.parametrize("tls", [False, True])
-def test_a_service(google: Google, trusted: Authority, tls: bool, body: str, form: dict[str, Any]) -> None:
-    """One of this machine by plain HTTP, others by https; it sees the headers that are given."""
+def test_a_subject_token_is_fetched_from_a_url_with_the_given_headers_for_each_login(
+    google: Google, trusted: Authority, tls: bool, body: str, form: dict[str, Any]
+) -> None:
+    """The URL may use HTTPS, or plain HTTP on this machine. The token may be plain text or a JSON field."""
     with TokenGiver(body, trusted.server_context("giver") if tls else None) as giver:
         source = {"url": f"{giver.url}/token?resource=hush", "headers": giver.HEADERS, **form}
         assert google.log_in(source) == "ya29.hush-federated"
@@ -159,8 +163,10 @@ def test_a_service(google: Google, trusted: Authority, tls: bool, body: str, for
     ],
     ids=str,
 )
-def test_a_service_that_gives_none(google: Google, response: HttpResponse, type_: type[StorageError]) -> None:
-    """An answer without a token is distinguished from a busy service, and is not shown."""
+def test_a_token_url_that_returns_no_usable_token_fails_before_google_is_contacted(
+    google: Google, response: HttpResponse, type_: type[StorageError]
+) -> None:
+    """429 means throttled and 503 unavailable; the rest are login errors. The response is not quoted."""
     with TokenGiver("") as giver:
         giver.override = response
         error = google.refused({"url": f"{giver.url}/token?resource=hush"}, type_)
@@ -168,8 +174,9 @@ def test_a_service_that_gives_none(google: Google, response: HttpResponse, type_
     assert google.exchange.requests == []
 
 
-def test_a_service_that_is_not_there(google: Google, tmp_path: Path) -> None:
-    """The service does not respond, or its certificate does not verify."""
+def test_a_token_url_that_is_down_or_has_an_unknown_ca_raises_unreachable_or_untrusted(
+    google: Google, tmp_path: Path
+) -> None:
     google.refused({"url": "http://127.0.0.1:9/token"}, StorageUnreachableError)
     stranger = Authority(tmp_path / "stranger")
     with TokenGiver("hush.of.pod", stranger.server_context("giver")) as giver:
@@ -177,8 +184,7 @@ def test_a_service_that_is_not_there(google: Google, tmp_path: Path) -> None:
         assert giver.requests == []
 
 
-def test_a_service_of_the_machine_is_asked_directly(google: Google) -> None:
-    """Only Google is asked through the proxy."""
+def test_a_local_token_url_bypasses_the_proxy_that_the_exchange_with_google_uses(google: Google) -> None:
     with TokenGiver("hush.of.pod") as giver, ForwardProxy(google.exchange.url) as proxy:
         source = {"url": f"{giver.url}/token?resource=hush", "headers": giver.HEADERS}
         assert google.log_in(source, proxy=proxy.url) == "ya29.hush-federated"
@@ -206,8 +212,10 @@ def test_a_service_of_the_machine_is_asked_directly(google: Google) -> None:
         (AMAZON, "the AWS region is unknown"),
     ],
 )
-def test_cannot_work(source: dict[str, Any], words: str) -> None:
-    """Programs, insecure URLs and unknown sources are refused, and not shown."""
+def test_an_executable_insecure_or_malformed_credential_source_is_refused(
+    source: dict[str, Any], words: str
+) -> None:
+    """The error says why, and does not quote the source's secrets."""
     given = {"credentials.json": external_account("https://sts.example", "", source=source)}
     with pytest.raises(ConfigurationError) as raised:
         choose_identity(given, {"AWS_EC2_METADATA_DISABLED": "true"}, "open gs://bucket")
@@ -219,42 +227,42 @@ def test_cannot_work(source: dict[str, Any], words: str) -> None:
 
 
 def temporary() -> Temporary:
-    """Keys with a session."""
+    """Return temporary AWS keys with a session token."""
     return Temporary(Keys("AKIDOFTESTS", "hush-secret"), "hush-session")
 
 
 def by_keys(_trusted: Authority, _file: Path) -> tuple[Any, dict[str, str]]:
-    """The environment's."""
+    """Return no service, and variables that hold the keys."""
     return None, {**OF_ENVIRONMENT, "AWS_REGION": "eu-north-1", "AWS_SESSION_TOKEN": "hush-session"}
 
 
 def by_instance(_trusted: Authority, _file: Path) -> tuple[Any, dict[str, str]]:
-    """The machine's identity, in the region that it reports."""
+    """Return an instance metadata service, which also reports the region, and its variables."""
     service = InstanceMetadata(temporary)
     return service, {"AWS_EC2_METADATA_SERVICE_ENDPOINT": service.url}
 
 
 def by_pod(_trusted: Authority, file: Path) -> tuple[Any, dict[str, str]]:
-    """The pod's (EKS Pod Identity)."""
+    """Return an EKS Pod Identity agent and its variables."""
     service = PodIdentityAgent(temporary, file)
     return service, {**service.variables, "AWS_DEFAULT_REGION": "eu-north-1"}
 
 
 def by_role(trusted: Authority, file: Path) -> tuple[Any, dict[str, str]]:
-    """A role by web identity (IRSA)."""
+    """Return an STS for a web identity role (IRSA) and its variables."""
     service = TokenService(temporary, lambda token: token == "hush.of.aws", trusted.server_context("amazon"))
     variables = {"AWS_ROLE_ARN": "arn:role", "AWS_WEB_IDENTITY_TOKEN_FILE": str(file)}
     return service, {**variables, "AWS_REGION": "eu-north-1", "AWS_ENDPOINT_URL_STS": service.url}
 
 
 @pytest.mark.parametrize("way", [by_keys, by_instance, by_pod, by_role])
-def test_an_identity_at_aws(
+def test_each_kind_of_aws_identity_is_exchanged_for_a_google_token_by_a_signed_request(
     google: Google,
     trusted: Authority,
     tmp_path: Path,
     way: Callable[[Authority, Path], tuple[Any, dict[str, str]]],
 ) -> None:
-    """The signed request proves our AWS identity, and is only valid for this audience."""
+    """The signed request proves the AWS identity, and is only valid for this audience."""
     (tmp_path / "token").write_text("hush.of.aws")
     service, environment = way(trusted, tmp_path / "token")
     if service is not None:
@@ -271,15 +279,14 @@ def test_an_identity_at_aws(
     assert form["audience"] == [AUDIENCE]
 
 
-def test_the_stand_in_believes_nothing_else(google: Google) -> None:
-    """A request by other keys is refused, as AWS would."""
+def test_the_sts_stand_in_refuses_a_request_signed_with_the_wrong_aws_secret(google: Google) -> None:
+    """AWS would refuse it too."""
     environment = {**OF_ENVIRONMENT, "AWS_REGION": "eu-north-1", "AWS_SECRET_ACCESS_KEY": "hush-other"}
     google.refused(AMAZON, StorageLoginError, environment)
     assert google.callers == [None]
 
 
-def test_no_identity_at_aws(google: Google) -> None:
-    """Without keys or a region, the login fails before any request to Google."""
+def test_without_aws_keys_or_a_valid_region_the_login_fails_before_contacting_google(google: Google) -> None:
     environment = {"AWS_EC2_METADATA_SERVICE_ENDPOINT": "http://127.0.0.1:9", "AWS_REGION": "eu-north-1"}
     assert "no credentials were found" in google.refused(AMAZON, StorageLoginError, environment).why
     with InstanceMetadata(temporary, region="<html>") as metadata:

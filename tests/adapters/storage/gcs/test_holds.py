@@ -1,4 +1,4 @@
-"""A pin without an end holds an object on Google Cloud Storage. The fake server has no holds."""
+"""A permanent pin sets a temporary hold on Google Cloud Storage. fake-gcs-server has no holds."""
 
 from __future__ import annotations
 
@@ -18,8 +18,7 @@ from bao_backup.flows.retention.pins import delete_mark
 
 
 @pytest.mark.parametrize("held", [False, True], ids=["free", "held by somebody"])
-def test_a_hold(held):
-    """Only a pin without an end sets one, and `unpin` lifts only that."""
+def test_only_a_permanent_pin_sets_a_hold_and_unpinning_keeps_someone_elses_hold(held):
     resource, key = {"temporaryHold": held}, AccountKey()
 
     def answer(request):
@@ -42,8 +41,8 @@ def test_a_hold(held):
             assert (store.exempt("a/b.snap", until), resource["temporaryHold"]) == (exempt, holds)
 
 
-def test_a_mark_with_the_hold_of_a_pin_can_be_deleted():
-    """So `accept`, and a check that clears damage, work on a pinned backup."""
+def test_deleting_a_mark_that_a_pin_holds_releases_the_hold_first():
+    """This lets `accept`, and a check that clears a damage mark, work on a pinned backup."""
     resource, deleted = {"temporaryHold": False}, []
 
     def answer(request):
@@ -64,8 +63,8 @@ def test_a_mark_with_the_hold_of_a_pin_can_be_deleted():
 
 
 @pytest.mark.parametrize("failing_method", ["GET", "PATCH"])
-def test_a_missing_object_is_not_a_missing_bucket(failing_method):
-    """`pin` skips a receipt that does not exist, but fails for a bucket that does not."""
+def test_holding_a_missing_object_raises_object_not_found_rather_than_bucket_not_found(failing_method):
+    """`pin` skips a receipt that does not exist, but fails for a missing bucket."""
 
     def respond(request):
         if request.method != failing_method:
@@ -80,8 +79,8 @@ def test_a_missing_object_is_not_a_missing_bucket(failing_method):
             store.exempt("gone", FOREVER)
 
 
-def test_a_denied_hold_names_the_permission():
-    """No printed role has it."""
+def test_a_denied_hold_names_the_storage_objects_update_permission():
+    """None of the roles that `policy` prints has this permission."""
     denied = json_response(403, {"error": {"message": "Forbidden", "errors": [{"reason": "forbidden"}]}})
     with HttpServer(
         lambda request: denied if request.method == "PATCH" else json_response(200, {})

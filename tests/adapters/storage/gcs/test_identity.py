@@ -52,35 +52,35 @@ STS = "https://sts.example"
 
 
 def chosen(credentials: str = "", environment: dict[str, str] | None = None) -> Identity:
-    """The identity for these."""
+    """Return the identity chosen for this credentials.json and environment."""
     given = {"credentials.json": credentials} if credentials else {}
     return choose_identity(given, environment or {}, "open gs://bucket")
 
 
 def same_key(one: ServiceAccount, other: ServiceAccount) -> bool:
-    """Whether both are one account, and sign alike."""
+    """Return whether both have the same email and key ID, and produce the same signature."""
     return len({(each.email, each.signer.key_id, each.signer.sign(b"text")) for each in (one, other)}) == 1
 
 
 def changed(**fields: Any) -> str:
-    """An external account's configuration with other fields."""
+    """Return an external account's configuration with these fields replaced."""
     return json.dumps({**json.loads(external_account(STS, "/token")), **fields})
 
 
 def of_key(**fields: Any) -> str:
-    """A service account's key with other fields."""
+    """Return a service account's key file with these fields replaced."""
     return json.dumps({**json.loads(KEY.file), **fields})
 
 
 @pytest.fixture
 def trusted(tmp_path: Path) -> Authority:
-    """The trusted CAs."""
+    """The CA that the client trusts."""
     return Authority(tmp_path / "authority")
 
 
 @pytest.fixture
 def request_context(trusted: Authority) -> RequestContext:
-    """For a bucket."""
+    """A request context for logging in to a bucket, with no wait between retries."""
     return RequestContext(
         "log in to gs://bucket", trusted.client_context, ErrorTranslator("gs://bucket"), wait=lambda _: None
     )
@@ -102,7 +102,7 @@ def token_file(tmp_path: Path) -> Path:
 
 
 def failure(identity: Identity, request_context: RequestContext, type_: type[StorageError]) -> StorageError:
-    """The error. It has exactly this type, one line, and no secret."""
+    """Return the error of `fetch_token`, asserting that it has exactly this type, one line and no secret."""
     with pytest.raises(StorageError) as raised:
         fetch_token(identity, request_context)
     error = raised.value
@@ -112,11 +112,10 @@ def failure(identity: Identity, request_context: RequestContext, type_: type[Sto
     return error
 
 
-# --- who -----------------------------------------------------------------------------------------
+# --- choosing the identity -----------------------------------------------------------------------
 
 
-def test_service_account(tmp_path: Path) -> None:
-    """The key comes from the Secret, or else from the file in Google's variable."""
+def test_a_service_account_key_comes_from_the_secret_or_else_from_googles_variable(tmp_path: Path) -> None:
     of_secret = chosen(KEY.file, {"GOOGLE_APPLICATION_CREDENTIALS": "/nowhere"})
     assert isinstance(of_secret, ServiceAccount)
     assert (of_secret.email, of_secret.signer.key_id) == (EMAIL, KEY.id)
@@ -138,8 +137,8 @@ def test_service_account(tmp_path: Path) -> None:
     ],
     ids=["base64", "base64 in lines", "broken lines", "escaped twice", "one line", "wrapped"],
 )
-def test_a_key_that_was_pasted(text: str) -> None:
-    """A key with changed line ends or encoding is accepted if its meaning is clear."""
+def test_a_key_file_that_is_base64_encoded_or_has_mangled_line_breaks_is_accepted(text: str) -> None:
+    """Pasting a key often changes it in these ways."""
     found, whole = chosen(text), chosen(KEY.file)
     assert isinstance(found, ServiceAccount)
     assert isinstance(whole, ServiceAccount)
@@ -151,8 +150,7 @@ def test_a_key_that_was_pasted(text: str) -> None:
     [KEY.pem, base64.b64encode(KEY.pem.encode()).decode(), KEY.file[:-30], of_key(private_key="hush")],
     ids=["PEM alone", "PEM as base64", "cut", "no key"],
 )
-def test_a_key_that_is_not_the_whole_file(text: str) -> None:
-    """One remedy for all: the whole file."""
+def test_an_incomplete_key_file_is_refused_with_a_hint_to_use_the_whole_json_file(text: str) -> None:
     with pytest.raises(ConfigurationError) as raised:
         chosen(text)
     assert raised.value.hint == (
@@ -161,8 +159,8 @@ def test_a_key_that_is_not_the_whole_file(text: str) -> None:
 
 
 @pytest.mark.parametrize("account", [False, True])
-def test_external_account(account: bool) -> None:
-    """The configuration of workload identity federation, with and without a service account."""
+def test_an_external_account_file_is_parsed_with_or_without_impersonation(account: bool) -> None:
+    """Such a file configures workload identity federation."""
     info = {"token_url": f"{STS}/v1/token", "audience": AUDIENCE, "subject_token_type": SUBJECT_TYPE}
     if account:
         info["service_account_impersonation_url"] = STS + IMPERSONATION
@@ -174,13 +172,14 @@ def test_external_account(account: bool) -> None:
     ("environment", "host"),
     [({}, "metadata.google.internal"), ({"GCE_METADATA_HOST": "127.0.0.1:9"}, "127.0.0.1:9")],
 )
-def test_machine(environment: dict[str, str], host: str) -> None:
-    """Without credentials, the identity of the machine is used."""
+def test_without_credentials_the_machine_identity_at_the_metadata_host_is_chosen(
+    environment: dict[str, str], host: str
+) -> None:
     assert chosen("", environment) == MachineIdentity(f"http://{host}")
 
 
 def pem(key: Any) -> str:
-    """A private key as PEM."""
+    """Return the private key as PEM."""
     form = serialization.PrivateFormat.PKCS8
     text: bytes = key.private_bytes(serialization.Encoding.PEM, form, serialization.NoEncryption())
     return text.decode()
@@ -210,8 +209,9 @@ def pem(key: Any) -> str:
     ],
     ids=range(15),
 )
-def test_cannot_work(credentials: str, environment: dict[str, str]) -> None:
-    """Incomplete or unknown credentials, and insecure URLs, are refused and not shown."""
+def test_incomplete_unknown_or_insecure_google_credentials_are_refused_without_a_leak(
+    credentials: str, environment: dict[str, str]
+) -> None:
     with pytest.raises(ConfigurationError) as raised:
         chosen(credentials, environment)
     assert "hush" not in f"{raised.value!r} {raised.value.message} {raised.value.__cause__!r}"
@@ -219,8 +219,7 @@ def test_cannot_work(credentials: str, environment: dict[str, str]) -> None:
 
 
 @pytest.mark.parametrize("cut", range(0, 1600, 97))
-def test_key_that_is_cut(cut: int) -> None:
-    """A truncated key is an error, wherever it is cut."""
+def test_a_truncated_private_key_is_refused_as_a_configuration_error(cut: int) -> None:
     head, _, rest = KEY.pem.partition("\n")
     body = rest.partition("\n-----END")[0].replace("\n", "")[: cut // 4 * 4]
     with pytest.raises(ConfigurationError, match="private key"):
@@ -230,8 +229,10 @@ def test_key_that_is_cut(cut: int) -> None:
 # --- tokens --------------------------------------------------------------------------------------
 
 
-def test_token_of_a_key(request_context: RequestContext) -> None:
-    """The token is signed here, for one hour and only for storage, without a request."""
+def test_a_service_account_key_signs_its_own_one_hour_token_scoped_to_storage(
+    request_context: RequestContext,
+) -> None:
+    """No token service is involved."""
     token = fetch_token(chosen(KEY.file), request_context)
     begin = KEY.claims(token.token)["iat"]
     assert abs(begin - time.time()) < 60
@@ -245,8 +246,9 @@ def test_token_of_a_key(request_context: RequestContext) -> None:
     assert int(token.expires.timestamp()) == begin + 3600
 
 
-def test_token_of_a_machine(request_context: RequestContext) -> None:
-    """The metadata service gets one scope, and the required header."""
+def test_a_machine_identity_gets_a_storage_scoped_token_from_the_metadata_service(
+    request_context: RequestContext,
+) -> None:
     with GoogleMetadata() as metadata:
         token = fetch_token(MachineIdentity(metadata.url), request_context)
         assert token.token == "ya29.hush-1"
@@ -256,8 +258,10 @@ def test_token_of_a_machine(request_context: RequestContext) -> None:
         failure(MachineIdentity(f"{metadata.url}/elsewhere"), request_context, StorageLoginError)
 
 
-def test_a_new_pod(request_context: RequestContext) -> None:
-    """The metadata service of GKE is not ready for it at first."""
+def test_a_metadata_service_that_hangs_up_for_ten_seconds_is_retried_until_it_responds(
+    request_context: RequestContext,
+) -> None:
+    """GKE's metadata service is not ready for a new pod at first."""
     waited: list[float] = []
     with GoogleMetadata() as metadata:
         metadata.override = HANG_UP
@@ -273,9 +277,9 @@ def test_a_new_pod(request_context: RequestContext) -> None:
         )
 
 
-def test_a_slow_machine(request_context: RequestContext) -> None:
-    """The time limit for connecting is not that for the answer."""
-
+def test_a_metadata_response_slower_than_the_connect_timeout_is_still_accepted(
+    request_context: RequestContext,
+) -> None:
     class Slow(GoogleMetadata):
         def answer(self, request):
             time.sleep(METADATA_CONNECT_TIMEOUT + 0.5 if request.path.endswith("/token") else 0)
@@ -285,8 +289,10 @@ def test_a_slow_machine(request_context: RequestContext) -> None:
         assert fetch_token(MachineIdentity(metadata.url), request_context).token == "ya29.hush-1"
 
 
-def test_token_exchange(exchange: TokenExchange, request_context: RequestContext, token_file: Path) -> None:
-    """The token is in the body of one request, and its file is read again each time."""
+def test_the_token_file_is_reread_and_exchanged_in_one_sts_request_for_each_login(
+    exchange: TokenExchange, request_context: RequestContext, token_file: Path
+) -> None:
+    """An untrusted token or a missing file raises a login error."""
     identity = chosen(external_account(exchange.url, str(token_file)))
     assert fetch_token(identity, request_context).token == "ya29.hush-federated"
     (request,) = exchange.requests
@@ -304,8 +310,9 @@ def test_token_exchange(exchange: TokenExchange, request_context: RequestContext
     assert "token file" in failure(identity, request_context, StorageLoginError).why
 
 
-def test_impersonation(exchange: TokenExchange, request_context: RequestContext, token_file: Path) -> None:
-    """The exchanged token is used to impersonate the service account, whose token is only for storage."""
+def test_impersonation_trades_the_federated_token_for_a_storage_scoped_account_token(
+    exchange: TokenExchange, request_context: RequestContext, token_file: Path
+) -> None:
     token = fetch_token(
         chosen(external_account(exchange.url, str(token_file), account=True)), request_context
     )
@@ -330,20 +337,21 @@ def test_impersonation(exchange: TokenExchange, request_context: RequestContext,
     ],
     ids=str,
 )
-def test_odd_answers(
+def test_an_sts_response_without_a_usable_token_raises_the_matching_error_type(
     exchange: TokenExchange,
     request_context: RequestContext,
     token_file: Path,
     response: HttpResponse,
     type_: type[StorageError],
 ) -> None:
-    """Answers without a token are errors, and a busy service can be asked again."""
+    """429 means throttled and 503 unavailable, so both can be retried. The others are login errors."""
     exchange.override = response
     failure(chosen(external_account(exchange.url, str(token_file))), request_context, type_)
 
 
-def test_not_there(request_context: RequestContext, token_file: Path) -> None:
-    """A missing token service is unreachable. A machine without a service has no identity."""
+def test_a_dead_sts_is_unreachable_and_a_dead_metadata_service_means_no_credentials(
+    request_context: RequestContext, token_file: Path
+) -> None:
     failure(
         chosen(external_account("https://127.0.0.1:9", str(token_file))),
         request_context,

@@ -25,7 +25,7 @@ KMS_KEY = "projects/p/locations/eu/keyRings/r/cryptoKeys/k"
 
 
 def opened(service: ResumableService, **options: Any) -> Store:
-    """A bucket there."""
+    """Open a store on the stand-in with these target options."""
     settings = target_with(
         provider=Provider.GCS,
         bucket="bucket",
@@ -38,14 +38,13 @@ def opened(service: ResumableService, **options: Any) -> Store:
 
 
 def put_both(store: Store) -> None:
-    """A body in two parts, and a receipt."""
+    """Upload a snapshot in two parts, and create a receipt."""
     store.put("body", blocks(6))
     store.create("receipt", b"{}")
 
 
 @pytest.mark.parametrize("key", ["body", "receipt"])
-def test_said_of_each_object(key: str) -> None:
-    """Body and receipt both have the class, the metadata and the key of the target."""
+def test_snapshot_and_receipt_get_the_targets_storage_class_metadata_and_kms_key(key: str) -> None:
     with ResumableService() as service:
         put_both(opened(service, storage_class="NEARLINE", metadata={"team": "a b"}, kms_key_name=KMS_KEY))
         assert service.object_metadata[key]["storageClass"] == "NEARLINE"
@@ -53,8 +52,8 @@ def test_said_of_each_object(key: str) -> None:
         assert service.queries[key]["kmsKeyName"] == [KMS_KEY]
 
 
-def test_nothing_said() -> None:
-    """Without options the bucket's own ones count."""
+def test_without_options_uploads_send_no_storage_class_metadata_or_kms_key() -> None:
+    """The bucket's defaults then apply."""
     with ResumableService() as service:
         put_both(opened(service))
         assert service.object_metadata["body"] == {}
@@ -65,8 +64,10 @@ def test_nothing_said() -> None:
 @pytest.mark.parametrize(
     ("mode", "word"), [(LockMode.GOVERNANCE, "Unlocked"), (LockMode.COMPLIANCE, "Locked")]
 )
-def test_lock(mode: LockMode, word: str) -> None:
-    """Each object is locked by its upload, so it is never unlocked."""
+def test_uploads_set_the_configured_retention_mode_and_period_on_snapshot_and_receipt(
+    mode: LockMode, word: str
+) -> None:
+    """The lock is part of the upload, so the object never exists without it."""
     with ResumableService() as service:
         store = opened(service, object_lock=ObjectLock(mode=mode, days=3))
         before = datetime.now(UTC).replace(microsecond=0)
@@ -78,8 +79,7 @@ def test_lock(mode: LockMode, word: str) -> None:
 
 
 @pytest.mark.parametrize("key", ["body", "receipt"])
-def test_lock_that_is_not_heeded(key: str) -> None:
-    """If the service ignores the lock, the upload fails, and the object is deleted."""
+def test_an_upload_fails_and_deletes_the_object_if_the_service_ignores_the_lock(key: str) -> None:
     with ResumableService() as service:
         service.heeds = False
         store = opened(service, object_lock=ObjectLock(mode=LockMode.COMPLIANCE, days=3))
@@ -89,8 +89,7 @@ def test_lock_that_is_not_heeded(key: str) -> None:
         assert (service.deleted, service.objects) == ([key], {})
 
 
-def test_other_bytes() -> None:
-    """If the service's MD5 differs, the upload fails, and the object is deleted."""
+def test_an_upload_fails_and_deletes_the_object_if_the_services_md5_differs() -> None:
     with ResumableService() as service:
         service.spoils = True
         with pytest.raises(StoredDiffersError):
@@ -99,8 +98,9 @@ def test_other_bytes() -> None:
 
 
 @pytest.mark.servers
-def test_on_a_server(fake_gcs: FakeGcs, gcs_bucket: str) -> None:
-    """A real server accepts the options with both types of uploads."""
+def test_fake_gcs_server_stores_the_storage_class_and_metadata_for_both_upload_types(
+    fake_gcs: FakeGcs, gcs_bucket: str
+) -> None:
     settings = target_with(
         provider=Provider.GCS,
         bucket=gcs_bucket,

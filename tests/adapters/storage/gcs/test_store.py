@@ -1,4 +1,4 @@
-"""Google Cloud Storage: identities, refusals, and broken reads."""
+"""The Google Cloud Storage adapter: authentication, refusals and interrupted reads."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class Proxied(NamedTuple):
 
 @pytest.fixture(scope="module")
 def proxied_server(servers_folder: Path) -> Iterator[tuple[FakeGcs, FaultyProxy]]:
-    """A server that knows its proxy's address. Otherwise it would not respond there."""
+    """A server configured with its proxy's address, without which it would not respond through it."""
     (port,) = free_ports(1)
     with FaultyProxy(f"http://127.0.0.1:{port}") as proxy:
         binary, folder = build.binary("fake-gcs-server"), servers_folder / "gcs-proxied"
@@ -62,7 +62,7 @@ def proxied_server(servers_folder: Path) -> Iterator[tuple[FakeGcs, FaultyProxy]
 
 @pytest.fixture
 def proxied(proxied_server: tuple[FakeGcs, FaultyProxy]) -> Iterator[Proxied]:
-    """A bucket that is empty, and no faults."""
+    """An empty bucket behind a proxy that has no faults set."""
     server, proxy = proxied_server
     yield Proxied(server, proxy, opened(proxy.url, BY_KEY, BUCKET))
     proxy.set()
@@ -71,7 +71,7 @@ def proxied(proxied_server: tuple[FakeGcs, FaultyProxy]) -> Iterator[Proxied]:
 
 
 def opened(url: str, credentials: Mapping[str, str], bucket: str = "bucket", **changes: Any) -> Store:
-    """The bucket, with few retries."""
+    """Open a store on the bucket, by default with two retries."""
     settings = Target(
         provider=Provider.GCS, bucket=bucket, endpoint=url, part_size=5 * MIB, **{"max_retries": 2, **changes}
     )
@@ -79,7 +79,7 @@ def opened(url: str, credentials: Mapping[str, str], bucket: str = "bucket", **c
 
 
 def acts(store: Store) -> list[Callable[[], object]]:
-    """All operations of a store."""
+    """Return one call each of put, create, list, head, get and delete, in that order."""
     return [
         lambda: store.put(KEY, blocks(1)),
         lambda: store.create(KEY, b"x"),
@@ -90,11 +90,11 @@ def acts(store: Store) -> list[Callable[[], object]]:
     ]
 
 
-# --- identities: a service by Google's rules keeps what it was shown ---------------------------------
+# --- identities: the stand-in records the Authorization headers it receives --------------------------
 
 
 def shown(credentials: Mapping[str, str]) -> set[str]:
-    """The credentials of a whole upload, by our own requests and by the library's."""
+    """Upload an object, and return the Authorization headers of our own requests and the library's."""
     with ResumableService() as service:
         opened(service.url, credentials).put("key", blocks(12))
         assert service.objects["key"] == b"".join(blocks(12))
@@ -102,21 +102,22 @@ def shown(credentials: Mapping[str, str]) -> set[str]:
         return service.shown
 
 
-def test_key() -> None:
-    """One token that the account has signed serves for all."""
+def test_a_service_account_key_signs_one_token_for_all_requests_of_an_upload() -> None:
     (header,) = shown(BY_KEY)
     assert ACCOUNT.claims(header.removeprefix("Bearer "))["exp"] > time.time() + 3000
 
 
-def test_key_in_a_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Without a Secret, the file in Google's variable is used."""
+def test_without_a_secret_the_key_file_in_google_application_credentials_is_used(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     (tmp_path / "key.json").write_text(ACCOUNT.file)
     monkeypatch.setenv("GOOGLE_APPLICATION_CREDENTIALS", str(tmp_path / "key.json"))
     assert len(shown({})) == 1
 
 
-def test_workload_identity(monkeypatch: pytest.MonkeyPatch) -> None:
-    """On GKE the metadata service gives one token."""
+def test_workload_identity_fetches_one_metadata_token_for_a_whole_upload(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     with GoogleMetadata() as metadata:
         monkeypatch.setenv("GCE_METADATA_HOST", metadata.host)
         assert shown({}) == {"Bearer ya29.hush-1"}
@@ -124,8 +125,9 @@ def test_workload_identity(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize(("account", "token"), [(False, "ya29.hush-federated"), (True, "ya29.hush-account")])
-def test_federation(authority: Authority, tmp_path: Path, account: bool, token: str) -> None:
-    """Elsewhere a trusted token is exchanged, and a service account impersonated."""
+def test_an_upload_uses_the_federated_token_or_that_of_the_impersonated_account(
+    authority: Authority, tmp_path: Path, account: bool, token: str
+) -> None:
     (tmp_path / "token").write_text("of.pod")
     ca = authority.ca_file.read_text()
     with TokenExchange(authority.server_context("sts"), lambda token: token == "of.pod") as exchange:
@@ -143,24 +145,25 @@ def test_federation(authority: Authority, tmp_path: Path, account: bool, token: 
         ("GOOGLE_APPLICATION_CREDENTIALS", "/nowhere"),
     ],
 )
-def test_variables_of_the_library(name: str, value: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Environment variables of the library change nothing."""
+def test_library_variables_do_not_override_the_targets_endpoint_or_key(
+    name: str, value: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv(name, value)
     (header,) = shown(BY_KEY)
     assert ACCOUNT.claims(header.removeprefix("Bearer "))
 
 
 @pytest.mark.parametrize("name", INTERFERING_VARIABLES)
-def test_variables_that_interfere(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Variables that cannot be overridden are refused. The error does not show their values."""
+def test_a_variable_that_cannot_be_overridden_is_refused_without_showing_its_value(
+    name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv(name, "hush")
     with pytest.raises(ConfigurationError, match=f"{name} is set") as raised:
         opened("http://127.0.0.1:9", BY_KEY)
     assert "hush" not in raised.value.message
 
 
-def test_tls(authority: Authority) -> None:
-    """A private CA is trusted when it is given, and only then, unless verification is switched off."""
+def test_a_private_ca_is_untrusted_unless_it_is_given_or_verification_is_off(authority: Authority) -> None:
     with ResumableService(context=authority.server_context("gcs")) as service:
         opened(service.url, {**BY_KEY, "caCert": authority.ca_file.read_text()}).put("key", blocks(6))
         opened(service.url, BY_KEY, insecure_skip_verify=True).put("key", blocks(6))
@@ -169,12 +172,12 @@ def test_tls(authority: Authority) -> None:
                 act()
 
 
-def test_renewed_token(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A token that ends is replaced by the next in the middle of an upload, without a restart."""
-
+def test_a_token_near_expiry_is_renewed_during_an_upload_without_restarting_it(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     def source() -> Iterator[bytes]:
         yield from blocks(11)
-        time.sleep(3.2)  # a quarter of its life is left
+        time.sleep(3.2)  # less than a quarter of the token's lifetime is left
         yield from blocks(12, seed=8)
 
     with GoogleMetadata(4, 3599) as metadata, ResumableService() as service:
@@ -184,8 +187,9 @@ def test_renewed_token(monkeypatch: pytest.MonkeyPatch) -> None:
         assert service.shown == {"Bearer ya29.hush-1", "Bearer ya29.hush-2"}
 
 
-def test_no_identity(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Without any identity, the login fails, and the hint says what to give."""
+def test_without_any_identity_operations_fail_with_a_login_error_that_suggests_a_key(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     with GoogleMetadata() as metadata, ResumableService() as service:
         metadata.override = HttpResponse(404)
         monkeypatch.setenv("GCE_METADATA_HOST", metadata.host)
@@ -200,11 +204,12 @@ def test_no_identity(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.servers
-def test_wrong_bucket(fake_gcs: FakeGcs) -> None:
-    """A bucket that is not there is said to be missing, and is not made.
+def test_an_upload_to_a_missing_bucket_raises_bucket_not_found_and_creates_no_bucket(
+    fake_gcs: FakeGcs,
+) -> None:
+    """Only uploads are checked, because of how fake-gcs-server treats a missing bucket in the XML API.
 
-    fake-gcs-server answers the XML API's listing of it with 500, and its reading as that of a missing
-    object: so uploads alone are looked at.
+    It responds to a listing with 500, and to a read as if only the object were missing.
     """
     store = opened(fake_gcs.url, BY_KEY, "missing")
     for act in acts(store)[:2]:
@@ -224,11 +229,12 @@ def test_wrong_bucket(fake_gcs: FakeGcs) -> None:
         (503, "ServiceUnavailable", StorageUnavailableError),
     ],
 )
-def test_refused(proxied: Proxied, status: int, code: str, type_: type[StorageError]) -> None:
-    """The same refusal gives the same error for all operations, without the token."""
+def test_a_refusal_raises_the_same_error_type_for_each_operation_without_the_token(
+    proxied: Proxied, status: int, code: str, type_: type[StorageError]
+) -> None:
     proxied.proxy.set(CallFault(CallFaultKind.ANSWER, times=ALWAYS, status=status, code=code))
     for number, act in enumerate(acts(proxied.store)):
-        # The answer to a HEAD has no body, so that of a missing bucket looks like that of an object.
+        # A response to HEAD has no body, so a missing bucket looks like a missing object.
         if (code, number) == ("NoSuchBucket", 3):
             continue
         with pytest.raises(type_) as raised:
@@ -239,13 +245,14 @@ def test_refused(proxied: Proxied, status: int, code: str, type_: type[StorageEr
         assert "eyJ" not in error_text
 
 
-# --- on the way ------------------------------------------------------------------------------------
+# --- faults in transit -----------------------------------------------------------------------------
 
 
 @pytest.mark.servers
 @pytest.mark.parametrize("kind", [CallFaultKind.RESET, CallFaultKind.CLOSE])
-def test_get_resumes(proxied: Proxied, kind: CallFaultKind) -> None:
-    """A broken read continues at the same byte."""
+def test_a_download_that_breaks_off_twice_resumes_and_returns_the_whole_object(
+    proxied: Proxied, kind: CallFaultKind
+) -> None:
     proxied.store.put(KEY, blocks(40))
     proxied.proxy.set(CallFault(kind, Call.GET, times=2, at=0.4))
     assert read(proxied.store) == b"".join(blocks(40))
@@ -253,8 +260,8 @@ def test_get_resumes(proxied: Proxied, kind: CallFaultKind) -> None:
 
 
 @pytest.mark.servers
-def test_get_replaced(proxied: Proxied) -> None:
-    """A read that breaks off is never finished with another object's bytes."""
+def test_a_resumed_download_raises_object_changed_if_the_object_was_replaced(proxied: Proxied) -> None:
+    """The rest of the download must not come from another object."""
     proxied.store.put(KEY, blocks(40, seed=1))
     proxied.proxy.set(CallFault(CallFaultKind.CLOSE, Call.GET, at=0.5))
     chunks = proxied.store.get(KEY)
@@ -266,8 +273,7 @@ def test_get_replaced(proxied: Proxied) -> None:
 
 
 @pytest.mark.servers
-def test_single_errors(proxied: Proxied) -> None:
-    """After one error 503, the request is repeated."""
+def test_get_head_list_and_delete_succeed_after_a_single_503(proxied: Proxied) -> None:
     proxied.store.create(KEY, b"body")
     for call, act in (
         (Call.GET, lambda: read(proxied.store)),
@@ -281,8 +287,7 @@ def test_single_errors(proxied: Proxied) -> None:
 
 
 @pytest.mark.servers
-def test_create_with_a_lost_answer(proxied: Proxied) -> None:
-    """The repeated upload finds its own object."""
+def test_a_create_whose_response_is_lost_succeeds_by_recognizing_its_own_object(proxied: Proxied) -> None:
     proxied.proxy.set(CallFault(CallFaultKind.LOSE, nth=1))
     assert proxied.store.create(KEY, b"body").etag == proxied.store.head(KEY).etag
     assert proxied.proxy.reached.is_set()

@@ -1,4 +1,4 @@
-"""Resumable uploads to Google Cloud Storage, with faults, by Google's rules."""
+"""Resumable uploads to Google Cloud Storage, against a stand-in of its protocol that injects faults."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ ACCOUNT = AccountKey().file
 
 
 def opened(service: ResumableService, **changes: Any) -> Store:
-    """A bucket there."""
+    """Open a store on the stand-in, with these changes to the target."""
     of = Target(
         **{
             "provider": Provider.GCS,
@@ -47,7 +47,7 @@ def opened(service: ResumableService, **changes: Any) -> Store:
 
 
 def put(service: ResumableService, count: int, size: int = MIB, **changes: Any) -> None:
-    """Upload, and check the object."""
+    """Upload `count` blocks of `size` bytes, and assert that the stored object and the result match."""
     sent = opened(service, **changes).put("key", blocks(count, size))
     assert service.objects["key"] == b"".join(blocks(count, size))
     assert (sent.size, sent.version, sent.etag) == (count * size, "7", '"etag"')
@@ -62,8 +62,9 @@ def put(service: ResumableService, count: int, size: int = MIB, **changes: Any) 
         (6, [f"bytes 0-{PART - 1}/*", f"bytes {PART}-{6 * MIB - 1}/{6 * MIB}"]),
     ],
 )
-def test_parts(count: int, extents: list[str]) -> None:
-    """Each part but the last has the size that is set; an upload that ends with a part has no empty one."""
+def test_an_upload_is_split_into_parts_of_the_set_size_without_an_empty_last_part(
+    count: int, extents: list[str]
+) -> None:
     with ResumableService() as service:
         put(service, count)
         assert service.request_summaries == ["POST", *(f"PUT {extent}" for extent in extents), "HEAD"]
@@ -71,7 +72,7 @@ def test_parts(count: int, extents: list[str]) -> None:
 
 
 @pytest.mark.parametrize("tls", [False, True])
-def test_parts_share_a_connection(tmp_path: Path, tls: bool) -> None:
+def test_all_parts_of_an_upload_share_one_connection(tmp_path: Path, tls: bool) -> None:
     """A connection for each part would cost a handshake each time."""
     authority = Authority(tmp_path)
     with ResumableService(context=authority.server_context("gcs") if tls else None) as service:
@@ -79,11 +80,11 @@ def test_parts_share_a_connection(tmp_path: Path, tls: bool) -> None:
         target = Target(provider=Provider.GCS, bucket="bucket", endpoint=service.url, part_size=QUANTUM)
         open_store(target, credentials).put("key", blocks(5))
         assert len(service.request_summaries) == 22
-        assert service.connections == 2  # the other one is the library's, which looks at the object
+        assert service.connections == 2  # the second is the library's, for the final HEAD
 
 
-def test_a_connection_that_ended_between_two_parts() -> None:
-    """A snapshot that pauses outlasts the patience of servers: the next part has a new connection."""
+def test_an_upload_reconnects_without_a_retry_if_the_server_hangs_up_between_parts() -> None:
+    """A snapshot can pause for longer than a server's idle timeout."""
 
     def source() -> Iterator[bytes]:
         yield from blocks(6)
@@ -96,8 +97,8 @@ def test_a_connection_that_ended_between_two_parts() -> None:
         assert service.connections == 3
 
 
-def test_odd_part_size() -> None:
-    """An unsupported part size is rounded."""
+def test_an_upload_succeeds_with_a_part_size_that_is_no_multiple_of_256_kib() -> None:
+    """Google requires such multiples, so the part size is rounded."""
     with ResumableService() as service:
         put(service, 12, part_size=PART + 1)
         put(service, 1, 12 * MIB + 1, part_size=PART + QUANTUM - 1)
@@ -105,8 +106,10 @@ def test_odd_part_size() -> None:
 
 @pytest.mark.parametrize("fault", HARMLESS)
 @pytest.mark.parametrize("nth", range(4))
-def test_goes_on(fault: UploadFault, nth: int) -> None:
-    """After any fault, the upload continues at the service's position, and no byte is stored twice."""
+def test_an_upload_resumes_after_a_transient_fault_and_stores_the_exact_bytes(
+    fault: UploadFault, nth: int
+) -> None:
+    """The upload continues from the offset that the service reports."""
     with ResumableService(*[UploadFault.NOTHING] * nth, fault) as service:
         put(service, 18)
 
@@ -116,8 +119,9 @@ def test_goes_on(fault: UploadFault, nth: int) -> None:
     befalls=st.lists(st.sampled_from([UploadFault.NOTHING, *HARMLESS]), max_size=4),
     sizes=st.lists(st.integers(0, 3 * MIB), max_size=6),
 )
-def test_any_order(befalls: list[UploadFault], sizes: list[int]) -> None:
-    """In any order, and with chunks of any size."""
+def test_an_upload_stores_the_exact_bytes_for_random_transient_faults_and_chunk_sizes(
+    befalls: list[UploadFault], sizes: list[int]
+) -> None:
     chunks = [next(blocks(1, size, seed)) for seed, size in enumerate(sizes)]
     with ResumableService(*befalls) as service:
         opened(service, max_retries=6).put("key", iter(chunks))
@@ -125,8 +129,8 @@ def test_any_order(befalls: list[UploadFault], sizes: list[int]) -> None:
 
 
 @pytest.mark.parametrize("fault", [UploadFault.BUSY, UploadFault.FORGETS, UploadFault.STANDS_STILL])
-def test_gives_up(fault: UploadFault) -> None:
-    """If the service stays busy, loses the upload or accepts no more, nothing becomes visible."""
+def test_an_upload_fails_as_unavailable_and_stores_nothing_if_a_fault_persists(fault: UploadFault) -> None:
+    """The service stays busy, loses the upload, or accepts no more bytes."""
     with ResumableService(UploadFault.NOTHING, *[fault] * 20) as service:
         with pytest.raises(StorageUnavailableError):
             opened(service, max_retries=2, retry_timeout_seconds=1).put("key", blocks(12))
@@ -134,9 +138,7 @@ def test_gives_up(fault: UploadFault) -> None:
 
 
 @pytest.mark.parametrize("count", [0, 4, 5, 6, 11])
-def test_abort(count: int) -> None:
-    """When the source raises, the upload is aborted, and that is raised."""
-
+def test_an_error_in_the_source_aborts_the_upload_and_is_reraised(count: int) -> None:
     def source() -> Iterator[bytes]:
         yield from blocks(count)
         raise StopError
@@ -149,8 +151,8 @@ def test_abort(count: int) -> None:
 
 
 @pytest.mark.parametrize("at_once", [True, False])
-def test_another_object_in_its_place(at_once: bool) -> None:
-    """An object of another start of the run is not deleted as if it were ours."""
+def test_an_upload_that_finds_another_generation_raises_changed_and_deletes_nothing(at_once: bool) -> None:
+    """The object may come from another start of the same run, and must not be deleted as if it were ours."""
     with ResumableService() as service:
         service.there = "8"
         store = opened(service)
@@ -159,18 +161,18 @@ def test_another_object_in_its_place(at_once: bool) -> None:
         assert service.deleted == []
 
 
-def test_stays_here() -> None:
-    """Parts only go to the configured service, because the request contains a token."""
+def test_parts_go_to_the_configured_endpoint_even_if_the_session_url_names_another_host() -> None:
+    """The requests contain a token. The stand-in always returns a session URL on another host."""
     with ResumableService() as service:
         put(service, 6)
         assert len(service.request_summaries) == 4
 
 
-# --- making requests again ---------------------------------------------------------------------
+# --- retries -----------------------------------------------------------------------------------
 
 
 class Flaky:
-    """Fails for a time."""
+    """A callable that raises the given errors in turn, and then succeeds."""
 
     def __init__(self, *errors: StorageError) -> None:
         self.errors = list(errors)
@@ -188,8 +190,7 @@ BUSY = StorageUnavailableError("ask", "not now")
 PATIENT = Target(provider=Provider.GCS, max_retries=4, retry_timeout_seconds=60)
 
 
-def test_patience() -> None:
-    """Temporary failures are retried, and the pauses double."""
+def test_transient_errors_are_retried_with_exponential_backoff_until_success() -> None:
     waited: list[float] = []
     flaky = Flaky(BUSY, BUSY, BUSY, BUSY)
     assert call_with_retries(flaky, PATIENT, waited.append) == "done"
@@ -206,8 +207,9 @@ def test_patience() -> None:
         ([StorageDeniedError("ask", "no")], PATIENT, 1),
     ],
 )
-def test_impatience(errors: list[StorageError], target: Target, expected_calls: int) -> None:
-    """Retries are limited by the settings. Permanent failures are not retried."""
+def test_retries_stop_at_the_count_or_time_limit_and_a_denial_is_not_retried(
+    errors: list[StorageError], target: Target, expected_calls: int
+) -> None:
     flaky = Flaky(*errors)
     with pytest.raises(type(errors[0])):
         call_with_retries(flaky, target, lambda _seconds: None)

@@ -1,6 +1,6 @@
-"""How stores are reached: through a proxy of the target's own, with its time-outs and its patience.
+"""How stores are reached: proxies, corruption in transit, retries and timeouts.
 
-The hosts here do not exist: only a proxy can reach them, so whatever goes past it fails.
+The `.invalid` hosts here can only be reached through the proxy, so a request that bypasses it fails.
 """
 
 from __future__ import annotations
@@ -35,24 +35,24 @@ ACCOUNT_FILE = {"credentials.json": AccountKey().file}
 
 
 class Reached(NamedTuple):
-    """A store that is only reachable through a proxy."""
+    """A target that is meant to be reached through a proxy, with its credentials."""
 
     settings: Target
     credentials: Mapping[str, str]
-    #: Where the server really is.
+    #: The server's real URL.
     server: str
 
 
 @pytest.fixture(autouse=True)
 def nobody_is_excluded(monkeypatch: pytest.MonkeyPatch) -> None:
-    """As little of the machine's own proxies as can be."""
+    """Remove the machine's own proxy variables."""
     for name in ("http_proxy", "https_proxy", "no_proxy", "all_proxy"):
         monkeypatch.delenv(name, raising=False)
         monkeypatch.delenv(name.upper(), raising=False)
 
 
 def by_s3(request: pytest.FixtureRequest) -> Reached:
-    """MinIO."""
+    """Return a MinIO target under a host name that does not resolve."""
     minio: Minio = request.getfixturevalue("minio")
     settings = Target(
         bucket=request.getfixturevalue("bucket"),
@@ -64,7 +64,7 @@ def by_s3(request: pytest.FixtureRequest) -> Reached:
 
 
 def by_azure(request: pytest.FixtureRequest) -> Reached:
-    """Azurite."""
+    """Return an Azurite target under a host name that does not resolve."""
     azurite: Azurite = request.getfixturevalue("azurite")
     settings = Target(
         provider=Provider.AZURE,
@@ -77,7 +77,7 @@ def by_azure(request: pytest.FixtureRequest) -> Reached:
 
 
 def by_gcs(request: pytest.FixtureRequest) -> Reached:
-    """fake-gcs-server only responds to its own name, so the proxy is addressed by it."""
+    """Return a fake-gcs-server target under its real address, the only one that it responds to."""
     server: FakeGcs = request.getfixturevalue("fake_gcs")
     settings = Target(
         provider=Provider.GCS, bucket=request.getfixturevalue("gcs_bucket"), endpoint=server.url
@@ -107,8 +107,10 @@ def use_all(settings: Target, credentials: Mapping[str, str]) -> None:
 
 
 @pytest.mark.servers
-def test_everything_goes_through_the_proxy(reached: tuple[Reached, ForwardProxy]) -> None:
-    """The library's requests and our own, plain."""
+def test_plain_http_requests_of_all_operations_go_through_the_targets_proxy(
+    reached: tuple[Reached, ForwardProxy],
+) -> None:
+    """This covers both the library's requests and our own."""
     place, proxy = reached
     use_all(replace(place.settings, proxy=proxy.url), place.credentials)
     host = place.settings.endpoint.split("/")[2]
@@ -117,10 +119,9 @@ def test_everything_goes_through_the_proxy(reached: tuple[Reached, ForwardProxy]
 
 
 @pytest.mark.servers
-def test_the_environments_proxy_counts_without_one(
+def test_http_proxy_variable_is_used_if_the_target_has_no_proxy(
     reached: tuple[Reached, ForwardProxy], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As other programs have it."""
     place, proxy = reached
     monkeypatch.setenv("http_proxy", proxy.url)
     use_all(place.settings, place.credentials)
@@ -129,10 +130,10 @@ def test_the_environments_proxy_counts_without_one(
 
 @pytest.mark.servers
 @pytest.mark.parametrize("of_the_target", [False, True])
-def test_excluded_hosts_are_reached_directly(
+def test_no_proxy_bypasses_both_the_targets_proxy_and_that_of_the_environment(
     minio: Minio, bucket: str, monkeypatch: pytest.MonkeyPatch, of_the_target: bool
 ) -> None:
-    """NO_PROXY applies to both kinds of proxies. Nothing listens at this one."""
+    """Nothing listens at the proxy's address, so a request through it would fail."""
     nowhere = f"http://127.0.0.1:{free_ports(1)[0]}"
     monkeypatch.setenv("no_proxy", "127.0.0.1")
     if not of_the_target:
@@ -150,8 +151,8 @@ def test_excluded_hosts_are_reached_directly(
         ("https://s3.example", "snaps.s3.example", True),
     ],
 )
-def test_uploads_obey_no_proxy(monkeypatch, endpoint, excluded, direct):
-    """The host of the bucket decides. Nothing is sent: the library's options show the way."""
+def test_no_proxy_is_matched_against_the_buckets_virtual_host_name(monkeypatch, endpoint, excluded, direct):
+    """No request is sent: the library's client options show whether the proxy would be used."""
     monkeypatch.setenv("no_proxy", excluded)
     target = Target(bucket="snaps", region="eu-west-1", endpoint=endpoint, proxy="http://127.0.0.1:9")
     store = open_store(target, {"accessKeyId": "id", "secretAccessKey": "secret"})
@@ -161,8 +162,7 @@ def test_uploads_obey_no_proxy(monkeypatch, endpoint, excluded, direct):
 
 
 @pytest.mark.servers
-def test_tls_goes_through_the_proxy(minio_tls: Minio) -> None:
-    """The proxy only sees the host, and certificates are verified as without it."""
+def test_https_is_tunnelled_through_the_proxy_and_the_certificate_is_still_verified(minio_tls: Minio) -> None:
     minio_tls.root.make_bucket("proxied")
     assert minio_tls.ca_file is not None
     credentials = {**s3_credentials(minio_tls), "caCert": minio_tls.ca_file.read_text()}
@@ -175,16 +175,16 @@ def test_tls_goes_through_the_proxy(minio_tls: Minio) -> None:
     minio_tls.root.remove_bucket("proxied")
 
 
-# --- what is changed on its way ----------------------------------------------------------------
+# --- data corrupted in transit -----------------------------------------------------------------
 
 
 @pytest.mark.servers
 @pytest.mark.parametrize("checksum", [None, *Checksum])
 @pytest.mark.parametrize("size", [1, 6])
-def test_s3_refuses_a_part_that_was_changed(
+def test_an_s3_upload_corrupted_in_transit_is_refused_and_leaves_nothing_behind(
     minio: Minio, bucket: str, checksum: Checksum | None, size: int
 ) -> None:
-    """The signature contains the part's SHA-256, so one changed bit is refused, whatever the options are."""
+    """The signature covers the part's SHA-256, so one flipped bit is refused with any checksum option."""
     with ForwardProxy(minio.url) as proxy:
         proxy.spoils = True
         settings = Target(
@@ -198,8 +198,10 @@ def test_s3_refuses_a_part_that_was_changed(
 
 
 @pytest.mark.servers
-def test_google_has_another_md5_then(fake_gcs: FakeGcs, gcs_bucket: str) -> None:
-    """The store's MD5 differs from that of the sent data, so the object is deleted."""
+def test_a_gcs_upload_corrupted_in_transit_fails_and_the_object_is_deleted(
+    fake_gcs: FakeGcs, gcs_bucket: str
+) -> None:
+    """The store's MD5 differs from that of the data that was sent."""
     with ForwardProxy(fake_gcs.url) as proxy:
         proxy.spoils = True
         settings = Target(provider=Provider.GCS, bucket=gcs_bucket, endpoint=fake_gcs.url, proxy=proxy.url)
@@ -208,15 +210,14 @@ def test_google_has_another_md5_then(fake_gcs: FakeGcs, gcs_bucket: str) -> None
     assert fake_gcs.keys_in(gcs_bucket) == []
 
 
-# --- patience ----------------------------------------------------------------------------------
+# --- retries and timeouts ----------------------------------------------------------------------
 
 
 @pytest.mark.servers
 @pytest.mark.parametrize("retries", [0, 2])
-def test_the_library_repeats_so_often(
+def test_the_library_retries_a_failing_request_max_retries_times(
     s3_settings: Target, minio: Minio, proxy: FaultyProxy, retries: int
 ) -> None:
-    """A failed request is repeated as often as configured."""
     store = open_store(
         replace(s3_settings, max_retries=retries, retry_timeout_seconds=30), s3_credentials(minio)
     )
@@ -227,8 +228,7 @@ def test_the_library_repeats_so_often(
 
 
 @pytest.mark.parametrize("retries", [0, 2])
-def test_our_own_requests_are_repeated_so_often(retries: int) -> None:
-    """By the same setting."""
+def test_our_own_gcs_upload_retries_a_failing_part_max_retries_times(retries: int) -> None:
     with ResumableService(*[UploadFault.BUSY] * 20) as service:
         settings = Target(
             provider=Provider.GCS,
@@ -243,10 +243,9 @@ def test_our_own_requests_are_repeated_so_often(retries: int) -> None:
 
 
 @pytest.mark.servers
-def test_a_request_takes_no_longer_than_its_time_out(
+def test_a_stalled_head_or_part_upload_times_out_as_storage_unavailable(
     s3_settings: Target, minio: Minio, proxy: FaultyProxy
 ) -> None:
-    """Held for ever, it ends by itself, a part with its body, too."""
     settings = replace(s3_settings, max_retries=0, request_timeout_seconds=0.5)
     store = open_store(settings, s3_credentials(minio))
     acts: list[tuple[Call, Callable[[], object]]] = [

@@ -1,4 +1,4 @@
-"""Our own requests reach a store wherever those of the storage library do."""
+"""Our own HTTP requests work in the same environments as those of the storage library."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ KEYS = {"accessKeyId": "id", "secretAccessKey": "secret"}
 
 
 def without_key_usage(authority, issuer):
-    """The authority's certificate as `openssl req -x509` makes it, from this issuer."""
+    """Return the CA's certificate from this issuer, without key usage, as `openssl req -x509` makes it."""
     own = x509.load_pem_x509_certificate(authority.ca_file.read_bytes())
     builder = x509.CertificateBuilder(
         x509.Name.from_rfc4514_string(issuer),
@@ -37,14 +37,17 @@ def without_key_usage(authority, issuer):
         own.not_valid_before_utc.replace(tzinfo=None),
         own.not_valid_after_utc.replace(tzinfo=None),
     ).add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
-    # Nobody checks the signature of a trusted certificate.
+    # The signature of a trust anchor is not verified, so any key will do.
     certificate = builder.sign(ec.generate_private_key(ec.SECP256R1()), hashes.SHA256())
     return certificate.public_bytes(serialization.Encoding.PEM).decode()
 
 
 @pytest.mark.parametrize("issuer", ["CN=ours", "CN=unknown"], ids=["root", "intermediate"])
-def test_a_private_ca(tmp_path, issuer):
-    """By default, Python refuses such a root since 3.13, and an intermediate CA before it."""
+def test_a_private_root_or_intermediate_ca_without_key_usage_is_trusted_by_both_clients(tmp_path, issuer):
+    """The clients are the storage library's and our own.
+
+    By default, Python refuses such a root since 3.13, and an intermediate CA before 3.13.
+    """
     authority = Authority(tmp_path, "ours")
     keys = KEYS | {"caCert": without_key_usage(authority, issuer)}
     with HttpServer(lambda _: HttpResponse(200, LISTING), context=authority.server_context("s3")) as server:
@@ -53,8 +56,7 @@ def test_a_private_ca(tmp_path, issuer):
         assert [each.key for each in store.list_tiers("")] == ["a"]
 
 
-def test_a_proxy_with_tls(tmp_path, monkeypatch):
-    """The library's requests and our own take it, and send the password inside its TLS."""
+def test_library_and_own_requests_use_an_https_proxy_and_send_its_password_over_tls(tmp_path, monkeypatch):
     monkeypatch.setenv("no_proxy", "")
     authority = Authority(tmp_path, "ours")
     with HttpServer(lambda _: HttpResponse(200, LISTING), context=authority.server_context("s3")) as proxy:
@@ -69,8 +71,7 @@ def test_a_proxy_with_tls(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize(("year", "listed"), [("1601", 1970), ("9999", 2200)])
-def test_an_object_of_a_far_year(year, listed):
-    """It does not end the listing."""
+def test_s3_and_azure_listings_clamp_an_extreme_year_to_1970_or_2200(year, listed):
     with HttpServer(lambda _: HttpResponse(200, LISTING.replace("2026", year))) as server:
         store = open_store(Target(bucket="bucket", endpoint=server.url), KEYS)
         assert [each.modified.year for each in store.list_tiers("")] == [listed]
@@ -82,8 +83,10 @@ def test_an_object_of_a_far_year(year, listed):
 
 
 @pytest.mark.parametrize("act", ["head", "sweep"])
-def test_the_error_names_the_proxy(monkeypatch: pytest.MonkeyPatch, act: str) -> None:
-    """Connection errors name the proxy, for the library's requests and for ours."""
+def test_a_connection_error_names_the_proxy_but_not_its_password(
+    monkeypatch: pytest.MonkeyPatch, act: str
+) -> None:
+    """`head` is a request of the library, and `sweep` one of our own."""
     proxy = f"127.0.0.1:{free_ports(1)[0]}"
     monkeypatch.setenv("no_proxy", "")
     monkeypatch.setenv("http_proxy", f"http://user:password@{proxy}")
@@ -95,7 +98,7 @@ def test_the_error_names_the_proxy(monkeypatch: pytest.MonkeyPatch, act: str) ->
     assert "password" not in f"{raised.value!r} {raised.value.details}"
 
 
-def test_a_socks_proxy_is_refused(monkeypatch):
+def test_a_socks_proxy_is_refused_as_a_configuration_error(monkeypatch):
     """The library would fail as if the proxy were down."""
     monkeypatch.setenv("no_proxy", "")
     monkeypatch.setenv("https_proxy", "socks5://127.0.0.1:9")

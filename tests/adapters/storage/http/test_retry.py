@@ -20,8 +20,13 @@ from bao_backup.core.errors.storage import StorageUnavailableError
         pytest.param(Target(), 120, 1, 1, 1, id="the library's time counts"),
     ],
 )
-def test_a_request_that_always_fails(target, seconds, of_library, calls, retries):
-    """Each call takes `seconds`, and the library retries `of_library` times in it."""
+def test_retries_of_a_failing_request_stop_at_the_count_or_time_limit(
+    target, seconds, of_library, calls, retries
+):
+    """The library's own retries and time count towards both limits.
+
+    Each call takes `seconds`, during which the library retries `of_library` times.
+    """
     passed = []
 
     def act():
@@ -36,15 +41,20 @@ def test_a_request_that_always_fails(target, seconds, of_library, calls, retries
 
 
 @pytest.mark.parametrize(("timeout", "window", "seconds"), [(60, 60, 120), (3600, 60, 600), (5, 3600, 3600)])
-def test_the_time_of_the_library(timeout, window, seconds):
-    """It outlasts a timeout, but not a signature, unless the target itself asks for that."""
+def test_the_librarys_retry_window_is_extended_by_a_request_timeout_up_to_ten_minutes(
+    timeout, window, seconds
+):
+    """The limit exists because the library does not sign a request again when it retries.
+
+    A longer window that the target itself sets is kept.
+    """
     target = Target(request_timeout_seconds=timeout, retry_timeout_seconds=window)
     assert retry_options(target)["retry_timeout"].total_seconds() == seconds
 
 
 @pytest.mark.parametrize(("window", "pause"), [(3600, 1.0), (60, 1.0), (10, 1.0), (3, 0.3), (1, 0.1)])
-def test_patient_retries(window, pause):
-    """The library's retries and ours both pause longer, but only for a target that asks for it."""
+def test_patient_retries_lengthen_the_first_pause_to_a_tenth_of_the_window_up_to_1s(window, pause):
+    """This applies to the library's retries and ours. An ordinary target's first pause is 0.1 s."""
     plain = Target(retry_timeout_seconds=window)
     patient = plain.with_patient_retries()
     assert retry_options(plain)["backoff"]["init_backoff"].total_seconds() == 0.1

@@ -27,18 +27,18 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.providers import Provider
 from bao_backup.ports import Store
 
-#: Made in an order that is not that of keys, in three folders, with what has to be escaped.
+#: Generated out of key order, in three folders, with characters that need escaping.
 NAMES = [f"many/{('a b', 'ä+ö', 'z')[number % 3]}/{number:05}" for number in range(10_050)]
-#: What a listing of `many` must not give.
+#: Neighbouring keys that a listing of `many` must not return.
 BESIDE = ["many-more/1", "mane/1", "manz"]
 
 
 def check(store: Store, requests: Callable[[], int], pages: int, names: list[str] = NAMES) -> None:
-    """Check that each object is listed once, in order, with this number of requests on demand."""
+    """Assert that each object is listed once, in order, and that `pages` pages are fetched lazily."""
     before = requests()
     listed = store.list("many")
     first = next(listed)
-    assert requests() - before <= 2  # the library may ask for one page ahead
+    assert requests() - before <= 2  # the library may prefetch one page
     found = [first.key, *(stored.key for stored in listed)]
     assert len(found) == len(set(found)) == len(names)
     assert found == sorted(names)
@@ -46,8 +46,13 @@ def check(store: Store, requests: Callable[[], int], pages: int, names: list[str
 
 
 @pytest.mark.servers
-def test_s3(minio: Minio, bucket: str, proxy: FaultyProxy) -> None:
-    """MinIO returns 1,000 objects on each page, like Amazon."""
+def test_s3_lists_10050_objects_in_order_in_11_pages_and_can_start_after_a_key(
+    minio: Minio, bucket: str, proxy: FaultyProxy
+) -> None:
+    """MinIO returns 1,000 objects on each page, like Amazon.
+
+    A listing after a key fetches one short page first, and more only on demand.
+    """
     minio.root.call_api("PUT", f"/{bucket}/manz", body=b"")
     minio.copy_on_disk(bucket, "manz", [*NAMES, *BESIDE[:2]])
     settings = Target(bucket=bucket, endpoint=proxy.url)
@@ -76,8 +81,10 @@ def test_s3(minio: Minio, bucket: str, proxy: FaultyProxy) -> None:
     ],
     ids=["all", "cut", "empty", "cut silently", "from the start", "unsorted", "refused", "invalid"],
 )
-def test_a_short_page_hides_nothing(page, token, expected_starts):
-    """Whatever a store makes of the request: a pin that is not listed would be deleted."""
+def test_listing_after_a_key_is_complete_even_if_the_short_page_is_cut_or_invalid(
+    page, token, expected_starts
+):
+    """The full listing takes over where needed. If a pin were missed, its backup would be deleted."""
     count = 20 if not expected_starts else 2 * SHORT_PAGE_SIZE
     objects = [Stored(key=f"k/{number:03}", size=1, modified=datetime.now(UTC)) for number in range(count)]
     begun = []
@@ -97,8 +104,11 @@ def test_a_short_page_hides_nothing(page, token, expected_starts):
 
 @pytest.mark.servers
 @pytest.mark.repeat
-def test_azure(azurite: Azurite, container: str) -> None:
-    """Azure returns 5,000 objects on each page. Azurite's time for a write grows with its objects."""
+def test_azure_lists_5050_objects_in_order_in_two_pages(azurite: Azurite, container: str) -> None:
+    """Azure returns 5,000 objects on each page.
+
+    The test uses fewer objects than the others, because Azurite's writes slow down as it fills.
+    """
     names = NAMES[:5_050]
     azurite.root.put_empty(container, [*names, *BESIDE])
     with FaultyProxy(azurite.url.removesuffix(f"/{ACCOUNT}")) as proxy:
@@ -112,7 +122,7 @@ def test_azure(azurite: Azurite, container: str) -> None:
 
 
 def google_page(method: str, path: str) -> HttpResponse | None:
-    """A page of Google's XML API ("List objects" in Cloud Storage's documentation) with 1,000 objects."""
+    """Return a page of 1,000 objects of Google's XML API ("List objects" in its documentation)."""
     query = parse_qs(urlsplit(path).query)
     if method != "GET" or query.get("list-type") != ["2"]:
         return None
@@ -132,16 +142,17 @@ def google_page(method: str, path: str) -> HttpResponse | None:
     )
 
 
-def test_gcs_in_pages() -> None:
-    """Google returns 1,000 objects on each page. A stand-in does that, since fake-gcs-server has no pages."""
+def test_gcs_lists_10050_objects_in_order_in_11_pages() -> None:
+    """Google returns 1,000 objects on each page.
+
+    A stand-in is used, since fake-gcs-server does not paginate.
+    """
     with Answering() as server:
         server.first = google_page
         check(open_vendor("gs", server.url), lambda: len(server.request_lines), pages=11)
 
 
-def test_a_page_that_fails() -> None:
-    """If a page fails, the listing raises an error, so that it never seems complete."""
-
+def test_a_failing_page_raises_an_error_instead_of_ending_the_listing_early() -> None:
     def third_fails(method: str, path: str) -> HttpResponse | None:
         return google_page(method, path) if "continuation-token=2000" not in path else HttpResponse(503)
 
@@ -153,14 +164,14 @@ def test_a_page_that_fails() -> None:
         assert len(server.request_lines) == 3
 
 
-#: Keys that the library has no path for, in the way of backups: of an S3 tool, a typing error, an attack.
+#: Keys that the library cannot represent as paths, left among the backups by an S3 tool, a typo or an attack.
 FOREIGN = ["many/a//b", "many/a/./b", "many/a/../b", "many/m/t\tb", "many/z/"]
 GOOD = [f"many/{letter}/{number:04}" for letter in "amz" for number in range(700)]
 FIRST_PAGE = 1000
 
 
 def one_of_each(vendor: str) -> Callable[[str, str], HttpResponse | None]:
-    """A store's answer to a listing with foreign keys on both pages, as each vendor writes it."""
+    """Return a responder for a two-page listing in the vendor's format, with foreign keys on both pages."""
     names = sorted([*GOOD, *FOREIGN])
 
     def answer(method: str, path: str) -> HttpResponse | None:
@@ -195,8 +206,7 @@ def one_of_each(vendor: str) -> Callable[[str, str], HttpResponse | None]:
 
 
 @pytest.mark.parametrize("vendor", ["s3", "gs", "azure"])
-def test_foreign_keys_hide_nothing(vendor: str) -> None:
-    """Objects with keys that no backup can have are skipped, and all others are listed once."""
+def test_keys_that_are_invalid_paths_are_skipped_and_all_others_are_listed_once(vendor: str) -> None:
     with Answering() as server:
         server.first = one_of_each(vendor)
         listed = list(open_vendor(vendor, server.url).list("many"))
@@ -217,8 +227,7 @@ def test_foreign_keys_hide_nothing(vendor: str) -> None:
         ("<Contents><Key>many/1</Key></Contents>", "invalid listing"),
     ],
 )
-def test_a_broken_listing_is_never_the_whole(page: str, why: str) -> None:
-    """A page that cannot be read, or does not lead to the next one, ends the listing in an error."""
+def test_a_page_that_is_invalid_or_does_not_lead_to_the_next_fails_the_listing(page: str, why: str) -> None:
     facts = "<Size>7</Size><LastModified>2026-11-22T02:00:00Z</LastModified>"
     foreign = f"<Contents><Key>many//1</Key>{facts}</Contents>"
 
@@ -234,8 +243,13 @@ def test_a_broken_listing_is_never_the_whole(page: str, why: str) -> None:
 
 @pytest.mark.parametrize("vendor", ["s3", "gs", "azure"])
 @pytest.mark.parametrize("page", ["<!DOCTYPE html><html><body/></html>", "<Welcome/>", "hello"])
-def test_a_web_page_is_no_empty_bucket(vendor: str, page: str) -> None:
-    """As where the endpoint is that of a store's console: nobody may believe that there are no backups."""
+def test_a_web_page_in_place_of_a_listing_raises_instead_of_showing_an_empty_bucket(
+    vendor: str, page: str
+) -> None:
+    """This happens if the endpoint is the store's web console.
+
+    It must not look as if there were no backups.
+    """
     with Answering() as server:
         server.reply = HttpResponse(200, page)
         with pytest.raises(StorageError):
@@ -243,8 +257,10 @@ def test_a_web_page_is_no_empty_bucket(vendor: str, page: str) -> None:
 
 
 @pytest.mark.servers
-def test_foreign_keys_in_azurite(azurite: Azurite, container: str) -> None:
-    """A real service's answer to the request of our own."""
+def test_an_azurite_listing_skips_a_key_with_a_double_slash_and_returns_the_rest(
+    azurite: Azurite, container: str
+) -> None:
+    """Such a key makes the adapter send its own listing request, here to a real server."""
     azurite.root.put_empty(container, ["many/1", "many/a//b", "many/ä b+%2F", "many/z", "manz"])
     settings = Target(
         provider=Provider.AZURE,
@@ -257,8 +273,7 @@ def test_foreign_keys_in_azurite(azurite: Azurite, container: str) -> None:
     assert len(list(store.list(""))) == 4
 
 
-def test_file(tmp_path: Path) -> None:
-    """A folder is read file by file, without pages."""
+def test_a_folder_store_lists_10050_files_once_each_in_order(tmp_path: Path) -> None:
     for name in [*NAMES, *BESIDE]:
         path = tmp_path / name
         path.parent.mkdir(parents=True, exist_ok=True)

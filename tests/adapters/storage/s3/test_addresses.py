@@ -1,6 +1,6 @@
-"""How an S3 bucket is addressed, on a real MinIO: in the host's name or in the path, over TLS, in a region.
+"""Virtual-hosted and path-style addressing, TLS and regions, against a real MinIO.
 
-The name of the server resolves nowhere: a proxy takes each connection to it, as it is, to the server.
+The server's host name does not resolve, so a proxy forwards each connection to the server unchanged.
 """
 
 from __future__ import annotations
@@ -43,11 +43,11 @@ class Site(NamedTuple):
 
     @property
     def host(self) -> str:
-        """As addresses have it."""
+        """The server's host name and port."""
         return f"{DOMAIN}:{self.server.port}"
 
     def opened(self, bucket: str, *, trusted: bool = True, region: str = REGION, **changes: Any) -> Store:
-        """The bucket, by the server's name."""
+        """Open a store on the bucket, by the server's host name and through the proxy."""
         settings = Target(
             bucket=bucket,
             endpoint=f"https://{self.host}",
@@ -81,7 +81,7 @@ def lockable(site: Site) -> str:
 
 
 def operations(store: Store, site: Site, bucket: str) -> dict[str, Callable[[], object]]:
-    """Use each operation once, with the library's requests and ours."""
+    """Return a call for each operation by name, covering the library's requests and our own."""
 
     def sweep() -> None:
         site.server.root.begin_upload(bucket, KEY)
@@ -108,8 +108,9 @@ def operations(store: Store, site: Site, bucket: str) -> dict[str, Callable[[], 
 
 
 @pytest.mark.parametrize("path_style", [False, True])
-def test_every_request_is_addressed_and_signed_so(site: Site, lockable: str, path_style: bool) -> None:
-    """All requests use the configured style, the private CA and the region."""
+def test_all_operations_succeed_over_tls_in_the_configured_addressing_style_and_region(
+    site: Site, lockable: str, path_style: bool
+) -> None:
     site.proxy.destinations.clear()
     store = site.opened(
         lockable, use_path_style=path_style, object_lock=ObjectLock(mode=LockMode.GOVERNANCE, days=1)
@@ -125,8 +126,8 @@ def test_every_request_is_addressed_and_signed_so(site: Site, lockable: str, pat
     assert {destination for _, destination in site.proxy.destinations} == {expected}
 
 
-def test_a_name_with_dots_is_in_the_path(site: Site) -> None:
-    """No certificate fits it in the host's name."""
+def test_a_bucket_name_with_dots_is_addressed_in_path_style(site: Site) -> None:
+    """As part of the host name, it would not match a wildcard certificate."""
     site.server.root.make_bucket("with.dots")
     site.proxy.destinations.clear()
     store = site.opened("with.dots")
@@ -136,8 +137,9 @@ def test_a_name_with_dots_is_in_the_path(site: Site) -> None:
 
 
 @pytest.mark.parametrize("path_style", [False, True])
-def test_the_region_of_the_secret_counts(site: Site, lockable: str, path_style: bool) -> None:
-    """It counts if the document has no region."""
+def test_the_region_in_the_secret_is_used_if_the_document_has_none(
+    site: Site, lockable: str, path_style: bool
+) -> None:
     settings = Target(
         bucket=lockable,
         endpoint=f"https://{site.host}",
@@ -152,8 +154,10 @@ def test_the_region_of_the_secret_counts(site: Site, lockable: str, path_style: 
 
 
 @pytest.mark.parametrize("path_style", [False, True])
-def test_another_region(site: Site, lockable: str, path_style: bool) -> None:
-    """Each request with a detailed answer reports the right region."""
+def test_a_wrong_region_fails_each_operation_with_a_region_error_except_for_head(
+    site: Site, lockable: str, path_style: bool
+) -> None:
+    """The error names the right region. `head` fails too, but without these details."""
     store = site.opened(lockable, region="us-east-1", use_path_style=path_style)
     for name, act in operations(store, site, lockable).items():
         if name == "delete_many":
@@ -163,14 +167,15 @@ def test_another_region(site: Site, lockable: str, path_style: bool) -> None:
             continue
         with pytest.raises(StorageError) as raised:
             act()
-        if name != "head":  # an answer to HEAD has no body
+        if name != "head":  # a response to HEAD has no body
             assert isinstance(raised.value, StorageRegionError), (name, raised.value.message)
             assert REGION in raised.value.message
 
 
 @pytest.mark.parametrize("path_style", [False, True])
-def test_an_unknown_ca(site: Site, lockable: str, path_style: bool) -> None:
-    """No request of either kind is sent to a server whose certificate does not verify."""
+def test_a_certificate_from_an_unknown_ca_fails_each_operation_as_untrusted(
+    site: Site, lockable: str, path_style: bool
+) -> None:
     store = site.opened(lockable, trusted=False, use_path_style=path_style)
     for name, act in operations(store, site, lockable).items():
         if name == "delete_many":
@@ -181,8 +186,10 @@ def test_an_unknown_ca(site: Site, lockable: str, path_style: bool) -> None:
             act()
 
 
-def test_a_certificate_without_the_buckets_name_leads_to_path_style(site: Site, lockable: str) -> None:
-    """Both kinds of request name the host that they asked. The wildcard covers only one label."""
+def test_a_certificate_that_does_not_cover_the_buckets_host_suggests_path_style(
+    site: Site, lockable: str
+) -> None:
+    """A wildcard covers only one label. For the library's requests and ours, the error names the host."""
     endpoint = f"https://minio.{site.host}"
     settings = Target(bucket=lockable, endpoint=endpoint, region=REGION, proxy=site.proxy.url, max_retries=0)
     store = open_store(settings, {**s3_credentials(site.server), "caCert": site.ca})
@@ -193,8 +200,10 @@ def test_a_certificate_without_the_buckets_name_leads_to_path_style(site: Site, 
         assert "usePathStyle" in raised.value.hint
 
 
-def test_a_store_that_ignores_the_buckets_name_leads_to_path_style(minio: Minio, bucket: str) -> None:
-    """With wildcard DNS, MinIO takes the first folder of the key for the bucket."""
+def test_a_store_that_ignores_the_bucket_in_the_host_name_fails_with_a_path_style_hint(
+    minio: Minio, bucket: str
+) -> None:
+    """With wildcard DNS, MinIO mistakes the first folder of the key for the bucket."""
     with ForwardProxy(minio.url) as proxy:
         endpoint = f"http://minio.invalid:{minio.port}"
         settings = Target(bucket=bucket, endpoint=endpoint, proxy=proxy.url, allow_insecure=True)

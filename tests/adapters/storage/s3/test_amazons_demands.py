@@ -1,4 +1,4 @@
-"""The whole life of a backup, behind a proxy that enforces Amazon's requirements."""
+"""The life cycle of a backup, behind a proxy that enforces rules of Amazon S3 that MinIO does not."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def locking(servers_folder: Path) -> Iterator[Minio]:
 
 
 def live(store: Store, key: str) -> None:
-    """Do with one backup what runs, checks and prunes do."""
+    """Perform the store operations that runs, checks and prunes perform for one backup."""
     store.sweep(FOLDER)
     store.put(key, blocks(12))
     assert store.head(key).size == 12 * MIB
@@ -52,8 +52,8 @@ def live(store: Store, key: str) -> None:
     store.describe()
 
 
-def test_a_life(locking: Minio) -> None:
-    """Every request is signed for the region, and no name is written twice without a condition."""
+def test_a_backups_life_cycle_breaks_none_of_the_enforced_amazon_rules(locking: Minio) -> None:
+    """Every request is signed for the region, and no key is written twice without a condition."""
     with StrictS3(locking.url, locks=False) as proxy:
         store = open_store(Target(bucket="plain", endpoint=proxy.url), s3_credentials(locking))
         live(store, KEY)
@@ -70,8 +70,10 @@ def test_a_life(locking: Minio) -> None:
     ],
     ids=["objectLock", "s3.objectLock", "s3.checksum"],
 )
-def test_a_bucket_that_locks(locking: Minio, option: dict[str, object]) -> None:
-    """Objects that are locked have a checksum without any further option."""
+def test_with_a_lock_or_checksum_option_uploads_carry_the_checksum_amazon_requires(
+    locking: Minio, option: dict[str, object]
+) -> None:
+    """Amazon refuses an upload without a checksum to a bucket with object lock."""
     key = KEY.replace("0123abcd", f"{abs(hash(str(option))):08x}"[:8])
     with StrictS3(locking.url, locks=True) as proxy:
         target = Target(bucket="locking", endpoint=proxy.url)
@@ -84,8 +86,10 @@ def test_a_bucket_that_locks(locking: Minio, option: dict[str, object]) -> None:
 
 
 @pytest.mark.parametrize("first", ["small", "stream", "large"])
-def test_a_bucket_that_locks_by_itself(locking: Minio, first: str) -> None:
-    """No option is needed: after one refusal, checksums are sent. Only a large upload has to start again."""
+def test_without_options_checksums_are_sent_after_a_locking_bucket_refuses_one_upload(
+    locking: Minio, first: str
+) -> None:
+    """A small first upload is retried at once. A large one fails as restartable."""
     key = f"{KEY}-{first}"
     with StrictS3(locking.url, locks=True, once=False) as proxy:
         store = open_store(Target(bucket="locking", endpoint=proxy.url), s3_credentials(locking))
@@ -100,13 +104,13 @@ def test_a_bucket_that_locks_by_itself(locking: Minio, first: str) -> None:
             assert raised.value.restartable
         store.put(key, blocks(12))
         store.create(f"{key}.json", b"{}")
-        # By name, since another part of the first upload may be refused late.
+        # Compare paths, not counts: another part of the first upload may be refused late.
         assert proxy.refused_paths == {f"/locking/{key}.first"}
         assert read(store, key) == b"".join(blocks(12))
 
 
-def test_a_copy_into_a_bucket_that_locks_by_itself(locking, tmp_path):
-    """The upload of a large backup is the first write, is refused, and starts again."""
+def test_a_large_copy_into_a_bucket_with_a_default_lock_restarts_and_succeeds(locking, tmp_path):
+    """The upload is the store's first write, so it has no checksum and is refused once."""
     world = World(tmp_path)
     key = world.add(0, body=b"".join(build_archive([(b"logical/a", Random(0).randbytes(9 * MIB))])))
     credentials = s3_credentials(locking)
@@ -117,8 +121,7 @@ def test_a_copy_into_a_bucket_that_locks_by_itself(locking, tmp_path):
         assert [(each.key, each.proven) for each in into.backups()] == [(key, True)]
 
 
-def test_the_wrong_region(locking: Minio) -> None:
-    """A signature for another region is refused, and the error names the right one."""
+def test_a_request_signed_for_the_wrong_region_fails_and_names_the_right_one(locking: Minio) -> None:
     with StrictS3(locking.url, locks=False, region="eu-central-1") as proxy:
         store = open_store(Target(bucket="plain", endpoint=proxy.url), s3_credentials(locking))
         with pytest.raises(StorageError) as raised:

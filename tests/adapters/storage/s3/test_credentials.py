@@ -1,4 +1,4 @@
-"""Keys are fetched once, and renewed before they expire. Failures are handled."""
+"""Temporary S3 keys are cached and renewed before they expire, also when a renewal fails."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ BUSY = StorageUnavailableError("log in", "not now")
 
 
 class Source:
-    """Returns keys or raises errors, in order, the last one for ever. It also has the time."""
+    """A key service with its own clock. Returns keys or raises errors in order, repeating the last."""
 
     def __init__(self, *answers: float | StorageError | None) -> None:
-        """Seconds that keys last, None for ever, or an error."""
+        """Each answer is the keys' lifetime in seconds, None for keys that never expire, or an error."""
         self.answers = list(answers)
         self.fetches = 0
         self.now = BEGIN
@@ -37,7 +37,7 @@ class Source:
         self.login = S3CredentialProvider(self.fetch, self.translator, lambda: self.now, self.waited.append)
 
     def fetch(self) -> IssuedKeys:
-        """The next answer."""
+        """Return the next keys, or raise the next error."""
         answer = self.answers[min(self.fetches, len(self.answers) - 1)]
         self.fetches += 1
         if isinstance(answer, StorageError):
@@ -46,39 +46,37 @@ class Source:
         return IssuedKeys(Keys(f"key-{self.fetches}", f"hush-{self.fetches}", "token"), expires)
 
     def after(self, seconds: float) -> str:
-        """The key that is used after this time."""
+        """Move the clock to `seconds` after the start, and return the access key in use."""
         self.now = BEGIN + timedelta(seconds=seconds)
         return self.login()["access_key_id"]
 
 
 def keys_at(source: Source, moments: Sequence[float]) -> list[str]:
-    """Which keys are used at these moments."""
+    """Return the access key in use at each of these times."""
     return [source.after(moment) for moment in moments]
 
 
-def test_nothing_is_asked_before_it_is_needed() -> None:
-    """Creating the provider sends no request."""
+def test_creating_the_credential_provider_fetches_no_keys() -> None:
     assert Source(3600).fetches == 0
 
 
-def test_keys_that_do_not_end() -> None:
-    """Keys without an expiry are fetched once."""
+def test_keys_without_an_expiry_are_fetched_only_once() -> None:
     source = Source(None)
     assert keys_at(source, [0, 1e6]) == ["key-1", "key-1"]
     assert source.login()["expires_at"] is None
 
 
 @pytest.mark.parametrize("lasting", [3600, 1200, 900, 60, 1])
-def test_renewal(lasting: float) -> None:
-    """Keys are renewed five minutes before they expire, or when a quarter of their lifetime is left."""
+def test_keys_are_renewed_shortly_before_they_expire(lasting: float) -> None:
+    """The margin is five minutes or a quarter of their lifetime, whichever is shorter."""
     source = Source(lasting)
     early = min(RENEWAL_MARGIN.total_seconds(), lasting / 4)
     moments = [0, lasting - early - 0.01, lasting - early, 2 * lasting]
     assert keys_at(source, moments) == ["key-1", "key-1", "key-2", "key-3"]
 
 
-def test_what_the_library_gets() -> None:
-    """Key, secret, session token and end, and the sweep signs with the same."""
+def test_the_provider_gives_the_library_and_our_own_signer_the_same_keys() -> None:
+    """The library also gets their expiry."""
     source = Source(900)
     assert source.login() == {
         "access_key_id": "key-1",
@@ -89,8 +87,7 @@ def test_what_the_library_gets() -> None:
     assert source.login.keys() == Keys("key-1", "hush-1", "token")
 
 
-def test_a_renewal_that_fails() -> None:
-    """While the old keys last they are used, and the service is left alone for a while."""
+def test_after_a_failed_renewal_the_valid_old_keys_are_used_during_a_backoff() -> None:
     source = Source(900, REFUSED, REFUSED, 900)
     pause = RENEWAL_BACKOFF.total_seconds()
     assert keys_at(source, [0, 700, 701, 700 + pause - 1]) == ["key-1"] * 4
@@ -98,14 +95,13 @@ def test_a_renewal_that_fails() -> None:
     assert keys_at(source, [700 + pause, 700 + 2 * pause]) == ["key-1", "key-4"]
 
 
-def test_a_renewal_that_fails_at_the_last_moment() -> None:
-    """The service is not left alone for longer than the keys last."""
+def test_the_backoff_after_a_failed_renewal_ends_when_the_old_keys_expire() -> None:
     source = Source(900, REFUSED, 900)
     assert keys_at(source, [0, 899, 900]) == ["key-1", "key-1", "key-3"]
 
 
-def test_keys_that_ended() -> None:
-    """Without new keys, each request fails with the reason."""
+def test_expired_keys_that_cannot_be_renewed_raise_the_login_error_until_renewed() -> None:
+    """Meanwhile, the library's own error is translated into that login error."""
     source = Source(900, REFUSED, 900)
     source.after(0)
     with pytest.raises(StorageLoginError):
@@ -116,8 +112,7 @@ def test_keys_that_ended() -> None:
     assert source.translator.translate(failed, "upload", "key") is not REFUSED
 
 
-def test_a_service_that_is_busy() -> None:
-    """A busy service is asked several times. A refusal is not retried."""
+def test_a_busy_key_service_is_retried_with_backoff_but_a_refusal_is_not() -> None:
     source = Source(BUSY, BUSY, 900)
     assert source.after(0) == "key-3"
     source = Source(BUSY)
@@ -131,8 +126,7 @@ def test_a_service_that_is_busy() -> None:
     assert source.fetches == 1
 
 
-def test_secrets_stay_unsaid() -> None:
-    """The keys of the moment and those before are in no details."""
+def test_current_and_previous_keys_and_the_session_token_are_redacted() -> None:
     source = Source(1)
     keys_at(source, [0, 2])
     redacted = source.translator.redact("key-1 hush-1 key-2 hush-2 token")

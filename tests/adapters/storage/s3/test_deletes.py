@@ -30,7 +30,7 @@ Answer = tuple[int, str]
 
 @dataclass
 class Bucket:
-    """The answers of a bucket to bulk deletes, and to single ones."""
+    """A bucket's responses to bulk and single deletes, and the requests that it has received."""
 
     many: Callable[[list[str]], Answer]
     one: Callable[[str], Answer] = lambda _key: (204, "")
@@ -39,7 +39,7 @@ class Bucket:
 
 
 def result(*errors: tuple[str, str, str], space: str = SPACE) -> Answer:
-    """The answer of S3 to an accepted request."""
+    """Return S3's response to an accepted bulk delete, with these per-key errors."""
     refused = "".join(
         f"<Error><Key>{key}</Key><Code>{code}</Code><Message>{message}</Message></Error>"
         for key, code, message in errors
@@ -49,7 +49,7 @@ def result(*errors: tuple[str, str, str], space: str = SPACE) -> Answer:
 
 
 def refusal(status: int, code: str) -> Answer:
-    """The answer of S3 to a refused request."""
+    """Return S3's response to a refused request."""
     return status, f"<Error><Code>{code}</Code><Message>no</Message></Error>"
 
 
@@ -78,14 +78,16 @@ def bucket() -> Iterator[Bucket]:
 
 
 def deleted(bucket: Bucket, keys: list[str] = KEYS) -> dict[str, type[StorageError]]:
-    """Delete the objects, and return the failures."""
+    """Delete the keys, and return the error type of each one that failed."""
     assert bucket.store is not None
     return {key: type(error) for key, error in bucket.store.delete_many(keys).items()}
 
 
 @pytest.mark.parametrize("space", [SPACE, "", "urn:other"])
-def test_each_refusal_is_told_with_its_key(bucket: Bucket, space: str) -> None:
-    """Refusals have the errors of single deletes, and temporary ones are retried. Missing is no failure."""
+def test_a_bulk_delete_reports_errors_per_key_and_retries_throttled_keys_singly(
+    bucket: Bucket, space: str
+) -> None:
+    """The errors are those of single deletes. A missing key is not a failure."""
     bucket.many = lambda _keys: result(
         ("a/1.snap", "AccessDenied", "Access Denied because object protected by object lock."),
         ("a/2 ü&amp;.snap", "SlowDown", "later"),
@@ -98,8 +100,8 @@ def test_each_refusal_is_told_with_its_key(bucket: Bucket, space: str) -> None:
     assert deleted(bucket) == {"a/1.snap": ObjectLockedError, "a/2 ü&.snap": StorageThrottledError}
 
 
-def test_codes_of_other_stores(bucket: Bucket) -> None:
-    """An object in the answer has no status, so none is made up for an unknown code."""
+def test_a_vendors_lock_code_maps_to_locked_and_an_unknown_code_to_a_generic_error(bucket: Bucket) -> None:
+    """A per-key error has no HTTP status, so the message quotes the unknown code without inventing one."""
     bucket.many = lambda _keys: result(
         ("a/1.snap", "ObjectLockedByBucketPolicy", ""), ("a/3.snap", "Odd", "")
     )
@@ -108,8 +110,7 @@ def test_codes_of_other_stores(bucket: Bucket) -> None:
     assert (type(failed["a/3.snap"]), failed["a/3.snap"].why[-6:]) == (StorageError, " (Odd)")
 
 
-def test_thousands_are_a_request_a_thousand(bucket: Bucket) -> None:
-    """No request has more than 1,000 keys. A single key gets a normal request."""
+def test_2001_keys_are_deleted_in_two_batches_of_1000_and_one_single_delete(bucket: Bucket) -> None:
     assert deleted(bucket, [f"a/{number}" for number in range(2001)]) == {}
     assert bucket.requests == ["many 1000", "many 1000", "one /b/a/2000"]
 
@@ -124,8 +125,7 @@ def test_thousands_are_a_request_a_thousand(bucket: Bucket) -> None:
         refusal(403, "AccessDenied"),
     ],
 )
-def test_a_store_that_does_not_take_it_is_asked_for_each(bucket: Bucket, answer: Answer) -> None:
-    """Then the store reports the result for each object."""
+def test_a_refused_bulk_delete_falls_back_to_one_delete_per_key(bucket: Bucket, answer: Answer) -> None:
     bucket.many = lambda _keys: answer
     bucket.one = lambda path: refusal(403, "AccessDenied") if path.endswith("3.snap") else (204, "")
     assert deleted(bucket) == {"a/3.snap": StorageDeniedError}
@@ -139,10 +139,10 @@ def test_a_store_that_does_not_take_it_is_asked_for_each(bucket: Bucket, answer:
         (refusal(503, "ServiceUnavailable"), StorageUnavailableError, 2),
     ],
 )
-def test_a_store_that_takes_nothing_is_not_asked_for_each(
+def test_a_login_error_or_outage_fails_all_keys_without_falling_back_to_single_deletes(
     bucket: Bucket, answer: Answer, kind: type[StorageError], requests: int
 ) -> None:
-    """Wrong credentials affect all objects. Temporary failures are retried."""
+    """Both would affect every key. Only the outage is retried."""
     bucket.many = lambda _keys: answer
     assert deleted(bucket) == dict.fromkeys(KEYS, kind)
     assert bucket.requests == ["many 3"] * requests
@@ -151,8 +151,10 @@ def test_a_store_that_takes_nothing_is_not_asked_for_each(
 @pytest.mark.parametrize(
     "answer", [(200, "<html/>"), result(("other", "AccessDenied", "")), (200, ""), (200, "no XML")]
 )
-def test_an_answer_of_another_kind_is_no_success(bucket: Bucket, answer: Answer) -> None:
-    """A proxy's page does not mean that anything was deleted."""
+def test_a_200_that_is_no_valid_delete_result_does_not_count_as_deleted(
+    bucket: Bucket, answer: Answer
+) -> None:
+    """A proxy's web page, for example, does not mean that anything was deleted."""
     bucket.many = lambda _keys: answer
     bucket.one = lambda _path: refusal(403, "AccessDenied")
     assert set(deleted(bucket)) == set(KEYS)

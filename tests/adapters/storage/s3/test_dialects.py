@@ -1,4 +1,4 @@
-"""Unusual answers of S3-compatible stores are imitated, and handled by the adapter."""
+"""The adapter copes with unusual responses of S3-compatible stores, imitated by a scripted server."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ PAGE = "<!DOCTYPE html><html><head><title>Welcome</title></head><body><p>It work
 
 @pytest.fixture
 def server() -> Iterator[Answering]:
-    """A server whose answers a test chooses."""
+    """A server whose responses the test sets."""
     with Answering() as started:
         yield started
 
@@ -41,7 +41,7 @@ def server() -> Iterator[Answering]:
 
 
 def in_parts(etag: str) -> Callable[[str, str], HttpResponse | None]:
-    """Complete a multipart upload with this ETag, while HEAD returns the ETag in quotes."""
+    """Return a responder that completes a multipart upload with this ETag, and quotes the ETag of HEAD."""
 
     def first(method: str, path: str) -> HttpResponse | None:
         if method == "POST" and "uploads" in path:
@@ -71,16 +71,17 @@ def in_parts(etag: str) -> Callable[[str, str], HttpResponse | None]:
         ("&quot;&quot;", None),
     ],
 )
-def test_etags(server: Answering, etag: str, expected: str | None) -> None:
-    """Quotes around an ETag do not matter. An empty one counts as none."""
+def test_an_unquoted_or_weak_etag_is_normalized_and_an_empty_one_becomes_none(
+    server: Answering, etag: str, expected: str | None
+) -> None:
     server.first = in_parts(etag)
     store = open_vendor("s3", server.url)
     assert store.put(KEY, blocks(12)).etag == expected
     assert store.head(KEY).etag == '"abc-2"'
 
 
-def test_a_missing_key_in_place_of_a_failed_precondition(server: Answering) -> None:
-    """An object that was deleted since it was read counts as changed, also if the store answers 404."""
+def test_a_conditional_replace_that_gets_404_raises_object_changed(server: Answering) -> None:
+    """An object that was deleted since it was read counts as changed."""
     server.reply = HttpResponse(404, "<Error><Code>NoSuchKey</Code></Error>")
     seen = Stored(key=KEY, size=5, modified=datetime.now(UTC), etag='"abc"')
     with pytest.raises(ObjectChangedError):
@@ -91,14 +92,14 @@ def test_a_missing_key_in_place_of_a_failed_precondition(server: Answering) -> N
 
 
 def moment(ago: timedelta) -> str:
-    """As S3 writes times."""
+    """Return the time that long ago, in S3's format."""
     return f"{datetime.now(UTC) - ago:%Y-%m-%dT%H:%M:%S.000Z}"
 
 
 def uploads(
     *initiated: str, space: str = AMAZON, more: str = "<IsTruncated>false</IsTruncated>"
 ) -> HttpResponse:
-    """A list with an upload of the key for each of these times."""
+    """Return a listing with one unfinished upload of the key for each of these `Initiated` elements."""
     each = "".join(
         f"<Upload><Key>{KEY}</Key><UploadId>{n}</UploadId>{t}</Upload>" for n, t in enumerate(initiated)
     )
@@ -106,7 +107,7 @@ def uploads(
 
 
 def parts(count: int, age: timedelta) -> HttpResponse:
-    """A list of parts with this age."""
+    """Return a listing of `count` parts of this age."""
     each = "".join(
         f'<Part><PartNumber>{number}</PartNumber><ETag>"{number}"</ETag><Size>1</Size>'
         f"<LastModified>{moment(age)}</LastModified></Part>"
@@ -120,7 +121,7 @@ DEAD = f"<Initiated>{moment(LONG_AGO)}</Initiated>"
 
 
 def with_uploads(listed: HttpResponse, *looks: HttpResponse) -> Callable[[str, str], HttpResponse | None]:
-    """A bucket with these uploads. Each request for parts gets the next answer."""
+    """Return a responder for a bucket with these uploads. Each request for parts gets the next of `looks`."""
     remaining = list(looks)
 
     def first(method: str, path: str) -> HttpResponse | None:
@@ -134,13 +135,14 @@ def with_uploads(listed: HttpResponse, *looks: HttpResponse) -> Callable[[str, s
 
 
 def aborted(server: Answering) -> int:
-    """How many uploads were aborted."""
+    """Return the number of abort requests that the server has received."""
     return sum(line.startswith("DELETE ") for line in server.request_lines)
 
 
 @pytest.mark.parametrize("space", [AMAZON, "", ' xmlns="urn:another"'])
-def test_sweep_in_any_namespace(server: Answering, space: str) -> None:
-    """A dead upload is found whatever the namespace of the answer is."""
+def test_a_sweep_aborts_a_stale_upload_whatever_the_xml_namespace_of_the_listing(
+    server: Answering, space: str
+) -> None:
     server.first = with_uploads(uploads(DEAD, space=space), parts(2, LONG_AGO))
     assert open_vendor("s3", server.url).sweep(FOLDER) == 1
     assert aborted(server) == 1
@@ -149,8 +151,9 @@ def test_sweep_in_any_namespace(server: Answering, space: str) -> None:
 @pytest.mark.parametrize(
     "marker", ["", "<NextKeyMarker>k</NextKeyMarker><NextUploadIdMarker>u</NextUploadIdMarker>"]
 )
-def test_sweep_of_an_endless_list(server: Answering, marker: str) -> None:
-    """If a listing does not advance, it ends, and the uploads so far are swept."""
+def test_a_sweep_aborts_stale_uploads_and_then_fails_if_the_listing_does_not_advance(
+    server: Answering, marker: str
+) -> None:
     listed = uploads(DEAD, more=f"<IsTruncated>true</IsTruncated>{marker}")
     server.first = with_uploads(listed, parts(0, LONG_AGO))
     with pytest.raises(StorageError, match="same page of unfinished uploads"):
@@ -166,20 +169,22 @@ def test_sweep_of_an_endless_list(server: Answering, marker: str) -> None:
         "<Initiated/>",
         "<Initiated>yesterday</Initiated>",
         f"<Initiated>{moment(timedelta(hours=1))}</Initiated>",
-        # Before the slot that it is named after: the times of this store are wrong.
+        # Earlier than the slot in the key's name, so this store's times are wrong.
         "<Initiated>2010-01-01T00:00:00.000Z</Initiated>",
     ],
     ids=["no time", "empty", "no date", "an hour ago", "before its slot"],
 )
-def test_sweep_without_a_time(server: Answering, initiated: str) -> None:
-    """Uploads without a time, and new ones, stay."""
+def test_a_sweep_keeps_an_upload_whose_start_time_is_missing_implausible_or_recent(
+    server: Answering, initiated: str
+) -> None:
     server.first = with_uploads(uploads(initiated), parts(1, LONG_AGO))
     assert open_vendor("s3", server.url).sweep(FOLDER) == 0
     assert aborted(server) == 0
 
 
-def test_sweep_of_ours_alone_on_every_page(server: Answering) -> None:
-    """Only uploads of backups and receipts in the folder are swept, on all pages."""
+def test_a_sweep_aborts_only_the_folders_own_backup_and_receipt_uploads_on_all_pages(
+    server: Answering,
+) -> None:
     first_page = {
         "ours": KEY,
         "of-another-cluster": KEY.replace(FOLDER, f"{FOLDER}-2"),
@@ -212,8 +217,8 @@ def test_sweep_of_ours_alone_on_every_page(server: Answering) -> None:
     assert ended == {"ours", "receipt"}
 
 
-def test_sweep_looks_at_every_page_of_parts(server: Answering) -> None:
-    """The newest part of a large upload is on the last page: it is alive, even if it pauses."""
+def test_a_sweep_keeps_an_upload_whose_recent_part_is_on_the_second_page_of_parts(server: Answering) -> None:
+    """A large upload's newest part is on the last page. The upload is active even if it is pausing."""
     more = "<IsTruncated>true</IsTruncated><NextPartNumberMarker>1000</NextPartNumberMarker>"
     page = str(parts(1000, LONG_AGO).body).replace("<ListPartsResult>", f"<ListPartsResult>{more}")
     newest = parts(1, timedelta())
@@ -230,8 +235,7 @@ def test_sweep_looks_at_every_page_of_parts(server: Answering) -> None:
     assert aborted(server) == 0
 
 
-def test_sweep_of_a_living_upload(server: Answering) -> None:
-    """An upload that gets a part between two checks stays, whatever its times are."""
+def test_a_sweep_keeps_an_old_upload_that_gains_a_part_between_two_checks(server: Answering) -> None:
     server.first = with_uploads(uploads(DEAD), parts(1, LONG_AGO), parts(2, LONG_AGO))
     assert open_vendor("s3", server.url).sweep(FOLDER) == 0
     assert aborted(server) == 0
@@ -251,8 +255,10 @@ def test_sweep_of_a_living_upload(server: Answering) -> None:
     ],
     ids=lambda reply: f"{reply.status} {reply.body[:30]}",
 )
-def test_sweep_fails(server: Answering, step: str, reply: HttpResponse) -> None:
-    """Whatever the store answers to any step of a sweep, the worst is a StorageError: a run only warns."""
+def test_a_bad_response_at_any_step_of_a_sweep_raises_at_most_a_storage_error(
+    server: Answering, step: str, reply: HttpResponse
+) -> None:
+    """A backup run treats such an error of its sweep as a warning."""
     usual = with_uploads(uploads(DEAD), parts(0, LONG_AGO))
 
     def first(method: str, path: str) -> HttpResponse | None:
@@ -267,8 +273,7 @@ def test_sweep_fails(server: Answering, step: str, reply: HttpResponse) -> None:
 # --- listing -----------------------------------------------------------------------------------
 
 
-def test_endless_list(server: Answering) -> None:
-    """A listing that repeats a page is an error, not an endless loop."""
+def test_a_listing_that_repeats_a_page_raises_instead_of_looping_forever(server: Answering) -> None:
     item = (
         f"<Contents><Key>{KEY}</Key><Size>1</Size><LastModified>{moment(LONG_AGO)}</LastModified></Contents>"
     )
@@ -290,8 +295,10 @@ UNKNOWN_404 = [
 
 
 @pytest.mark.parametrize("reply", UNKNOWN_404, ids=["empty", "web page", "unknown code"])
-def test_unknown_404(server: Answering, reply: HttpResponse) -> None:
-    """An unknown 404 means a missing object only to a request for one object, and only without a code."""
+def test_an_unrecognized_404_means_a_missing_object_only_for_reads_without_a_code(
+    server: Answering, reply: HttpResponse
+) -> None:
+    """For writes, listings and sweeps it is a region error, whose hint points to the endpoint."""
     server.reply = reply
     store = open_vendor("s3", server.url)
     with pytest.raises(ObjectNotFoundError):
@@ -332,8 +339,9 @@ def test_unknown_404(server: Answering, reply: HttpResponse) -> None:
         (403, "AccessDenied", "Forbidden: Invalid signature", "StorageLoginFailed", "the secret key"),
     ],
 )
-def test_garage(server: Answering, status: int, code: str, message: str, reason: str, words: str) -> None:
-    """Garage's refusals: the wrong region names the right one, and wrong keys are called that."""
+def test_garages_refusals_map_to_a_wrong_region_or_a_failed_login_with_the_cause(
+    server: Answering, status: int, code: str, message: str, reason: str, words: str
+) -> None:
     server.reply = HttpResponse(
         status, f"<Error><Code>{code}</Code><Message>{message}</Message>{GARAGE}</Error>"
     )
@@ -343,8 +351,7 @@ def test_garage(server: Answering, status: int, code: str, message: str, reason:
     assert words in raised.value.message
 
 
-def test_head_that_is_not_there(server: Answering) -> None:
-    """501 for HEAD is permanent, and is not retried."""
+def test_a_501_response_to_head_is_a_permanent_error(server: Answering) -> None:
     server.reply = HttpResponse(501)
     with pytest.raises(StorageError) as raised:
         open_vendor("s3", server.url).head(KEY)
@@ -352,13 +359,15 @@ def test_head_that_is_not_there(server: Answering) -> None:
     assert "later" not in raised.value.message
 
 
-# --- what a store tells of itself --------------------------------------------------------------
+# --- bucket facts ------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("status", [400, 404, 405, 501])
 @pytest.mark.parametrize("body", ["", PAGE, "<Error><Code>InvalidArgument</Code></Error>"])
-def test_facts_that_nobody_needs(server: Answering, status: int, body: str) -> None:
-    """If a store does not support a request for facts, this is not a failure."""
+def test_describe_reports_facts_as_not_offered_if_the_store_rejects_the_requests(
+    server: Answering, status: int, body: str
+) -> None:
+    """The facts are versioning, object lock and lifecycle rules."""
     server.reply = HttpResponse(status, body)
     facts = open_vendor("s3", server.url).describe()
     assert facts.versioning is facts.lock is facts.lifecycle is UnknownFact.NOT_OFFERED
@@ -368,8 +377,9 @@ def test_facts_that_nobody_needs(server: Answering, status: int, body: str) -> N
     ("status", "code", "reason"),
     [(404, "NoSuchBucket", "BucketNotFound"), (400, "ExpiredToken", "StorageLoginExpired")],
 )
-def test_facts_of_no_bucket(server: Answering, status: int, code: str, reason: str) -> None:
-    """A missing bucket or wrong credentials are still errors."""
+def test_describe_fails_for_a_missing_bucket_or_expired_credentials(
+    server: Answering, status: int, code: str, reason: str
+) -> None:
     server.reply = HttpResponse(status, f"<Error><Code>{code}</Code></Error>")
     with pytest.raises(StorageError) as raised:
         open_vendor("s3", server.url).describe()
@@ -380,7 +390,7 @@ def test_facts_of_no_bucket(server: Answering, status: int, code: str, reason: s
 
 
 def conflict(code: str) -> str:
-    """An error with this code."""
+    """Return an error body with this code."""
     return f"<Error><Code>{code}</Code></Error>"
 
 
@@ -393,8 +403,10 @@ def conflict(code: str) -> str:
     ],
     ids=["code", "status", "message"],
 )
-def test_conditions_are_refused(server: Answering, refusal: HttpResponse) -> None:
-    """If a store refuses `If-None-Match`, the object is checked first, and the store reports this limit."""
+def test_create_falls_back_to_checking_first_if_the_store_refuses_if_none_match(
+    server: Answering, refusal: HttpResponse
+) -> None:
+    """A second create of the key is still refused, and the store reports that it is not conditional."""
     there: list[str] = []
 
     def first(method: str, path: str) -> HttpResponse | None:
@@ -416,8 +428,8 @@ def test_conditions_are_refused(server: Answering, refusal: HttpResponse) -> Non
     assert len(there) == 1
 
 
-def test_a_store_without_conditional_deletes(server: Answering) -> None:
-    """Such as Backblaze B2. The object was looked at just before."""
+def test_a_conditional_delete_refused_with_501_is_repeated_without_if_match(server: Answering) -> None:
+    """Backblaze B2 is such a store. The object's ETag was checked just before."""
     there = HttpResponse(200, "x", {"ETag": '"1"', "Last-Modified": "Wed, 25 Nov 2026 02:00:00 GMT"})
     replies = [there, there, HttpResponse(501, conflict("NotImplemented")), HttpResponse(204)]
     server.first = lambda _method, _path: replies.pop(0)
@@ -426,8 +438,7 @@ def test_a_store_without_conditional_deletes(server: Answering) -> None:
     assert ["if-match" in request.headers for request in server.requests[2:]] == [True, False]
 
 
-def test_a_conflict_passes(server: Answering) -> None:
-    """After a conflict with another write to the same key, the create is retried."""
+def test_a_create_is_retried_after_a_conditional_request_conflict(server: Answering) -> None:
     replies = [
         HttpResponse(409, conflict("ConditionalRequestConflict")),
         HttpResponse(200, "", {"ETag": '"1"'}),
@@ -441,8 +452,9 @@ def test_a_conflict_passes(server: Answering) -> None:
 
 
 @pytest.mark.parametrize(("found", "works"), [("AES256", True), ("", False), ("aws:kms", False)])
-def test_encryption_that_is_ignored(server: Answering, found: str, works: bool) -> None:
-    """An object without the requested encryption is deleted."""
+def test_a_create_fails_and_deletes_the_object_unless_it_has_the_requested_encryption(
+    server: Answering, found: str, works: bool
+) -> None:
     headers = {"ETag": '"1"', **({"x-amz-server-side-encryption": found} if found else {})}
     server.first = lambda method, _path: (
         HttpResponse(204) if method == "DELETE" else HttpResponse(200, "", headers)
@@ -459,8 +471,10 @@ def test_encryption_that_is_ignored(server: Answering, found: str, works: bool) 
 # --- the address -------------------------------------------------------------------------------
 
 
-def test_the_environments_endpoint_can_be_ignored(server: Answering, monkeypatch: pytest.MonkeyPatch) -> None:
-    """By the variable that AWS's tools have for it: then requests go to Amazon, here through a dead proxy."""
+def test_aws_ignore_configured_endpoint_urls_keeps_requests_from_aws_endpoint_url(
+    server: Answering, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """AWS's own tools obey the same variable. The request for Amazon goes to a dead proxy here."""
     monkeypatch.setenv("AWS_ENDPOINT_URL", server.url)
     monkeypatch.setenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true")
     target = Target(bucket="bucket", max_retries=0, proxy="http://127.0.0.1:9")
@@ -471,8 +485,9 @@ def test_the_environments_endpoint_can_be_ignored(server: Answering, monkeypatch
 
 
 @pytest.mark.parametrize("name", ["AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"])
-def test_the_environments_endpoint(server: Answering, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
-    """All requests use the URL in AWS's variables, even with plain HTTP."""
+def test_a_plain_http_endpoint_in_aws_variables_is_used_by_library_and_own_requests(
+    server: Answering, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
     monkeypatch.setenv(name, server.url)
     server.reply = HttpResponse(404, "<Error><Code>NoSuchKey</Code></Error>")
     target = Target(bucket="bucket", max_retries=0)
@@ -484,8 +499,8 @@ def test_the_environments_endpoint(server: Answering, monkeypatch: pytest.Monkey
     assert [line.partition(" ")[0] for line in server.request_lines] == ["HEAD", "GET"]
 
 
-def test_an_unreachable_endpoint_is_probed_for_one_region(server, monkeypatch):
-    """Each probe waits through all its retries, and the second would go to the same host."""
+def test_the_region_of_an_unreachable_endpoint_is_probed_only_once(server, monkeypatch):
+    """Each probe waits through all its retries, and a second one would go to the same host."""
     monkeypatch.setenv("AWS_REGION", "eu-west-1")
     server.reply = HttpResponse(502)
     with pytest.raises(StorageError):

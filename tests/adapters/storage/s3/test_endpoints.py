@@ -1,4 +1,4 @@
-"""Endpoints and the signature with static keys, made without importing botocore, agree with it."""
+"""Endpoints and static-key signatures that are computed without botocore match botocore's own."""
 
 from __future__ import annotations
 
@@ -33,8 +33,7 @@ REGIONS = [
 
 
 @pytest.mark.parametrize("service", ["s3", "sts"])
-def test_each_partition(service):
-    """The usual endpoint is the one that botocore's rules give."""
+def test_the_default_endpoint_of_each_aws_partition_matches_botocores(service):
     usual = [amazon_url(service, region, {}) for region in REGIONS]
     assert usual == [resolve_with_botocore(service, region, {}) for region in REGIONS]
 
@@ -50,8 +49,10 @@ def test_each_partition(service):
         ("eu-west-1", DUAL, "s3.dualstack.eu-west-1.amazonaws.com", "sts.eu-west-1.api.aws"),
     ],
 )
-def test_where_requests_go(monkeypatch, region, variables, store, sts):
-    """Uploads and our own requests ask a proxy for the same host. The proxy leads nowhere."""
+def test_region_fips_and_dual_stack_settings_select_the_expected_s3_and_sts_hosts(
+    monkeypatch, region, variables, store, sts
+):
+    """A proxy that leads nowhere records the host that uploads and our own requests connect to."""
     for name, value in {**variables, "no_proxy": ""}.items():
         monkeypatch.setenv(name, value)
     with ForwardProxy("http://127.0.0.1:9") as proxy:
@@ -69,8 +70,7 @@ def test_where_requests_go(monkeypatch, region, variables, store, sts):
         )
 
 
-def test_a_partition_without_fips():
-    """It is refused, and not replaced by the usual endpoint."""
+def test_fips_in_a_partition_without_it_is_refused_instead_of_falling_back():
     with pytest.raises(ConfigurationError, match="does not support FIPS") as raised:
         amazon_url("s3", "cn-north-1", FIPS)
     assert "AWS_USE_FIPS_ENDPOINT" in raised.value.hint
@@ -84,8 +84,7 @@ def test_a_partition_without_fips():
         ("POST", "https://s3.example:443/b/?delete=", b"<Delete/>", {"content-md5": "AA=="}),
     ],
 )
-def test_the_signature_with_static_keys(method, url, body, headers):
-    """It is botocore's, byte for byte."""
+def test_our_signature_with_static_keys_is_identical_to_botocores(method, url, body, headers):
     keys = Keys("id", "secret/+", None)
     request = SignableRequest(method, url, body, {"host": url.split("/")[2], **headers})
     expected = sign_with_botocore(keys, request, "eu-central-1", "s3")

@@ -27,7 +27,7 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 
 SECRET = {"accessKeyId": "id", "secretAccessKey": "hush"}
-#: All that may be in an environment, the first by rank at the top.
+#: The identities that an environment can hold, in order of precedence.
 KEYS = {"AWS_ACCESS_KEY_ID": "env-id", "AWS_SECRET_ACCESS_KEY": "hush", "AWS_SESSION_TOKEN": "t"}
 WEB = {"AWS_ROLE_ARN": "arn:aws:iam::1:role/env", "AWS_WEB_IDENTITY_TOKEN_FILE": "/env/token"}
 POD = {
@@ -41,14 +41,14 @@ ROLE = "arn:aws:iam::1:role/x"
 
 
 def settings(**changes: Any) -> Target:
-    """Those of a bucket, with `changes`."""
+    """Return a bucket's target with these changes."""
     return target_with(bucket="bucket", **changes)
 
 
 def choose(
     environment: Mapping[str, str], credentials: Mapping[str, str] | None = None, **changes: str
 ) -> Identity:
-    """The identity in a region of Europe."""
+    """Return the identity chosen in eu-central-1 for this environment, Secret and target."""
     return choose_identity(settings(**changes), credentials or {}, "eu-central-1", environment, "open it")
 
 
@@ -62,32 +62,30 @@ def choose(
         ({}, InstanceIdentity("http://169.254.169.254")),
     ],
 )
-def test_order(environment: dict[str, str], expected: Identity) -> None:
-    """Given credentials come first, then services, and the machine's service last."""
+def test_identity_precedence_is_keys_then_web_identity_then_container_then_instance(
+    environment: dict[str, str], expected: Identity
+) -> None:
     assert choose(environment) == expected
 
 
-def test_a_secret_comes_first() -> None:
-    """The keys that a document names are used whatever the environment holds."""
+def test_keys_in_the_secret_take_precedence_over_identities_of_the_environment() -> None:
     assert choose(KEYS | WEB | POD, SECRET) == Keys("id", "hush", None)
 
 
-def test_a_secret_without_keys() -> None:
-    """A Secret may only have a CA and a region, beside a role or the pod's identity."""
+def test_a_secret_with_only_a_ca_and_region_leaves_the_role_or_pod_identity_in_use() -> None:
     ca = {"caCert": "PEM", "region": "eu-central-1"}
     assert choose(POD, ca) == choose(POD)
     web = choose({}, ca | {"roleTokenFile": "/aws/token"}, role_arn=ROLE)
     assert web == WebIdentity(ROLE, "/aws/token", OF_AMAZON, "bao-backup")
 
 
-def test_a_role_of_the_document() -> None:
-    """The token is at the Job's path, and the session's name can be set."""
+def test_the_documents_role_is_used_with_token_file_and_session_name_from_variables() -> None:
+    """It takes precedence over AWS_ROLE_ARN."""
     environment = {**WEB, "AWS_ROLE_SESSION_NAME": "prod"}
     assert choose(environment, role_arn=ROLE) == WebIdentity(ROLE, "/env/token", OF_AMAZON, "prod")
 
 
-def test_a_token_of_the_environment() -> None:
-    """A container's token may be in a file, in a variable, or missing."""
+def test_a_relative_container_uri_gives_a_container_identity_with_or_without_a_token() -> None:
     relative = {"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "/v2/credentials/uuid"}
     url = "http://169.254.170.2/v2/credentials/uuid"
     assert choose(relative) == ContainerIdentity(url, "", "")
@@ -110,10 +108,9 @@ def test_a_token_of_the_environment() -> None:
         (WEB | {"AWS_ENDPOINT_URL_STS": "http://hush.example"}, {}, "", "must use https"),
     ],
 )
-def test_cannot_work(
+def test_an_incomplete_conflicting_or_insecure_identity_is_refused_without_a_leak(
     environment: dict[str, str], credentials: dict[str, str], role: str, expected_text: str
 ) -> None:
-    """Half an identity, or two that exclude one another, are refused; no value is repeated."""
     with pytest.raises(ConfigurationError, match=expected_text) as raised:
         choose(environment, credentials, role_arn=role)
     assert "hush" not in raised.value.message
@@ -158,15 +155,14 @@ def test_cannot_work(
         ),
     ],
 )
-def test_token_service(
+def test_a_non_amazon_store_is_its_own_sts_unless_another_endpoint_is_configured(
     environment: dict[str, str], changes: dict[str, str], url: str, is_store: bool
 ) -> None:
-    """A store that is not Amazon's is its own token service, unless another one is named."""
+    """Amazon's stores use the regional STS. AWS_ENDPOINT_URL_STS takes precedence over the document."""
     assert choose_token_service(settings(**changes), "eu-central-1", environment) == (url, is_store)
 
 
-def test_token_service_of_china() -> None:
-    """Amazon's regions in China have their own domain."""
+def test_an_s3_endpoint_in_china_uses_the_sts_of_the_chinese_domain() -> None:
     found = choose_token_service(
         settings(endpoint="https://s3.cn-north-1.amazonaws.com.cn"), "cn-north-1", {}
     )
@@ -174,8 +170,8 @@ def test_token_service_of_china() -> None:
 
 
 @pytest.mark.parametrize("region", ["evil.example/", "evil.example#", "a@evil.example:443/", "x y", "\u00fc"])
-def test_a_region_that_would_name_another_host(region: str) -> None:
-    """Neither the store nor the token service is looked for there."""
+def test_a_region_that_is_no_valid_host_label_is_refused_for_the_store_and_for_sts(region: str) -> None:
+    """The region becomes part of a host name, so it could otherwise redirect requests."""
     with pytest.raises(ConfigurationError, match="not a valid region name"):
         choose_token_service(settings(), region, {})
     with pytest.raises(ConfigurationError, match="not a valid region name"):
@@ -184,8 +180,8 @@ def test_a_region_that_would_name_another_host(region: str) -> None:
         open_store(settings(), {**SECRET, "AWS_REGION": region})
 
 
-def test_a_token_service_in_clear_text() -> None:
-    """Plain HTTP would expose the keys, so it is refused with a hint."""
+def test_a_plain_http_store_is_refused_as_sts_with_a_hint_to_set_sts_endpoint() -> None:
+    """Plain HTTP would expose the keys."""
     with pytest.raises(ConfigurationError, match="must use https") as raised:
         choose_token_service(settings(endpoint="http://minio.example:9000"), "eu-central-1", {})
     assert "s3.stsEndpoint" in raised.value.hint
@@ -203,8 +199,7 @@ def test_a_token_service_in_clear_text() -> None:
         "https://keys.example/x",
     ],
 )
-def test_container_service(url: str) -> None:
-    """Plain HTTP is only allowed to the machine itself."""
+def test_a_container_credentials_url_is_accepted_if_https_loopback_or_an_aws_agent(url: str) -> None:
     assert container_credentials_url({"AWS_CONTAINER_CREDENTIALS_FULL_URI": url}) == url
 
 
@@ -226,8 +221,10 @@ def test_container_service(url: str) -> None:
     + [{"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "x@evil.example/"}],
     ids=str,
 )
-def test_container_service_elsewhere(variables: dict[str, str]) -> None:
-    """The container's token is not sent to other hosts."""
+def test_a_container_credentials_url_that_is_remote_http_or_malformed_is_refused(
+    variables: dict[str, str],
+) -> None:
+    """The container's token must not be sent to other hosts in clear text."""
     with pytest.raises(ConfigurationError):
         container_credentials_url(variables)
 
@@ -242,6 +239,7 @@ def test_container_service_elsewhere(variables: dict[str, str]) -> None:
         ({"AWS_EC2_METADATA_DISABLED": "false"}, "http://169.254.169.254"),
     ],
 )
-def test_instance_service(variables: dict[str, str], url: str) -> None:
-    """AWS's variables disable the machine's service, or set its address."""
+def test_aws_variables_set_the_instance_metadata_url_or_disable_the_service(
+    variables: dict[str, str], url: str
+) -> None:
     assert instance_metadata_url(variables) == url

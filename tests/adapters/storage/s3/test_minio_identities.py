@@ -1,4 +1,4 @@
-"""Identities on a real store: roles by web identity, and keys that a pod or machine is given."""
+"""Identities against a real MinIO: web identity roles, and keys issued to a pod or an instance."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ AUDIENCE = "sts.amazonaws.com"
 
 @pytest.fixture
 def roles(minio_roles: Minio) -> Iterator[Minio]:
-    """A MinIO with a role that has the rights of a run."""
+    """A MinIO with a role that has the permissions of a run."""
     minio_roles.add_policy("of-the-role", RIGHTS, [BUCKET])
     minio_roles.root.make_bucket(BUCKET)
     yield minio_roles
@@ -57,7 +57,7 @@ def openid(roles: Minio) -> OpenId:
 
 @pytest.fixture
 def token_file(tmp_path: Path, issuer: OpenIdIssuer) -> Path:
-    """A token for the store, in the format of a pod's mount."""
+    """A web identity token for the store, in a file as a pod mounts it."""
     file = tmp_path / "token"
     file.write_text(issuer.tokens.issue(audience=AUDIENCE, seconds=3600) + "\n")
     return file
@@ -77,7 +77,7 @@ def opened(
     role_token_file: str = "",
     **changes: Any,
 ) -> Store:
-    """The bucket, with few retries."""
+    """Open a store on the bucket, with a single retry."""
     settings = Target(
         bucket=bucket,
         endpoint=server.url,
@@ -90,7 +90,7 @@ def opened(
 
 
 def does_all(store: Store, server: Minio) -> None:
-    """Check that everything works that a run does with its store, including sweeps."""
+    """Assert that upload, create, read, head, list, delete and sweep succeed."""
     store.put(KEY, blocks(12))
     store.create(f"{KEY}.json", b"{}")
     assert read(store) == b"".join(blocks(12))
@@ -104,7 +104,7 @@ def does_all(store: Store, server: Minio) -> None:
 
 
 def refusal(store: Store, secrets: Mapping[str, str]) -> StorageError:
-    """That the login is refused is the same for reading and for writing, and holds no secret."""
+    """Return the login error, asserting that head, put and sweep give the same one, without secrets."""
     acts: list[Callable[[], object]] = [
         lambda: store.head(KEY),
         lambda: store.put(KEY, blocks(6)),
@@ -124,7 +124,7 @@ def refusal(store: Store, secrets: Mapping[str, str]) -> StorageError:
 
 
 def exchange(server: Minio, openid: OpenId, token: str) -> Temporary:
-    """The role's keys, fetched by the test itself."""
+    """Exchange the token at MinIO's STS without the adapter, and return the role's keys."""
     form = {
         "Action": "AssumeRoleWithWebIdentity",
         "Version": "2011-06-15",
@@ -148,24 +148,26 @@ def exchange(server: Minio, openid: OpenId, token: str) -> Temporary:
 # --- a role ------------------------------------------------------------------------------------
 
 
-def test_role(roles: Minio, openid: OpenId, token_file: Path, authorities: dict[str, str]) -> None:
-    """The token is exchanged at the store's own address, and the role's keys do all that a run does."""
+def test_a_role_assumed_at_the_stores_own_sts_can_do_all_operations_of_a_run(
+    roles: Minio, openid: OpenId, token_file: Path, authorities: dict[str, str]
+) -> None:
     role = {"role_arn": openid.role, "role_token_file": str(token_file)}
     does_all(opened(roles, authorities, **role), roles)
 
 
-def test_role_without_a_secret(
+def test_eks_variables_for_role_token_and_ca_are_enough_without_a_secret(
     roles: Minio, openid: OpenId, token_file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The variables of EKS are enough: role, token and CA file."""
     monkeypatch.setenv("AWS_ROLE_ARN", openid.role)
     monkeypatch.setenv("AWS_WEB_IDENTITY_TOKEN_FILE", str(token_file))
     monkeypatch.setenv("AWS_CA_BUNDLE", str(roles.ca_file))
     does_all(opened(roles, {}), roles)
 
 
-def test_role_without_a_ca(roles: Minio, openid: OpenId, token_file: Path) -> None:
-    """A token service with an unknown CA gets no token, and the error asks for the CA."""
+def test_a_role_login_with_an_unknown_ca_fails_unless_verification_is_off(
+    roles: Minio, openid: OpenId, token_file: Path
+) -> None:
+    """The hint asks for caCert."""
     role = {"role_arn": openid.role, "role_token_file": str(token_file)}
     with pytest.raises(StorageUntrustedError) as raised:
         opened(roles, {}, **role).head(KEY)
@@ -173,8 +175,9 @@ def test_role_without_a_ca(roles: Minio, openid: OpenId, token_file: Path) -> No
     does_all(opened(roles, {}, insecure_skip_verify=True, **role), roles)
 
 
-def test_role_may_not(roles: Minio, openid: OpenId, token_file: Path, authorities: dict[str, str]) -> None:
-    """A missing right of the role is not reported as a failed login."""
+def test_a_permission_that_the_role_lacks_raises_denied_rather_than_a_login_error(
+    roles: Minio, openid: OpenId, token_file: Path, authorities: dict[str, str]
+) -> None:
     roles.add_policy("of-the-role", ["s3:PutObject"], [BUCKET])
     store = opened(roles, authorities, role_arn=openid.role, role_token_file=str(token_file))
     store.put(KEY, blocks(1))
@@ -184,7 +187,7 @@ def test_role_may_not(roles: Minio, openid: OpenId, token_file: Path, authoritie
 
 
 class Wrong(NamedTuple):
-    """A token and a role that do not match, and the expected error."""
+    """A token or role that the STS rejects, and the expected reason in the error."""
 
     says: str
     audience: str = AUDIENCE
@@ -207,7 +210,7 @@ NOT_ACCEPTED = "the role or the token was rejected (400 InvalidParameterValue)"
     ],
     ids=str,
 )
-def test_role_is_not_given(
+def test_an_expired_or_foreign_token_or_an_unknown_role_raises_a_login_error(
     roles: Minio,
     issuer: OpenIdIssuer,
     openid: OpenId,
@@ -215,7 +218,7 @@ def test_role_is_not_given(
     authorities: dict[str, str],
     wrong: Wrong,
 ) -> None:
-    """A token that is old, for others or of others, and a role that is not there: a login that failed."""
+    """A foreign token has another audience or is signed by another key."""
     issuing = TokenIssuer(issuer.url) if wrong.foreign else issuer.tokens
     token = issuing.issue(audience=wrong.audience, seconds=wrong.seconds)
     token_file.write_text(token)
@@ -225,10 +228,9 @@ def test_role_is_not_given(
     assert roles.url in error.doing
 
 
-def test_role_with_a_renewed_token(
+def test_a_store_recovers_without_reopening_when_its_expired_token_file_is_renewed(
     roles: Minio, issuer: OpenIdIssuer, openid: OpenId, token_file: Path, authorities: dict[str, str]
 ) -> None:
-    """The file that was expired and is renewed works without a restart."""
     token_file.write_text(issuer.tokens.issue(audience=AUDIENCE, seconds=-60))
     store = opened(roles, authorities, role_arn=openid.role, role_token_file=str(token_file))
     with pytest.raises(StorageLoginError, match="the token has expired"):
@@ -237,10 +239,10 @@ def test_role_with_a_renewed_token(
     store.put(KEY, blocks(1))
 
 
-# --- what a pod or machine is given ------------------------------------------------------------
+# --- keys issued to a pod or an instance -------------------------------------------------------
 
 
-def test_pod_identity(
+def test_keys_fetched_once_from_the_pod_identity_agent_serve_all_operations_of_a_run(
     roles: Minio,
     issuer: OpenIdIssuer,
     openid: OpenId,
@@ -248,7 +250,6 @@ def test_pod_identity(
     authorities: dict[str, str],
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """The agent's keys work for everything that a run does."""
     given = exchange(roles, openid, issuer.tokens.issue(audience=AUDIENCE))
     with PodIdentityAgent(lambda: given, token_file) as agent:
         for name, value in agent.variables.items():
@@ -257,14 +258,13 @@ def test_pod_identity(
         assert agent.paths == ["GET /v1/credentials"]
 
 
-def test_instance(
+def test_keys_fetched_once_from_instance_metadata_serve_all_operations_of_a_run(
     roles: Minio,
     issuer: OpenIdIssuer,
     openid: OpenId,
     authorities: dict[str, str],
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """So do those of the machine."""
     given = exchange(roles, openid, issuer.tokens.issue(audience=AUDIENCE))
     with InstanceMetadata(lambda: given) as metadata:
         monkeypatch.delenv("AWS_EC2_METADATA_DISABLED")
@@ -273,10 +273,9 @@ def test_instance(
         assert len(metadata.requests) == 3
 
 
-def test_rotation_in_mid_upload(
+def test_an_upload_continues_with_renewed_keys_after_the_old_ones_are_revoked(
     minio: Minio, bucket: str, token_file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """An upload continues with new keys after the old ones were revoked."""
     users = [minio.add_user(f"rotated-{number}", "secret-of-rotated", RIGHTS, [bucket]) for number in (1, 2)]
     given = iter([Temporary(users[0].keys, seconds=240), Temporary(users[1].keys)])
 
@@ -289,8 +288,8 @@ def test_rotation_in_mid_upload(
     def source() -> Iterator[bytes]:
         yield from blocks(11)
         wait_until("both parts", count_parts, equals=2, seconds=30)
-        clock.shift(181)  # a quarter of their life is left
-        time.sleep(0.2)  # the library keeps an answer for 0.1 s of its own clock
+        clock.shift(181)  # less than a quarter of the keys' lifetime is left
+        time.sleep(0.2)  # the library caches keys for 0.1 s by its own clock
         minio.remove_user("rotated-1")
         yield from blocks(12, seed=8)
 

@@ -36,7 +36,7 @@ pytestmark = pytest.mark.servers
 
 RECEIPT = f"{KEY}.json"
 KMS_KEY = "key-of-tests"
-#: What the proxy takes the request of a lock for.
+#: The proxy classifies the request that sets a lock as a plain PUT.
 LOCKING = Call.PUT
 _number = count()
 
@@ -57,7 +57,7 @@ def lockable(locking: Minio) -> str:
 
 
 def opened(minio: Minio, bucket: str, **options: Any) -> Store:
-    """The bucket with these options; few and quick repetitions."""
+    """Open a store on the bucket with these options and a single retry."""
     settings = target_with(
         bucket=bucket,
         endpoint=minio.url,
@@ -69,31 +69,32 @@ def opened(minio: Minio, bucket: str, **options: Any) -> Store:
 
 
 def put_both(store: Store) -> None:
-    """A body in two parts, and a receipt."""
+    """Upload a snapshot in two parts and create a receipt, then read the snapshot back."""
     store.put(KEY, blocks(6))
     store.create(RECEIPT, b"{}")
     assert read(store) == b"".join(blocks(6))
 
 
 def headers_of(minio: Minio, bucket: str, key: str, **more: str) -> dict[str, str]:
-    """What a HEAD says."""
+    """Return the response headers of a HEAD request. `more` are request headers."""
     request_headers = {name.replace("_", "-"): value for name, value in more.items()}
     return dict(minio.root.call_api("HEAD", f"/{bucket}/{key}", headers=request_headers).headers)
 
 
 def retention_of(minio: Minio, bucket: str, key: str) -> tuple[str, datetime]:
-    """How the object is locked, and until when."""
+    """Return the object's lock mode and the end of its retention."""
     found = ET.fromstring(minio.root.call_api("GET", f"/{bucket}/{key}", {"retention": ""}).body)
     until = found.findtext("s3:RetainUntilDate", "", NAMESPACE)
     return found.findtext("s3:Mode", "", NAMESPACE), datetime.fromisoformat(until)
 
 
-# --- what is said of each object ---------------------------------------------------------------
+# --- metadata, encryption and checksums --------------------------------------------------------
 
 
 @pytest.mark.parametrize("key", [KEY, RECEIPT])
-def test_metadata(locking: Minio, lockable: str, key: str) -> None:
-    """Body and receipt both have the metadata, the class and the tags of the target."""
+def test_snapshot_and_receipt_get_the_targets_metadata_storage_class_and_tags(
+    locking: Minio, lockable: str, key: str
+) -> None:
     store = opened(
         locking,
         lockable,
@@ -124,17 +125,15 @@ def test_metadata(locking: Minio, lockable: str, key: str) -> None:
     ],
     ids=["SSE-S3", "SSE-KMS"],
 )
-def test_encryption(
+def test_snapshot_and_receipt_are_stored_with_the_configured_server_side_encryption(
     locking: Minio, lockable: str, key: str, options: dict[str, str], expected_headers: dict[str, str]
 ) -> None:
-    """The store reports the encryption and the key of each object, which is readable as usual."""
     put_both(opened(locking, lockable, **options))
     found = headers_of(locking, lockable, key)
     assert {name: found.get(name) for name in expected_headers} == expected_headers
 
 
-def test_encryption_key_unknown(locking: Minio, lockable: str) -> None:
-    """An unknown key is an error, and no object is created."""
+def test_an_unknown_kms_key_fails_the_upload_and_leaves_nothing_behind(locking: Minio, lockable: str) -> None:
     store = opened(locking, lockable, sse="aws:kms", kms_key_id="no-such-key")
     with pytest.raises(StorageError):
         store.put(KEY, blocks(6))
@@ -145,8 +144,9 @@ def test_encryption_key_unknown(locking: Minio, lockable: str) -> None:
 @pytest.mark.parametrize(
     ("checksum", "kind", "end"), [("SHA256", "COMPOSITE", "-2"), ("CRC64NVME", "FULL_OBJECT", "")]
 )
-def test_checksum(locking: Minio, lockable: str, checksum: str, kind: str, end: str) -> None:
-    """The store keeps the checksum: of two parts, or of the whole object."""
+def test_the_store_keeps_a_composite_sha256_or_a_full_object_crc64_as_configured(
+    locking: Minio, lockable: str, checksum: str, kind: str, end: str
+) -> None:
     put_both(opened(locking, lockable, checksum=checksum))
     headers = headers_of(locking, lockable, KEY, x_amz_checksum_mode="ENABLED")
     found = headers[f"x-amz-checksum-{checksum.lower()}"]
@@ -160,8 +160,10 @@ def test_checksum(locking: Minio, lockable: str, checksum: str, kind: str, end: 
 
 
 @pytest.mark.parametrize("mode", LockMode)
-def test_lock(locking: Minio, lockable: str, mode: LockMode) -> None:
-    """Backup and receipt are locked for the configured time, from the beginning of their uploads."""
+def test_snapshot_and_receipt_are_locked_for_the_configured_days_and_resist_deletion(
+    locking: Minio, lockable: str, mode: LockMode
+) -> None:
+    """The period counts from the start of each upload."""
     store = opened(locking, lockable, object_lock=ObjectLock(mode=mode, days=3))
     before = datetime.now(UTC).replace(microsecond=0)
     sent = [store.put(KEY, blocks(6)), store.create(RECEIPT, b"{}")]
@@ -174,8 +176,9 @@ def test_lock(locking: Minio, lockable: str, mode: LockMode) -> None:
         assert refused.status >= 400
 
 
-def test_lock_of_the_version_that_was_sent(locking: Minio, lockable: str) -> None:
-    """If another program writes to the key before the lock, only our version is locked."""
+def test_only_our_version_is_locked_if_another_writer_overwrites_the_key_first(
+    locking: Minio, lockable: str
+) -> None:
     with FaultyProxy(locking.url) as proxy, ThreadPoolExecutor(1) as pool:
         settings = Target(
             bucket=lockable, endpoint=proxy.url, object_lock=ObjectLock(mode=LockMode.GOVERNANCE, days=1)
@@ -205,8 +208,10 @@ def lock_by_default(minio: Minio, bucket: str) -> None:
 
 
 @pytest.mark.parametrize("by_default", [True, False])
-def test_lock_of_the_bucket(locking: Minio, lockable: str, by_default: bool) -> None:
-    """With `s3.objectLock`, the end of the bucket's own lock is read."""
+def test_with_s3_object_lock_an_upload_reports_the_end_of_the_buckets_default_lock(
+    locking: Minio, lockable: str, by_default: bool
+) -> None:
+    """Without a default retention, it reports no lock."""
     if by_default:
         lock_by_default(locking, lockable)
     store = opened(locking, lockable, s3=S3Options(object_lock=True))
@@ -217,8 +222,8 @@ def test_lock_of_the_bucket(locking: Minio, lockable: str, by_default: bool) -> 
             assert sent.locked_until is None
 
 
-def test_lock_of_the_bucket_at_a_busy_store(locking: Minio, lockable: str) -> None:
-    """The request is retried, because the receipt needs the end of the lock."""
+def test_reading_the_end_of_the_default_lock_is_retried_after_a_503(locking: Minio, lockable: str) -> None:
+    """The receipt needs the end of the lock."""
     lock_by_default(locking, lockable)
     with FaultyProxy(locking.url) as proxy:
         proxy.set(CallFault(CallFaultKind.ANSWER, Call.GET, status=503, code="SlowDown"))
@@ -233,8 +238,8 @@ def test_lock_of_the_bucket_at_a_busy_store(locking: Minio, lockable: str) -> No
     assert retention_of(locking, lockable, RECEIPT) == ("COMPLIANCE", sent.locked_until)
 
 
-def test_locked_objects_get_no_delete_marker(locking, lockable):
-    """A lock or a legal hold that somebody set later keeps the object visible. The others are deleted."""
+def test_delete_many_keeps_locked_and_held_objects_visible_and_deletes_the_others(locking, lockable):
+    """A delete marker would hide an object on which somebody later set a lock or a legal hold."""
     store = opened(locking, lockable, s3=S3Options(object_lock=True))
     for key in ("free", "held", "locked"):
         store.create(key, b"x")
@@ -253,16 +258,14 @@ def test_locked_objects_get_no_delete_marker(locking, lockable):
     assert keys(store) == ["held", "locked"]
 
 
-def test_a_bucket_without_locks_deletes(locking):
-    """Although the target expects locks."""
+def test_deletes_succeed_if_the_target_expects_object_lock_but_the_bucket_has_none(locking):
     locking.root.make_bucket("never-locked")
     store = opened(locking, "never-locked", s3=S3Options(object_lock=True))
     store.create(RECEIPT, b"{}")
     assert (store.delete_many([RECEIPT]), keys(store)) == ({}, [])
 
 
-def test_lock_by_a_longer_default(locking: Minio, lockable: str) -> None:
-    """A longer default lock of the bucket stays, and is reported."""
+def test_a_longer_default_lock_of_the_bucket_is_kept_and_reported(locking: Minio, lockable: str) -> None:
     lock_by_default(locking, lockable)
     store = opened(locking, lockable, object_lock=ObjectLock(mode=LockMode.GOVERNANCE, days=3))
     sent = store.put(KEY, blocks(1))
@@ -271,8 +274,8 @@ def test_lock_by_a_longer_default(locking: Minio, lockable: str) -> None:
     assert sent.locked_until - datetime.now(UTC) > timedelta(days=9)
 
 
-def test_lock_where_there_is_none(locking: Minio) -> None:
-    """Without object lock in the bucket, the error says what is needed, and nothing stays visible."""
+def test_locking_in_a_bucket_without_object_lock_fails_and_leaves_no_object(locking: Minio) -> None:
+    """The hint says that the bucket must be created with object lock."""
     locking.root.make_bucket("without-locks")
     store = opened(locking, "without-locks", object_lock=ObjectLock(mode=LockMode.GOVERNANCE, days=1))
     acts: list[Callable[[], object]] = [
@@ -287,8 +290,9 @@ def test_lock_where_there_is_none(locking: Minio) -> None:
     assert locking.root.keys_in("without-locks") == []
 
 
-def test_lock_denied(locking: Minio, lockable: str) -> None:
-    """Without the right to lock, no unlocked backup stays."""
+def test_without_permission_to_lock_an_upload_fails_and_leaves_no_unlocked_object(
+    locking: Minio, lockable: str
+) -> None:
     rights = ["PutObject", "GetObject", "DeleteObject", "AbortMultipartUpload", "ListBucket"]
     user = locking.add_user("no-locks", "secret-of-no-locks", [f"s3:{right}" for right in rights], [lockable])
     settings = Target(
@@ -303,8 +307,8 @@ def test_lock_denied(locking: Minio, lockable: str) -> None:
     assert keys(store) == []
 
 
-def test_a_pin_changes_the_tag(locking, lockable):
-    """And no other one. An object without the tag cannot be exempted."""
+def test_pinning_and_unpinning_change_the_expiry_tag_and_keep_other_tags(locking, lockable):
+    """An object without the expiry tag cannot be exempted from expiry."""
     store = opened(locking, lockable, tags={"team": "a", EXPIRY_TAG: EXPIRY_TAG_EXPIRES})
     store.create(KEY, b"x")
     for until, value in ((FOREVER, "pinned"), (None, EXPIRY_TAG_EXPIRES)):

@@ -1,4 +1,7 @@
-"""Parts go with CRC-64 in place of a signed SHA-256 only where that is safe, and changed ones are refused."""
+"""Parts carry a CRC-64 instead of a signed SHA-256 only where that is safe.
+
+A probe upload first checks that the store refuses a corrupted part.
+"""
 
 from __future__ import annotations
 
@@ -31,13 +34,13 @@ SIGNED, CHEAP = (False, False), (True, True)
 
 
 class RecordingProxy(FaultyProxy):
-    """Ends TLS, and notes how the parts of the real upload are protected."""
+    """A proxy that terminates TLS, and records how the parts of the real upload are protected."""
 
     def __init__(self, *arguments) -> None:
         super().__init__(*arguments)
-        #: Whether a part's payload is unsigned, and whether it has a CRC-64.
+        #: For each part: (whether its payload is unsigned, whether it has a CRC-64).
         self.parts = set()
-        #: Whether it changes a bit of each such part.
+        #: Whether to flip a bit in each part of the real upload.
         self.spoils = False
 
     def refuse(self, call: Call, _path: str, headers: Mapping[str, str]) -> None:
@@ -58,7 +61,7 @@ class RecordingProxy(FaultyProxy):
 
 @pytest.fixture
 def recorder(minio_tls, authority) -> Iterator[RecordingProxy]:
-    """The way to an empty bucket. No test may leave an unfinished upload."""
+    """A proxy in front of an empty bucket. Fails the test if it leaves an unfinished upload."""
     minio_tls.root.make_bucket(BUCKET)
     with RecordingProxy(minio_tls.url, authority) as started:
         yield started
@@ -69,7 +72,7 @@ def recorder(minio_tls, authority) -> Iterator[RecordingProxy]:
 
 @pytest.fixture
 def put(recorder, minio_tls):
-    """Uploads chunks through the proxy, with these options of the target."""
+    """A function that uploads chunks through the proxy, with the given target options."""
 
     def put(chunks=(BODY[:MIB], BODY[MIB:]), **options):
         patient = {"max_retries": 0, "connect_timeout_seconds": 120, "request_timeout_seconds": 300}
@@ -89,29 +92,29 @@ def put(recorder, minio_tls):
         ({"insecure_skip_verify": True}, SIGNED),
     ],
 )
-def test_options(recorder, put, minio_tls, options, parts):
-    """The object is whole either way."""
+def test_large_tls_uploads_use_crc64_unless_sha256_is_set_or_verification_is_off(
+    recorder, put, minio_tls, options, parts
+):
+    """In those two cases the payload is signed. The object is complete either way."""
     put(**options)
     assert recorder.parts == {parts}
     assert minio_tls.root.get(BUCKET, KEY) == BODY
 
 
-def test_a_small_object(recorder, put):
-    """It needs no probe."""
+def test_an_object_at_the_size_threshold_is_uploaded_signed_without_a_probe(recorder, put):
     assert put([BODY[:PROBE_THRESHOLD_BYTES]]).size == PROBE_THRESHOLD_BYTES
     assert (recorder.parts, recorder.count(Call.INITIATE), recorder.count(Call.HEAD)) == ({SIGNED}, 1, 0)
 
 
-def test_plain_http(minio, bucket, monkeypatch):
-    """Only the signature protects a part from changes on the way, so no variable switches it off."""
+def test_parts_over_plain_http_are_signed_even_with_aws_unsigned_payload_set(minio, bucket, monkeypatch):
+    """Without TLS, only the signature protects a part from changes in transit."""
     monkeypatch.setenv("AWS_UNSIGNED_PAYLOAD", "true")
     with RecordingProxy(minio.url) as recorder:
         open_store(Target(bucket=bucket, endpoint=recorder.url), s3_credentials(minio)).put(KEY, iter([BODY]))
     assert (recorder.parts, recorder.count(Call.HEAD)) == ({SIGNED}, 0)
 
 
-def test_a_changed_part(recorder, put, minio_tls):
-    """The store refuses it, and nothing is stored."""
+def test_a_crc64_part_corrupted_in_transit_is_refused_and_nothing_is_stored(recorder, put, minio_tls):
     recorder.spoils = True
     with pytest.raises(StorageUnavailableError, match="corrupted in transit"):
         put()
@@ -120,7 +123,7 @@ def test_a_changed_part(recorder, put, minio_tls):
 
 
 def answer(call, status, code="", nth=1):
-    """The proxy answers one call itself, without a `Server` header."""
+    """Return a fault in which the proxy itself responds to one call, without a `Server` header."""
     return CallFault(CallFaultKind.ANSWER, call, nth=nth, status=status, code=code)
 
 
@@ -137,16 +140,15 @@ DOUBTS = {
 
 
 @pytest.mark.parametrize("doubt", DOUBTS)
-def test_any_doubt_keeps_the_signature(recorder, put, doubt):
-    """The upload succeeds all the same."""
+def test_if_the_crc64_probe_is_inconclusive_the_upload_succeeds_with_signed_parts(recorder, put, doubt):
     recorder.set(DOUBTS[doubt])
     assert put().size == len(BODY)
     assert recorder.parts == {SIGNED}
     assert recorder.count(Call.DELETE) == recorder.count(Call.PUT) == 0
 
 
-def test_a_source_that_fails_early(recorder, put):
-    """Its error is raised, and never retried: the second attempt would store a part of the data."""
+def test_a_source_that_fails_before_the_first_request_is_not_retried(recorder, put):
+    """Its error is raised unchanged. A second attempt would store only a part of the data."""
     error = StorageUnavailableError("read", "the other store broke off")
 
     def chunks():
@@ -160,8 +162,8 @@ def test_a_source_that_fails_early(recorder, put):
 
 
 @pytest.mark.parametrize("token", [None, "of-a-session"])
-def test_the_probe_is_unsigned_with_any_keys(token):
-    """Else it would not notice a policy that forbids unsigned payloads."""
+def test_signing_keeps_the_probes_payload_unsigned_with_or_without_a_session_token(token):
+    """Otherwise the probe would not detect a policy that forbids unsigned payloads."""
     request = SignableRequest(
         "PUT", "https://s3.test/b/k?partNumber=1", b"1", {PAYLOAD_HASH_HEADER: UNSIGNED_PAYLOAD}
     )

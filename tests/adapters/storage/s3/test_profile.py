@@ -1,4 +1,4 @@
-"""Whoever uses the keys of an AWS profile uses the rest of it, as botocore does."""
+"""When an AWS profile supplies the keys, its other settings apply too, as in botocore."""
 
 import os
 
@@ -25,7 +25,7 @@ ASSUMED = (
 
 @pytest.fixture
 def profile(tmp_path, monkeypatch):
-    """Writes the profile that AWS_PROFILE names."""
+    """A function that writes the profile that AWS_PROFILE names."""
     for name in [name for name in os.environ if name.startswith("AWS_")]:
         monkeypatch.delenv(name)
     variables = {"HOME": str(tmp_path), USER_LOGIN_VARIABLE: "true", "AWS_PROFILE": "team", "no_proxy": ""}
@@ -36,7 +36,7 @@ def profile(tmp_path, monkeypatch):
 
 
 def bucket_url(target, credentials):
-    """Where the requests for a bucket would go. Nothing is sent."""
+    """Return the URL that requests for the bucket would use, without sending any."""
     config = open_store(target, credentials)._client.config
     return config["endpoint"] + (
         "" if str(config["virtual_hosted_style_request"]).lower() == "true" else "/snaps"
@@ -57,8 +57,8 @@ def bucket_url(target, credentials):
         "use_fips_endpoint = true",
     ],
 )
-def test_the_address_is_the_one_that_botocore_uses(profile, settings):
-    """Its own request is stopped before it is sent."""
+def test_a_profiles_endpoint_settings_give_the_same_bucket_url_as_in_botocore(profile, settings):
+    """The request of botocore is intercepted before it is sent."""
     profile(KEYS + settings)
 
     def stop(request, **_):
@@ -71,8 +71,8 @@ def test_the_address_is_the_one_that_botocore_uses(profile, settings):
     assert bucket_url(Target(bucket="snaps", region=""), {}) == str(theirs.value).rstrip("/")
 
 
-def test_what_comes_before_the_profile(profile, monkeypatch):
-    """Other keys never go to its endpoint. The target and the variables win."""
+def test_a_profiles_endpoint_is_ignored_with_other_keys_or_an_explicit_endpoint(profile, monkeypatch):
+    """The target's endpoint and AWS_ENDPOINT_URL both take precedence over the profile's."""
     profile(f"{KEYS}endpoint_url = https://profile.invalid")
     assert (
         bucket_url(Target(bucket="snaps", region=""), OTHER_KEYS)
@@ -94,8 +94,10 @@ def test_what_comes_before_the_profile(profile, monkeypatch):
         ("", "eu-west-1", "us-east-2"),
     ],
 )
-def test_its_region(profile, monkeypatch, of_target, variable, of_bucket):
-    """It comes after AWS_REGION, and before the region that the CRD fills in. The store has the last word."""
+def test_a_profiles_region_is_tried_after_aws_region_and_before_the_crd_default(
+    profile, monkeypatch, of_target, variable, of_bucket
+):
+    """If the store refuses the first region, the listing succeeds with the other one."""
 
     def answer(request):
         if f"/{of_bucket}/" in request.headers["authorization"]:
@@ -109,15 +111,15 @@ def test_its_region(profile, monkeypatch, of_target, variable, of_bucket):
     assert f"/{variable or 'us-east-2'}/" in server.requests[0].headers["authorization"]
 
 
-def test_plain_http_needs_the_targets_permission(profile):
-    """A profile cannot give it."""
+def test_a_remote_http_endpoint_in_a_profile_is_refused_without_allow_insecure(profile):
+    """Only the target can allow plain HTTP."""
     profile(f"{KEYS}endpoint_url = http://store.invalid")
     with pytest.raises(ConfigurationError, match="plain HTTP"):
         open_store(Target(bucket="snaps", region=""), {})
 
 
-def test_its_ca_and_the_targets_proxy_hold_for_the_store_and_the_token_service(profile, tmp_path):
-    """Only the proxy knows the name."""
+def test_a_profiles_ca_and_the_targets_proxy_apply_to_both_the_store_and_sts(profile, tmp_path):
+    """The host name does not resolve, so only a request through the proxy can succeed."""
     authority = Authority(tmp_path / "ca")
 
     def answer(request):
@@ -136,8 +138,8 @@ def test_its_ca_and_the_targets_proxy_hold_for_the_store_and_the_token_service(p
     assert list(dict.fromkeys(signers)) == ["of-the-profile", "of-the-role"]
 
 
-def test_a_profile_of_aws_login_names_its_library(profile):
-    """The tests run without it."""
+def test_an_aws_login_profile_fails_with_a_hint_to_install_botocore_crt(profile):
+    """That library is not installed in the test environment."""
     profile("login_session = arn:aws:iam::123456789012:user/me")
     store = open_store(Target(bucket="snaps", endpoint="http://127.0.0.1:9"), {})
     with pytest.raises(StorageLoginError, match=r"botocore\[crt\]"):

@@ -32,12 +32,11 @@ ALWAYS = None
 
 
 @pytest.mark.parametrize("kind", [CallFaultKind.RESET, CallFaultKind.CLOSE, CallFaultKind.STALL])
-def test_get_resumes(
+def test_a_download_that_breaks_off_or_stalls_twice_resumes_and_returns_all_bytes(
     s3_store: Store, s3_settings: Target, minio: Minio, proxy: FaultyProxy, kind: CallFaultKind
 ) -> None:
-    """A broken or stalled read continues at the same byte, as long as it makes progress."""
     s3_store.put(KEY, blocks(40))
-    if kind is CallFaultKind.STALL:  # on a busy machine, more requests time out than are meant to
+    if kind is CallFaultKind.STALL:  # on a busy machine, more requests time out than intended
         hasty = msgspec.structs.replace(s3_settings, request_timeout_seconds=2, max_retries=20)
         s3_store = open_store(hasty, s3_credentials(minio))
     proxy.set(CallFault(kind, Call.GET, times=2, at=0.4))
@@ -45,8 +44,9 @@ def test_get_resumes(
     assert proxy.count(Call.GET) > 2
 
 
-def test_get_gives_up(s3_settings: Target, proxy: FaultyProxy, minio: Minio) -> None:
-    """A read without progress ends with an error."""
+def test_a_broken_download_raises_unavailable_if_resuming_keeps_failing(
+    s3_settings: Target, proxy: FaultyProxy, minio: Minio
+) -> None:
     store = open_store(msgspec.structs.replace(s3_settings, max_retries=0), s3_credentials(minio))
     store.put(KEY, blocks(10))
     chunks = store.get(KEY)
@@ -58,8 +58,10 @@ def test_get_gives_up(s3_settings: Target, proxy: FaultyProxy, minio: Minio) -> 
         b"".join(chunks)
 
 
-def test_get_replaced(s3_settings: Target, proxy: FaultyProxy, minio: Minio, bucket: str) -> None:
-    """A read that breaks off is never finished with another object's bytes."""
+def test_a_resumed_download_raises_object_changed_if_the_object_was_replaced(
+    s3_settings: Target, proxy: FaultyProxy, minio: Minio, bucket: str
+) -> None:
+    """The rest of the download must not come from another object."""
     store = open_store(s3_settings, s3_credentials(minio))
     store.put(KEY, blocks(40, seed=1))
     proxy.set(CallFault(CallFaultKind.CLOSE, Call.GET, at=0.5))
@@ -71,11 +73,10 @@ def test_get_replaced(s3_settings: Target, proxy: FaultyProxy, minio: Minio, buc
     assert first == b"".join(blocks(40, seed=1))[: len(first)]
 
 
-# --- reaching it -------------------------------------------------------------------------------
+# --- connecting --------------------------------------------------------------------------------
 
 
-def test_tls(minio_tls: Minio) -> None:
-    """A private CA is trusted when it is given, and only then, unless verification is switched off."""
+def test_a_private_ca_is_untrusted_unless_it_is_given_or_verification_is_off(minio_tls: Minio) -> None:
     assert minio_tls.ca_file is not None
     settings = Target(bucket="tls-bucket", endpoint=minio_tls.url, max_retries=1)
     credentials = s3_credentials(minio_tls)
@@ -93,8 +94,9 @@ def test_tls(minio_tls: Minio) -> None:
         open_store(settings, credentials).sweep("")
 
 
-def test_wrong_bucket(s3_settings: Target, minio: Minio) -> None:
-    """A missing bucket is an error, and is not created."""
+def test_a_missing_bucket_raises_bucket_not_found_and_is_not_created(
+    s3_settings: Target, minio: Minio
+) -> None:
     store = open_store(msgspec.structs.replace(s3_settings, bucket="missing"), s3_credentials(minio))
     acts: list[Callable[[], object]] = [
         lambda: store.put(KEY, blocks(1)),
@@ -109,8 +111,9 @@ def test_wrong_bucket(s3_settings: Target, minio: Minio) -> None:
     assert minio.root.request("GET", "/missing").status == 404
 
 
-def test_no_secrets(s3_settings: Target, minio: Minio, proxy: FaultyProxy) -> None:
-    """No error contains a credential, whatever the store answers."""
+def test_errors_do_not_contain_the_access_or_secret_key_even_if_the_response_does(
+    s3_settings: Target, minio: Minio, proxy: FaultyProxy
+) -> None:
     keys_ = minio.root.keys
     echo = f"AccessDenied</Code><AWSAccessKeyId>{keys_.access_key}</AWSAccessKeyId>{keys_.secret_key}<Code>"
     proxy.set(CallFault(CallFaultKind.ANSWER, times=ALWAYS, status=403, code=echo))

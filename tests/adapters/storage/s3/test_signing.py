@@ -1,4 +1,4 @@
-"""A store without given keys: where it gets them, when, and how it signs."""
+"""Where and when an S3 store fetches temporary keys, and which keys sign its requests."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class Bucket(TokenService):
 
     @property
     def signers(self) -> list[tuple[str, str]]:
-        """Key and session token of each request to the bucket."""
+        """The access key and session token of each signed request."""
         return [
             (_key(request.headers["authorization"]), request.headers.get("x-amz-security-token", ""))
             for request in self.requests
@@ -67,14 +67,14 @@ class Issuer:
         self.count = 0
 
     def __call__(self) -> Temporary:
-        """Keys with a number."""
+        """Return the next keys, numbered from 1."""
         self.count += 1
         return Temporary(Keys(f"ASIA{self.count}", "hush-secret"), f"hush-session-{self.count}", self.seconds)
 
 
 @pytest.fixture
 def issuer() -> Issuer:
-    """What gives keys."""
+    """The source of the temporary keys."""
     return Issuer()
 
 
@@ -101,7 +101,7 @@ def token_file(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def variables(monkeypatch: pytest.MonkeyPatch, authority: Authority) -> Set:
-    """Set environment variables. The CA is set already."""
+    """A function that sets environment variables. AWS_CA_BUNDLE is already set."""
     monkeypatch.setenv("AWS_CA_BUNDLE", str(authority.ca_file))
 
     def set_all(more: Mapping[str, str]) -> None:
@@ -118,7 +118,7 @@ def opened(
     role_token_file: str = "",
     **changes: Any,
 ) -> Store:
-    """The bucket, with path-style addresses and no patience."""
+    """Open a store on the bucket, with path-style addressing and no retries."""
     settings = target_with(
         bucket="backups", endpoint=bucket.url, use_path_style=True, max_retries=0, role_arn=role, **changes
     )
@@ -133,7 +133,7 @@ def use(store: Store) -> None:
 
 
 def refusal(store: Store, type_: type[StorageError]) -> StorageError:
-    """The error of all operations. It is one line, always the same, without secrets."""
+    """Return the error, asserting that all operations raise this type and message, without secrets."""
     acts: list[Callable[[], object]] = [
         lambda: store.put(KEY, iter([b"x" * 6_000_000] * 3)),
         lambda: store.create(KEY, b"x"),
@@ -154,11 +154,12 @@ def refusal(store: Store, type_: type[StorageError]) -> StorageError:
     return errors[0]
 
 
-# --- whom it asks ------------------------------------------------------------------------------
+# --- where the keys come from ------------------------------------------------------------------
 
 
-def test_static_keys(bucket: Bucket, variables: Set) -> None:
-    """With static keys, no service is asked."""
+def test_static_keys_sign_requests_without_contacting_the_metadata_service(
+    bucket: Bucket, variables: Set
+) -> None:
     with InstanceMetadata(Issuer()) as metadata:
         variables({"AWS_EC2_METADATA_DISABLED": "", "AWS_EC2_METADATA_SERVICE_ENDPOINT": metadata.url})
         store = opened(bucket, {"accessKeyId": "AKIA", "secretAccessKey": "hush"})
@@ -169,8 +170,10 @@ def test_static_keys(bucket: Bucket, variables: Set) -> None:
     assert len(bucket.requests) == 2
 
 
-def test_web_identity(bucket: Bucket, variables: Set, token_file: Path) -> None:
-    """Opening sends no request. The first request exchanges the token, and later ones reuse the keys."""
+def test_a_web_identity_token_is_exchanged_on_first_use_and_its_keys_are_reused(
+    bucket: Bucket, variables: Set, token_file: Path
+) -> None:
+    """Opening the store sends no request."""
     variables({"AWS_WEB_IDENTITY_TOKEN_FILE": str(token_file)})
     store = opened(bucket, role=ROLE)
     assert bucket.requests == []
@@ -181,10 +184,9 @@ def test_web_identity(bucket: Bucket, variables: Set, token_file: Path) -> None:
     assert len(bucket.requests) == 5
 
 
-def test_another_token_service(
+def test_aws_endpoint_url_sts_takes_precedence_over_the_documents_sts_endpoint(
     bucket: Bucket, authority: Authority, token_file: Path, variables: Set
 ) -> None:
-    """The environment selects the token service, or else the document."""
     context = authority.server_context("sts")
     with (
         TokenService(Issuer(), lambda _: True, context) as first,
@@ -200,8 +202,9 @@ def test_another_token_service(
     assert bucket.signers == [("ASIA1", "hush-session-1")] * 2
 
 
-def test_pod_identity(bucket: Bucket, variables: Set, issuer: Issuer, token_file: Path) -> None:
-    """Without keys and role the pod's own identity is used."""
+def test_without_keys_or_a_role_requests_are_signed_with_the_pod_identitys_keys(
+    bucket: Bucket, variables: Set, issuer: Issuer, token_file: Path
+) -> None:
     with PodIdentityAgent(issuer, token_file) as agent:
         variables(agent.variables)
         use(opened(bucket))
@@ -209,8 +212,9 @@ def test_pod_identity(bucket: Bucket, variables: Set, issuer: Issuer, token_file
     assert bucket.signers == [("ASIA1", "hush-session-1")]
 
 
-def test_instance(bucket: Bucket, variables: Set, issuer: Issuer) -> None:
-    """Without any other identity the machine's is used."""
+def test_without_any_other_identity_requests_are_signed_with_the_instances_keys(
+    bucket: Bucket, variables: Set, issuer: Issuer
+) -> None:
     with InstanceMetadata(issuer) as metadata:
         variables({"AWS_EC2_METADATA_DISABLED": "", "AWS_EC2_METADATA_SERVICE_ENDPOINT": metadata.url})
         use(opened(bucket))
@@ -218,8 +222,9 @@ def test_instance(bucket: Bucket, variables: Set, issuer: Issuer) -> None:
     assert bucket.signers == [("ASIA1", "hush-session-1")]
 
 
-def test_no_identity(bucket: Bucket, variables: Set) -> None:
-    """Each request fails soon, and names the missing credentials and the hint."""
+def test_without_any_identity_each_operation_fails_with_no_credentials_and_a_hint(
+    bucket: Bucket, variables: Set
+) -> None:
     nobody = {"AWS_EC2_METADATA_DISABLED": "", "AWS_EC2_METADATA_SERVICE_ENDPOINT": "http://127.0.0.1:9"}
     variables(nobody)
     error = refusal(opened(bucket), StorageLoginError)
@@ -231,18 +236,19 @@ def test_no_identity(bucket: Bucket, variables: Set) -> None:
     assert bucket.requests == []
 
 
-# --- new keys ----------------------------------------------------------------------------------
+# --- renewal and refusal -----------------------------------------------------------------------
 
 
-def test_rotation(bucket: Bucket, issuer: Issuer, token_file: Path, variables: Set) -> None:
-    """Keys are renewed before they expire, with the present token."""
+def test_role_keys_are_renewed_before_expiry_with_the_current_token_file(
+    bucket: Bucket, issuer: Issuer, token_file: Path, variables: Set
+) -> None:
     variables({})
-    issuer.seconds = 240  # new ones are asked for after 180 s
+    issuer.seconds = 240  # renewal is due after 180 s
     store = opened(bucket, role=ROLE, role_token_file=str(token_file))
     use(store)
     use(store)
     token_file.write_text(TOKEN + "-rotated")
-    time.sleep(0.2)  # the library keeps an answer for 0.1 s of its own clock
+    time.sleep(0.2)  # the library caches keys for 0.1 s by its own clock
     with time_machine.travel(time.time() + 181):
         use(store)
         assert store.sweep("") == 0
@@ -251,21 +257,23 @@ def test_rotation(bucket: Bucket, issuer: Issuer, token_file: Path, variables: S
     assert tokens == [[TOKEN], [TOKEN + "-rotated"]]
 
 
-def test_rotation_fails(bucket: Bucket, issuer: Issuer, token_file: Path, variables: Set) -> None:
-    """If expired keys cannot be renewed, each request fails with the reason."""
+def test_if_expired_keys_cannot_be_renewed_each_operation_fails_with_the_sts_error(
+    bucket: Bucket, issuer: Issuer, token_file: Path, variables: Set
+) -> None:
     variables({})
     issuer.seconds = 240
     store = opened(bucket, role=ROLE, role_token_file=str(token_file))
     use(store)
     token_file.write_text("hush, not the right one")
-    time.sleep(0.2)  # the library keeps an answer for 0.1 s of its own clock
+    time.sleep(0.2)  # the library caches keys for 0.1 s by its own clock
     with time_machine.travel(time.time() + 241):
         error = refusal(store, StorageLoginError)
     assert "the token was rejected (400 InvalidIdentityToken)" in error.why
 
 
-def test_a_refusal_is_told(bucket: Bucket, token_file: Path, variables: Set) -> None:
-    """The token service's refusal is the error of every request, with the role and the address."""
+def test_an_sts_refusal_fails_each_operation_and_names_the_role_and_the_sts_url(
+    bucket: Bucket, token_file: Path, variables: Set
+) -> None:
     variables({})
     bucket.override = refused("AccessDenied", 403)
     error = refusal(opened(bucket, role=ROLE, role_token_file=str(token_file)), StorageLoginError)
@@ -274,20 +282,20 @@ def test_a_refusal_is_told(bucket: Bucket, token_file: Path, variables: Set) -> 
     assert bucket.signers == []
 
 
-# --- whom it trusts ----------------------------------------------------------------------------
+# --- trusted CAs -------------------------------------------------------------------------------
 
 
-def test_a_ca_beside_the_role(bucket: Bucket, authority: Authority, token_file: Path, variables: Set) -> None:
-    """A Secret that holds the CA alone serves the bucket and the token service."""
+def test_a_ca_in_a_secret_without_keys_is_trusted_for_both_the_bucket_and_sts(
+    bucket: Bucket, authority: Authority, token_file: Path, variables: Set
+) -> None:
     variables({"AWS_CA_BUNDLE": ""})
     credentials = {"caCert": authority.ca_file.read_text()}
     use(opened(bucket, credentials, ROLE, role_token_file=str(token_file)))
 
 
-def test_two_cas(
+def test_the_secrets_ca_and_aws_ca_bundle_are_both_trusted(
     bucket: Bucket, authority: Authority, tmp_path: Path, token_file: Path, variables: Set
 ) -> None:
-    """The CA of the Secret and that of AWS_CA_BUNDLE are both trusted, whichever is the right one."""
     other = Authority(tmp_path / "other")
     for in_secret, in_bundle in ((other, authority), (authority, other)):
         variables({"AWS_CA_BUNDLE": str(in_bundle.ca_file)})
@@ -296,17 +304,19 @@ def test_two_cas(
 
 
 @pytest.mark.parametrize("named_twice", [False, True])
-def test_the_systems_cas(
+def test_a_ca_in_ssl_cert_file_is_trusted_with_or_without_aws_ca_bundle(
     bucket: Bucket, authority: Authority, token_file: Path, variables: Set, named_twice: bool
 ) -> None:
-    """SSL_CERT_FILE names the CAs of the system, as for other programs; often both variables do."""
+    """SSL_CERT_FILE names the system's CAs, as for other programs. Often both variables name one file."""
     ca = str(authority.ca_file)
     variables({"AWS_CA_BUNDLE": ca if named_twice else "", "SSL_CERT_FILE": ca})
     use(opened(bucket, role=ROLE, role_token_file=str(token_file)))
 
 
-def test_an_unknown_ca(bucket: Bucket, token_file: Path, variables: Set) -> None:
-    """An unverified service gets no token, unless it is the store itself and the document allows it."""
+def test_an_sts_with_an_unknown_ca_gets_no_token_unless_it_is_the_unverified_store(
+    bucket: Bucket, token_file: Path, variables: Set
+) -> None:
+    """`insecureSkipVerify` covers the store's own STS, but not one that `stsEndpoint` names."""
     variables({"AWS_CA_BUNDLE": ""})
     role: dict[str, Any] = {"role": ROLE, "role_token_file": str(token_file)}
     error = refusal(opened(bucket, **role), StorageUntrustedError)
@@ -318,8 +328,9 @@ def test_an_unknown_ca(bucket: Bucket, token_file: Path, variables: Set) -> None
 
 
 @pytest.mark.parametrize("content", [None, "", "no PEM", "-----BEGIN CERTIFICATE-----\nx\n"])
-def test_an_unusable_bundle(bucket: Bucket, tmp_path: Path, variables: Set, content: str | None) -> None:
-    """The error names an invalid CA bundle."""
+def test_a_missing_or_invalid_ca_bundle_is_refused_with_its_path(
+    bucket: Bucket, tmp_path: Path, variables: Set, content: str | None
+) -> None:
     file = tmp_path / "bundle.pem"
     if content is not None:
         file.write_text(content)

@@ -1,4 +1,4 @@
-"""S3: parts, concurrent requests, rights, and a failing store."""
+"""The S3 store against MinIO: parts, concurrency, permissions and failures."""
 
 from __future__ import annotations
 
@@ -32,17 +32,19 @@ from bao_backup.ports import Store
 
 pytestmark = pytest.mark.servers
 
-#: For a fault's `times`.
+#: As a fault's `times`: the fault repeats forever.
 ALWAYS = None
 FOLDER = KEY.rpartition("/")[0]
 
 
-# --- how it uploads ----------------------------------------------------------------------------
+# --- uploads, sweeps and permissions -----------------------------------------------------------
 
 
 @pytest.mark.parametrize("part_size", [5 * MIB, 8 * MIB])
-def test_parts(s3_settings: Target, minio: Minio, part_size: int) -> None:
-    """Parts have the configured size: the ETag ends with their number."""
+def test_an_upload_is_split_into_parts_of_the_configured_size(
+    s3_settings: Target, minio: Minio, part_size: int
+) -> None:
+    """The ETag ends with the number of parts."""
     store = open_store(msgspec.structs.replace(s3_settings, part_size=part_size), s3_credentials(minio))
     etag = store.put(KEY, blocks(33, 700_000)).etag
     parts = -(-33 * 700_000 // part_size)
@@ -51,22 +53,25 @@ def test_parts(s3_settings: Target, minio: Minio, part_size: int) -> None:
 
 
 @pytest.mark.parametrize("concurrency", [1, 4])
-def test_concurrency(s3_settings: Target, proxy: FaultyProxy, minio: Minio, concurrency: int) -> None:
-    """The number of concurrent parts is the configured one."""
+def test_the_configured_number_of_parts_is_uploaded_concurrently(
+    s3_settings: Target, proxy: FaultyProxy, minio: Minio, concurrency: int
+) -> None:
     store = open_store(msgspec.structs.replace(s3_settings, concurrency=concurrency), s3_credentials(minio))
     proxy.set(CallFault(CallFaultKind.HOLD, Call.PART, times=None))
     with ThreadPoolExecutor(1) as pool:
         upload = pool.submit(store.put, KEY, blocks(44))
         wait_until("parts are under way", lambda: proxy.count(Call.PART), equals=concurrency, seconds=60)
-        time.sleep(0.3)  # more would come now
+        time.sleep(0.3)  # give further parts time to arrive
         assert proxy.count(Call.PART) == concurrency
         proxy.release()
         upload.result()
     assert proxy.count(Call.PART) == 9
 
 
-def test_rights(proxy: FaultyProxy, minio: Minio, bucket: str, s3_settings: Target) -> None:
-    """The rights to put, get, list, delete and abort are enough, and no bucket is ever created."""
+def test_object_listing_and_multipart_permissions_are_enough_for_a_runs_operations(
+    proxy: FaultyProxy, minio: Minio, bucket: str, s3_settings: Target
+) -> None:
+    """No other kind of request is sent, such as one that creates a bucket."""
     rights = ["PutObject", "GetObject", "DeleteObject", "AbortMultipartUpload"]
     lists = ["ListBucket", "ListBucketMultipartUploads", "ListMultipartUploadParts"]
     user = minio.add_user("writer", "secret-of-writer", [f"s3:{right}" for right in rights + lists], [bucket])
@@ -83,8 +88,9 @@ def test_rights(proxy: FaultyProxy, minio: Minio, bucket: str, s3_settings: Targ
     assert proxy.count(Call.OTHER) == 0
 
 
-def test_sweep_slow(s3_settings: Target, minio: Minio, bucket: str) -> None:
-    """An upload that was begun long ago but got a part since is alive; without more it dies."""
+def test_a_sweep_measures_an_uploads_age_from_its_last_part_not_from_its_start(
+    s3_settings: Target, minio: Minio, bucket: str
+) -> None:
     store = open_store(s3_settings, s3_credentials(minio))
     upload = minio.root.begin_upload(bucket, KEY)
     time.sleep(0.1)
@@ -100,8 +106,9 @@ def test_sweep_slow(s3_settings: Target, minio: Minio, bucket: str) -> None:
     assert minio.root.uploads(bucket) == []
 
 
-def test_sweep_leaves_what_is_not_ours(s3_settings: Target, minio: Minio, bucket: str) -> None:
-    """Only uploads of backups and receipts in the cluster's own folder are aborted, not others."""
+def test_a_sweep_aborts_only_backup_and_receipt_uploads_in_the_clusters_own_folder(
+    s3_settings: Target, minio: Minio, bucket: str
+) -> None:
     foreign = [
         f"{FOLDER}/somebody-elses-database.tar",
         f"{FOLDER}/{KEY.rpartition('/')[2]}.old",
@@ -116,8 +123,9 @@ def test_sweep_leaves_what_is_not_ours(s3_settings: Target, minio: Minio, bucket
     assert sorted(upload.key for upload in minio.root.uploads(bucket)) == sorted(foreign)
 
 
-def test_class_and_tags(s3_settings: Target, minio: Minio, bucket: str) -> None:
-    """Every object has the configured storage class and tags."""
+def test_snapshot_and_receipt_get_the_configured_storage_class_and_tags(
+    s3_settings: Target, minio: Minio, bucket: str
+) -> None:
     settings = msgspec.structs.replace(
         s3_settings, storage_class="REDUCED_REDUNDANCY", tags={"team": "vault + co/1"}
     )
@@ -131,8 +139,9 @@ def test_class_and_tags(s3_settings: Target, minio: Minio, bucket: str) -> None:
         assert b"<Key>team</Key><Value>vault + co/1</Value>" in tags
 
 
-def test_delete_denied(minio: Minio, bucket: str, s3_settings: Target) -> None:
-    """The error of a refused delete says so."""
+def test_a_put_only_user_can_upload_but_is_denied_delete_list_head_and_sweep(
+    minio: Minio, bucket: str, s3_settings: Target
+) -> None:
     user = minio.add_user("keeper", "secret-of-keeper", ["s3:PutObject"], [bucket])
     store = open_store(
         s3_settings, {"accessKeyId": user.keys.access_key, "secretAccessKey": user.keys.secret_key}
@@ -149,7 +158,7 @@ def test_delete_denied(minio: Minio, bucket: str, s3_settings: Target) -> None:
             act()
 
 
-# --- when it fails -----------------------------------------------------------------------------
+# --- failures ----------------------------------------------------------------------------------
 
 
 class Watched:
@@ -166,7 +175,7 @@ class Watched:
         return next(self._blocks)
 
     def close(self) -> None:
-        """As a generator's."""
+        """Record the call, as a stand-in for a generator's `close`."""
         self.closed = True
 
 
@@ -185,7 +194,7 @@ FAILURES = [
 
 
 @pytest.mark.parametrize(("call", "status", "code", "error"), FAILURES)
-def test_put_fails(
+def test_a_failed_upload_step_raises_the_matching_error_and_leaves_nothing_behind(
     s3_store: Store,
     proxy: FaultyProxy,
     minio: Minio,
@@ -195,7 +204,7 @@ def test_put_fails(
     code: str,
     error: type[StorageError],
 ) -> None:
-    """If the store fails at any step, there is the right error, nothing is left, and the source is closed."""
+    """The source is closed, and the next upload succeeds."""
     proxy.set(CallFault(CallFaultKind.ANSWER, call, nth=1, times=ALWAYS, status=status, code=code))
     source = Watched()
     begun = time.monotonic()
@@ -215,7 +224,7 @@ def test_put_fails(
     ("kind", "error"),
     [(CallFaultKind.DROP, StorageError), (CallFaultKind.HOLD, StorageUnavailableError)],
 )
-def test_part_lost(
+def test_parts_that_keep_dropping_or_hanging_fail_transiently_and_leave_nothing_behind(
     s3_settings: Target,
     proxy: FaultyProxy,
     minio: Minio,
@@ -223,7 +232,6 @@ def test_part_lost(
     kind: CallFaultKind,
     error: type[StorageError],
 ) -> None:
-    """Permanently broken or hanging parts end in an error that can be retried, and nothing is left."""
     proxy.set(CallFault(kind, Call.PART, nth=2, times=ALWAYS))
     if kind is CallFaultKind.HOLD:
         s3_settings = msgspec.structs.replace(s3_settings, request_timeout_seconds=7, max_retries=0)
@@ -235,16 +243,19 @@ def test_part_lost(
 
 
 @pytest.mark.parametrize("call", [Call.INITIATE, Call.PART, Call.COMPLETE])
-def test_put_recovers(s3_store: Store, proxy: FaultyProxy, call: Call) -> None:
-    """A single error at any step has no effect."""
+def test_an_upload_succeeds_after_a_single_503_at_any_step(
+    s3_store: Store, proxy: FaultyProxy, call: Call
+) -> None:
     proxy.set(CallFault(CallFaultKind.ANSWER, call, status=503, code="SlowDown"))
     s3_store.put(KEY, blocks(11))
     assert proxy.reached.is_set()
     assert read(s3_store) == b"".join(blocks(11))
 
 
-def test_store_gone(s3_store: Store, minio: Minio, bucket: str) -> None:
-    """If the store is killed during an upload, nothing is visible, and it works again later."""
+def test_an_upload_fails_transiently_and_stores_nothing_if_the_server_is_killed(
+    s3_store: Store, minio: Minio, bucket: str
+) -> None:
+    """After a restart of the server, the same store uploads again."""
 
     def source() -> Iterator[bytes]:
         yield from blocks(8)
@@ -261,10 +272,10 @@ def test_store_gone(s3_store: Store, minio: Minio, bucket: str) -> None:
 
 
 @pytest.mark.parametrize("lost", [CallFaultKind.LOSE, CallFaultKind.DROP])
-def test_create_lost(
+def test_a_create_whose_connection_always_breaks_fails_without_falsely_claiming_exists(
     s3_store: Store, proxy: FaultyProxy, minio: Minio, bucket: str, lost: CallFaultKind
 ) -> None:
-    """After a lost answer, the object may exist, and the error does not deny that."""
+    """If only the responses are lost, the object is stored although the create fails."""
     proxy.set(CallFault(lost, Call.PUT, times=ALWAYS))
     with pytest.raises(StorageError) as raised:
         s3_store.create(KEY, b"body")
@@ -274,8 +285,7 @@ def test_create_lost(
 
 
 @pytest.mark.parametrize("call", [Call.PUT, Call.HEAD, Call.DELETE])
-def test_one_reset_of_a_small_request(s3_store, proxy, call):
-    """The request is repeated."""
+def test_create_head_and_delete_succeed_after_one_connection_reset(s3_store, proxy, call):
     proxy.set(CallFault(CallFaultKind.DROP, call))
     s3_store.create(KEY, b"body")
     assert s3_store.head(KEY).size == 4
@@ -284,8 +294,8 @@ def test_one_reset_of_a_small_request(s3_store, proxy, call):
     assert keys(s3_store) == []
 
 
-def test_the_request_after_a_refused_condition(s3_store):
-    """MinIO resets the connection after its refusal."""
+def test_the_request_after_a_refused_conditional_create_succeeds(s3_store):
+    """MinIO resets the connection after such a refusal."""
     for _ in range(20):
         s3_store.create(KEY, b"first")
         with pytest.raises(ObjectExistsError):

@@ -1,4 +1,4 @@
-"""Requests to the services that issue keys, and the meaning of their answers."""
+"""Requests to the AWS services that issue keys, and how their responses are interpreted."""
 
 from __future__ import annotations
 
@@ -60,13 +60,13 @@ NOWHERE = "http://127.0.0.1:9"
 
 @pytest.fixture(scope="module")
 def trusted(tmp_path_factory: pytest.TempPathFactory) -> Authority:
-    """The trusted CAs."""
+    """The CA that the client trusts."""
     return Authority(tmp_path_factory.mktemp("authority"))
 
 
 @pytest.fixture
 def request_context(trusted: Authority) -> RequestContext:
-    """For a bucket."""
+    """A request context for logging in to a bucket, with no wait between retries."""
     return RequestContext(
         "log in to s3://bucket", trusted.client_context, ErrorTranslator("s3://bucket"), wait=lambda _: None
     )
@@ -74,7 +74,7 @@ def request_context(trusted: Authority) -> RequestContext:
 
 @pytest.fixture
 def token_file(tmp_path: Path) -> Path:
-    """A file with a token, which ends with a line end as many do."""
+    """A token file that ends with a newline, as many do."""
     file = tmp_path / "token"
     file.write_text(TOKEN + "\n")
     return file
@@ -90,35 +90,35 @@ def sts(trusted: Authority) -> Iterator[TokenService]:
 
 @pytest.fixture
 def agent(token_file: Path) -> Iterator[PodIdentityAgent]:
-    """EKS's agent."""
+    """A stand-in for the EKS Pod Identity agent."""
     with PodIdentityAgent(lambda: GIVEN, token_file) as service:
         yield service
 
 
 @pytest.fixture
 def metadata() -> Iterator[InstanceMetadata]:
-    """EC2's metadata service."""
+    """A stand-in for EC2's instance metadata service."""
     with InstanceMetadata(lambda: GIVEN) as service:
         yield service
 
 
 def web(url: str, token_file: Path) -> WebIdentity:
-    """A role of this token service."""
+    """Return a web identity that assumes the role at this token service."""
     return WebIdentity(ROLE, str(token_file), s3_addresses.TokenService(f"{url}/", True), "bao-backup")
 
 
 def pod(agent: PodIdentityAgent, token_file: Path) -> ContainerIdentity:
-    """The identity from the agent."""
+    """Return a container identity that gets its keys from the agent."""
     return ContainerIdentity(agent.url + agent.PATH, str(token_file), "")
 
 
 def in_an_hour(issued: IssuedKeys) -> bool:
-    """Whether they last an hour, within some seconds."""
+    """Return whether the keys expire in an hour, give or take a minute."""
     return issued.expires is not None and abs(issued.expires.timestamp() - time.time() - 3600) < 60
 
 
 def failure(act: Callable[[], object], type_: type[StorageError]) -> StorageError:
-    """The error. It has exactly this type, one line, and no secret."""
+    """Return the error of `act`, asserting that it has exactly this type, one line and no secret."""
     with pytest.raises(StorageError) as raised:
         act()
     error = raised.value
@@ -132,8 +132,10 @@ def failure(act: Callable[[], object], type_: type[StorageError]) -> StorageErro
 # --- web identity ------------------------------------------------------------------------------
 
 
-def test_exchange(sts: TokenService, request_context: RequestContext, token_file: Path) -> None:
-    """One request, with the token in its body and not in its URL."""
+def test_a_web_identity_token_is_exchanged_for_keys_in_the_body_of_one_post(
+    sts: TokenService, request_context: RequestContext, token_file: Path
+) -> None:
+    """The token must not be in the URL."""
     issued = fetch_web_identity_keys(web(sts.url, token_file), request_context)
     assert issued.keys == OURS
     assert in_an_hour(issued)
@@ -149,10 +151,10 @@ def test_exchange(sts: TokenService, request_context: RequestContext, token_file
     }
 
 
-def test_a_token_is_read_each_time(
+def test_the_web_identity_token_file_is_reread_for_each_exchange(
     sts: TokenService, request_context: RequestContext, token_file: Path
 ) -> None:
-    """Kubernetes renews the file, so it is read again each time."""
+    """Kubernetes renews the file."""
     token_file.write_text("hush, an old one")
     failure(lambda: fetch_web_identity_keys(web(sts.url, token_file), request_context), StorageLoginError)
     token_file.write_text(TOKEN)
@@ -171,23 +173,23 @@ def test_a_token_is_read_each_time(
         (HttpResponse(200, "<Answer/>"), StorageLoginError),
     ],
 )
-def test_other_answers(
+def test_an_unknown_or_invalid_sts_response_raises_the_error_type_of_its_status(
     sts: TokenService,
     request_context: RequestContext,
     token_file: Path,
     response: HttpResponse,
     type_: type[StorageError],
 ) -> None:
-    """Unknown codes and invalid answers are errors."""
+    """429 means throttled and 503 unavailable. The others are login errors."""
     sts.override = response
     failure(lambda: fetch_web_identity_keys(web(sts.url, token_file), request_context), type_)
 
 
 @pytest.mark.parametrize("code", ["InvalidParameterValue", "AccessDenied"])
-def test_a_token_that_has_expired(
+def test_a_refused_token_is_reported_as_expired_only_if_its_expiry_has_passed(
     sts: TokenService, request_context: RequestContext, token_file: Path, code: str
 ) -> None:
-    """The error says so, even if the service has no code for it."""
+    """The service's error code does not say so, so the token itself is inspected."""
     sts.override = refused(code, 400)
     issuer = TokenIssuer()
     token_file.write_text(issuer.issue(seconds=-60))
@@ -203,8 +205,9 @@ def test_a_token_that_has_expired(
 
 
 @pytest.mark.parametrize("content", [b"", b" \n", b"two\nlines", b"\xff\xfe", None])
-def test_no_token(request_context: RequestContext, tmp_path: Path, content: bytes | None) -> None:
-    """Without a token, no request is sent, and the error names the file."""
+def test_a_missing_empty_or_malformed_token_file_raises_a_login_error_naming_it(
+    request_context: RequestContext, tmp_path: Path, content: bytes | None
+) -> None:
     file = tmp_path / "token-file"
     if content is not None:
         file.write_bytes(content)
@@ -217,28 +220,28 @@ def test_no_token(request_context: RequestContext, tmp_path: Path, content: byte
         assert "the token file" in error.why
 
 
-def test_a_token_service_that_is_not_there(request_context: RequestContext, token_file: Path) -> None:
-    """The error names its address and where that is configured."""
+def test_an_unreachable_sts_error_names_its_url_and_the_sts_endpoint_setting(
+    request_context: RequestContext, token_file: Path
+) -> None:
     identity = web("https://127.0.0.1:9", token_file)
     error = failure(lambda: fetch_web_identity_keys(identity, request_context), StorageUnreachableError)
     assert "https://127.0.0.1:9/" in error.doing
     assert "stsEndpoint" in error.hint
 
 
-def test_a_token_service_that_is_not_trusted(
+def test_an_sts_with_an_unknown_ca_raises_untrusted_and_gets_no_token(
     sts: TokenService, request_context: RequestContext, token_file: Path, tmp_path: Path
 ) -> None:
-    """The token is not sent to whom the CA does not vouch for."""
     other = request_context._replace(tls_context=Authority(tmp_path / "other").client_context)
     failure(lambda: fetch_web_identity_keys(web(sts.url, token_file), other), StorageUntrustedError)
     assert sts.requests == []
 
 
 @pytest.mark.parametrize("status", [302, 307])
-def test_no_redirect_is_followed(
+def test_a_redirect_from_sts_or_the_container_agent_fails_and_is_not_followed(
     request_context: RequestContext, token_file: Path, trusted: Authority, status: int
 ) -> None:
-    """A token is only sent to the configured service."""
+    """The token must only be sent to the configured service."""
     context = trusted.server_context("redirecting")
     with ScriptedServer({}) as elsewhere:
         away = reply(status, b"", f"Location: {elsewhere.url}/")
@@ -256,8 +259,9 @@ def test_no_redirect_is_followed(
 # --- containers --------------------------------------------------------------------------------
 
 
-def test_pod_identity(agent: PodIdentityAgent, request_context: RequestContext, token_file: Path) -> None:
-    """Each request has the present token from the file."""
+def test_each_pod_identity_request_sends_the_current_content_of_the_token_file(
+    agent: PodIdentityAgent, request_context: RequestContext, token_file: Path
+) -> None:
     issued = fetch_container_keys(pod(agent, token_file), request_context)
     assert issued.keys == OURS
     assert in_an_hour(issued)
@@ -267,8 +271,10 @@ def test_pod_identity(agent: PodIdentityAgent, request_context: RequestContext, 
     assert [request.headers["authorization"] for request in agent.requests] == [TOKEN, "hush-rotated"]
 
 
-def test_a_container_without_a_token(request_context: RequestContext) -> None:
-    """ECS requires no token, so no header is sent."""
+def test_a_container_request_has_an_authorization_header_only_if_a_token_is_given(
+    request_context: RequestContext,
+) -> None:
+    """ECS requires no token."""
     with ScriptedServer({"/v2/x": reply(200, _json(GIVEN))}) as server:
         assert (
             fetch_container_keys(ContainerIdentity(f"{server.url}/v2/x", "", ""), request_context).keys
@@ -295,31 +301,31 @@ def test_a_container_without_a_token(request_context: RequestContext) -> None:
         ),
     ],
 )
-def test_an_agent_that_refuses(
+def test_a_bad_response_of_the_pod_identity_agent_raises_the_error_type_of_its_status(
     agent: PodIdentityAgent,
     request_context: RequestContext,
     token_file: Path,
     response: HttpResponse,
     type_: type[StorageError],
 ) -> None:
-    """The error explains the refusal, without quoting the answer."""
+    """429 means throttled and 500 unavailable; the rest are login errors. The response is not quoted."""
     agent.override = response
     failure(lambda: fetch_container_keys(pod(agent, token_file), request_context), type_)
 
 
-def test_an_agent_that_is_not_there(request_context: RequestContext) -> None:
-    """The error names the agent, without the query of its URL."""
+def test_an_unreachable_agent_error_names_its_url_without_the_query(request_context: RequestContext) -> None:
     identity = ContainerIdentity(f"{NOWHERE}/v1/credentials?hush", "", "")
     error = failure(lambda: fetch_container_keys(identity, request_context), StorageUnreachableError)
     assert f"{NOWHERE}/v1/credentials" in error.doing
     assert "eks-pod-identity-agent" in error.hint
 
 
-# --- the machine -------------------------------------------------------------------------------
+# --- instance metadata -------------------------------------------------------------------------
 
 
-def test_instance(metadata: InstanceMetadata, request_context: RequestContext) -> None:
-    """A metadata token first, then the role's name, then its keys."""
+def test_instance_keys_are_fetched_by_imdsv2_token_then_role_name_then_keys(
+    metadata: InstanceMetadata, request_context: RequestContext
+) -> None:
     issued = fetch_instance_keys(InstanceIdentity(metadata.url), request_context)
     assert issued.keys == OURS
     assert in_an_hour(issued)
@@ -330,22 +336,23 @@ def test_instance(metadata: InstanceMetadata, request_context: RequestContext) -
     assert None not in tokens
 
 
-def test_no_proxy_for_services_of_the_machine(
+def test_http_proxy_variable_is_ignored_for_instance_metadata_and_the_pod_agent(
     metadata: InstanceMetadata,
     agent: PodIdentityAgent,
     request_context: RequestContext,
     token_file: Path,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """They answer here alone; a proxy would hand its own machine's keys to us, or ours to it."""
+    """Both are local to this machine. A proxy would hand us its own machine's keys, or see ours."""
     monkeypatch.setenv("http_proxy", "http://127.0.0.1:9")
     monkeypatch.delenv("no_proxy", raising=False)
     assert fetch_instance_keys(InstanceIdentity(metadata.url), request_context).keys == OURS
     assert fetch_container_keys(pod(agent, token_file), request_context).keys == OURS
 
 
-def test_no_role(request_context: RequestContext) -> None:
-    """A machine without a role has no keys."""
+def test_an_instance_without_a_role_raises_a_login_error_that_no_role_is_attached(
+    request_context: RequestContext,
+) -> None:
     with InstanceMetadata(lambda: GIVEN, role="") as service:
         error = failure(
             lambda: fetch_instance_keys(InstanceIdentity(service.url), request_context), StorageLoginError
@@ -354,10 +361,10 @@ def test_no_role(request_context: RequestContext) -> None:
 
 
 @pytest.mark.parametrize("status", [400, 401, 403, 404, 405])
-def test_a_machine_that_refuses(
+def test_a_4xx_from_the_metadata_service_means_no_credentials_and_is_not_retried(
     metadata: InstanceMetadata, request_context: RequestContext, status: int
 ) -> None:
-    """If the metadata service is switched off or foreign, the error has the request and the answer."""
+    """The service may be switched off, or belong to another cloud. The hint lists the remedies."""
     metadata.override = HttpResponse(status, "hush")
     error = failure(
         lambda: fetch_instance_keys(InstanceIdentity(metadata.url), request_context), StorageLoginError
@@ -371,17 +378,18 @@ def test_a_machine_that_refuses(
     assert len(metadata.requests) == 1
 
 
-def test_a_machine_that_cannot_now(metadata: InstanceMetadata, request_context: RequestContext) -> None:
-    """The failure is temporary."""
+def test_a_503_from_the_metadata_service_raises_storage_unavailable(
+    metadata: InstanceMetadata, request_context: RequestContext
+) -> None:
     metadata.override = HttpResponse(503)
     failure(
         lambda: fetch_instance_keys(InstanceIdentity(metadata.url), request_context), StorageUnavailableError
     )
 
 
-def test_a_role_without_keys(request_context: RequestContext) -> None:
-    """The error quotes the metadata service."""
-
+def test_an_instance_role_without_keys_raises_a_login_error_with_the_services_code(
+    request_context: RequestContext,
+) -> None:
     class Refusing(Service):
         def answer(self, request: HttpRequest) -> HttpResponse:
             if not request.target.endswith("/role"):
@@ -395,8 +403,13 @@ def test_a_role_without_keys(request_context: RequestContext) -> None:
     assert "(AssumeRoleUnauthorizedAccess)" in error.why
 
 
-def test_nobody_answers(request_context: RequestContext) -> None:
-    """Outside of EC2, the error reports missing credentials, not a broken network."""
+def test_an_absent_or_silent_metadata_service_raises_a_login_error_not_unreachable(
+    request_context: RequestContext,
+) -> None:
+    """Outside EC2, the problem is missing credentials and not a broken network.
+
+    For a closed port, the waits between retries add up to less than a second.
+    """
     waited: list[float] = []
     counting = request_context._replace(wait=waited.append)
     error = failure(lambda: fetch_instance_keys(InstanceIdentity(NOWHERE), counting), StorageLoginError)
@@ -407,10 +420,9 @@ def test_nobody_answers(request_context: RequestContext) -> None:
         failure(lambda: fetch_instance_keys(InstanceIdentity(silent.url), hasty), StorageLoginError)
 
 
-def test_a_machine_that_answers_the_second_time(
+def test_a_metadata_request_is_retried_after_the_service_hangs_up(
     metadata: InstanceMetadata, request_context: RequestContext
 ) -> None:
-    """A request without an answer is repeated."""
     metadata.override = HANG_UP
 
     def recover(_seconds: float) -> None:
@@ -422,17 +434,16 @@ def test_a_machine_that_answers_the_second_time(
     )
 
 
-def test_keys_of_a_machine_that_expire_soon(request_context: RequestContext) -> None:
-    """They are not used for longer, although botocore would by default."""
+def test_instance_keys_that_expire_soon_keep_their_real_expiry(request_context: RequestContext) -> None:
+    """By default, botocore would extend it."""
     with InstanceMetadata(lambda: replace(GIVEN, seconds=400)) as service:
         issued = fetch_instance_keys(InstanceIdentity(service.url), request_context)
     assert issued.expires.timestamp() <= time.time() + 400
 
 
-def test_a_profile_changes_nothing(
+def test_a_web_identity_exchange_ignores_aws_profile_endpoint_and_fips_variables(
     sts: TokenService, request_context: RequestContext, token_file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A run with a role ignores what the environment says to AWS's tools."""
     variables = {"AWS_PROFILE": "nobody", "AWS_ENDPOINT_URL": NOWHERE, "AWS_USE_FIPS_ENDPOINT": "true"}
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
@@ -451,10 +462,9 @@ def _json(given: Temporary) -> bytes:
     ).encode()
 
 
-def test_a_token_service_is_asked_through_the_targets_proxy(
+def test_sts_is_reached_through_the_targets_proxy(
     request_context: RequestContext, sts: TokenService, token_file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It is outside of the machine, so the proxy is used."""
     monkeypatch.setenv("no_proxy", "")
     with ForwardProxy(sts.url) as proxy:
         issued = fetch_web_identity_keys(web(sts.url, token_file), request_context._replace(proxy=proxy.url))
@@ -462,10 +472,10 @@ def test_a_token_service_is_asked_through_the_targets_proxy(
         assert proxy.destinations == [("CONNECT", sts.url.removeprefix("https://"))]
 
 
-def test_the_machines_own_services_are_asked_directly(
+def test_the_targets_proxy_is_bypassed_for_the_pod_agent_and_instance_metadata(
     request_context: RequestContext, agent: PodIdentityAgent, metadata: InstanceMetadata, token_file: Path
 ) -> None:
-    """A proxy could not reach them."""
+    """A proxy could not reach these services, which are local to this machine."""
     nowhere = request_context._replace(proxy=NOWHERE)
     assert fetch_container_keys(pod(agent, token_file), nowhere).keys == OURS
     assert fetch_instance_keys(InstanceIdentity(metadata.url), nowhere).keys == OURS
