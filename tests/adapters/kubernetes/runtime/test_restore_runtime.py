@@ -175,7 +175,7 @@ def test_a_restores_outcome_is_not_counted_if_saving_it_conflicts(stage: OnApiIn
 
 
 def test_the_last_restore_duration_is_that_of_the_newest_completed_restore() -> None:
-    """The order of the restores does not matter, and failed or unfinished ones do not count."""
+    """The order does not matter. Failed or unfinished restores, and those without times, do not count."""
     ended = [("a", 5, 10, "Completed"), ("b", 9, 20, "Completed"), ("c", 12, 30, "Failed"), ("d", 7, 40, "")]
     known = [
         CachedRestore.from_json(
@@ -191,6 +191,12 @@ def test_the_last_restore_duration_is_that_of_the_newest_completed_restore() -> 
         )
         for name, minute, seconds, phase in ended
     ]
+    for field in ("startTime", "completionTime"):
+        metadata = {"name": field.lower(), "namespace": "vault", "uid": field, "resourceVersion": "1"}
+        status = {"phase": "Completed", field: "2026-11-22T03:00:00Z"}
+        known.append(
+            CachedRestore.from_json({"metadata": metadata, "spec": {"cluster": CLUSTER}, "status": status})
+        )
     for restores in (known, known[::-1]):
         assert last_restore_durations(restores) == {("vault", CLUSTER): timedelta(seconds=20)}
 
