@@ -78,7 +78,7 @@ class HttpServer(Running):
         """`context`: to speak TLS."""
         self.requests: list[HttpRequest] = []
         self._answer = answer
-        self._defects: list[BaseException] = []
+        self._exceptions: list[BaseException] = []
         self._listener = _Listener((host, 0), _handler(self._respond))
         if context is not None:
             self._listener.socket = context.wrap_socket(self._listener.socket, server_side=True)
@@ -102,15 +102,15 @@ class HttpServer(Running):
         self._listener.hang_up()
         self._listener.server_close()
         self._thread.join()
-        if self._defects:
-            raise self._defects[0]
+        if self._exceptions:
+            raise self._exceptions[0]
 
     def _respond(self, request: HttpRequest) -> HttpResponse:
         self.requests.append(request)
         try:
             return self._answer(request)
         except BaseException as error:  # noqa: BLE001 - kept: `stop` raises it
-            self._defects.append(error)
+            self._exceptions.append(error)
             return HANG_UP
 
 

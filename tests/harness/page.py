@@ -165,10 +165,10 @@ class Terminal(Running):
                         (left if (question, line) in left else optional).remove((question, line))
                         break
             elif self._answers in ready and not select.select([self._master], [], [], 0)[0]:
-                said = os.read(self._answers, 1 << 16).decode().strip()
+                status_line = os.read(self._answers, 1 << 16).decode().strip()
                 if left:
                     raise HarnessError(f"it did not ask {left[0][0]!r}: {printed}")
-                return Pasted(printed, said.removeprefix("done").strip())
+                return Pasted(printed, status_line.removeprefix("done").strip())
         raise HarnessError(f"not done within {seconds * SLOWER:g} s: {text}\n{printed}")
 
     def _type(self, question: str, line: str) -> None:

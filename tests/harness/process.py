@@ -72,8 +72,8 @@ def wait_until(
     A RequestError means "not yet"; any other error ends the wait. At the limit, it raises HarnessError with
     the probe's last answer and the end of the log.
     """
-    begun = asked = time.monotonic()
-    deadline = asked + seconds * SLOWER
+    begun = probed_at = time.monotonic()
+    deadline = probed_at + seconds * SLOWER
     while True:
         try:
             answer = probe()
@@ -89,8 +89,8 @@ def wait_until(
         # Long waits ask less often. A shorter `every` is there to catch a moment, and stays.
         pause = max(every, min((now - begun) / 10, 4 * every)) if every >= 0.1 else every
         # A costly probe must not take the CPU from what it waits for.
-        time.sleep(min(max(pause, 2 * (now - asked)), 10 * every))
-        asked = time.monotonic()
+        time.sleep(min(max(pause, 2 * (now - probed_at)), 10 * every))
+        probed_at = time.monotonic()
 
 
 def kill_group(leader: int) -> None:

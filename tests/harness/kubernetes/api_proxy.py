@@ -44,7 +44,7 @@ from tests.harness.running import Running
 from yarl import URL
 
 #: Headers of one connection, which the next one does not share.
-OF_CONNECTION = frozenset(
+CONNECTION_HEADERS = frozenset(
     {"connection", "content-length", "host", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade"}
 )
 HOLD_STEP = 0.02
@@ -217,7 +217,7 @@ class ApiProxy(Running):
     ) -> web.StreamResponse:
         try:
             request.forwarded = True
-            upstream = await self._ask(request)
+            upstream = await self._send_upstream(request)
         except ClientConnectionError as error:
             request.forwarded = not isinstance(error, ClientConnectorError)
             if self.drops_when_down:
@@ -236,8 +236,8 @@ class ApiProxy(Running):
             except (ClientError, CutError):
                 return _dropped(incoming)  # as the server, or the test, ended it
 
-    async def _ask(self, request: ApiRequest) -> ClientResponse:
-        headers = {name: value for name, value in request.headers.items() if name not in OF_CONNECTION}
+    async def _send_upstream(self, request: ApiRequest) -> ClientResponse:
+        headers = {name: value for name, value in request.headers.items() if name not in CONNECTION_HEADERS}
         if request.watch:
             headers.pop("accept-encoding", None)  # its events have to be readable here
         if self._token:
@@ -256,7 +256,7 @@ class ApiProxy(Running):
     ) -> web.StreamResponse:
         response = web.StreamResponse(status=upstream.status, reason=upstream.reason)
         for name, value in upstream.headers.items():
-            if name.lower() not in OF_CONNECTION:
+            if name.lower() not in CONNECTION_HEADERS:
                 response.headers.add(name, value)
         response.content_length = upstream.content_length
         if request.watch and upstream.status == 200 and upstream.content_type == "application/json":

@@ -200,8 +200,8 @@ class ControlPlane(Running):
         """Create an object below a path of the API; return it as stored. Raises HarnessError if it fails."""
         answer = self.request("POST", path, what)
         if answer.status >= 300:
-            said = answer.body.decode(errors="replace").strip()
-            raise HarnessError(f"POST {path}: {answer.status} {said[:500]}")
+            error_text = answer.body.decode(errors="replace").strip()
+            raise HarnessError(f"POST {path}: {answer.status} {error_text[:500]}")
         created: dict[str, Any] = answer.json()
         return created
 
@@ -331,8 +331,8 @@ class ControlPlane(Running):
         """Wait until a new right (group, resource, verb) is in force. That is a moment after its binding."""
         group, resource, verb = right
         resource, _, part = resource.partition("/")
-        asked = {"group": group, "resource": resource, "subresource": part, "verb": verb}
-        spec = {"user": user, "resourceAttributes": asked | {"namespace": namespace, "name": name}}
+        attributes = {"group": group, "resource": resource, "subresource": part, "verb": verb}
+        spec = {"user": user, "resourceAttributes": attributes | {"namespace": namespace, "name": name}}
         review = partial(self.create, "/apis/authorization.k8s.io/v1/subjectaccessreviews", {"spec": spec})
         wait_until(f"the right {right} of {user}", lambda: review()["status"]["allowed"], seconds=30)
 

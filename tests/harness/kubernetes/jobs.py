@@ -24,7 +24,7 @@ def ended(
     try:
         wait_until(f"the Job {name} to end", is_over, seconds=seconds, every=0.1)
     except HarnessError as error:
-        raise HarnessError(f"{error}; its pods: {_said_of_pods(control_plane, name, namespace)}") from error
+        raise HarnessError(f"{error}; its pods: {_describe_pods(control_plane, name, namespace)}") from error
     return job
 
 
@@ -38,8 +38,8 @@ def message(control_plane: ControlPlane, name: str, namespace: str = "default") 
     """The termination message of a Job's only pod; empty if there is none."""
     (pod,) = pods(control_plane, name, namespace)
     (container,) = pod["status"]["containerStatuses"]
-    said: str = container["state"]["terminated"].get("message", "")
-    return said
+    text: str = container["state"]["terminated"].get("message", "")
+    return text
 
 
 def pods(control_plane: ControlPlane, name: str, namespace: str = "default") -> list[dict[str, Any]]:
@@ -47,7 +47,7 @@ def pods(control_plane: ControlPlane, name: str, namespace: str = "default") -> 
     return control_plane.pods(namespace, f"batch.kubernetes.io/job-name={name}")
 
 
-def _said_of_pods(control_plane: ControlPlane, name: str, namespace: str) -> str:
+def _describe_pods(control_plane: ControlPlane, name: str, namespace: str) -> str:
     """Their states and events, to go into an error."""
     states = [pod["status"] for pod in pods(control_plane, name, namespace)]
     events = control_plane.kubectl("get", "events", "-n", namespace, "--sort-by=.lastTimestamp")

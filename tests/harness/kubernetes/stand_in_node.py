@@ -61,7 +61,7 @@ class StandInNode(Running):
         #: uids of pods that are to go away
         self._leaving: set[str] = set()
         self._decided = asyncio.Condition()
-        self._defects: list[BaseException] = []
+        self._exceptions: list[BaseException] = []
         self._thread: LoopThread | None = None
 
     # --- what a test decides -------------------------------------------------------------------
@@ -69,15 +69,15 @@ class StandInNode(Running):
     def decide(self, namespace: str, cluster: str, fate: Fate) -> None:
         """Decide how the pods of this cluster end from now on, including those that hang."""
         self._fates[namespace, cluster] = fate
-        self._tell()
+        self._wake_pods()
 
     def decide_for_all(self, fate: Fate) -> None:
         """Decide how all pods end, and replace earlier decisions."""
         self._fates.clear()
         self.default = fate
-        self._tell()
+        self._wake_pods()
 
-    def _tell(self) -> None:
+    def _wake_pods(self) -> None:
         if self._thread is not None:
             self._thread.call(self._notify())
 
@@ -99,8 +99,8 @@ class StandInNode(Running):
         self._thread.call(self._end())
         self._thread.stop()
         self._thread = None
-        if self._defects:
-            raise self._defects[0]
+        if self._exceptions:
+            raise self._exceptions[0]
 
     async def _begin(self) -> None:
         self._session = ClientSession(
@@ -128,7 +128,7 @@ class StandInNode(Running):
 
         def over(task: asyncio.Task[None]) -> None:
             if not task.cancelled() and (error := task.exception()) is not None:
-                self._defects.append(error)
+                self._exceptions.append(error)
 
         task.add_done_callback(over)
 
@@ -147,7 +147,7 @@ class StandInNode(Running):
                 "conditions": _ready(),
             },
         }
-        await self._ask("POST", "/api/v1/nodes", node)
+        await self._call_api("POST", "/api/v1/nodes", node)
 
     async def _beat(self) -> None:
         path = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
@@ -157,12 +157,12 @@ class StandInNode(Running):
             "metadata": {"name": self.name, "namespace": "kube-node-lease"},
             "spec": {"holderIdentity": self.name, "leaseDurationSeconds": 40},
         }
-        await self._ask("POST", path, lease)
+        await self._call_api("POST", path, lease)
         while True:
             beat = {"spec": {"renewTime": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")}}
-            await self._ask("PATCH", f"{path}/{self.name}", beat)
+            await self._call_api("PATCH", f"{path}/{self.name}", beat)
             # Once it was called lost, only this brings it back.
-            await self._ask(
+            await self._call_api(
                 "PATCH", f"/api/v1/nodes/{self.name}/status", {"status": {"conditions": _ready()}}
             )
             await asyncio.sleep(BEAT_EVERY)
@@ -173,7 +173,7 @@ class StandInNode(Running):
         """List and watch, again after each end of the watch."""
         while True:
             try:
-                listed = await self._ask("GET", f"/api/v1/pods?labelSelector={SELECTOR}")
+                listed = await self._call_api("GET", f"/api/v1/pods?labelSelector={SELECTOR}")
                 for pod in listed["items"]:
                     await self._see(pod)
                 async for event in self._events(listed["metadata"]["resourceVersion"]):
@@ -213,21 +213,21 @@ class StandInNode(Running):
         if not self._quick:
             target = {"apiVersion": "v1", "kind": "Node", "name": self.name}
             binding = {"metadata": {"name": pod["metadata"]["name"]}, "target": target}
-            await self._ask("POST", f"{path}/binding", binding)
+            await self._call_api("POST", f"{path}/binding", binding)
         fate = self._fate_of(pod)
         if isinstance(fate, NeverStarts):
             at = datetime.now(UTC)
             events = f"/api/v1/namespaces/{pod['metadata']['namespace']}/events"
-            await self._ask("POST", events, pod_fates.pulling_failed(pod, self.name, at))
-            await self._ask("PATCH", f"{path}/status", pod_fates.waiting(pod, fate, started))
+            await self._call_api("POST", events, pod_fates.pulling_failed(pod, self.name, at))
+            await self._call_api("PATCH", f"{path}/status", pod_fates.waiting(pod, fate, started))
         elif not self._quick or isinstance(fate, Hangs):
-            await self._ask("PATCH", f"{path}/status", pod_fates.running(pod, started))
+            await self._call_api("PATCH", f"{path}/status", pod_fates.running(pod, started))
         fate = await self._fate_at_last(pod)
         finished = datetime.now(UTC)
-        await self._ask("PATCH", f"{path}/status", pod_fates.ended(pod, fate, started, finished))
+        await self._call_api("PATCH", f"{path}/status", pod_fates.ended(pod, fate, started, finished))
         self.ended.append(f"{pod['metadata']['namespace']}/{pod['metadata']['name']}")
         if uid in self._leaving:
-            await self._ask("DELETE", f"{path}?gracePeriodSeconds=0")
+            await self._call_api("DELETE", f"{path}?gracePeriodSeconds=0")
 
     async def _fate_at_last(self, pod: Json) -> Fate:
         """Wait until it ends by its fate, or has to go."""
@@ -251,7 +251,7 @@ class StandInNode(Running):
 
     # --- requests ------------------------------------------------------------------------------
 
-    async def _ask(self, method: str, path: str, body: Mapping[str, Any] | None = None) -> Json:
+    async def _call_api(self, method: str, path: str, body: Mapping[str, Any] | None = None) -> Json:
         """Ask until there is an answer; an object that already exists, or is already gone, is fine."""
         form = "application/merge-patch+json" if method == "PATCH" else "application/json"
         data = json.dumps(body).encode() if body is not None else None
@@ -262,14 +262,14 @@ class StandInNode(Running):
                     self._places,
                     self._session.request(method, path, data=data, headers=headers) as answer,
                 ):
-                    said = await answer.read()
+                    content = await answer.read()
                 if answer.status < 300:
-                    found: Json = json.loads(said)
+                    found: Json = json.loads(content)
                     return found
                 if answer.status in (404, 409):
                     return {}
-                if answer.status < 500 and answer.status != 429 and b"not yet ready" not in said:
-                    raise HarnessError(f"{method} {path}: {answer.status} {said[:300].decode()}")
+                if answer.status < 500 and answer.status != 429 and b"not yet ready" not in content:
+                    raise HarnessError(f"{method} {path}: {answer.status} {content[:300].decode()}")
             await asyncio.sleep(PAUSE)
 
 

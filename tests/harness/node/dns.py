@@ -22,7 +22,7 @@ _TYPE_A = 1
 _RESPONSE = 0x8580
 _NXDOMAIN = 3
 #: Points at the name in the question.
-_ASKED_NAME = 0xC000 | _HEADER_BYTES
+_QUESTION_NAME = 0xC000 | _HEADER_BYTES
 
 
 class ClusterDns(Running):
@@ -73,12 +73,12 @@ class ClusterDns(Running):
         while length := query[at]:
             labels.append(query[at + 1 : at + 1 + length].decode().lower())
             at += 1 + length
-        question, (asked_type,) = query[_HEADER_BYTES : at + 5], struct.unpack_from("!H", query, at + 1)
+        question, (query_type,) = query[_HEADER_BYTES : at + 5], struct.unpack_from("!H", query, at + 1)
         addresses = self.addresses(".".join(labels))
         records = [
-            struct.pack("!HHHIH", _ASKED_NAME, _TYPE_A, 1, 0, 4) + socket.inet_aton(address)
+            struct.pack("!HHHIH", _QUESTION_NAME, _TYPE_A, 1, 0, 4) + socket.inet_aton(address)
             for address in addresses
-            if asked_type == _TYPE_A
+            if query_type == _TYPE_A
         ]
         flags = _RESPONSE | (0 if addresses else _NXDOMAIN)
         return query[:2] + struct.pack("!5H", flags, 1, len(records), 0, 0) + question + b"".join(records)

@@ -50,7 +50,7 @@ def _ready_node(control_plane: ControlPlane, name: str) -> Iterator[None]:
     thread = threading.Thread(target=_renew, args=(control_plane, lease, ended), name=name)
     thread.start()
     try:
-        _say_ready(control_plane, name)
+        _report_ready(control_plane, name)
         yield
     finally:
         ended.set()
@@ -59,18 +59,18 @@ def _ready_node(control_plane: ControlPlane, name: str) -> Iterator[None]:
         control_plane.request("DELETE", f"{_LEASES}/{name}")
 
 
-def _say_ready(control_plane: ControlPlane, name: str) -> None:
+def _report_ready(control_plane: ControlPlane, name: str) -> None:
     moment = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     times = {"lastHeartbeatTime": moment, "lastTransitionTime": moment}
     condition = {"type": "Ready", "status": "True", "reason": "KubeletReady", "message": "", **times}
 
-    def said() -> bool:
+    def updated() -> bool:
         # Others write to it, too: again with what they wrote.
         item = control_plane.request("GET", f"/api/v1/nodes/{name}").json()
         item["status"]["conditions"] = [condition]
         return control_plane.request("PUT", f"/api/v1/nodes/{name}/status", item).status == 200
 
-    wait_until(f"{name} to be ready", said, seconds=10)
+    wait_until(f"{name} to be ready", updated, seconds=10)
 
 
 def _renew(control_plane: ControlPlane, lease: dict[str, Any], ended: threading.Event) -> None:

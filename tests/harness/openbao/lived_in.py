@@ -48,7 +48,7 @@ def populated_snapshot_of(servers_folder: Path, authority: Authority) -> Callabl
         if name not in made:
             folder = servers_folder / f"lived-in-{name.replace(' ', '-')}"
             with RaftCluster(folder, program(name), authority=authority, without_token=True) as cluster:
-                made[name] = _live_in(cluster)
+                made[name] = _populate(cluster)
         return made[name]
 
     return give
@@ -62,7 +62,7 @@ def populated_snapshot(
     return populated_snapshot_of(request.param)
 
 
-def _live_in(cluster: RaftCluster) -> PopulatedSnapshot:
+def _populate(cluster: RaftCluster) -> PopulatedSnapshot:
     features.add_kv(cluster)
     features.add_engines(cluster)
     features.add_logins(cluster)

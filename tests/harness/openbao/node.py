@@ -175,8 +175,8 @@ class RaftNode:
     def content(self, answer: client.Answer, doing: str) -> Any:
         """The JSON of one of its answers; raises HarnessError with the end of its log for a refusal."""
         if answer.status >= 300:
-            said = answer.body.decode(errors="replace").strip()[:500]
-            raise RequestError(f"{doing}: {answer.status} {said}{tail(self.process.log)}")
+            error_text = answer.body.decode(errors="replace").strip()[:500]
+            raise RequestError(f"{doing}: {answer.status} {error_text}{tail(self.process.log)}")
         return answer.json()
 
     def request(

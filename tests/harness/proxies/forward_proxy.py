@@ -18,7 +18,7 @@ from tests.harness.running import Running
 
 #: Bodies of more bytes are parts of backups.
 LARGE = 100_000
-_OF_THE_WAY = {"connection", "transfer-encoding", "keep-alive", "proxy-connection", "content-length"}
+_CONNECTION_HEADERS = {"connection", "transfer-encoding", "keep-alive", "proxy-connection", "content-length"}
 
 
 class ForwardProxy(Running):
@@ -67,7 +67,7 @@ class ForwardProxy(Running):
                 if site.spoils and len(body) > LARGE:
                     body = body[:LARGE] + bytes([body[LARGE] ^ 1]) + body[LARGE + 1 :]
                 connection = HTTPConnection(*site._server_address, timeout=60)
-                headers = {k: v for k, v in self.headers.items() if k.lower() not in _OF_THE_WAY}
+                headers = {k: v for k, v in self.headers.items() if k.lower() not in _CONNECTION_HEADERS}
                 path = parts._replace(scheme="", netloc="").geturl()
                 connection.request(self.command, path, body=body or None, headers=headers)
                 answer = connection.getresponse()
@@ -75,7 +75,7 @@ class ForwardProxy(Running):
                 connection.close()
                 self.send_response(answer.status)
                 for name, value in answer.getheaders():
-                    if name.lower() not in _OF_THE_WAY:
+                    if name.lower() not in _CONNECTION_HEADERS:
                         self.send_header(name, value)
                 length = answer.getheader("Content-Length") if self.command == "HEAD" else None
                 self.send_header("Content-Length", length or str(len(content)))

@@ -52,13 +52,13 @@ class Round:
     def take(self, call: Call, path: str) -> CallFault | None:
         """Count this call; return the first fault that applies to it."""
         with self._lock:
-            befallen = None
+            chosen = None
             for fault in self._counts:
                 if fault.call in (None, call) and path.partition("?")[0].endswith(fault.suffix):
                     self._counts[fault] += 1
-                    if befallen is None and fault.applies_to(self._counts[fault]):
-                        befallen = fault
-            return befallen
+                    if chosen is None and fault.applies_to(self._counts[fault]):
+                        chosen = fault
+            return chosen
 
 
 class ConnectionEnd(Exception):  # noqa: N818 - it is no error
@@ -113,7 +113,7 @@ class Relay(BaseHTTPRequestHandler):
             turn.reached.set()
             raise ConnectionEnd(reset=True)
         body = self._read_body()
-        if fault and self._befall_request(fault, turn, seen):
+        if fault and self._inject_request_fault(fault, turn, seen):
             return
         if refusal := self._proxy.refuse(seen.call, self.path, dict(self.headers.items())):
             self._answer_error(refusal, seen)
@@ -154,7 +154,7 @@ class Relay(BaseHTTPRequestHandler):
             pass
         return bytes(body)
 
-    def _befall_request(self, fault: CallFault, turn: Round, seen: Seen) -> bool:
+    def _inject_request_fault(self, fault: CallFault, turn: Round, seen: Seen) -> bool:
         """Apply faults before the call is forwarded; return whether it is already answered."""
         match fault.kind:
             case CallFaultKind.ANSWER:

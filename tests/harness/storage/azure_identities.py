@@ -58,11 +58,11 @@ class Entra(Service):
         self._trusts = trusts
         self._issue = issue
 
-    def answer(self, asked: HttpRequest) -> HttpResponse:
-        form = {name: values[0] for name, values in parse_qs(asked.text).items()}
-        if (asked.method, asked.path) == ("GET", f"/{TENANT}/v2.0/.well-known/openid-configuration"):
+    def answer(self, request: HttpRequest) -> HttpResponse:
+        form = {name: values[0] for name, values in parse_qs(request.text).items()}
+        if (request.method, request.path) == ("GET", f"/{TENANT}/v2.0/.well-known/openid-configuration"):
             return json_response(200, self._endpoints())
-        if (asked.method, asked.path) != ("POST", self.PATH):
+        if (request.method, request.path) != ("POST", self.PATH):
             return refused("invalid_request", "AADSTS90002: Tenant not found.")
         if form.get("grant_type") != "client_credentials" or form.get("scope") != self._scope:
             return refused("invalid_scope", "AADSTS1002012: The scope is not valid.")
@@ -107,20 +107,20 @@ class Machine(Service):
         self._resource = resource
         self._instance = instance
 
-    def answer(self, asked: HttpRequest) -> HttpResponse:
-        parts = urlsplit(asked.target)
+    def answer(self, request: HttpRequest) -> HttpResponse:
+        parts = urlsplit(request.target)
         query = {name: values[0] for name, values in parse_qs(parts.query).items()}
         if self._instance and parts.path == "/metadata/instance/compute":
-            right = asked.headers.get("metadata") == "true" and query.get("api-version") == "2021-02-01"
+            right = request.headers.get("metadata") == "true" and query.get("api-version") == "2021-02-01"
             return HttpResponse(200, self._instance) if right else refused("bad_request", "Bad request.")
         if self._header:
-            right = asked.headers.get("x-identity-header") == self._header
+            right = request.headers.get("x-identity-header") == self._header
             right = right and query.get("api-version") == "2019-08-01"
         else:
-            right = asked.headers.get("metadata") == "true" and "x-forwarded-for" not in asked.headers
+            right = request.headers.get("metadata") == "true" and "x-forwarded-for" not in request.headers
             right = right and parts.path == "/metadata/identity/oauth2/token"
             right = right and query.get("api-version") == "2018-02-01"
-        if not right or query.get("resource") != self._resource or asked.method != "GET":
+        if not right or query.get("resource") != self._resource or request.method != "GET":
             return refused("invalid_request", "Bad request.")
         if query.get("client_id", "") != self._client:
             return refused("invalid_request", "Identity not found")

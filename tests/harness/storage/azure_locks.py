@@ -16,7 +16,7 @@ from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
 from tests.harness.storage.azurite import ACCOUNT, Azurite
 
 #: Headers that are of one connection alone.
-_OF_THE_WAY = {"connection", "transfer-encoding", "keep-alive", "date", "server"}
+_CONNECTION_HEADERS = {"connection", "transfer-encoding", "keep-alive", "date", "server"}
 
 
 @dataclass(frozen=True)
@@ -45,7 +45,7 @@ class Immutable(HttpServer):
             content = answer.read()
         if "comp=immutabilityPolicies" in request.target and answer.status in (500, 501):
             return HttpResponse(200, headers=self.lock(request))
-        ours = _OF_THE_WAY if request.method == "HEAD" else {*_OF_THE_WAY, "content-length"}
+        ours = _CONNECTION_HEADERS if request.method == "HEAD" else {*_CONNECTION_HEADERS, "content-length"}
         headers = {name: value for name, value in answer.getheaders() if name.lower() not in ours}
         return HttpResponse(answer.status, content, headers)
 

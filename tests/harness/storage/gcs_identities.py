@@ -92,19 +92,19 @@ class GoogleMetadata(Service):
         """As GCE_METADATA_HOST has it."""
         return urlsplit(self.url).netloc
 
-    def answer(self, asked: HttpRequest) -> HttpResponse:
-        if asked.headers.get("metadata-flavor") != "Google" or "x-forwarded-for" in asked.headers:
+    def answer(self, request: HttpRequest) -> HttpResponse:
+        if request.headers.get("metadata-flavor") != "Google" or "x-forwarded-for" in request.headers:
             return HttpResponse(403)
-        account, _, wanted = unquote(asked.path).removeprefix(ACCOUNTS).partition("/")
-        if asked.method != "GET" or account not in ("default", EMAIL):
+        account, _, wanted = unquote(request.path).removeprefix(ACCOUNTS).partition("/")
+        if request.method != "GET" or account not in ("default", EMAIL):
             return HttpResponse(404)
-        if not wanted and asked.query.get("recursive") == "true":
+        if not wanted and request.query.get("recursive") == "true":
             return json_response(200, {"aliases": ["default"], "email": EMAIL, "scopes": []})
-        if wanted == "identity" and asked.query.get("format") == "full":
-            return HttpResponse(200, self._identify(asked.query["audience"]))
+        if wanted == "identity" and request.query.get("format") == "full":
+            return HttpResponse(200, self._identify(request.query["audience"]))
         if wanted != "token":
             return HttpResponse(404)
-        self.issued.append(asked)
+        self.issued.append(request)
         number = len(self.issued)
         seconds = self._lives[min(number, len(self._lives)) - 1]
         given = {"access_token": f"ya29.hush-{number}", "expires_in": seconds, "token_type": "Bearer"}
@@ -120,16 +120,16 @@ class TokenExchange(Service):
         super().__init__(context)
         self._trusts = trusts
 
-    def answer(self, asked: HttpRequest) -> HttpResponse:
-        if asked.method != "POST":
+    def answer(self, request: HttpRequest) -> HttpResponse:
+        if request.method != "POST":
             return HttpResponse(404)
-        if asked.target == IMPERSONATION:
-            return self._account(asked)
-        form = {name: values[0] for name, values in parse_qs(asked.text).items()}
+        if request.target == IMPERSONATION:
+            return self._account(request)
+        form = {name: values[0] for name, values in parse_qs(request.text).items()}
         right = form.get("grant_type") == "urn:ietf:params:oauth:grant-type:token-exchange"
         right = right and form.get("audience") == AUDIENCE
         right = right and form.get("subject_token_type") in (SUBJECT_TYPE, AMAZON_TYPE)
-        right = right and bool(form.get("scope")) and asked.target == self.PATH
+        right = right and bool(form.get("scope")) and request.target == self.PATH
         wanted = "urn:ietf:params:oauth:token-type:access_token"
         if not right or form.get("requested_token_type") != wanted:
             return HttpResponse(400, '{"error": "invalid_request"}')
@@ -138,10 +138,10 @@ class TokenExchange(Service):
         given = {"access_token": "ya29.hush-federated", "expires_in": 3599, "token_type": "Bearer"}
         return HttpResponse(200, json.dumps(given))
 
-    def _account(self, asked: HttpRequest) -> HttpResponse:
-        if asked.headers.get("authorization") != "Bearer ya29.hush-federated":
+    def _account(self, request: HttpRequest) -> HttpResponse:
+        if request.headers.get("authorization") != "Bearer ya29.hush-federated":
             return HttpResponse(401, '{"error": {"status": "UNAUTHENTICATED"}}')
-        if not json.loads(asked.body).get("scope"):
+        if not json.loads(request.body).get("scope"):
             return HttpResponse(400)
         ends = (datetime.now(UTC) + timedelta(hours=1)).strftime("%Y-%m-%dT%H:%M:%SZ")
         return HttpResponse(200, json.dumps({"accessToken": "ya29.hush-account", "expireTime": ends}))
@@ -156,10 +156,10 @@ class TokenGiver(Service):
         super().__init__(context)
         self.body = body
 
-    def answer(self, asked: HttpRequest) -> HttpResponse:
-        if asked.headers.get("metadata") != self.HEADERS["Metadata"]:
+    def answer(self, request: HttpRequest) -> HttpResponse:
+        if request.headers.get("metadata") != self.HEADERS["Metadata"]:
             return HttpResponse(403, self.body)
-        return HttpResponse(200, self.body) if asked.target == "/token?resource=hush" else HttpResponse(404)
+        return HttpResponse(200, self.body) if request.target == "/token?resource=hush" else HttpResponse(404)
 
 
 class Caller(NamedTuple):
@@ -176,11 +176,11 @@ def signed_caller(token: str, secrets: Mapping[str, str]) -> Caller | None:
     None if it is not such a request, is not signed with one of these keys, or is for another audience or
     time. Sources: AIP-4117; AWS Identity and Access Management User Guide, "Create a signed AWS API request".
     """
-    told = json.loads(unquote(token))
-    headers = {each["key"].lower(): each["value"] for each in told["headers"]}
-    url = urlsplit(told["url"])
+    request = json.loads(unquote(token))
+    headers = {each["key"].lower(): each["value"] for each in request["headers"]}
+    url = urlsplit(request["url"])
     found = _AUTHORIZATION.fullmatch(headers.pop("authorization", ""))
-    if found is None or told["method"] != "POST" or url.scheme != "https":
+    if found is None or request["method"] != "POST" or url.scheme != "https":
         return None
     key, day, region, names, signature = found.groups()
     right = url.netloc == f"sts.{region}.amazonaws.com" and headers["host"] == url.netloc
@@ -192,9 +192,9 @@ def signed_caller(token: str, secrets: Mapping[str, str]) -> Caller | None:
         return None
     lines = "".join(f"{name}:{headers[name]}\n" for name in names.split(";"))
     nothing = hashlib.sha256(b"").hexdigest()
-    asked = f"POST\n{url.path or '/'}\n{url.query}\n{lines}\n{names}\n{nothing}"
+    canonical_request = f"POST\n{url.path or '/'}\n{url.query}\n{lines}\n{names}\n{nothing}"
     scope = f"{day}/{region}/sts/aws4_request"
-    digest = hashlib.sha256(asked.encode()).hexdigest()
+    digest = hashlib.sha256(canonical_request.encode()).hexdigest()
     secret = f"AWS4{secrets[key]}".encode()
     for part in (day, region, "sts", "aws4_request"):
         secret = hmac.new(secret, part.encode(), "sha256").digest()

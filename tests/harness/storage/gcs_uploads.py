@@ -146,8 +146,8 @@ class ResumableService(HttpServer):
         return 200, headers, ""
 
     def _take(self, path: str, upload: Upload, body: bytes, total: str) -> tuple[int, dict[str, str], str]:
-        befalls = self.faults.pop(0) if self.faults else UploadFault.NOTHING
-        match befalls:
+        fault = self.faults.pop(0) if self.faults else UploadFault.NOTHING
+        match fault:
             case UploadFault.BUSY:
                 return 503, {}, '{"error": {"errors": [{"reason": "backendError"}]}}'
             case UploadFault.FORGETS:
@@ -165,7 +165,7 @@ class ResumableService(HttpServer):
             if self.spoils:
                 upload.kept[0] ^= 1
             self._keep(upload)
-        if befalls in (UploadFault.LOSES_ANSWER, UploadFault.CUTS):
+        if fault in (UploadFault.LOSES_ANSWER, UploadFault.CUTS):
             raise ConnectionAbortedError
         return self._progress_of(upload)
 
@@ -178,10 +178,10 @@ class ResumableService(HttpServer):
         boundary = body.split(b"\r\n", 1)[0]
         _, about, content, end = body.split(boundary)
         assert end == b"--\r\n", end
-        said = json.loads(about.split(b"\r\n\r\n", 1)[1])
+        metadata = json.loads(about.split(b"\r\n\r\n", 1)[1])
         kept = bytearray(content.split(b"\r\n\r\n", 1)[1].removesuffix(b"\r\n"))
-        upload = Upload(query["name"][0], kept, whole=True, about=said, query=query)
-        if said.get("md5Hash") != _md5(kept):
+        upload = Upload(query["name"][0], kept, whole=True, about=metadata, query=query)
+        if metadata.get("md5Hash") != _md5(kept):
             return 400, {}, '{"error": {"errors": [{"reason": "invalid"}]}}'
         self._keep(upload)
         return 200, {}, self._described(upload)

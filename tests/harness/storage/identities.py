@@ -51,14 +51,14 @@ class Service(HttpServer):
         self.override: HttpResponse | None = None
         super().__init__(lambda request: self.override or self.answer(request), context=context, host=host)
 
-    def answer(self, asked: HttpRequest) -> HttpResponse:
+    def answer(self, request: HttpRequest) -> HttpResponse:
         """The service's answer."""
-        raise AssertionError(f"{type(self).__name__} has no answer to {asked.method} {asked.target}")
+        raise AssertionError(f"{type(self).__name__} has no answer to {request.method} {request.target}")
 
     @property
     def paths(self) -> list[str]:
         """The method and path of each request."""
-        return [f"{asked.method} {asked.target}" for asked in self.requests]
+        return [f"{request.method} {request.target}" for request in self.requests]
 
 
 class InstanceMetadata(Service):
@@ -71,17 +71,17 @@ class InstanceMetadata(Service):
         self._region = region
         self._tokens: set[str] = set()
 
-    def answer(self, asked: HttpRequest) -> HttpResponse:
-        if asked.target == "/latest/api/token":
-            ttl = asked.headers.get("x-aws-ec2-metadata-token-ttl-seconds", "")
-            if asked.method != "PUT" or not ttl.isdigit() or not 1 <= int(ttl) <= 21600:
+    def answer(self, request: HttpRequest) -> HttpResponse:
+        if request.target == "/latest/api/token":
+            ttl = request.headers.get("x-aws-ec2-metadata-token-ttl-seconds", "")
+            if request.method != "PUT" or not ttl.isdigit() or not 1 <= int(ttl) <= 21600:
                 return HttpResponse(400)
             token = secrets.token_urlsafe(24)
             self._tokens.add(token)
             return HttpResponse(200, token)
-        if asked.method != "GET" or asked.headers.get("x-aws-ec2-metadata-token") not in self._tokens:
+        if request.method != "GET" or request.headers.get("x-aws-ec2-metadata-token") not in self._tokens:
             return HttpResponse(401)
-        return self._data(asked.target)
+        return self._data(request.target)
 
     def _data(self, path: str) -> HttpResponse:
         folder = "/latest/meta-data/iam/security-credentials/"
@@ -114,10 +114,10 @@ class PodIdentityAgent(Service):
             "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": str(self._token_file),
         }
 
-    def answer(self, asked: HttpRequest) -> HttpResponse:
-        if (asked.method, asked.target) != ("GET", self.PATH):
+    def answer(self, request: HttpRequest) -> HttpResponse:
+        if (request.method, request.target) != ("GET", self.PATH):
             return HttpResponse(404)
-        if asked.headers.get("authorization") != self._token_file.read_text().strip():
+        if request.headers.get("authorization") != self._token_file.read_text().strip():
             return HttpResponse(401)
         return HttpResponse(200, json.dumps({"AccountId": "123456789012", **_fields(self._issue())}))
 
@@ -136,10 +136,15 @@ class TokenService(Service):
         self._issue = issue
         self._trusts = trusts
 
-    def answer(self, asked: HttpRequest) -> HttpResponse:
-        form = {name: values[0] for name, values in parse_qs(asked.text).items()}
+    def answer(self, request: HttpRequest) -> HttpResponse:
+        form = {name: values[0] for name, values in parse_qs(request.text).items()}
         right = (form.get("Action"), form.get("Version")) == ("AssumeRoleWithWebIdentity", "2011-06-15")
-        if asked.method != "POST" or not right or not form.get("RoleArn") or not form.get("RoleSessionName"):
+        if (
+            request.method != "POST"
+            or not right
+            or not form.get("RoleArn")
+            or not form.get("RoleSessionName")
+        ):
             return refused("ValidationError", 400)
         if not self._trusts(form.get("WebIdentityToken", "")):
             return refused("InvalidIdentityToken", 400)
@@ -165,8 +170,8 @@ class OpenIdIssuer(Service):
         super().__init__(context)
         self.tokens = TokenIssuer(self.url)
 
-    def answer(self, asked: HttpRequest) -> HttpResponse:
-        if asked.target == "/.well-known/openid-configuration":
+    def answer(self, request: HttpRequest) -> HttpResponse:
+        if request.target == "/.well-known/openid-configuration":
             about: dict[str, Any] = {
                 "issuer": self.url,
                 "jwks_uri": f"{self.url}/keys",
@@ -175,7 +180,7 @@ class OpenIdIssuer(Service):
                 "id_token_signing_alg_values_supported": ["RS256"],
             }
             return HttpResponse(200, json.dumps(about))
-        if asked.target == "/keys":
+        if request.target == "/keys":
             return HttpResponse(200, json.dumps({"keys": [self.tokens.public_jwk]}))
         return HttpResponse(404)
 

@@ -136,8 +136,8 @@ class Minio(Running):
         """Whether it serves now: its health check succeeds before it has loaded its users and buckets."""
         try:
             # Listing users waits for the first load of all policies, which drops any added meanwhile.
-            asked = ("/", f"{ADMIN}/list-users")
-            return all(self.root.request("GET", path).status == 200 for path in asked)
+            paths = ("/", f"{ADMIN}/list-users")
+            return all(self.root.request("GET", path).status == 200 for path in paths)
         except HarnessError:
             return False
 
