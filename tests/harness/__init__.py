@@ -1,1 +1,1 @@
-"""Real servers for tests, benchmarks and the demonstration: built, started, broken and ended here."""
+"""Builds, starts, disrupts and stops real servers for the tests, the benchmarks and the demo."""

@@ -1,4 +1,4 @@
-"""Keys for encryption. Tests of compatibility get keys and files from Debian's `age` and `ssh-keygen`."""
+"""Encryption keys. Compatibility tests get their keys and files from Debian's `age` and `ssh-keygen`."""
 
 import subprocess
 from pathlib import Path
@@ -9,25 +9,28 @@ from tests.harness import debian
 
 
 class KeyPair(NamedTuple):
-    """The file with a private key, and the public key."""
+    """The path of a private key file, and the matching public key."""
 
     identity: Path
     recipient: str
 
     @property
     def option(self):
-        """What a command needs to decrypt."""
+        """The command-line arguments for decrypting with this key."""
         return "--identity", str(self.identity)
 
 
 def age(*arguments, data=b""):
-    """The output of `age`."""
+    """Run `age` with `data` on stdin, and return its output."""
     command = [debian.require("age", "age"), *map(str, arguments)]
     return subprocess.run(command, input=data, capture_output=True, check=True).stdout
 
 
 def key_pair(file, kind=None, passphrase=""):
-    """A new key. With `kind`, a real program makes it: `age-keygen` for "age", or else `ssh-keygen`."""
+    """Generate a key pair, and write the private key to `file`.
+
+    With `kind`, a real program generates it: `age-keygen` for "age", and `ssh-keygen` for any other kind.
+    """
     if kind is None:
         identity = x25519.Identity.generate()
         Path(file).touch(0o600, exist_ok=False)

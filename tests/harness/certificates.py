@@ -1,4 +1,4 @@
-"""A private certificate authority, and certificates of servers on loopback."""
+"""A private certificate authority that issues certificates for servers on loopback."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-#: Long enough for no warning, also with a yearly schedule.
+#: Long enough to avoid an expiry warning, even with a yearly schedule.
 DAYS = 3650
 LOOPBACK = ("localhost", "127.0.0.1")
 
@@ -27,7 +27,7 @@ class Certificate:
 
 
 class Authority:
-    """A certificate authority in one folder: clients trust its `ca.crt`."""
+    """A certificate authority that keeps its files in one folder. Clients trust its `ca.crt`."""
 
     def __init__(self, folder: Path, name: str = "test authority", *, days: float = DAYS) -> None:
         folder.mkdir(parents=True, exist_ok=True)
@@ -52,10 +52,10 @@ class Authority:
         group: str = "",
         days: float = DAYS,
     ) -> Certificate:
-        """Issue a certificate for these DNS names and IP addresses, in files of that name.
+        """Issue a certificate for the DNS names and IP addresses in `hosts`, as NAME.crt and NAME.key.
 
-        `user` and `group` are the owner's identity for Kubernetes: common name (by default `name`) and
-        organisation.
+        `user` and `group` are the holder's Kubernetes identity. They become the common name (by default
+        `name`) and the organisation.
         """
         key = ec.generate_private_key(ec.SECP256R1())
         organisation = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, group)] if group else []
@@ -85,11 +85,11 @@ class Authority:
         return issued
 
     def client_context(self) -> ssl.SSLContext:
-        """For a client that trusts only this authority."""
+        """Return a TLS context for a client that trusts only this authority."""
         return ssl.create_default_context(cafile=str(self.ca_file))
 
     def server_context(self, name: str, hosts: tuple[str, ...] = LOOPBACK) -> ssl.SSLContext:
-        """For a server with a new certificate of this authority."""
+        """Return a TLS context for a server, with a new certificate from this authority."""
         issued = self.issue(name, hosts)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(issued.certificate, issued.key)

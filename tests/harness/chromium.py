@@ -1,4 +1,4 @@
-"""Real Chromium, driven over the pipes of its DevTools protocol. It resolves no name but loopback."""
+"""A real Chromium, driven through its DevTools pipes. It resolves no host other than 127.0.0.1."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.harness.debian import require
 from tests.harness.errors import HarnessError
 
 DESKTOP, PHONE = 1200, 375
-#: Seconds until an answer, also on a busy machine.
+#: Seconds to wait for a response, long enough for a busy machine.
 TIMEOUT = 120
 _FLAGS = (
     *("--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--hide-scrollbars"),
@@ -29,10 +29,10 @@ _KEYS = {"Tab": {"windowsVirtualKeyCode": 9}, "Enter": {"windowsVirtualKeyCode":
 
 
 class Tab:
-    """The browser's one tab.
+    """The browser's only tab.
 
     Attributes:
-        events: what the browser reported since the last `open`.
+        events: the DevTools events received since the last `open`.
     """
 
     def __init__(self, process: subprocess.Popen[bytes]) -> None:
@@ -47,7 +47,7 @@ class Tab:
             self.call(f"{domain}.enable")
 
     def call(self, method: str, **parameters: Any) -> dict[str, Any]:
-        """The result of a command of the protocol."""
+        """Send a DevTools command, and return its result."""
         self._count += 1
         message = {"id": self._count, "method": method, "params": parameters, **self._session}
         self._process.stdin.write(json.dumps(message).encode() + b"\0")
@@ -70,25 +70,25 @@ class Tab:
 
     @contextmanager
     def loading(self) -> Iterator[None]:
-        """Wait for the page that is requested inside."""
+        """On leaving the block, wait until the page that was requested in it has loaded."""
         self.events.clear()
         yield
         while not self.reported("Page.loadEventFired"):
             self._read()
 
     def reported(self, method: str) -> list[dict[str, Any]]:
-        """The events of this kind."""
+        """Return the parameters of each received event named `method`."""
         return [each["params"] for each in self.events if each["method"] == method]
 
     def value(self, expression: str) -> Any:
-        """The value of a JavaScript expression. The page's policy does not apply to it."""
+        """Evaluate a JavaScript expression. The page's Content Security Policy does not apply to it."""
         answer = self.call("Runtime.evaluate", expression=expression, returnByValue=True)
         if "exceptionDetails" in answer:
             raise HarnessError(f"{expression}: {answer['result']}")
         return answer["result"].get("value")
 
     def texts(self, selector: str) -> list[str]:
-        """The text of each element that matches, with white space folded."""
+        """Return the text of each element that matches the selector, with whitespace collapsed."""
         found = self.value(f"[...document.querySelectorAll({json.dumps(selector)})].map(e => e.textContent)")
         return [" ".join(text.split()) for text in found]
 
@@ -98,7 +98,7 @@ class Tab:
             self.call("Input.dispatchKeyEvent", type=kind, key=key, **_KEYS[key])
 
     def photograph(self, picture: Path, most: int = 10_000) -> None:
-        """Save the page, up to a height."""
+        """Save a screenshot of the page, cropped to a height of `most` pixels."""
         size = self.call("Page.getLayoutMetrics")["cssContentSize"]
         clip = size | {"height": min(size["height"], most), "scale": 1}
         taken = self.call("Page.captureScreenshot", clip=clip, captureBeyondViewport=True)
@@ -120,11 +120,11 @@ class Tab:
 
 @contextmanager
 def chromium() -> Iterator[Tab]:
-    """A browser with an empty profile."""
+    """Start a browser with an empty profile, and yield its tab."""
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as profile:
         command = [require("chromium", "chromium"), *_FLAGS, f"--user-data-dir={profile}"]
-        command += ["--no-sandbox"] if os.geteuid() == 0 else []  # it does not start as root otherwise
-        # It expects the pipes as the descriptors 3 and 4.
+        command += ["--no-sandbox"] if os.geteuid() == 0 else []  # required when running as root
+        # Chromium expects the pipes on file descriptors 3 and 4.
         shell = ["sh", "-c", 'exec "$@" 3<&0 4>&1 </dev/null >/dev/null 2>&1', "sh", *command]
         with subprocess.Popen(shell, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
             try:

@@ -1,4 +1,4 @@
-"""A small HTTP client that talks to servers independently of the tested code."""
+"""A small HTTP client that talks to servers independently of the code under test."""
 
 from __future__ import annotations
 
@@ -16,26 +16,26 @@ from urllib.parse import urlsplit
 
 from tests.harness.errors import HarnessError, RequestError
 
-#: How long a server may take to answer, in seconds.
+#: How long a server may take to respond, in seconds.
 TIMEOUT = 120.0
 
 
 @dataclass(frozen=True)
 class Answer:
-    """An HTTP answer, read to its end."""
+    """An HTTP response whose body has been read in full."""
 
     status: int
     body: bytes = field(repr=False)
-    #: By their names in lower case.
+    #: Keyed by lower-case name.
     headers: Mapping[str, str] = field(default_factory=dict, repr=False)
 
     def json(self) -> Any:
-        """The body as JSON; None if there is no body."""
+        """Parse the body as JSON. Returns None if the body is empty."""
         return json.loads(self.body) if self.body else None
 
 
 def connect(url: str, context: ssl.SSLContext | None = None, timeout: float = TIMEOUT) -> HTTPConnection:
-    """A connection to the host of `url`; `context` is needed for https."""
+    """Return a connection to the host of `url`. For https, `context` is required."""
     parts = urlsplit(url)
     if parts.hostname is None or parts.port is None:
         raise HarnessError(f"{url} has no host or no port")
@@ -53,13 +53,13 @@ def request(
     context: ssl.SSLContext | None = None,
     timeout: float = TIMEOUT,
 ) -> Answer:
-    """Send one request and return the answer, with any status; raises HarnessError if there is none."""
+    """Send one request and return the response, whatever its status. Raises HarnessError if none arrives."""
     with closing(connect(url, context, timeout)) as connection:
         return _exchange(connection, method, url, body, headers or {})
 
 
 class Connections:
-    """Sends requests to one server over connections that it keeps: a handshake costs more than an answer."""
+    """A pool of keep-alive connections to one server, since a handshake costs more than a request."""
 
     def __init__(self, url: str, context: ssl.SSLContext | None) -> None:
         self._url, self._context = url, context
@@ -69,7 +69,7 @@ class Connections:
     def request(
         self, method: str, path: str, body: bytes, headers: Mapping[str, str], timeout: float
     ) -> Answer:
-        """As the module's `request`."""
+        """Send a request over a pooled connection. Otherwise like the module-level `request`."""
         connection = self._kept(timeout) or connect(self._url, self._context, timeout)
         answer = _exchange(connection, method, self._url + path, body, headers)
         if connection.sock is not None:
@@ -89,7 +89,7 @@ class Connections:
         return None
 
     def close(self) -> None:
-        """Close the kept connections."""
+        """Close the idle connections."""
         _close_all(self._idle)
 
 

@@ -1,7 +1,7 @@
-"""Programs of the channel conda-forge, pinned by hash in the lock beside each `requirements/NAME.in`.
+"""Programs from conda-forge, pinned by hash in the lock file beside each `requirements/NAME.in`.
 
-python -m tests.harness.conda                     pins the newest versions of what each `NAME.in` names
-python -m tests.harness.conda LOCK FRESH PLACE    installs a lock into FRESH, which then moves to PLACE
+python -m tests.harness.conda                     pins the newest versions of the packages in each `NAME.in`
+python -m tests.harness.conda LOCK FRESH PLACE    installs LOCK into FRESH, which is later moved to PLACE
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ PROBE_SECONDS = 30
 
 
 class Pin(NamedTuple):
-    """One line of a lock: a package's file in the channel, and its digest."""
+    """One line of a lock file: a package file in the channel, and its digest."""
 
     subdir: str
     name: str
@@ -40,12 +40,12 @@ class Pin(NamedTuple):
     sha256: str
 
     def url(self, channel: str) -> str:
-        """Its address below the URL of a channel."""
+        """Return the package's download URL, given the base URL of a channel."""
         return f"{channel.rstrip('/')}/{self.subdir}/{self.file}"
 
 
 def pins(lock: Path) -> list[Pin]:
-    """The packages of a lock, whose lines are `SUBDIR/FILE SHA256`."""
+    """Parse a lock file, whose lines have the form `SUBDIR/FILE SHA256`."""
     found = []
     for line in lock.read_text(encoding="utf-8").splitlines():
         path, sha256 = line.split()
@@ -63,28 +63,28 @@ def _other_platforms(lock: Path) -> set[str]:
 
 @dataclass(frozen=True)
 class CondaPrograms:
-    """Programs in `bin` of a folder of this name, with all libraries that they need."""
+    """A conda environment in the folder `name`: programs in `bin`, with all the libraries that they need."""
 
     name: str
-    #: Pins every package of one platform, with its build and its hash.
+    #: Pins the build and the hash of every package, for one platform.
     lock: Path
-    #: The bytes that the packages take with their downloads.
+    #: The disk space needed for the packages and their downloads, in bytes.
     space: int
 
     def version_of(self, package: str) -> str:
-        """The pinned version of one package."""
+        """Return the pinned version of one package."""
         return next(each.version for each in pins(self.lock) if each.name == package)
 
     def is_locked_here(self) -> bool:
-        """Whether the lock is for the platform of this machine."""
+        """Whether the lock file is for this machine's platform."""
         return not _other_platforms(self.lock)
 
     def stamp(self) -> str:
-        """A digest of the pins."""
+        """Return a digest of the pins."""
         return hashlib.sha256(b"2|" + self.lock.read_bytes()).hexdigest()
 
     def prepare(self, folder: Path, fresh: Path, say: Callable[[str], None]) -> tuple[list[str], Path]:
-        """The command that installs them into the folder `fresh`, and where to run it."""
+        """Return the command that installs the programs into `fresh`, and its working directory."""
         del say
         require_space(folder, self.space, self.name)
         shutil.rmtree(fresh, ignore_errors=True)
@@ -93,7 +93,7 @@ class CondaPrograms:
 
 @dataclass(frozen=True)
 class NewestPython:
-    """The project's libraries, in a folder of this name, for the Python that is one of the programs."""
+    """The project's dependencies, installed in the folder `name` for the Python that `programs` contains."""
 
     name: str
     #: Pins every package, with its hashes.
@@ -101,29 +101,30 @@ class NewestPython:
     programs: CondaPrograms
 
     def stamp(self) -> str:
-        """A digest of the pins, and of those of Python."""
+        """Return a digest of the pins, including those of the Python interpreter."""
         return hashlib.sha256(self.programs.stamp().encode() + self.lock.read_bytes()).hexdigest()
 
     def prepare(self, folder: Path, fresh: Path, say: Callable[[str], None]) -> tuple[list[str], Path]:
-        """The command that installs them into the folder `fresh`, and where to run it."""
+        """Return the command that installs the libraries into `fresh`, and its working directory."""
         del say
         shutil.rmtree(fresh, ignore_errors=True)
         return installer.command(self.lock, fresh, folder / self.programs.name / "bin/python3"), ROOT
 
 
 class _StopAtOnce:
-    """A writer that ends a download as soon as it begins."""
+    """A writer that aborts a download at the first chunk."""
 
     def write(self, _chunk: bytes) -> None:
         raise EOFError
 
 
 def probe(lock: Path) -> str | None:
-    """Why the channel cannot be reached, or None if it can.
+    """Return the reason why the channel is unreachable, or None if it is reachable.
 
-    It begins a download with the installer's library, so both use the same proxy and CAs.
+    The probe starts a download with the same library as the installer, so both use the same proxy and CAs.
     """
-    # The library's threads can crash a Python that shuts down soon after a request. A fork skips that step.
+    # The library's threads can crash Python if it shuts down soon after a request. A forked child skips the
+    # interpreter's shutdown.
     with ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as child:
         return child.submit(_begin_download, lock).result()
 
@@ -137,14 +138,18 @@ def _begin_download(lock: Path) -> str | None:
         with suppress(EOFError):
             asyncio.run(rattler.package_streaming.download_to_writer(client, url, _StopAtOnce()))
     except RuntimeError as error:
-        # A missing file is the lock's fault, and must fail the installer. The library has no type for it.
+        # A 404 means that the lock file is wrong, which must fail the installation instead of counting as
+        # unreachable. The library has no exception type for it.
         if "(404 " not in str(error):
             return str(error)
     return None
 
 
 def install(lock: Path, fresh: Path, place: Path, source: str = CHANNEL) -> None:
-    """Install exactly the packages of `lock`; a file with another digest is refused. No script runs."""
+    """Install exactly the packages in `lock`, without link scripts.
+
+    A file with a wrong digest is rejected.
+    """
     import rattler  # noqa: PLC0415
 
     if others := ", ".join(_other_platforms(lock)):
@@ -168,7 +173,7 @@ def install(lock: Path, fresh: Path, place: Path, source: str = CHANNEL) -> None
 
 
 def pin(requirements: Path) -> None:
-    """Write the lock beside this file, for the platform of this machine."""
+    """Resolve `requirements` for this machine's platform, and write the lock file beside it."""
     import rattler  # noqa: PLC0415
 
     wanted = requirements.read_text(encoding="utf-8").splitlines()
@@ -180,7 +185,7 @@ def pin(requirements: Path) -> None:
 if __name__ == "__main__":
     if sys.argv[1:]:
         install(*map(Path, sys.argv[1:]))
-        os._exit(0)  # no shutdown, for the reason in `probe`
+        os._exit(0)  # skip the interpreter's shutdown: see the comment in `probe`
     else:
         for file in sorted(REQUIREMENTS.glob("*.in")):
             pin(file)

@@ -1,4 +1,4 @@
-"""The CPU time of this process with all that it started: servers, commands, and their children."""
+"""Measures the CPU time of this process and its descendants: servers, commands and their children."""
 
 import os
 from pathlib import Path
@@ -7,9 +7,10 @@ from tests.harness.process import children_of
 
 
 def seconds() -> float:
-    """User and system time so far. A process that outlives its parent, such as a pod, does not count.
+    """Return the user and system time used so far.
 
-    Without Linux's /proc, a child counts only once it has ended.
+    A process that outlives its parent, such as a pod, is not counted. Without Linux's /proc, a child is
+    counted only after it has exited.
     """
     own = os.times()
     running = sum(map(_ticks, children_of(os.getpid()))) / os.sysconf("SC_CLK_TCK")
@@ -19,7 +20,7 @@ def seconds() -> float:
 def _ticks(pid: int) -> int:
     try:
         fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
-    except OSError:  # it has just been reaped, so its parent has its time
+    except OSError:  # the process was just reaped, so its time now counts towards its parent
         return 0
     # utime, stime, cutime and cstime: see proc_pid_stat(5).
     return sum(map(int, fields[11:15])) + sum(map(_ticks, children_of(pid)))

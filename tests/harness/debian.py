@@ -1,7 +1,7 @@
-"""The Debian packages that tests need. Tests never install one.
+"""The Debian packages that the tests need. The tests never install them.
 
-python -m tests.harness.debian              fails with the command that installs the missing ones
-python -m tests.harness.debian --missing    prints their names
+python -m tests.harness.debian              if any are missing, fails and prints the install command
+python -m tests.harness.debian --missing    prints the names of the missing packages
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ from collections.abc import Iterable
 from tests.harness import quick
 from tests.harness.errors import HarnessError
 
-#: Where root's programs are, which a PATH may leave out.
+#: Includes the sbin folders, which a user's PATH may omit.
 PATH = os.pathsep.join((os.environ.get("PATH", ""), "/usr/sbin", "/sbin"))
-#: Each package, and a program that shows that it is installed.
+#: Maps each package to a program whose presence shows that the package is installed.
 PACKAGES = {
     "age": "age",
     "bsdutils": "script",
@@ -47,12 +47,12 @@ PACKAGES = {
 
 
 def program(name: str) -> str | None:
-    """The path of an installed program; None if there is none."""
+    """Return the path of an installed program, or None if it is missing."""
     return shutil.which(name, path=PATH)
 
 
 def missing_packages(packages: Iterable[str] = PACKAGES) -> list[str]:
-    """Those of the packages that are not installed."""
+    """Return the packages that are not installed."""
     return [package for package in packages if program(PACKAGES[package]) is None]
 
 
@@ -64,7 +64,7 @@ def require_packages(packages: Iterable[str] = PACKAGES) -> None:
 
 
 def require(package: str, name: str) -> str:
-    """The path of a package's program. Raises HarnessError if it is missing."""
+    """Return the path of a package's program. Raises HarnessError if it is missing."""
     quick.refuse(name)
     require_packages([package])
     found = program(name)

@@ -1,7 +1,7 @@
-"""Gives the tests the same environment in every shell.
+"""Gives the tests the same environment, whichever shell starts them.
 
-They keep only the variables that they need, with a checked PATH and temporary folder. Installers get the
-shell's variables back, since those name its proxy, CAs and mirrors.
+The tests keep only the variables that they need, and get a validated PATH and temporary folder. Installers
+get the shell's variables back, since those configure the proxy, CAs and mirrors.
 """
 
 import json
@@ -23,17 +23,17 @@ _NEEDED = (
 )
 _NEEDED_PREFIXES = ("PYTEST_", "COVERAGE_", "TESTS_")
 _FIXED = {"LANG": "C.UTF-8", "TERM": "xterm"}
-#: The tests have their own values of these, with which no download would work.
+#: The tests override these variables with values that would break every download.
 _REPLACED = ("HOME", "SSL_CERT_FILE", "SSL_CERT_DIR")
 _OF_CLOUD_LOGINS = ("XDG_", "AWS_", "AZURE_", "GOOGLE_", "CLOUDSDK_", "IDENTITY_", "MSI_")
 #: Passes the shell's variables on to pytest's workers.
 _SAVED = "TESTS_VARIABLES_OF_SHELL"
-#: Tests put paths into scripts and URLs, and the path of a Unix socket ends at about 100 bytes.
+#: Tests put paths into scripts and URLs, and the path of a Unix socket is limited to about 100 bytes.
 _SHORT_AND_PLAIN = re.compile(r"[A-Za-z0-9_./-]{1,20}")
 
 
 def reset() -> None:
-    """For this process, and those that it starts."""
+    """Reset the environment of this process, and so of the processes that it starts."""
     shell = {"HOME": str(Path.home()), **os.environ}
     for name in list(os.environ):
         if name not in _NEEDED and not name.startswith(_NEEDED_PREFIXES):
@@ -47,13 +47,13 @@ def reset() -> None:
 
 
 def usable_path(path: str) -> str:
-    """The PATH without relative and unreadable folders, which change the error for a missing program."""
+    """Return `path` without relative or unreadable folders, which change the error for a missing program."""
     folders = (folder for folder in path.split(os.pathsep) if os.path.isabs(folder) and os.path.isdir(folder))
     return os.pathsep.join(folder for folder in folders if os.access(folder, os.R_OK | os.X_OK))
 
 
 def temporary_folder(*candidates: str) -> str:
-    """The first of these folders that the tests can work in."""
+    """Return the first candidate that has a short, plain path, is writable and can hold executables."""
     for folder in map(os.path.realpath, candidates):
         if _SHORT_AND_PLAIN.fullmatch(folder) and _can_hold_programs(folder):
             return folder
@@ -73,22 +73,22 @@ def _can_hold_programs(folder: str) -> bool:
 
 
 def of_shell() -> dict[str, str]:
-    """The variables that the tests were started with."""
+    """Return the variables of the shell that started the tests."""
     return json.loads(os.environ[_SAVED]) if _SAVED in os.environ else dict(os.environ)
 
 
 def for_another_run() -> dict[str, str]:
-    """The tests' variables, for a pytest that is to take them as its shell's."""
+    """Return the tests' variables for a nested pytest run, which will treat them as its shell's."""
     return {name: value for name, value in os.environ.items() if name != _SAVED}
 
 
 def for_downloads() -> dict[str, str]:
-    """The shell's variables, with its home and its CAs, and with what the tests have set besides."""
+    """Return the shell's variables overlaid with the tests' own, but with the shell's HOME and CAs."""
     return of_shell() | {name: value for name, value in for_another_run().items() if name not in _REPLACED}
 
 
 def restore_cloud_access() -> None:
-    """Give this process the shell's cloud logins, proxy and CAs, for a store that a person names."""
+    """Restore the shell's cloud logins, proxy and CAs, for tests against a store that the user names."""
     for name in _REPLACED:
         del os.environ[name]
     for name, value in of_shell().items():

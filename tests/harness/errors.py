@@ -1,11 +1,11 @@
-"""Errors of the harness itself, never of the tested code."""
+"""Errors of the harness itself, never of the code under test."""
 
 from __future__ import annotations
 
 
 class HarnessError(RuntimeError):
-    """A server could not be built, started, reached or asked."""
+    """A server could not be built, started, reached or queried."""
 
 
 class RequestError(HarnessError):
-    """A server did not answer a request, or refused it. Inside a wait, that means "not yet"."""
+    """A server did not respond to a request, or rejected it. `wait_until` treats this as "not yet"."""

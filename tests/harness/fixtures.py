@@ -1,7 +1,7 @@
-"""The fixtures of real servers, for every folder of tests.
+"""Fixtures that provide real servers to all test folders.
 
-Each server is built at its first use if necessary, started once, and stopped at the end of the run. With
-pytest-xdist, every worker starts its own.
+Each server is built on first use if necessary, started once, and stopped at the end of the test run. With
+pytest-xdist, every worker starts its own servers.
 """
 
 from __future__ import annotations
@@ -23,35 +23,35 @@ from tests.harness.storage.identities import OpenIdIssuer
 from tests.harness.storage.minio import Minio, OpenId
 from tests.harness.storage.s3_servers import S3_PROGRAMS, S3Server
 
-#: Gives a running cluster by its program's name, of `PROGRAMS`, and its number of nodes.
+#: Returns a running cluster, given a program name from `PROGRAMS` and a number of nodes.
 ClusterOf: TypeAlias = Callable[[str, int], RaftCluster]
-#: The shared clusters of several nodes, and whether the current file has asked for each.
+#: The shared multi-node clusters, and whether the current test file has requested each.
 _in_use = pytest.StashKey[dict[RaftCluster, bool]]()
 
 
 @pytest.fixture(scope="session")
 def servers_folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The folder of this run's servers for data, logs and certificates."""
+    """The folder for the data, logs and certificates of this test run's servers."""
     return tmp_path_factory.mktemp("servers")
 
 
 @pytest.fixture
 def sockets() -> Iterator[Path]:
-    """A folder for Unix sockets. Its path is short: a socket's has at most 107 bytes."""
+    """A folder for Unix sockets. Its path is short, because a socket path is limited to 107 bytes."""
     with tempfile.TemporaryDirectory(prefix="s-", dir="/tmp") as folder:
         yield Path(folder)
 
 
 @pytest.fixture
 def forked_runs(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Managers fork their runs. It is for tests that need many runs, and are not about processes."""
+    """Make managers fork their runs, for tests that need many runs and are not about process handling."""
     if sys.platform == "linux":
         monkeypatch.setenv(isolation.FORKED_RUNS, forks.client())
 
 
 @pytest.fixture(scope="session")
 def authority(servers_folder: Path) -> Authority:
-    """The certificate authority of this run's servers and proxies."""
+    """The certificate authority for this test run's servers and proxies."""
     return Authority(servers_folder / "authority")
 
 
@@ -63,7 +63,7 @@ def _minio_for_all(servers_folder: Path) -> Iterator[Minio]:
 
 @pytest.fixture
 def minio(_minio_for_all: Minio) -> Minio:
-    """MinIO over plain HTTP, running, whatever the previous test did to it."""
+    """The shared MinIO over plain HTTP, restarted if an earlier test stopped it."""
     if not _minio_for_all.process.running:
         _minio_for_all.start()
     return _minio_for_all
@@ -71,21 +71,21 @@ def minio(_minio_for_all: Minio) -> Minio:
 
 @pytest.fixture(scope="session")
 def minio_tls(servers_folder: Path, authority: Authority) -> Iterator[Minio]:
-    """MinIO over TLS, with a certificate of `authority`."""
+    """MinIO over TLS, with a certificate from `authority`."""
     with Minio(servers_folder / "minio-tls", build.binary("minio"), authority) as server:
         yield server
 
 
 @pytest.fixture(scope="session")
 def issuer(authority: Authority) -> Iterator[OpenIdIssuer]:
-    """Issues tokens like a Kubernetes API server, and publishes the keys to verify them."""
+    """An OpenID issuer that signs tokens like a Kubernetes API server, and publishes its public keys."""
     with OpenIdIssuer(authority.server_context("issuer")) as issuer:
         yield issuer
 
 
 @pytest.fixture(scope="session")
 def minio_roles(servers_folder: Path, authority: Authority, issuer: OpenIdIssuer) -> Iterator[Minio]:
-    """MinIO over TLS that exchanges the tokens of `issuer` for keys of a role, whose policy a test writes."""
+    """MinIO over TLS that exchanges tokens from `issuer` for a role's access keys. Tests write the policy."""
     openid = OpenId(issuer.url, "sts.amazonaws.com", "of-the-role")
     binary = build.binary("minio")
     with Minio(servers_folder / "minio-roles", binary, authority, openid) as server:
@@ -94,7 +94,7 @@ def minio_roles(servers_folder: Path, authority: Authority, issuer: OpenIdIssuer
 
 @pytest.fixture
 def bucket(minio: Minio, request: pytest.FixtureRequest) -> Iterator[str]:
-    """A bucket of this test's own on `minio`; it is removed with all that is in it."""
+    """A bucket on `minio` for this test alone. It is deleted afterwards with its contents."""
     name = f"test-{abs(hash(request.node.nodeid)):x}"
     minio.root.make_bucket(name)
     yield name
@@ -105,7 +105,7 @@ def bucket(minio: Minio, request: pytest.FixtureRequest) -> Iterator[str]:
 
 @pytest.fixture(scope="module")
 def s3_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[str], S3Server]]:
-    """Returns a running S3 server by its name, of `S3_PROGRAMS`; each is started once for a file."""
+    """A function that returns a running S3 server by its name in `S3_PROGRAMS`, started once per file."""
     running: dict[str, S3Server] = {}
     with ExitStack() as stack:
 
@@ -128,7 +128,7 @@ def fake_gcs(servers_folder: Path) -> Iterator[FakeGcs]:
 
 @pytest.fixture
 def gcs_bucket(fake_gcs: FakeGcs, request: pytest.FixtureRequest) -> Iterator[str]:
-    """A bucket of this test's own on `fake_gcs`; it is removed with all that is in it."""
+    """A bucket on `fake_gcs` for this test alone. It is deleted afterwards with its contents."""
     name = f"test-{abs(hash(request.node.nodeid)):x}"
     fake_gcs.make_bucket(name)
     yield name
@@ -137,23 +137,23 @@ def gcs_bucket(fake_gcs: FakeGcs, request: pytest.FixtureRequest) -> Iterator[st
 
 @pytest.fixture(scope="session")
 def server_binary() -> Path:
-    """The program of clusters that a test starts for itself: OpenBao."""
+    """The OpenBao binary, for tests that start their own cluster."""
     return program(OPENBAO).binary
 
 
 @pytest.fixture
 def server_name(request: pytest.FixtureRequest) -> str:
-    """Which of `PROGRAMS` the shared clusters of a test run: OpenBao, unless `every_server` asks for more."""
+    """The name in `PROGRAMS` that the shared clusters run: OpenBao, unless `every_server` varies it."""
     name: str = getattr(request, "param", OPENBAO)
     return name
 
 
 def repeated(*values: object) -> object:
-    """The parameters of a case that repeats another on a further version or store."""
+    """Return a parameter set marked `repeat`: a case that repeats another on a further version or store."""
     return pytest.param(*values, marks=pytest.mark.repeat)
 
 
-#: Runs a test on each version of OpenBao and on Vault: for what may differ between them.
+#: Runs a test on each version of OpenBao and on Vault. Use it for behaviour that may differ between them.
 every_server = pytest.mark.parametrize(
     "server_name", [OPENBAO, repeated(OPENBAO_BEFORE), VAULT], indirect=True
 )
@@ -161,13 +161,16 @@ every_server = pytest.mark.parametrize(
 
 @pytest.fixture
 def openbao(cluster_of: ClusterOf, server_name: str) -> RaftCluster:
-    """A cluster of one node with TLS, unsealed, whatever the test before did to it."""
+    """A shared single-node cluster with TLS. It is unsealed, whatever the previous test did to it."""
     return cluster_of(server_name, 1)
 
 
 @pytest.fixture
 def openbao_cluster(cluster_of: ClusterOf, server_name: str) -> RaftCluster:
-    """A cluster of three nodes with TLS, all unsealed, whatever the test before did to them."""
+    """A shared three-node cluster with TLS.
+
+    All nodes are unsealed, whatever the previous test did to them.
+    """
     return cluster_of(server_name, 3)
 
 
@@ -175,9 +178,10 @@ def openbao_cluster(cluster_of: ClusterOf, server_name: str) -> RaftCluster:
 def cluster_of(
     servers_folder: Path, authority: Authority, pytestconfig: pytest.Config
 ) -> Iterator[ClusterOf]:
-    """Returns a cluster with TLS by its program's name, of `PROGRAMS`, and its number of nodes.
+    """A function that returns a cluster with TLS, given a name from `PROGRAMS` and a number of nodes.
 
-    Each is made once, and returned settled, whatever the previous test did to its nodes.
+    Each cluster is created once. It is settled before it is returned, whatever the previous test did to its
+    nodes.
     """
     running: dict[tuple[str, int], RaftCluster] = {}
     with ExitStack() as stack:
@@ -198,7 +202,7 @@ def cluster_of(
 
 @pytest.fixture(scope="module", autouse=True)
 def _idle_clusters_rest(pytestconfig: pytest.Config) -> Iterator[None]:
-    """Stop the clusters of several nodes that a file did not use: their heartbeats cost 5 % of a core."""
+    """Stop the multi-node clusters that a test file did not use: their heartbeats cost 5 % of a core."""
     yield
     in_use = pytestconfig.stash.get(_in_use, {})
     for cluster, used in in_use.items():

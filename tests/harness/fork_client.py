@@ -1,8 +1,9 @@
-"""Stands for Python in a command of bao-backup: `fork_server` runs it, with this process's descriptors.
+"""Replaces Python in a bao-backup command: `fork_server` runs the command on this process's descriptors.
 
     python -I -S fork_client.py SOCKET (SCRIPT | -m MODULE) [ARGUMENT]...
 
-The fork is not the caller's child, so it has no controlling terminal. This imports nothing of the project.
+The forked process is not the caller's child, so it has no controlling terminal. This script imports nothing
+from the project.
 """
 
 import os
@@ -15,15 +16,15 @@ _FORWARDED = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 def main(address, *words):
-    """Ends as the program does. If this process is killed, so is the program."""
-    # The listing's own descriptor is closed by now.
+    """Run the program, and mirror its exit code or fatal signal. Killing this process kills the program."""
+    # `lexists` filters out the descriptor that `listdir` itself used, which is closed by now.
     numbers = [int(name) for name in os.listdir("/proc/self/fd") if os.path.lexists(f"/proc/self/fd/{name}")]
     signal.pthread_sigmask(signal.SIG_BLOCK, _FORWARDED)
     ours, theirs = socket.socketpair()
     with theirs, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as requests:
         requests.connect(address)
         socket.send_fds(requests, [b"."], [theirs.fileno(), *numbers])
-    # A run's claim must end with the run.
+    # Close this process's copies: a run's claim must be released when the run exits.
     for number in set(numbers) - {0, 1, 2}:
         os.close(number)
     with Connection(ours.detach()) as line:

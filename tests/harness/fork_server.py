@@ -1,8 +1,8 @@
-"""A Python that has imported all of bao-backup, and forks a process for each request of `forks`.
+"""A Python process that imports bao-backup once, and then forks a process for each request.
 
-A request is a connection, and the program's descriptors. Over the connection come the arguments, variables,
-folder, umask and the descriptors' numbers; back go the pid, and later the exit code. Requests come from
-`forks` and from `fork_client`. The server ends with the tests.
+Requests come from `forks` and `fork_client`. Each consists of a connection and the program's file
+descriptors. Over the connection, the client sends the arguments, environment, working directory, umask and
+descriptor numbers. The server replies with the pid, and later with the exit code. It exits when the tests do.
 """
 
 import atexit
@@ -28,7 +28,7 @@ import bao_backup
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.schema.scalars import struct_info
 
-#: What the program imports only when it needs it, and needs often.
+#: Modules that the program imports lazily but needs often.
 LAZY = (
     "botocore.auth",
     "botocore.config",
@@ -36,7 +36,8 @@ LAZY = (
     "zoneinfo",
     "_strptime",
 )
-#: These load a cloud's library, which takes its metadata address from the variables at the import.
+#: Not preloaded: these modules load a cloud's library, which reads its metadata address from the environment
+#: at import time.
 NOT_YET = (
     "__main__",
     "federation",
@@ -49,7 +50,7 @@ NOT_YET = (
 
 
 def prepare():
-    """Do once what nearly every command does first, whatever its arguments and variables."""
+    """Do the start-up work that nearly all commands share, whatever their arguments and environment."""
     found = pkgutil.walk_packages(bao_backup.__path__, "bao_backup.")
     for name in (*LAZY, *(each.name for each in found if not each.name.endswith(NOT_YET))):
         importlib.import_module(name)
@@ -59,7 +60,7 @@ def prepare():
 
 
 def serve(*sockets):
-    """Returns only in the process of a program, with the descriptors of its request."""
+    """Fork for each request. Returns only in the forked program, with the descriptors of its request."""
     while descriptors := socket.recv_fds(select.select(sockets, (), ())[0][0], 1, 32)[1]:
         reap()
         if os.fork() == 0:
@@ -74,21 +75,24 @@ def serve(*sockets):
 
 
 def reap():
-    """Collect the watchers that have ended. Ignoring SIGCHLD would discard the programs' CPU time."""
+    """Reap the watchers that have exited. Ignoring SIGCHLD instead would discard the programs' CPU time."""
     with suppress(ChildProcessError):
         while os.waitpid(-1, os.WNOHANG)[0]:
             pass
 
 
 def watch(pid, line, *streams):
-    """Send the program's exit code. It is reaped only after the test has hung up, so its pid stays valid."""
+    """Send the program's exit code to the test.
+
+    The program is reaped only after the test has disconnected, so that its pid stays valid until then.
+    """
     for each in streams:
         os.close(each)
     test = Connection(line)
 
     def report():
         end = os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
-        with suppress(OSError):  # the test is gone
+        with suppress(OSError):  # the test has disconnected
             test.send(("code", end.si_status if end.si_code == os.CLD_EXITED else -end.si_status))
 
     reporter = threading.Thread(target=report)
@@ -126,7 +130,7 @@ def become(line, *streams):
 
 
 def renumber(descriptors, numbers):
-    """Give each descriptor its number. They are moved out of the way first, since one may have another's."""
+    """Move each descriptor to its target number. All are moved aside first, since a target may be in use."""
     moved = [fcntl.fcntl(each, fcntl.F_DUPFD, max(numbers) + 1) for each in descriptors]
     for each in descriptors:
         os.close(each)
@@ -136,7 +140,7 @@ def renumber(descriptors, numbers):
 
 
 def reopen_streams():
-    """Python's objects remember that the server's streams were seekable, and no terminal."""
+    """Reopen the standard streams: Python has cached that the server's were seekable and not terminals."""
     for number, name in enumerate(("stdin", "stdout", "stderr")):
         old = getattr(sys, name)
         buffering = 1 if name == "stderr" else -1
@@ -146,7 +150,7 @@ def reopen_streams():
 
 
 def leave(code):
-    """Exit as Python does, except that it does not free every module: that would take most of the time."""
+    """Exit as Python does, but skip the teardown of modules, which would take most of the time."""
     threading._shutdown()
     atexit._run_exitfuncs()
     sys.stdout.flush()
@@ -155,7 +159,7 @@ def leave(code):
 
 
 if __name__ == "__main__":
-    # Whatever the test that started it had done to its own signals.
+    # Reset the signal handling inherited from the test that happened to start this server.
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     signal.signal(signal.SIGINT, signal.default_int_handler)
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
@@ -163,7 +167,7 @@ if __name__ == "__main__":
     gc.disable()
     prepare()
     if measurement := coverage.Coverage.current():
-        measurement.switch_context("fork server")  # or each fork would save the imports again
+        measurement.switch_context("fork server")  # or each fork would record the imports again
     gc.freeze()
     gc.enable()
     if sys.argv[3:]:

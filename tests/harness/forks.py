@@ -1,7 +1,7 @@
-"""Starts bao-backup, or a script that uses it, without the imports: most of a short command's time.
+"""Starts bao-backup, or a script that uses it, without the import time that dominates a short command.
 
-The process is real, in a session of its own, with its own variables, streams, signals and exit code. It is
-forked from `fork_server`, so tests of imports, memory, encodings or `/proc` use `subprocess` instead.
+The process is real, with its own session, environment, streams, signals and exit code. Because it is forked
+from `fork_server`, tests of imports, memory, encodings or `/proc` use `subprocess` instead.
 """
 
 import atexit
@@ -27,14 +27,17 @@ _ROOT = Path(__file__).parents[2]
 _PATH = os.environ.get("PYTHONPATH", "")
 _UMASK = 0o022
 _CLIENT = Path(__file__).with_name("fork_client.py")
-#: The folder of the program that users start.
+#: The folder of the installed `bao-backup` script, which users run.
 INSTALLED = Path(sys.executable).parent
 _PROGRAM = INSTALLED / "bao-backup"
 _first_use = threading.Lock()
 
 
 def start(command, *, stdout, stderr, stdin=None, env=None, cwd=None):
-    """As `subprocess.Popen` with a new session, for files as streams. What cannot be forked is started."""
+    """Start a command in a new session, like `subprocess.Popen`. The streams must be files.
+
+    A command that cannot be forked is started as an ordinary subprocess.
+    """
     words = [str(word) for word in command]
     with open(os.devnull, "rb") as nothing:
         stdin = stdin or nothing
@@ -50,7 +53,7 @@ def start(command, *, stdout, stderr, stdin=None, env=None, cwd=None):
 
 
 def run(command, *, typed="", timeout=None, **options):
-    """As `subprocess.run` that captures text; `typed` is its input."""
+    """Run a command and capture its output as text, like `subprocess.run`. `typed` is its stdin."""
     with tempfile.TemporaryDirectory() as folder:
         given, out, err = (Path(folder, name) for name in ("in", "out", "err"))
         given.write_text(typed, encoding="utf-8")
@@ -65,7 +68,7 @@ def run(command, *, typed="", timeout=None, **options):
 
 
 def path_for_shells():
-    """Folders for a shell's PATH, in which `bao-backup` is forked. The other programs are this Python's."""
+    """Return PATH entries in which `bao-backup` is forked, followed by this Python's other scripts."""
     if sys.platform != "linux":
         return str(INSTALLED)
     script = _client_folder() / _PROGRAM.name
@@ -76,20 +79,20 @@ def path_for_shells():
 
 
 def client():
-    """A command line that takes the arguments of Python, and forks the program."""
+    """Return a command line that accepts Python's arguments, but forks the program from the server."""
     with _first_use:
         _server()
     return shlex.join([sys.executable, "-I", "-S", str(_CLIENT), str(_client_folder() / "requests")])
 
 
 def can_fork(words):
-    """Whether the command is this Python with bao-backup or a script, and no option for Python."""
+    """Whether the command runs bao-backup or a script with this Python, without interpreter options."""
     is_ours = words[1:3] == ["-m", "bao_backup"] or "".join(words[1:2]).endswith(".py")
     return sys.platform == "linux" and words[0] == sys.executable and is_ours
 
 
 class Forked:
-    """A forked process, with the methods of `subprocess.Popen` that tests use. It dies with the tests."""
+    """A forked process, with the `subprocess.Popen` methods that tests use. It dies when the tests exit."""
 
     def __init__(self, words, streams, variables, folder):
         self.args = words
@@ -107,12 +110,15 @@ class Forked:
             raise HarnessError(f"{words[1:4]} could not be forked")
 
     def has_ended(self):
-        """Look without reaping it: until `poll` or `wait`, its pid is nobody else's."""
+        """Whether the process has exited.
+
+        It is not reaped, so its pid stays reserved until `poll` or `wait`.
+        """
         with self._reading:
             return self.returncode is not None or self._line.poll()
 
     def poll(self):
-        """Its exit code; None while it runs."""
+        """Return the exit code, or None while the process runs."""
         with self._reading:
             if self.returncode is None and self._line.poll():
                 with self._line:
@@ -120,27 +126,27 @@ class Forked:
             return self.returncode
 
     def wait(self, timeout=None):
-        """Its exit code, negative for a signal."""
+        """Wait for the exit code, which is negative if a signal killed the process."""
         deadline = time.monotonic() + (math.inf if timeout is None else timeout)
         while self.poll() is None:
             if time.monotonic() > deadline:
                 raise subprocess.TimeoutExpired(self.args, timeout)
-            # Without the lock, so that another thread can kill it.
-            with suppress(OSError, ValueError):  # that one has read the code
+            # Wait without the lock, so that another thread can kill the process.
+            with suppress(OSError, ValueError):  # another thread has read the code and closed the line
                 self._line.poll(0.1)
         return self.returncode
 
     def send_signal(self, number):
-        """Nothing happens if it has ended."""
+        """Send a signal, unless the process has already exited."""
         if self.poll() is None:
             os.kill(self.pid, number)
 
     def terminate(self):
-        """SIGTERM."""
+        """Send SIGTERM."""
         self.send_signal(signal.SIGTERM)
 
     def kill(self):
-        """SIGKILL."""
+        """Send SIGKILL."""
         self.send_signal(signal.SIGKILL)
 
 
@@ -166,7 +172,8 @@ def _server():
                 *isolation.guard_arguments(),
             ],
             cwd=_ROOT,
-            # Output is buffered, as for users, and no test's variable lasts.
+            # A fixed environment keeps output buffered, as it is for users, and keeps the current test's
+            # variables out of the long-lived server.
             env={
                 "LANG": "C.UTF-8",
                 "HOME": os.devnull,

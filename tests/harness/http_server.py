@@ -1,4 +1,4 @@
-"""A stub HTTP server on loopback whose answers a test defines."""
+"""A stub HTTP server on loopback whose responses a test defines."""
 
 from __future__ import annotations
 
@@ -21,32 +21,32 @@ class HttpRequest:
     """A received request."""
 
     method: str
-    #: With the query.
+    #: The path, including the query string.
     target: str
-    #: By their names in lower case.
+    #: Keyed by lower-case name.
     headers: Mapping[str, str] = field(repr=False)
     body: bytes = field(repr=False, default=b"")
 
     @property
     def path(self) -> str:
-        """Without the query, unescaped."""
+        """The percent-decoded path, without the query string."""
         return unquote(urlsplit(self.target).path)
 
     @property
     def text(self) -> str:
-        """The body."""
+        """The body as text."""
         return self.body.decode()
 
     @property
     def query(self) -> dict[str, str]:
-        """Each name with its first value."""
+        """The query parameters, each with its first value."""
         found = parse_qs(urlsplit(self.target).query, keep_blank_values=True)
         return {name: values[0] for name, values in found.items()}
 
 
 @dataclass(frozen=True)
 class HttpResponse:
-    """An answer. A HEAD request gets the length of the body, unless the headers name another."""
+    """A response to send. A HEAD request gets the body's Content-Length, unless `headers` overrides it."""
 
     status: int = 200
     body: str | bytes = field(repr=False, default=b"")
@@ -54,18 +54,18 @@ class HttpResponse:
 
 
 def json_response(status: int, content: object, headers: Mapping[str, str] | None = None) -> HttpResponse:
-    """An answer with this content as JSON."""
+    """Return a response with `content` as its JSON body."""
     return HttpResponse(status, json.dumps(content), {"Content-Type": "application/json", **(headers or {})})
 
 
-#: Ends the connection without an answer.
+#: Return this to close the connection without a response.
 HANG_UP = HttpResponse(0)
 
 
 class HttpServer(Running):
-    """Answers each request with `answer`, in parallel; listens as soon as it is created.
+    """Serves requests concurrently by calling `answer`. It listens as soon as it is created.
 
-    If `answer` raises an exception, the connection ends, and `stop` raises it again.
+    If `answer` raises an exception, the connection is closed, and `stop` re-raises the exception.
     """
 
     def __init__(
@@ -75,7 +75,7 @@ class HttpServer(Running):
         context: ssl.SSLContext | None = None,
         host: str = "127.0.0.1",
     ) -> None:
-        """`context`: to speak TLS."""
+        """With a `context`, the server uses TLS."""
         self.requests: list[HttpRequest] = []
         self._answer = answer
         self._exceptions: list[BaseException] = []
@@ -89,15 +89,15 @@ class HttpServer(Running):
 
     @property
     def connections(self) -> int:
-        """The number of connections from clients."""
+        """The number of connections accepted so far."""
         return self._listener.accepted
 
     def hang_up(self) -> None:
-        """End the connections that clients keep open, as a server does after a while."""
+        """Close the connections that clients keep open, as a server does after an idle timeout."""
         self._listener.hang_up()
 
     def stop(self) -> None:
-        """End all connections; raises the first defect of `answer`."""
+        """Close all connections, and re-raise the first exception that `answer` raised."""
         self._listener.shutdown()
         self._listener.hang_up()
         self._listener.server_close()
@@ -109,13 +109,13 @@ class HttpServer(Running):
         self.requests.append(request)
         try:
             return self._answer(request)
-        except BaseException as error:  # noqa: BLE001 - kept: `stop` raises it
+        except BaseException as error:  # noqa: BLE001 - `stop` re-raises it
             self._exceptions.append(error)
             return HANG_UP
 
 
 class _Listener(ThreadingHTTPServer):
-    #: Closing waits for the threads, so that none outlives the test.
+    #: Makes `server_close` wait for the threads, so that none outlives the test.
     daemon_threads = False
     request_queue_size = 64
 
@@ -134,13 +134,13 @@ class _Listener(ThreadingHTTPServer):
         super().shutdown_request(request)
 
     def hang_up(self) -> None:
-        """End the connections that clients keep open."""
+        """Close the connections that clients keep open."""
         for connection in list(self._open):
             with contextlib.suppress(OSError):
                 connection.shutdown(socket.SHUT_RDWR)
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """A client that disconnected is not a defect."""
+        """Ignore the error: a client that disconnects is not a failure."""
 
 
 def _handler(respond: Callable[[HttpRequest], HttpResponse]) -> type[BaseHTTPRequestHandler]:
@@ -148,7 +148,7 @@ def _handler(respond: Callable[[HttpRequest], HttpResponse]) -> type[BaseHTTPReq
         protocol_version = "HTTP/1.1"
 
         def handle_one_request(self) -> None:
-            """Whatever the method is."""
+            """Handle one request with any HTTP method."""
             self.raw_requestline = self.rfile.readline(65537)
             if not self.raw_requestline or not self.parse_request():
                 self.close_connection = True

@@ -1,7 +1,7 @@
 """Keeps tests away from the machine's own state, configuration and logins.
 
-Tests get a home and a state directory of their own, and none of the variables that name a login. A guard
-refuses every access to the real files, in this process and in forked programs, and fails the test.
+Tests get their own home and state directory, and none of the variables that point to credentials. A guard
+blocks every access to the real files, in this process and in forked programs, and fails the test.
 """
 
 import atexit
@@ -27,7 +27,7 @@ IN_HOME = (
     ".azure",
     ".config/gcloud",
 )
-#: These name files of the person who runs the tests.
+#: These variables point to files of the user who runs the tests.
 _FILES = (
     *(
         "STATE_DIRECTORY",
@@ -47,19 +47,19 @@ _EVENTS = frozenset(
     )
 )
 
-#: Names the current test to coverage.py.
+#: The variable that passes the current test's name to coverage.py.
 COVERAGE_LABEL = "COVERAGE_LABEL"
-#: Has the command through which a forked manager forks its runs: see `forks.client`.
+#: The variable that holds the command through which a forked manager forks its runs: see `forks.client`.
 FORKED_RUNS = "TESTS_FORKED_RUNS"
 _RUN = [sys.executable, "-P", "-m", "bao_backup"]
 
-#: The machine's paths that the guard protects, and the file in which it notes each access.
+#: The machine's paths that the guard protects, and the file in which it logs each access.
 _protected: list[str] = []
 _log: list[str] = []
 
 
 def isolate() -> None:
-    """For this process, and those that it starts."""
+    """Isolate this process and the processes that it starts."""
     environment.reset()
     machine = environment.of_shell()
     folder = Path(tempfile.mkdtemp(prefix="bao-backup-tests-"))
@@ -70,7 +70,8 @@ def isolate() -> None:
     paths = [*OF_SYSTEM, *(f"{machine['HOME']}/{name}" for name in IN_HOME)]
     paths += (os.path.abspath(path) for name in _FILES for path in machine.get(name, "").split(":") if path)
     paths += [f"{machine['XDG_STATE_HOME']}/bao-backup"] if machine.get("XDG_STATE_HOME") else []
-    # A variable may name /dev/null, or a folder that holds the project or the temporary files.
+    # Skip paths that the tests need: a variable may point to /dev/null, or to a folder that contains the
+    # project or the temporary files.
     needed = (os.devnull, __file__, str(folder))
     guard(str(folder / "accesses"), *(path for path in paths if not any(_is_below(n, path) for n in needed)))
     let_runs_fork()
@@ -78,20 +79,20 @@ def isolate() -> None:
 
 
 def remove_unless_forked(folder: Path, pid: int) -> None:
-    """Remove a folder at the exit of the process that made it."""
+    """Remove a folder, but only in the process `pid` that created it. This is an exit handler."""
     if os.getpid() == pid:
         shutil.rmtree(folder, ignore_errors=True)
 
 
 def guard(log: str, *paths: str) -> None:
-    """Refuse each access to these paths from now on, and note it in the file `log`."""
+    """Block every access to these paths from now on, and record it in the file `log`."""
     _log.append(log)
     _protected.extend(paths)
     sys.addaudithook(_audit)
 
 
 def guard_arguments() -> tuple[str, ...]:
-    """The arguments of `guard` for another process. None outside the tests."""
+    """Return the arguments with which another process calls `guard`. They are empty outside the tests."""
     return (*_log, *_protected)
 
 
@@ -105,7 +106,7 @@ def _audit(event, arguments, events=_EVENTS):  # bound here: the hook outlives t
 
 
 def is_protected(path) -> bool:
-    """Whether the path is one of the machine's own, or below one."""
+    """Whether the path is a protected path of the machine, or lies under one."""
     return any(_is_below(str(path), protected) for protected in _protected)
 
 
@@ -114,7 +115,7 @@ def _is_below(path: str, folder: str) -> bool:
 
 
 def take_accesses() -> list[str]:
-    """What the guard has refused since the last call. The program may have caught the error."""
+    """Return and clear the log of blocked accesses. The program itself may have swallowed the error."""
     log = Path(_log[0])
     if not log.exists():
         return []
@@ -124,7 +125,7 @@ def take_accesses() -> list[str]:
 
 
 def with_own_state(variables):
-    """A program's variables with a state directory: root's default is the machine's, whatever HOME says."""
+    """Return `variables` with STATE_DIRECTORY set: root defaults to the machine's, whatever HOME is."""
     if "STATE_DIRECTORY" in variables or not _log:
         return variables
     home = variables.get("HOME")
@@ -136,7 +137,7 @@ def with_own_state(variables):
 
 
 def with_test_settings(variables):
-    """A program's variables with those that make it measure its coverage or fork its runs."""
+    """Return `variables` plus the settings that make a program measure coverage or fork its runs."""
     settings = {
         name: value for name, value in os.environ.items() if name.startswith(("COVERAGE_", FORKED_RUNS))
     }
@@ -144,7 +145,10 @@ def with_test_settings(variables):
 
 
 def _give_children_a_state() -> None:
-    """Many tests give a shell only a few variables, and any shell may run bao-backup."""
+    """Patch `Popen` to add a state directory and the test settings to an explicit environment.
+
+    Many tests give a shell only a few variables, and any shell may run bao-backup.
+    """
     start = subprocess.Popen.__init__
 
     def start_isolated(self, *arguments, env=None, **options):
@@ -156,7 +160,7 @@ def _give_children_a_state() -> None:
 
 
 def let_runs_fork() -> None:
-    """While `FORKED_RUNS` is set, a manager in this process starts its runs through that command."""
+    """Patch `Popen`: while `FORKED_RUNS` is set, a manager here starts its runs through that command."""
     start = subprocess.Popen.__init__
 
     def start_forked(self, args, *arguments, **options):
@@ -168,7 +172,7 @@ def let_runs_fork() -> None:
 
 
 def _called_by_product() -> bool:
-    """The product chooses the variables of its children, and tests check that choice."""
+    """Whether bao-backup called `Popen`. It chooses its children's variables, and tests check that choice."""
     frame = sys._getframe(2)
     while frame.f_back and frame.f_globals.get("__name__", "").startswith(("subprocess", "asyncio")):
         frame = frame.f_back
@@ -176,6 +180,6 @@ def _called_by_product() -> bool:
 
 
 def use_cloud_logins() -> None:
-    """Give this process the machine's logins of the clouds, for a store that a person names."""
+    """Allow this process to use the machine's cloud logins, for tests against a store that the user names."""
     environment.restore_cloud_access()
     _protected[:] = OF_SYSTEM

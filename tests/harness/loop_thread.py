@@ -11,9 +11,9 @@ from typing import Any, TypeVar
 
 from tests.harness.errors import HarnessError
 
-#: Seconds for connections to close once everything that used them has ended.
+#: Seconds to wait for connections to close after their tasks have finished.
 CLOSING = 40.0
-#: What a loop watches for itself: the pipe that wakes it.
+#: The number of files that an event loop watches for its own use: just its wake-up pipe.
 OWN_FILES = 1
 
 Answer = TypeVar("Answer")
@@ -25,7 +25,7 @@ class LoopThread:
     def __init__(self, name: str) -> None:
         self._selector = selectors.DefaultSelector()
         self.loop = asyncio.SelectorEventLoop(self._selector)
-        # Its threads only wait, so their number has nothing to do with that of the cores.
+        # The executor's threads only wait, so their number does not depend on the number of cores.
         self.loop.set_default_executor(ThreadPoolExecutor(32, thread_name_prefix=name))
         self._thread = threading.Thread(target=self._run, name=name, daemon=True)
         self._thread.start()
@@ -35,7 +35,10 @@ class LoopThread:
         self.loop.run_forever()
 
     def call(self, work: Coroutine[Any, Any, Answer], seconds: float = 120) -> Answer:
-        """Return or raise the coroutine's result; called from any thread except the loop's own."""
+        """Run a coroutine on the loop, and return its result or raise its exception.
+
+        Call this from any thread except the loop's own.
+        """
         future = asyncio.run_coroutine_threadsafe(work, self.loop)
         try:
             return future.result(seconds)
@@ -46,13 +49,13 @@ class LoopThread:
             raise HarnessError(f"{getattr(work, '__qualname__', work)}: not within {seconds:g} s") from None
 
     def soon(self, work: Callable[[], object]) -> None:
-        """Have the loop call it, without waiting for that."""
+        """Schedule a callback on the loop without waiting for it."""
         self.loop.call_soon_threadsafe(work)
 
     def stop(self) -> None:
-        """End the tasks, the connections that they closed, the loop and the thread.
+        """Cancel the tasks, wait for their connections to close, and stop the loop and the thread.
 
-        Raises HarnessError when a connection is left open.
+        Raises HarnessError if a connection is left open.
         """
         if self.loop.is_closed():
             return
@@ -67,10 +70,10 @@ class LoopThread:
             raise HarnessError(f"{self._thread.name} ended with {left_open} connections open")
 
     async def _close_connections(self) -> int:
-        """Wait for closing connections; return how many stay open.
+        """Wait for connections to finish closing, and return how many are still open.
 
-        A transport frees its socket one iteration of the loop after it was closed, and over TLS only after
-        the peer answered. A loop that ends earlier leaves the socket to the garbage collector.
+        A transport releases its socket one loop iteration after it is closed, and with TLS only after the
+        peer has responded. A loop that stops earlier leaves the socket to the garbage collector.
         """
         end = self.loop.time() + CLOSING
         while self._open_files() and self.loop.time() < end:  # noqa: ASYNC110 - a selector has no event

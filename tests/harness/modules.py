@@ -1,10 +1,10 @@
-"""Tells which modules a real process has loaded, and those of each process that it starts."""
+"""Records which modules a real process and each of its child processes have imported."""
 
 import json
 import os
 from pathlib import Path
 
-#: The packages and modules that take unseal keys, or decrypt a snapshot's records.
+#: The packages and modules that handle unseal keys or decrypt a snapshot's records.
 DECRYPTING = (
     "bao_backup.core.barrier",
     "bao_backup.flows.barrier",
@@ -22,7 +22,7 @@ def record():
 
 
 class ModuleRecorder:
-    """Records `sys.modules` when a process with `variables` ends. The process must not be forked."""
+    """Records `sys.modules` at the exit of each process started with `variables`. It must not be a fork."""
 
     def __init__(self, folder: Path) -> None:
         folder.mkdir()
@@ -32,7 +32,10 @@ class ModuleRecorder:
         self.variables = {"PYTHONPATH": os.pathsep.join([str(folder), *inherited])}
 
     def decrypting(self, command: str) -> set[str]:
-        """Those of `DECRYPTING` that this command has loaded. Fails if no such command has ended."""
+        """Return the modules in `DECRYPTING` that the command imported.
+
+        Fails if no such command has exited.
+        """
         records = (json.loads(file.read_text()) for file in self._folder.glob("*.json"))
         loaded = {module for words, modules in records if words == [command] for module in modules}
         assert "bao_backup.cli.program" in loaded, f"{command} has left no record"

@@ -12,31 +12,31 @@ from tests.harness import debian
 from tests.harness.space import require_space
 
 PACKAGES = Path(__file__).resolve().parent / "packages"
-#: What an installation takes with its downloads.
+#: The disk space needed for an installation and its downloads, in bytes.
 FREE = 1 << 30
 
 
 @dataclass(frozen=True)
 class Package:
-    """An npm package with all that it needs, in a folder of its name."""
+    """An npm package with its dependencies, installed in the folder `name`."""
 
     name: str
-    #: The program in that folder, for node.
+    #: The script for node to run, relative to that folder.
     program: str
-    #: Where its pins are.
+    #: The folder that contains package.json and package-lock.json.
     pins: Path
 
     def stamp(self) -> str:
-        """A digest of its pins."""
+        """Return a digest of the pins."""
         digest = hashlib.sha256(b"1|")
         for file in ("package.json", "package-lock.json"):
             digest.update((self.pins / file).read_bytes())
         return digest.hexdigest()
 
     def prepare(self, folder: Path, fresh: Path, say: Callable[[str], None]) -> tuple[list[str], Path]:
-        """The command that installs it into the folder `fresh`, and its working directory.
+        """Return the command that installs the package into the folder `fresh`, and its working directory.
 
-        Install scripts are disabled: none of the used packages needs them.
+        Install scripts are disabled, since none of the packages needs them.
         """
         del say
         debian.require_packages(("nodejs", "npm"))
@@ -47,7 +47,7 @@ class Package:
 
 
 def put_in_place(fresh: Path, place: Path) -> int:
-    """Move a file or a folder to its place, and replace an older one; return its size in bytes."""
+    """Move a file or folder to `place`, replacing any older one, and return its size in bytes."""
     if place.is_dir():
         shutil.rmtree(place)
     fresh.replace(place)

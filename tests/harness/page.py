@@ -1,4 +1,4 @@
-"""A page of commands, and a shell on a terminal in which a test runs them as a person pastes them."""
+"""Extracts the commands from a Markdown page, and runs them on a terminal as if a user had pasted them."""
 
 from __future__ import annotations
 
@@ -18,16 +18,16 @@ from tests.harness.errors import HarnessError
 from tests.harness.process import SLOWER, kill_group, wait_until
 from tests.harness.running import Running
 
-#: Commands to paste; what they print is in a block of `text` right behind them.
+#: The languages of code blocks that hold commands. Their expected output follows in a `text` block.
 COMMANDS = ("sh", "console", "bash", "shell")
 PRINTED = "text"
 _FENCE = re.compile(r"^```(\w*)$(.*?)^```$", re.DOTALL | re.MULTILINE)
 _HEADING = re.compile(r"^#+ (.*)$", re.MULTILINE)
-#: What a line on the page stands for any other of: whatever has a digit in it.
+#: In expected output, a word that contains a digit matches any word.
 _VARIABLE = re.compile(r"\S*\d\S*")
 _AGE = r"(?:now|\S+(?: \d\S*)? ago)"
-#: Reads the names of files with commands from descriptor 3, runs each in this very shell, and answers on
-#: descriptor 4 with the commands that failed. What the commands start gets neither of the two.
+#: Reads script paths from descriptor 3, sources each in this same shell, and reports the failed commands on
+#: descriptor 4. The commands' processes inherit neither descriptor.
 _LOOP = """
 trap 'code=$?; [[ $BASH_COMMAND = "source "* ]] || failed="$failed $code:${BASH_COMMAND%% *}"' ERR
 while read -r block <&3; do failed=; source "$block" 3<&- 4>&-; echo "done$failed" >&4; done
@@ -36,24 +36,24 @@ while read -r block <&3; do failed=; source "$block" 3<&- 4>&-; echo "done$faile
 
 @dataclass(frozen=True)
 class Block:
-    """Commands that belong together on a page."""
+    """One code block of commands on a page."""
 
-    #: The nearest heading above.
+    #: The nearest heading above the block.
     heading: str
-    #: Counted from 1 below that heading.
+    #: The block's position under that heading, starting at 1.
     number: int
     text: str
-    #: What they print, as the page says it; empty where it says nothing.
+    #: The output that the page shows for the commands, or "" if it shows none.
     prints: str = ""
 
     @property
     def name(self) -> tuple[str, int]:
-        """The name in tests."""
+        """The heading and number by which tests refer to the block."""
         return self.heading, self.number
 
 
 def blocks_of(page: str) -> list[Block]:
-    """All blocks of commands, in the page's order."""
+    """Return all command blocks of a page, in order."""
     found: list[Block] = []
     counts: dict[str, int] = {}
     end = 0
@@ -72,9 +72,9 @@ def blocks_of(page: str) -> list[Block]:
 
 
 def with_values(block: str, values: Mapping[str, str]) -> str:
-    """The block that sets variables, with these values in place of the page's.
+    """Return a block of variable assignments with `values` in place of the page's values.
 
-    Raises HarnessError if it does not set one of them.
+    Raises HarnessError unless the block sets each of these variables exactly once.
     """
     for name, value in values.items():
         quoted = shlex.quote(value).replace("\\", r"\\")
@@ -86,10 +86,10 @@ def with_values(block: str, values: Mapping[str, str]) -> str:
 
 
 def not_printed(says: str, printed: str) -> list[str]:
-    """The expected lines that were not printed.
+    """Return the expected lines that are missing from the output `printed`.
 
-    Words with a digit match any word, `...` matches anything, and spaces match any number of them.
-    An age, such as "12s ago", matches any other, and "now".
+    A word with a digit matches any word, `...` matches anything, and a space matches any number of spaces. An
+    age such as "12s ago" matches any other age, and "now".
     """
     lines = [" ".join(line.split()) for line in printed.splitlines()]
     missing = []
@@ -104,15 +104,15 @@ def not_printed(says: str, printed: str) -> list[str]:
 
 @dataclass(frozen=True)
 class Pasted:
-    """The result of a block."""
+    """The result of running a block."""
 
     printed: str
-    #: Exit code and program of each command that failed, in order: "4:bao-backup 2:bao".
+    #: The exit code and program of each failed command, in order, such as "4:bao-backup 2:bao".
     failed: str
 
 
 class Terminal(Running):
-    """One bash on its own terminal, controlled like by a person. Everything that it starts ends with it."""
+    """A bash on its own terminal, driven as a user would drive it. Stopping it kills all that it started."""
 
     def __init__(self, folder: Path, variables: Mapping[str, str]) -> None:
         folder.mkdir(parents=True, exist_ok=True)
@@ -143,10 +143,10 @@ class Terminal(Running):
         *,
         if_asked: Sequence[tuple[str, str]] = (),
     ) -> Pasted:
-        """Run commands; each of `answers` is typed after its question was printed.
+        """Run commands. For each (prompt, reply) in `answers`, type the reply once the prompt has appeared.
 
-        The questions of `if_asked` may come in any order, or not at all.
-        Raises HarnessError after a timeout, or if a question was not asked.
+        The prompts in `if_asked` may appear in any order, or not at all. Raises HarnessError on a timeout, or
+        if a prompt in `answers` did not appear.
         """
         file = self._folder / f"pasted-{self._count}.sh"
         self._count += 1
@@ -172,12 +172,12 @@ class Terminal(Running):
         raise HarnessError(f"not done within {seconds * SLOWER:g} s: {text}\n{printed}")
 
     def _type(self, question: str, line: str) -> None:
-        if "will be hidden" in question:  # the servers' programs ask first, and hide the input afterwards
+        if "will be hidden" in question:  # the servers' CLIs print the prompt before they turn off echo
             wait_until("no echo", lambda: not termios.tcgetattr(self._master)[3] & termios.ECHO, seconds=30)
         os.write(self._master, f"{line}\n".encode())
 
     def stop(self) -> None:
-        """End it with all that it started."""
+        """Kill the shell and everything that it started."""
         if self._process.poll() is None:
             kill_group(self._process.pid)
         self._process.wait()

@@ -1,6 +1,7 @@
-"""`--pause-servers` stops nodes of Raft clusters for a second at random, as a busy machine does.
+"""`--pause-servers` freezes random Raft nodes for a second at a time, as a busy machine does.
 
-It hunts races in the tests and in the product. `--seed` repeats the choices, though not what they interrupt.
+This exposes races in the tests and in the product. `--seed` reproduces the random choices, but not what the
+servers are doing when they are paused.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from tests.harness.running import Running
 
 
 class Pauser(Running):
-    """Pauses some of its servers at once, again and again. `count` is the number of paused processes."""
+    """Repeatedly pauses a random subset of its servers. `count` is the total number of process pauses."""
 
     def __init__(self, seed: str, *, seconds: float = 1, gaps: tuple[float, float] = (1, 5)) -> None:
         """Each pause lasts `seconds`. The time between two pauses is within `gaps`."""
@@ -32,7 +33,7 @@ class Pauser(Running):
         self._thread.start()
 
     def stop(self) -> None:
-        """Resume the paused servers, and pause no more."""
+        """Resume the paused servers, and stop pausing."""
         self._ending.set()
         self._thread.join()
 
@@ -56,12 +57,12 @@ def expose(servers: Iterable[ServerProcess]) -> None:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """The option `--pause-servers`."""
+    """Add the option `--pause-servers`."""
     parser.addoption("--pause-servers", action="store_true", help="pause Raft nodes for a second at random")
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:
-    """Each worker of pytest-xdist pauses its own servers."""
+    """Start pausing if the option is set. Each pytest-xdist worker pauses its own servers."""
     config = session.config
     if config.option.pause_servers:
         worker = getattr(config, "workerinput", {}).get("workerid", "")
@@ -70,7 +71,7 @@ def pytest_sessionstart(session: pytest.Session) -> None:
 
 
 def pytest_sessionfinish(session: pytest.Session) -> None:
-    """Stop, and hand a worker's count to the controller."""
+    """Stop pausing, and pass a worker's count to the controller."""
     for pauser in _pausers:
         pauser.stop()
         getattr(session.config, "workeroutput", {})["pauses"] = pauser.count

@@ -1,7 +1,8 @@
-"""TCP ports for servers that start later, or stop and start again, and for addresses where nobody listens.
+"""Reserves TCP ports for servers that start later or restart, and for addresses where nothing listens.
 
-A port that the kernel chose is free for everybody once its socket is closed, and a test in another process
-may get it. So these ports are below the kernel's range, and each process takes them from blocks of its own.
+A port that the kernel chose is available to anyone once its socket is closed, so a test in another process
+may get it. These ports therefore lie below the kernel's ephemeral range, and each process takes them from its
+own blocks.
 """
 
 from __future__ import annotations
@@ -13,12 +14,12 @@ from itertools import islice
 
 from tests.harness.errors import HarnessError
 
-#: The first port of each block. Kubernetes' node ports begin at 30000, those that Linux chooses at 32768.
+#: The first port of each block. Kubernetes' node ports start at 30000, and Linux's ephemeral ports at 32768.
 BLOCKS = range(12_000, 30_000, 100)
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports that are free on loopback. No other test gets them while this process lives."""
+    """Return ports that are free on loopback. No other test gets them while this process lives."""
     with _lock:
         ports = list(islice(_unused, count))
     if len(ports) < count:
@@ -31,7 +32,7 @@ def _own_ports() -> Iterator[int]:
         with socket.socket() as claim:
             if not _bind(claim, first):
                 continue
-            # The block is ours while its first port is bound: until this process ends, however it does.
+            # Keeping the first port bound reserves the block until this process exits, even if it is killed.
             claim.detach()
         yield from filter(_is_free, range(first + 1, first + BLOCKS.step))
 

@@ -1,4 +1,4 @@
-"""A PostgreSQL server of Debian on loopback, which asks for passwords."""
+"""Debian's PostgreSQL server on loopback, with password authentication."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ ADMIN, ADMIN_PASSWORD = "admin", "password-of-the-admin"
 
 
 def _programs() -> Path:
-    """Debian keeps them off the PATH, in a folder for each version."""
+    """Return the folder of PostgreSQL's programs. Debian keeps them off the PATH, in a folder per version."""
     debian.require("postgresql", "pg_ctlcluster")
     if not (installed := sorted(Path("/usr/lib/postgresql").glob("*/bin/postgres"))):
         raise HarnessError("this test needs a PostgreSQL server: run sudo apt-get install postgresql")
@@ -27,12 +27,12 @@ def _programs() -> Path:
 
 
 class Postgres(Running):
-    """One empty database, `postgres`, and the superuser `ADMIN`."""
+    """A server with one empty database, `postgres`, and the superuser `ADMIN`."""
 
     def __init__(self) -> None:
         self._programs = _programs()
         [self.port] = free_ports(1)
-        # Not in pytest's folder, which only its owner may enter: PostgreSQL refuses to run as root.
+        # PostgreSQL refuses to run as root, and another user cannot enter pytest's temporary folder.
         self._folder = Path(tempfile.mkdtemp(prefix="postgres-"))
         self._user: list[str] = []
         if os.geteuid() == 0:
@@ -45,7 +45,7 @@ class Postgres(Running):
         self._process = ServerProcess("postgres", command, log=self._folder / "log")
 
     def start(self) -> None:
-        """Create the database, and wait for a login."""
+        """Create the database, start the server, and wait until a login succeeds."""
         (password := self._folder / "password").write_text(ADMIN_PASSWORD)
         password.chmod(0o644)
         options = ("-D", "data", "-U", ADMIN, f"--pwfile={password}", "-A", "password", "-N", "--no-locale")
@@ -57,12 +57,12 @@ class Postgres(Running):
         self._process.wait_ready(lambda: self.admits(ADMIN, ADMIN_PASSWORD))
 
     def stop(self) -> None:
-        """End it, and delete its files."""
+        """Stop the server, and delete its files."""
         self._process.stop(grace=1)
         shutil.rmtree(self._folder, ignore_errors=True)
 
     def url(self, login: str = "{{username}}:{{password}}") -> str:
-        """As a connection of the database engine takes it."""
+        """Return the connection URL in the form that the database secrets engine expects."""
         return f"postgresql://{login}@127.0.0.1:{self.port}/postgres?sslmode=disable"
 
     def admits(self, user: str, password: str) -> bool:

@@ -1,4 +1,4 @@
-"""Server processes: started in their own sessions, waited for, ended by pid, never orphaned."""
+"""Server processes that run in their own sessions, are awaited and stopped by pid, and are never orphaned."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from tests.harness import forks
 from tests.harness.errors import HarnessError, RequestError
 from tests.harness.running import Running
 
-#: Becomes the server after it asked Linux to kill it with its parent (prctl 1: PR_SET_PDEATHSIG).
-#: A test run that is killed leaves nothing behind.
+#: A wrapper that asks Linux to kill it when its parent dies (prctl 1: PR_SET_PDEATHSIG), and then execs the
+#: server. Thus a test run that is killed leaves no servers behind.
 DIES_WITH_PARENT = """
 import os, signal, sys
 if sys.platform == "linux":
@@ -30,20 +30,21 @@ if sys.platform == "linux":
 os.execvpe(sys.argv[2], sys.argv[2:], os.environ)
 """
 
-#: "Parent" above is the thread that starts the process, so all are started by one that stays.
+#: For PR_SET_PDEATHSIG, the parent is the thread that started the process, so one long-lived thread starts
+#: all servers.
 _starter = ThreadPoolExecutor(1, thread_name_prefix="starts-servers")
 
-#: Takes from root the two capabilities that open every file (prctl 24: PR_CAPBSET_DROP).
+#: Drops the two capabilities that let root open every file (prctl 24: PR_CAPBSET_DROP).
 _DROPS_CAPABILITIES = """
 import ctypes, os, sys
 if os.geteuid() == 0 and any(ctypes.CDLL(None).prctl(24, capability) for capability in (1, 2)):
     sys.exit("root may not give up its capabilities")
 os.execv(sys.argv[1], sys.argv[1:])
 """
-#: Stands before a command for which the modes of files must count, also if root runs the tests.
+#: A command prefix that makes file permissions apply even if root runs the tests.
 OBEYS_FILE_MODES = (sys.executable, "-I", "-S", "-c", _DROPS_CAPABILITIES)
 
-#: Tests name how long a wait may take on a quiet machine. A busy one gets so many times as long.
+#: Tests give timeouts for an idle machine. They are multiplied by this factor to allow for a busy one.
 SLOWER = 4
 _ANY_TRUE_VALUE = object()
 
@@ -52,7 +53,7 @@ started: dict[ServerProcess, None] = {}
 
 
 class PatientEvent(threading.Event):
-    """An event for which tests wait. Its limits count as those of `wait_until`."""
+    """An event whose timeouts are multiplied by `SLOWER`, like those of `wait_until`."""
 
     def wait(self, timeout: float | None = None) -> bool:
         return super().wait(timeout and timeout * SLOWER)
@@ -67,10 +68,10 @@ def wait_until(
     every: float = 0.05,
     log: Path | None = None,
 ) -> None:
-    """Call `probe` until it returns a true value, or one that `equals` the given one.
+    """Call `probe` until it returns a true value or, if `equals` is given, that value.
 
-    A RequestError means "not yet"; any other error ends the wait. At the limit, it raises HarnessError with
-    the probe's last answer and the end of the log.
+    A RequestError means "not yet", and any other exception propagates. On a timeout, this raises HarnessError
+    with the probe's last result and the tail of the log.
     """
     begun = probed_at = time.monotonic()
     deadline = probed_at + seconds * SLOWER
@@ -86,51 +87,52 @@ def wait_until(
         if now > deadline:
             last = answer if isinstance(answer, RequestError) else repr(answer)
             raise HarnessError(f"{what}: not within {seconds * SLOWER:g} s; last answer: {last}{tail(log)}")
-        # Long waits ask less often. A shorter `every` is there to catch a moment, and stays.
+        # Long waits back off. An `every` below 0.1 s is meant to catch a brief state, so it stays constant.
         pause = max(every, min((now - begun) / 10, 4 * every)) if every >= 0.1 else every
-        # A costly probe must not take the CPU from what it waits for.
+        # An expensive probe must not starve the process that it waits for.
         time.sleep(min(max(pause, 2 * (now - probed_at)), 10 * every))
         probed_at = time.monotonic()
 
 
 def kill_group(leader: int) -> None:
-    """Send SIGKILL to the process group of a child that may have ended, but is not reaped yet."""
+    """Send SIGKILL to the process group of a child that may have exited, but has not been reaped yet."""
     try:
         os.killpg(leader, signal.SIGKILL)
     except (PermissionError, ProcessLookupError):
-        # macOS refuses a signal to a group whose processes have all ended. Linux accepts it.
+        # macOS rejects a signal to a group whose processes have all exited. Linux accepts it.
         if sys.platform != "darwin":
             raise
 
 
 def children_of(pid: int) -> list[int]:
-    """The pids of the processes that a process has started and that still run."""
+    """Return the pids of a process's running children."""
     found: list[int] = []
     for thread in Path(f"/proc/{pid}/task").glob("*"):
-        with contextlib.suppress(OSError):  # the thread has just ended
+        with contextlib.suppress(OSError):  # the thread has just exited
             found += [int(child) for child in (thread / "children").read_text(encoding="ascii").split()]
     return found
 
 
 def is_asleep(pid: int) -> bool:
-    """Whether every thread of a process waits for something. One that only lacks a CPU is not asleep."""
+    """Whether every thread of a process is sleeping. A thread that is waiting for a CPU does not count."""
     states = set()
     for thread in Path(f"/proc/{pid}/task").glob("*"):
-        with contextlib.suppress(OSError):  # the thread has just ended
+        with contextlib.suppress(OSError):  # the thread has just exited
             states.add((thread / "stat").read_text(encoding="utf-8").rpartition(")")[2].split()[0])
     return states == {"S"}
 
 
 def complete_lines(log: Path) -> list[str]:
-    """The lines of a log that a process still writes to. A line without its end is left out.
+    """Return the lines of a log that is still being written, without an incomplete last line.
 
-    Linux shows a reader the first part of a write that crosses a page, even if it was one system call.
+    On Linux, a reader can see the first part of a write that crosses a page boundary, even if it was a single
+    system call.
     """
     return [line.decode() for line in log.read_bytes().split(b"\n")[:-1]]
 
 
 def tail(log: Path | None, lines: int = 15) -> str:
-    """The end of a log, to go into an error."""
+    """Return the last lines of a log, formatted for an error message."""
     if log is None or not log.exists():
         return ""
     end = log.read_text(encoding="utf-8", errors="replace").splitlines()[-lines:]
@@ -140,7 +142,7 @@ def tail(log: Path | None, lines: int = 15) -> str:
 class ServerProcess(Running):
     """One server: its command, its log and, while it runs, its pid.
 
-    It may be started again after its end, with the same log.
+    The server can be restarted after it has stopped, and then appends to the same log.
     """
 
     def __init__(
@@ -152,7 +154,7 @@ class ServerProcess(Running):
         variables: Mapping[str, str] | None = None,
         forked: bool = False,
     ) -> None:
-        """With `forked`, a command of bao-backup comes from `forks`."""
+        """With `forked`, a bao-backup command is started through `forks`."""
         self.name = name
         self.forked = forked
         self.command = [str(part) for part in command]
@@ -175,7 +177,7 @@ class ServerProcess(Running):
         return self._process.pid
 
     def start(self) -> None:
-        """Start the process; `wait_ready` waits for its first answer."""
+        """Start the process. Use `wait_ready` to wait for its first response."""
         if self.running:
             raise HarnessError(f"{self.name} runs already")
         self.log.parent.mkdir(parents=True, exist_ok=True)
@@ -189,7 +191,7 @@ class ServerProcess(Running):
             return forks.start(command, env=os.environ | self.variables, stdout=log, stderr=log)
 
     def wait_ready(self, probe: Callable[[], bool], *, seconds: float = 30) -> None:
-        """Wait until `probe` returns true; raises at once if the process ended instead."""
+        """Wait until `probe` returns true. Raises HarnessError immediately if the process exits."""
 
         def answers() -> bool:
             if not self.running:
@@ -199,7 +201,10 @@ class ServerProcess(Running):
         wait_until(f"{self.name} to be ready", answers, seconds=seconds, log=self.log)
 
     def stop(self, grace: float = 10) -> None:
-        """SIGTERM, then SIGKILL after `grace` seconds. No error when it has ended already."""
+        """Send SIGTERM, then SIGKILL after `grace` seconds.
+
+        Does nothing if the process has already exited.
+        """
         if self.running:
             os.kill(self.pid, signal.SIGTERM)
             deadline = time.monotonic() + grace
@@ -208,21 +213,21 @@ class ServerProcess(Running):
             self._kill_session()
 
     def kill(self) -> None:
-        """Send SIGKILL, like a crash, to the server and its children."""
+        """Simulate a crash by sending SIGKILL to the server and its children."""
         if not self.running:
             raise HarnessError(f"{self.name} is not running{tail(self.log)}")
         self._kill_session()
 
     @contextlib.contextmanager
     def paused(self) -> Iterator[bool]:
-        """Stop the process until the block ends, and note that in its log. Yields whether it was running.
+        """Suspend the process during the block, and note that in its log. Yields whether it was running.
 
-        Another thread may end or restart the server meanwhile.
+        Another thread may stop or restart the server in the meantime.
         """
         process = self._process
 
         def send(number: signal.Signals) -> bool:
-            # No `poll`, which would reap the process under the thread that stops it.
+            # Avoid `poll`, which would reap the process while another thread is stopping it.
             if process is not None and process.returncode is None:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(process.pid, number)
@@ -247,7 +252,7 @@ class ServerProcess(Running):
             return process.has_ended()
         if not hasattr(os, "waitid"):  # macOS has it since Python 3.13
             return process.poll() is not None
-        # Looks without reaping: until then the pid, and so the session's group, is surely ours.
+        # Check without reaping: until the process is reaped, its pid and process group cannot be reused.
         return os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOWAIT | os.WNOHANG) is not None
 
     def _kill_session(self) -> None:

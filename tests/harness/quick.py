@@ -1,13 +1,13 @@
 """Keeps `make test` from needing a program that only `make test-all` provides.
 
-Without this, a test that lacks its mark would pass on every machine that happens to have the program.
+Without this check, a test that lacks its marker would pass on every machine that happens to have the program.
 """
 
 import os
 
 from tests.harness.errors import HarnessError
 
-#: Set while the quick part runs.
+#: This variable is set while the quick tests (`make test`) run.
 VARIABLE = "TESTS_QUICK_PART"
 
 
@@ -17,6 +17,6 @@ def demands_minio() -> bool:
 
 
 def refuse(program: str) -> None:
-    """Raise HarnessError if the quick part is running."""
+    """Raise HarnessError if the quick tests are running, since they must not need `program`."""
     if VARIABLE in os.environ:
         raise HarnessError(f'"make test" must run without {program}: mark this test "system"')

@@ -1,4 +1,4 @@
-"""Receivers of notifications on loopback: a webhook, and a real SMTP server."""
+"""Notification receivers on loopback: a webhook and a real SMTP server."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from aiosmtpd.smtp import SMTP, AuthResult
 from tests.harness.http_server import HttpResponse, HttpServer
 from tests.harness.running import Running
 
-#: Part of every URL. It must appear in no log, error or page.
+#: Part of every receiver's URL. It must not appear in any log, error or page.
 SECRET = "s3cr3t-of-the-url"
 
 
 class Hook(HttpServer):
-    """Answers each request with `status`; with None it hangs until it is stopped.
+    """A webhook that responds with `status`. If that is None, requests hang until the server is stopped.
 
-    A request whose sender was killed in the middle is not accepted.
+    A truncated request, whose sender was killed while sending it, is not added to `accepted`.
     """
 
     def __init__(self, status=200):
@@ -36,18 +36,18 @@ class Hook(HttpServer):
         return HttpResponse(status or 500, request.target, {"Location": "/elsewhere"})
 
     def stop(self):
-        """End the requests that hang, too."""
+        """Release the hanging requests, and stop the server."""
         self._stopped.set()
         super().stop()
 
     def notifications(self):
-        """State, code and cluster of each finding in the accepted messages."""
+        """Return the state, code and cluster of each finding in the accepted messages."""
         found = (each for request in self.accepted for each in json.loads(request.body)["data"]["findings"])
         return [(each["state"], each["code"], each["cluster"]) for each in found]
 
 
 class Mailbox(Running):
-    """An SMTP server. `status` is as that of `Hook`. With a TLS `context` it knows the password SECRET."""
+    """An SMTP server. `status` works as in `Hook`. With a TLS `context`, it accepts the password SECRET."""
 
     def __init__(self, status=200, context=None):
         self.status, self.accepted, self._context = status, [], context
@@ -78,7 +78,7 @@ class Mailbox(Running):
         await asyncio.sleep(0)
 
     async def handle_DATA(self, _server, _session, envelope):  # noqa: N802 - the library's name
-        """Keep or refuse a mail."""
+        """Accept or reject a message, depending on `status`."""
         if self.status is None:
             await self._stopped.wait()
         if self.status != 200:
@@ -87,7 +87,7 @@ class Mailbox(Running):
         return "250 OK"
 
     def stop(self):
-        """End all sessions."""
+        """Close all sessions, and stop the server."""
         if self._thread.is_alive():
             self._loop.call_soon_threadsafe(self._stopped.set)
             self._thread.join()

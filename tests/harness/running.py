@@ -8,14 +8,14 @@ from typing import Self
 
 
 class Running(ABC):
-    """Starts with `with`, and stops at its end, even if the start fails half-way."""
+    """A context manager that calls `start` on entry and `stop` on exit, or when `start` fails halfway."""
 
-    def start(self) -> None:  # noqa: B027 - many have nothing to do here
+    def start(self) -> None:  # noqa: B027 - optional for subclasses
         """Start; objects that run as soon as they are created need not implement it."""
 
     @abstractmethod
     def stop(self) -> None:
-        """Stop, and free everything."""
+        """Stop, and release all resources."""
 
     def __enter__(self) -> Self:
         try:

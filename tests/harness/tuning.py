@@ -5,9 +5,9 @@ import os
 import sys
 
 GO_VARIABLES = {
-    # With one thread each, they need a third less CPU time. `RaftNode.configure` makes an exception.
+    # With one thread each, the servers use a third less CPU time. `RaftNode.configure` makes an exception.
     "GOMAXPROCS": "1",
-    # Their heaps are small, so they would spend a tenth of their time on collecting them.
+    # Their heaps are small, so by default they would spend a tenth of their time on garbage collection.
     "GOGC": "250",
     # Freed memory stays mapped until Linux needs it: page faults are expensive in a virtual machine.
     "GODEBUG": "madvdontneed=0",
@@ -18,7 +18,10 @@ TIMER_SLACK_NANOSECONDS = 2_000_000
 
 
 def apply() -> None:
-    """Call this before any thread starts: threads and child processes inherit the timer slack."""
+    """Apply the settings.
+
+    Call this before any thread starts: threads and children inherit the timer slack.
+    """
     os.environ.update(GO_VARIABLES)
     if sys.platform == "linux":
         ctypes.CDLL(None).prctl(PR_SET_TIMERSLACK, ctypes.c_ulong(TIMER_SLACK_NANOSECONDS))

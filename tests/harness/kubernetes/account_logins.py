@@ -1,4 +1,4 @@
-"""Logins to a Vault or OpenBao cluster with the tokens of a real API server's ServiceAccounts."""
+"""Sets up logins to Vault or OpenBao with ServiceAccount tokens from a real API server."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def trust_issuer(
     mount: str = "jwt-operator",
     audience: str = AUDIENCE,
 ) -> None:
-    """Create a role of the JWT method for one ServiceAccount, with the keys that the API server publishes.
+    """Create a JWT auth role for one ServiceAccount, which trusts the keys that the API server publishes.
 
     `subject` is the result of `ControlPlane.create_service_account`: "system:serviceaccount:NAMESPACE:NAME".
     """
@@ -55,9 +55,9 @@ def review_tokens(
     mount: str = "kubernetes",
     audience: str = AUDIENCE,
 ) -> None:
-    """A role of the Kubernetes method for one ServiceAccount: each login asks the API server (TokenReview).
+    """Create a Kubernetes auth role for one ServiceAccount. Each login sends the API server a TokenReview.
 
-    OpenBao has the method built in; the Vault that is built here lacks it.
+    OpenBao has this auth method built in.
     """
     enable(cluster, "kubernetes", mount)
     config = {
@@ -77,7 +77,7 @@ def review_tokens(
 
 
 def _reviewer(control_plane: ControlPlane) -> str:
-    """The token of a ServiceAccount that may request token reviews: `system:auth-delegator`."""
+    """Return the token of a ServiceAccount that may request token reviews (`system:auth-delegator`)."""
     subject = control_plane.create_service_account(REVIEWER)
     control_plane.apply(
         {

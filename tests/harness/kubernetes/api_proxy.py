@@ -1,7 +1,7 @@
-"""A reverse proxy between a Kubernetes client and the API server: it counts requests and injects faults.
+"""A reverse proxy between a Kubernetes client and the API server that records requests and injects faults.
 
-The client uses plain HTTP on loopback, without credentials; the proxy adds them. Upgraded connections (exec,
-port-forward) are not supported.
+The client uses plain HTTP on loopback without credentials, and the proxy adds them. Upgraded connections
+(exec, port-forward) are not supported.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ from tests.harness.loop_thread import LoopThread
 from tests.harness.running import Running
 from yarl import URL
 
-#: Headers of one connection, which the next one does not share.
+#: Headers that apply to a single connection, and are therefore not forwarded.
 CONNECTION_HEADERS = frozenset(
     {"connection", "content-length", "host", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade"}
 )
@@ -52,21 +52,21 @@ LONGEST_SHUTDOWN = 5.0
 
 
 class ApiProxy(Running):
-    """Listens on loopback in front of one API server; rules may be added and removed while it runs.
+    """A proxy on loopback in front of one API server. Rules can be added and removed while it runs.
 
-    `rules` apply to requests in the order in which they were installed; each may be removed. Without a rule
-    the proxy never changes an answer, drops a request or ends a watch, with one exception: while the server
-    is down, requests get a 502, or are dropped if `drops_when_down` is set.
+    Rules apply to requests in the order in which they were added. Without a rule, the proxy never changes a
+    response, drops a request or ends a watch, with one exception: while the server is down, requests get a
+    502, or are dropped if `drops_when_down` is set.
     """
 
     def __init__(self, server: str, ca_file: Path, owner: Certificate | str) -> None:
-        """`server` is its URL; `owner` is the certificate or the token that the proxy uses.
+        """`server` is the API server's URL, and `owner` is the certificate or token that the proxy uses.
 
-        A client that sends its own token is forwarded with that one.
+        If a client sends its own token, the proxy forwards that token instead.
         """
         self.server = server.rstrip("/")
         self.drops_when_down = False
-        #: What went wrong in the proxy itself or in a rule's action; `stop` raises the first.
+        #: Exceptions raised in the proxy itself or in a rule's action. `stop` re-raises the first.
         self.defects: list[BaseException] = []
         self._context = ssl.create_default_context(cafile=str(ca_file))
         self._token = owner if isinstance(owner, str) else ""
@@ -93,31 +93,31 @@ class ApiProxy(Running):
         await site.start()
         return session, runner, int(runner.addresses[0][1])
 
-    # --- what a test looks at ------------------------------------------------------------------
+    # --- inspecting requests -------------------------------------------------------------------
 
     def requests(self, match: Match = ANY, *, since: float = 0.0) -> list[ApiRequest]:
-        """The requests since `since` (of time.monotonic), in the order of arrival."""
+        """Return the matching requests since `since` (a time.monotonic value), in order of arrival."""
         return [request for request in list(self._seen) if request.at >= since and match.fits(request)]
 
     def writes(
         self, match: Match = ANY, *, since: float = 0.0, without: Collection[str] = ()
     ) -> list[ApiRequest]:
-        """Requests that may change something, except for the resources in `without` (like "leases")."""
+        """Return the matching write requests, except those for the resources in `without`, like "leases"."""
         found = self.requests(match, since=since)
         return [each for each in found if each.method in WRITES and each.resource not in without]
 
     def open_watches(self, match: Match = ANY) -> list[ApiRequest]:
-        """The watches that are open now."""
+        """Return the requests of the matching watches that are currently open."""
         return self._watches.open(match)
 
     def clear(self) -> None:
-        """Forget all requests, remove all rules, and stop losing events."""
+        """Forget all requests, remove all rules, and stop dropping watch events."""
         self._rules.clear()
         self._watches.clear()
         self._seen = []
 
     def kubeconfig(self, path: Path, namespace: str = "default") -> Path:
-        """Write the configuration of a client that uses this proxy; return its path."""
+        """Write a kubeconfig that points to this proxy, and return its path."""
         context = {"cluster": "test", "user": "nobody", "namespace": namespace}
         document = {
             "apiVersion": "v1",
@@ -130,16 +130,16 @@ class ApiProxy(Running):
         path.write_text(json.dumps(document, indent=1), encoding="utf-8")
         return path
 
-    # --- what a test makes happen ----------------------------------------------------------------
+    # --- injecting faults ----------------------------------------------------------------------
 
     def before(
         self, match: Match, action: Action, *, forward: bool = False, nth: int = 1, times: int | None = 1
     ) -> Rule:
-        """Run the action before the server sees the request, then drop that, or pass it on."""
+        """Run the action before the server sees the request, then drop the request unless `forward`."""
         return self._rules.add(Rule(match, Before(action, forward), nth, times))
 
     def after(self, match: Match, action: Action, *, nth: int = 1, times: int | None = 1) -> Rule:
-        """Run the action after the server has answered, then drop the connection."""
+        """Run the action after the server has responded, then drop the connection."""
         return self._rules.add(Rule(match, After(action), nth, times))
 
     def answer(
@@ -152,7 +152,7 @@ class ApiProxy(Running):
         nth: int = 1,
         times: int | None = 1,
     ) -> Rule:
-        """Answer instead of the server; without a body with the Status object that goes with the code."""
+        """Respond in place of the server. The default body is the Status object for the status code."""
         return self._rules.add(Rule(match, answer(status, body, headers), nth, times))
 
     def drop(self, match: Match, *, nth: int = 1, times: int | None = 1) -> Rule:
@@ -160,36 +160,36 @@ class ApiProxy(Running):
         return self._rules.add(Rule(match, Drop(), nth, times))
 
     def hold(self, match: Match, seconds: float | None, *, nth: int = 1, times: int | None = 1) -> Rule:
-        """Forward the request after this delay, or after the rule is removed; None: only then."""
+        """Delay the request for `seconds`, or until the rule is removed. None sets no time limit."""
         return self._rules.add(Rule(match, Hold(seconds), nth, times))
 
     def expire_watches(self, match: Match = ANY) -> int:
-        """End the open watches with a 410 Gone event; return their number after they ended."""
+        """End the matching watches with a 410 Gone event, wait until they close, and return their number."""
         return self._loop.call(self._watches.end(match, expired()))
 
     def end_watches(self, match: Match = ANY, *, cut: bool = False) -> int:
-        """End the open watches in order, as at a time-out, or cut their connections."""
+        """End the matching watches cleanly, as a timeout does. With `cut`, abort their connections."""
         return self._loop.call(self._watches.end(match, None if cut else b""))
 
     def lose_events(self, predicate: Callable[[Event], bool], match: Match = ANY) -> Loss:
         """Drop the watch events ({"type": ..., "object": ...}) for which the predicate returns true."""
         return self._watches.add_loss(Loss(predicate, match))
 
-    # --- how it serves -------------------------------------------------------------------------
+    # --- serving -------------------------------------------------------------------------------
 
     async def _handle(self, incoming: web.BaseRequest) -> web.StreamResponse:
         try:
             body = await incoming.content.read()
         except (ClientError, OSError, asyncio.IncompleteReadError):
-            return _dropped(incoming)  # the client went away in mid-request
+            return _dropped(incoming)  # the client disconnected in mid-request
         headers = {name.lower(): value for name, value in incoming.headers.items()}
         request = parse(incoming.method, incoming.raw_path, headers, body)
         try:
             self._seen.append(request)
             return await self._serve(request, incoming)
         except ConnectionError:
-            return _dropped(incoming)  # the client went away: of no interest
-        except Exception as error:  # noqa: BLE001 - kept: `stop` raises it
+            return _dropped(incoming)  # the client disconnected, which is not an error
+        except Exception as error:  # noqa: BLE001 - `stop` re-raises it
             self.defects.append(error)
             return _dropped(incoming)
         finally:
@@ -234,12 +234,12 @@ class ApiProxy(Running):
             try:
                 return await self._pass_back(request, upstream, incoming)
             except (ClientError, CutError):
-                return _dropped(incoming)  # as the server, or the test, ended it
+                return _dropped(incoming)  # the server or the test aborted the response
 
     async def _send_upstream(self, request: ApiRequest) -> ClientResponse:
         headers = {name: value for name, value in request.headers.items() if name not in CONNECTION_HEADERS}
         if request.watch:
-            headers.pop("accept-encoding", None)  # its events have to be readable here
+            headers.pop("accept-encoding", None)  # the proxy must be able to parse the events
         if self._token:
             headers.setdefault("authorization", f"Bearer {self._token}")
         url = URL(self.server + request.path, encoded=True)
@@ -273,10 +273,10 @@ class ApiProxy(Running):
         await response.write_eof()
         return response
 
-    # --- its end -------------------------------------------------------------------------------
+    # --- shutdown ------------------------------------------------------------------------------
 
     def stop(self) -> None:
-        """End all connections; raises errors of the proxy itself, or of a rule's action."""
+        """Close all connections, and re-raise the first exception from the proxy or a rule's action."""
         self.clear()
         self._loop.call(self._stop())
         self._loop.stop()
@@ -290,7 +290,7 @@ class ApiProxy(Running):
 
 
 def _dropped(incoming: web.BaseRequest) -> web.Response:
-    """Close the client's connection. The response that the library wants goes nowhere."""
+    """Abort the client's connection, and return a dummy response that aiohttp requires but never sends."""
     if incoming.transport is not None:
         incoming.transport.abort()
     return web.Response()

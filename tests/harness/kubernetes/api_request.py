@@ -1,4 +1,4 @@
-"""Requests to a Kubernetes API server: the meaning of their paths, and how tests select them."""
+"""Parses requests to a Kubernetes API server, and lets tests select them."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 WRITES = frozenset({"POST", "PUT", "PATCH", "DELETE"})
-#: What a namespace itself has below its name; anything else there is a resource in the namespace.
+#: The subresources of a namespace. Any other word after a namespace's name is a resource in the namespace.
 OF_NAMESPACES = frozenset({"status", "finalize"})
 
 
 @dataclass(frozen=True)
 class Place:
-    """The object of a request's path; all fields are empty if it concerns no object.
+    """The object that a request's path refers to. All fields are empty if the path refers to none.
 
     https://kubernetes.io/docs/reference/using-api/api-concepts/#resource-uris
     """
 
     group: str = ""
-    #: plural, as in the path: "jobs"
+    #: The plural name, as in the path: "jobs".
     resource: str = ""
     subresource: str = ""
     namespace: str = ""
@@ -34,58 +34,58 @@ class ApiRequest:
     """One received request."""
 
     method: str
-    #: with the query, as the client sent it
+    #: The path with its query string, as the client sent it.
     path: str
     headers: dict[str, str] = field(repr=False)
     body: bytes = field(repr=False)
     place: Place
     watch: bool
-    #: seconds of time.monotonic()
+    #: The time of arrival, from time.monotonic().
     at: float = field(default_factory=time.monotonic)
-    #: what the server answered, or the proxy in its place; None while there is no answer, and for a drop
+    #: The status that the server or the proxy responded with. None until then, and for a dropped request.
     status: int | None = None
-    #: whether it was sent to the server, and that may have done it
+    #: Whether the request was sent to the server, which may therefore have executed it.
     forwarded: bool = False
-    #: whether the proxy has answered or dropped it
+    #: Whether the proxy has finished responding to the request, or has dropped it.
     over: bool = False
 
     @property
     def resource(self) -> str:
-        """The plural name, as in the path."""
+        """The resource's plural name, as in the path."""
         return self.place.resource
 
     @property
     def subresource(self) -> str:
-        """For example "status"; empty for the object itself."""
+        """The subresource, such as "status". Empty for the object itself."""
         return self.place.subresource
 
     @property
     def namespace(self) -> str:
-        """Empty for objects without a namespace, or for all namespaces."""
+        """The namespace. Empty for cluster-scoped objects, and for requests across all namespaces."""
         return self.place.namespace
 
     @property
     def name(self) -> str:
-        """Empty for a list, and for a created object."""
+        """The object's name. Empty for list and create requests."""
         return self.place.name
 
     @property
     def content_type(self) -> str:
-        """How the body is written, as "application/merge-patch+json"."""
+        """The body's media type, such as "application/merge-patch+json"."""
         return self.headers.get("content-type", "")
 
     def json(self) -> Any:
-        """The body."""
+        """Parse the body as JSON."""
         return json.loads(self.body)
 
 
 @dataclass(frozen=True)
 class Match:
-    """Selects requests; fields that are None match everything."""
+    """A filter for requests. A field that is None matches everything."""
 
     method: str | None = None
     resource: str | None = None
-    #: "" means the object itself
+    #: "" selects the object itself.
     subresource: str | None = None
     namespace: str | None = None
     name: str | None = None
@@ -93,7 +93,7 @@ class Match:
     where: Callable[[ApiRequest], bool] | None = None
 
     def fits(self, request: ApiRequest) -> bool:
-        """Whether the request is one of them."""
+        """Whether the request matches this filter."""
         wanted = (
             (self.method, request.method),
             (self.resource, request.resource),
@@ -107,23 +107,23 @@ class Match:
         return self.where is None or self.where(request)
 
 
-#: All of them.
+#: Matches every request.
 ANY = Match()
 
 
 def parse(method: str, path: str, headers: dict[str, str], body: bytes) -> ApiRequest:
-    """The request; names of headers are in lower case."""
+    """Build an ApiRequest. The header names must be in lower case."""
     return ApiRequest(method, path, headers, body, place_of(path), is_watch(path))
 
 
 def is_watch(path: str) -> bool:
-    """Whether the query asks for a watch; the server accepts any first value except these as true."""
+    """Whether the query requests a watch. The server takes any first value but "false" and "0" as true."""
     values = parse_qs(urlsplit(path).query, keep_blank_values=True).get("watch", ["false"])
     return values[0].lower() not in {"false", "0"}
 
 
 def place_of(path: str) -> Place:
-    """The object of a path."""
+    """Return the object that a path refers to."""
     words = [word for word in urlsplit(path).path.split("/") if word]
     if words[:1] == ["api"]:
         group, rest = "", words[2:]

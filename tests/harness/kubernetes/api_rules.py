@@ -1,4 +1,4 @@
-"""Faults for requests between a Kubernetes client and the API server, and their conditions."""
+"""The faults that `ApiProxy` injects into requests, and the rules for when it injects them."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 
 from tests.harness.kubernetes.api_request import ApiRequest, Match
 
-#: The reasons that the API server gives with these codes.
+#: The reason that the API server reports with each status code.
 #: https://pkg.go.dev/k8s.io/apimachinery/pkg/apis/meta/v1#StatusReason
 REASONS = {
     400: "BadRequest",
@@ -30,7 +30,7 @@ Action = Callable[[ApiRequest], object]
 
 
 def failure(code: int, reason: str = "", message: str = "as the test wants it") -> dict[str, Any]:
-    """The Status object that an API server answers a failure with; `reason` defaults by the code."""
+    """Return the Status object that an API server sends for a failure. `reason` defaults to the code's."""
     return {
         "kind": "Status",
         "apiVersion": "v1",
@@ -44,7 +44,7 @@ def failure(code: int, reason: str = "", message: str = "as the test wants it") 
 
 @dataclass(frozen=True)
 class Before:
-    """The action is run before the server sees the request; then that is passed on, or dropped."""
+    """Runs the action before the server sees the request, which is then forwarded or dropped."""
 
     action: Action
     forward: bool = False
@@ -52,14 +52,14 @@ class Before:
 
 @dataclass(frozen=True)
 class After:
-    """The action is run after the server has answered; the client never gets the answer."""
+    """Runs the action after the server has responded. The client never receives the response."""
 
     action: Action
 
 
 @dataclass(frozen=True)
 class Answer:
-    """The proxy answers itself."""
+    """Sends this response from the proxy, without contacting the server."""
 
     status: int
     body: bytes
@@ -68,12 +68,12 @@ class Answer:
 
 @dataclass(frozen=True)
 class Drop:
-    """The connection is closed; the server gets nothing."""
+    """Closes the connection. The server never receives the request."""
 
 
 @dataclass(frozen=True)
 class Hold:
-    """The request is forwarded after this many seconds, or after the rule is removed; None: only then."""
+    """Delays the request for `seconds`, or until the rule is removed. None sets no time limit."""
 
     seconds: float | None
 
@@ -83,28 +83,29 @@ Deed = Before | After | Answer | Drop | Hold
 
 @dataclass(eq=False)
 class Rule:
-    """An action, and the matching requests to which it applies."""
+    """A fault (`deed`), and the requests into which it is injected."""
 
     match: Match
     deed: Deed
-    #: The first of them that it befalls, counted from 1.
+    #: The first matching request that gets the fault, counted from 1.
     nth: int = 1
-    #: How many from then on; None: all.
+    #: How many matching requests get the fault from then on. None means all.
     times: int | None = 1
-    #: Set when it first takes hold, and its action is done: the named point at which a test goes on.
+    #: Set once the rule has first applied and its action has finished. Tests wait for this before they
+    #: continue.
     reached: threading.Event = field(default_factory=threading.Event, repr=False)
     removed: threading.Event = field(default_factory=threading.Event, repr=False)
     #: How many requests matched.
     matched: int = 0
-    #: Those that it befell.
+    #: The requests that got the fault.
     befallen: list[ApiRequest] = field(default_factory=list)
 
     def remove(self) -> None:
-        """It no longer applies to any request; held requests continue."""
+        """Deactivate the rule, and release the requests that it holds."""
         self.removed.set()
 
     def due(self, request: ApiRequest) -> bool:
-        """Count the request if it matches; whether it is the rule's turn."""
+        """Count the request if it matches, and return whether `nth` and `times` select it."""
         if self.removed.is_set() or not self.match.fits(request):
             return False
         self.matched += 1
@@ -113,29 +114,29 @@ class Rule:
 
 
 class Rules:
-    """All rules that were installed, and are not removed."""
+    """The active rules, in the order in which they were added."""
 
     def __init__(self) -> None:
         self._rules: list[Rule] = []
         self._lock = threading.Lock()
 
     def add(self, rule: Rule) -> Rule:
-        """Install it after the others."""
+        """Append a rule, and return it."""
         with self._lock:
             self._rules.append(rule)
         return rule
 
     def clear(self) -> None:
-        """Remove them all."""
+        """Remove all rules."""
         with self._lock:
             rules, self._rules = self._rules, []
         for rule in rules:
             rule.remove()
 
     def of(self, request: ApiRequest) -> Rule | None:
-        """The rule that applies to the request: the first one whose turn it is.
+        """Return the first rule that is due for the request, or None.
 
-        All matching rules count it.
+        Every matching rule counts the request, even if another rule applies.
         """
         with self._lock:
             self._rules = [rule for rule in self._rules if not rule.removed.is_set()]
@@ -147,7 +148,7 @@ class Rules:
 
 
 def answer(status: int, body: Mapping[str, Any] | bytes | None, headers: Mapping[str, str] | None) -> Answer:
-    """An answer of the proxy's own; without a body it is the Status object that goes with the code."""
+    """Build a response for the proxy to send. The default body is the Status object for the status code."""
     if isinstance(body, bytes):
         content = body
     else:

@@ -1,4 +1,4 @@
-"""The watches that are open through the proxy: passed on line by line, ended, and robbed of events."""
+"""Relays watches through the proxy line by line, and lets tests end them or drop their events."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from tests.harness.kubernetes.api_request import ANY, ApiRequest, Match
 from tests.harness.kubernetes.api_rules import failure
 
 Event = dict[str, Any]
-#: Seconds after which a silent watch is looked at: has its client gone?
+#: How often an idle watch checks whether its client has disconnected, in seconds.
 POLL_INTERVAL = 0.1
 
 
 @dataclass(eq=False)
 class Loss:
-    """Events that match are swallowed until this is removed."""
+    """A rule that drops matching watch events until it is removed."""
 
     predicate: Callable[[Event], bool]
     match: Match
@@ -29,11 +29,11 @@ class Loss:
     removed: threading.Event = field(default_factory=threading.Event, repr=False)
 
     def remove(self) -> None:
-        """Swallow no more."""
+        """Stop dropping events."""
         self.removed.set()
 
     def takes(self, request: ApiRequest, event: Event) -> bool:
-        """Whether the event is dropped; then it is kept in `lost`."""
+        """Return whether to drop the event. If so, record it in `lost`."""
         if self.removed.is_set() or not self.match.fits(request) or not self.predicate(event):
             return False
         self.lost.append(event)
@@ -42,50 +42,50 @@ class Loss:
 
 
 class CutError(Exception):
-    """A watch ends without the orderly end of its body."""
+    """Raised to abort a watch without ending its response body properly."""
 
 
 @dataclass(eq=False)
 class OpenWatch:
-    """A watch whose answer has begun."""
+    """A watch whose response has started."""
 
     request: ApiRequest
-    #: What is sent last: b"" for nothing; None cuts the connection.
+    #: The last bytes to send. b"" sends nothing more, and None aborts the connection.
     ending: asyncio.Future[bytes | None]
     ended: asyncio.Event = field(default_factory=asyncio.Event)
 
     def end(self, last: bytes | None) -> None:
-        """End it after the current line."""
+        """End the watch after the current line."""
         if not self.ending.done():
             self.ending.set_result(last)
 
 
 class Watches:
-    """All open watches, and which of their events are lost. `end` and `pass_on` run in the proxy's loop."""
+    """The open watches and the rules for dropping events. `end` and `pass_on` run in the proxy's loop."""
 
     def __init__(self) -> None:
         self._open: set[OpenWatch] = set()
         self._losses: list[Loss] = []
 
     def open(self, match: Match = ANY) -> list[ApiRequest]:
-        """Those that are open now, the oldest first."""
+        """Return the requests of the matching open watches, oldest first."""
         return sorted(
             (watch.request for watch in list(self._open) if match.fits(watch.request)), key=lambda r: r.at
         )
 
     def add_loss(self, loss: Loss) -> Loss:
-        """Swallow events from now on, on open watches, too."""
+        """Start dropping events, including on watches that are already open."""
         self._losses.append(loss)
         return loss
 
     def clear(self) -> None:
-        """Drop no more events."""
+        """Stop dropping events."""
         losses, self._losses = self._losses, []
         for loss in losses:
             loss.remove()
 
     async def end(self, match: Match, last: bytes | None) -> int:
-        """End the matching watches after the line that is under way; gives their number once they are."""
+        """End the matching watches after their current line, wait for that, and return their number."""
         ending = [watch for watch in self._open if match.fits(watch.request)]
         for watch in ending:
             watch.end(last)
@@ -95,7 +95,7 @@ class Watches:
 
     @contextlib.contextmanager
     def opened(self, request: ApiRequest) -> Iterator[OpenWatch]:
-        """Register a watch as open; returns the OpenWatch."""
+        """Register a watch as open during the block, and yield its OpenWatch."""
         watch = OpenWatch(request, asyncio.get_running_loop().create_future())
         self._open.add(watch)
         try:
@@ -111,16 +111,16 @@ class Watches:
         write: Callable[[bytes], Awaitable[None]],
         gone: Callable[[], bool],
     ) -> None:
-        """Pass the server's lines on at once, until either side ends it, or a test does.
+        """Relay the server's lines without delay, until the server, the client or a test ends the watch.
 
         Args:
-            watch: the watch.
-            read: what the server sent since; empty at its end.
-            write: sends to the client.
-            gone: whether there is no client any more.
+            watch: the watch to relay.
+            read: returns the next bytes from the server, or b"" at the end of the stream.
+            write: sends bytes to the client.
+            gone: returns whether the client has disconnected.
 
         Raises:
-            CutError: the test wants no orderly end.
+            CutError: a test has aborted the watch.
         """
         rest = b""
         reading = asyncio.create_task(read())
@@ -159,7 +159,7 @@ class Watches:
 
 
 def expired() -> bytes:
-    """The last event of a watch whose version is too old; the client must list again.
+    """Return the final event of a watch whose resource version is too old. The client must list again.
 
     https://kubernetes.io/docs/reference/using-api/api-concepts/#410-gone-responses
     """

@@ -1,8 +1,8 @@
-"""A Kubernetes control plane on this machine: etcd, API server, controller manager, scheduler.
+"""A Kubernetes control plane on this machine: etcd, API server, controller manager and scheduler.
 
-With TLS everywhere, RBAC and Node authorization. The API server issues tokens of ServiceAccounts and
-publishes the keys to verify them (OpenID Connect discovery), so OpenBao and MinIO can trust it. There is no
-kube-proxy and no DNS: Services have no working address and no name.
+It uses TLS everywhere, with RBAC and Node authorization. The API server issues ServiceAccount tokens and
+publishes the keys that verify them (OpenID Connect discovery), so OpenBao and MinIO can trust it. There is no
+kube-proxy and no DNS, so Services have neither a working address nor a name.
 """
 
 from __future__ import annotations
@@ -29,23 +29,23 @@ from tests.harness.running import Running
 
 
 class Part(StrEnum):
-    """A program besides etcd and the API server."""
+    """An optional component of the control plane. etcd and the API server always run."""
 
     CONTROLLER_MANAGER = "controller-manager"
     SCHEDULER = "scheduler"
 
 
-#: The longest time, in seconds, that tests wait for what Kubernetes does. If its API server was away several
-#: times, its controllers wait 30 s and more before they ask it again.
+#: How long tests wait for Kubernetes to act, in seconds. After several outages of the API server, the
+#: controllers back off for 30 s or more before they retry.
 TIMEOUT = 90.0
-#: The names that pods know the API server by, and the first address of its Services.
+#: The names by which pods know the API server, and the first address of the Service range.
 SERVICE_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "10.96.0.1")
 
 
 class ControlPlane(Running):
     """One control plane, with its data, logs and certificates in one folder.
 
-    `kubeconfig` is the administrator's; `service_account_kubeconfig` writes one with fewer rights.
+    `kubeconfig` is the administrator's. `service_account_kubeconfig` writes one with fewer permissions.
     """
 
     def __init__(
@@ -59,17 +59,18 @@ class ControlPlane(Running):
         audit: bool = False,
         private_issuer: bool = False,
     ) -> None:
-        """With `network` it can have a node, which passes its pods' connections on to the API server.
+        """Configure the control plane without starting it.
 
-        With `audit` every request except those of Kubernetes' own programs is recorded: `requests`.
-        With `private_issuer`, as with kubeadm, the issuer's keys are for pods, and only with a token.
+        With `network`, it can have a node, which forwards its pods' connections to the API server. With
+        `audit`, every request is recorded for `requests`, except those of Kubernetes' own components. With
+        `private_issuer`, only pods can fetch the issuer's keys, and they need a token, as with kubeadm.
         """
         self.folder = folder
         self.authority = authority or Authority(folder / "authority", "test cluster")
         self.network = network
         self.port, etcd_port, etcd_peer_port = free_ports(3)
         self.url = f"https://127.0.0.1:{self.port}"
-        #: What tokens name as their issuer, and where its keys are found.
+        #: The issuer named in tokens, which is also where its keys are published.
         self.issuer = f"https://{network.address}:{self.port}" if private_issuer else self.url
         self._private_issuer = private_issuer
         self.audit_log = folder / "audit.log" if audit else None
@@ -112,17 +113,17 @@ class ControlPlane(Running):
             else control_plane_commands.scheduler(path)
         )
         if part is Part.CONTROLLER_MANAGER and self.network is None:
-            # No test loses a node here, and a busy machine must not lose the stand-in.
+            # No test simulates a lost node here, and a busy machine must not make the stand-in look lost.
             command += ["--node-monitor-grace-period", "1h"]
         return self._process(f"kube-{part}", command)
 
-    # --- up and down ---------------------------------------------------------------------------
+    # --- starting and stopping -----------------------------------------------------------------
 
     def start(self) -> None:
-        """Start all programs; returns when a pod can be created."""
+        """Start all components, and wait until a pod can be created."""
         self.etcd.start()
         self.start_api_server()
-        # They end when the API server does not answer soon enough after their own start.
+        # These components exit if the API server does not respond soon after they start.
         for process in self.parts.values():
             process.start()
         if not self._private_issuer:
@@ -132,7 +133,7 @@ class ControlPlane(Running):
             self._wait_for_account("default")
 
     def stop(self) -> None:
-        """End all parts."""
+        """Stop all components."""
         self._connections.close()
         for process in reversed([self.etcd, self.api_server, *self.parts.values()]):
             process.stop(grace=3)
@@ -143,16 +144,16 @@ class ControlPlane(Running):
         self.api_server.wait_ready(self.answers, seconds=90)
 
     def kill_api_server(self) -> None:
-        """End the API server as a crash does; etcd keeps its objects."""
+        """Kill the API server to simulate a crash. etcd keeps the objects."""
         self.api_server.kill()
 
     def restart_api_server(self) -> None:
-        """Restart the API server; an earlier watch gets an expiry event."""
+        """Restart the API server. A watch from before the restart gets an expiry event."""
         self.api_server.stop(grace=3)
         self.start_api_server()
 
     def heal(self) -> None:
-        """Start whatever a test left dead."""
+        """Restart any component that a test left stopped."""
         if not self.etcd.running:
             self.etcd.start()
         if not self.api_server.running:
@@ -187,7 +188,10 @@ class ControlPlane(Running):
     def request(
         self, method: str, path: str, body: Any = None, *, timeout: float = client.TIMEOUT, user: str = ""
     ) -> client.Answer:
-        """One request as the administrator or as `user`, whatever its status; faster than kubectl."""
+        """Send a request as the administrator or as `user`, and return the response, whatever its status.
+
+        This is faster than kubectl.
+        """
         return self._connections.request(
             method,
             path,
@@ -197,7 +201,7 @@ class ControlPlane(Running):
         )
 
     def create(self, path: str, what: Mapping[str, Any]) -> dict[str, Any]:
-        """Create an object below a path of the API; return it as stored. Raises HarnessError if it fails."""
+        """Create an object under an API path, and return it as stored. Raises HarnessError on failure."""
         answer = self.request("POST", path, what)
         if answer.status >= 300:
             error_text = answer.body.decode(errors="replace").strip()
@@ -206,7 +210,7 @@ class ControlPlane(Running):
         return created
 
     def replace(self, path: str, what: Mapping[str, Any]) -> None:
-        """Create an object below a path of the API, or replace it, even if a controller changes it, too."""
+        """Create or replace an object under an API path, retrying if a controller changes it meanwhile."""
         place = f"{path}/{what['metadata']['name']}"
 
         def stored() -> bool:
@@ -222,9 +226,9 @@ class ControlPlane(Running):
         wait_until(f"{place} to be replaced", stored, seconds=30)
 
     def kubectl(self, *arguments: str, stdin: str | None = None, kubeconfig: Path | None = None) -> str:
-        """Run kubectl, by default as the administrator; return its output.
+        """Run kubectl, by default as the administrator, and return its output.
 
-        Raises HarnessError with its error if it fails.
+        If kubectl fails, this raises a RequestError with its stderr.
         """
         variables = {"KUBECONFIG": str(kubeconfig or self.kubeconfig), "HOME": str(self.folder)}
         done = subprocess.run(
@@ -240,9 +244,9 @@ class ControlPlane(Running):
         return done.stdout
 
     def apply(self, what: Mapping[str, Any] | Sequence[Mapping[str, Any]] | str) -> None:
-        """Create or change objects, given as one, as several, or as YAML.
+        """Create or update objects, given as one mapping, a sequence of mappings, or YAML.
 
-        On the server's side, since otherwise an annotation would have to hold all of a large object.
+        This uses server-side apply, because otherwise an annotation would have to hold all of a large object.
         """
         if isinstance(what, Mapping):
             what = json.dumps(what)
@@ -251,19 +255,19 @@ class ControlPlane(Running):
         self.kubectl("apply", "--server-side", "--force-conflicts", "-f", "-", stdin=what)
 
     def _ensure(self, path: str, what: Mapping[str, Any]) -> None:
-        """As `apply`, but without the start of kubectl where the object is new."""
+        """Like `apply`, but avoids starting kubectl if the object is new."""
         if self.request("POST", path, what).status != 201:
             self.apply(what)
 
     def get(self, kind: str, name: str, namespace: str = "default") -> dict[str, Any]:
-        """An object; raises HarnessError if there is none."""
+        """Return an object. Raises RequestError if it does not exist."""
         found = self.find(kind, name, namespace)
         if found is None:
             raise RequestError(f"{kind} {namespace}/{name}: not found")
         return found
 
     def find(self, kind: str, name: str, namespace: str = "default") -> dict[str, Any] | None:
-        """An object; None if there is none."""
+        """Return an object, or None if it does not exist."""
         if kind in _POLLED:
             answer = self.request("GET", f"{_POLLED[kind]}/namespaces/{namespace}/{kind}s/{name}")
             return None if answer.status == 404 else json.loads(_body_of(answer, f"get {kind} {name}"))
@@ -271,19 +275,19 @@ class ControlPlane(Running):
         return json.loads(output) if output else None
 
     def objects(self, kind: str, namespace: str = "default", labels: str = "") -> list[dict[str, Any]]:
-        """All objects of a kind in a namespace, `labels` being a label selector."""
+        """Return the objects of a kind in a namespace that match the label selector `labels`."""
         output = self.kubectl("get", kind, "-n", namespace, "-o", "json", "-l", labels)
         items: list[dict[str, Any]] = json.loads(output)["items"]
         return items
 
     def pods(self, namespace: str, labels: str = "") -> list[dict[str, Any]]:
-        """As `objects`, but without the start of kubectl: tests ask for them again and again."""
+        """Like `objects` for pods, but without starting kubectl, because tests poll them."""
         answer = self.request("GET", f"/api/v1/namespaces/{namespace}/pods?labelSelector={quote(labels)}")
         items: list[dict[str, Any]] = answer.json()["items"]
         return items
 
     def log(self, pod: str, namespace: str, *, timestamps: bool = False) -> str:
-        """The log of a pod with one container, without the start of kubectl."""
+        """Return the log of a single-container pod, without starting kubectl."""
         path = f"/api/v1/namespaces/{namespace}/pods/{pod}/log?timestamps={json.dumps(timestamps)}"
         return _body_of(self.request("GET", path), f"the log of {pod}")
 
@@ -299,10 +303,10 @@ class ControlPlane(Running):
             self._wait_for_account(name)
         return name
 
-    # --- who somebody is -----------------------------------------------------------------------
+    # --- identities and permissions ------------------------------------------------------------
 
     def create_service_account(self, name: str, namespace: str = "default") -> str:
-        """Create a ServiceAccount; return its name as the subject of its tokens."""
+        """Create a ServiceAccount, and return the subject that its tokens carry."""
         metadata = {"name": name, "namespace": namespace}
         account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata}
         self._ensure(f"/api/v1/namespaces/{namespace}/serviceaccounts", account)
@@ -311,9 +315,9 @@ class ControlPlane(Running):
     def token(
         self, account: str, namespace: str = "default", *, audience: str = "", seconds: int = 3600
     ) -> str:
-        """A token of a ServiceAccount, by default for the API server itself.
+        """Return a ServiceAccount token, whose default audience is the API server itself.
 
-        `seconds` is its lifetime; the API server accepts 600 or more.
+        `seconds` is the token's lifetime. The API server requires at least 600.
         """
         spec = {"audiences": [audience] if audience else [], "expirationSeconds": seconds}
         request = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": spec}
@@ -322,13 +326,13 @@ class ControlPlane(Running):
         return token
 
     def service_account_kubeconfig(self, account: str, namespace: str = "default") -> Path:
-        """A kubeconfig with exactly the rights of this ServiceAccount, for 12 hours."""
+        """Write a kubeconfig with exactly this ServiceAccount's permissions, valid for 12 hours."""
         token = self.token(account, namespace, seconds=12 * 3600)
         path = self.folder / f"{namespace}-{account}.kubeconfig"
         return kubeconfig.write(path, self.url, self.ca_file, token, namespace)
 
     def until_allowed(self, user: str, right: tuple[str, str, str], namespace: str, name: str = "") -> None:
-        """Wait until a new right (group, resource, verb) is in force. That is a moment after its binding."""
+        """Wait until a permission (group, resource, verb) takes effect, shortly after its binding is made."""
         group, resource, verb = right
         resource, _, part = resource.partition("/")
         attributes = {"group": group, "resource": resource, "subresource": part, "verb": verb}
@@ -337,9 +341,9 @@ class ControlPlane(Running):
         wait_until(f"the right {right} of {user}", lambda: review()["status"]["allowed"], seconds=30)
 
     def requests(self, user: str = "") -> list[dict[str, Any]]:
-        """The requests so far (audit events, audit.k8s.io/v1), optionally of one user.
+        """Return the requests so far as audit events (audit.k8s.io/v1), optionally only those of one user.
 
-        Each is recorded once: a watch at its start, all others with their answer.
+        Each request appears once: a watch when it starts, and any other request when it completes.
         """
         if self.audit_log is None:
             raise HarnessError("this control plane writes no audit log: audit=True")
@@ -359,14 +363,14 @@ def _body_of(answer: client.Answer, what: str) -> str:
     return text
 
 
-#: The kinds that tests wait for, and their APIs. Each start of kubectl costs 0.1 s of CPU time.
+#: The kinds that tests poll, and their API paths. Each start of kubectl would cost 0.1 s of CPU time.
 _POLLED = {
     "configmap": "/api/v1",
     "pod": "/api/v1",
     "deployment": "/apis/apps/v1",
     "lease": "/apis/coordination.k8s.io/v1",
 }
-#: Who checks a token (Vault, MinIO) has no account here.
+#: Opens issuer discovery to anyone, because the token verifiers (Vault, MinIO) have no Kubernetes account.
 _READ_BY_ANYONE = {
     "apiVersion": "rbac.authorization.k8s.io/v1",
     "kind": "ClusterRoleBinding",

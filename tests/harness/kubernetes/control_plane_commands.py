@@ -1,6 +1,6 @@
-"""The command lines of a control plane's programs.
+"""The command-line arguments of the control plane's components.
 
-For each argument see https://kubernetes.io/docs/reference/command-line-tools-reference/
+The flags are documented at https://kubernetes.io/docs/reference/command-line-tools-reference/
 """
 
 from __future__ import annotations
@@ -13,12 +13,12 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 from tests.harness.certificates import Authority
 
-#: Kubernetes' own parts, whose requests no test asks for.
+#: Kubernetes' own components, whose requests are not audited because no test inspects them.
 _OWN_PARTS = {
     "users": ["admin", "system:apiserver", "system:kube-controller-manager", "system:kube-scheduler"],
     "userGroups": ["system:nodes", "system:serviceaccounts:kube-system", "system:unauthenticated"],
 }
-#: Resources, by group, whose watches go straight to etcd. Each cache costs a message twice a second.
+#: Resources, by group, whose watches go straight to etcd. Each watch cache costs two messages a second.
 _NOT_CACHED = {
     "": "endpoints limitranges namespaces persistentvolumeclaims persistentvolumes podtemplates"
     " replicationcontrollers resourcequotas serviceaccounts services",
@@ -44,7 +44,7 @@ _NOT_CACHED = {
 
 @dataclass(frozen=True)
 class Settings:
-    """The common values of the command lines."""
+    """The values that the components' command lines share."""
 
     folder: Path
     authority: Authority
@@ -52,35 +52,36 @@ class Settings:
     issuer: str
     etcd_port: int
     etcd_peer_port: int
-    #: All names and addresses that the API server is reached by.
+    #: All names and addresses at which the API server is reached.
     hosts: tuple[str, ...]
     audit_log: Path | None = None
 
     @property
     def url(self) -> str:
-        """The API server for those on this machine."""
+        """The API server's URL for clients on this machine."""
         return f"https://127.0.0.1:{self.port}"
 
     @property
     def ca_file(self) -> Path:
-        """The CA of every certificate here."""
+        """The CA that issues all certificates of the control plane."""
         return self.authority.ca_file
 
     @property
     def etcd_url(self) -> str:
-        """Etcd, for the API server alone."""
+        """The client URL of etcd, which only the API server uses."""
         return f"https://127.0.0.1:{self.etcd_port}"
 
 
 def etcd(settings: Settings) -> list[str]:
-    """An etcd that does not wait for the disk: a crash of the machine ends the tests anyway."""
+    """Return etcd's arguments. It skips fsync, since a crash of the machine ends the tests anyway."""
     issued = settings.authority.issue("etcd", ("127.0.0.1",))
     peers = f"http://127.0.0.1:{settings.etcd_peer_port}"
     return [
         *("--data-dir", str(settings.folder / "etcd"), "--unsafe-no-fsync", "--log-level", "warn"),
         *("--listen-client-urls", settings.etcd_url, "--advertise-client-urls", settings.etcd_url),
         *("--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers),
-        # The API server cannot ask this etcd how far a watch has come. Without news, a new watch times out.
+        # The API server cannot request a watch's progress from this etcd. Without periodic progress
+        # notifications, a new watch times out.
         *("--experimental-watch-progress-notify-interval", "500ms"),
         *("--initial-cluster", f"default={peers}"),
         *("--cert-file", str(issued.certificate), "--key-file", str(issued.key)),
@@ -89,7 +90,7 @@ def etcd(settings: Settings) -> list[str]:
 
 
 def api_server(settings: Settings) -> list[str]:
-    """The API server."""
+    """Return the API server's arguments."""
     authority = settings.authority
     serving = authority.issue("kube-apiserver", settings.hosts)
     storage = authority.issue("etcd-client", ())
@@ -106,10 +107,10 @@ def api_server(settings: Settings) -> list[str]:
         *("--tls-cert-file", str(serving.certificate), "--tls-private-key-file", str(serving.key)),
         *("--client-ca-file", str(settings.ca_file), "--authorization-mode", "Node,RBAC"),
         *("--enable-admission-plugins", "NodeRestriction", "--service-cluster-ip-range", "10.96.0.0/16"),
-        # A pod of a lost node is given up after so many seconds; by default after 5 minutes.
+        # Evict the pods of a lost node after 5 seconds instead of the default 5 minutes.
         *("--default-unreachable-toleration-seconds", "5", "--default-not-ready-toleration-seconds", "5"),
         *_tokens(settings),
-        # How it reaches a kubelet, for logs and exec.
+        # How the API server reaches a kubelet, for logs and exec.
         *("--kubelet-preferred-address-types", "InternalIP"),
         *("--kubelet-certificate-authority", str(settings.ca_file)),
         *("--kubelet-client-certificate", str(kubelet.certificate)),
@@ -119,21 +120,21 @@ def api_server(settings: Settings) -> list[str]:
 
 
 def controller_manager(settings: Settings, kubeconfig: Path) -> list[str]:
-    """The controller manager; it treats a node as lost after 12 s without a heartbeat."""
+    """Return the controller manager's arguments. A node counts as lost after 12 s without a heartbeat."""
     return [
         *("--kubeconfig", str(kubeconfig), "--secure-port", "0", "--leader-elect=false"),
         *("--root-ca-file", str(settings.ca_file), "--use-service-account-credentials"),
         *("--service-account-private-key-file", str(_token_keys(settings.folder)[0])),
-        # Its own limit on requests would make it 5 s slower to start.
+        # The default client-side rate limit would add 5 s to the start-up.
         *("--kube-api-qps", "500", "--kube-api-burst", "1000"),
-        # It looks ten times a second for volumes, of which there are none.
+        # This controller polls for volumes ten times a second, and there are none.
         *("--controllers", "*,-persistentvolume-attach-detach-controller"),
         *("--node-monitor-grace-period", "12s", "--node-monitor-period", "2s"),
     ]
 
 
 def scheduler(kubeconfig: Path) -> list[str]:
-    """The scheduler."""
+    """Return the scheduler's arguments."""
     return [
         *("--kubeconfig", str(kubeconfig), "--secure-port", "0", "--leader-elect=false"),
         *("--kube-api-qps", "500", "--kube-api-burst", "1000"),
@@ -151,7 +152,7 @@ def _tokens(settings: Settings) -> list[str]:
 
 
 def _token_keys(folder: Path) -> tuple[Path, Path]:
-    """The key files to sign and to verify tokens; created at the first call."""
+    """Return the key files for signing and verifying tokens. The first call creates them."""
     private, public = folder / "tokens.key", folder / "tokens.pub"
     if not private.exists():
         key = rsa.generate_private_key(public_exponent=65537, key_size=2048)

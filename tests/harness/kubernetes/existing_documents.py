@@ -1,4 +1,4 @@
-"""Documents as people write them for the existing OpenBao operator."""
+"""Sample documents as users write them for the existing OpenBao operator."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def _document(kind: str, name: str, namespace: str, spec: Mapping[str, Any]) -> 
 
 
 def sample_clusters(namespace: str = "default") -> list[dict[str, Any]]:
-    """OpenBaoCluster documents as people write them for that operator: each storage, each login."""
+    """Return OpenBaoCluster documents that cover each of that operator's stores and login methods."""
     hardened = {
         "version": "2.4.4",
         "image": "quay.io/openbao/openbao:2.4.4",
@@ -111,7 +111,7 @@ def sample_clusters(namespace: str = "default") -> list[dict[str, Any]]:
 
 
 def sample_restores(namespace: str = "default") -> list[dict[str, Any]]:
-    """OpenBaoRestore documents for that operator: the least, and one with every field."""
+    """Return two OpenBaoRestore documents for that operator: a minimal one, and one with every field."""
     key = f"{namespace}/minio/2026-01-05T03-00-00Z-0a1b2c3d.snap"
     target = {"bucket": "bao-backups", "endpoint": "https://minio.storage.svc:9000", "usePathStyle": True}
     secret = {"credentialsSecretRef": {"name": "minio-keys"}}
@@ -130,5 +130,5 @@ def sample_restores(namespace: str = "default") -> list[dict[str, Any]]:
 
 
 def sample_documents(namespace: str = "default") -> list[dict[str, Any]]:
-    """All of them."""
+    """Return all sample clusters and restores."""
     return sample_clusters(namespace) + sample_restores(namespace)

@@ -1,8 +1,8 @@
-"""The CRDs of the existing OpenBao operator, as far as they concern backup and restore.
+"""The parts of the existing OpenBao operator's CRDs that concern backup and restore.
 
 `backup`, `source` and `status` have exactly the fields of that operator's first version, so that the API
-server prunes all others, including ours. Its other fields are here as far as `existing_documents` uses them.
-Written independently from a list of names, types and bounds.
+server prunes all others, including ours. Its other fields are included only if `existing_documents` uses
+them. The schemas were written independently, from a list of names, types and bounds.
 """
 
 from __future__ import annotations
@@ -126,7 +126,7 @@ _CLUSTER_STATUS = _object(
         renewedAt=_TIME,
     ),
     blueGreen=_object(preUpgradeSnapshotJobName=_TEXT),
-    # That it is there means an upgrade; what is in it, nobody here reads.
+    # The presence of this field signals an upgrade. Nothing in this project reads its contents.
     upgrade=_object(),
     lastBackupTime=_TIME,
     backup=_BACKUP_STATUS,
@@ -155,7 +155,7 @@ _RESTORE_STATUS = _object(
 
 
 def custom_resource_definitions() -> list[dict[str, Any]]:
-    """Both CRDs (apiextensions.k8s.io/v1), ready to be applied."""
+    """Return both CRDs (apiextensions.k8s.io/v1), ready to apply."""
     columns: list[dict[str, Any]] = [
         {"name": "Cluster", "type": "string", "jsonPath": ".spec.cluster"},
         {"name": "Phase", "type": "string", "jsonPath": ".status.phase"},
@@ -169,7 +169,7 @@ def custom_resource_definitions() -> list[dict[str, Any]]:
 
 
 def install(plane: ControlPlane) -> None:
-    """Install these CRDs in place of others with their names; returns when the API server serves them."""
+    """Install these CRDs, replacing any with the same names, and wait until the API server uses them."""
     path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
     for definition in custom_resource_definitions():
         plane.replace(path, definition)
@@ -178,7 +178,7 @@ def install(plane: ControlPlane) -> None:
 
 
 def _in_use(plane: ControlPlane, kind: str, part: str) -> bool:
-    """Whether a target's path, which only our CRDs have, is unknown."""
+    """Whether the API server uses these CRDs: it then rejects `target.path`, which only our CRDs have."""
     what = {
         "apiVersion": f"{GROUP}/{VERSION}",
         "kind": kind,

@@ -1,8 +1,8 @@
-"""The fixtures of a real Kubernetes, for every folder of tests.
+"""Fixtures that provide a real Kubernetes cluster to all test folders.
 
 The control plane needs only its binaries. Without root, the tests that need a node are skipped, and the
-summary gives the reason. A missing Debian package is an error. All fixtures last for the whole run; what a
-test breaks is repaired before the next one.
+summary gives the reason. A missing Debian package is an error. The shared fixtures last for the whole test
+run, and whatever a test breaks is repaired before the next one.
 """
 
 from __future__ import annotations
@@ -21,22 +21,25 @@ from tests.harness.node.node import Node
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.storage.minio import Minio, OpenId
 
-#: Whom the tokens are for that AWS, and here MinIO, exchanges for keys.
+#: The audience of the tokens that AWS, or MinIO in the tests, exchanges for access keys.
 KEYS_AUDIENCE = "sts.amazonaws.com"
-#: What such keys may do: nothing, until a test calls `Minio.add_policy` with this name.
+#: The policy of those keys. They have no permissions until a test calls `Minio.add_policy` with this name.
 KEYS_POLICY = "for-tokens"
-#: What needs mending, by the fixture that gives it.
+#: The running servers to heal before each test, keyed by the name of their fixture.
 _running = pytest.StashKey[dict[str, ControlPlane | Node | RaftCluster]]()
 _no_node = pytest.StashKey[str]()
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Nothing runs yet."""
+    """Start with an empty registry of running servers."""
     config.stash[_running] = {}
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """The first test that needs the image builds it. On a busy machine that outlasts the usual limit."""
+    """Raise the timeout of the tests that need the image.
+
+    The first of them builds it, which on a busy machine takes longer than the usual timeout.
+    """
     for item in items:
         if "image_archive" in getattr(item, "fixturenames", ()):
             item.add_marker(pytest.mark.timeout(3600))
@@ -44,7 +47,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Start whatever the test before left dead, if this one uses it."""
+    """Restart whatever the previous test left stopped, if this test uses it."""
     used = getattr(item, "fixturenames", ())
     for name, server in item.config.stash[_running].items():
         if name in used:
@@ -53,7 +56,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.fixture(scope="session")
 def pod_network() -> Iterator[Network]:
-    """The subnet of this run's pods, which no other run uses at the same time."""
+    """The subnet for this test run's pods. No other test run uses it at the same time."""
     with network.claimed() as claimed:
         yield claimed
 
@@ -62,7 +65,7 @@ def pod_network() -> Iterator[Network]:
 def control_plane(
     servers_folder: Path, pod_network: Network, pytestconfig: pytest.Config
 ) -> Iterator[ControlPlane]:
-    """A complete control plane with its own authority; it records all requests."""
+    """A complete control plane with its own CA and an audit log of requests."""
     with ControlPlane(servers_folder / "control-plane", network=pod_network, audit=True) as plane:
         pytestconfig.stash[_running]["control_plane"] = plane
         yield plane
@@ -71,7 +74,10 @@ def control_plane(
 
 @pytest.fixture(scope="module")
 def plane_of_file(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
-    """A control plane for one file outside `tests/cluster`: at rest, it would cost 5 % of a core."""
+    """A control plane for one file outside `tests/cluster`.
+
+    Left running idle, it would cost 5 % of a core.
+    """
     with ControlPlane(tmp_path_factory.mktemp("plane"), parts=(Part.CONTROLLER_MANAGER,)) as plane:
         yield plane
 
@@ -80,7 +86,7 @@ def plane_of_file(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlP
 def real_node(
     control_plane: ControlPlane, servers_folder: Path, pytestconfig: pytest.Config
 ) -> Iterator[Node]:
-    """A node of `control_plane`, ready for pods; skips with the reason if a node is impossible."""
+    """A node of `control_plane`, ready for pods. Skips, with the reason, if this machine cannot run one."""
     lacks = node_machine.missing()
     if lacks:
         pytestconfig.stash[_no_node] = lacks
@@ -94,14 +100,14 @@ def real_node(
 
 @pytest.fixture(scope="session")
 def image_archive(real_node: Node, servers_folder: Path) -> Path:
-    """The image that `deploy/Containerfile` makes; built where a node can run it."""
+    """The archive of the image from `deploy/Containerfile`. It is built only if a node can run it."""
     assert real_node.folder.exists()
     return image.build_image(servers_folder / "image" / "bao-backup.tar")
 
 
 @pytest.fixture(scope="session")
 def operator_image(real_node: Node, image_archive: Path) -> str:
-    """The name of bao-backup's image on the node; no pod may pull it."""
+    """The name of bao-backup's image, imported into the node. Pods must not try to pull it."""
     real_node.image_import(image_archive)
     return image.NAME
 
@@ -114,7 +120,7 @@ def pod_openbao(
     authority: Authority,
     pytestconfig: pytest.Config,
 ) -> Iterator[RaftCluster]:
-    """A cluster of one node with TLS at an address that pods reach; `account_logins` sets up logins."""
+    """A single-node cluster with TLS at an address that pods can reach. `account_logins` sets up logins."""
     folder = servers_folder / f"{server_binary.name}-for-pods"
     with RaftCluster(folder, server_binary, authority=authority, address=real_node.address) as cluster:
         pytestconfig.stash[_running]["pod_openbao"] = cluster
@@ -126,7 +132,7 @@ def pod_openbao(
 def pod_minio(
     real_node: Node, control_plane: ControlPlane, servers_folder: Path, authority: Authority
 ) -> Iterator[Minio]:
-    """MinIO with TLS at an address that pods reach; it exchanges tokens for `KEYS_AUDIENCE`."""
+    """MinIO with TLS at an address that pods can reach. It exchanges `KEYS_AUDIENCE` tokens for keys."""
     openid = minio_openid(control_plane)
     folder = servers_folder / "minio-for-pods"
     with Minio(folder, build.binary("minio"), authority, openid, real_node.address) as server:
@@ -134,12 +140,12 @@ def pod_minio(
 
 
 def minio_openid(control_plane: ControlPlane) -> OpenId:
-    """The issuer for a MinIO that accepts a control plane's tokens; clients use its `role`."""
+    """Return the OpenID settings with which MinIO accepts a control plane's tokens. Clients use `role`."""
     return OpenId(control_plane.issuer, KEYS_AUDIENCE, KEYS_POLICY, control_plane.ca_file)
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
-    """Report it if pods could not run."""
+    """Report the reason if the tests that need pods were skipped."""
     lacks = config.stash.get(_no_node, "")
     if lacks:
         terminalreporter.write_line(f"Kubernetes pods: not tested, {lacks}")

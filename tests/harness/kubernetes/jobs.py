@@ -12,7 +12,7 @@ from tests.harness.process import wait_until
 def ended(
     control_plane: ControlPlane, name: str, namespace: str = "default", *, seconds: float = 60
 ) -> dict[str, Any]:
-    """The Job, as soon as it is complete or has failed; raises HarnessError after a timeout."""
+    """Wait until the Job has completed or failed, and return it. Raises HarnessError on a timeout."""
     path = f"/apis/batch/v1/namespaces/{namespace}/jobs/{name}"
     job: dict[str, Any] = {}
 
@@ -29,13 +29,13 @@ def ended(
 
 
 def condition(item: dict[str, Any], kind: str) -> bool:
-    """Whether this condition of an object is true now."""
+    """Whether the object's condition of type `kind` is True."""
     conditions = item.get("status", {}).get("conditions", [])
     return any(each["type"] == kind and each["status"] == "True" for each in conditions)
 
 
 def message(control_plane: ControlPlane, name: str, namespace: str = "default") -> str:
-    """The termination message of a Job's only pod; empty if there is none."""
+    """Return the termination message of a Job's only pod, or "" if there is none."""
     (pod,) = pods(control_plane, name, namespace)
     (container,) = pod["status"]["containerStatuses"]
     text: str = container["state"]["terminated"].get("message", "")
@@ -43,12 +43,12 @@ def message(control_plane: ControlPlane, name: str, namespace: str = "default") 
 
 
 def pods(control_plane: ControlPlane, name: str, namespace: str = "default") -> list[dict[str, Any]]:
-    """The pods of a Job."""
+    """Return the pods of a Job."""
     return control_plane.pods(namespace, f"batch.kubernetes.io/job-name={name}")
 
 
 def _describe_pods(control_plane: ControlPlane, name: str, namespace: str) -> str:
-    """Their states and events, to go into an error."""
+    """Return the status of the Job's pods and the namespace's latest events, for an error message."""
     states = [pod["status"] for pod in pods(control_plane, name, namespace)]
     events = control_plane.kubectl("get", "events", "-n", namespace, "--sort-by=.lastTimestamp")
     return f"{states}; events:\n{events[-2000:]}"

@@ -1,4 +1,4 @@
-"""Configuration files of Kubernetes clients: the API server's address and the client's identity."""
+"""Writes kubeconfig files, which hold the API server's address and the client's credentials."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from tests.harness.certificates import Certificate
 
 
 def write(path: Path, url: str, ca_file: Path, owner: Certificate | str, namespace: str = "default") -> Path:
-    """Write a kubeconfig for the owner of a certificate or of a token; return its path.
+    """Write a kubeconfig that authenticates with a certificate or a token, and return its path.
 
-    It is JSON, which every YAML reader accepts.
+    The file is JSON, which every YAML parser accepts.
     https://kubernetes.io/docs/reference/config-api/kubeconfig.v1/
     """
     user: dict[str, Any] = (

@@ -1,6 +1,8 @@
-"""What the OpenBao operator has from 0.6 on: more status, a policy on documents, and from 0.7 another group.
+"""Additions in later versions of the OpenBao operator.
 
-Written independently from a list of names, types and bounds. The fields of `spec` are those of January.
+Version 0.6 adds status fields and an admission policy on documents, and 0.7 adds another API group. The
+schemas were written independently, from a list of names, types and bounds. The fields of `spec` are those of
+January 2026, which `existing_operator` defines.
 """
 
 from __future__ import annotations
@@ -36,7 +38,7 @@ _SNAPSHOT = _object(
 
 
 def later_definitions(group: str) -> list[Json]:
-    """Both CRDs in this group."""
+    """Return both CRDs, with the later fields, in the given API group."""
     cluster, restore = deepcopy(custom_resource_definitions())
     parts = cluster["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]
     parts["spec"]["properties"]["breakGlassAck"] = _TEXT
@@ -60,7 +62,7 @@ def later_definitions(group: str) -> list[Json]:
 
 @contextmanager
 def new_group(plane: ControlPlane) -> Iterator[None]:
-    """The CRDs of 0.7 are installed inside. Their documents go with them."""
+    """Install the CRDs of 0.7 during the block. Their documents are deleted with them afterwards."""
     definitions = later_definitions(NEW_GROUP)
 
     def answers() -> set[int]:
@@ -84,7 +86,10 @@ def new_group(plane: ControlPlane) -> Iterator[None]:
 
 @contextmanager
 def secret_policy(plane: ControlPlane, namespace: str) -> Iterator[None]:
-    """Inside, only those who may get a cluster's backup Secret may update it. It begins with a delay."""
+    """During the block, only users who may get a cluster's backup Secret may create or update the cluster.
+
+    The admission policy takes effect after a delay.
+    """
     name = f"reads-secrets-{namespace}"
     rule = {
         "apiGroups": ["openbao.org", NEW_GROUP],

@@ -1,4 +1,4 @@
-"""How a run's pod ends: its status as a kubelet would write it, with the result."""
+"""The simulated outcomes of a run's pod, and the status that a kubelet would write for each."""
 
 from __future__ import annotations
 
@@ -29,22 +29,22 @@ Json = dict[str, Any]
 
 @dataclass(frozen=True)
 class Succeeds:
-    """It ends well, with the result of a proven backup at the Job's key, of a restore, or of a check."""
+    """The pod succeeds, with the result of a stored backup at the Job's key, of a restore, or of a check."""
 
-    #: Of a restore: the key of its source where the Job names none, and of what was there before.
+    #: For a restore: the source's key if the Job names none, and the key of the safety backup.
     key: str = ""
     safety_key: str = ""
     stale_standbys: StaleStandbys | None = None
     warnings: tuple[str, ...] = ()
     size: int = SIZE
     retention: RetentionOutcome | None = None
-    #: Seconds in which it is seen running.
+    #: How long the pod is shown as running, in seconds.
     after: float = 0.0
 
 
 @dataclass(frozen=True)
 class Fails:
-    """It ends with an executor's error as its result."""
+    """The pod fails, with an executor's error as its result."""
 
     reason: str = "SnapshotFailed"
     message: str = "read the snapshot: as the test wants it"
@@ -54,7 +54,7 @@ class Fails:
 
 @dataclass(frozen=True)
 class SaysNothing:
-    """It ends without a result; `reason` is the runtime's, as OOMKilled."""
+    """The pod exits without a result. `reason` is the container runtime's, such as OOMKilled."""
 
     exit_code: int = 1
     reason: str = "Error"
@@ -63,7 +63,7 @@ class SaysNothing:
 
 @dataclass(frozen=True)
 class NeverStarts:
-    """Its image cannot be pulled."""
+    """The pod's image cannot be pulled."""
 
     reason: str = "ImagePullBackOff"
     message: str = "failed to pull and unpack image: not found"
@@ -71,31 +71,31 @@ class NeverStarts:
 
 @dataclass(frozen=True)
 class Hangs:
-    """It runs until a test decides otherwise."""
+    """The pod keeps running until the test chooses another fate."""
 
 
 Fate = Succeeds | Fails | SaysNothing | NeverStarts | Hangs
 
 
 def ran_for(fate: Fate) -> float:
-    """For how many seconds it runs before it ends by itself."""
+    """Return the number of seconds that the pod runs before it exits by itself."""
     return 0.0 if isinstance(fate, NeverStarts | Hangs) else fate.after
 
 
 def running(pod: Mapping[str, Any], started: datetime) -> Json:
-    """The status of a pod whose container runs."""
+    """Return the status of a pod whose container is running."""
     state = {"running": {"startedAt": _moment(started)}}
     return _status(pod, "Running", state, started, ready=True)
 
 
 def waiting(pod: Mapping[str, Any], fate: NeverStarts, started: datetime) -> Json:
-    """The status of a pod whose container cannot be started."""
+    """Return the status of a pod whose container cannot be started."""
     state = {"waiting": {"reason": fate.reason, "message": fate.message}}
     return _status(pod, "Pending", state, started, ready=False)
 
 
 def ended(pod: Mapping[str, Any], fate: Fate, started: datetime, finished: datetime) -> Json:
-    """The status of a pod whose container has ended."""
+    """Return the status of a pod whose container has terminated."""
     code, reason, message = 0, "Completed", ""
     match fate:
         case Succeeds():
@@ -106,7 +106,7 @@ def ended(pod: Mapping[str, Any], fate: Fate, started: datetime, finished: datet
         case SaysNothing():
             code, reason = fate.exit_code, fate.reason
         case _:
-            code, reason = 143, "Error"  # it was told to end
+            code, reason = 143, "Error"  # terminated by SIGTERM
     terminated = {
         "exitCode": code,
         "reason": reason,
@@ -119,7 +119,7 @@ def ended(pod: Mapping[str, Any], fate: Fate, started: datetime, finished: datet
 
 
 def pulling_failed(pod: Mapping[str, Any], node: str, at: datetime) -> Json:
-    """The kubelet's event about it."""
+    """Return the event that the kubelet records for a failed image pull."""
     metadata = pod["metadata"]
     container = pod["spec"]["containers"][0]
     return {

@@ -1,6 +1,7 @@
-"""Simulates scheduler and kubelet for the pods of runs: they start and end without a container.
+"""Simulates the scheduler and kubelet for the pods of runs, which start and finish without a container.
 
-For control planes without a scheduler. Tests decide in advance, for each cluster, how its pods end.
+It is meant for control planes without a scheduler. Tests choose in advance, for each cluster, the outcome
+(`Fate`) of its pods.
 """
 
 from __future__ import annotations
@@ -24,31 +25,31 @@ from tests.harness.running import Running
 from bao_backup.adapters.kubernetes.api.objects import CLUSTER_LABEL, MANAGED_BY, MANAGER_NAME
 
 SELECTOR = f"{MANAGED_BY}={MANAGER_NAME}"
-#: Seconds between signs of life.
+#: Seconds between heartbeats.
 BEAT_EVERY = 2.0
 PAUSE = 0.2
-#: What aiohttp's TLS connections need to end in order.
+#: Seconds that aiohttp's TLS connections need to close cleanly.
 #: https://docs.aiohttp.org/en/stable/client_advanced.html#graceful-shutdown
 CLOSING = 0.25
-#: How many requests may be under way at once.
+#: The maximum number of concurrent requests.
 AT_ONCE = 32
 
 Json = dict[str, Any]
 
 
 class StandInNode(Running):
-    """A node of one control plane, in a separate thread.
+    """A simulated node of one control plane, which runs in a separate thread.
 
-    `default` applies to the pods of clusters without a decision; it may be changed at any time.
+    `default` is the fate of pods whose cluster has none set by `decide`. It may be changed at any time.
     """
 
     def __init__(
         self, plane: ControlPlane, *, name: str = "stand-in", default: Fate | None = None, quick: bool = False
     ) -> None:
-        """With `quick` pods end without a running phase: one request for each."""
+        """With `quick`, pods skip the Running phase, so that each costs only one request."""
         self.name = name
         self.default: Fate = default or Succeeds()
-        #: Names of the pods that were ended here, in order, as "namespace/name".
+        #: The pods that this node has finished, in order, as "namespace/name".
         self.ended: list[str] = []
         self._quick = quick
         self._url = plane.url
@@ -56,23 +57,23 @@ class StandInNode(Running):
         owner = plane.authority.issue(f"{name}-of-tests", (), group="system:masters")
         self._context = ssl.create_default_context(cafile=str(plane.ca_file))
         self._context.load_cert_chain(owner.certificate, owner.key)
-        #: uid of a pod -> what looks after it
+        #: Maps the uid of each pod to the task that manages it.
         self._tasks: dict[str, asyncio.Task[None]] = {}
-        #: uids of pods that are to go away
+        #: The uids of the pods that are being deleted.
         self._leaving: set[str] = set()
         self._decided = asyncio.Condition()
         self._exceptions: list[BaseException] = []
         self._thread: LoopThread | None = None
 
-    # --- what a test decides -------------------------------------------------------------------
+    # --- choosing the pods' fates --------------------------------------------------------------
 
     def decide(self, namespace: str, cluster: str, fate: Fate) -> None:
-        """Decide how the pods of this cluster end from now on, including those that hang."""
+        """Set the fate of this cluster's pods from now on, including pods that are hanging."""
         self._fates[namespace, cluster] = fate
         self._wake_pods()
 
     def decide_for_all(self, fate: Fate) -> None:
-        """Decide how all pods end, and replace earlier decisions."""
+        """Set the fate of all pods, replacing earlier choices."""
         self._fates.clear()
         self.default = fate
         self._wake_pods()
@@ -85,15 +86,15 @@ class StandInNode(Running):
         async with self._decided:
             self._decided.notify_all()
 
-    # --- its life ------------------------------------------------------------------------------
+    # --- starting and stopping -----------------------------------------------------------------
 
     def start(self) -> None:
-        """Be there; pods that wait already are started."""
+        """Start the node. It also picks up pods that are already pending."""
         self._thread = LoopThread(self.name)
         self._thread.call(self._begin())
 
     def stop(self) -> None:
-        """Stop the node; raises errors that occurred here."""
+        """Stop the node, and re-raise the first exception from its tasks."""
         if self._thread is None:
             return
         self._thread.call(self._end())
@@ -139,7 +140,7 @@ class StandInNode(Running):
             "apiVersion": "v1",
             "kind": "Node",
             "metadata": {"name": self.name},
-            # A real scheduler is not to choose it: pods are bound here.
+            # Keeps a real scheduler from choosing this node, which binds pods itself.
             "spec": {"unschedulable": True},
             "status": {
                 "capacity": {"cpu": "1000", "memory": "1Ti", "pods": "100000"},
@@ -161,16 +162,16 @@ class StandInNode(Running):
         while True:
             beat = {"spec": {"renewTime": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")}}
             await self._call_api("PATCH", f"{path}/{self.name}", beat)
-            # Once it was called lost, only this brings it back.
+            # Once the node has been marked as lost, only a status update makes it ready again.
             await self._call_api(
                 "PATCH", f"/api/v1/nodes/{self.name}/status", {"status": {"conditions": _ready()}}
             )
             await asyncio.sleep(BEAT_EVERY)
 
-    # --- its pods ------------------------------------------------------------------------------
+    # --- the pods ------------------------------------------------------------------------------
 
     async def _watch(self) -> None:
-        """List and watch, again after each end of the watch."""
+        """List and watch the pods, and start over whenever the watch ends."""
         while True:
             try:
                 listed = await self._call_api("GET", f"/api/v1/pods?labelSelector={SELECTOR}")
@@ -181,7 +182,7 @@ class StandInNode(Running):
                         break
                     await self._see(event["object"])
             except (ClientError, OSError, TimeoutError):
-                pass  # the API server is gone: it comes back
+                pass  # the API server is down: retry until it is back
             await asyncio.sleep(PAUSE)
 
     async def _events(self, version: str) -> AsyncIterator[Json]:
@@ -207,7 +208,7 @@ class StandInNode(Running):
             self._keep(metadata["uid"], self._look_after(pod))
 
     async def _look_after(self, pod: Json) -> None:
-        """From its start to its end."""
+        """Take a pod through its life cycle, from binding to termination."""
         path, uid = _path(pod), pod["metadata"]["uid"]
         started = datetime.now(UTC)
         if not self._quick:
@@ -230,7 +231,7 @@ class StandInNode(Running):
             await self._call_api("DELETE", f"{path}?gracePeriodSeconds=0")
 
     async def _fate_at_last(self, pod: Json) -> Fate:
-        """Wait until it ends by its fate, or has to go."""
+        """Wait until the pod's fate ends it or the pod is deleted, and return the final fate."""
         uid = pod["metadata"]["uid"]
 
         def over() -> bool:
@@ -252,7 +253,7 @@ class StandInNode(Running):
     # --- requests ------------------------------------------------------------------------------
 
     async def _call_api(self, method: str, path: str, body: Mapping[str, Any] | None = None) -> Json:
-        """Ask until there is an answer; an object that already exists, or is already gone, is fine."""
+        """Send a request, retrying transient errors. A 404 or 409 (already gone, or exists) returns {}."""
         form = "application/merge-patch+json" if method == "PATCH" else "application/json"
         data = json.dumps(body).encode() if body is not None else None
         while True:
@@ -282,7 +283,7 @@ def _is_over(pod: Mapping[str, Any]) -> bool:
 
 
 def _ready() -> list[Json]:
-    """The conditions of a node that works."""
+    """Return the conditions of a healthy node."""
     now = _moment()
     ready = {"type": "Ready", "status": "True", "reason": "StandIn"}
     return [{**ready, "lastHeartbeatTime": now, "lastTransitionTime": now}]

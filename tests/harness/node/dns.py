@@ -1,8 +1,7 @@
-"""A stand-in for the cluster's DNS: the names of headless Services and of their pods, from EndpointSlices.
+"""A stand-in for the cluster's DNS that resolves headless Services and their pods from EndpointSlices.
 
-The API server's Service resolves to the node, where a test may forward its port.
-
-https://github.com/kubernetes/dns/blob/master/docs/specification.md, and RFC 1035 for the messages.
+The API server's Service resolves to the node, where a test may forward its port. The names follow
+https://github.com/kubernetes/dns/blob/master/docs/specification.md, and the messages follow RFC 1035.
 """
 
 from __future__ import annotations
@@ -18,19 +17,19 @@ from tests.harness.running import Running
 
 _HEADER_BYTES = 12
 _TYPE_A = 1
-#: A response, authoritative, with recursion asked for and available.
+#: The header flags: response, authoritative, recursion desired and recursion available.
 _RESPONSE = 0x8580
 _NXDOMAIN = 3
-#: Points at the name in the question.
+#: A compression pointer to the name in the question.
 _QUESTION_NAME = 0xC000 | _HEADER_BYTES
 
 
 class ClusterDns(Running):
-    """Answers the pods of a node while it runs. It forwards nothing: all other names do not exist."""
+    """A DNS server for the pods of a node. It forwards nothing, so all other names get NXDOMAIN."""
 
     def __init__(self, plane: ControlPlane, address: str) -> None:
         self._plane, self._address = plane, address
-        #: The pods that their Service's name leaves out. Their own names still resolve.
+        #: Pods to omit when their Service's name is resolved. Their own names still resolve.
         self.unlisted: set[str] = set()
         respond = self._respond
 
@@ -44,13 +43,13 @@ class ClusterDns(Running):
         self._thread.start()
 
     def stop(self) -> None:
-        """Stop answering."""
+        """Stop the server."""
         self._server.shutdown()
         self._server.server_close()
         self._thread.join()
 
     def addresses(self, name: str) -> list[str]:
-        """The addresses of `SERVICE.NAMESPACE.svc.DOMAIN`, or of one of its pods with `POD.` before it."""
+        """Resolve `SERVICE.NAMESPACE.svc.DOMAIN`, or the same name prefixed with `POD.` for a single pod."""
         labels = name.removesuffix(f".svc.{CLUSTER_DOMAIN}").split(".")
         if not name.endswith(f".svc.{CLUSTER_DOMAIN}") or len(labels) not in (2, 3):
             return []
@@ -63,7 +62,7 @@ class ClusterDns(Running):
             endpoint["addresses"][0]
             for endpoint_slice in response.json()["items"]
             for endpoint in endpoint_slice["endpoints"] or ()
-            # With publishNotReadyAddresses, Kubernetes calls every endpoint ready.
+            # With publishNotReadyAddresses, Kubernetes reports every endpoint as ready.
             if endpoint["conditions"]["ready"] and pod in ([], [endpoint.get("hostname")])
             if pod or endpoint.get("hostname") not in self.unlisted
         ]

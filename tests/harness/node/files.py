@@ -12,7 +12,7 @@ from tests.harness.node.network import Network
 
 PAUSE = "localhost/pause:1"
 CLUSTER_DOMAIN = "cluster.local"
-#: How often a kubelet says that it is there: a quarter of this, in seconds.
+#: The duration of the node's lease. The kubelet sends a heartbeat every quarter of this time.
 LEASE_SECONDS = 8
 
 
@@ -25,37 +25,37 @@ class Places:
 
     @property
     def state(self) -> Path:
-        """Files that exist as long as the node runs."""
+        """The folder for files that exist only while the node runs."""
         return self.network.state
 
     @property
     def socket(self) -> Path:
-        """The socket of containerd."""
+        """The path of containerd's socket."""
         return self.state / "containerd.sock"
 
     @property
     def kubelet(self) -> Path:
-        """The kubelet's volumes."""
+        """The kubelet's folder, which holds the volumes."""
         return self.folder / "kubelet"
 
     @property
     def containerd(self) -> Path:
-        """Images and containers' file systems."""
+        """The folder for images and the containers' file systems."""
         return self.folder / "containerd"
 
     @property
     def logs(self) -> Path:
-        """The output of the containers."""
+        """The folder for the containers' logs."""
         return self.folder / "pod-logs"
 
     @property
     def plugins(self) -> Path:
-        """The configuration of the pods' network."""
+        """The folder for the CNI configuration of the pod network."""
         return self.folder / "network"
 
 
 def write_network(places: Places) -> None:
-    """Write the pods' network: a bridge without masquerading, so pods cannot leave this machine.
+    """Write the CNI configuration: a bridge without masquerading, so pod traffic stays on this machine.
 
     https://www.cni.dev/plugins/current/main/bridge/
     """
@@ -77,7 +77,7 @@ def write_network(places: Places) -> None:
 
 
 def write_containerd(places: Places, runc: str, snapshotter: str) -> Path:
-    """Write containerd's configuration: it uses only this node's own folders.
+    """Write a containerd configuration that uses only this node's own folders, and return its path.
 
     https://github.com/containerd/containerd/blob/main/docs/cri/config.md
     """
@@ -125,7 +125,7 @@ BinaryName = {runc}
 
 
 def write_kubelet(places: Places, issued: Certificate, ca_file: Path, ports: tuple[int, int]) -> Path:
-    """Write the kubelet's configuration; `ports` are the one for the API server and the one for its health.
+    """Write the kubelet's configuration. `ports` are its port for the API server and its health port.
 
     https://kubernetes.io/docs/reference/config-api/kubelet-config.v1beta1/
     """
@@ -147,12 +147,12 @@ def write_kubelet(places: Places, issued: Certificate, ca_file: Path, ports: tup
         "containerRuntimeEndpoint": f"unix://{places.socket}",
         "podLogsDir": str(places.logs),
         "volumePluginDir": str(places.folder / "volume-plugins"),
-        # Only a test that starts `ClusterDns` has a server there.
+        # A DNS server listens there only if a test starts `ClusterDns`.
         "clusterDNS": [places.network.address],
         "clusterDomain": CLUSTER_DOMAIN,
         "nodeLeaseDurationSeconds": LEASE_SECONDS,
         "syncFrequency": "10s",
-        # The machine's own cgroups, memory, disk and firewall stay as they are.
+        # These settings keep the kubelet from managing the machine's cgroups, memory, disk and firewall.
         "cgroupDriver": "cgroupfs",
         "cgroupsPerQOS": False,
         "enforceNodeAllocatable": [],

@@ -1,6 +1,6 @@
-"""Container images without a registry: of bao-backup, as its Containerfile makes it, and of one program.
+"""Builds container images without a registry: bao-backup's from its Containerfile, and one-program images.
 
-An image is a tar for `ctr images import`, in the form of `docker save`:
+An image is a tar file for `ctr images import`, in the format of `docker save`:
 https://github.com/moby/docker-image-spec/blob/v1.3.1/spec.md
 """
 
@@ -24,12 +24,12 @@ from tests.harness.node.sandbox import sandboxed
 
 #: The image of the manager and of its runs.
 NAME = "localhost/bao-backup:test"
-#: What the image is built on here, in the place of `python:3.13-slim`.
+#: The base image that the tests use in place of `python:3.13-slim`.
 BASE = "localhost/python:test"
 PROJECT = Path(__file__).resolve().parents[3]
-#: The builder takes the wheels from the cache of the tests, whatever index this machine has.
+#: The build takes its wheels from the tests' cache, whichever package index this machine uses.
 PIP = "[global]\nno-index = true\nfind-links = /wheels\n"
-#: In memory: what is unpacked there is gone with the process, however it ends.
+#: buildah's storage is a tmpfs, so the unpacked layers disappear with the process, even if it is killed.
 BUILD = """
 mount -t tmpfs none "$STORE"
 export TMPDIR="$STORE"
@@ -43,7 +43,7 @@ buildah push --quiet "$NAME" "docker-archive:$OUTPUT:$NAME"
 
 @dataclass(frozen=True)
 class Start:
-    """How a container of an image starts by default."""
+    """An image's default entrypoint, user and environment."""
 
     entrypoint: Sequence[str]
     user: str
@@ -51,7 +51,7 @@ class Start:
 
 
 def build_image(output: Path, *, name: str = NAME) -> Path:
-    """Build `deploy/Containerfile` with buildah, on a base of this machine's Python; gives `output`."""
+    """Build `deploy/Containerfile` with buildah, on a base made from this Python. Returns `output`."""
     store = output.parent / "store"
     store.mkdir(parents=True, exist_ok=True)
     scratch = output.parent / "sandbox"
@@ -59,7 +59,7 @@ def build_image(output: Path, *, name: str = NAME) -> Path:
     settings = output.parent / "pip.conf"
     settings.write_text(PIP, encoding="utf-8")
     base = base_image(output.parent / "python.tar")
-    output.unlink(missing_ok=True)  # buildah adds to no archive
+    output.unlink(missing_ok=True)  # buildah refuses to modify an existing archive
     places = {"STORE": store, "BASE_TAR": base, "PIP": settings, "OUTPUT": output}
     done = subprocess.run(
         sandboxed(["sh", "-ec", BUILD], scratch, [output.parent]),
@@ -78,7 +78,7 @@ def build_image(output: Path, *, name: str = NAME) -> Path:
 
 
 def base_image(output: Path) -> Path:
-    """This Python with pip, a shell and what the Containerfile calls; gives `output`."""
+    """Build a base image with this Python, pip, a shell and the Containerfile's tools. Returns `output`."""
     layer = python_layer()
     layer.add_distribution("pip")
     program = f"#!/{PREFIX}/bin/python3\nfrom pip._internal.cli.main import main\nraise SystemExit(main())\n"
@@ -90,14 +90,14 @@ def base_image(output: Path) -> Path:
 
 
 def program_image(output: Path, *, name: str, program: Path) -> Path:
-    """Build an image with a single static program; return `output`."""
+    """Build an image with a single static program. Returns `output`."""
     layer = Layer()
     layer.copy(program, program.name)
     return write_image(output, name, [layer], Start([f"/{program.name}"], "65535:65535"))
 
 
 def server_image(output: Path, *, name: str, program: Path, command: str = "bao") -> Path:
-    """An image like a server's own: its program as `command` on the PATH, a shell, and `cp`."""
+    """Build an image like a server's official one: `program` on the PATH as `command`, a shell and `cp`."""
     layer = Layer()
     layer.copy(program, f"usr/bin/{command}")
     add_programs(layer, "sh", "cp")
@@ -106,7 +106,7 @@ def server_image(output: Path, *, name: str, program: Path, command: str = "bao"
 
 
 def write_image(output: Path, name: str, layers: Sequence[Layer], start: Start) -> Path:
-    """Write an image with that name and tag; return `output`."""
+    """Write an image archive from `layers`. `name` includes the tag. Returns `output`."""
     files = [output.with_suffix(f".layer{index}") for index in range(len(layers))]
     digests = [layer.save(file) for layer, file in zip(layers, files, strict=True)]
     machine = platform.machine()
@@ -120,7 +120,7 @@ def write_image(output: Path, name: str, layers: Sequence[Layer], start: Start) 
             "WorkingDir": "/",
         },
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{digest}" for digest in digests]},
-        # A builder refuses a base whose history does not account for its layers.
+        # A builder rejects a base image unless its history has an entry for each layer.
         "history": [{"created_by": name} for _ in digests],
     }
     raw = json.dumps(configuration).encode()

@@ -1,4 +1,4 @@
-"""The layers of a container image: reproducible tar files."""
+"""Builds the layers of a container image as reproducible tar files."""
 
 from __future__ import annotations
 
@@ -17,21 +17,21 @@ import tempfile
 from importlib import metadata
 from pathlib import Path
 
-#: Where the image has its Python, and the libraries that it loads.
+#: Where Python and its shared libraries are installed in the image.
 PREFIX = "usr/local"
 LIBRARIES = f"{PREFIX}/lib"
 PYTHON = f"python{sys.version_info.major}.{sys.version_info.minor}"
 SITE_PACKAGES = f"{LIBRARIES}/{PYTHON}/site-packages"
-#: Parts of the standard library that no program needs, and places that are not the library's own.
+#: Parts of the standard library that no program needs, and the folders of third-party packages.
 _LEFT_OUT = {
     *("test", "tests", "idlelib", "turtledemo", "tkinter", "ensurepip", "lib2to3", "pydoc_data"),
     *("site-packages", "dist-packages"),
     f"config-{sys.version_info.major}.{sys.version_info.minor}-{platform.machine()}-linux-gnu",
 }
 _LEFT_OUT_ENDINGS = (".a", ".opt-1.pyc", ".opt-2.pyc")
-#: What the C library loads by name while it runs.
+#: Libraries that the C library loads by name at run time.
 _LOADED_BY_NAME = ("libnss_files.so.2", "libnss_dns.so.2", "libresolv.so.2", "libgcc_s.so.1")
-#: What a wheel for Linux may expect of any machine: https://peps.python.org/pep-0600/
+#: Libraries that a Linux wheel may expect on any machine: https://peps.python.org/pep-0600/
 _EXPECTED_BY_WHEELS = ("libpthread.so.0", "libdl.so.2", "librt.so.1", "libutil.so.1", "libm.so.6")
 _SYSTEM_FILES = {
     "etc/passwd": "root:x:0:0:root:/root:/sbin/nologin\nrunner:x:1000:1000:runner:/tmp:/sbin/nologin\n",
@@ -41,7 +41,7 @@ _SYSTEM_FILES = {
 
 
 class Layer:
-    """One layer. Its paths are those in the image, without the leading slash."""
+    """One image layer. Its paths are paths in the image, without the leading slash."""
 
     def __init__(self) -> None:
         self._entries: dict[str, tuple[tarfile.TarInfo, bytes | Path | None]] = {}
@@ -73,11 +73,11 @@ class Layer:
         self._entries[path] = (info, content)
 
     def copy(self, source: Path, path: str) -> None:
-        """Add a file of this machine's; a Python module that has no compiled file gets one."""
+        """Add a file from this machine. A Python module without a .pyc file gets one."""
         info = self._entry(path, 0o755 if os.access(source, os.X_OK) else 0o644)
         status = source.stat()
         info.size = status.st_size
-        # A compiled file is good for the source of one time only.
+        # A .pyc file is valid only for a source file with the same modification time.
         info.mtime = int(status.st_mtime)
         self._entries[path] = (info, source)
         if source.suffix == ".py":
@@ -86,7 +86,7 @@ class Layer:
                 self.write(str(Path(path).parent / name), _compiled(source, path))
 
     def copy_tree(self, source: Path, path: str, left_out: frozenset[str] = frozenset()) -> None:
-        """Add a folder of this machine's, without the folders of these names in it."""
+        """Add a folder from this machine, without the subfolders named in `left_out`."""
         for base, folders, files in os.walk(source):
             folders[:] = [folder for folder in folders if folder not in left_out]
             for name in files:
@@ -95,14 +95,14 @@ class Layer:
                     self.copy(file, f"{path}/{file.relative_to(source)}")
 
     def add_distribution(self, name: str) -> None:
-        """Add an installed package without its programs."""
+        """Add an installed Python package, without its scripts."""
         for file in metadata.distribution(name).files or ():
             source = Path(str(file.locate()))
             if ".." not in file.parts and source.exists() and source.suffix != ".pyc":
                 self.copy(source, f"{SITE_PACKAGES}/{file}")
 
     def save(self, file: Path) -> str:
-        """Write the tar; return its SHA-256 in hex."""
+        """Write the tar file, and return its SHA-256 in hex."""
         with tarfile.open(file, "w", format=tarfile.PAX_FORMAT) as tar:
             for path in sorted(self._entries):
                 info, content = self._entries[path]
@@ -119,7 +119,7 @@ class Layer:
 
 
 def python_layer() -> Layer:
-    """This interpreter: its standard library, the shared libraries, and common system files."""
+    """Return a layer with this interpreter, its standard and shared libraries, and common system files."""
     layer = Layer()
     binary = Path(sys.executable).resolve()
     layer.copy(binary, f"{PREFIX}/bin/{PYTHON}")
@@ -130,7 +130,7 @@ def python_layer() -> Layer:
     layer.link(f"{LIBRARIES}/{PYTHON}/dist-packages", "site-packages")  # where Debian's Python looks
     modules = sorted(Path(sysconfig.get_config_var("DESTSHARED")).glob("*.so"))
     add_libraries(layer, [binary, *modules])
-    # Every Debian has it, and drills need it.
+    # Drills need unshare, which every Debian system has.
     add_programs(layer, "unshare")
     for path, content in _SYSTEM_FILES.items():
         layer.write(path, content.encode())
@@ -142,7 +142,7 @@ def python_layer() -> Layer:
 
 
 def add_programs(layer: Layer, *names: str) -> None:
-    """Add programs of this machine, with the libraries that they load."""
+    """Add programs from this machine, with the shared libraries that they load."""
     found = {name: Path(shutil.which(name) or name).resolve(strict=True) for name in names}
     for name, program in found.items():
         layer.copy(program, f"usr/bin/{name}")
@@ -150,13 +150,13 @@ def add_programs(layer: Layer, *names: str) -> None:
 
 
 def add_libraries(layer: Layer, programs: list[Path]) -> None:
-    """Add the shared libraries that these programs and modules load, and the loader of programs."""
+    """Add the shared libraries that these programs and modules load, and the dynamic loader."""
     needed = _libraries(programs)
     for c_library in [path for path in needed if path.name == "libc.so.6"]:
         beside = (c_library.resolve().parent / name for name in _LOADED_BY_NAME + _EXPECTED_BY_WHEELS)
         needed |= {path for path in beside if path.exists()}
     for path in sorted(needed):
-        # A program names its loader by the whole path.
+        # A program refers to its loader by absolute path.
         loader = path.name.startswith("ld-")
         layer.copy(path.resolve(), str(path)[1:] if loader else f"{LIBRARIES}/{path.name}")
 
@@ -165,7 +165,7 @@ def _libraries(programs: list[Path]) -> set[Path]:
     found: set[Path] = set()
     for start in range(0, len(programs), 100):
         command = ["ldd", *map(str, programs[start : start + 100])]
-        # Its status is 1 when one of them is linked statically.
+        # ldd exits with 1 if any of the programs is statically linked.
         output = subprocess.run(command, capture_output=True, text=True, check=False).stdout
         found |= {Path(path) for path in re.findall(r"^\s+(?:\S+ => )?(/\S+) \(0x", output, re.MULTILINE)}
     return found

@@ -1,4 +1,4 @@
-"""A lost node: its kubelet sends no heartbeats, as if the machine were gone."""
+"""Simulates a lost node: its kubelet sends no heartbeats, as if the machine were gone."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ _LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 
 @contextmanager
 def lost(node: Node) -> Iterator[None]:
-    """In this context the node is lost; its pods are evicted after about 5 s.
+    """Make the node unreachable during the block. Its pods are evicted after about 5 s.
 
-    Another node, which accepts no pods, stays ready in the meantime: if all nodes are lost, the controller
-    manager assumes that it is itself disconnected, and evicts nothing. Afterwards the node is ready again,
-    and ends the pods that the API server deleted in the meantime.
+    A second, unschedulable node stays ready in the meantime: if all nodes are lost, the controller manager
+    assumes that it is itself disconnected, and evicts nothing. After the block, the node becomes ready again
+    and stops the pods that the API server has deleted.
     """
     with _ready_node(node.control_plane, f"{node.network.bridge}-other"):
         node.kill_kubelet()
@@ -43,7 +43,7 @@ def _unreachable(node: Node) -> bool:
 
 @contextmanager
 def _ready_node(control_plane: ControlPlane, name: str) -> Iterator[None]:
-    """A node that only reports that it is ready."""
+    """Register a dummy node that does nothing but report that it is ready."""
     ended = threading.Event()
     control_plane.create("/api/v1/nodes", {"metadata": {"name": name}, "spec": {"unschedulable": True}})
     lease = control_plane.create(_LEASES, {"metadata": {"name": name}, "spec": _renewed(name)})
@@ -65,7 +65,7 @@ def _report_ready(control_plane: ControlPlane, name: str) -> None:
     condition = {"type": "Ready", "status": "True", "reason": "KubeletReady", "message": "", **times}
 
     def updated() -> bool:
-        # Others write to it, too: again with what they wrote.
+        # Controllers also update the node, so each attempt starts from its latest version.
         item = control_plane.request("GET", f"/api/v1/nodes/{name}").json()
         item["status"]["conditions"] = [condition]
         return control_plane.request("PUT", f"/api/v1/nodes/{name}/status", item).status == 200
@@ -79,7 +79,7 @@ def _renew(control_plane: ControlPlane, lease: dict[str, Any], ended: threading.
         lease["spec"] = _renewed(name)
         try:
             answer = control_plane.request("PUT", f"{_LEASES}/{name}", lease)
-        except HarnessError:  # the API server may be restarted meanwhile
+        except HarnessError:  # the API server may be restarting
             continue
         if answer.status == 200:
             lease = answer.json()

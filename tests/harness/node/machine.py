@@ -1,4 +1,4 @@
-"""What a Kubernetes node needs from its machine."""
+"""Checks whether this machine can run a Kubernetes node."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _CAPABILITIES = {12: "CAP_NET_ADMIN", 21: "CAP_SYS_ADMIN"}
 
 
 def missing() -> str:
-    """Why this machine cannot have a node, in words; empty if it can."""
+    """Return the reason why this machine cannot run a node, or "" if it can."""
     if not sys.platform.startswith("linux"):
         return "a node needs Linux"
     if os.geteuid() != 0:

@@ -1,4 +1,4 @@
-"""A /24 of this run's own for the pods of a node, and the bridge that they are on."""
+"""Reserves a /24 subnet and a bridge for the pods of this test run's node."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from pathlib import Path
 
 from tests.harness.errors import HarnessError
 
-#: The third numbers of 10.88.N.0/24 to choose from; the lowest that nobody uses is taken.
+#: The candidates for N in 10.88.N.0/24. The lowest unused one is chosen.
 NUMBERS = range(20, 120)
 
 
 @dataclass(frozen=True)
 class Network:
-    """The subnet 10.88.`number`.0/24; its first address belongs to the bridge, and so to the host."""
+    """The subnet 10.88.`number`.0/24. Its first address belongs to the bridge, and so to the host."""
 
     number: int
 
@@ -30,7 +30,7 @@ class Network:
 
     @property
     def subnet(self) -> str:
-        """The addresses of pods, in CIDR notation."""
+        """The pods' address range, in CIDR notation."""
         return f"10.88.{self.number}.0/24"
 
     @property
@@ -40,15 +40,15 @@ class Network:
 
     @property
     def state(self) -> Path:
-        """The folder of the node's sockets: a socket's path has at most 107 characters."""
+        """The folder for the node's sockets. It is short, as a socket path is limited to 107 characters."""
         return Path("/run") / self.bridge
 
 
 @contextlib.contextmanager
 def claimed() -> Iterator[Network]:
-    """A network that no other run uses until this one releases it, or dies.
+    """Yield a network that no other test run uses until this one releases it or dies.
 
-    The next run removes what a killed one left on it (bridge, sockets, containers).
+    If a run is killed, the next one removes what it left on the network: bridge, sockets and containers.
     """
     used = routed()
     for number in NUMBERS:
@@ -70,10 +70,10 @@ def claimed() -> Iterator[Network]:
 
 
 def _lock(path: Path) -> int | None:
-    """An open file that is locked by this process alone; None when another one has it."""
+    """Lock a file exclusively and return its descriptor, or None if another process holds the lock."""
     try:
         file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-    except PermissionError:  # another user's
+    except PermissionError:  # the file belongs to another user
         return None
     try:
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -84,14 +84,14 @@ def _lock(path: Path) -> int | None:
 
 
 def routed() -> list[tuple[str, ipaddress.IPv4Network]]:
-    """The networks that this machine has routes to, without the default one, and their interfaces."""
+    """Return the interface and destination of each route on this machine, except the default route."""
     table = Path("/proc/net/route")
     if not table.exists():
         return []
     found = []
     for line in table.read_text(encoding="ascii").splitlines()[1:]:
         interface, target, _, _, _, _, _, mask = line.split()[:8]
-        # Both are numbers in the machine's byte order, as the kernel holds them.
+        # The kernel prints the address and the mask as numbers in host byte order.
         address = ipaddress.IPv4Address(bytes.fromhex(target)[::-1])
         length = int(mask, 16).bit_count()
         if length:

@@ -1,6 +1,6 @@
-"""A node of a control plane: containerd, a kubelet and a bridge, so that pods really run on this machine.
+"""A Kubernetes node with containerd, a kubelet and a bridge, so that pods really run on this machine.
 
-Pods reach the host only at the network's address; no name except localhost resolves in them, unless a test
+Pods reach the host only at the network's address. They can resolve no name except localhost, unless a test
 starts `ClusterDns`. A NetworkPolicy has no effect, because the bridge does not implement them. `kubectl logs`
 and `exec` work.
 """
@@ -27,7 +27,7 @@ from tests.harness.process import ServerProcess, wait_until
 from tests.harness.proxies.tcp_proxy import TcpProxy
 from tests.harness.running import Running
 
-#: As an administrator puts them on each node.
+#: The profiles that an administrator installs on each node.
 SECCOMP_PROFILES = Path(__file__).parents[3] / "deploy" / "seccomp"
 
 
@@ -35,7 +35,7 @@ class Node(Running):
     """One node, on the network of its control plane, with its logs in one folder."""
 
     def __init__(self, control_plane: ControlPlane, folder: Path, *, images_in_memory: bool = False) -> None:
-        """`images_in_memory` suits a short-lived node: on a disk, its images take long to load and delete."""
+        """Use `images_in_memory` for a short-lived node: on disk, images are slow to load and delete."""
         if control_plane.network is None:
             raise HarnessError("a node needs a control plane with a network: ControlPlane(network=...)")
         self.control_plane = control_plane
@@ -43,27 +43,27 @@ class Node(Running):
         self.folder = folder
         self._images_in_memory = images_in_memory
         self.name = f"{self.network.bridge}-node"
-        #: Where its pods reach the host.
+        #: The address at which pods reach the host.
         self.address = self.network.address
         self.places = Places(folder, self.network)
         self._api_for_pods: TcpProxy | None = None
         self.sandbox = Sandbox(folder, [self.places.state])
-        # Each program finds the next one by the PATH: containerd its shim, the shim runc.
+        # containerd finds its shim on the PATH, and the shim finds runc there.
         variables = {"PATH": debian.PATH}
-        # They get their commands when the sandbox runs.
+        # The commands are set later, once the sandbox is running.
         self.containerd = ServerProcess("containerd", (), log=folder / "containerd.log", variables=variables)
         self.kubelet = ServerProcess("kubelet", (), log=folder / "kubelet.log", variables=variables)
         self.containerd.other_logs.append(self.places.logs)
 
     @staticmethod
     def missing() -> str:
-        """What a node lacks on this machine, in words; empty if everything is there."""
+        """Return the reason why this machine cannot run a node, or "" if it can."""
         return node_machine.missing()
 
-    # --- up and down ---------------------------------------------------------------------------
+    # --- starting and stopping -----------------------------------------------------------------
 
     def start(self) -> None:
-        """Start the node; returns when a pod can be scheduled on it."""
+        """Start the node, and wait until a pod can be scheduled on it."""
         lacks = self.missing()
         if lacks:
             raise HarnessError(lacks)
@@ -72,7 +72,7 @@ class Node(Running):
         (self.places.state / node_remains.OWNER).write_text(str(self.folder), encoding="utf-8")
         self.folder.mkdir(parents=True, exist_ok=True)
         self._make_bridge()
-        # An API server listens on one address, which is loopback.
+        # An API server listens on a single address, here loopback, so pods reach it through a proxy.
         self._api_for_pods = TcpProxy(self.control_plane.url, host=self.address, port=self.control_plane.port)
         node_files.write_network(self.places)
         node_files.write_containerd(self.places, debian.program("runc") or "runc", self._snapshotter())
@@ -103,21 +103,22 @@ class Node(Running):
     def _make_bridge(self) -> None:
         """Create the bridge before the kubelet, which refuses an address that no interface has."""
         bridge = self.network.bridge
-        # Without a MAC address it borrows a pod's. When that pod ends, the others lose the host for a minute.
+        # Without its own MAC address, the bridge borrows a pod's. When that pod exits, the other pods cannot
+        # reach the host for a minute.
         mac = f"02:00:0a:58:{self.network.number:02x}:01"
         self._ip("link", "add", bridge, "address", mac, "type", "bridge")
         self._ip("address", "add", f"{self.address}/24", "dev", bridge)
         self._ip("link", "set", bridge, "up")
 
     def _snapshotter(self) -> str:
-        """An overlay cannot lie on an overlay, as a container's own file system is."""
+        """Choose containerd's snapshotter. overlayfs cannot run on an overlay, such as a container's root."""
         command = ["stat", "--file-system", "--format", "%T", str(self.folder)]
         is_on_overlay = not self._images_in_memory and _run(command).strip() == "overlayfs"
         return "native" if is_on_overlay else "overlayfs"
 
     def _configure_kubelet(self) -> None:
         plane = self.control_plane
-        # One certificate: who the kubelet is to the API server, and what it serves logs with.
+        # The same certificate authenticates the kubelet to the API server, and serves its log endpoint.
         hosts = (self.name, self.address)
         owner = plane.authority.issue("kubelet", hosts, user=f"system:node:{self.name}", group="system:nodes")
         kubeconfig.write(self.folder / "kubelet.kubeconfig", plane.url, plane.ca_file, owner)
@@ -126,7 +127,7 @@ class Node(Running):
         shutil.copytree(SECCOMP_PROFILES, self.places.kubelet / "seccomp", dirs_exist_ok=True)
 
     def stop(self) -> None:
-        """End the node and its pods, and remove everything that it created outside of its folder."""
+        """Stop the node and its pods, and remove everything that it created outside its folder."""
         if self.kubelet.running and self.control_plane.answers():
             self._end_pods()
         self.kubelet.stop(grace=5)
@@ -139,7 +140,7 @@ class Node(Running):
             node_remains.clear(self.network)
 
     def _end_pods(self) -> None:
-        # The kubelet's own way is the cleanest; what it does not manage in time goes by force.
+        # The kubelet removes pods most cleanly. `stop` kills whatever it does not remove in time.
         try:
             self.control_plane.kubectl("cordon", self.name)
             every = ("pods", "--all", "--all-namespaces", "--grace-period=1", "--timeout=15s")
@@ -149,7 +150,7 @@ class Node(Running):
         except HarnessError:
             return
 
-    # --- what befalls it -----------------------------------------------------------------------
+    # --- failure and recovery ------------------------------------------------------------------
 
     def start_kubelet(self) -> None:
         """Start the kubelet, and wait until the node is ready."""
@@ -157,14 +158,14 @@ class Node(Running):
         self.kubelet.wait_ready(self.ready, seconds=60)
 
     def kill_kubelet(self) -> None:
-        """End the kubelet like a crash: its containers continue, but nobody gets their state.
+        """Kill the kubelet to simulate a crash. Its containers keep running, but their state goes unreported.
 
-        `lost_node.lost` waits until the control plane treats it as lost.
+        `lost_node.lost` also waits until the control plane treats the node as lost.
         """
         self.kubelet.kill()
 
     def heal(self) -> None:
-        """Start whatever a test left dead."""
+        """Restart containerd and the kubelet if a test left them stopped."""
         if not self.containerd.running:
             self.containerd.start()
             self.containerd.wait_ready(self._containerd_answers)
@@ -172,7 +173,7 @@ class Node(Running):
             self.start_kubelet()
 
     def ready(self) -> bool:
-        """Whether the control plane counts on this node, and would schedule pods on it."""
+        """Whether the node is Ready and has no taints, so that pods can be scheduled on it."""
         answer = self.control_plane.request("GET", f"/api/v1/nodes/{self.name}")
         if answer.status != 200:
             return False
@@ -183,14 +184,14 @@ class Node(Running):
     # --- images --------------------------------------------------------------------------------
 
     def image_import(self, tar: Path) -> None:
-        """Import an image into the node, with the name that it has in the tar.
+        """Import an image into the node, under the name that it has in the tar file.
 
-        Pods must not pull it: `imagePullPolicy: Never`, or `IfNotPresent`.
+        Pods must not try to pull it: use `imagePullPolicy: Never` or `IfNotPresent`.
         """
         self._ctr("images", "import", str(tar))
 
     def images(self) -> list[str]:
-        """The names of the images that the node has."""
+        """Return the names of the images on the node."""
         return self._ctr("images", "list", "--quiet").split()
 
     def _containerd_answers(self) -> bool:

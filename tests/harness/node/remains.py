@@ -1,7 +1,7 @@
 """Removes what is left of a node: its containers, cgroups, sockets and bridge.
 
-containerd's shims outlive a killed run; the next run with the same network removes them before it starts.
-The node's mounts are in its sandbox, and end with its last process.
+containerd's shims outlive a killed test run, so the next run on the same network removes them before it
+starts. The node's mounts are in its sandbox, and disappear with the sandbox's last process.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from tests.harness.debian import program
 from tests.harness.node.network import Network
 from tests.harness.process import children_of
 
-#: In the network's state: the folder of the node that is, or was, on it.
+#: A file in the network's state folder. It holds the path of the current or previous node's folder.
 OWNER = "folder"
 #: The parent of the containers' cgroups.
 _CGROUP = "k8s.io"
 
 
 def clear(network: Network) -> None:
-    """Remove everything that a node on this network left, except its logs. Nothing left is not an error."""
+    """Remove everything that a node left on this network, except its logs. There may be nothing to remove."""
     owner = network.state / OWNER
     folder = Path(owner.read_text(encoding="utf-8")) if owner.exists() else None
     kill_containers(network)
@@ -39,7 +39,7 @@ def clear(network: Network) -> None:
 
 
 def kill_containers(network: Network) -> None:
-    """End the containers of a network's node, and their shims."""
+    """Kill the containers of a network's node, and their shims."""
     shims = _shims(network)
     for shim in shims:
         for child in children_of(shim):
@@ -52,11 +52,11 @@ def kill_containers(network: Network) -> None:
 
 
 def _shims(network: Network) -> list[int]:
-    """The pids of the shims that were started for this network's containerd, by their command lines."""
+    """Return the pids of the shims of this network's containerd, identified by their command lines."""
     address = f"-address\0{network.state}/"
     found = []
     for process in Path("/proc").glob("[0-9]*"):
-        # It may end while we look.
+        # The process may exit during the scan.
         with contextlib.suppress(OSError):
             line = (process / "cmdline").read_text(encoding="utf-8", errors="replace")
             if "containerd-shim-runc-v2\0" in line and address in line:

@@ -1,4 +1,4 @@
-"""A mount namespace that keeps what a node's programs write away from the machine, however they end."""
+"""A mount namespace that keeps the writes of a node's programs off the machine, even if they are killed."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _SCRIPT = Path(__file__).with_name("sandbox.sh")
 
 
 def sandboxed(command: Sequence[str], scratch: Path, shared: Sequence[Path] = ()) -> list[str]:
-    """The command in a sandbox of its own. `scratch` is an empty folder; writes to `shared` are real."""
+    """Wrap a command to run in its own sandbox. `scratch` is an empty folder. Writes to `shared` persist."""
     namespace = ("unshare", "--mount", "--propagation", "private")
     return [*namespace, "sh", str(_SCRIPT), str(scratch), *map(str, shared), "--", *command]
 
@@ -30,15 +30,15 @@ class Sandbox(ServerProcess):
         )
 
     def start(self) -> None:
-        """Returns when programs can enter it."""
+        """Start the sandbox, and wait until programs can enter it."""
         self._scratch.mkdir(parents=True, exist_ok=True)
         super().start()
         self.wait_ready(lambda: Path(f"/proc/{self.pid}/comm").read_text(encoding="ascii") == "sleep\n")
 
     def inside(self, command: Sequence[str | Path]) -> list[str]:
-        """The command that runs this one in the sandbox."""
+        """Wrap a command to run inside this sandbox."""
         return ["nsenter", f"--mount=/proc/{self.pid}/ns/mnt", "--", *map(str, command)]
 
     def path(self, path: str) -> Path:
-        """Where the machine can read a file as the sandbox has it."""
+        """Translate a path inside the sandbox to one at which the host can read the same file."""
         return Path(f"/proc/{self.pid}/root{path}")

@@ -1,4 +1,4 @@
-"""Snapshots of a busy server of each product: before, while and after it holds what expires by itself."""
+"""Snapshots of a busy OpenBao or Vault server before, while and after it holds entries that expire."""
 
 from __future__ import annotations
 
@@ -18,29 +18,29 @@ from tests.harness.openbao.features import NOWHERE, wait_for, write_all
 from tests.harness.openbao.server_program import program
 from tests.harness.process import wait_until
 
-#: Of each kind. Ten entries are the fewest that can count as a loss.
+#: The number of entries of each kind. At least ten must disappear for it to count as a loss.
 COUNT = 12
 
 
 @dataclass(frozen=True)
 class Busy:
-    """Four snapshots of one server, in the order in which they were taken. The server is stopped."""
+    """Four snapshots of one server, in the order in which they were taken. The server has been stopped."""
 
-    #: Engines and roles are there, and each was used once.
+    #: Taken after the engines and roles were set up, and each was used once.
     quiet: Path
-    #: Tokens, wrapped answers, secret ids, certificates, one-time passwords and more were added.
+    #: Taken after adding tokens, wrapped responses, secret IDs, certificates, one-time passwords and more.
     busy: Path
-    #: Those have ended, or were tidied. Nobody lost anything.
+    #: Taken after those entries expired or were tidied. No real data was lost.
     expired: Path
-    #: The KV 2 engine `kv/`, with `COUNT` secrets, was disabled.
+    #: Taken after disabling the KV v2 engine `kv/`, which held `COUNT` secrets.
     lost: Path
-    #: The file with the one unseal key.
+    #: The file that holds the single unseal key.
     keys: Path = field(repr=False)
 
 
 @pytest.fixture(scope="session")
 def busy_of(servers_folder: Path, authority: Authority) -> Callable[[str], Busy]:
-    """Returns the snapshots of a program by its name. They are made once."""
+    """A function that returns the `Busy` snapshots for a program name. They are made once per program."""
     made: dict[str, Busy] = {}
 
     def give(name: str) -> Busy:
@@ -89,16 +89,16 @@ class _Team:
         self._tokens: list[str] = []
 
     def put(self, path: str, body: object = None):
-        """Write a path of the namespace."""
+        """Write to a path in the namespace."""
         return self._cluster.call_api("PUT", self._namespace + path, body or {})
 
     def keys(self, path: str) -> list[str]:
-        """List a path of the namespace."""
+        """List the keys under a path in the namespace."""
         answer = self._node.request("LIST", self._namespace + path, token=self._cluster.root_token)
         return answer.json().get("data", {}).get("keys", [])
 
     def set_up(self) -> None:
-        """Enable what stores entries with an end. No address leads anywhere."""
+        """Enable the features that store expiring entries. Addresses of external services lead nowhere."""
         pki = f"{self._node.url}/v1/{self._namespace}pki"
         requests = {f"sys/mounts/{name}": {"type": name} for name in ("pki", "ssh", "kubernetes")}
         requests |= {f"sys/auth/{name}": {"type": name} for name in ("approle", "userpass")}
@@ -140,7 +140,7 @@ class _Team:
             "sys/wrapping/wrap", {"a": "b"}, {"X-Vault-Token": root, "X-Vault-Wrap-TTL": "1h"}
         )
         assert wrapped.status == 200, wrapped.body
-        # These two fail, and leave an entry for a rollback, and a user who is locked out.
+        # These two requests fail on purpose: one leaves a rollback entry, and the other locks a user out.
         request("PUT", f"{self._namespace}kubernetes/creds/app", {"kubernetes_namespace": "a"}, token=root)
         if len(self._tokens) == 2:
             request("PUT", f"{self._namespace}auth/userpass/login/ada", {"password": "wrong"})
@@ -149,7 +149,7 @@ class _Team:
             self.put(f"auth/aws/roletag-denylist/{urlsafe_b64encode(tag.encode()).decode()}")
 
     def expire(self) -> None:
-        """End the entries. Those with a lease are revoked, as the server does it at their end."""
+        """Remove the entries. Those with a lease are revoked, as the server does when a lease expires."""
         for token in self._tokens:
             self.put("auth/token/revoke", {"token": token})
         for prefix in ("sys/wrapping/wrap", "ssh/creds"):
@@ -167,7 +167,7 @@ class _Team:
         self._cluster.call_api("GET", f"{self._namespace}pki/crl/rotate")
 
     def _open_acme_account(self) -> None:
-        """RFC 8555, section 7.3."""
+        """Register an ACME account (RFC 8555, section 7.3)."""
         key = ec.generate_private_key(ec.SECP256R1())
         point, path = key.public_key().public_numbers(), "pki/acme/new-account"
         head = {

@@ -1,6 +1,7 @@
-"""A Raft cluster of Vault or OpenBao: TLS by a private authority, one key share, unsealed.
+"""An unsealed Raft cluster of Vault or OpenBao, with one key share and TLS from a private CA.
 
-What a test does to it: kill, start, seal, step down, write secrets, take and restore snapshots.
+Tests can kill, start and seal nodes, make the leader step down, write secrets, and take and restore
+snapshots.
 """
 
 from __future__ import annotations
@@ -23,18 +24,18 @@ from tests.harness.ports import free_ports
 from tests.harness.process import tail, wait_until
 from tests.harness.running import Running
 
-#: A name in every certificate that no resolver knows: for clients that are told the server's name.
+#: A name that is in every certificate but does not resolve, for clients configured with a TLS server name.
 SERVER_NAME = "openbao.test"
-#: The Service `pods` of the namespace `default`, and the pods of its StatefulSet, as Kubernetes names them.
+#: The Kubernetes DNS names of the Service `pods` in the namespace `default`, and of its StatefulSet's pods.
 SERVICE_NAMES = ("pods.default.svc", "*.pods.default.svc")
-#: Below Raft's limit of 1 MiB an entry.
+#: The size of each secret that `fill` writes. It is below Raft's limit of 1 MiB per entry.
 FILLING = 512 << 10
 
 
 class RaftCluster(Running):
-    """`count` nodes of a program, OpenBao or Vault, on loopback, in one folder.
+    """`count` nodes of OpenBao or Vault on loopback, with their files in one folder.
 
-    `root_token` and `unseal_key` exist after `start`.
+    `root_token` and `unseal_key` are set by `start`.
     """
 
     def __init__(
@@ -52,16 +53,18 @@ class RaftCluster(Running):
         demands_certificates: bool = False,
         raft_multiplier: int | None = None,
     ) -> None:
-        """Without `authority` and with `tls` it creates its own authority.
+        """Configure the nodes without starting them.
 
-        Its nodes listen only on `address`: for example a Kubernetes node's, which pods reach.
-        `without_token`: its nodes answer generate-root and rekey without a token.
-        `seal` is the configuration of an automatic seal (see `seals`). `sockets`: a folder in which each node
-        also listens on a Unix socket. `demands_certificates`: clients must present a certificate of its
-        authority.
+        With `tls` but no `authority`, the cluster creates its own CA. The nodes listen only on `address`,
+        which may be that of a Kubernetes node so that pods can reach them. With `without_token`, they accept
+        generate-root and rekey requests without a token.
 
-        Several nodes get the servers' default `raft_multiplier`, so that a stall causes no election. A single
-        node cannot lose one, and gets 1: it leads after a second.
+        `seal` is the configuration of an automatic seal (see `seals`). `sockets` is a folder in which each
+        node also listens on a Unix socket. With `demands_certificates`, clients must present a certificate
+        from the cluster's CA.
+
+        A multi-node cluster keeps the servers' default `raft_multiplier`, so that a stall does not cause an
+        election. A single node cannot lose an election, so it gets 1 and becomes the leader after a second.
         """
         if raft_multiplier is None and count == 1:
             raft_multiplier = 1
@@ -96,7 +99,7 @@ class RaftCluster(Running):
             deadlock.watch(node.process for node in self.nodes)
         self.unseals_itself = bool(seal)
         self.root_token = ""
-        #: With an automatic seal the one recovery key, which opens nothing.
+        #: With an automatic seal, this is the single recovery key, which cannot decrypt anything.
         self.unseal_key = ""
 
     @property
@@ -109,10 +112,10 @@ class RaftCluster(Running):
         """The CA for clients; None without TLS."""
         return self.authority.ca_file if self.authority else None
 
-    # --- up and down ---------------------------------------------------------------------------
+    # --- starting and stopping -----------------------------------------------------------------
 
     def start(self) -> None:
-        """Bring all nodes up: initialised, unsealed, all voters."""
+        """Start all nodes, and wait until they are initialised, unsealed and voters."""
         first, *rest = self.nodes
         if self.program.autopilot_can_hang and not rest:
             first.disable_autopilot()
@@ -130,35 +133,36 @@ class RaftCluster(Running):
             self._join(rest)
 
     def _join(self, followers: list[RaftNode]) -> None:
-        # A follower may vote once it was stable for so long; the default is 10 s.
+        # A follower becomes a voter once it has been stable for this long. The default is 10 s.
         self.call_api(
             "PUT", "sys/storage/raft/autopilot/configuration", {"server_stabilization_time": "100ms"}
         )
-        # They join now, so that their first try finds a leader: the next try is 2 s later.
+        # Start the followers only now, so that their first attempt to join finds a leader. The next attempt
+        # would come 2 s later.
         for node in followers:
             node.start()
         self._unseal_all()
         wait_until("all nodes to vote", self.voters, equals=len(self.nodes), seconds=60, every=0.2)
         if self.program.autopilot_can_hang:
-            # Not earlier: without autopilot a node counts for the quorum before it can answer.
+            # Disable autopilot only now: without it, a node counts towards the quorum before it can respond.
             for node in self.nodes:
                 node.disable_autopilot()
             self._restart(self.nodes)
         self.settle()
 
     def stop(self) -> None:
-        """End all nodes."""
+        """Stop all nodes."""
         for node in reversed(self.nodes):
             node.process.stop(grace=3)
 
     def rest(self) -> None:
-        """End all nodes at once, until the next `heal`."""
+        """Kill all nodes. They stay down until the next `heal`."""
         for node in self.nodes:
             if node.process.running:
                 node.process.kill()
 
     def heal(self) -> None:
-        """Start and unseal whatever is dead or sealed. It needs no token and writes nothing."""
+        """Start the stopped nodes, and unseal the sealed ones. This needs no token and writes nothing."""
         for node in self.nodes:
             if not node.process.running:
                 node.start()
@@ -166,10 +170,10 @@ class RaftCluster(Running):
         self.wait_for_leader()
 
     def settle(self) -> None:
-        """Heal it, and wait until a write has reached every node: then it can lose any one of them.
+        """Heal the cluster, and wait until a write has reached every node, so that it can lose any one.
 
-        An unsealed node does not count for the quorum yet. Raft's leader backs off from a node that was
-        gone, and steps down if it loses the other standby before it tries again.
+        A node that has just been unsealed does not count towards the quorum yet. The Raft leader backs off
+        from a node that was down, and steps down if it loses the other standby before it retries.
         """
         self.heal()
         if len(self.nodes) == 1:
@@ -187,7 +191,8 @@ class RaftCluster(Running):
         )
 
     def _leader_lists_all(self) -> bool:
-        # A standby's heartbeats are separate from Raft, and 5 s apart. Until one arrives, it looks down.
+        # A standby's heartbeats are separate from Raft, and 5 s apart. Until the first one arrives, the
+        # standby appears to be down.
         leader = self.find_leader()
         if leader is None:
             return False
@@ -197,20 +202,20 @@ class RaftCluster(Running):
         return len(leader.content(answer, "GET sys/ha-status")["data"]["nodes"]) >= len(self.nodes)
 
     def _takes_write(self) -> bool:
-        # The leader of a moment ago may still step down for the quorum that the last test took from it.
+        # The current leader may still step down because the previous test cost it the quorum.
         leader = self.find_leader()
         if leader is None:
             return False
         return leader.request("PUT", "cubbyhole/settled", {"a": "b"}, token=self.root_token).status == 204
 
-    # --- who leads -----------------------------------------------------------------------------
+    # --- leadership ----------------------------------------------------------------------------
 
     def find_leader(self) -> RaftNode | None:
-        """The active node, if there is one now."""
+        """Return the active node, or None if there is none right now."""
         return next((node for node in self.nodes if node.process.running and node.health() == ACTIVE), None)
 
     def leader(self) -> RaftNode:
-        """The active node, after an election if need be; raises HarnessError if too few nodes can vote."""
+        """Return the active node, after waiting for any election. Raises HarnessError without a quorum."""
         found = None
 
         def is_decided() -> bool:
@@ -225,7 +230,7 @@ class RaftCluster(Running):
         return found
 
     def _has_quorum(self) -> bool:
-        # A node that does not answer may be applying a snapshot.
+        # An unresponsive node counts, because it may be applying a snapshot.
         states = [node.health() for node in self.nodes if node.process.running]
         return 2 * sum(state in (ACTIVE, STANDBY, None) for state in states) > len(self.nodes)
 
@@ -243,19 +248,19 @@ class RaftCluster(Running):
         return found
 
     def standbys(self) -> list[RaftNode]:
-        """The nodes that run and do not lead."""
+        """Return the running nodes other than the leader."""
         leader = self.leader()
         return [node for node in self.nodes if node is not leader and node.process.running]
 
     def voters(self) -> int:
-        """How many nodes vote."""
+        """Return the number of voting nodes."""
         servers = self.call_api("GET", "sys/storage/raft/configuration")["data"]["config"]["servers"]
         return sum(server["voter"] for server in servers)
 
-    # --- what befalls a node -------------------------------------------------------------------
+    # --- disrupting nodes ----------------------------------------------------------------------
 
     def kill(self, node: RaftNode) -> None:
-        """End a node as a crash does."""
+        """Kill a node to simulate a crash."""
         node.process.kill()
 
     def revive(self, node: RaftNode) -> None:
@@ -264,9 +269,9 @@ class RaftCluster(Running):
         self.unseal(node)
 
     def seal(self, node: RaftNode) -> None:
-        """Seal a node; a standby is restarted instead, because only a leader accepts the call.
+        """Seal a node. A standby is restarted instead, because only the leader accepts the seal request.
 
-        A leader needs its quorum for that: see `seal_all`.
+        The leader needs a quorum to seal itself: see `seal_all`.
         """
         if node.health() == ACTIVE:
             node.call_api("PUT", "sys/seal", token=self.root_token)
@@ -274,13 +279,13 @@ class RaftCluster(Running):
             self._restart([node])
 
     def seal_all(self) -> None:
-        """Seal every node, the leader first: without its standbys it steps down, and fails the call."""
+        """Seal every node, the leader first: without its standbys it would step down and fail the request."""
         leader = self.wait_for_leader()
         self.seal(leader)
         self._restart([node for node in self.nodes if node is not leader and node.process.running])
 
     def _restart(self, nodes: list[RaftNode]) -> None:
-        # Killed, since one that has just stepped down takes 10 s to end by itself.
+        # Kill the nodes, since a node that has just stepped down takes 10 s to shut down gracefully.
         for node in nodes:
             node.process.kill()
         for node in nodes:
@@ -289,8 +294,9 @@ class RaftCluster(Running):
     def unseal(self, node: RaftNode) -> None:
         """Unseal a node.
 
-        A follower accepts the key only after it has joined, so another attempt may be necessary; but not at
-        once: a node that gets the key twice starts to serve twice, and then ignores a step-down.
+        A follower accepts the key only after it has joined, so a retry may be necessary. An accepted key is
+        not resent immediately: a node that gets the key twice starts serving twice, and then ignores a
+        step-down.
         """
         taken = 0.0
 
@@ -305,7 +311,7 @@ class RaftCluster(Running):
         wait_until(f"{node.name} to unseal", unsealed, seconds=60, log=node.process.log)
 
     def _unseal_all(self) -> None:
-        # At the same time: each waits for its own join.
+        # Unseal in parallel, because each node waits for its own join.
         with ThreadPoolExecutor(len(self.nodes)) as pool:
             list(pool.map(self.unseal, self.nodes))
 
@@ -313,25 +319,25 @@ class RaftCluster(Running):
         return node.request("PUT", "sys/unseal", {"key": self.unseal_key}).status == 200
 
     def step_down(self) -> None:
-        """Make the leader give up."""
+        """Make the leader step down."""
         self.call_api("PUT", "sys/step-down")
 
     # --- content -------------------------------------------------------------------------------
 
     def call_api(self, method: str, path: str, body: Any = None, *, token: str | None = None) -> Any:
-        """Send one request to the leader, by default as root; return the answer's JSON.
+        """Send a request to the leader, by default with the root token, and return the response's JSON.
 
-        Raises HarnessError if it fails.
+        Raises HarnessError if the request fails.
         """
         token = self.root_token if token is None else token
         return self.leader().call_api(method, path, body, token=token)
 
     def write_secret(self, name: str, data: dict[str, str]) -> None:
-        """Write a secret (engine kv version 1, mounted at `secret/`)."""
+        """Write a secret to the KV v1 engine at `secret/`."""
         self.call_api("PUT", f"secret/{name}", data)
 
     def read_secret(self, name: str) -> dict[str, str] | None:
-        """Read a secret; None if there is none."""
+        """Return a secret, or None if it does not exist."""
         leader = self.leader()
         answer = leader.request("GET", f"secret/{name}", token=self.root_token)
         if answer.status == 404:
@@ -340,7 +346,7 @@ class RaftCluster(Running):
         return secret
 
     def fill(self, size: int) -> None:
-        """Write this many incompressible bytes, for snapshots of at least that size."""
+        """Write `size` incompressible bytes, so that snapshots have at least that size."""
         for index in range(-(-size // FILLING)):
             content = base64.b64encode(os.urandom(FILLING * 3 // 4)).decode()
             self.write_secret(f"filling/{index}", {"content": content})
@@ -349,10 +355,10 @@ class RaftCluster(Running):
         """Write a policy."""
         self.call_api("PUT", f"sys/policies/acl/{name}", {"policy": rules})
 
-    # --- its own command line ------------------------------------------------------------------
+    # --- the server's CLI ----------------------------------------------------------------------
 
     def command(self, *arguments: str) -> str:
-        """Run the server's own command line against the leader, as root; return its output."""
+        """Run the server's own CLI against the leader with the root token, and return its output."""
         settings = {"ADDR": self.leader().url, "TOKEN": self.root_token}
         if self.ca_file:
             settings["CACERT"] = str(self.ca_file)
@@ -369,10 +375,10 @@ class RaftCluster(Running):
         return done.stdout
 
     def restore(self, snapshot: Path, source: RaftCluster | None = None) -> None:
-        """Restore a snapshot file with the server's own command line.
+        """Restore a snapshot file with the server's own CLI.
 
-        `source` is the cluster that it was taken from, if it is another one: then -force is used, and the
-        unseal key and root token of that cluster are valid from now on.
+        If the snapshot comes from another cluster, pass that cluster as `source`. The restore then uses
+        -force, and the unseal key and root token of `source` are valid from then on.
         """
         force = ["-force"] if source and source is not self else []
         self.command("operator", "raft", "snapshot", "restore", *force, str(snapshot))
@@ -381,7 +387,7 @@ class RaftCluster(Running):
         wait_until("the restored cluster to serve", self._serves_root, seconds=60, every=0.2)
 
     def _serves_root(self) -> bool:
-        # Some seconds after it took a snapshot a server reloads all, or seals itself.
+        # A few seconds after accepting a snapshot, a server reloads its state or seals itself.
         self._unseal_all()
         leader = self.find_leader()
         if leader is None:

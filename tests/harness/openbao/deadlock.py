@@ -1,6 +1,6 @@
-"""Recognises Vault's autopilot deadlock, and runs the test that met it once more.
+"""Detects Vault's autopilot deadlock, and reruns the affected test once.
 
-New servers need autopilot to become voters, so a restore into them can hang Vault for good
+New servers need autopilot to become voters, so a restore into them can hang Vault permanently
 (docs/decisions/0011-how-a-restore-ends.md). No other failure is retried.
 """
 
@@ -21,12 +21,15 @@ _STOPPING = "stopping raft active node"
 _NO_LONGER_STOPPING = ("pre-seal teardown complete", "Vault server started")
 #: Vault logs this before the stacks of its goroutines, and keeps running.
 _DUMP = "Received SIGUSR2, dumping goroutines"
-#: A property of the second attempt's reports.
+#: The user property that marks the reports of the second attempt.
 _RETRIED = ("retried", "Vault's autopilot deadlock")
 
 
 def is_deadlocked(dump: str) -> bool:
-    """Whether `StopAutopilot`, which holds the backend's lock, waits for a round that waits for that lock."""
+    """Whether a goroutine dump shows the deadlock.
+
+    `StopAutopilot` holds the backend's lock, and waits for an autopilot round that is waiting for that lock.
+    """
     stacks = dump.split("\n\n")
 
     def some_stack_has(*parts: str) -> bool:
@@ -38,7 +41,10 @@ def is_deadlocked(dump: str) -> bool:
 
 
 def _hangs(server: ServerProcess) -> bool:
-    """Whether its last dump shows the deadlock. Asks for another dump while it is stopping autopilot."""
+    """Whether the server's last dump shows the deadlock.
+
+    While it is stopping autopilot, request a new dump.
+    """
     _, stopping, since = server.log.read_text(encoding="utf-8", errors="replace").rpartition(_STOPPING)
     if not stopping or any(line in since for line in _NO_LONGER_STOPPING):
         return False
@@ -49,7 +55,7 @@ def _hangs(server: ServerProcess) -> bool:
 
 
 class _Watchdog:
-    """Fails the running test as soon as one of its servers hangs. A restore would wait for ten minutes."""
+    """Fails the running test as soon as one of its servers hangs, since a restore would wait ten minutes."""
 
     def __init__(self) -> None:
         self.servers: list[ServerProcess] = []
@@ -70,7 +76,7 @@ class _Watchdog:
     def _run(self) -> None:
         while not self._ending.wait(2):
             for server in self.servers:
-                with suppress(OSError, HarnessError):  # it does not run
+                with suppress(OSError, HarnessError):  # the server is not running
                     if _hangs(server):
                         self.hung = server
                         signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
@@ -81,7 +87,7 @@ class _Watchdog:
             pytest.fail(f"Vault's autopilot is deadlocked: see the goroutines in {self.hung.log}")
 
 
-#: That of the running test.
+#: Holds the watchdog of the running test, if there is one.
 _watchdogs: list[_Watchdog] = []
 _met_deadlock = pytest.StashKey[bool]()
 
@@ -111,7 +117,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> bool | None:
-    """Run a test with servers as pytest does, and once more if the deadlock was its only failure."""
+    """Run a `servers` test as pytest does, and rerun it once if the deadlock was its only failure."""
     if item.get_closest_marker("servers") is None:
         return None
     item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
@@ -127,7 +133,7 @@ def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> 
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Name each test that was retried."""
+    """List the tests that were retried."""
     for outcome in ("passed", "failed", "error"):
         for report in terminalreporter.stats.get(outcome, ()):
             if _RETRIED in getattr(report, "user_properties", ()):

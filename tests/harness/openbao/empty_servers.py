@@ -1,4 +1,4 @@
-"""New servers, as after the loss of a cluster."""
+"""New, uninitialised servers, like those that replace a lost cluster."""
 
 from contextlib import contextmanager
 
@@ -10,7 +10,7 @@ from tests.harness.process import wait_until
 
 @contextmanager
 def empty_servers(folder, name, authority, *, count=1, seal="", retry_join=True, api_addr="", **options):
-    """Running servers that are not initialised, with TLS. `api_addr` replaces what they advertise."""
+    """Yield running but uninitialised servers with TLS. `api_addr` overrides their advertised address."""
     cluster = RaftCluster(folder, program(name), count=count, authority=authority, seal=seal, **options)
     try:
         for node in cluster.nodes:

@@ -1,6 +1,6 @@
-"""Switches on the features that a server's API offers without an outside service.
+"""Enables the features that a server's API offers without an external service.
 
-Where a feature needs an address, it gets a loopback port on which nothing listens, and never connects.
+A feature that needs an address gets a loopback port on which nothing listens, and never connects to it.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from tests.harness.openbao.logins import TokenIssuer, enable_approle, enable_jwt
 from tests.harness.process import wait_until
 
 NOWHERE = "127.0.0.1:9"
-#: Path -> type of the engines besides KV.
+#: Maps mount paths to engine types, for the engines other than KV.
 ENGINES = {
     "pki": "pki",
     "transit": "transit",
@@ -23,7 +23,7 @@ ENGINES = {
     "rabbitmq": "rabbitmq",
     "kubernetes": "kubernetes",
 }
-#: Paths with a KV secret, and its fields.
+#: Maps the path of each KV secret to its fields.
 SECRETS: Mapping[str, Mapping[str, Any]] = {
     "secret/app/db": {"password": "of version 1"},
     "kv/app/db": {"password": "of version 2"},
@@ -40,7 +40,7 @@ def write_all(cluster: RaftCluster, requests: Mapping[str, Any]) -> None:
 
 
 def wait_for(cluster: RaftCluster, method: str, path: str, body: Any = None) -> None:
-    """Repeat a request until it succeeds: engines are upgraded and moved in the background."""
+    """Retry a request until it succeeds, since engines are upgraded and moved in the background."""
     leader = cluster.leader()
     wait_until(
         f"{method} {path}",
@@ -52,7 +52,7 @@ def wait_for(cluster: RaftCluster, method: str, path: str, body: Any = None) -> 
 
 
 def add_kv(cluster: RaftCluster) -> None:
-    """KV engines of both versions: local, moved and upgraded ones, and versions in every state."""
+    """Add KV v1 and v2 engines, including local, moved and upgraded ones, with versions in every state."""
     versioned = {"type": "kv", "options": {"version": "2"}}
     write_all(
         cluster,
@@ -87,7 +87,7 @@ def add_kv(cluster: RaftCluster) -> None:
 
 
 def add_engines(cluster: RaftCluster) -> None:
-    """The other engines, with keys, roles, a revoked certificate and a lease."""
+    """Add the engines in `ENGINES`, with keys, roles, a revoked certificate and a lease."""
     write_all(cluster, {f"sys/mounts/{path}": {"type": kind} for path, kind in ENGINES.items()})
     write_all(
         cluster,
@@ -118,7 +118,7 @@ def add_engines(cluster: RaftCluster) -> None:
 
 
 def add_logins(cluster: RaftCluster) -> None:
-    """Auth methods, tokens of every kind, a wrapped answer, and a user who is locked out."""
+    """Add auth methods, tokens of every kind, a wrapped response and a locked-out user."""
     cluster.policy("app", 'path "kv/data/app/*" { capabilities = ["read"] }')
     issuer = TokenIssuer()
     role = enable_approle(cluster, ["app"])
@@ -148,7 +148,7 @@ def add_logins(cluster: RaftCluster) -> None:
 
 
 def add_identity(cluster: RaftCluster) -> None:
-    """Entities, groups, the OpenID provider, and a second factor."""
+    """Add entities, groups, the OpenID provider and multi-factor authentication."""
     entity = cluster.call_api("PUT", "identity/entity", {"name": "grace"})["data"]["id"]
     accessor = cluster.call_api("GET", "sys/auth")["data"]["userpass/"]["accessor"]
     method = cluster.call_api("PUT", "identity/mfa/method/totp", {"issuer": "example"})["data"]["method_id"]
@@ -172,7 +172,7 @@ def add_identity(cluster: RaftCluster) -> None:
 
 
 def add_system(cluster: RaftCluster) -> None:
-    """What operators configure below `sys`: audit, quotas, the web UI, autopilot, and a rotated key."""
+    """Configure auditing, quotas, the web UI and autopilot under `sys`, and rotate the encryption key."""
     rule = 'length = 20\nrule "charset" { charset = "abcdefgh" }'
     write_all(
         cluster,
@@ -196,7 +196,10 @@ def add_system(cluster: RaftCluster) -> None:
 
 
 def add_vault_features(cluster: RaftCluster) -> None:
-    """What only Vault has built in. The clouds' plugins are left out: they would ask for credentials."""
+    """Add features that only Vault has built in.
+
+    Cloud plugins are omitted: they would request credentials.
+    """
     write_all(
         cluster,
         {

@@ -1,4 +1,4 @@
-"""The snapshot of a lived-in cluster of each product: every feature is on, and the keys were replaced."""
+"""Snapshots of a populated OpenBao and Vault cluster, with all features enabled and new unseal keys."""
 
 from __future__ import annotations
 
@@ -23,25 +23,27 @@ _SEAL = 'seal "shamir" {\n  shares = 3\n  threshold = 2\n}'
 
 @dataclass(frozen=True)
 class PopulatedSnapshot:
-    """A snapshot, and what opens it. Its server is stopped."""
+    """A snapshot and the keys that open it. Its server has been stopped."""
 
-    #: As `program` takes it.
+    #: The server's name, in the form that `program` accepts.
     server: str
     snapshot: Path
     #: All five unseal keys in base64. Three are needed.
     keys: list[str] = field(repr=False)
     root_token: str = field(repr=False)
-    #: Options with all five keys.
+    #: Command-line options that supply all five keys.
     options: tuple[str, ...]
-    #: Options with the keys of the sealed namespace `tenant`. Empty for Vault, which has no namespaces.
+    #: Command-line options that supply the keys of the sealed namespace `tenant`. Empty for Vault, which has
+    #: no namespaces.
     namespace_options: tuple[str, ...]
-    #: Path -> fields of its KV secrets. OpenBao also has `secret/app` in the namespaces `team` and `tenant`.
+    #: Maps the path of each KV secret to its fields. OpenBao also has `secret/app` in the namespaces `team`
+    #: and `tenant`.
     secrets: Mapping[str, Mapping[str, Any]] = field(default_factory=lambda: features.SECRETS)
 
 
 @pytest.fixture(scope="session")
 def populated_snapshot_of(servers_folder: Path, authority: Authority) -> Callable[[str], PopulatedSnapshot]:
-    """Returns the lived-in snapshot of a program by its name. Each is made once."""
+    """A function that returns the populated snapshot for a program name. Each is made once."""
     made: dict[str, PopulatedSnapshot] = {}
 
     def give(name: str) -> PopulatedSnapshot:
@@ -58,7 +60,7 @@ def populated_snapshot_of(servers_folder: Path, authority: Authority) -> Callabl
 def populated_snapshot(
     request: pytest.FixtureRequest, populated_snapshot_of: Callable[[str], PopulatedSnapshot]
 ) -> PopulatedSnapshot:
-    """The lived-in snapshot of OpenBao, and that of Vault."""
+    """The populated snapshot, parametrised over OpenBao and Vault."""
     return populated_snapshot_of(request.param)
 
 
@@ -84,7 +86,7 @@ def _populate(cluster: RaftCluster) -> PopulatedSnapshot:
 
 
 def _add_namespaces(cluster: RaftCluster) -> tuple[str, ...]:
-    """An ordinary namespace with a child, and one with its own seal. Returns the options with its keys."""
+    """Add an ordinary namespace with a child, and one with its own seal. Returns the options for its keys."""
     cluster.call_api("PUT", "sys/namespaces/team", {})
     cluster.call_api("PUT", "team/sys/namespaces/sub", {})
     shares = cluster.call_api("PUT", "sys/namespaces/tenant", {"seal": _SEAL})["data"]["key_shares"]
@@ -100,7 +102,7 @@ def _add_namespaces(cluster: RaftCluster) -> tuple[str, ...]:
 
 
 def _rekey_with_backup(cluster: RaftCluster) -> list[str]:
-    """Replace the unseal keys. The server keeps a copy of the new ones, encrypted for a PGP key."""
+    """Replace the unseal keys, and return the new ones. The server keeps a PGP-encrypted backup of them."""
     with _gpg() as gpg:
         gpg("--quick-generate-key", "holder@example.test", "rsa2048", "sign,cert,encr", "never")
         public = b64encode(gpg("--export")).decode()
@@ -115,7 +117,7 @@ def _rekey_with_backup(cluster: RaftCluster) -> list[str]:
 
 @contextmanager
 def _gpg() -> Iterator[Callable[..., bytes]]:
-    """Runs gpg with an empty keyring. The folder's path is short, since the agent's socket is in it."""
+    """Yield a function that runs gpg with an empty keyring, in a path short enough for the agent's socket."""
     with tempfile.TemporaryDirectory(prefix="g-", dir="/tmp") as home:
 
         def run(*arguments: str, given: bytes = b"") -> bytes:

@@ -1,4 +1,4 @@
-"""The ways to log in to a Vault or OpenBao cluster, set up for tests."""
+"""Sets up auth methods and tokens on a Vault or OpenBao cluster."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ from tests.harness.openbao.cluster import RaftCluster
 SNAPSHOT_RULES = 'path "sys/storage/raft/snapshot" { capabilities = ["read"] }'
 AUDIENCE = "openbao-internal"
 SUBJECT = "system:serviceaccount:default:backup"
-#: Names the key in tokens and in what the issuer publishes.
+#: The key ID (`kid`) in tokens and in the issuer's published keys.
 KEY_ID = "the-only-key"
-#: Longer than a run of all tests: a token that expired meanwhile would change a later test's count of tokens.
+#: Longer than a full test run, because a token that expired midway would change a later test's token count.
 TOKEN_TTL = "6h"
 
 
@@ -42,13 +42,13 @@ class TokenIssuer:
 
     @property
     def public_key(self) -> str:
-        """The key that proves its tokens, as PEM."""
+        """The public key that verifies the tokens, as PEM."""
         form = serialization.PublicFormat.SubjectPublicKeyInfo
         return self._key.public_key().public_bytes(serialization.Encoding.PEM, form).decode()
 
     @property
     def certificate(self) -> str:
-        """The same in a certificate that it signed itself, as PEM."""
+        """The public key in a self-signed certificate, as PEM."""
         name, now = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "issuer")]), datetime.now(UTC)
         builder = x509.CertificateBuilder(name, name, self._key.public_key(), x509.random_serial_number())
         builder = builder.not_valid_before(now).not_valid_after(now + timedelta(days=1))
@@ -56,7 +56,7 @@ class TokenIssuer:
 
     @property
     def public_jwk(self) -> dict[str, str]:
-        """The same as a JSON web key (RFC 7517)."""
+        """The public key as a JSON web key (RFC 7517)."""
         numbers = self._key.public_key().public_numbers()
         return {
             "kty": "RSA",
@@ -74,9 +74,9 @@ class TokenIssuer:
         seconds: int = 600,
         **more: str,
     ) -> str:
-        """A token that is valid for this many seconds from now (negative: already expired).
+        """Return a token that expires in `seconds`. With a negative value, it has already expired.
 
-        `more` are further claims.
+        `more` holds additional claims.
         """
         now = int(time.time())
         claims = {
@@ -106,7 +106,7 @@ def enable(cluster: RaftCluster, kind: str, mount: str) -> None:
 def enable_approle(
     cluster: RaftCluster, policies: Sequence[str], *, role: str = "backup", mount: str = "approle"
 ) -> AppRole:
-    """A role of the AppRole method, and a fresh secret id of it."""
+    """Create an AppRole role, and return its role ID with a new secret ID."""
     enable(cluster, "approle", mount)
     cluster.call_api(
         "PUT", f"auth/{mount}/role/{role}", {"token_policies": list(policies), "token_ttl": TOKEN_TTL}
@@ -125,7 +125,7 @@ def enable_userpass(
     mount: str = "userpass",
     token_type: str = "default",
 ) -> None:
-    """A user of the userpass method."""
+    """Create a user in the userpass auth method."""
     enable(cluster, "userpass", mount)
     settings = {
         "password": password,
@@ -146,10 +146,10 @@ def enable_jwt(
     audience: str = AUDIENCE,
     subject: str = SUBJECT,
 ) -> None:
-    """Create a role of the JWT method for `issuer`'s tokens with this audience and subject.
+    """Create a JWT auth role for tokens from `issuer` with this audience and subject.
 
-    With `mount="kubernetes"` it answers `auth/kubernetes/login` like the Kubernetes method, which accepts the
-    same request but asks an API server (TokenReview) about the token.
+    With `mount="kubernetes"`, it serves `auth/kubernetes/login` in place of the Kubernetes auth method, which
+    accepts the same request but has an API server validate the token (TokenReview).
     """
     enable(cluster, "jwt", mount)
     trusted = {"jwt_validation_pubkeys": [issuer.public_key], "bound_issuer": issuer.issuer}
@@ -168,7 +168,7 @@ def enable_jwt(
 def create_token(
     cluster: RaftCluster, policies: Sequence[str], *, ttl: str = "768h", period: str = ""
 ) -> str:
-    """A token with these policies; with `period` it can be renewed for ever."""
+    """Create a token with these policies. With `period`, it can be renewed indefinitely."""
     lives = {"period": period} if period else {"ttl": ttl}
     answer = cluster.call_api("PUT", "auth/token/create", {"policies": list(policies), **lives})
     token: str = answer["auth"]["client_token"]

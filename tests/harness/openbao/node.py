@@ -1,4 +1,4 @@
-"""One node of a Vault or OpenBao cluster: its configuration, its process, its HTTP interface."""
+"""One node of a Vault or OpenBao cluster: its configuration, its process and its HTTP API."""
 
 from __future__ import annotations
 
@@ -16,41 +16,41 @@ from tests.harness.errors import HarnessError, RequestError
 from tests.harness.openbao.server_program import ServerProgram
 from tests.harness.process import ServerProcess, tail
 
-#: What `sys/health` answers. https://developer.hashicorp.com/vault/api-docs/system/health
+#: The status codes of `sys/health`. https://developer.hashicorp.com/vault/api-docs/system/health
 ACTIVE = 200
 STANDBY = 429
 NOT_INITIALISED = 501
 SEALED = 503
 
-#: A node that joined may vote sooner than after the default of 10 s. Where autopilot can hang, each round
-#: risks a deadlock with a restore, so those servers keep their defaults.
+#: Lets a new node become a voter sooner than after the default 10 s. Where autopilot can hang, each of its
+#: rounds risks a deadlock with a restore, so those servers keep their defaults.
 _FAST_AUTOPILOT = ('autopilot_reconcile_interval = "500ms"', 'autopilot_update_interval = "250ms"')
 
 
 @dataclass(frozen=True)
 class Place:
-    """Where a node listens."""
+    """A node's addresses, with its listener, seal and Raft settings."""
 
     name: str
     port: int
     cluster_port: int
     tls: bool
     address: str = "127.0.0.1"
-    #: Whether it answers generate-root and rekey without a token.
+    #: Whether the node accepts generate-root and rekey requests without a token.
     without_token: bool = False
-    #: The `seal` stanza of its configuration; empty for Shamir.
+    #: The `seal` stanza of the configuration. Empty for Shamir.
     seal: str = ""
-    #: Whether clients must show a certificate of its authority.
+    #: Whether clients must present a certificate from the cluster's CA.
     demands_certificate: bool = False
-    #: A Unix socket on which it listens as well.
+    #: A Unix socket on which the node also listens.
     socket: Path | None = None
-    #: Multiplies Raft's timeouts: a leader's lease of 0.5 s, and 1 to 2 s for an election. None leaves the
-    #: servers' default, 5.
+    #: Multiplies Raft's timeouts: 0.5 s for the leader's lease, and 1 to 2 s for an election. None keeps the
+    #: servers' default of 5.
     raft_multiplier: int | None = None
 
     @property
     def url(self) -> str:
-        """Where clients reach it."""
+        """The URL for clients."""
         return f"{'https' if self.tls else 'http'}://{self.address}:{self.port}"
 
     @property
@@ -60,7 +60,7 @@ class Place:
 
 
 class RaftNode:
-    """A node; its data, log and configuration are in one folder."""
+    """One server, with its data, log and configuration in one folder."""
 
     def __init__(
         self, folder: Path, program: ServerProgram, place: Place, authority: Authority | None
@@ -81,12 +81,12 @@ class RaftNode:
             f"{program.binary.name} {self.name}",
             [program.binary, "server", "-config", configuration],
             log=folder / "server.log",
-            # Without a HOME of its own it would read the token helper of the user who runs this.
+            # Without its own HOME, the server would read the token helper of the user who runs the tests.
             variables={"HOME": str(folder), **program.variables({"API_ADDR": place.url})},
         )
 
     def configure(self, others: Sequence[Place], hosts: tuple[str, ...]) -> None:
-        """Write its configuration and certificate; `others` are the nodes that it may join."""
+        """Write the node's configuration and certificate. `others` are the nodes that it may join."""
         (self.folder / "data").mkdir(parents=True, exist_ok=True)
         multiplier = self.place.raft_multiplier
         lines = [
@@ -119,7 +119,8 @@ class RaftNode:
         ]
         if self._authority is None:
             return [*address, "tls_disable = true"]
-        # Clusters share an authority and their nodes' names, and a node reads these files at each start.
+        # The port makes the file name unique: clusters share a CA and node names, and a node rereads these
+        # files at each start.
         issued = self._authority.issue(f"{self.name}-{self.place.port}", hosts, user=self.name)
         if self.place.demands_certificate:
             address += ["tls_require_and_verify_client_cert = true"]
@@ -135,16 +136,16 @@ class RaftNode:
         return ["retry_join {", f"leader_api_addr = {_text(other.url)}", *trust, "}"]
 
     def disable_autopilot(self) -> None:
-        """From its next start on, it makes no node a voter and tracks no node's health."""
+        """Disable autopilot from the next start on: the node then promotes no voters and tracks no health."""
         self.process.variables |= self._program.variables({"RAFT_AUTOPILOT_DISABLE": "true"})
 
     def start(self) -> None:
-        """Start it, and wait until it answers anything."""
+        """Start the node, and wait until it responds with any status."""
         self.process.start()
         self.process.wait_ready(lambda: self.health() is not None)
 
     def health(self) -> int | None:
-        """The status of `sys/health`; None when it does not answer."""
+        """Return the status code of `sys/health`, or None if the node does not respond."""
         try:
             return self.request("GET", "sys/health", timeout=8).status
         except HarnessError:
@@ -152,28 +153,28 @@ class RaftNode:
 
     @property
     def unsealed(self) -> bool:
-        """Whether it is active or a standby."""
+        """Whether the node is active or a standby."""
         return self.health() in (ACTIVE, STANDBY)
 
     def applied_index(self) -> int:
-        """The number of the last Raft entry that it has applied; 0 while it cannot say."""
+        """Return the index of the last applied Raft entry, or 0 while the node cannot report it."""
         answer = self.request("GET", "sys/leader")
         return int(answer.json().get("raft_applied_index", 0)) if answer.status == 200 else 0
 
     def serves(self, path: str, data: object, *, token: str) -> bool:
-        """Whether it answers a read with this data.
+        """Whether reading `path` from this node returns `data`.
 
-        A standby that cannot forward to the leader yet answers with a redirect, which has no body.
+        A standby that cannot forward to the leader yet responds with a redirect, which has no body.
         """
         answer = self.request("GET", path, token=token)
         return answer.status == 200 and answer.json()["data"] == data
 
     def call_api(self, method: str, path: str, body: Any = None, *, token: str = "") -> Any:
-        """One request that must succeed; see `content`."""
+        """Send a request that must succeed, and return the response's JSON. See `content`."""
         return self.content(self.request(method, path, body, token=token), f"{method} {path}")
 
     def content(self, answer: client.Answer, doing: str) -> Any:
-        """The JSON of one of its answers; raises HarnessError with the end of its log for a refusal."""
+        """Return a response's JSON. For a status of 300 or more, raise RequestError with the log's tail."""
         if answer.status >= 300:
             error_text = answer.body.decode(errors="replace").strip()[:500]
             raise RequestError(f"{doing}: {answer.status} {error_text}{tail(self.process.log)}")
@@ -182,7 +183,7 @@ class RaftNode:
     def request(
         self, method: str, path: str, body: Any = None, *, token: str = "", timeout: float = client.TIMEOUT
     ) -> client.Answer:
-        """One request to this very node, whatever its answer's status."""
+        """Send a request to this particular node, and return the response, whatever its status."""
         return self._connections.request(
             method,
             f"/v1/{path}",
@@ -193,7 +194,7 @@ class RaftNode:
 
     @property
     def context(self) -> ssl.SSLContext | None:
-        """Trusts its certificate; None without TLS."""
+        """A client TLS context that trusts the node's certificate. None without TLS."""
         return self._context
 
 

@@ -1,4 +1,4 @@
-"""Automatic seals of clusters: their configuration, and their keys."""
+"""Builds the configuration and the keys of automatic seals."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ TRANSIT_KEY = "unseal"
 
 
 def static_seal(folder: Path, key_id: str) -> str:
-    """A seal with a key in a file, which is created if necessary; only OpenBao supports it."""
+    """Return a static seal stanza, and create its key file if necessary. Only OpenBao supports this seal."""
     folder.mkdir(parents=True, exist_ok=True)
     file = folder / key_id
     if not file.exists():
@@ -21,7 +21,10 @@ def static_seal(folder: Path, key_id: str) -> str:
 
 
 def transit_seal(keeper: RaftCluster, token: str = "") -> str:
-    """A seal whose key is in the transit engine of another cluster; `token` is by default root's."""
+    """Return a transit seal stanza whose key is in the cluster `keeper`.
+
+    `token` defaults to its root token.
+    """
     if "transit/" not in keeper.call_api("GET", "sys/mounts")["data"]:
         keeper.call_api("PUT", "sys/mounts/transit", {"type": "transit"})
         keeper.call_api("PUT", f"transit/keys/{TRANSIT_KEY}")

@@ -1,4 +1,4 @@
-"""The programs that Raft clusters run, OpenBao and Vault, and all in which they differ for the harness."""
+"""The server programs, OpenBao and Vault, and all differences between them that matter to the harness."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from pathlib import Path
 from tests.harness import build
 from tests.harness.errors import HarnessError
 
-#: The programs that tests can ask for, by their names.
+#: The names by which tests request a program.
 OPENBAO = "openbao 2.7.2"
 OPENBAO_BEFORE = "openbao 2.6.2"
 VAULT = f"vault {build.PROGRAMS.version_of('vault')}"
 PROGRAMS = (OPENBAO, OPENBAO_BEFORE, VAULT)
-#: Only the main paths run on it.
+#: Only the main code paths are tested against this version.
 OLDEST_VAULT = f"vault {build.OLDEST_VAULT.version_of('vault')}"
 
 
 @dataclass(frozen=True)
 class ServerProgram:
-    """A server of Raft clusters: a product, its version, and the program."""
+    """A server program: its product, version and binary."""
 
     product: str
     version: str
@@ -31,12 +31,12 @@ class ServerProgram:
 
     @property
     def name(self) -> str:
-        """Product and version, as tests ask for them."""
+        """The product and version, as tests name them."""
         return f"{self.product} {self.version}"
 
     @property
     def is_openbao(self) -> bool:
-        """Whether it is OpenBao; otherwise it is Vault."""
+        """Whether the product is OpenBao rather than Vault."""
         return self.product == "openbao"
 
     @property
@@ -49,22 +49,22 @@ class ServerProgram:
 
     @property
     def settings(self) -> list[str]:
-        """The first lines of its configuration."""
-        # OpenBao locks no memory, and warns of the setting; Vault wants it said for Raft storage.
-        # Tests add audit devices by API, which OpenBao allows only when it is told to.
+        """The product-specific lines at the start of the configuration."""
+        # Vault requires an explicit `disable_mlock` with Raft storage. OpenBao never locks memory, and warns
+        # about that setting. Tests add audit devices through the API, which OpenBao allows only on request.
         return ["unsafe_allow_api_audit_creation = true"] if self.is_openbao else ["disable_mlock = true"]
 
     def access_settings(self, *, without_token: bool) -> list[str]:
-        """The lines at the top level with which Vault answers generate-root and rekey without a token."""
+        """Return the top-level settings that let Vault accept generate-root and rekey without a token."""
         if self.is_openbao or not without_token:
             return []
         return ['enable_unauthenticated_access = ["generate-root", "rekey"]']
 
     def listener_settings(self, *, without_token: bool) -> list[str]:
-        """The listener's settings besides addresses and certificates.
+        """Return the listener's settings other than addresses and certificates.
 
-        `without_token`: generate-root and rekey answer without a token. Vault takes that at the top
-        level: see `access_settings`.
+        With `without_token`, OpenBao accepts generate-root and rekey without a token. Vault configures that
+        at the top level: see `access_settings`.
         """
         if not (self.is_openbao and without_token):
             return []
@@ -74,13 +74,13 @@ class ServerProgram:
         ]
 
     def variables(self, settings: Mapping[str, str]) -> dict[str, str]:
-        """Environment variables with the prefix that it reads; each of `settings` without one."""
+        """Return `settings` as environment variables with the product's prefix, BAO_ or VAULT_."""
         prefix = "BAO" if self.is_openbao else "VAULT"
         return {f"{prefix}_{name}": value for name, value in settings.items()}
 
 
 def program(name: str) -> ServerProgram:
-    """One of `PROGRAMS` or `OLDEST_VAULT`, built or downloaded now if need be."""
+    """Return the program for a name in `PROGRAMS` or for `OLDEST_VAULT`, and install it if necessary."""
     product, version = name.split(" ")
     if name == OLDEST_VAULT:
         return ServerProgram(product, version, build.binary(build.OLDEST_VAULT.name) / "bin/vault")
@@ -89,7 +89,7 @@ def program(name: str) -> ServerProgram:
 
 @functools.cache
 def of_binary(binary: Path) -> ServerProgram:
-    """The program in a file, by its own version output."""
+    """Identify the product and version of a binary from its `version` output."""
     done = subprocess.run([binary, "version"], capture_output=True, text=True, check=False)
     found = re.search(r"\b(OpenBao|Vault) v([\w.+-]+)", done.stdout)
     if not found:

@@ -1,4 +1,4 @@
-"""The kinds of calls that an HTTP proxy distinguishes, and faults for them."""
+"""The kinds of calls that an HTTP proxy distinguishes, and the faults that it can inject into them."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from urllib.parse import parse_qs, urlsplit
 
 
 class Call(StrEnum):
-    """The calls of an S3 store and of a Vault server that a fault can be meant for."""
+    """The S3 and Vault calls that a fault can target."""
 
     INITIATE = "initiate"  # begin a multipart upload
     PART = "part"
@@ -32,22 +32,22 @@ class Call(StrEnum):
 class CallFaultKind(StrEnum):
     """What happens to a call."""
 
-    # Before it gets to the server:
-    ANSWER = "answer"  # the proxy answers `status` itself
-    DROP = "drop"  # reset after the fraction `at` of the request's body
-    HOLD = "hold"  # kept until `release`, then passed on
-    DELAY = "delay"  # passed on after `seconds`
-    # After the server did it:
-    LOSE = "lose"  # reset instead of the answer
-    HANG_UP = "hang up"  # orderly end of the connection instead of the answer
-    FAIL_LATE = "fail late"  # `status` instead of the answer
-    WATCH = "watch"  # nothing, but `reached` is set before the answer is passed on
-    # In the answer's body, after its fraction `at`:
+    # Before the request reaches the server:
+    ANSWER = "answer"  # the proxy itself responds with `status`
+    DROP = "drop"  # reset the connection after the fraction `at` of the request body
+    HOLD = "hold"  # hold the request until `release`, then forward it
+    DELAY = "delay"  # forward the request after `seconds`
+    # After the server has executed the request:
+    LOSE = "lose"  # reset the connection instead of responding
+    HANG_UP = "hang up"  # close the connection cleanly instead of responding
+    FAIL_LATE = "fail late"  # respond with `status` instead of the server's response
+    WATCH = "watch"  # no fault, but `reached` is set before the response is forwarded
+    # After the fraction `at` of the response body:
     RESET = "reset"  # "connection reset by peer"
-    CLOSE = "close"  # orderly end of the connection, but not of the body: no last chunk
-    END_EARLY = "end early"  # orderly end of the body, as a Go server's that fails in mid-stream
-    FLIP = "flip"  # one bit of the byte there
-    STALL = "stall"  # silence until `release`
+    CLOSE = "close"  # close the connection cleanly, but without the body's final chunk
+    END_EARLY = "end early"  # end the body cleanly, as a Go server does when it fails in mid-stream
+    FLIP = "flip"  # flip one bit of the byte at that position
+    STALL = "stall"  # send nothing until `release`
 
 
 IN_BODY = frozenset(
@@ -66,31 +66,32 @@ class CallFault:
     """A fault for calls of one kind."""
 
     kind: CallFaultKind
-    #: None: any call.
+    #: None matches any call.
     call: Call | None = None
-    #: The first such call that it befalls, counted from 1 when the fault is set.
+    #: The first matching call that gets the fault, counted from 1 from the moment when the fault is set.
     nth: int = 1
-    #: How many such calls from then on; None: all.
+    #: How many matching calls get the fault from then on. None means all.
     times: int | None = 1
     #: A fraction of the body, from 0 to 1.
     at: float = 0.5
     status: int = 500
-    #: The error code in an S3 answer's body.
+    #: The error code in the body of an S3 response.
     code: str = "InternalError"
     message: str = "as the test wants it"
-    #: JSON that is the answer's whole body, in place of code and message.
+    #: JSON to send as the whole response body, in place of `code` and `message`.
     body: bytes = b""
     seconds: float = 1
-    #: Only calls whose path ends so count.
+    #: Only calls whose path ends with this suffix match.
     suffix: str = ""
 
     def applies_to(self, index: int) -> bool:
-        """Whether it applies to the index-th such call."""
+        """Whether the fault applies to the matching call number `index`, counted from 1."""
         return index >= self.nth and (self.times is None or index < self.nth + self.times)
 
 
-#: method, a name in the query ("" for none), whether the path is a bucket's alone (None: either)
-#: https://docs.aws.amazon.com/AmazonS3/latest/API/API_Operations.html, with path-style addresses
+#: Each row has a method, a query parameter ("" for none), whether the path names only a bucket (None for
+#: either), and the call. Addresses are path-style.
+#: https://docs.aws.amazon.com/AmazonS3/latest/API/API_Operations.html
 OF_S3 = (
     ("POST", "uploads", False, Call.INITIATE),
     ("PUT", "uploadId", False, Call.PART),
@@ -107,7 +108,7 @@ OF_S3 = (
 
 
 def classify(method: str, target: str) -> Call:
-    """The kind of a request; the first matching row decides."""
+    """Return the kind of a request. For S3, the first matching row of `OF_S3` decides."""
     parts = urlsplit(target)
     if parts.path.startswith("/v1/"):
         return _of_vault(method, parts.path.removeprefix("/v1/"))

@@ -1,6 +1,6 @@
-"""A forward proxy, as in sites without direct internet access: plain HTTP by full URLs, TLS by CONNECT.
+"""A forward proxy like those of sites without direct internet access: HTTP by full URL, TLS by CONNECT.
 
-Whatever host a client requests, it connects to the one server that it was created for.
+Whichever host a client requests, the proxy connects to the one server that it was created for.
 """
 
 from __future__ import annotations
@@ -16,21 +16,24 @@ from urllib.parse import urlsplit
 
 from tests.harness.running import Running
 
-#: Bodies of more bytes are parts of backups.
+#: A request body larger than this is part of a backup.
 LARGE = 100_000
 _CONNECTION_HEADERS = {"connection", "transfer-encoding", "keep-alive", "proxy-connection", "content-length"}
 
 
 class ForwardProxy(Running):
-    """Listens on loopback."""
+    """A forward proxy that listens on loopback."""
 
     def __init__(self, server: str, context: ssl.SSLContext | None = None) -> None:  # noqa: C901
-        """`server` is the URL of the real destination. `context`: to speak TLS with its clients."""
+        """`server` is the URL of the real destination.
+
+        With `context`, clients connect to the proxy by TLS.
+        """
         parts = urlsplit(server)
         self._server_address = (parts.hostname or "", parts.port or 80)
-        #: Whether it changes a bit of each large body on its way to the server.
+        #: Whether the proxy flips one bit of each large request body.
         self.spoils = False
-        #: What it was asked for: method, and host with port.
+        #: The method and the "host:port" of each request received.
         self.destinations: list[tuple[str, str]] = []
         site = self
 
@@ -104,7 +107,7 @@ class ForwardProxy(Running):
 
 
 def _relay(one: socket.socket, other: socket.socket) -> None:
-    """Bytes in both directions, until one side ends."""
+    """Copy bytes in both directions until one side closes, or both are idle for 60 s."""
     with contextlib.suppress(OSError):
         while True:
             ready, _, _ = select.select([one, other], [], [], 60)

@@ -1,4 +1,4 @@
-"""Makes every request to a store fail once, and lets its retry pass."""
+"""Makes every request to a store fail once, and lets its retry succeed."""
 
 from __future__ import annotations
 
@@ -12,17 +12,17 @@ from tests.harness.proxies.calls import Call, CallFault, CallFaultKind
 from tests.harness.proxies.http_proxy import FaultyProxy
 from tests.harness.proxies.relay import Round
 
-#: An upload to S3 that starts anew has another id.
+#: A restarted S3 upload has a new ID, so requests are compared without it.
 _UPLOAD_ID = re.compile(r"uploadId=[^&]*")
 
 
 class Hiccups(Round):
-    """Takes the place of the faults of a `FaultyProxy`."""
+    """A fault schedule that replaces the regular faults of a `FaultyProxy`."""
 
     reuses = False
 
     def __init__(self, *faults: CallFault, calls: Container[Call] = tuple(Call)) -> None:
-        """Each request meets the `faults` in turn, one an attempt. `calls`: those that can fail so."""
+        """Each request gets the `faults` in turn, one per attempt. Only the kinds in `calls` are affected."""
         super().__init__()
         self._faults = faults
         self._calls = calls
@@ -31,7 +31,7 @@ class Hiccups(Round):
         self.count = 0
 
     def take(self, call: Call, path: str) -> CallFault | None:
-        """The next fault of this request. None after the last one."""
+        """Return the next fault for this request, or None after the last one."""
         request = call, _UPLOAD_ID.sub("", path)
         with self._lock:
             if call not in self._calls:
@@ -40,14 +40,15 @@ class Hiccups(Round):
                 self._attempts[request] += 1
                 self.count += 1
                 return self._faults[attempt]
-            # Other requests may come again for another purpose. A part comes again only as a retry.
+            # Other requests may recur for another purpose, so their count starts over. A request that belongs
+            # to an upload recurs only as a retry.
             if call not in (Call.PART, Call.COMPLETE) and "upload_id=" not in path:
                 del self._attempts[request]
             return None
 
 
 class ResumingProxy(FaultyProxy):
-    """Tells how far an upload of one part is, which fake-gcs-server cannot.
+    """A proxy that reports the status of a single-part upload, which fake-gcs-server cannot do.
 
     Source: Cloud Storage documentation, "Check the status of a resumable upload".
     """
@@ -57,7 +58,7 @@ class ResumingProxy(FaultyProxy):
         self._complete: set[str] = set()
 
     def refuse(self, _call: Call, path: str, headers: Mapping[str, str]) -> CallFault | None:
-        """Answer that question with the object, or with 308 and no range."""
+        """Respond to a status query with the finished object, or else with 308 and no range."""
         extent = next((value for name, value in headers.items() if name.lower() == "content-range"), "")
         if extent != "bytes */*":
             self._complete.add(path)

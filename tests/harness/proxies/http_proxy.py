@@ -1,7 +1,7 @@
-"""An HTTP proxy that recognizes calls, injects the configured faults, and forwards the others.
+"""An HTTP proxy that classifies calls, injects the configured faults, and forwards all other calls.
 
-It terminates TLS with a certificate of the private authority and opens a new TLS connection to the server, so
-that a fault may be anywhere in a body, or between a server's action and its answer.
+It terminates TLS with a certificate from the private CA, and opens a new TLS connection to the server. A
+fault can therefore occur anywhere in a body, or between the server's action and its response.
 """
 
 from __future__ import annotations
@@ -27,19 +27,19 @@ from tests.harness.running import Running
 
 
 class FaultyProxy(Running):
-    """Listens on loopback in front of one server; faults may be set while it runs."""
+    """A proxy on loopback in front of one server. Faults can be set while it runs."""
 
     def __init__(self, target: str, authority: Authority | None = None) -> None:
-        """`target` is the server's URL; if it is https, both sides use TLS, and `authority` is required."""
+        """`target` is the server's URL. If it is https, both sides use TLS, and `authority` is required."""
         self.target = target
         secure = target.startswith("https:")
         if secure and authority is None:
             raise HarnessError(f"{target} needs an authority for the proxy's certificate")
         self._client_context = authority.client_context() if authority else None
         self.round = Round()
-        #: All calls, in the order in which they came.
+        #: All calls, in order of arrival.
         self.seen: list[Seen] = []
-        #: What went wrong in the proxy itself; `stop` raises the first.
+        #: Exceptions raised in the proxy itself. `stop` re-raises the first.
         self.defects: list[BaseException] = []
         self._server = ProxyServer(self, authority.server_context("proxy") if secure and authority else None)
         self.port = self._server.server_port
@@ -49,11 +49,11 @@ class FaultyProxy(Running):
 
     @property
     def reached(self) -> threading.Event:
-        """Set when the first of the faults takes effect: the named point at which a test continues."""
+        """An event that is set when the first fault takes effect. Tests wait for it before they continue."""
         return self.round.reached
 
     def set(self, *faults: CallFault) -> None:
-        """Replace all faults by these; held and stalled calls continue."""
+        """Replace all faults with these, and release the held and stalled calls."""
         self.release()
         self.round = Round(faults)
 
@@ -62,11 +62,11 @@ class FaultyProxy(Running):
         self.round.released.set()
 
     def count(self, call: Call) -> int:
-        """The number of calls of that kind."""
+        """Return the number of calls of this kind received so far."""
         return sum(seen.call is call for seen in list(self.seen))
 
     def stop(self) -> None:
-        """End all connections; raises errors of the proxy itself."""
+        """Close all connections, and re-raise the first exception from the proxy itself."""
         self.release()
         self._server.end()
         self._thread.join()
@@ -74,11 +74,14 @@ class FaultyProxy(Running):
             raise self.defects[0]
 
     def connect(self) -> HTTPConnection:
-        """A new connection to the server."""
+        """Return a new connection to the server."""
         return connect(self.target, self._client_context, timeout=300)
 
     def refuse(self, _call: Call, _path: str, _headers: Mapping[str, str]) -> CallFault | None:
-        """Pass every call on; a stricter proxy refuses some."""
+        """Return None, which forwards the call.
+
+        Subclasses return a fault to respond in the server's place.
+        """
         return None
 
 
@@ -96,7 +99,7 @@ class ProxyServer(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), BaseRequestHandler)
 
     def finish_request(self, request: Any, client_address: Any) -> None:
-        """Serve one connection; the handshake is here, so that a slow one holds up no other."""
+        """Serve one connection. The TLS handshake happens here, so that a slow one blocks no other."""
         sock: socket.socket = request
         reset = False
         try:
@@ -110,19 +113,19 @@ class ProxyServer(ThreadingHTTPServer):
         except ConnectionEnd as end:
             reset = end.reset
         except OSError:
-            reset = True  # the client went away, or it does not trust the certificate
+            reset = True  # the client disconnected, or does not trust the certificate
         finally:
             self._open.discard(sock)
             end_connection(sock, reset=reset)
 
     def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002 - as in the base
-        """Keep errors that no client's behaviour explains."""
+        """Record the current exception, since client behaviour does not explain it."""
         error = sys.exc_info()[1]
         if error is not None:
             self.proxy.defects.append(error)
 
     def end(self) -> None:
-        """End all connections and threads."""
+        """Close all connections, and wait for their threads."""
         self._ending = True
         self.shutdown()
         for sock in list(self._open):
@@ -132,7 +135,7 @@ class ProxyServer(ThreadingHTTPServer):
 
 
 def end_connection(sock: socket.socket, *, reset: bool) -> None:
-    """End a connection by a reset, or in order: with TLS that begins with its own farewell."""
+    """Close a connection with a reset, or else cleanly, which for TLS starts with a close_notify alert."""
     with contextlib.suppress(OSError, ValueError):
         if reset:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))

@@ -1,4 +1,4 @@
-"""A real nginx before the nodes of a cluster, with one address for each way to choose a node."""
+"""A real nginx in front of a cluster's nodes, with one address for each load-balancing method."""
 
 from __future__ import annotations
 
@@ -15,20 +15,21 @@ from tests.harness.ports import free_ports
 from tests.harness.process import ServerProcess
 from tests.harness.running import Running
 
-#: nginx ends TLS and picks a node for each request, in turn or by chance; or it passes connections through.
+#: nginx either terminates TLS and picks a node for each request, in turn or at random, or passes whole
+#: connections through.
 ROUND_ROBIN, RANDOM, PASSTHROUGH = BALANCERS = ("round_robin", "random", "passthrough")
 _TEMPORARY = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
 
 
 class Nginx(Running):
-    """Listens on loopback, with TLS. `urls` has the address of each of `BALANCERS` and of each site."""
+    """An nginx on loopback with TLS. `urls` has the address of each of `BALANCERS` and of each site."""
 
     def __init__(
         self, folder: Path, authority: Authority, nodes: list[str], sites: Mapping[str, str] | None = None
     ) -> None:
-        """`nodes` are URLs with https. `sites`: the `location` blocks of more addresses, by their names.
+        """`nodes` are https URLs. `sites` maps the names of additional addresses to their `location` blocks.
 
-        A site may use the upstream `round_robin`, and the zones `slow` and `quick` of `limit_req`.
+        A site may use the upstream `round_robin`, and the `limit_req` zones `slow` and `quick`.
         """
         folder.mkdir(parents=True, exist_ok=True)
         sites = {
@@ -40,7 +41,7 @@ class Nginx(Running):
         servers = " ".join(f"server {url.removeprefix('https://')};" for url in nodes)
         lines = [
             f'load_module "{binary.parents[1]}/lib/nginx/modules/ngx_stream_module.so";',
-            # Without `user`, root would need a group "nobody".
+            # Without `user`, an nginx that runs as root needs a group named "nobody".
             f"user {pwd.getpwuid(os.getuid()).pw_name} {grp.getgrgid(os.getgid()).gr_name};",
             f"daemon off; master_process off; pid {folder / 'pid'}; events {{}}",
             f"stream {{ upstream nodes {{ {servers} }}",
@@ -59,12 +60,12 @@ class Nginx(Running):
         self.process = ServerProcess("nginx", command, log=folder / "nginx.log")
 
     def start(self) -> None:
-        """Start it, and wait until it listens. It opens all ports before it serves the first."""
+        """Start nginx, and wait until it listens. It opens all ports before it serves on any."""
         self.process.start()
         self.process.wait_ready(lambda: all(map(_listens, self._ports.values())))
 
     def stop(self) -> None:
-        """End it."""
+        """Stop nginx."""
         self.process.stop(grace=3)
 
 

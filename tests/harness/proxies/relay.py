@@ -1,4 +1,4 @@
-"""One connection of the HTTP proxy: each call is read, forwarded, and disturbed if a fault applies."""
+"""Serves one connection of the HTTP proxy: reads each call, forwards it, and injects any fault."""
 
 from __future__ import annotations
 
@@ -18,7 +18,8 @@ from tests.harness.process import PatientEvent
 from tests.harness.proxies.calls import IN_BODY, Call, CallFault, CallFaultKind, classify
 
 PIECE = 64 << 10
-#: These belong to a connection, not to a message. https://www.rfc-editor.org/rfc/rfc9110#section-7.6.1
+#: Headers that belong to a connection rather than to a message.
+#: https://www.rfc-editor.org/rfc/rfc9110#section-7.6.1
 OF_CONNECTION = frozenset(
     {"connection", "keep-alive", "transfer-encoding", "te", "trailer", "upgrade", "expect"}
 )
@@ -27,7 +28,7 @@ _AFTERWARDS = (CallFaultKind.LOSE, CallFaultKind.HANG_UP, CallFaultKind.FAIL_LAT
 
 @dataclass
 class Seen:
-    """A received call; `status` is the answer to the client, None if there was none."""
+    """A received call. `status` is that of the response to the client, or None if none was sent."""
 
     call: Call
     method: str
@@ -36,9 +37,10 @@ class Seen:
 
 
 class Round:
-    """The faults that are set together, and how far they have come."""
+    """The faults that were set together, and the number of calls that each has matched."""
 
-    #: Whether a connection to the server serves several calls. MinIO resets it after a refused condition.
+    #: Whether a connection to the server is reused for several calls. MinIO resets the connection after a
+    #: failed precondition.
     reuses = True
 
     def __init__(self, faults: tuple[CallFault, ...] = ()) -> None:
@@ -46,11 +48,11 @@ class Round:
         self._lock = threading.Lock()
         self.released = threading.Event()
         self.reached = PatientEvent()
-        #: The whole length of the last body that a fault spoiled.
+        #: The full length of the last response body into which a fault was injected.
         self.length = 0
 
     def take(self, call: Call, path: str) -> CallFault | None:
-        """Count this call; return the first fault that applies to it."""
+        """Count this call, and return the first fault that applies to it."""
         with self._lock:
             chosen = None
             for fault in self._counts:
@@ -61,8 +63,8 @@ class Round:
             return chosen
 
 
-class ConnectionEnd(Exception):  # noqa: N818 - it is no error
-    """The connection to the client ends here, by a reset or in order."""
+class ConnectionEnd(Exception):  # noqa: N818 - not an error
+    """Raised to close the client's connection, either with a reset or cleanly."""
 
     def __init__(self, *, reset: bool) -> None:
         super().__init__()
@@ -70,25 +72,25 @@ class ConnectionEnd(Exception):  # noqa: N818 - it is no error
 
 
 class Proxy(Protocol):
-    """What a connection needs from its proxy."""
+    """The interface that a `Relay` needs from its proxy."""
 
     round: Round
     seen: list[Seen]
 
     def connect(self) -> HTTPConnection:
-        """A new connection to the server."""
+        """Return a new connection to the server."""
         ...
 
     def refuse(self, call: Call, path: str, headers: Mapping[str, str], /) -> CallFault | None:
-        """The answer to a call that is not passed on; None: it is."""
+        """Return the response to send instead of forwarding the call, or None to forward it."""
         ...
 
 
 class Relay(BaseHTTPRequestHandler):
-    """Serves one connection until its end; raises ConnectionEnd if a fault ends it."""
+    """Serves one connection until it closes. Raises ConnectionEnd if a fault closes it."""
 
     protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True  # else each body waits 40 ms behind its headers
+    disable_nagle_algorithm = True  # otherwise each body is sent 40 ms after its headers
 
     def __init__(self, proxy: Proxy, sock: socket.socket, address: Any, server: BaseServer) -> None:
         self._proxy = proxy
@@ -96,14 +98,14 @@ class Relay(BaseHTTPRequestHandler):
         super().__init__(sock, address, server)
 
     def finish(self) -> None:
-        """End the connection to the server with that to the client."""
+        """Close the connection to the server along with the client's."""
         if self._upstream:
             self._upstream.close()
         with contextlib.suppress(OSError):
             super().finish()
 
     def relay(self) -> None:
-        """Pass one call on, and its answer back."""
+        """Forward one call to the server, and its response to the client."""
         turn = self._proxy.round
         seen = Seen(classify(self.command, self.path), self.command, self.path)
         self._proxy.seen.append(seen)
@@ -133,7 +135,7 @@ class Relay(BaseHTTPRequestHandler):
         seen.status = response.status
         self._answer(response, fault if fault and fault.kind in IN_BODY else None, turn)
 
-    do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = relay  # noqa: N815 - names that the base looks up
+    do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = relay  # noqa: N815 - the base class's names
 
     def log_message(self, *_: object) -> None:
         """Do nothing: `seen` is the log."""
@@ -155,7 +157,7 @@ class Relay(BaseHTTPRequestHandler):
         return bytes(body)
 
     def _inject_request_fault(self, fault: CallFault, turn: Round, seen: Seen) -> bool:
-        """Apply faults before the call is forwarded; return whether it is already answered."""
+        """Inject a fault that precedes forwarding. Returns whether the proxy has already responded."""
         match fault.kind:
             case CallFaultKind.ANSWER:
                 turn.reached.set()
@@ -190,10 +192,10 @@ class Relay(BaseHTTPRequestHandler):
             self._upstream = self._proxy.connect()
         upstream = self._upstream
         if not self._proxy.round.reuses:
-            upstream.close()  # the next request opens it again
+            upstream.close()  # the next request reconnects
         upstream.putrequest(self.command, self.path, skip_host=True, skip_accept_encoding=True)
         for name, value in self.headers.items():
-            # The host stays as the client named it: it is a part of what an S3 client signs.
+            # Keep the client's Host header, because it is part of an S3 request's signature.
             if name.lower() not in OF_CONNECTION | {"content-length"}:
                 upstream.putheader(name, value)
         if body or self.command in ("PUT", "POST"):
@@ -201,7 +203,7 @@ class Relay(BaseHTTPRequestHandler):
         upstream.endheaders(body)
         return upstream.getresponse()
 
-    # --- the answer ----------------------------------------------------------------------------
+    # --- the response --------------------------------------------------------------------------
 
     def _answer(self, response: HTTPResponse, fault: CallFault | None, turn: Round) -> None:
         self.send_response_only(response.status, response.reason)
@@ -228,7 +230,7 @@ class Relay(BaseHTTPRequestHandler):
             self.wfile.write(b"0\r\n\r\n")
 
     def _pieces(self, response: HTTPResponse) -> Iterator[bytes]:
-        """The body in pieces; ends the connection if the server ends its own."""
+        """Yield the body in pieces. If the server cuts it short, close the client's connection too."""
         expected = response.length
         passed = 0
         try:
@@ -239,10 +241,10 @@ class Relay(BaseHTTPRequestHandler):
             raise ConnectionEnd(reset=False) from error
         if expected is not None and passed < expected:
             raise ConnectionEnd(reset=False)
-        response.close()  # read1 does not, and without it the connection takes no further call
+        response.close()  # read1 leaves it open, which would block the connection's next call
 
     def _spoil(self, body: bytes, fault: CallFault, turn: Round) -> Iterator[bytes]:
-        """The body with the fault in it."""
+        """Yield the body in pieces, with the fault injected."""
         turn.length = len(body)
         place = int(len(body) * fault.at)
         if fault.kind is CallFaultKind.FLIP:
@@ -262,11 +264,12 @@ class Relay(BaseHTTPRequestHandler):
         yield from _cut(body[place:])
 
     def _wait(self, released: threading.Event, seconds: float | None) -> None:
-        """Wait for the release, this many seconds, or until the client disconnects."""
+        """Wait until the call is released, `seconds` have passed, or the client disconnects."""
         rounds = 0
         while not released.wait(0.05) and (seconds is None or rounds * 0.05 < seconds):
             rounds += 1
-            # It has nothing to say before it has its answer, so these bytes are its farewell.
+            # A client sends nothing while it awaits a response, so a readable socket means that it is
+            # disconnecting.
             if select.select([self.connection], [], [], 0)[0]:
                 raise ConnectionEnd(reset=True)
 

@@ -1,4 +1,4 @@
-"""A proxy before MinIO that enforces rules of Amazon S3 which MinIO does not enforce.
+"""A proxy in front of MinIO that enforces rules of Amazon S3 that MinIO does not.
 
 Sources: Amazon S3 User Guide, "Object Lock considerations"; AWS Identity and Access Management User Guide,
 "Create a signed AWS API request".
@@ -22,22 +22,22 @@ _WRITES = (Call.PUT, Call.PART)
 
 
 class StrictS3(FaultyProxy):
-    """Refuses what Amazon refuses, and each name that is used twice without a condition."""
+    """Rejects requests that Amazon would reject, and unconditional writes to a key that was used before."""
 
     def __init__(self, target: str, *, locks: bool, region: str = REGION, once: bool = True) -> None:
-        """`locks`: the bucket locks objects by default. `once`: refuse a name that was used before."""
+        """With `locks`, the bucket locks objects by default. With `once`, reusing a key is rejected."""
         self._once = once
         super().__init__(target)
         self._locks = locks
         self._region = region
         self._names: set[str] = set()
-        #: What was refused, by the code.
+        #: The error code of each rejected request.
         self.refused: list[str] = []
-        #: The objects of those requests.
+        #: The object paths of the rejected requests.
         self.refused_paths: set[str] = set()
 
     def refuse(self, call: Call, path: str, headers: Mapping[str, str]) -> CallFault | None:
-        """The answer to a request that Amazon would not take."""
+        """Return the error response if the request breaks one of the rules, or else None."""
         given = {name.lower(): value for name, value in headers.items()}
         fault = self._scope(given) or self._checksum(call, path, given) or self._reuse(call, path, given)
         if fault is not None:

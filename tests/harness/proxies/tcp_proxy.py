@@ -19,27 +19,27 @@ from tests.harness.ports import free_ports
 from tests.harness.process import PatientEvent
 from tests.harness.running import Running
 
-#: Small, so that a server notices soon that nobody takes its bytes. Without it, megabytes of a stream
-#: are in the kernel's buffers, out of reach of whatever befalls the server.
+#: A small buffer makes a server notice quickly that nobody is reading. Otherwise megabytes of a stream would
+#: sit in the kernel's buffers, unaffected by whatever happens to the server.
 BUFFER = 64 << 10
-#: Seconds after which a thread that waits looks whether its connection has ended.
+#: How often a waiting thread checks whether its connection has closed, in seconds.
 POLL_INTERVAL = 0.1
 
 
 class Way(StrEnum):
-    """The direction of the bytes: from the server to the client, or the reverse."""
+    """The direction of a transfer: DOWN from the server to the client, or UP to the server."""
 
     DOWN = "down"
     UP = "up"
 
 
 class ByteFaultKind(StrEnum):
-    """What happens to a connection after this many bytes."""
+    """What happens to a connection when it reaches a fault's byte offset."""
 
-    CLOSE = "close"  # ended in both directions, in order
-    RESET = "reset"  # ended at once: the other side sees "connection reset by peer"
+    CLOSE = "close"  # closed cleanly in both directions
+    RESET = "reset"  # aborted: the other side sees "connection reset by peer"
     STALL = "stall"  # open, but silent until `release`
-    DISCARD = "discard"  # the sender gets rid of all its bytes, and the receiver waits for them in vain
+    DISCARD = "discard"  # the sender's bytes are accepted and discarded, while the receiver keeps waiting
 
 
 @dataclass(frozen=True)
@@ -49,7 +49,7 @@ class ByteFault:
     kind: ByteFaultKind
     at: int
     way: Way = Way.DOWN
-    #: How many connections it befalls, the first ones to get there.
+    #: How many connections get the fault: the first ones to reach the offset.
     times: int = 1
 
 
@@ -61,20 +61,20 @@ def _place(url: str) -> tuple[str, int]:
 
 
 class TcpProxy(Running):
-    """Listens on a port of loopback, and forwards each connection to one server.
+    """Listens on a loopback port, and forwards each connection to one server.
 
-    All settings may change while connections are open. `reached` is set when a fault applies to the first
-    connection: the named point at which a test continues.
+    All settings may change while connections are open. The event `reached` is set when a fault first takes
+    effect. Tests wait for it before they continue.
     """
 
     def __init__(
         self, target: str, *others: str, host: str = "127.0.0.1", port: int = 0, path: Path | None = None
     ) -> None:
-        """`target` is the server's URL; `url` is the same with the proxy's host and port.
+        """`target` is the server's URL. `url` is the same URL with the proxy's host and port.
 
-        With `others` it is a load balancer: each connection goes to the next server, in turn. Linux accepts
-        all of 127.0.0.0/8 as `host`, so several proxies may listen on one port. With `path` it listens on a
-        Unix socket there instead.
+        With `others`, the proxy is a load balancer that assigns connections to the servers in turn. Linux
+        accepts all of 127.0.0.0/8 as `host`, so several proxies can listen on the same port. With `path`, the
+        proxy listens on that Unix socket instead.
         """
         self._targets = itertools.cycle([_place(each) for each in (target, *others)])
         self._scheme = urlsplit(target).scheme
@@ -88,9 +88,9 @@ class TcpProxy(Running):
         self._flowing.set()
         self._rates: dict[Way, float] = {}
         self.reached = PatientEvent()
-        #: How many connections there were.
+        #: The number of connections so far.
         self.connections = 0
-        #: How many bytes were passed each way.
+        #: The number of bytes forwarded in each direction.
         self.passed = dict.fromkeys(Way, 0)
         self.host = host
         self.port = port if port or path else free_ports(1)[0]
@@ -99,13 +99,13 @@ class TcpProxy(Running):
 
     @property
     def url(self) -> str:
-        """What clients are told."""
+        """The URL to give to clients."""
         return f"unix://{self.path}" if self.path else f"{self._scheme}://{self.host}:{self.port}"
 
-    # --- what a test sets ----------------------------------------------------------------------
+    # --- injecting faults ----------------------------------------------------------------------
 
     def set(self, *faults: ByteFault) -> None:
-        """Replace all faults by these; stalled connections continue."""
+        """Replace all faults with these, and release the stalled connections."""
         with self._lock:
             self._released.set()
             self._faults = {fault: fault.times for fault in faults}
@@ -117,13 +117,13 @@ class TcpProxy(Running):
         self._released.set()
 
     def clear(self) -> None:
-        """Remove all faults and limits; stalled connections continue."""
+        """Remove all faults and rate limits, and release the stalled connections."""
         self.set()
         self._rates.clear()
         self.resume()
 
     def throttle(self, bytes_per_second: float | None, way: Way = Way.DOWN) -> None:
-        """Limit the rate of each connection; None: no limit."""
+        """Limit the rate of each connection. None removes the limit."""
         if bytes_per_second is None:
             self._rates.pop(way, None)
         else:
@@ -134,11 +134,11 @@ class TcpProxy(Running):
         self._flowing.clear()
 
     def resume(self) -> None:
-        """Pass bytes again."""
+        """Resume forwarding after `pause`."""
         self._flowing.set()
 
     def go_away(self) -> None:
-        """Refuse new connections and reset those that are open, as a server that crashed does."""
+        """Simulate a crashed server: refuse new connections, and reset the open ones."""
         with self._lock:
             listener, self._listener = self._listener, None
         if listener:
@@ -170,13 +170,13 @@ class TcpProxy(Running):
         self._run(self._accept, listener)
 
     def stop(self) -> None:
-        """End all connections and threads."""
+        """Close all connections, and wait for their threads."""
         self.go_away()
         self.clear()
         for thread in self._threads:
             thread.join(10)
 
-    # --- how it passes bytes -------------------------------------------------------------------
+    # --- forwarding ----------------------------------------------------------------------------
 
     def _run(self, work: Callable[[socket.socket], None], argument: socket.socket) -> None:
         thread = threading.Thread(target=work, args=[argument], daemon=True)
@@ -207,7 +207,7 @@ class TcpProxy(Running):
         with self._lock:
             self._pairs.add(pair)
             self.connections += 1
-            if self._listener is None:  # it went away meanwhile
+            if self._listener is None:  # `go_away` was called in the meantime
                 pair.end(reset=True)
         up = threading.Thread(target=self._pump, args=(pair, Way.UP), daemon=True)
         up.start()
@@ -226,7 +226,7 @@ class TcpProxy(Running):
             if not pair.ended.is_set() and way not in pair.discarded:
                 sink.shutdown(socket.SHUT_WR)
         except OSError:
-            # A reset of one side is a reset of the other.
+            # Pass a reset from one side on to the other.
             pair.end(reset=True)
 
     def _pass(self, pair: _Pair, sink: socket.socket, way: Way, passed: int, piece: bytes) -> int:
@@ -247,7 +247,7 @@ class TcpProxy(Running):
         return passed
 
     def _room(self, way: Way, passed: int, there: int) -> int:
-        """How many bytes may be sent now: up to the next fault, and slowly if there is a limit."""
+        """Return how many bytes to send now, at most up to the next fault. Sleeps to enforce a rate limit."""
         with self._lock:
             stops = [fault.at - passed for fault in self._faults if fault.way is way and fault.at > passed]
         count = min([there, *stops])
@@ -258,7 +258,7 @@ class TcpProxy(Running):
         return count
 
     def _due(self, way: Way, passed: int) -> ByteFault | None:
-        """The fault for a connection that has transferred this many bytes and has more to send."""
+        """Return the fault, if any, for a connection that has transferred `passed` bytes and has more."""
         with self._lock:
             for fault, left in self._faults.items():
                 if fault.way is way and fault.at == passed and left > 0:
@@ -284,7 +284,7 @@ class TcpProxy(Running):
 
 
 class _Pair:
-    """A client's connection and the one that serves it."""
+    """A client's connection and the corresponding connection to the server."""
 
     def __init__(self, client: socket.socket, server: socket.socket) -> None:
         self.client = client
@@ -293,12 +293,12 @@ class _Pair:
         self.discarded: set[Way] = set()
 
     def check(self) -> None:
-        """Raise OSError after this has ended."""
+        """Raise OSError if the pair has been shut down."""
         if self.ended.is_set():
             raise ConnectionAbortedError
 
     def receive(self, source: socket.socket) -> bytes:
-        """The next bytes; none at the end."""
+        """Return the next bytes from `source`, or b"" at the end of the stream."""
         while True:
             self.check()
             try:
@@ -314,9 +314,10 @@ class _Pair:
                 view = view[sink.send(view) :]
 
     def end(self, *, reset: bool) -> None:
-        """End both sides, from any thread.
+        """Shut down both connections. Any thread may call this.
 
-        `close` sends a reset: shutting down the sending side first would be an orderly end.
+        For a reset, the sending side stays open until `close` sends the reset, because shutting it down first
+        would close the connection cleanly.
         """
         if self.ended.is_set():
             return
@@ -330,6 +331,6 @@ class _Pair:
                 each.shutdown(socket.SHUT_RD if reset else socket.SHUT_RDWR)
 
     def close(self) -> None:
-        """Release the sockets, after no thread uses them."""
+        """Release the sockets. Call this only when no thread uses them any more."""
         self.client.close()
         self.server.close()

@@ -1,4 +1,4 @@
-"""The fixtures of Azurite, for every folder of tests."""
+"""Fixtures that provide Azurite to all test folders."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.harness.storage.azurite import Azurite
 
 @pytest.fixture(scope="session")
 def azurite_program() -> Path:
-    """The program that node runs."""
+    """The path of Azurite's main script, which node runs."""
     return build.binary("azurite") / build.AZURITE.program
 
 
@@ -26,14 +26,14 @@ def azurite(servers_folder: Path, azurite_program: Path) -> Iterator[Azurite]:
 
 @pytest.fixture(scope="session")
 def azurite_tls(servers_folder: Path, azurite_program: Path, authority: Authority) -> Iterator[Azurite]:
-    """Azurite over TLS with a certificate of `authority`; it also accepts tokens."""
+    """Azurite over TLS, with a certificate from `authority`. It also accepts OAuth tokens."""
     with Azurite(servers_folder / "azurite-tls", azurite_program, authority) as server:
         yield server
 
 
 @pytest.fixture
 def container(azurite: Azurite, request: pytest.FixtureRequest) -> Iterator[str]:
-    """A container of this test's own on `azurite`; it is removed with all that is in it."""
+    """A container on `azurite` for this test alone. It is deleted afterwards with its contents."""
     name = f"test-{abs(hash(request.node.nodeid)):x}"
     azurite.root.make_container(name)
     yield name

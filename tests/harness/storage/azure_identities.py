@@ -1,8 +1,8 @@
 """Stubs on loopback for the services that give a program its identity in Azure.
 
-Each enforces the real service's rules for its callers, and records the requests. Their tokens have the form
-of Microsoft Entra ID's, so that Azurite accepts them. Sources: Microsoft identity platform, "OAuth 2.0 client
-credentials flow"; "How to use managed identities on a virtual machine to acquire an access token".
+Each stub enforces the real service's rules for its callers, and records the requests. The tokens have the
+format of Microsoft Entra ID's, so that Azurite accepts them. Sources: Microsoft identity platform, "OAuth 2.0
+client credentials flow"; "How to use managed identities on a virtual machine to acquire an access token".
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ ASSERTION = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"
 
 
 def token(seconds: int = 3600, audience: str = RESOURCE) -> str:
-    """A token in the form of Entra ID's; its signature is not checked here."""
+    """Return a token in Entra ID's format. Its signature is a dummy, which nothing in the tests checks."""
     now = int(time.time())
     claims = {
         "aud": audience,
@@ -42,7 +42,7 @@ def token(seconds: int = 3600, audience: str = RESOURCE) -> str:
 
 
 class Entra(Service):
-    """The token service of one tenant and one application, which has a secret or trusts other tokens."""
+    """Entra ID's token service for one tenant and one application, with a secret or a federated token."""
 
     PATH = f"/{TENANT}/oauth2/v2.0/token"
 
@@ -84,7 +84,7 @@ class Entra(Service):
 
 
 class Machine(Service):
-    """The metadata service of a machine of Azure; with `header`, that of App Service."""
+    """The metadata service of an Azure virtual machine or, with `header`, of App Service."""
 
     def __init__(
         self,
@@ -95,9 +95,10 @@ class Machine(Service):
         resource: str = RESOURCE,
         instance: str = "",
     ) -> None:
-        """`lives`: the lifetimes of the tokens in seconds, in order; the last one repeats.
+        """`lives` are the lifetimes of successive tokens in seconds. The last one repeats.
 
-        `issue` creates one. `instance` is the JSON of the virtual machine; without it there is none.
+        `issue` creates a token. `instance` is the virtual machine's metadata as JSON. Without it, no instance
+        metadata is served.
         """
         super().__init__()
         self._header = header
@@ -131,5 +132,5 @@ class Machine(Service):
 
 
 def refused(code: str, text: str, status: int = 400) -> HttpResponse:
-    """How both refuse."""
+    """Return an error response in the format that both services use."""
     return json_response(status, {"error": code, "error_description": text, "correlation_id": "1"})

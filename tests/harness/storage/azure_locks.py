@@ -1,9 +1,9 @@
-"""Immutability policies of single blobs, which Azurite lacks, in front of a real Azurite.
+"""A proxy in front of a real Azurite that adds the per-blob immutability policies that Azurite lacks.
 
-Everything else is forwarded. A policy's request is forwarded too, so that Azurite checks its signature: it
-answers 501 to a correct one, and 403 to any other. (With a shared access signature it answers 500, because
-its table of rights has no row for the request.) Source: Azure Storage REST API Reference, "Set Blob
-Immutability Policy".
+All other requests are forwarded. A policy request is forwarded too, so that Azurite checks its signature:
+Azurite responds with 501 to a valid one, and with 403 otherwise. (With a shared access signature it responds
+with 500, because its permission table has no row for this request.) Source: Azure Storage REST API Reference,
+"Set Blob Immutability Policy".
 """
 
 from __future__ import annotations
@@ -15,13 +15,13 @@ from tests.harness.client import connect
 from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
 from tests.harness.storage.azurite import ACCOUNT, Azurite
 
-#: Headers that are of one connection alone.
+#: Headers that apply to a single connection, and are therefore not forwarded.
 _CONNECTION_HEADERS = {"connection", "transfer-encoding", "keep-alive", "date", "server"}
 
 
 @dataclass(frozen=True)
 class Policy:
-    """How a blob is locked."""
+    """The immutability policy that was set on a blob."""
 
     blob: str
     mode: str
@@ -30,7 +30,7 @@ class Policy:
 
 
 class Immutable(HttpServer):
-    """A container with version-level immutability; with `heeds` False it answers like one without locks."""
+    """A container with version-level immutability. With `heeds=False`, it acts like one without locks."""
 
     def __init__(self, azurite: Azurite, *, heeds: bool = True) -> None:
         self._azurite, self._heeds = azurite, heeds
@@ -50,7 +50,7 @@ class Immutable(HttpServer):
         return HttpResponse(answer.status, content, headers)
 
     def lock(self, request: HttpRequest) -> dict[str, str]:
-        """Note the policy; the headers of the answer."""
+        """Record the requested policy, and return the response headers."""
         if not self._heeds:
             return {}
         mode = request.headers["x-ms-immutability-policy-mode"]

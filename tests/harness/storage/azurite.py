@@ -31,10 +31,10 @@ KEY = base64.b64encode(b"account key of tests, 64 bytes, as those of Azure's acc
 
 
 class Blobs:
-    """The account as its owner sees it."""
+    """A client for the storage account, with its owner's permissions."""
 
     def __init__(self, url: str, context: ssl.SSLContext | None = None) -> None:
-        """`url` is the account's."""
+        """`url` is the URL of the storage account."""
         self.url = url
         self.context = context
 
@@ -46,7 +46,7 @@ class Blobs:
         body: bytes = b"",
         headers: Mapping[str, str] | None = None,
     ) -> client.Answer:
-        """One request with a signature, whatever its answer's status."""
+        """Send a signed request, and return the response, whatever its status."""
         query = query or {}
         moment = datetime.now(UTC).strftime("%a, %d %b %Y %H:%M:%S GMT")
         sent = {"x-ms-date": moment, "x-ms-version": VERSION, **(headers or {})}
@@ -67,7 +67,7 @@ class Blobs:
         body: bytes = b"",
         headers: Mapping[str, str] | None = None,
     ) -> client.Answer:
-        """One request; raises HarnessError unless it succeeds."""
+        """Send a signed request, and return the response. Raises HarnessError unless it succeeds."""
         answer = self.request(method, path, query, body, headers)
         if answer.status >= 300:
             raise RequestError(f"{method} {path}: {answer.status} {answer.body.decode()[:500]}")
@@ -78,7 +78,7 @@ class Blobs:
         self.call_api("PUT", f"/{container}", {"restype": "container"})
 
     def remove_container(self, container: str) -> None:
-        """Remove a container and all that is in it."""
+        """Delete a container and its contents."""
         self.call_api("DELETE", f"/{container}", {"restype": "container"})
 
     def put(self, container: str, key: str, body: bytes) -> None:
@@ -86,7 +86,7 @@ class Blobs:
         self.call_api("PUT", f"/{container}/{key}", body=body, headers={"x-ms-blob-type": "BlockBlob"})
 
     def put_empty(self, container: str, keys: Sequence[str]) -> None:
-        """Write many empty blobs, over few persistent connections."""
+        """Write many empty blobs over a few persistent connections."""
         access = self.shared_access("cw")
 
         def put(some: Sequence[str]) -> None:
@@ -109,7 +109,7 @@ class Blobs:
         return self.call_api("GET", f"/{container}/{key}").body
 
     def keys_in(self, container: str, *, unfinished: bool = False) -> list[str]:
-        """The names of all blobs; with `unfinished` also of those that only have uncommitted blocks."""
+        """Return the names of all blobs. With `unfinished`, include those with only uncommitted blocks."""
         found: list[str] = []
         query = {"restype": "container", "comp": "list"}
         if unfinished:
@@ -122,12 +122,12 @@ class Blobs:
                 return found
 
     def unfinished(self, container: str) -> list[str]:
-        """Blobs that only have uncommitted blocks."""
+        """Return the names of the blobs that have only uncommitted blocks."""
         finished = self.keys_in(container)
         return [key for key in self.keys_in(container, unfinished=True) if key not in finished]
 
     def shared_access(self, rights: str = "racwdl", seconds: int = 3600) -> str:
-        """A signature (SAS) of the account that gives these rights on blobs for this long."""
+        """Return an account SAS that grants the permissions `rights` on blobs for `seconds`."""
         ends = (datetime.now(UTC) + timedelta(seconds=seconds)).strftime("%Y-%m-%dT%H:%M:%SZ")
         given = {"sv": "2020-04-08", "ss": "b", "srt": "co", "sp": rights, "se": ends, "spr": "https,http"}
         text = "\n".join([ACCOUNT, rights, "b", "co", "", ends, "", given["spr"], given["sv"], ""])
@@ -135,7 +135,7 @@ class Blobs:
 
 
 class Azurite(Running):
-    """One Azurite with one folder; over TLS it accepts tokens of any issuer in the right form."""
+    """An Azurite with its data in one folder. Over TLS, it accepts any issuer's well-formed tokens."""
 
     def __init__(self, folder: Path, program: Path, authority: Authority | None = None) -> None:
         self.folder = folder
@@ -159,17 +159,17 @@ class Azurite(Running):
         )
 
     def start(self) -> None:
-        """Start it and wait until it answers."""
+        """Start the server, and wait until it responds."""
         (self.folder / "data").mkdir(parents=True, exist_ok=True)
         self.process.start()
         self.process.wait_ready(self.answers, seconds=60)
 
     def stop(self) -> None:
-        """End it; its content stays."""
+        """Stop the server. Its data is kept."""
         self.process.stop()
 
     def answers(self) -> bool:
-        """Whether it serves now."""
+        """Whether the server is serving requests."""
         try:
             return self.root.request("GET", "/", {"comp": "list"}).status == 200
         except HarnessError:

@@ -18,10 +18,10 @@ from tests.harness.running import Running
 
 
 class FakeGcs(Running):
-    """One server; its content goes with it."""
+    """One server. Its data is lost when it stops."""
 
     def __init__(self, folder: Path, binary: Path, port: int = 0, public_host: str = "") -> None:
-        """`public_host`: the clients' host and port, for example a proxy's; the XML API checks it."""
+        """`public_host` is the host and port that clients use, such as a proxy's. The XML API checks it."""
         self.port = port or free_ports(1)[0]
         self.url = f"http://127.0.0.1:{self.port}"
         self.process = ServerProcess(
@@ -34,19 +34,19 @@ class FakeGcs(Running):
         )
 
     def start(self) -> None:
-        """Start it and wait until it answers."""
+        """Start the server, and wait until it responds."""
         self.process.start()
         self.process.wait_ready(self.answers)
 
     def answers(self) -> bool:
-        """Whether it serves now."""
+        """Whether the server is serving requests."""
         try:
             return client.request("GET", f"{self.url}/storage/v1/b?project=test").status == 200
         except HarnessError:
             return False
 
     def call_api(self, method: str, path: str, body: bytes = b"") -> client.Answer:
-        """One request; raises HarnessError unless it succeeds."""
+        """Send a request, and return the response. Raises HarnessError unless it succeeds."""
         headers = {"Content-Type": "application/json"}
         answer = client.request(method, self.url + path, body=body, headers=headers)
         if answer.status >= 300:
@@ -58,12 +58,12 @@ class FakeGcs(Running):
         self.call_api("POST", "/storage/v1/b?project=test", json.dumps({"name": bucket}).encode())
 
     def remove_bucket(self, bucket: str) -> None:
-        """Remove a bucket and all that is in it."""
+        """Delete a bucket and its contents."""
         self.empty_bucket(bucket)
         self.call_api("DELETE", f"/storage/v1/b/{bucket}")
 
     def empty_bucket(self, bucket: str) -> None:
-        """Remove all that is in a bucket."""
+        """Delete all objects in a bucket."""
         for key in self.keys_in(bucket):
             self.call_api("DELETE", f"/storage/v1/b/{bucket}/o/{quote(key, safe='')}")
 
@@ -77,7 +77,7 @@ class FakeGcs(Running):
         return self.call_api("GET", f"/storage/v1/b/{bucket}/o/{quote(key, safe='')}?alt=media").body
 
     def keys_in(self, bucket: str) -> list[str]:
-        """The names of all objects."""
+        """Return the names of all objects in a bucket."""
         found: list[str] = []
         query: dict[str, str] = {}
         while True:
@@ -88,5 +88,5 @@ class FakeGcs(Running):
             query["pageToken"] = page["nextPageToken"]
 
     def stop(self) -> None:
-        """End it."""
+        """Stop the server."""
         self.process.stop()

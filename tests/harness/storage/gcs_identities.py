@@ -35,7 +35,7 @@ IMPERSONATION = f"/v1/projects/-/serviceAccounts/{EMAIL}:generateAccessToken"
 
 
 class AccountKey:
-    """A service account's key: Google's key file, and the verification of its tokens."""
+    """A service account key. It provides Google's key file, and verifies tokens signed with the key."""
 
     def __init__(self, bits: int = 2048) -> None:
         self._key = rsa.generate_private_key(public_exponent=65537, key_size=bits)
@@ -43,7 +43,7 @@ class AccountKey:
 
     @property
     def pem(self) -> str:
-        """The private key as in the file."""
+        """The private key as PEM, as it appears in the key file."""
         form = serialization.PrivateFormat.PKCS8
         return self._key.private_bytes(
             serialization.Encoding.PEM, form, serialization.NoEncryption()
@@ -51,7 +51,7 @@ class AccountKey:
 
     @property
     def file(self) -> str:
-        """`credentials.json`."""
+        """The contents of `credentials.json`."""
         return json.dumps(
             {
                 "type": "service_account",
@@ -65,7 +65,7 @@ class AccountKey:
         )
 
     def claims(self, token: str) -> dict[str, Any]:
-        """The claims of a token that this key signed; otherwise InvalidSignature."""
+        """Return the claims of a token. Raises InvalidSignature unless this key signed it."""
         text, _, signature = token.rpartition(".")
         self._key.public_key().verify(_decoded(signature), text.encode(), padding.PKCS1v15(), hashes.SHA256())
         head, claims = (json.loads(_decoded(part)) for part in text.split("."))
@@ -75,9 +75,10 @@ class AccountKey:
 
 
 class GoogleMetadata(Service):
-    """The metadata service of a machine or pod; `lives`: seconds that each token lasts, the last for ever.
+    """The metadata service of a Google Cloud machine or pod.
 
-    `identify` makes a token that proves its identity to this audience.
+    `lives` are the lifetimes of successive access tokens in seconds. The last one repeats. `identify` creates
+    an identity token for a given audience.
     """
 
     def __init__(self, *lives: int, identify: Callable[[str], str] = lambda _: "") -> None:
@@ -89,7 +90,7 @@ class GoogleMetadata(Service):
 
     @property
     def host(self) -> str:
-        """As GCE_METADATA_HOST has it."""
+        """The host and port, as the value for GCE_METADATA_HOST."""
         return urlsplit(self.url).netloc
 
     def answer(self, request: HttpRequest) -> HttpResponse:
@@ -112,7 +113,10 @@ class GoogleMetadata(Service):
 
 
 class TokenExchange(Service):
-    """Google's STS and its IAM: a trusted token becomes Google's, and that a service account's."""
+    """Google's STS and IAM services.
+
+    STS exchanges a trusted token for a federated one, and IAM exchanges that for a service account's token.
+    """
 
     PATH = "/v1/token"
 
@@ -163,7 +167,7 @@ class TokenGiver(Service):
 
 
 class Caller(NamedTuple):
-    """Whom AWS would take a signed request for."""
+    """The caller that AWS would identify from a signed request."""
 
     key: str
     session: str
@@ -171,10 +175,11 @@ class Caller(NamedTuple):
 
 
 def signed_caller(token: str, secrets: Mapping[str, str]) -> Caller | None:
-    """The signer of a GetCallerIdentity request, as Google has AWS verify the token.
+    """Return the signer of a GetCallerIdentity request, which is how Google has AWS verify a token.
 
-    None if it is not such a request, is not signed with one of these keys, or is for another audience or
-    time. Sources: AIP-4117; AWS Identity and Access Management User Guide, "Create a signed AWS API request".
+    Returns None if the token is not such a request, is not signed with one of the keys in `secrets`, or has
+    the wrong audience or time. Sources: AIP-4117; AWS Identity and Access Management User Guide, "Create a
+    signed AWS API request".
     """
     request = json.loads(unquote(token))
     headers = {each["key"].lower(): each["value"] for each in request["headers"]}
@@ -207,7 +212,10 @@ def signed_caller(token: str, secrets: Mapping[str, str]) -> Caller | None:
 def external_account(
     url: str, token_file: str, *, account: bool = False, source: Mapping[str, Any] | None = None
 ) -> str:
-    """`credentials.json` of workload identity federation with this exchange; `source` instead of a file."""
+    """Return a `credentials.json` for workload identity federation with the `TokenExchange` at `url`.
+
+    If given, `source` is the credential source in place of `token_file`.
+    """
     of_amazon = "environment_id" in (source or {})
     given: dict[str, Any] = {
         "type": "external_account",

@@ -1,7 +1,8 @@
-"""Resumable uploads of Google Cloud Storage by Google's own rules, which fake-gcs-server does not follow.
+"""A stub for resumable uploads to Google Cloud Storage that follows Google's rules, unlike fake-gcs-server.
 
-A test decides what happens to each part. Source: Cloud Storage documentation, "Resumable uploads": requests
-and answers, the persisted bytes, and that each part except the last is a multiple of 256 KiB.
+A test decides what happens to each part. Source: Cloud Storage documentation, "Resumable uploads", for the
+requests and responses, the persisted bytes, and the rule that each part except the last is a multiple of 256
+KiB.
 """
 
 from __future__ import annotations
@@ -23,59 +24,59 @@ _EXTENT = re.compile(r"bytes (?:(\d+)-(\d+)|\*)/(\d+|\*)")
 
 
 class UploadFault(StrEnum):
-    """What happens to a request with bytes of an object."""
+    """What happens to a request that uploads part of an object."""
 
     NOTHING = "nothing"
-    #: The first 256 KiB are kept, and the answer says so.
+    #: The first 256 KiB are stored, and the response reports that.
     TAKES_LITTLE = "takes little"
-    #: All is kept, and the connection ends without an answer.
+    #: Everything is stored, but the connection closes without a response.
     LOSES_ANSWER = "loses its answer"
-    #: The first 512 KiB are kept, and the connection ends.
+    #: The first 512 KiB are stored, and the connection closes.
     CUTS = "cuts"
-    #: Nothing is kept, and it is too busy.
+    #: Nothing is stored, and the response is 503.
     BUSY = "busy"
-    #: The upload is forgotten.
+    #: The upload session is discarded, and the response is 410.
     FORGETS = "forgets"
-    #: It is answered that nothing more came in.
+    #: Nothing is stored, and the response reports no progress.
     STANDS_STILL = "stands still"
 
 
 @dataclass
 class Upload:
-    """One upload under way."""
+    """An upload in progress."""
 
     name: str
     kept: bytearray = field(default_factory=bytearray)
-    #: What the service asserts when it is whole.
+    #: Whether the service reports the upload as complete.
     whole: bool = False
-    #: What was said of it when it was begun, and the query.
+    #: The object metadata and the query parameters of the request that started the upload.
     about: dict[str, Any] = field(default_factory=dict)
     query: dict[str, list[str]] = field(default_factory=dict)
 
 
 class ResumableService(HttpServer):
-    """The service; it only supports uploads, and `head` of an object by the XML API."""
+    """The stub service. It supports only uploads, deletions, and `head` of an object through the XML API."""
 
     def __init__(self, *befalls: UploadFault, context: ssl.SSLContext | None = None) -> None:
-        """`befalls`: one fault for each request with bytes, in order; then there are no more."""
+        """`befalls` holds one fault for each request that uploads data, in order. Later requests get none."""
         self.faults = list(befalls)
         self.uploads: dict[str, Upload] = {}
         self.objects: dict[str, bytes] = {}
-        #: What was said of each object, and the query of its upload.
+        #: The metadata and the query parameters with which each object was uploaded.
         self.object_metadata: dict[str, dict[str, Any]] = {}
         self.queries: dict[str, dict[str, list[str]]] = {}
-        #: What it keeps of what is said of an object: all, or nothing.
+        #: Whether responses confirm an object's metadata. If False, all of it is dropped.
         self.heeds = True
-        #: Whether it has other bytes than were sent.
+        #: Whether the service stores different bytes than it was sent.
         self.spoils = False
-        #: The generation that is there when it is looked at: 7, of the upload, or another one's since.
+        #: The generation that HEAD reports. "7" is the upload's own, and any other value means a later write.
         self.there = "7"
         self.aborted: list[str] = []
         self.deleted: list[str] = []
         self.request_summaries: list[str] = []
-        #: The values of the header Authorization.
+        #: The Authorization header values received.
         self.shown: set[str] = set()
-        #: The types of the bytes of parts.
+        #: The content types with which parts were uploaded.
         self.types: set[str] = set()
         super().__init__(self._reply, context=context)
 
@@ -105,7 +106,7 @@ class ResumableService(HttpServer):
         return 200, {"Location": f"https://elsewhere.invalid{urlsplit(path).path}?upload_id={session}"}, ""
 
     def put(self, path: str, body: bytes, extent: str) -> tuple[int, dict[str, str], str]:
-        """Accept bytes, or answer how many there are."""
+        """Accept a part, or report how many bytes are stored."""
         upload = self.uploads.get(_session(path))
         if upload is None:
             return 410, {}, ""
@@ -120,7 +121,7 @@ class ResumableService(HttpServer):
         return self._take(path, upload, body, total)
 
     def abort(self, path: str, _body: bytes, _extent: str) -> tuple[int, dict[str, str], str]:
-        """The upload ends without an object; or an object is deleted."""
+        """Cancel an upload without creating an object, or delete an object."""
         if "upload_id" not in path:
             name = unquote(urlsplit(path).path.rpartition("/")[2])
             self.deleted.append(name)
@@ -133,7 +134,7 @@ class ResumableService(HttpServer):
         return 499, {}, ""
 
     def head(self, path: str, _body: bytes, _extent: str) -> tuple[int, dict[str, str], str]:
-        """An object's size."""
+        """Respond with an object's size and generation."""
         found = self.objects.get(urlsplit(path).path.partition("/bucket/")[2])
         if found is None:
             return 404, {}, ""

@@ -27,7 +27,7 @@ STS = "https://sts.amazonaws.com/doc/2011-06-15/"
 
 @dataclass(frozen=True)
 class Temporary:
-    """Keys that end."""
+    """Temporary credentials: access keys with a session token and a lifetime."""
 
     keys: Keys
     token: str = field(default="", repr=False)
@@ -35,8 +35,8 @@ class Temporary:
 
     @property
     def expiration(self) -> str:
-        """When they end, if they are given now."""
-        # The services give whole seconds, which is too coarse for the shortest lives in tests.
+        """The expiry timestamp, if the credentials are issued now."""
+        # The real services use whole seconds, which is too coarse for the shortest lifetimes in tests.
         fraction = ".%f" if self.seconds < 60 else ""
         return (datetime.now(UTC) + timedelta(seconds=self.seconds)).strftime(f"%Y-%m-%dT%H:%M:%S{fraction}Z")
 
@@ -45,14 +45,14 @@ Issue = Callable[[], Temporary]
 
 
 class Service(HttpServer):
-    """Answers by `answer`; `override` answers in its place while it is set."""
+    """The base class of the stubs. It responds by calling `answer`, or with `override` while that is set."""
 
     def __init__(self, context: ssl.SSLContext | None = None, host: str = "127.0.0.1") -> None:
         self.override: HttpResponse | None = None
         super().__init__(lambda request: self.override or self.answer(request), context=context, host=host)
 
     def answer(self, request: HttpRequest) -> HttpResponse:
-        """The service's answer."""
+        """Return the response to a request. Subclasses implement this."""
         raise AssertionError(f"{type(self).__name__} has no answer to {request.method} {request.target}")
 
     @property
@@ -62,7 +62,7 @@ class Service(HttpServer):
 
 
 class InstanceMetadata(Service):
-    """The metadata service of EC2, version 2: it requires a token that was requested by PUT."""
+    """EC2's instance metadata service, version 2, which requires a session token obtained with PUT."""
 
     def __init__(self, issue: Issue, role: str = ROLE, region: str = "eu-north-1") -> None:
         super().__init__()
@@ -97,7 +97,7 @@ class InstanceMetadata(Service):
 
 
 class PodIdentityAgent(Service):
-    """The agent of EKS Pod Identity: the keys go to whom the token that is in the file now proves."""
+    """The EKS Pod Identity agent. It gives keys to callers that present the token file's current content."""
 
     PATH = "/v1/credentials"
 
@@ -123,7 +123,7 @@ class PodIdentityAgent(Service):
 
 
 class TokenService(Service):
-    """Amazon's STS with AssumeRoleWithWebIdentity only; it accepts the tokens that `trusts` accepts."""
+    """Amazon's STS, limited to AssumeRoleWithWebIdentity. `trusts` decides which tokens it accepts."""
 
     def __init__(
         self,
@@ -186,7 +186,7 @@ class OpenIdIssuer(Service):
 
 
 def refused(code: str, status: int) -> HttpResponse:
-    """How STS refuses."""
+    """Return an error response in the format of STS."""
     error = f"<Error><Type>Sender</Type><Code>{code}</Code><Message>said by a test</Message></Error>"
     return HttpResponse(
         status, f'<ErrorResponse xmlns="{STS}">{error}<RequestId>1</RequestId></ErrorResponse>'

@@ -1,4 +1,4 @@
-"""A MinIO server: an S3 store, with users whose rights a test chooses."""
+"""A MinIO server: an S3 store with users whose permissions a test chooses."""
 
 from __future__ import annotations
 
@@ -29,25 +29,28 @@ ROOT = Keys("root-of-tests", "secret-of-tests")
 
 @dataclass(frozen=True)
 class OpenId:
-    """The issuer whose tokens a MinIO exchanges for temporary keys, and the keys' rights."""
+    """The issuer whose tokens MinIO exchanges for temporary keys, and the policy of those keys."""
 
-    #: URL of the issuer; MinIO reads what it publishes when it starts.
+    #: The issuer's URL. MinIO reads the issuer's published configuration at start-up.
     issuer: str
     audience: str
-    #: The name of a policy; it may be made afterwards.
+    #: The name of a policy, which may be created later.
     policy: str
-    #: What trusts the issuer, where that is not the authority of MinIO's own certificate.
+    #: The CA that verifies the issuer, if it differs from the CA of MinIO's own certificate.
     ca_file: Path | None = None
 
     @property
     def role(self) -> str:
-        """MinIO's name for the role: the hash of the audience, in a server without a region."""
+        """The role's ARN.
+
+        MinIO derives it from a hash of the audience. This form is for a server without a region.
+        """
         digest = hashlib.sha1(self.audience.encode(), usedforsecurity=False).digest()
         return f"arn:minio:iam:::role/{base64.urlsafe_b64encode(digest).rstrip(b'=').decode()}"
 
     @property
     def variables(self) -> dict[str, str]:
-        """How MinIO is told."""
+        """The environment variables that configure MinIO for this issuer."""
         return {
             "MINIO_IDENTITY_OPENID_CONFIG_URL": f"{self.issuer}/.well-known/openid-configuration",
             "MINIO_IDENTITY_OPENID_CLIENT_ID": self.audience,
@@ -56,10 +59,10 @@ class OpenId:
 
 
 class Minio(Running):
-    """One MinIO server with one folder.
+    """One MinIO server with its data in one folder.
 
-    `root` is the service with the owner's rights; `add_user` creates others. It may be stopped, killed and
-    started again, with the same address and content.
+    `root` is a client with the owner's permissions, and `add_user` creates others. The server can be stopped,
+    killed and restarted, and keeps its address and data.
     """
 
     def __init__(
@@ -73,11 +76,11 @@ class Minio(Running):
         domain: str = "",
         region: str = "",
     ) -> None:
-        """`authority` enables TLS with a certificate of that authority, which the server also trusts.
+        """`authority` enables TLS with a certificate from that CA, which the server also trusts.
 
-        With `kms_key` it encrypts with its own key of this name. It listens only on `address`: for example a
-        Kubernetes node's, which pods reach. With `domain` it also has that name, with buckets as subdomains;
-        with another `region` it refuses signatures for the usual one.
+        With `kms_key`, the server encrypts with a built-in key of that name. It listens only on `address`,
+        which may be that of a Kubernetes node so that pods can reach it. With `domain`, it also serves that
+        name, with buckets as subdomains. With a `region`, it rejects signatures for the default region.
         """
         self.folder = folder
         self.ca_file = authority.ca_file if authority else None
@@ -119,30 +122,30 @@ class Minio(Running):
         )
 
     def start(self) -> None:
-        """Start it and wait until it answers."""
+        """Start the server, and wait until it responds."""
         (self.folder / "data").mkdir(parents=True, exist_ok=True)
         self.process.start()
         self.process.wait_ready(self.answers)
 
     def stop(self) -> None:
-        """End it; its content stays."""
+        """Stop the server. Its data is kept."""
         self.process.stop()
 
     def kill(self) -> None:
-        """End it as a crash does."""
+        """Kill the server to simulate a crash."""
         self.process.kill()
 
     def answers(self) -> bool:
-        """Whether it serves now: its health check succeeds before it has loaded its users and buckets."""
+        """Whether the server is ready. Its own health check passes before users and buckets are loaded."""
         try:
-            # Listing users waits for the first load of all policies, which drops any added meanwhile.
+            # Listing users blocks until the initial load of policies, which drops any policy added meanwhile.
             paths = ("/", f"{ADMIN}/list-users")
             return all(self.root.request("GET", path).status == 200 for path in paths)
         except HarnessError:
             return False
 
     def install_client(self, folder: Path) -> None:
-        """Put an `mc` into the folder, whose alias `store` is this server's administrator."""
+        """Write an `mc` wrapper into the folder. Its alias `store` is this server, as the administrator."""
         scheme, _, host = self.url.partition("://")
         variables = {
             "MC_HOST_store": f"{scheme}://{ROOT.access_key}:{ROOT.secret_key}@{host}",
@@ -156,14 +159,14 @@ class Minio(Running):
         (folder / "mc").chmod(0o700)
 
     def add_policy(self, name: str, actions: Sequence[str], buckets: Sequence[str]) -> None:
-        """A policy that allows only `actions` ("s3:PutObject", ...) in `buckets` and below."""
+        """Create a policy that allows only `actions` ("s3:PutObject", ...) on `buckets` and their objects."""
         resources = [f"arn:aws:s3:::{bucket}{rest}" for bucket in buckets for rest in ("", "/*")]
         statement = {"Effect": "Allow", "Action": list(actions), "Resource": resources}
         policy = json.dumps({"Version": "2012-10-17", "Statement": [statement]}).encode()
         self.root.call_api("PUT", f"{ADMIN}/add-canned-policy", {"name": name}, policy)
 
     def add_user(self, name: str, secret: str, actions: Sequence[str], buckets: Sequence[str]) -> S3:
-        """A user with a policy of the same name: see `add_policy`."""
+        """Create a user with a policy of the same name (see `add_policy`), and return a client for it."""
         self.add_policy(name, actions, buckets)
         user = json.dumps({"secretKey": secret, "status": "enabled"}).encode()
         self.root.call_api("PUT", f"{ADMIN}/add-user", {"accessKey": name}, _sealed(ROOT.secret_key, user))
@@ -172,10 +175,10 @@ class Minio(Running):
         return S3(self.url, Keys(name, secret), self._context)
 
     def copy_on_disk(self, bucket: str, key: str, keys: Iterable[str]) -> None:
-        """Make many objects of a small one, quicker than by requests.
+        """Copy a small object to many keys directly on disk, which is faster than sending requests.
 
-        MinIO has a folder for each object, and in it the file xl.meta, which holds all of a small one
-        and not its name.
+        MinIO keeps each object in its own folder. The file xl.meta in that folder holds all of a small
+        object, but not its name.
         """
         root = self.folder / "data" / bucket
         content = (root / key / "xl.meta").read_bytes()
@@ -184,11 +187,11 @@ class Minio(Running):
             (root / each / "xl.meta").write_bytes(content)
 
     def remove_on_disk(self, bucket: str, prefix: str) -> None:
-        """Remove all objects below a prefix, quicker than by requests."""
+        """Delete all objects under a prefix directly on disk, which is faster than sending requests."""
         shutil.rmtree(self.folder / "data" / bucket / prefix)
 
     def remove_user(self, name: str) -> None:
-        """Its keys are invalid from now on."""
+        """Delete a user, which invalidates the user's keys."""
         self.root.call_api("DELETE", f"{ADMIN}/remove-user", {"accessKey": name})
 
 
@@ -202,11 +205,12 @@ def _place(authority: Authority, folder: Path, hosts: tuple[str, ...]) -> None:
 
 
 def _sealed(password: str, plain: bytes) -> bytes:
-    """Encrypt a body for MinIO's admin interface, which takes no plain secret keys.
+    """Encrypt a request body for MinIO's admin API, which does not accept secret keys in plain text.
 
-    The form is madmin-go's `EncryptData`: salt (32 bytes), the byte 2 for PBKDF2 with AES-256-GCM,
-    nonce (8), then the fragments of secure-io's stream, here a single one of at most 16 KiB: the
-    last fragment's associated data is 0x80 and the tag of nothing under the sequence number 0.
+    The format is that of madmin-go's `EncryptData`: a salt (32 bytes), the byte 2 for PBKDF2 with
+    AES-256-GCM, a nonce (8 bytes), and then the fragments of a secure-io stream. Here there is a single
+    fragment of at most 16 KiB. The last fragment's associated data is 0x80, followed by the tag of an empty
+    message with sequence number 0.
     """
     assert len(plain) <= 1 << 14, "more than one fragment"
     salt, nonce = os.urandom(32), os.urandom(8)

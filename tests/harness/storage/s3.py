@@ -1,6 +1,6 @@
-"""Signed S3 requests: what a test asks a store without the adapter that it tests.
+"""A small S3 client with which tests access a store independently of the adapter under test.
 
-Signature: AWS Signature Version 4, with the hash of the complete body.
+Requests are signed with AWS Signature Version 4, using the hash of the complete body.
 https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_sigv-create-signed-request.html
 """
 
@@ -24,7 +24,7 @@ NAMESPACE = {"s3": "http://s3.amazonaws.com/doc/2006-03-01/"}
 
 @dataclass(frozen=True)
 class Keys:
-    """An access key and its secret; those that last for a while only have a session token, too."""
+    """An access key and its secret. Temporary keys also have a session token."""
 
     access_key: str
     secret_key: str = field(repr=False)
@@ -33,14 +33,14 @@ class Keys:
 
 @dataclass(frozen=True)
 class Upload:
-    """A multipart upload that was begun and neither completed nor aborted."""
+    """A multipart upload that was started, but neither completed nor aborted."""
 
     key: str
     upload_id: str
 
 
 class S3:
-    """An S3 service as one user sees it, with path-style addresses."""
+    """An S3 client for one user, with path-style addresses."""
 
     def __init__(
         self, url: str, keys: Keys, context: ssl.SSLContext | None = None, region: str = REGION
@@ -58,7 +58,10 @@ class S3:
         body: bytes = b"",
         headers: Mapping[str, str] | None = None,
     ) -> client.Answer:
-        """One signed request, whatever its answer's status; more headers by their names in lower case."""
+        """Send a signed request, and return the response, whatever its status.
+
+        The names in `headers` must be in lower case.
+        """
         target = quote(path, safe="/-_.~")
         arguments = "&".join(
             f"{_escape(name)}={_escape(value)}" for name, value in sorted((query or {}).items())
@@ -76,7 +79,7 @@ class S3:
         body: bytes = b"",
         headers: Mapping[str, str] | None = None,
     ) -> client.Answer:
-        """One signed request; raises HarnessError unless it succeeds."""
+        """Send a signed request, and return the response. Raises HarnessError unless it succeeds."""
         answer = self.request(method, path, query, body, headers)
         if answer.status >= 300:
             raise RequestError(
@@ -89,7 +92,7 @@ class S3:
         self.call_api("PUT", f"/{bucket}")
 
     def make_lockable(self, bucket: str) -> None:
-        """Create a bucket whose objects may be locked; it also keeps old versions."""
+        """Create a bucket with Object Lock enabled, which also enables versioning."""
         self.call_api("PUT", f"/{bucket}", headers={"x-amz-bucket-object-lock-enabled": "true"})
 
     def make_versioned(self, bucket: str) -> None:
@@ -106,7 +109,7 @@ class S3:
         return self.call_api("GET", f"/{bucket}/{key}").body
 
     def keys_in(self, bucket: str, prefix: str = "") -> list[str]:
-        """The keys of all objects with this `prefix`."""
+        """Return the keys of all objects that start with `prefix`."""
         found: list[str] = []
         query = {"list-type": "2", "prefix": prefix}
         while True:
@@ -118,7 +121,7 @@ class S3:
             query["continuation-token"] = token
 
     def uploads(self, bucket: str, prefix: str = "") -> list[Upload]:
-        """Unfinished uploads. MinIO lists them only for the prefix "" and for an exact key."""
+        """Return the unfinished uploads. MinIO lists them only for the prefix "" or for an exact key."""
         page = _xml(self.call_api("GET", f"/{bucket}", {"uploads": "", "prefix": prefix}))
         return [
             Upload(each.findtext("s3:Key", "", NAMESPACE), each.findtext("s3:UploadId", "", NAMESPACE))
@@ -126,7 +129,7 @@ class S3:
         ]
 
     def begin_upload(self, bucket: str, key: str) -> Upload:
-        """Begin a multipart upload and leave it, as a killed program does."""
+        """Start a multipart upload and abandon it, as a killed program does."""
         page = _xml(self.call_api("POST", f"/{bucket}/{key}", {"uploads": ""}))
         return Upload(key, page.findtext("s3:UploadId", "", NAMESPACE))
 
@@ -139,7 +142,7 @@ class S3:
                 self.call_api("DELETE", f"/{bucket}/{key}", {"versionId": version})
 
     def remove_bucket(self, bucket: str) -> None:
-        """Remove a bucket and all that is in it."""
+        """Delete a bucket and its contents."""
         self.empty(bucket)
         self.call_api("DELETE", f"/{bucket}")
 
@@ -153,7 +156,7 @@ class S3:
 
 
 def listing(sizes: Mapping[str, int], following: str = "") -> str:
-    """The answer to a LIST (ListObjectsV2) of these keys; `following`: the token of the next page."""
+    """Return a ListObjectsV2 response body for these keys. `following` is the token for the next page."""
     contents = "".join(
         f"<Contents><Key>{key}</Key><LastModified>2020-12-01T02:00:00.000Z</LastModified>"
         f'<ETag>"1"</ETag><Size>{size}</Size></Contents>'
@@ -175,7 +178,7 @@ def signature(
     *,
     region: str = REGION,
 ) -> dict[str, str]:
-    """The headers that sign a request; `path` and `query` are escaped, the query's names sorted."""
+    """Return the headers of a signed request. `path` and `query` must be escaped, and `query` sorted."""
     moment = datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
     headers = {
         "host": host,

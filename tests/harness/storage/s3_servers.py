@@ -1,4 +1,4 @@
-"""S3 servers besides MinIO that people use, or that differ in their behaviour."""
+"""S3 servers other than MinIO, chosen because they are in common use or behave differently."""
 
 from __future__ import annotations
 
@@ -15,24 +15,25 @@ from tests.harness.process import ServerProcess
 from tests.harness.running import Running
 from tests.harness.storage.s3 import REGION, S3, Keys
 
-#: Garage takes no keys of another form.
+#: Garage accepts keys only in this format.
 ROOT = Keys("GK" + "01" * 12, "23" * 32)
 Words = Sequence[str | Path]
 
 
 def no_set_up(_binary: Path, _folder: Path) -> None:
-    """Most servers are ready as soon as they run."""
+    """Do nothing. Most servers are ready as soon as they run."""
 
 
 class S3Program(NamedTuple):
-    """How a server is started: by its binary, the folder for its files and its port."""
+    """How to start a server. `command` takes its binary, the folder for its files, and its port."""
 
     command: Callable[[Path, Path, int], Words]
-    #: Its name for `build.binary`, if that is not the server's.
+    #: The name to pass to `build.binary`, if it differs from the server's name.
     binary: str = ""
-    #: Whether the target is a folder of Python packages.
+    #: Whether the build target is a folder of Python packages.
     is_python: bool = False
-    #: Called once the server runs, until it succeeds: raises HarnessError while the server starts.
+    #: Called repeatedly after the start until it succeeds. It raises HarnessError while the server is
+    #: starting.
     set_up: Callable[[Path, Path], None] = no_set_up
 
 
@@ -70,7 +71,7 @@ def _garage(binary: Path, folder: Path, port: int) -> Words:
 
 
 def _set_up_garage(binary: Path, folder: Path) -> None:
-    """Give its only node a role, and let our keys create buckets."""
+    """Assign a role to Garage's only node, and allow the `ROOT` keys to create buckets."""
 
     def garage(*words: str) -> str:
         command = [str(binary), "--config", str(folder / "garage.toml"), *words]
@@ -87,7 +88,7 @@ def _set_up_garage(binary: Path, folder: Path) -> None:
 
 
 def _seaweedfs(binary: Path, folder: Path, port: int) -> Words:
-    """A master, a volume server, a filer and the gateway for S3 in one process."""
+    """Return the command that runs a master, a volume server, a filer and the S3 gateway in one process."""
     credentials = {"accessKey": ROOT.access_key, "secretKey": ROOT.secret_key}
     identity = {"name": "tests", "credentials": [credentials], "actions": ["Admin"]}
     (folder / "identities.json").write_text(json.dumps({"identities": [identity]}), encoding="utf-8")
@@ -121,10 +122,10 @@ S3_PROGRAMS = {
 
 
 class S3Server(Running):
-    """One server with one folder; `root` is the service as its owner sees it."""
+    """One S3 server with its data in one folder. `root` is a client with the owner's permissions."""
 
     def __init__(self, name: str, folder: Path, target: Path) -> None:
-        """`name` is one of `S3_PROGRAMS`, and `target` is what the harness built for it."""
+        """`name` is a key of `S3_PROGRAMS`, and `target` is the path that `build.binary` returned for it."""
         self._program = S3_PROGRAMS[name]
         self._binary = target
         self._folder = folder
@@ -137,20 +138,20 @@ class S3Server(Running):
         self.process = ServerProcess(name, command, log=folder / f"{name}.log", variables=variables)
 
     def answers(self) -> bool:
-        """Whether it serves now."""
+        """Whether the server is serving requests."""
         try:
             return self.root.request("GET", "/").status == 200
         except HarnessError:
             return False
 
     def uploads(self, bucket: str) -> list[str]:
-        """The keys of unfinished uploads; some servers answer 404 if there are none."""
+        """Return the keys of unfinished uploads. Some servers respond with 404 if there are none."""
         if self.root.request("GET", f"/{bucket}", {"uploads": ""}).status == 404:
             return []
         return [upload.key for upload in self.root.uploads(bucket)]
 
     def start(self) -> None:
-        """Start it and wait until it answers."""
+        """Start the server, and wait until it responds."""
         self.process.start()
         self.process.wait_ready(self._is_set_up)
         self.process.wait_ready(self.answers)
@@ -163,5 +164,5 @@ class S3Server(Running):
         return True
 
     def stop(self) -> None:
-        """End it; its content stays."""
+        """Stop the server. Its data is kept."""
         self.process.stop()

@@ -1,6 +1,7 @@
-"""A bucket with archive tiers, tags and lifecycle rules, whose objects are the files of a folder.
+"""A stub bucket with archive tiers, tags and lifecycle rules, whose objects are the files in a folder.
 
-No S3 server of the tests has tiers. Source: Amazon S3 User Guide, "Working with archived objects".
+None of the S3 servers that the tests use has tiers. Source: Amazon S3 User Guide, "Working with archived
+objects".
 """
 
 from __future__ import annotations
@@ -18,20 +19,20 @@ TIERING = "INTELLIGENT_TIERING"
 
 
 class TieredS3(HttpServer):
-    """Serves the folder as the bucket `BUCKET`. It checks no signature, only its region."""
+    """Serves the folder as the bucket `BUCKET`. It checks only a signature's region, not its validity."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.region = "us-east-1"
-        #: The class of each archived object.
+        #: The storage class of each archived object.
         self.classes: dict[str, str] = {}
-        #: Objects whose thaw was requested, and whether it has ended.
+        #: The objects for which a thaw (an S3 restore) was requested, and whether it has finished.
         self.thawed: dict[str, bool] = {}
-        #: Whether every class can be read at once, as GLACIER at OVH and Yandex.
+        #: Whether every storage class can be read immediately, like GLACIER at OVH and Yandex.
         self.instant = False
-        #: The XML of the tags by key, and that of the rules.
+        #: The XML of each object's tags, by key.
         self.tags: dict[str, str] = {}
-        #: None: nobody may read them.
+        #: The XML of the lifecycle rules. With None, reading them is denied.
         self.rules: str | None = ""
         super().__init__(self._serve)
 
@@ -105,7 +106,7 @@ class TieredS3(HttpServer):
 
 
 def tag_set(key: str, value: str) -> str:
-    """The XML of one tag."""
+    """Return the XML of a tag set with one tag."""
     return f"<Tagging><TagSet><Tag><Key>{key}</Key><Value>{value}</Value></Tag></TagSet></Tagging>"
 
 
