@@ -502,10 +502,18 @@ def test_the_restore_loop_is_notified_of_edits_refusals_and_deletion_but_not_own
 # --- other behaviour ---------------------------------------------------------------------------
 
 
-def test_recording_a_restore_event_does_not_raise_if_the_api_refuses_it(stage: OnApiInMemory) -> None:
-    """The status holds all the important facts."""
+def test_a_restore_event_that_the_api_refuses_is_still_logged_with_a_warning(
+    stage: OnApiInMemory, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The refusal does not stop the restore, because the status holds all the important facts."""
+    logged: list[RecordEvent] = []
+    monkeypatch.setattr(stage.runtime, "_report", lambda _, event: logged.append(event))
     failing(stage, "POST", "events", 403)
     stage.do(stage.runtime.record_event(stage.uid, RecordEvent(reason="RestoreStarted", message=RUN)))
+    assert [(each.reason, each.warning) for each in logged] == [
+        ("RestoreStarted", False),
+        ("EventNotWritten", True),
+    ]
 
 
 def test_without_the_restore_crd_a_clusters_restores_are_unknown_rather_than_empty(
