@@ -108,7 +108,7 @@ def test_the_state_annotation_overrides_a_status_that_the_crd_may_have_pruned(st
 
 
 def test_with_our_crd_the_state_annotation_cannot_override_fields_in_the_status() -> None:
-    """Someone who may annotate a cluster must not be able to forge its status.
+    """Someone who may annotate a cluster must not be able to overwrite values in its status.
 
     The annotation still supplies fields that are absent from the status.
     """
