@@ -21,7 +21,7 @@ PROGRAM = {"exec": {"apiVersion": VERSION, "command": "./login", "interactiveMod
 CERTIFICATE = {"client-certificate": "tls.crt", "client-key": "tls.key"}
 
 
-class RestoreSite:
+class Kubeconfig:
     """A kubeconfig, and the files that it names."""
 
     def __init__(self, plane, folder):
@@ -84,36 +84,36 @@ async def who(api):
 
 
 @pytest.fixture
-def restore_site(plane, tmp_path, monkeypatch):
+def credentials(plane, tmp_path, monkeypatch):
     """A kubeconfig whose credentials the client may reload without the usual pause."""
     monkeypatch.setattr(transport, "MIN_RENEWAL_INTERVAL_SECONDS", 0)
-    return RestoreSite(plane, tmp_path)
+    return Kubeconfig(plane, tmp_path)
 
 
 @pytest.mark.parametrize("form", ["token", "tokenFile", "certificate", "program", "program's certificate"])
-def test_after_a_401_the_client_reloads_rotated_credentials_and_succeeds(restore_site, form):
+def test_after_a_401_the_client_reloads_rotated_credentials_and_succeeds(credentials, form):
     async def work(api):
         with pytest.raises(KubernetesDeniedError, match="Unauthorized"):
             await anext(api.watch(JOBS, "default", ""))
-        restore_site.write(form, "rotated")
-        assert await who(api) == restore_site.by_kubectl()
+        credentials.write(form, "rotated")
+        assert await who(api) == credentials.by_kubectl()
 
-    restore_site.write(form, "")
-    restore_site.run(work)
+    credentials.write(form, "")
+    credentials.run(work)
 
 
-def test_the_token_file_is_reloaded_periodically_without_waiting_for_a_401(restore_site, monkeypatch):
+def test_the_token_file_is_reloaded_periodically_without_waiting_for_a_401(credentials, monkeypatch):
     """While the file is missing, the client keeps its current token."""
 
     async def work(api):
         monkeypatch.setattr(transport, "RELOAD_INTERVAL_SECONDS", 0)
-        (restore_site.folder / "token").unlink()
+        (credentials.folder / "token").unlink()
         assert (await who(api))["username"].endswith(":first")
-        restore_site.write("tokenFile", "second")
+        credentials.write("tokenFile", "second")
         assert (await who(api))["username"].endswith(":second")
 
-    restore_site.write("tokenFile", "first")
-    restore_site.run(work)
+    credentials.write("tokenFile", "first")
+    credentials.run(work)
 
 
 @pytest.mark.parametrize(
@@ -129,13 +129,13 @@ def test_the_token_file_is_reloaded_periodically_without_waiting_for_a_401(resto
     ],
     ids=["as", "all of as", "certificate and program", "token and file"],
 )
-def test_with_impersonation_or_several_credentials_the_user_is_the_same_as_kubectls(restore_site, form, more):
-    restore_site.write(form, "somebody", **more)
-    assert restore_site.run(who) == restore_site.by_kubectl()
+def test_with_impersonation_or_several_credentials_the_user_is_the_same_as_kubectls(credentials, form, more):
+    credentials.write(form, "somebody", **more)
+    assert credentials.run(who) == credentials.by_kubectl()
 
 
-def test_impersonating_groups_without_a_user_is_a_configuration_error(restore_site):
+def test_impersonating_groups_without_a_user_is_a_configuration_error(credentials):
     """Ignoring the groups would give the client more permissions than intended."""
-    restore_site.write("certificate", "somebody", **{"as-groups": ["readers"]})
+    credentials.write("certificate", "somebody", **{"as-groups": ["readers"]})
     with pytest.raises(ConfigurationError, match="require a user"):
-        restore_site.run(who)
+        credentials.run(who)

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 from tests.cli.world import Answer, plain_environment
-from tests.cluster.commands.test_credentials import RestoreSite
+from tests.cluster.commands.test_credentials import Kubeconfig
 from tests.cluster.commands.test_manager import command, status
 from tests.cluster.operator.site import CLUSTERS, RESTORES, Site
 from tests.cluster.restores.site import is_under_way, request_restore, restore_jobs, until_phase
@@ -195,7 +195,7 @@ def test_a_login_that_expires_while_following_a_restore_exits_9_for_unknown_outc
 def test_a_kubeconfigs_exec_plugin_runs_once_for_each_command(site: Site, tmp_path: Path) -> None:
     """The plugin may prompt for a code each time it runs."""
     add(site)
-    credentials = RestoreSite(site.plane, tmp_path)
+    credentials = Kubeconfig(site.plane, tmp_path)
     credentials.write("program's certificate", "somebody")
     (tmp_path / "login").write_text(f"#!/bin/sh\necho enter the code >&2\ncat {tmp_path}/answer\n")
     restoring = ("restore", "--cluster", f"{site.namespace}/bao", "1a2b", "--dry-run")

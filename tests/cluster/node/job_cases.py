@@ -112,7 +112,7 @@ class Case:
         return self.until is is_troubled
 
 
-def said(outcome: Outcome) -> str:
+def result_script(outcome: Outcome) -> str:
     """Return a script that writes a result and exits, as the executor does."""
     now, good = datetime(2026, 11, 22, 2, 0, 5, tzinfo=UTC), outcome is Outcome.SUCCEEDED
     result = Result(
@@ -173,8 +173,8 @@ ON_GHOST = {
 }
 
 CASES = (
-    Case("success", said(Outcome.SUCCEEDED)),
-    Case("failure", said(Outcome.FAILED)),
+    Case("success", result_script(Outcome.SUCCEEDED)),
+    Case("failure", result_script(Outcome.FAILED)),
     Case("silent", "raise SystemExit(3)"),
     Case(
         "memory",
