@@ -100,7 +100,7 @@ class Life(RuleBasedStateMachine):
     def run_ends(self, reason: str, seconds: int) -> None:
         """Finish the run with a success, with a failure, or without a result."""
         name = self.world.unfinished
-        self.world.finish(reason=reason, after=timedelta(seconds=seconds), said=reason != "NoResult")
+        self.world.finish(reason=reason, after=timedelta(seconds=seconds), with_result=reason != "NoResult")
         if not reason:
             self.good.add(name)
 

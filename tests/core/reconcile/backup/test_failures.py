@@ -36,7 +36,7 @@ def test_a_failed_runs_reason_message_and_times_are_recorded_in_the_status() -> 
 def test_a_run_that_finishes_without_a_result_fails_as_no_result() -> None:
     world = World()
     world.until(at("01:00"))
-    world.finish(said=False)
+    world.finish(with_result=False)
     world.settle()
     assert world.status.last_failure_reason == "NoResult"
     (name,) = world.names

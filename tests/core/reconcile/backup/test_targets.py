@@ -108,7 +108,7 @@ def test_if_all_targets_fail_the_slot_fails_once_with_the_primarys_reason():
 @pytest.mark.parametrize("dies_at", range(6))
 def test_the_fallback_run_starts_exactly_once_wherever_the_manager_crashes(dies_at):
     world = at_the_first_slot(NEAR)
-    world.finish(said=False)
+    world.finish(with_result=False)
     world.dies_at = dies_at
     world.round_or_death()
     world.settle()

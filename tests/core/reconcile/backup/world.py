@@ -117,16 +117,18 @@ class World:
             self.problems = error.problems
             self.document = self.document if keep_last else None
 
-    def finish(self, *, reason: str = "", after: timedelta = MINUTE, said: bool = True, **more: Any) -> None:
+    def finish(
+        self, *, reason: str = "", after: timedelta = MINUTE, with_result: bool = True, **more: Any
+    ) -> None:
         """Finish our unfinished run `after` its start, as a failure if `reason` is given.
 
-        With `said=False` the run leaves no result.
+        With `with_result=False` the run leaves no result.
         """
         name = self.unfinished
         began = self.began[name]
         self.now = max(self.now, began + after)
         result = result_of(next(s for s in self.started if s.name == name), began, after, reason, **more)
-        self.runs[name] = Run(name=name, state=RunState.FINISHED, result=result if said else None)
+        self.runs[name] = Run(name=name, state=RunState.FINISHED, result=result if with_result else None)
 
     def theirs(self, name: str, state: RunState = RunState.UNFINISHED) -> None:
         """Add or update a run that belongs to another manager."""
