@@ -503,5 +503,5 @@ def test_a_backup_from_before_this_clusters_rekey_is_refused_unless_accepted(
 def test_another_key_generation_with_equal_shares_may_be_a_root_key_rotation() -> None:
     """The warning says so, because nothing shows whether the unseal keys have changed."""
     (warning,) = compare_keys(CONTENTS, "other", RECEIPT, LEADER, seal=CONTENTS.inventory.seal, accepted=True)
-    assert "not today's" not in warning
+    assert "not the current" not in warning
     assert "only if just the root key was rotated" in warning
