@@ -77,12 +77,14 @@ ROLE = "arn:aws:iam::123456789012:role/copies"
 
 
 def test_only_the_copy_job_mounts_the_second_targets_secret() -> None:
-    """The copy Job mounts the Secrets of both targets and no others, such as the login's."""
-    named = cluster()
+    """The copy Job mounts the Secrets of both targets, but not the login or the signing key."""
+    content = changed()
+    content["spec"]["backup"]["signing"] = {"secretRef": {"name": "signing"}}
+    named = parse_cluster(content, strict=True)
     backup = run_objects(named, run_of(named), OPTIONS).job
     copy = task_objects(named, JOB, OPTIONS).job
     assert secrets_of(copy) == {"may-write", "other-keys"}
-    assert "other-keys" not in secrets_of(backup)
+    assert secrets_of(backup) == {"may-write", "bao-token", "signing"}
     assert settings_of(backup).copies is None
     copies = settings_of(copy).copies
     assert copies is not None
