@@ -65,14 +65,14 @@ def test_a_repeated_trigger_value_warns_but_still_starts_a_backup() -> None:
 def test_a_request_that_cannot_be_cleared_runs_once() -> None:
     """A missing permission or a crash must not start one backup after another."""
     world = world_with_request()
+    world.lost = (ClearTrigger,)
     for crash in range(1, 6):
         world.dies_at = crash
         world.round_or_death()
-    world.lost = (ClearTrigger,)
     world.until(at("00:20"))
     world.finish()
     world.until(at("00:30"))
-    assert len(world.started) == 1
+    assert (world.trigger, len(world.started)) == ("please", 1)
     world.lost = ()
     world.settle()
     assert (world.trigger, len(world.started)) == ("", 1)
