@@ -391,7 +391,7 @@ def test_a_restore_edited_while_waiting_fails_and_its_held_run_is_discarded() ->
     assert decide_restore(held, NOON).actions == (DiscardRun(name="restore-back"),)
 
 
-def test_a_restore_edited_while_running_keeps_running_undisturbed() -> None:
+def test_a_restore_edited_while_running_keeps_running_and_completes() -> None:
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -399,6 +399,9 @@ def test_a_restore_edited_while_running_keeps_running_undisturbed() -> None:
     assert running.status.phase is RestorePhase.RUNNING
     decision = decide_restore(running, NOON)
     assert (decision.status.phase, decision.actions) == (RestorePhase.RUNNING, ())
+    world.end()
+    finished = decide_restore(replace(world.seen(), generation=2), world.time)
+    assert finished.status.phase is RestorePhase.COMPLETED
 
 
 def test_deleting_a_waiting_restore_is_reported_as_being_deleted_not_as_changed() -> None:
