@@ -24,6 +24,8 @@ pytestmark = pytest.mark.servers
 
 OWN, TEAM = "guarded-manager", "guarded-team"
 IMAGE = JOB["spec"]["template"]["spec"]["containers"][0]["image"]
+#: A cluster that the policies would refuse. It is stored before they are installed.
+EARLIER = "earlier"
 
 
 class Guarded(NamedTuple):
@@ -51,6 +53,7 @@ def guarded(control_plane: ControlPlane) -> Iterator[Guarded]:
     with_our_crds(control_plane)
     for name in (OWN, TEAM):
         control_plane.create_namespace(name)
+    control_plane.apply(document(REFUSED[0][0] | {"metadata.name": EARLIER, "metadata.namespace": TEAM}))
     repository, _, tag = IMAGE.rpartition(":")
     values = {
         "image": {"repository": repository, "tag": tag},
@@ -74,6 +77,7 @@ def guarded(control_plane: ControlPlane) -> Iterator[Guarded]:
         "the policies", lambda: all("ValidatingAdmissionPolicy" in each for each in refusals()), seconds=60
     )
     yield found
+    control_plane.delete("openbaoclusters", EARLIER, TEAM)
     listed = {"apiVersion": "v1", "kind": "List", "items": objects}
     control_plane.kubectl("delete", "--ignore-not-found", "--wait=true", "-f", "-", stdin=json.dumps(listed))
 
@@ -118,6 +122,14 @@ def test_metadata_updates_are_admitted_but_forbidden_spec_updates_are_refused(gu
         plane.kubectl(*patch, '{"metadata": {"annotations": {"a": "b"}}}', "--as", guarded.manager)
     finally:
         plane.delete("openbaoclusters", "old", TEAM)
+
+
+def test_a_forbidden_cluster_from_before_the_policies_can_still_be_labelled(guarded: Guarded) -> None:
+    """Its finalizers can change too. A change of its spec is checked against the policies in full."""
+    patch = ("patch", "openbaoclusters", EARLIER, "-n", TEAM, "--type=merge", "--dry-run=server", "-p")
+    guarded.plane.kubectl(*patch, '{"metadata": {"labels": {"a": "b"}, "finalizers": ["example.com/a"]}}')
+    with pytest.raises(HarnessError, match=r"allowed\.images"):
+        guarded.plane.kubectl(*patch, '{"spec": {"backup": {"suspend": true}}}')
 
 
 @pytest.mark.parametrize("body", [ACCOUNT, POLICY, JOB, MEMORY], ids=["account", "policy", "job", "memory"])
