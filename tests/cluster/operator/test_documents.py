@@ -9,6 +9,7 @@ import pytest
 from tests.cluster.operator.program import Operator
 from tests.cluster.operator.run_writes import faults_in
 from tests.cluster.operator.site import Site
+from tests.harness.kubernetes.pod_fates import Hangs, Succeeds
 
 pytestmark = pytest.mark.servers
 
@@ -64,16 +65,19 @@ def test_an_invalid_field_is_named_in_condition_and_event_and_blocks_runs_until_
     assert operator.running
 
 
-def test_a_document_that_turns_invalid_has_its_run_recorded_and_the_next_one_waits(
+def test_if_a_document_turns_invalid_mid_run_that_run_is_recorded_and_the_next_waits(
     shared_site: Site, operator: Operator
 ) -> None:
     site, cluster = shared_site, "becomes-wrong"
+    site.node.decide(site.namespace, cluster, Hangs())
     site.add(cluster, trigger="please")
     site.until("the Job", lambda: site.jobs(cluster))
     site.change({"spec": {"backup": {"schedule": "0 0 30 2 *"}}}, cluster)
+    site.until("the condition", lambda: site.condition("DocumentValid", cluster).get("status") == "False")
+    assert "operationLock" in site.status(cluster), "the run is still under way"
+    site.node.decide(site.namespace, cluster, Succeeds())
     backup = site.until_settled(cluster)
     assert faults_in(site, cluster) == {}
-    site.until("the condition", lambda: site.condition("DocumentValid", cluster).get("status") == "False")
     site.trigger_backup("another", cluster)
     site.until("the request to wait", lambda: site.backup(cluster).get("waiting"))
     assert site.backup(cluster)["waiting"]["reason"] == "InvalidDocument"
