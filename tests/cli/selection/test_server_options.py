@@ -83,13 +83,16 @@ def shell(world: World, server: DevelopmentServer, monkeypatch: pytest.MonkeyPat
 
 
 def test_backup_needs_only_a_target_when_bao_addr_and_bao_token_are_set(
-    command: Command, world: World, shell: str
+    command: Command, world: World, server: DevelopmentServer, shell: str
 ) -> None:
+    """The token appears neither in the output nor in the receipt."""
     answer = command("backup", "--target", shell, config=None)
     assert answer.code == 0
     key = answer.out.splitlines()[0]
     assert key.startswith("default/openbao/")
     assert world.files() == both(key)
+    receipt = (world.target / f"{key}.json").read_text()
+    assert server.cluster.root_token not in answer.out + answer.err + receipt
 
 
 def test_check_without_a_document_passes_and_shows_where_its_settings_came_from(
