@@ -45,7 +45,7 @@ def test_an_id_prefix_a_listed_time_or_a_receipt_url_selects_the_same_backup(com
 
 
 def test_an_id_prefix_that_matches_backups_in_two_targets_is_refused_by_pin(command, world):
-    """A longer prefix selects the backup that only the secondary target has."""
+    """Neither target gets a pin. A longer prefix selects the backup that only the secondary target has."""
     far = world.folder / "far"
     world.configure(
         world.document(secondaryTargets=[{"name": "far", "target": {"provider": "file", "path": str(far)}}])
@@ -55,6 +55,7 @@ def test_an_id_prefix_that_matches_backups_in_two_targets_is_refused_by_pin(comm
         (folder / "default/prod" / name).write_bytes(b"-")
     answer = command("pin", "5c")
     assert (answer.code, len(world.files())) == (1, 1)
+    assert len([file for file in far.rglob("*") if file.is_file()]) == 1
     assert "2 backups match: 5c7ad90e (2020-11-22 02:00:00Z), 5cf0090e (2020-11-23" in answer.error_line
     assert "5cf0090e" in command("download", "5cf", "got.snap", "--unverified", "-o", "json").json["key"]
 
