@@ -29,10 +29,12 @@ RIGHT = "apiVersion: openbao.org/v1alpha1\nkind: OpenBaoCluster\n"
 def test_a_config_file_without_a_valid_cluster_exits_1_and_says_what_is_wrong(
     command: Command, world: World, text: bytes, why: str
 ) -> None:
+    """The error also names the file."""
     world.config.write_bytes(text)
     answer = command("list")
     assert (answer.code, answer.out) == (1, "")
     assert why in answer.error_line
+    assert world.config.name in answer.error_line
 
 
 @pytest.mark.parametrize(
