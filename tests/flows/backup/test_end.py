@@ -120,12 +120,14 @@ def test_a_deadline_in_mid_stream_aborts_the_upload_with_deadline_exceeded() -> 
     assert KEY not in site.visible()
 
 
-def test_a_deadline_between_two_attempts_fails_the_run_with_deadline_exceeded() -> None:
+def test_a_deadline_between_two_attempts_fails_the_run_without_a_second_snapshot() -> None:
     site = Site()
     site.stop = Cancellation(site.clock, seconds=60)
     site.reporter.at_words = ("attempt 1 failed", lambda: site.clock.pass_(60))
     error = ended(site, STEPS_DOWN)
     assert error.reason == "DeadlineExceeded"
+    assert isinstance(site.bao, MemoryBao)
+    assert [method for method, _ in site.bao.calls].count("snapshot") == 1
 
 
 def test_a_signal_after_a_leader_change_revokes_the_token_at_the_new_leader() -> None:
