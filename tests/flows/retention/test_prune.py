@@ -362,6 +362,7 @@ def test_a_cancelled_prune_keeps_and_reports_the_remaining_backups() -> None:
 
 
 def test_a_prune_deletes_nothing_if_the_kept_backup_is_found_damaged_after_planning() -> None:
+    """Each deletion that the prune withholds is reported as a failure."""
     site = crowded()
     plan = plan_of(site.store, NEWEST_ONLY, site.clock.now())
     [newest] = plan.kept
@@ -371,7 +372,7 @@ def test_a_prune_deletes_nothing_if_the_kept_backup_is_found_damaged_after_plann
         VerifyFlow("default", "prod", site.store, site.context).verify(newest.backup.key)
     outcome = prune.execute_plan(site.store, plan)
     assert outcome.dropped == ()
-    assert all("found damaged after" in line for line in outcome.failed)
+    assert ["found damaged after" in line for line in outcome.failed] == [True] * 5
     assert len(site.proven()) == 5
 
 
