@@ -72,10 +72,11 @@ def test_pausing_a_run_without_a_deadline_leaves_it_without_deadline_or_error() 
     assert (stop.remaining, stop.error()) == (None, None)
 
 
-def test_a_wait_beyond_the_deadline_raises_a_deadline_error() -> None:
-    stop = Cancellation(SystemClock(), seconds=0.05)
+def test_a_wait_beyond_the_deadline_is_cut_short_by_a_deadline_error() -> None:
+    stop, begun = Cancellation(SystemClock(), seconds=0.05), time.monotonic()
     with pytest.raises(DeadlineError):
         stop.wait(60)
+    assert time.monotonic() - begun < 30
 
 
 def test_a_wait_raises_an_interruption_when_another_thread_cancels_the_run() -> None:
