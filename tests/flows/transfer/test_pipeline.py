@@ -181,7 +181,7 @@ def test_the_initial_burst_of_a_throttled_upload_is_capped_at_one_part() -> None
     assert clock.passed == pytest.approx(4.8)
 
 
-def test_cancelling_an_upload_that_waits_for_its_throttle_raises_and_stores_nothing() -> None:
+def test_cancelling_a_throttled_upload_stores_nothing_and_closes_the_source() -> None:
     """At 1,000 bytes a second, the upload would take most of a minute."""
     store, stop, clock = MemoryStore(), Cancellation(SystemClock()), SystemClock()
     waiting = threading.Event()
@@ -196,7 +196,9 @@ def test_cancelling_an_upload_that_waits_for_its_throttle_raises_and_stores_noth
 
     canceller = threading.Thread(target=cancel_when_waiting)
     canceller.start()
+    source = proven()
     with pytest.raises(InterruptedRunError):
-        transfer(store, KEY, proven(), stop, limit=create_throttle(1000, 10 * MIB, clock, wait))
+        transfer(store, KEY, source, stop, limit=create_throttle(1000, 10 * MIB, clock, wait))
     canceller.join()
     assert list(store.list("")) == []
+    assert list(source) == [], "the source was closed"
