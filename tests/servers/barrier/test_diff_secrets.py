@@ -60,8 +60,8 @@ def test_a_moved_engine(openbao: RaftCluster, tmp_path: Path, capfd: pytest.Capt
         assert (
             main(["secrets", "diff", str(old), str(new), path, "--unseal-keys", str(keys), "-o", "json"]) == 0
         )
-        said = capfd.readouterr()
-        assert [(row["change"], row["oldPath"], row["path"]) for row in json.loads(said.out)] == [
+        captured = capfd.readouterr()
+        assert [(row["change"], row["oldPath"], row["path"]) for row in json.loads(captured.out)] == [
             ("moved", "here/kv/same", "there/kv/same"),
             ("changed", "here/kv/written", "there/kv/written"),
             ("moved", "here/kv/", "there/kv/"),

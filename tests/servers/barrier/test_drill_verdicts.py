@@ -96,10 +96,10 @@ def test_a_lived_in_cluster_passes(
     assert any("quota" in each for each in result["notChecked"])
     assert not any("namespace" in each for each in result["notChecked"])
     assert ["key 6" in each for each in result["warnings"]] == [True]
-    good, (said,) = target.verdicts()
-    assert (good, said["passed"], said["canaries"]) == (True, True, canaries)
+    good, (attestation,) = target.verdicts()
+    assert (good, attestation["passed"], attestation["canaries"]) == (True, True, canaries)
     same = ("product", "records", "recordsHeld", "mounts", "mountsAnswered", "notChecked")
-    assert {name: said[name] for name in same} == {name: result[name] for name in same}
+    assert {name: attestation[name] for name in same} == {name: result[name] for name in same}
     assert not [
         key
         for key in (*populated_snapshot.keys, populated_snapshot.root_token)
@@ -136,8 +136,13 @@ def test_a_backup_that_no_server_can_start_with(
     options = ("--unseal-keys", str(tmp_path / "keys"), "--server-binary", str(program(OPENBAO).binary))
     code, _, messages = target.run("drill", *options)
     assert (code, "as a control" in messages, "do not rely" in messages) == (6, True, True), messages
-    good, (said,) = target.verdicts()
-    assert (good, said["passed"], said["reason"], said["level"]) == (False, False, "DrillFailed", "Loaded")
-    assert "mount table" in said["message"]
+    good, (attestation,) = target.verdicts()
+    assert (good, attestation["passed"], attestation["reason"], attestation["level"]) == (
+        False,
+        False,
+        "DrillFailed",
+        "Loaded",
+    )
+    assert "mount table" in attestation["message"]
     code, discarded, messages = target.run("discard", KEY, "--yes", *options)
     assert (code, discarded.get("damage")) == (0, "DrillFailed"), messages

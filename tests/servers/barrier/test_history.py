@@ -40,47 +40,47 @@ class Past:
 
 def days(cluster: RaftCluster, folder: Path) -> Iterator[None]:
     """Change the cluster, and yield when a backup is due."""
-    ask = cluster.call_api
+    call_api = cluster.call_api
     for engine in ("kv", "here", "again"):
-        ask("PUT", f"sys/mounts/{engine}", KV2)
+        call_api("PUT", f"sys/mounts/{engine}", KV2)
         wait_for_kv(cluster, f"{engine}/data/app/db", {"password": "first-value"})
     for name in ("app/db/replica", "app/dbx", "app/soft", "app/gone", "other"):
-        ask("PUT", f"kv/data/{name}", {"data": {"a": 1}})
-    ask("PUT", "here/data/early", {"data": {"a": 1}})
-    ask("PUT", "secret/plain", {"a": 1.5})
+        call_api("PUT", f"kv/data/{name}", {"data": {"a": 1}})
+    call_api("PUT", "here/data/early", {"data": {"a": 1}})
+    call_api("PUT", "secret/plain", {"a": 1.5})
     cluster.policy("web", RULES % "read")
     if cluster.program.is_openbao:
         call_api_in(cluster, "", "PUT", "sys/namespaces/team", {})
         call_api_in(cluster, "team", "PUT", "sys/namespaces/sub", {})
         call_api_in(cluster, "team/sub", "PUT", "sys/mounts/secret", {"type": "kv"})
         call_api_in(cluster, "team/sub", "PUT", "secret/app", {"a": 1})
-    ask("PUT", "sys/mounts/late", KV2)
+    call_api("PUT", "sys/mounts/late", KV2)
     for name in ("deleted", "destroyed"):
         wait_for_kv(cluster, f"late/data/{name}", {"password": "superseded"})
     (folder / "old").write_text(cluster.unseal_key)
     yield  # 0
-    ask("PUT", "kv/data/app/db", {"data": {"password": "second-value"}})
-    ask("DELETE", "here/metadata/early")
-    ask("PUT", "secret/plain", {"a": 1.5})
+    call_api("PUT", "kv/data/app/db", {"data": {"password": "second-value"}})
+    call_api("DELETE", "here/metadata/early")
+    call_api("PUT", "secret/plain", {"a": 1.5})
     cluster.policy("web", RULES % "read")
     for name in ("deleted", "destroyed", "destroyed"):
-        ask("PUT", f"late/data/{name}", {"data": {"password": "rotated"}})
-    ask("DELETE", "late/data/deleted")
-    ask("PUT", "late/destroy/destroyed", {"versions": [3]})
+        call_api("PUT", f"late/data/{name}", {"data": {"password": "rotated"}})
+    call_api("DELETE", "late/data/deleted")
+    call_api("PUT", "late/destroy/destroyed", {"versions": [3]})
     yield  # 1
     (folder / "new").write_text("\n".join(rekey(cluster, 3, 2)[:2]))
-    ask("PUT", "sys/rotate")
-    ask("DELETE", "kv/data/app/soft")
-    ask("PUT", "kv/metadata/app/db/replica", {"custom_metadata": {"owner": "web"}})
-    ask("PUT", "sys/remount", {"from": "here", "to": "there"})
+    call_api("PUT", "sys/rotate")
+    call_api("DELETE", "kv/data/app/soft")
+    call_api("PUT", "kv/metadata/app/db/replica", {"custom_metadata": {"owner": "web"}})
+    call_api("PUT", "sys/remount", {"from": "here", "to": "there"})
     wait_for(cluster, "GET", "there/data/app/db")
     cluster.policy("web", RULES % "delete")
     yield  # 2
-    ask("PUT", "kv/undelete/app/soft", {"versions": [1]})
-    ask("PUT", "kv/destroy/app/gone", {"versions": [1]})
-    ask("PUT", "kv/data/app/new", {"data": {"a": 1}})
-    ask("DELETE", "sys/mounts/again")
-    ask("PUT", "sys/mounts/again", KV2)
+    call_api("PUT", "kv/undelete/app/soft", {"versions": [1]})
+    call_api("PUT", "kv/destroy/app/gone", {"versions": [1]})
+    call_api("PUT", "kv/data/app/new", {"data": {"a": 1}})
+    call_api("DELETE", "sys/mounts/again")
+    call_api("PUT", "sys/mounts/again", KV2)
     wait_for_kv(cluster, "again/data/app/db", {"password": "third-value"})
     if cluster.program.is_openbao:
         call_api_in(cluster, "team/sub", "DELETE", "secret/app")
@@ -91,11 +91,11 @@ def days(cluster: RaftCluster, folder: Path) -> Iterator[None]:
             "sys/namespaces/tenant",
             {"seal": 'seal "shamir" {\nshares = 1\nthreshold = 1\n}'},
         )
-    ask("DELETE", "sys/mounts/late")
+    call_api("DELETE", "sys/mounts/late")
     yield  # 3
     for name in ("db", "gone"):
-        ask("DELETE", f"kv/metadata/app/{name}")
-    ask("DELETE", "sys/policies/acl/web")
+        call_api("DELETE", f"kv/metadata/app/{name}")
+    call_api("DELETE", "sys/policies/acl/web")
     yield  # 4
 
 
@@ -262,7 +262,7 @@ def test_a_gap_widens_the_time(past: Past, history: History, tmp_path: Path, fau
 
 
 @pytest.mark.parametrize(
-    ("arguments", "keys", "code", "said"),
+    ("arguments", "keys", "code", "expected_text"),
     [
         (("kv/app/none",), ("old", "new"), 1, "the path is not in the 5 opened backups"),
         (("kv/data/app/db",), ("old", "new"), 1, "as for kv get: kv/app/db"),
@@ -272,11 +272,11 @@ def test_a_gap_widens_the_time(past: Past, history: History, tmp_path: Path, fau
     ],
 )
 def test_no_answer(
-    history: History, arguments: tuple[str, ...], keys: tuple[str, ...], code: int, said: str
+    history: History, arguments: tuple[str, ...], keys: tuple[str, ...], code: int, expected_text: str
 ) -> None:
     """It never looks like an empty history."""
     answer = history(*arguments, keys=keys)
-    assert (answer[0], answer[1], said in answer[2]) == (code, "", True), answer[2]
+    assert (answer[0], answer[1], expected_text in answer[2]) == (code, "", True), answer[2]
 
 
 def test_the_api(past: Past, capfd: pytest.CaptureFixture[str]) -> None:

@@ -25,9 +25,9 @@ def run(filled: Filled, capfd: pytest.CaptureFixture[str]) -> Any:
     def run(*arguments: str, options: tuple[str, ...] | None = None) -> tuple[int, str, str]:
         capfd.readouterr()
         code = main([*arguments, *(filled.options if options is None else options), "--verbose"])
-        said = capfd.readouterr()
-        assert not [key for key in filled.keys if key in said.out + said.err]
-        return code, said.out, said.err
+        captured = capfd.readouterr()
+        assert not [key for key in filled.keys if key in captured.out + captured.err]
+        return code, captured.out, captured.err
 
     return run
 

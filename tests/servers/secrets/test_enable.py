@@ -48,8 +48,10 @@ def test_a_kv_engine_comes_back_as_it_was(site):
     assert "is deleted 2880000 s after the write" in dry.notes["apps/db"]
     assert "apps/" not in site.read("sys/mounts")
     refusal = json_response(400, {"errors": []})
-    with site.proxy(lambda ask, forward: refusal if ask.path == "/v1/apps/config" else forward()) as front:
-        assert site.restore("apps/", *WHOLE, to=front.url).code == 1
+    with site.proxy(
+        lambda request, forward: refusal if request.path == "/v1/apps/config" else forward()
+    ) as proxy:
+        assert site.restore("apps/", *WHOLE, to=proxy.url).code == 1
     assert site.secret("db", "apps/") is None
     done = site.restore("apps/", *WHOLE)
     assert (done.code, json.loads(done.out)["written"]) == (0, 3), done.err

@@ -90,12 +90,12 @@ def test_a_deleted_engine_comes_back(secrets_site: SecretsSite) -> None:
     before = secrets_site.secret("app/db")
     secrets_site.back_up()
     secrets_site.call_api("DELETE", "sys/mounts/two")
-    said = secrets_site.restore("two/", "-r").err
-    assert "if it has moved, use --into" in said
-    assert "by accident, use --enable" in said
+    stderr = secrets_site.restore("two/", "-r").err
+    assert "if it has moved, use --into" in stderr
+    assert "by accident, use --enable" in stderr
     secrets_site.call_api("PUT", "sys/mounts/two", {"type": "kv", "options": {"version": "2"}})
-    said = secrets_site.restore("two/", "-r").err
-    assert "two/config had max_versions=5 cas_required=true delete_version_after=800h0m0s" in said
+    stderr = secrets_site.restore("two/", "-r").err
+    assert "two/config had max_versions=5 cas_required=true delete_version_after=800h0m0s" in stderr
     assert secrets_site.secret("app/db") == before
 
 
@@ -287,8 +287,8 @@ def test_into_a_namespace_below_the_selected_one(secrets_site: SecretsSite) -> N
         secrets_site.put("app/db", VALUE, SETTINGS, "outer/kv/")
         before = secrets_site.secret("app/db", "outer/kv/")
         secrets_site.back_up()
-        said = secrets_site.restore("kv/", "-r", "--namespace", "outer", "--into", "inner/kv/")
-        assert said.code == 0, said.err
+        result = secrets_site.restore("kv/", "-r", "--namespace", "outer", "--into", "inner/kv/")
+        assert result.code == 0, result.err
         assert secrets_site.secret("app/db", "outer/inner/kv/") == before
     finally:
         secrets_site.call_api("DELETE", "outer/sys/namespaces/inner")
@@ -349,7 +349,7 @@ def test_wrong_paths_are_explained(secrets_site: SecretsSite) -> None:
     """Nothing is written."""
     secrets_site.put("app/db", {"v": 1})
     secrets_site.back_up()
-    for arguments, said in (
+    for arguments, expected_text in (
         ("two/app/", "the path is a folder; use --recursive"),
         ("two/app/db -r", "the path is not a folder"),
         ("two/ap -r", "the backup has nothing at this path"),
@@ -363,5 +363,5 @@ def test_wrong_paths_are_explained(secrets_site: SecretsSite) -> None:
         ("sys/policy/default", "policies are under sys/policies/acl/"),
     ):
         answer = secrets_site.restore(*arguments.split())
-        assert (answer.code, said in answer.err) == (1, True), answer.err
+        assert (answer.code, expected_text in answer.err) == (1, True), answer.err
     assert secrets_site.call_api("LIST", "two/metadata")["data"]["keys"] == ["app/"]

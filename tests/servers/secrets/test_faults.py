@@ -48,10 +48,10 @@ def test_it_goes_on_after_each_write(secrets_site: SecretsSite) -> None:
             answer = forward()
             return HANG_UP if len(sent) == last else answer
 
-        with secrets_site.proxy(cut) as front:
-            first = secrets_site.restore("two/", "-r", to=front.url)
+        with secrets_site.proxy(cut) as proxy:
+            first = secrets_site.restore("two/", "-r", to=proxy.url)
             assert (first.code, "reading it back confirms" in first.err) == ((0, False), (1, True))[last < 3]
-            assert secrets_site.restore("two/", "-r", to=front.url).code == 0
+            assert secrets_site.restore("two/", "-r", to=proxy.url).code == 0
         assert len(sent) == len(set(sent)) == 3
         assert secrets_site.secret("db") == ({"v": 1}, SETTINGS, 1)
 
@@ -69,8 +69,8 @@ def test_check_and_set_keeps_another_write(secrets_site: SecretsSite) -> None:
             secrets_site.put("b", {"v": "theirs"})
         return forward()
 
-    with secrets_site.proxy(overtake) as front:
-        answer = secrets_site.restore("two/", "-r", "--overwrite", "-o", "json", to=front.url)
+    with secrets_site.proxy(overtake) as proxy:
+        answer = secrets_site.restore("two/", "-r", "--overwrite", "-o", "json", to=proxy.url)
     result = json.loads(answer.out)
     assert (answer.code, result["written"], [each["path"] for each in result["refused"]]) == (1, 2, ["two/b"])
     assert "two/b: another client wrote to it during the restore; 2 of 3 were written" in answer.err
@@ -130,13 +130,13 @@ def test_without_the_engine_s_limit_the_backup_s_is_used(secrets_site: SecretsSi
     secrets_site.put("db", {"v": 2})
     grant(secrets_site, RIGHTS)
     secrets_site.call_api("PUT", "two/config", {"max_versions": 3})
-    said = secrets_site.restore("two/db", "--dry-run").err
-    assert ("destroys version 1 " in said, "will be kept" in said) == (True, True), said
+    stderr = secrets_site.restore("two/db", "--dry-run").err
+    assert ("destroys version 1 " in stderr, "will be kept" in stderr) == (True, True), stderr
     folder = secrets_site.restore("two/", "-r", "--overwrite", "--dry-run", "-o", "json")
     assert "destroys version 1 " in folder.notes["two/db"]
     grant(secrets_site, RIGHTS | {"two/config": ["read"]})
-    said = secrets_site.restore("two/db", "--dry-run").err
-    assert ("destroy" in said, "will be kept" in said) == (False, True), said
+    stderr = secrets_site.restore("two/db", "--dry-run").err
+    assert ("destroy" in stderr, "will be kept" in stderr) == (False, True), stderr
 
 
 def test_a_rate_limit_only_slows_it_down(secrets_site: SecretsSite) -> None:
@@ -148,7 +148,7 @@ def test_a_rate_limit_only_slows_it_down(secrets_site: SecretsSite) -> None:
     secrets_site.lose(*names)
     numbers = itertools.count()
     refusal = json_response(429, {"errors": ['request path "two/": rate limit quota exceeded']})
-    with secrets_site.proxy(lambda _, forward: forward() if next(numbers) % 3 else refusal) as front:
-        answer = secrets_site.restore("two/", "-r", to=front.url)
+    with secrets_site.proxy(lambda _, forward: forward() if next(numbers) % 3 else refusal) as proxy:
+        answer = secrets_site.restore("two/", "-r", to=proxy.url)
     assert (answer.code, answer.err.count("a rate limit rejected")) == (0, 1)
     assert [secrets_site.secret(name) for name in names] == [({"v": name}, NO_SETTINGS, 1) for name in names]

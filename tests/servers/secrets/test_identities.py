@@ -195,8 +195,8 @@ def test_restrictions_are_back_before_the_role(sso_site):
         def fail(request, forward, failing=failing):
             return failure if request.path == failing else forward()
 
-        with sso_site.site.proxy(fail) as front:
-            failed = sso_site.restore(*WHOLE, to=front.url)
+        with sso_site.site.proxy(fail) as proxy:
+            failed = sso_site.restore(*WHOLE, to=proxy.url)
         assert (failed.code, sso_site.has_role()) == (1, False), failed.err
         if failing.endswith("entity-alias"):
             assert "rebinds the login mallory of auth/sso/ to its entity" in failed.notes.values()

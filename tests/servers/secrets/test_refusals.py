@@ -37,7 +37,7 @@ def test_a_write_that_is_accepted_and_not_stored(site):
     def drop(request, forward):
         return forward() if request.path.endswith("/data/limits") else HttpResponse(204, b"")
 
-    with site.proxy(drop) as front:
+    with site.proxy(drop) as proxy:
         for arguments in (
             ("two/value",),
             ("two/limits",),
@@ -46,7 +46,7 @@ def test_a_write_that_is_accepted_and_not_stored(site):
             ("hosts/config/ca",),
             ("empty/", "-r", "--enable"),
         ):
-            done = site.restore(*arguments, to=front.url)
+            done = site.restore(*arguments, to=proxy.url)
             words = "stored it with different cas_required" if "two/limits" in arguments else "it is missing"
             assert (done.code, words in done.err) == (1, True), done.err
 
@@ -62,8 +62,8 @@ def test_a_mount_is_filled_after_a_lost_response(site):
         answer = forward()
         return HANG_UP if "/sys/mounts/" in request.path else answer
 
-    with site.proxy(cut) as front:
-        done = site.restore("one/", "-r", "--enable", to=front.url)
+    with site.proxy(cut) as proxy:
+        done = site.restore("one/", "-r", "--enable", to=proxy.url)
 
     assert (done.code, site.read("one/a")) == (0, {"v": 1}), done.err
 
@@ -113,8 +113,8 @@ def test_a_refused_policy_holds_back_only_the_roles_that_may_get_it(secrets_site
         def refuse(request, forward, path=path):
             return HttpResponse(400, b'{"errors":["no"]}') if request.path.endswith(path) else forward()
 
-        with site.proxy(refuse) as front:
-            done = site.restore(*whole, to=front.url)
+        with site.proxy(refuse) as proxy:
+            done = site.restore(*whole, to=proxy.url)
 
         assert (done.code, [*refusals(done)]) == (1, [path]), done.err
         assert [role for role in roles if site.read(f"refusing/{role}") is None] == held_back

@@ -215,8 +215,8 @@ def test_a_revoked_client_stays_out(site, tmp_path):
         site.use_token({f"auth/staff/{each}/*": ["read", "update", "list"] for each in ("certs", "crls")})
 
         refusal = json_response(400, {"errors": []})
-        with site.proxy(lambda request, forward: refusal if "/old" in request.path else forward()) as front:
-            refused = site.restore("auth/staff/certs/all", *binary, to=front.url)
+        with site.proxy(lambda request, forward: refusal if "/old" in request.path else forward()) as proxy:
+            refused = site.restore("auth/staff/certs/all", *binary, to=proxy.url)
         assert (refused.code, site.read("auth/staff/certs/all")) == (1, None), refused.err
         done = site.restore("auth/staff/", "-r", "-o", "json", *binary)
         actions = {

@@ -51,17 +51,17 @@ def test_an_application_gets_no_new_key(site, config):
             statuses.append(site.status("PUT", path, {"plaintext": TEXT}))
         return forward()
 
-    with site.proxy(application) as front:
+    with site.proxy(application) as proxy:
         site.call_api("DELETE", "sys/mounts/cards")
         plan = site.restore(*WHOLE, "--dry-run", *JSON)
         assert "briefly open to clients" in json.loads(plan.out)["warnings"][0]
         assert site.status("LIST", "cubbyhole/bao-backup") == 404
-        done = site.restore(*WHOLE, to=front.url)
+        done = site.restore(*WHOLE, to=proxy.url)
         assert done.code == 0, done.err
         assert_restored(site, old, closed=bool(config))
         for name in old:
             delete(site, name)
-        done = site.restore("cards/keys/", "-r", to=front.url)
+        done = site.restore("cards/keys/", "-r", to=proxy.url)
     assert (done.code, "warning" in done.err) == (0, False), done.err
     assert_restored(site, old, closed=bool(config))
     assert statuses == [400] * 4
@@ -83,13 +83,13 @@ def test_a_second_run_puts_it_back_after_a_kill_at_each_write(site):
     for last, sign in [*((last, signal.SIGKILL) for last in (1, 2, 3, 5, 6)), (3, signal.SIGINT)]:
         site.call_api("DELETE", "sys/mounts/cards")
         running = []
-        with site.proxy(partial(stop, last, sign, [], running)) as front:
-            running.append(subprocess.Popen([*command, "--to", front.url, "--yes"], stderr=subprocess.PIPE))
-            said = running[0].communicate(timeout=100 * SLOWER)[1].decode()
-        assert running[0].returncode != 0, said
+        with site.proxy(partial(stop, last, sign, [], running)) as proxy:
+            running.append(subprocess.Popen([*command, "--to", proxy.url, "--yes"], stderr=subprocess.PIPE))
+            stderr = running[0].communicate(timeout=100 * SLOWER)[1].decode()
+        assert running[0].returncode != 0, stderr
         if last in (3, 5):
             assert is_closed(site)
-        assert ("disable_upsert is still enabled" in said) == (sign == signal.SIGINT), said
+        assert ("disable_upsert is still enabled" in stderr) == (sign == signal.SIGINT), stderr
         again = site.restore(*WHOLE)
         assert again.code == 0, again.err
         assert ("an interrupted restore left disable_upsert enabled" in again.err) == (last in (3, 5))
@@ -107,8 +107,8 @@ def test_it_stays_on_while_a_key_is_missing(site):
         response = forward()
         return HANG_UP if request.path.endswith("/config/keys") else response
 
-    with site.proxy(fail) as front:
-        failed = site.restore(*WHOLE, to=front.url)
+    with site.proxy(fail) as proxy:
+        failed = site.restore(*WHOLE, to=proxy.url)
     assert (failed.code, "disable_upsert is still enabled" in failed.err) == (1, True), failed.err
     assert site.restore("cards/keys/a").code == 0
     site.use_token(RIGHTS)
@@ -142,8 +142,8 @@ def test_a_token_without_the_permission_is_warned(site):
             site.call_api("PUT", "cards/keys/b", {"type": "aes128-gcm96"})
         return forward()
 
-    with site.proxy(application) as front:
-        first = site.restore("cards/", "-r", to=front.url)
+    with site.proxy(application) as proxy:
+        first = site.restore("cards/", "-r", to=proxy.url)
     assert "the token lacks read on cards/config/keys, update on cards/config/keys" in first.err
     assert decrypts(site, "a", old["a"])
     for run in (first, site.restore("cards/", "-r")):

@@ -60,8 +60,8 @@ def test_one_standby_leads_to_all_nodes(name, tmp_path, authority):
             "--file",
             tmp_path / "a/b.yaml",
         ]
-        said = forks.run(plain, env=host.variables).stderr
-        assert all(text in said for text in (standbys[0].url, standbys[1].url, "--production")), said
+        stderr = forks.run(plain, env=host.variables).stderr
+        assert all(text in stderr for text in (standbys[0].url, standbys[1].url, "--production")), stderr
 
         host.init("--address", standbys[0].url)
         assert host.spec["connection"]["addresses"] == sorted(cluster.addresses)
@@ -74,9 +74,9 @@ def test_one_standby_leads_to_all_nodes(name, tmp_path, authority):
             subprocess.run(["sh", "-ec", script], env=variables, cwd=tmp_path, check=True)
         other = Host(tmp_path / "other", cluster)
         cluster.kill(standbys[0])
-        said = other.init("--role-prefix", "bao").stderr
-        assert "create the AppRole" not in said
-        assert "is left out" in said
+        stderr = other.init("--role-prefix", "bao").stderr
+        assert "create the AppRole" not in stderr
+        assert "is left out" in stderr
         assert {*other.spec["connection"]["addresses"]} == {*cluster.addresses} - {standbys[0].url}
 
 
@@ -101,9 +101,9 @@ def test_the_hint_leads_from_plain_init_to_production(host, tmp_path):
     assert "--cluster" in host.init(code=1).stderr
     host.folder.rename(tmp_path / "former")
     assert "--accept-existing-backups" in host.init("--cluster", "openbao", code=1).stderr
-    said = host.init("--cluster", "openbao", "--accept-existing-backups").stderr
-    assert "1 backup," in said
-    assert "keeping" not in said, "only the plan knows which retention applies"
+    stderr = host.init("--cluster", "openbao", "--accept-existing-backups").stderr
+    assert "1 backup," in stderr
+    assert "keeping" not in stderr, "only the plan knows which retention applies"
 
 
 def test_a_policy_that_differs_stops_it_before_any_change(host, tmp_path):

@@ -30,10 +30,10 @@ def test_a_finished_set_up_is_named_and_kept(host, tmp_path, server_binary, auth
     with RaftCluster(tmp_path.with_name(f"{tmp_path.name}-b"), server_binary, authority=authority) as cluster:
         other = Host(tmp_path, cluster)
         assert cluster.addresses[0] in mismatches(other.init())[0]
-        said = other.init(
+        stderr = other.init(
             "--file", host.folder / "staging.yaml", "--safe", tmp_path / "second", code=1
         ).stderr
-        assert ("another folder" in said, "remove" in said) == (True, False)
+        assert ("another folder" in stderr, "remove" in stderr) == (True, False)
     assert cluster.addresses[0] in mismatches(other.init())[0], "a server that is down is not known"
     assert contents(tmp_path) == before
     host.document.write_text("{")
@@ -57,14 +57,18 @@ def test_new_users_are_led_to_a_preview(host, minio, bucket, tmp_path):
         minio.add_user(user, "a-password", ["s3:GetObject"], ["none"])
         (tmp_path / user).write_text(f"AWS_ACCESS_KEY_ID={user}\nAWS_SECRET_ACCESS_KEY=a-password\n")
         users += [option, tmp_path / user]
-    said = host.init("--target", f"s3://{bucket}?endpoint={minio.url}&pathStyle=true", *users).stderr
+    stderr = host.init("--target", f"s3://{bucket}?endpoint={minio.url}&pathStyle=true", *users).stderr
     minio.install_client(tmp_path / "bin")
     variables = {"MC_ALIAS": "store", "PATH": f"{tmp_path / 'bin'}:{os.defpath}"}
     subprocess.run(["sh", host.folder / "store-permissions.sh"], env=variables, check=True)
-    for command in re.findall(r"bao-backup (check|prune) .*?( --dry-run)?\n", said.partition("systemctl")[0]):
+    for command in re.findall(
+        r"bao-backup (check|prune) .*?( --dry-run)?\n", stderr.partition("systemctl")[0]
+    ):
         printed = host.run(*"".join(command).split())
         assert "Warning" not in printed.stdout
-    assert re.search(r"(?s)delete earlier backups.*sh \S+permissions.sh.*prune .*--dry-run.*systemctl", said)
+    assert re.search(
+        r"(?s)delete earlier backups.*sh \S+permissions.sh.*prune .*--dry-run.*systemctl", stderr
+    )
 
 
 def test_a_stale_safe_is_previewed(host, tmp_path):
@@ -74,9 +78,9 @@ def test_a_stale_safe_is_previewed(host, tmp_path):
         host.document.write_text(host.document.read_text().replace("minKeep: 1", "minKeep: 9"))
         host.run("backup")
     new = Host(tmp_path, host.cluster, "new")
-    said = new.init().stderr
-    assert "The safe's retention" in said
-    (command,) = re.findall(r"bao-backup (prune .*--dry-run)", said)
+    stderr = new.init().stderr
+    assert "The safe's retention" in stderr
+    (command,) = re.findall(r"bao-backup (prune .*--dry-run)", stderr)
     assert re.search(r"^drop ", new.run(*command.split()).stdout, re.MULTILINE)
     assert len(list(host.target.rglob("*.snap.age"))) == 3
 

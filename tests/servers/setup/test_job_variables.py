@@ -33,10 +33,10 @@ def test_the_printed_command_gives_the_jobs_the_proxy(host, tmp_path):
     """Only the proxy reaches the receiver. `deploy/test_deb` has a real systemd read the same file."""
     with Hook() as proxy:
         host.variables["http_proxy"] = proxy.url.replace("://", "://user:pa$$ it's@")
-        said = host.init(*notifying(host, f"ping=http://127.0.0.1:{free_ports(1)[0]}/alive")).stderr
-        assert "warning: this shell has a proxy" in said
-        assert "pa$$" not in said + str(contents(tmp_path))
-        (command,) = (line for line in said.splitlines() if "proxy.env" in line)
+        stderr = host.init(*notifying(host, f"ping=http://127.0.0.1:{free_ports(1)[0]}/alive")).stderr
+        assert "warning: this shell has a proxy" in stderr
+        assert "pa$$" not in stderr + str(contents(tmp_path))
+        (command,) = (line for line in stderr.splitlines() if "proxy.env" in line)
         subprocess.run(["/bin/sh", "-c", command], env=host.variables | {"PATH": os.defpath}, check=True)
         assert (host.folder / "proxy.env").stat().st_mode & 0o077 == 0
         (test,) = proxy.accepted
@@ -49,8 +49,8 @@ def test_a_proxy_that_nothing_uses_is_not_mentioned(host):
     """Many shells have one for the internet."""
     host.variables |= {"http_proxy": "http://127.0.0.1:9", "no_proxy": "127.0.0.1"}
     with Hook() as hook:
-        said = host.init(*notifying(host, hook.address)).stderr
-    assert "has a proxy" not in said
+        stderr = host.init(*notifying(host, hook.address)).stderr
+    assert "has a proxy" not in stderr
     assert "proxy.env" not in (host.folder / "crontab").read_text()
 
 
@@ -104,7 +104,7 @@ def test_the_shells_storage_account_is_saved(host, azurite, container, tmp_path)
 def test_without_keys_it_says_whose_login_counts(host, azurite, container):
     """The shell's own would pass for the machine's identity."""
     host.variables["AZURE_STORAGE_SAS_TOKEN"] = azurite.root.shared_access("racwdl")
-    said = host.init("--target", f"azure://{container}?endpoint={azurite.url}&account={ACCOUNT}").stderr
-    assert "warning: the jobs do not get this shell's AZURE_STORAGE_SAS_TOKEN" in said
-    assert "BAO_BACKUP_CLOUD_LOGIN=false" in said
-    assert host.variables["AZURE_STORAGE_SAS_TOKEN"] not in said
+    stderr = host.init("--target", f"azure://{container}?endpoint={azurite.url}&account={ACCOUNT}").stderr
+    assert "warning: the jobs do not get this shell's AZURE_STORAGE_SAS_TOKEN" in stderr
+    assert "BAO_BACKUP_CLOUD_LOGIN=false" in stderr
+    assert host.variables["AZURE_STORAGE_SAS_TOKEN"] not in stderr

@@ -27,9 +27,9 @@ def test_a_new_host_continues_the_backups(host, new, names_its_cluster):
         (host.safe / "cluster-id").unlink()
         (host.safe / "README.md").unlink()
     safe = contents(host.safe)
-    said = new.init().stderr
-    assert "1 backup, the newest taken" in said
-    assert ("README.md" in said) == names_its_cluster
+    stderr = new.init().stderr
+    assert "1 backup, the newest taken" in stderr
+    assert ("README.md" in stderr) == names_its_cluster
     assert contents(host.safe) == safe
     assert [a == b for a, b in zip(host.recipients, new.recipients, strict=True)] == [True, False]
     assert new.spec["backup"]["retention"]["keepMonthly"] == 84
