@@ -13,8 +13,8 @@ from tests.harness.openbao.seals import TRANSIT_KEY, static_seal, transit_seal
 from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, VAULT, program
 from tests.servers.barrier.filled import Filled, fill, rekey
 
-#: Server, and how it is sealed: Shamir's shares and threshold, or an automatic seal. Vault has no static one,
-#: and its lived-in cluster has 3 of 5.
+#: The server and its seal: Shamir's threshold and shares, or an automatic seal. Vault has no static seal, and
+#: its populated snapshot already covers 3 of 5.
 CASES = [
     *((OPENBAO, seal) for seal in ("3 of 5", "static", "transit")),
     *(repeated((OPENBAO_BEFORE, seal)) for seal in ("1 of 1", "static")),
@@ -24,7 +24,7 @@ CASES = [
 
 @pytest.fixture(scope="session")
 def _filled_before() -> dict[tuple[str, str], Filled]:
-    """Every snapshot that this run has made already: pytest keeps one parameter of a fixture at a time."""
+    """Cache the snapshots of this run, because pytest keeps only one parameter of a fixture at a time."""
     return {}
 
 
@@ -36,7 +36,7 @@ def filled(
     cluster_of: Callable[[str, int], RaftCluster],
     _filled_before: dict[tuple[str, str], Filled],
 ) -> Filled:
-    """The snapshot of one server with one seal; the server is stopped."""
+    """Return the snapshot of a filled server with one kind of seal. The server is already stopped."""
     if request.param in _filled_before:
         return _filled_before[request.param]
     name, seal = request.param

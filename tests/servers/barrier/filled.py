@@ -1,4 +1,4 @@
-"""Fills a cluster with every kind of secret, and records its API's answers."""
+"""Fills a cluster with every kind of secret, and records its API's responses."""
 
 from __future__ import annotations
 
@@ -16,23 +16,23 @@ from tests.harness.openbao.features import wait_for
 
 #: Names that need care in URLs, in storage paths and in tables.
 NAMES = ("app/db", "app/db/replica", "ünïcode/名前", "a b+c%d", "deep/er/and/deeper")
-#: A value as applications have it.
+#: A typical application secret.
 DATA: Mapping[str, Any] = {"user": "app", "password": "päss wörd\n2", "port": 5432, "on": True, "none": None}
 
 
 @dataclass
 class Filled:
-    """A snapshot of a real server, and all that is known of it."""
+    """A snapshot of a real server, with its keys and the secrets that it should contain."""
 
     snapshot: Path
-    #: Options that open it.
+    #: The command-line options that open the snapshot.
     options: tuple[str, ...]
-    #: (namespace, path, version) -> what the server's API answered below `data`.
+    #: (namespace, path, version) -> the `data` of the server's API response.
     secrets: dict[tuple[str, str, int], dict[str, Any]] = field(default_factory=dict)
-    #: Texts that must never be shown: keys and shares.
+    #: Keys and shares, which must never be printed.
     keys: list[str] = field(default_factory=list, repr=False)
     root_token: str = field(default="", repr=False)
-    #: As `program` takes it.
+    #: The server's name, as passed to `program`.
     server: str = ""
     #: Options with the keys of the sealed namespace, where there is one.
     namespace_options: tuple[str, ...] = ()
@@ -68,7 +68,7 @@ def fill(cluster: RaftCluster, filled: Filled) -> None:
 
 
 def call_api_in(cluster: RaftCluster, namespace: str, method: str, path: str, body: Any = None) -> Any:
-    """One request as root in a namespace; HarnessError unless it succeeds."""
+    """Send a request as root in a namespace, and return its JSON. Raises HarnessError if it fails."""
     leader = cluster.leader()
     headers = {"X-Vault-Token": cluster.root_token, "X-Vault-Namespace": namespace}
     content = b"" if body is None else json.dumps(body).encode()
@@ -80,7 +80,7 @@ def call_api_in(cluster: RaftCluster, namespace: str, method: str, path: str, bo
 
 
 def _add_sealed_namespace(cluster: RaftCluster, filled: Filled) -> None:
-    """A namespace with its own keys, with a child: it is sealed when the snapshot is taken."""
+    """Create a namespace with its own keys and a child namespace, and seal it before the snapshot."""
     seal = 'seal "shamir" {\n  shares = 3\n  threshold = 2\n}'
     shares = call_api_in(cluster, "", "PUT", "sys/namespaces/tenant", {"seal": seal})["data"]["key_shares"]
     filled.keys += shares
@@ -97,7 +97,7 @@ def _add_sealed_namespace(cluster: RaftCluster, filled: Filled) -> None:
 
 
 def _expect(cluster: RaftCluster, filled: Filled, namespace: str, path: str, version: int) -> None:
-    """Record the API's answer; a deleted or destroyed version is a 404 with its metadata."""
+    """Record the API's response. For a deleted or destroyed version, it is a 404 with the metadata."""
     engine, _, name = path.partition("/")
     place = f"{engine}/data/{quote(name)}?version={version}" if version else f"{engine}/{quote(name)}"
     leader = cluster.leader()
@@ -108,7 +108,7 @@ def _expect(cluster: RaftCluster, filled: Filled, namespace: str, path: str, ver
 
 
 def rekey(cluster: RaftCluster, shares: int, threshold: int) -> list[str]:
-    """Create new unseal keys in base64; the old one only decrypts earlier snapshots."""
+    """Rekey, and return the new unseal keys in base64. The old key only decrypts earlier snapshots."""
     begun = cluster.call_api(
         "PUT", "sys/rekey/init", {"secret_shares": shares, "secret_threshold": threshold}
     )
@@ -118,5 +118,5 @@ def rekey(cluster: RaftCluster, shares: int, threshold: int) -> list[str]:
 
 
 def wait_for_kv(cluster: RaftCluster, path: str, data: Mapping[str, Any]) -> None:
-    """Write the first secret of a new engine of version 2: it answers 400 until it has created its keys."""
+    """Write the first secret of a new KV v2 engine, which returns 400 until it has created its keys."""
     wait_for(cluster, "PUT", path, {"data": data})

@@ -1,4 +1,4 @@
-"""`browse` with real servers and their own programs, for a user whose shell is set up for production."""
+"""`browse` with real servers and their CLIs, for a user whose shell is configured for production."""
 
 import json
 import os
@@ -26,14 +26,14 @@ BROWSE = [sys.executable, "-m", "bao_backup", "browse"]
 
 @pytest.fixture
 def production():
-    """Stands for the user's own server and proxy. Nobody may call it."""
+    """Stand in for the user's production server and proxy, and fail the test if it gets a request."""
     with HttpServer(lambda _request: HttpResponse(500)) as server:
         yield server
         assert not server.requests
 
 
 def settle_in(home, production, *, helper):
-    """Fill a home directory, and return the user's variables."""
+    """Fill a home directory with production settings, and return the user's environment variables."""
     home.mkdir()
     settings = {"ADDR": production.url, "AGENT_ADDR": production.url, "TOKEN": "mine", "NAMESPACE": "mine"}
     variables = {f"{each}_{name}": value for each in ("BAO", "VAULT") for name, value in settings.items()}
@@ -50,12 +50,18 @@ def settle_in(home, production, *, helper):
 
 
 def files_in(home):
-    """Name -> content. Vault's libraries make empty folders."""
+    """Return path -> content for all files. Folders are ignored, as Vault's libraries create empty ones."""
     return {file: file.read_bytes() for file in home.rglob("*") if file.is_file()}
 
 
-def test_a_shell(populated_snapshot, production, tmp_path):
-    """Keys from a pipe, or typed. It survives Ctrl-C, changes no file of the user, and leaves nothing."""
+def test_the_browse_shell_reads_the_backup_and_leaves_the_users_home_unchanged(
+    populated_snapshot, production, tmp_path
+):
+    """The unseal keys are piped in (OpenBao) or typed (Vault), and are not shown.
+
+    The shell ignores the user's production settings and survives Ctrl-C. On exit, its exit code is passed on,
+    and no temporary file or server process remains.
+    """
     server, home, temporary = program(populated_snapshot.server), tmp_path / "home", tmp_path / ("long " * 20)
     temporary.mkdir()
     variables = settle_in(home, production, helper=server.is_openbao) | {"TMPDIR": str(temporary)}
@@ -91,8 +97,10 @@ def test_a_shell(populated_snapshot, production, tmp_path):
     assert is_over(temporary)
 
 
-def test_a_command_whose_parent_is_killed(populated_snapshot_of, production, tmp_path):
-    """Only the command's own output is on standard output. Then server, folder and command are gone."""
+def test_killing_browse_stops_its_server_and_command_and_removes_its_folder(
+    populated_snapshot_of, production, tmp_path
+):
+    """Until then, stdout has only the command's own output, and the folder and socket are private."""
     backup, binary = populated_snapshot_of(OPENBAO), program(OPENBAO).binary
     variables = settle_in(tmp_path / "home", production, helper=False)
     temporary = tmp_path / "tmp"
@@ -116,8 +124,8 @@ def test_a_command_whose_parent_is_killed(populated_snapshot_of, production, tmp
     wait_until("the end of the command", partial(has_ended, child), seconds=30)
 
 
-def test_the_api_decrypts_with_a_key_of_that_day(cluster_of, tmp_path, capfd):
-    """The key is deleted in the cluster. Nothing is printed, and the server ends with its block."""
+def test_api_browse_decrypts_with_a_transit_key_deleted_since_the_backup(cluster_of, tmp_path, capfd):
+    """The Python API prints nothing, and removes the server's folder when the `with` block exits."""
     cluster, snapshot, keys = cluster_of(OPENBAO, 1), tmp_path / "backup.snap", tmp_path / "keys"
     keys.write_text(cluster.unseal_key)
     cluster.call_api("PUT", "sys/mounts/lost", {"type": "transit"})

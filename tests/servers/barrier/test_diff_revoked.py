@@ -17,7 +17,7 @@ pytestmark = pytest.mark.servers
 
 
 class Server(SecretsSite):
-    """Issues logins, and remembers their values and the paths that list them."""
+    """A server that issues tokens and secret IDs, and records their values and the paths that list them."""
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
@@ -64,14 +64,18 @@ class Server(SecretsSite):
 
 @pytest.fixture(params=[OPENBAO, VAULT])
 def server(request, tmp_path, capfd):
-    """A new server of each product."""
+    """Start a new server of each product."""
     with RaftCluster(tmp_path / "server", program(request.param)) as cluster:
         cluster.policy("parent", 'path "auth/token/create" { capabilities = ["update"] }')
         yield Server(cluster, tmp_path, capfd)
 
 
-def test_the_rows_revoke_what_a_restore_revived_and_nothing_else(server):
-    """Every namespace and role also has a bystander."""
+def test_diff_revoked_lists_exactly_the_credentials_to_revoke_again_after_a_restore(server):
+    """Each namespace and role also has a bystander credential, which must stay valid.
+
+    Credentials that vanished as a side effect are marked "review", and expired ones are not listed. The test
+    then restores the old snapshot, applies the "revoke" rows, and compares the server's accessors.
+    """
     changes = plan_revocations(server, "")
     if server.cluster.program.is_openbao:
         server.call_api("PUT", "sys/namespaces/team", {})
@@ -88,7 +92,7 @@ def test_the_rows_revoke_what_a_restore_revived_and_nothing_else(server):
     ending = {expiring, used_up["accessor"], *causes}
     wait_until("the logins to end", lambda: ending.isdisjoint(server.accessors()), seconds=60, every=0.2)
     wait_until("the move", lambda: "elsewhere/" in server.read("sys/auth"), seconds=60)
-    time.sleep(1)  # a snapshot's time has whole seconds
+    time.sleep(1)  # snapshot times have a resolution of one second
     kept = server.accessors()
     new = server.save("new.snap")
 
@@ -113,8 +117,11 @@ def test_the_rows_revoke_what_a_restore_revived_and_nothing_else(server):
     assert server.accessors() - {expiring} == kept | causes.keys()
 
 
-def test_after_two_restores_the_last_safety_backup_leads_to_the_first(server, tmp_path, capfd):
-    """The first restore has revived the token, so the last safety backup does not show its revocation."""
+def test_diff_revoked_after_two_restores_points_to_the_first_safety_backup(server, tmp_path, capfd):
+    """The first restore revived a revoked token, so the last safety backup does not show its revocation.
+
+    A diff against the last safety backup names the first one, and a diff against that lists the token.
+    """
     (tmp_path / "store").mkdir()
     (tmp_path / "root-token").write_text(server.cluster.root_token)
     target = ("--target", f"file://{tmp_path}/store")
@@ -124,7 +131,7 @@ def test_after_two_restores_the_last_safety_backup_leads_to_the_first(server, tm
     def run(*arguments):
         capfd.readouterr()
         assert main([*arguments, *target, *login, "--json"]) == 0
-        time.sleep(1)  # a snapshot's time has whole seconds
+        time.sleep(1)  # snapshot times have a resolution of one second
         return json.loads(capfd.readouterr().out)
 
     leaked = server.new_token()["accessor"]
@@ -139,7 +146,7 @@ def test_after_two_restores_the_last_safety_backup_leads_to_the_first(server, tm
 
 
 def plan_revocations(server, namespace):
-    """Create pairs of logins, and return the requests that revoke one of each pair."""
+    """Create pairs of tokens and secret IDs, and return the requests that revoke one of each pair."""
     server.lists.add(f"{namespace}auth/token/accessors")
     leaked, _ = (
         server.new_token(f"{namespace}auth/token/create", display_name=name, policies=["default"])
@@ -156,7 +163,7 @@ def plan_revocations(server, namespace):
 
 
 def plan_side_effects(server):
-    """Return requests after which logins need a review, and a word of the cause for each accessor."""
+    """Return requests that make credentials need a review, and accessor -> text expected in its cause."""
     parent = server.new_token()
     server.new_token(parent=parent)
     role = server.new_role("auth/approle", "recreated")
@@ -191,8 +198,8 @@ def roll_back(server, snapshot, revived):
 
 
 @pytest.mark.parametrize("server", [OPENBAO], indirect=True)
-def test_a_sealed_namespace_fails_the_command_after_the_other_rows(server, tmp_path):
-    """With the namespace's keys, the list is complete."""
+def test_diff_revoked_exits_1_with_a_partial_list_if_a_namespace_is_sealed(server, tmp_path):
+    """With the namespace's keys, the list is complete and the exit code is 0."""
     seal = 'seal "shamir" {\n  shares = 1\n  threshold = 1\n}'
     (share,) = server.call_api("PUT", "sys/namespaces/tenant", {"seal": seal})["data"]["key_shares"]
     server.call_api("PUT", "sys/namespaces/tenant/unseal", {"key": share})

@@ -15,10 +15,10 @@ from bao_backup.cli.main import main
 pytestmark = pytest.mark.servers
 
 
-def test_a_deleted_secret_is_called_deleted(
+def test_diff_shows_whether_a_secret_was_deleted_destroyed_or_rewritten(
     openbao: RaftCluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """Its version stays the same, so that alone shows nothing to somebody who looks for a lost secret."""
+    """Deleting a secret keeps its version number, so the version alone would not reveal a lost secret."""
     openbao.call_api("PUT", "sys/mounts/compared", {"type": "kv", "options": {"version": "2"}})
     wait_for_kv(openbao, "compared/data/deleted", {"a": 1})
     for name in ("destroyed", "written"):
@@ -38,8 +38,13 @@ def test_a_deleted_secret_is_called_deleted(
     assert states == {"deleted": (1, "deleted"), "destroyed": (1, "destroyed"), "written": (2, "there")}
 
 
-def test_a_moved_engine(openbao: RaftCluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
-    """Its records stay where they are, but every path changes. Either path finds them."""
+def test_diff_reports_a_remounted_engine_and_its_secrets_as_moved(
+    openbao: RaftCluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
+    """A remount keeps the records in place but changes every path.
+
+    Filtering by the old path or by the new path gives the same rows.
+    """
     openbao.call_api("PUT", "sys/mounts/here/kv", {"type": "kv"})
     openbao.call_api("PUT", "sys/mounts/here/totp", {"type": "totp"})
     for name in ("same", "written"):

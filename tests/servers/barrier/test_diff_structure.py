@@ -1,4 +1,4 @@
-"""What `secrets diff` says of all that is no secret: it names every loss, and nothing that use changes."""
+"""`secrets diff` for data other than secrets: it reports every loss, and ignores the traces of normal use."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.servers
 ENGINES = ("pki", "transit", "ssh", "totp")
 METHODS = ("userpass", "approle")
 PASSWORD = {"password": "correct horse"}
-#: What the test writes outside its mounts -> its content, and the area that stands for it.
+#: The path of a setting -> its content, and the area under which the diff reports it.
 SETTINGS = {
     "auth/token/roles/used": ({"orphan": True}, "auth/token/roles/"),
     "identity/group/name/used": ({"policies": "ops"}, "identity/group/"),
@@ -34,7 +34,7 @@ SETTINGS = {
 
 
 class Server(SecretsSite):
-    """Compares backups of itself."""
+    """A server that can save and diff its own snapshots."""
 
     def save(self, name: str) -> Path:
         self.snapshot = self.snapshot.with_name(name)
@@ -55,7 +55,7 @@ class Server(SecretsSite):
 
 @pytest.fixture(params=[OPENBAO, VAULT])
 def server(request, cluster_of, tmp_path, capfd):
-    """A shared server of each product, with the mounts and settings above."""
+    """Provide a shared server of each product, with the mounts and settings above."""
     server = Server(cluster_of(request.param, 1), tmp_path, capfd)
     server.product = request.param
     mounts = [(f"sys/mounts/used-{kind}", kind) for kind in ENGINES]
@@ -70,8 +70,12 @@ def server(request, cluster_of, tmp_path, capfd):
         server.status("DELETE", path)
 
 
-def test_use_is_no_change(server):
-    """Logins make entities and tokens, engines issue and rebuild, and a new key encrypts what is written."""
+def test_diff_ignores_normal_use_but_reports_a_deleted_entity_alias(server):
+    """Normal use writes records too.
+
+    Logins create entities and tokens, engines issue credentials and rebuild CRLs, and a rotated key encrypts
+    the later writes.
+    """
     server.call_api(
         "PUT", "used-pki/root/generate/internal", {"common_name": "ca", "key_type": "ec", "ttl": "9h"}
     )
@@ -113,8 +117,8 @@ def test_use_is_no_change(server):
     assert lost == {"identity/entity-alias/": ("changed", "area")}
 
 
-def test_vaults_first_auth_method_changes_no_other(tmp_path, authority, capfd):
-    """Only then does Vault store the default type of its tokens, so a shared server cannot show this."""
+def test_diff_reports_only_the_addition_when_vault_gets_its_first_auth_method(tmp_path, authority, capfd):
+    """Vault stores its default token type only at that moment, so a shared server cannot show this."""
     with RaftCluster(tmp_path / "new", program(VAULT), authority=authority) as cluster:
         server = Server(cluster, tmp_path, capfd)
         old = server.save("old.snap")
@@ -122,11 +126,11 @@ def test_vaults_first_auth_method_changes_no_other(tmp_path, authority, capfd):
         assert server.changes(old, server.save("new.snap")) == {"auth/first/": ("added", "auth method")}
 
 
-def test_every_loss_is_named(server):
-    """In the table, in JSON and by the API; a path selects among them."""
+def test_diff_reports_deleted_settings_mounts_and_identities_in_table_json_and_api(server):
+    """A path argument limits the diff to the area that contains the path."""
     entity = server.call_api("PUT", "auth/used-userpass/login/bob", PASSWORD)["auth"]["entity_id"]
     method = server.call_api("PUT", "identity/mfa/method/totp", {"issuer": "used"})["data"]["method_id"]
-    if server.product == VAULT:  # OpenBao takes audit devices only from its configuration
+    if server.product == VAULT:  # OpenBao accepts audit devices only in its configuration
         server.call_api("PUT", "sys/audit/used", {"type": "file", "options": {"file_path": "discard"}})
         extra, expected = "sys/audit/used", {"sys/audit/used/": ("removed", "audit device")}
     else:

@@ -1,4 +1,4 @@
-"""Drills of real backups on real servers, which reach no network and leave nothing."""
+"""Drills of real backups on real servers, which have no network access and leave nothing behind."""
 
 from __future__ import annotations
 
@@ -36,7 +36,8 @@ CASES = [
     (OPENBAO_BEFORE, "1 of 1"),
 ]
 
-#: The program, which stops itself when it names a step. A signal from outside might come after its end.
+#: Runs the program, and suspends it when it announces the given step. A signal sent from outside might arrive
+#: after the program has exited.
 STOPS_AT = """
 import os, runpy, signal, sys
 step, write = sys.argv.pop(1), sys.stderr.write
@@ -50,8 +51,10 @@ runpy.run_module("bao_backup", run_name="__main__")
 
 
 @pytest.mark.parametrize("filled", CASES, indirect=True, ids=[", ".join(case) for case in CASES])
-def test_a_backup_answers(filled: Filled, capfd: pytest.CaptureFixture[str]) -> None:
-    """Whatever its seal is, and also in a newer server: it returns the secrets, and no key is shown."""
+def test_a_drill_reads_the_canaries_with_each_seal_and_prints_no_key(
+    filled: Filled, capfd: pytest.CaptureFixture[str]
+) -> None:
+    """One case restores the backup of an older OpenBao release into a newer server."""
     expected = filled.secrets["", "secret/app/db", 0]
     canaries = ["kv/app/db", f"secret/app/db={secret_digest(expected)}", "team/sub/secret/app"]
     words = ["drill", str(filled.snapshot), *filled.options, "--server-binary", str(program(OPENBAO).binary)]
@@ -67,8 +70,8 @@ def test_a_backup_answers(filled: Filled, capfd: pytest.CaptureFixture[str]) -> 
     assert not [key for key in (*filled.keys, filled.root_token) if key in shown.out + shown.err]
 
 
-def test_vault_is_drilled_without_autopilot() -> None:
-    """Its deadlock would fail the drill of a good backup."""
+def test_the_vault_server_of_a_drill_runs_with_autopilot_disabled() -> None:
+    """Autopilot can deadlock Vault during a restore, which would fail the drill of a good backup."""
     vault = program(VAULT)
     server, setup = open_drill_server(vault.binary, Release(product="Vault", version=vault.version))
     assert isinstance(server, NamespacedServer)
@@ -80,8 +83,9 @@ def test_vault_is_drilled_without_autopilot() -> None:
 
 
 @pytest.mark.parametrize("filled", CASES[:1], indirect=True, ids=["killed"])
-def test_a_killed_drill_leaves_nothing(filled: Filled, tmp_path: Path) -> None:
-    """No process and no file, at whatever step it is killed."""
+def test_a_drill_killed_at_each_of_four_steps_leaves_no_process_or_file(
+    filled: Filled, tmp_path: Path
+) -> None:
     steps = ("start an empty", "load the backup", "restart, unseal", "compare the server's")
     binary = str(program(OPENBAO).binary)
     words = ["drill", str(filled.snapshot), *filled.options, "--server-binary", binary]
@@ -110,25 +114,25 @@ def kill_at(step: str, words: list[str], folder: Path) -> None:
 
 
 def is_over(folder: Path) -> bool:
-    """Whether a drill's folder is empty, and no process knows of it."""
+    """Return whether a drill's folder is empty, and no process has it in its command line."""
     return not list(folder.iterdir()) and not [each for each in running() if str(folder) in each]
 
 
 def running() -> list[str]:
-    """The command lines of all processes."""
+    """Return the command lines of all processes."""
     found = []
     for process in filter(str.isdigit, os.listdir("/proc")):
         try:
             found.append(Path("/proc", process, "cmdline").read_text(errors="replace"))
-        except OSError:  # it has just ended
+        except OSError:  # the process has just exited
             continue
     return found
 
 
-def test_a_restored_server_calls_nobody(
+def test_a_drill_does_not_call_an_external_service_to_revoke_an_expired_lease(
     cluster_of: Callable[[str, int], RaftCluster], tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """A lease in the backup has expired: any other server would call the broker to revoke it."""
+    """The backup has an expired RabbitMQ lease, which a server with network access would try to revoke."""
     cluster = cluster_of(OPENBAO, 1)
     snapshot, keys = tmp_path / "backup.snap", tmp_path / "keys"
     keys.write_text(cluster.unseal_key)
@@ -149,10 +153,10 @@ def test_a_restored_server_calls_nobody(
 
 
 @pytest.mark.parametrize("server", [OPENBAO, VAULT])
-def test_what_has_expired_is_not_missing(
+def test_a_drill_passes_although_wrapped_responses_and_passwords_have_expired(
     server: str, cluster_of: Callable[[str, int], RaftCluster], tmp_path: Path
 ) -> None:
-    """The restored server deletes wrapped answers and passwords whose time is over. The drill passes."""
+    """The restored server deletes expired records, and they must not count as missing."""
     cluster = cluster_of(server, 1)
     snapshot, keys = tmp_path / "backup.snap", tmp_path / "keys"
     keys.write_text(cluster.unseal_key)
@@ -170,7 +174,7 @@ def test_what_has_expired_is_not_missing(
 
 
 def lease_user(cluster: RaftCluster, url: str) -> None:
-    """A user of a message broker, for three seconds. https://openbao.org/api-docs/secret/rabbitmq/ ."""
+    """Lease a RabbitMQ user for three seconds. See https://openbao.org/api-docs/secret/rabbitmq/ ."""
     cluster.call_api("PUT", "sys/mounts/broker", {"type": "rabbitmq"})
     connection = {"connection_uri": url, "username": "x", "password": "x", "verify_connection": False}
     cluster.call_api("PUT", "broker/config/connection", connection)

@@ -1,4 +1,4 @@
-"""The three verdicts of a drill on real servers, and what each leaves in the store."""
+"""The three verdicts of a drill on real servers, and what each one records in the store."""
 
 from __future__ import annotations
 
@@ -37,19 +37,19 @@ class Target:
         self.catalogue = open_catalogue(folder.as_uri(), "default/prod")
 
     def store(self, body: bytes) -> None:
-        """Put the snapshot there, with a receipt."""
+        """Store the snapshot, and have `verify` write its receipt."""
         (self._folder / KEY).parent.mkdir(parents=True)
         (self._folder / KEY).write_bytes(body)
         assert self.run("verify", KEY)[0] == 0
 
     def run(self, *words: str) -> tuple[int, dict, str]:
-        """The exit code, the JSON and the messages of a command."""
+        """Run a command, and return its exit code, JSON output and stderr."""
         code = main([*words, "--target", f"file://{self._folder}", "--output", "json"])
         shown = self._capfd.readouterr()
         return code, json.loads(shown.out or "{}"), shown.err
 
     def verdicts(self) -> tuple[bool, list[dict]]:
-        """Whether the report counts the backup as good, and the statements of its drills."""
+        """Return whether the report counts the backup as good, and the attestations of its drills."""
         _, report, _ = self.run("report", "--since", "2020-01-01T00:00:00Z")
         drills = [each["drill"] for each in report["backups"][0]["findings"] if each["kind"] == "drilled"]
         return report["totals"]["good"] == 1, drills
@@ -57,19 +57,23 @@ class Target:
 
 @pytest.fixture
 def target(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> Target:
-    """An empty target."""
+    """Return an empty target."""
     return Target(tmp_path / "store", capfd)
 
 
-def test_a_lived_in_cluster_passes(
+def test_the_drill_of_a_populated_cluster_passes_and_is_recorded_in_the_store(
     populated_snapshot: PopulatedSnapshot, target: Target, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Launchers of both products are on the PATH. Vault is dynamically linked. Every key is used."""
+    """The drill picks the backup's product from the PATH, which has wrapper scripts for both.
+
+    The Vault binary is dynamically linked. All the given keys are checked, so an extra wrong one causes a
+    warning.
+    """
     launchers = tmp_path / "bin"
     launchers.mkdir()
     (launchers / "bao").write_text('#!/bin/sh\nexec "$WHERE_BAO_IS" "$@"\n')
     child = f"subprocess.call([{str(program(VAULT).binary)!r}, *sys.argv[1:]])"
-    python = tmp_path / "python"  # a shebang cannot quote a path that has a space
+    python = tmp_path / "python"  # a shebang cannot quote a path that contains a space
     python.symlink_to(sys.executable)
     (launchers / "vault").write_text(f"#!{python}\nimport subprocess, sys\nsys.exit({child})\n")
     for launcher in launchers.iterdir():
@@ -107,10 +111,10 @@ def test_a_lived_in_cluster_passes(
     ]
 
 
-def test_the_other_product_names_what_it_cannot_serve(
+def test_drilling_a_vault_backup_on_openbao_exits_1_and_names_the_unsupported_mounts(
     populated_snapshot_of: Callable[[str], PopulatedSnapshot], target: Target
 ) -> None:
-    """The check before a migration says nothing against the backup."""
+    """This is a check before a migration, so the backup stays good and no drill is recorded."""
     vault = populated_snapshot_of(VAULT)
     target.store(vault.snapshot.read_bytes())
     keys = Keys(unseal_keys=Path(vault.options[1]))
@@ -122,10 +126,13 @@ def test_the_other_product_names_what_it_cannot_serve(
     assert target.verdicts() == (True, [])
 
 
-def test_a_backup_that_no_server_can_start_with(
+def test_a_backup_with_a_corrupt_mount_table_fails_the_drill_and_is_recorded_as_bad(
     populated_snapshot_of: Callable[[str], PopulatedSnapshot], target: Target, tmp_path: Path
 ) -> None:
-    """Each checksum and tag is right, but an entry of the mount table is no JSON. That is remembered."""
+    """All checksums and authentication tags are valid, but one entry of the mount table is not JSON.
+
+    The drill exits 6, and `discard` then accepts the backup as damaged.
+    """
     cluster, aes, seal = populated_snapshot_of(OPENBAO), load_aes_gcm(), generate_seal()
     source = stored_backup(cluster.snapshot.read_bytes())
     key = combine([b64decode(share) for share in cluster.keys[:THRESHOLD]])

@@ -1,4 +1,4 @@
-"""`secrets history` through the backups of real servers, with accidents between them."""
+"""`secrets history` across five backups of a real server, with changes and deletions between them."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ RULES = 'path "kv/*" { capabilities = ["%s"] }'
 
 @dataclass
 class Past:
-    """Five backups. The first two need the old key."""
+    """Five backups of one cluster. The first two need the unseal key from before the rekey."""
 
     folder: Path
     keys: list[str]
@@ -101,7 +101,7 @@ def days(cluster: RaftCluster, folder: Path) -> Iterator[None]:
 
 @pytest.fixture(scope="module", params=[OPENBAO, repeated(VAULT)])
 def past(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Past:
-    """The server is a separate one, because it gets new keys. It is stopped."""
+    """Take the five backups. The server is a separate one, because it is rekeyed, and is then stopped."""
     folder = tmp_path_factory.mktemp("history")
     (folder / "target").mkdir()
     with RaftCluster(folder / "cluster", program(request.param), without_token=True) as cluster:
@@ -119,7 +119,7 @@ History = Callable[..., tuple[int, str, str]]
 
 @pytest.fixture
 def history(past: Past, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> History:
-    """Runs the command on a copy of the target. Returns exit code, output and messages."""
+    """Return a function that runs the command on a copy of the target, and gives (code, stdout, stderr)."""
     shutil.copytree(past.folder / "target", tmp_path / "target")
 
     def run(*arguments: str, keys: tuple[str, ...] = ("old", "new")) -> tuple[int, str, str]:
@@ -132,7 +132,7 @@ def history(past: Past, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> Hi
 
 
 def lines(past: Past, out: str) -> list[str]:
-    """Each change as: number of its backup, change, path, number of the backup to restore from."""
+    """Format each change as: its backup's number, change, path, number of the backup to restore from."""
     number = {key: index for index, key in enumerate(past.keys)}
     return [
         "{} {change} {namespace}{path} {}".format(number[row["backup"]], number[row["restoreFrom"]], **row)
@@ -168,8 +168,10 @@ HISTORIES = {
 
 
 @pytest.mark.parametrize("path", HISTORIES)
-def test_changes(past: Past, history: History, path: str) -> None:
-    """A write of the same value to a policy or an unversioned secret is no change."""
+def test_history_lists_each_change_of_a_path_and_the_backup_to_restore_from(
+    past: Past, history: History, path: str
+) -> None:
+    """Writing the same value again to a policy or an unversioned secret does not count as a change."""
     code, out, err = history(path, "--output", "json")
     assert (code, lines(past, out)) == (0, HISTORIES[path]), err
     assert json.loads(out)["backups"] == past.keys
@@ -178,10 +180,10 @@ def test_changes(past: Past, history: History, path: str) -> None:
     assert "warning" not in err
 
 
-def test_the_named_backup_has_the_value(
+def test_the_backup_that_history_names_for_a_vanished_secret_has_its_last_value(
     past: Past, history: History, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """Values are printed only on request."""
+    """The history itself prints values only with --values."""
     changes = json.loads(history("kv/app/db", "--values", "-o", "json")[1])["changes"]
     rows = [row for row in changes if row["path"] == "kv/app/db"]
     assert [row.get("fields") for row in rows] == [
@@ -198,8 +200,9 @@ def test_the_named_backup_has_the_value(
     assert "password: first-value" in history("kv/app/db", "--values")[1]
 
 
-def test_policies_are_compared(past: Past, capfd: pytest.CaptureFixture[str]) -> None:
-    """By their rules, not by the time of their last write."""
+def test_diff_compares_policies_by_their_rules_and_ignores_an_identical_rewrite(
+    past: Past, capfd: pytest.CaptureFixture[str]
+) -> None:
     files, keys = [str(past.folder / "target" / key) for key in past.keys], past.folder
     options = (f"--unseal-keys={keys / 'old'}", f"--unseal-keys={keys / 'new'}", "--values", "-o", "json")
     capfd.readouterr()
@@ -210,8 +213,10 @@ def test_policies_are_compared(past: Past, capfd: pytest.CaptureFixture[str]) ->
     assert row["fields"] == {"policy": {"old": RULES % "read", "new": RULES % "delete"}}
 
 
-def test_namespaces(past: Past, history: History) -> None:
-    """A sealed one is named. Vault has none, and says that nothing is mounted at this path."""
+def test_history_follows_a_secret_in_a_namespace_and_reports_a_sealed_namespace(
+    past: Past, history: History
+) -> None:
+    """Vault has no namespaces, so there the command exits 1 with "nothing is mounted at this path"."""
     code, out, err = history("secret/app", "--namespace", "team/sub", "-o", "json")
     if not past.is_openbao:
         assert (code, "nothing is mounted at this path" in err) == (1, True)
@@ -222,16 +227,19 @@ def test_namespaces(past: Past, history: History) -> None:
     assert (code, "may be in the 2 backups that could not be opened" in err) == (1, True)
 
 
-def test_backups_of_other_keys_are_named(past: Past, history: History) -> None:
-    """Also with --quiet. Nothing is said about the time before the first opened backup."""
+def test_history_lists_the_backups_that_the_given_keys_cannot_open_even_with_quiet(
+    past: Past, history: History
+) -> None:
     code, out, err = history("kv/app/new", "-o", "json", "--quiet", keys=("new",))
     assert (code, [each["key"] for each in json.loads(out)["notOpened"]]) == (0, past.keys[:2])
     assert all(key in err for key in past.keys[:2])
     assert history("kv/other", keys=("new",))[1].count("not opened") == 3
 
 
-def test_people_are_asked_once(past: Past, tmp_path: Path) -> None:
-    """Not again for the backups from before the rekey. A question more would wait for ever."""
+def test_history_prompts_for_unseal_keys_once_and_skips_backups_from_before_a_rekey(
+    past: Past, tmp_path: Path
+) -> None:
+    """A further prompt for the older backups would make this test hang."""
     typed = zip(
         ("Unseal key 1 of 2", "Unseal key 2 of 2"), (past.folder / "new").read_text().split(), strict=True
     )
@@ -244,15 +252,17 @@ def test_people_are_asked_once(past: Past, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("fault", ["damaged", "lost"])
-def test_a_gap_widens_the_time(past: Past, history: History, tmp_path: Path, fault: str) -> None:
-    """The policy changed before backup 2, which is bad: only backups 1 and 3 are known."""
+def test_a_damaged_or_lost_backup_in_the_history_widens_the_time_range_of_a_change(
+    past: Past, history: History, tmp_path: Path, fault: str
+) -> None:
+    """The policy changed just before backup 2, which is bad, so only backups 1 and 3 bound the change."""
     whole = json.loads(history("sys/policies/acl/web", "-o", "json")[1])["changes"]
     file = tmp_path / "target" / past.keys[2]
     body = file.read_bytes()
     file.unlink()
     if fault == "damaged":
         file.write_bytes(body[:-20] + bytes(20))
-    for _ in range(2):  # then the damage is recorded
+    for _ in range(2):  # the second run sees the recorded damage
         code, out, err = history("sys/policies/acl/web", "-o", "json")
         changed = json.loads(out)["changes"][1]
         assert (code, changed["backup"], changed["notOpened"]) == (0, past.keys[3], 1)
@@ -271,16 +281,18 @@ def test_a_gap_widens_the_time(past: Past, history: History, tmp_path: Path, fau
         (("kv",), ("missing",), 1, "missing"),
     ],
 )
-def test_no_answer(
+def test_history_fails_with_a_reason_for_a_bad_path_time_range_or_key_file(
     history: History, arguments: tuple[str, ...], keys: tuple[str, ...], code: int, expected_text: str
 ) -> None:
-    """It never looks like an empty history."""
+    """Stdout stays empty, so that a failure cannot be mistaken for an empty history."""
     answer = history(*arguments, keys=keys)
     assert (answer[0], answer[1], expected_text in answer[2]) == (code, "", True), answer[2]
 
 
-def test_the_api(past: Past, capfd: pytest.CaptureFixture[str]) -> None:
-    """It prints nothing."""
+def test_api_history_returns_the_changes_and_unopened_backups_and_prints_nothing(
+    past: Past, capfd: pytest.CaptureFixture[str]
+) -> None:
+    """Values are hidden from `repr`, and a `since` without a time zone is refused."""
     catalogue, keys = (
         open_catalogue(f"file://{past.folder}/target", "default/vault"),
         Keys(unseal_keys=past.folder / "new"),

@@ -1,4 +1,4 @@
-"""Files of unseal keys, made by the programs that make them for users. The server judges what is read."""
+"""Unseal key files as the real tools write them. A real server confirms that the parsed keys are right."""
 
 import json
 import os
@@ -21,7 +21,7 @@ SHARES = ("-key-shares=3", "-key-threshold=3")
 
 
 def in_terminal(cluster, *arguments):
-    """What the server's command prints into a terminal, as with `kubectl exec -it ... > FILE`."""
+    """Return what an `operator` command prints to a terminal, as with `kubectl exec -it ... > FILE`."""
     settings = {"ADDR": cluster.nodes[0].url, "TOKEN": cluster.root_token}
     return subprocess.check_output(
         ["script", "-qec", shlex.join([str(cluster.binary), "operator", *arguments]), os.devnull],
@@ -32,7 +32,7 @@ def in_terminal(cluster, *arguments):
 
 @pytest.fixture(params=[OPENBAO, VAULT])
 def fresh(request, tmp_path):
-    """A server that is not initialised."""
+    """Start a server that is not initialised."""
     cluster = RaftCluster(tmp_path, program(request.param), tls=False, without_token=True)
     [node] = cluster.nodes
     try:
@@ -44,22 +44,22 @@ def fresh(request, tmp_path):
 
 
 def unseals(cluster, shares):
-    """Whether the last of three shares unseals the server."""
+    """Submit three shares, and return whether the third one unseals the server."""
     answers = [cluster.nodes[0].call_api("PUT", "sys/unseal", {"key": share.hex()}) for share in shares]
     return [answer["sealed"] for answer in answers] == [True, True, False]
 
 
 @pytest.mark.parametrize("form", ["json", "yaml"])
-def test_init(fresh, form):
-    """Also as PowerShell saves it."""
+def test_keys_parsed_from_the_json_or_yaml_output_of_init_unseal_the_server(fresh, form):
+    """The same keys are parsed from UTF-16, which is how PowerShell saves the output."""
     printed = in_terminal(fresh, "init", f"-format={form}", *SHARES)
     shares = read_shares(printed)
     assert read_shares(subprocess.check_output(["iconv", "-t", "UTF-16"], input=printed)) == shares
     assert unseals(fresh, shares)
 
 
-def test_init_as_text_then_rekeys(fresh):
-    """The keys of each rekey authorise the next one. The file has its progress, too."""
+def test_working_keys_are_parsed_from_the_text_of_init_and_from_each_rekey_format(fresh):
+    """The keys of each rekey authorise the next one. The parsed output includes the progress messages."""
     printed = in_terminal(fresh, "init", *SHARES)
     shares = read_shares(printed)
     assert unseals(fresh, shares)
@@ -74,8 +74,7 @@ def test_init_as_text_then_rekeys(fresh):
 
 
 @pytest.mark.parametrize("fresh", [OPENBAO], indirect=True)
-def test_keys_that_are_pgp_encrypted(fresh, tmp_path, sockets):
-    """They are named, and the command of the hint decrypts them."""
+def test_pgp_encrypted_keys_are_refused_with_a_hint_whose_command_decrypts_them(fresh, tmp_path, sockets):
     environment = os.environ | {"GNUPGHOME": str(sockets)}
 
     def shell(command):
@@ -104,8 +103,7 @@ def test_keys_that_are_pgp_encrypted(fresh, tmp_path, sockets):
 
 
 @pytest.mark.parametrize("form", ["yaml", "json"])
-def test_a_secret_of_kubectl(form):
-    """Its keys in the order of their numbers, without the token."""
+def test_keys_are_parsed_from_a_kubectl_secret_in_numeric_order_without_the_root_token(form):
     keys = [bytes([number]) * 33 for number in range(11)]
     values = [f"--from-literal=key{number}={b64encode(key).decode()}" for number, key in enumerate(keys)]
     create = ["create", "secret", "generic", "unseal", "--dry-run=client", f"--output={form}"]

@@ -1,4 +1,4 @@
-"""`prove`, `secrets` and `reseal` on a cluster of each product that has every feature switched on."""
+"""`prove`, `secrets` and `reseal` on a cluster of each product with every feature enabled."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ Run = Callable[..., Answer]
 
 @pytest.fixture
 def run(capfd: pytest.CaptureFixture[str]) -> Run:
-    """Runs a command line without progress messages."""
+    """Return a function that runs a command with --quiet."""
 
     def run(*arguments: object) -> Answer:
         capfd.readouterr()
@@ -37,8 +37,10 @@ def run(capfd: pytest.CaptureFixture[str]) -> Run:
     return run
 
 
-def test_every_record_is_known(populated_snapshot: PopulatedSnapshot, run: Run) -> None:
-    """Each is decrypted, or plain by design: also the keys' backup and the header of the web UI."""
+def test_prove_finds_no_unreadable_or_unchecked_record_in_a_populated_cluster(
+    populated_snapshot: PopulatedSnapshot, run: Run
+) -> None:
+    """Each record is decrypted, or is plaintext by design, like the unseal key backup and UI headers."""
     assert {b"core/unseal-keys-backup", b"sys/uiconfig_plaintext"} <= set(
         records_of(populated_snapshot.snapshot.read_bytes())
     )
@@ -56,8 +58,10 @@ def test_every_record_is_known(populated_snapshot: PopulatedSnapshot, run: Run) 
     assert answer.json["keys"][0]["right"] == [1, 2, 3, 4, 5]
 
 
-def test_every_secret_is_found(populated_snapshot: PopulatedSnapshot, run: Run) -> None:
-    """In local, moved and upgraded engines. Metadata alone is no secret."""
+def test_secrets_get_reads_the_secrets_of_local_moved_and_upgraded_engines(
+    populated_snapshot: PopulatedSnapshot, run: Run
+) -> None:
+    """`secrets list` shows each state, including "no value" for a path that has only metadata."""
     for path, fields in populated_snapshot.secrets.items():
         answer = run(
             "secrets",
@@ -75,10 +79,13 @@ def test_every_secret_is_found(populated_snapshot: PopulatedSnapshot, run: Run) 
     assert [row["state"] for row in listed] == ["there", "deleted", "destroyed", "no value"]
 
 
-def test_a_sealed_namespace_is_named(
+def test_secrets_list_diff_and_get_ask_for_the_keys_of_a_sealed_namespace(
     populated_snapshot_of: Callable[[str], PopulatedSnapshot], run: Run
 ) -> None:
-    """By every command that leaves it out. A path may begin with its namespace."""
+    """With those keys, `get` reads a path that starts with the namespace.
+
+    `prove` exits 1 if --namespace-keys names an unknown namespace.
+    """
     populated_snapshot = populated_snapshot_of(OPENBAO)
     file = populated_snapshot.snapshot
     for arguments in (("list", file), ("diff", file, file), ("get", file, "tenant/secret/app")):
@@ -93,10 +100,13 @@ def test_a_sealed_namespace_is_named(
     assert run("prove", file, *populated_snapshot.options, "--namespace-keys", "tennant=-").code == 1
 
 
-def test_a_fresh_server_takes_the_resealed_copy(
+def test_a_fresh_server_restores_the_resealed_copy_of_a_populated_cluster(
     populated_snapshot: PopulatedSnapshot, run: Run, tmp_path: Path, authority: Authority
 ) -> None:
-    """The seal had five PGP keys, and has three shares now. Vault's has seal wraps that are not encrypted."""
+    """The original seal has five PGP keys, and the new one has three shares.
+
+    Vault's snapshot also contains seal wraps that are not encrypted.
+    """
     server, original, copy = (
         program(populated_snapshot.server),
         populated_snapshot.snapshot,
@@ -118,7 +128,7 @@ def test_a_fresh_server_takes_the_resealed_copy(
 
 
 def with_seal_wraps(populated_snapshot: PopulatedSnapshot, file: Path) -> Path:
-    """The snapshot with its keyring and its engines' records in seal wraps, which every Vault reads."""
+    """Write the snapshot with its keyring and engine records in seal wraps, which every Vault can read."""
     records = [
         (
             path,

@@ -1,4 +1,4 @@
-"""Backups of real servers, decrypted with their keys: every record, and every secret as in the API."""
+"""Decrypting the backups of real servers: every record opens, and every secret matches the server's API."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ pytestmark = pytest.mark.servers
 
 @pytest.fixture
 def run(filled: Filled, capfd: pytest.CaptureFixture[str]) -> Any:
-    """Run a command on the snapshot with its keys; return exit code, output and errors, which show no key."""
+    """Return a function that runs a command with the snapshot's keys, and gives (code, stdout, stderr).
+
+    The function also asserts that no key is printed.
+    """
 
     def run(*arguments: str, options: tuple[str, ...] | None = None) -> tuple[int, str, str]:
         capfd.readouterr()
@@ -32,8 +35,8 @@ def run(filled: Filled, capfd: pytest.CaptureFixture[str]) -> Any:
     return run
 
 
-def test_every_record_opens(filled: Filled, run: Any) -> None:
-    """After rotations and a rekey; a sealed namespace is closed without its keys, and opens with them."""
+def test_prove_decrypts_all_records_after_key_rotations_and_a_rekey(filled: Filled, run: Any) -> None:
+    """The records of a sealed namespace count as closed without its keys, and are opened with them."""
     code, out, _ = run("prove", str(filled.snapshot), "--output", "json")
     records = json.loads(out)["records"]
     assert (code, records["unreadable"]) == (0, 0)
@@ -45,8 +48,10 @@ def test_every_record_opens(filled: Filled, run: Any) -> None:
     assert everything["opened"] == records["opened"] + records["closed"]
 
 
-def test_every_secret_is_what_the_api_gives(filled: Filled, run: Any) -> None:
-    """Both versions of KV, old versions, deleted and destroyed ones, unicode, namespaces."""
+def test_secrets_get_returns_the_same_data_from_the_backup_as_the_servers_api(
+    filled: Filled, run: Any
+) -> None:
+    """The secrets cover KV v1 and v2, old, deleted and destroyed versions, Unicode and namespaces."""
     for (namespace, path, version), expected in filled.secrets.items():
         options = ["--namespace", namespace] if namespace else []
         options += ["--version", str(version)] if version else []
@@ -59,15 +64,14 @@ def test_every_secret_is_what_the_api_gives(filled: Filled, run: Any) -> None:
         found = json.loads(out)["data"]
         if (
             version and expected["metadata"]["deletion_time"]
-        ):  # the value is still there, and the API hides it
+        ):  # the backup still has the value, although the API hides it
             assert found["data"]["version"] == version - 1
             assert found["metadata"] == expected["metadata"]
         else:
             assert found == expected
 
 
-def test_all_names_are_listed(filled: Filled, run: Any) -> None:
-    """Of both engines."""
+def test_secrets_list_shows_all_paths_of_a_kv_v1_and_a_kv_v2_engine(filled: Filled, run: Any) -> None:
     for engine in ("secret", "kv"):
         _, out, _ = run("secrets", "list", str(filled.snapshot), engine, "--output", "json")
         found = {row["path"] for row in json.loads(out)} - {"kv/first"}
@@ -75,8 +79,10 @@ def test_all_names_are_listed(filled: Filled, run: Any) -> None:
         assert found == {path for path in known if path.startswith(f"{engine}/")}
 
 
-def test_other_keys_are_refused_in_words(filled: Filled, run: Any, tmp_path: Path) -> None:
-    """A key of another cluster, and too few shares."""
+def test_prove_fails_with_a_reason_for_a_wrong_key_too_few_shares_or_a_bad_token(
+    filled: Filled, run: Any, tmp_path: Path
+) -> None:
+    """Which of the three applies depends on the seal. The token is the one for a transit seal."""
     file = tmp_path / "other"
     file.write_text("A" * 43 + "=")
     if "--transit" in filled.options:
@@ -91,8 +97,10 @@ def test_other_keys_are_refused_in_words(filled: Filled, run: Any, tmp_path: Pat
     assert (code, ("1 of the 3" if few else "KeysRefused") in err) == (1 if few else 6, True)
 
 
-def test_a_forgery_is_called_one(filled: Filled, run: Any, tmp_path: Path) -> None:
-    """A policy is removed, and all plain checksums are corrected; the sealed ones do not match."""
+def test_prove_exits_6_as_archive_forged_if_a_record_was_removed_from_the_snapshot(
+    filled: Filled, run: Any, tmp_path: Path
+) -> None:
+    """The plain checksums were recomputed, so `inspect` passes. Only the sealed checksums do not match."""
     genuine = filled.snapshot.read_bytes()
     with tarfile.open(fileobj=io.BytesIO(genuine), mode="r:gz") as archive:
         member = archive.extractfile("SHA256SUMS.sealed")

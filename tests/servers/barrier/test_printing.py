@@ -1,4 +1,4 @@
-"""Secrets are printed as the server's own command line prints them."""
+"""`secrets get` prints secrets in the same way as the server's own CLI."""
 
 from __future__ import annotations
 
@@ -15,15 +15,17 @@ from bao_backup.cli.main import main
 pytestmark = pytest.mark.servers
 
 DATA = {"user": "app", "port": 5432, "on": True, "none": None, "hosts": ["a", "b"], "deep": {"k": "v"}}
-#: What a program may read from a pipe, and must get byte for byte.
+#: Values that a program reading from a pipe must get byte for byte.
 EXACT = {
     "text": "grün\n\n",
     "numbers": [1.0, 1e-7, 1e21, 12345678901234567890, 0, -2.5, {"n": 100.0}],
 }
 
 
-def test_as_kv_get_does(openbao: RaftCluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
-    """The whole text, one field alone, and the data of the JSON; of both versions; and a policy."""
+def test_secrets_get_prints_the_same_output_as_kv_get_and_policy_read(
+    openbao: RaftCluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
+    """The table, a single field and the JSON data are compared, for KV v1 and v2."""
     openbao.call_api("PUT", "sys/mounts/printed", {"type": "kv", "options": {"version": "2"}})
     wait_for_kv(openbao, "printed/data/app", DATA)
     openbao.call_api("PUT", "printed/metadata/app", {"custom_metadata": {"owner": "team"}})

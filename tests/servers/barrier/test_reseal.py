@@ -20,10 +20,10 @@ from bao_backup.cli.main import main
 pytestmark = pytest.mark.servers
 
 
-def test_a_fresh_server_takes_the_copy(
+def test_a_fresh_server_restores_a_resealed_copy_and_serves_its_secrets(
     filled: Filled, tmp_path: Path, authority: Authority, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """Whatever its seal was: it is 2 of 3 now, and neither the old keys nor a key service are needed."""
+    """Whatever the original seal, the copy has 2 of 3 shares, and needs no old key or key service."""
     copy, shares = reseal(filled, tmp_path, capfd)
     with RaftCluster(tmp_path / "fresh", program(filled.server), authority=authority) as cluster:
         restore(cluster, copy, shares)
@@ -34,10 +34,10 @@ def test_a_fresh_server_takes_the_copy(
 
 
 @pytest.mark.parametrize("filled", [(OPENBAO, "static")], indirect=True, ids=["static"])
-def test_three_servers_take_the_copy(
+def test_a_three_node_cluster_restores_a_resealed_copy_and_survives_a_failover(
     filled: Filled, tmp_path: Path, authority: Authority, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """All of them vote again, and a leader that is lost is replaced by one that has the secrets."""
+    """All three nodes become voters again, and the new leader has the secrets."""
     copy, shares = reseal(filled, tmp_path, capfd)
     with RaftCluster(tmp_path / "fresh", program(filled.server), count=3, authority=authority) as cluster:
         restore(cluster, copy, shares)
@@ -50,7 +50,7 @@ def test_three_servers_take_the_copy(
 
 
 def reseal(filled: Filled, folder: Path, capfd: pytest.CaptureFixture[str]) -> tuple[Path, list[str]]:
-    """A copy under a seal of 2 of 3, and two of its unseal keys."""
+    """Reseal the snapshot with 2 of 3 shares, and return the copy and two of its unseal keys."""
     copy = folder / "copy.snap"
     wanted = ("--shares", "3", "--threshold", "2", "--file", str(copy))
     assert main(["reseal", str(filled.snapshot), *filled.options, *wanted]) == 0
@@ -60,7 +60,10 @@ def reseal(filled: Filled, folder: Path, capfd: pytest.CaptureFixture[str]) -> t
 
 
 def restore(cluster: RaftCluster, copy: Path, shares: Sequence[str]) -> None:
-    """By force; each node is started again, since it counts shares as before until then, and unsealed."""
+    """Force-restore the copy, then restart and unseal each node.
+
+    Until it is restarted, a node keeps the share threshold of its previous seal.
+    """
     log = cluster.leader().process.log
     cluster.command("operator", "raft", "snapshot", "restore", "-force", str(copy))
     wait_until(
@@ -77,5 +80,5 @@ def restore(cluster: RaftCluster, copy: Path, shares: Sequence[str]) -> None:
 
 
 def wait_for(node: RaftNode, health: int) -> None:
-    """Wait until the node is sealed, or leads."""
+    """Wait until the node's health endpoint returns the given status."""
     wait_until(f"the answer {health}", node.health, equals=health, seconds=60, log=node.process.log)

@@ -1,4 +1,4 @@
-"""`secrets restore` into an engine that was enabled again since the backup."""
+"""`secrets restore` into an engine that was disabled and enabled again after the backup."""
 
 from __future__ import annotations
 
@@ -15,10 +15,13 @@ pytestmark = pytest.mark.servers
 
 
 @pytest.mark.smoke
-def test_the_secret_gets_its_own_name_in_every_engine(
+def test_a_kv_v2_secret_is_restored_under_its_own_name_into_a_recreated_v1_engine(
     openbao: RaftCluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """The new engine may have the other version. An engine that is not KV gets nothing."""
+    """While the original engine exists, the preview shows the secret's version on the server.
+
+    If the new engine at that path is not KV, the restore exits 1.
+    """
     openbao.call_api("PUT", "sys/mounts/lost", {"type": "kv", "options": {"version": "2"}})
     wait_for_kv(openbao, "lost/data/app", {"password": "old"})
     snapshot, keys, token = tmp_path / "backup.snap", tmp_path / "keys", tmp_path / "token"

@@ -1,4 +1,4 @@
-"""A server with engines of a test's own, its backup, and `secrets restore` as people run it."""
+"""A server with one test's engines, its backup, and `secrets restore` run as a user would run it."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ NO_SETTINGS = {
 
 @dataclass
 class Answer:
-    """What a command did."""
+    """The exit code, stdout and stderr of a command."""
 
     code: int
     out: str
@@ -39,23 +39,23 @@ class Answer:
 
     @property
     def plan(self) -> dict[str, str]:
-        """Path -> action, from its JSON."""
+        """Return path -> action, from the JSON plan."""
         return {step["path"]: step["action"] for step in json.loads(self.out)["plan"]}
 
     @property
     def notes(self) -> dict[str, str]:
-        """Path -> note, from its JSON."""
+        """Return path -> note, from the JSON plan."""
         return {step["path"]: step["note"] for step in json.loads(self.out)["plan"]}
 
 
 def printed_command(answer: Answer) -> list[str]:
-    """The arguments of the one command that a plan has printed."""
+    """Return the arguments of the single `bao-backup` command that the output suggests."""
     (line,) = (line for line in answer.err.splitlines() if line.startswith("  bao-backup "))
     return shlex.split(line)[1:]
 
 
 class SecretsSite:
-    """`two/` is an engine of version 2, and `one/` of version 1."""
+    """A server and its backup. By convention, `two/` is a KV v2 engine and `one/` is a KV v1 engine."""
 
     def __init__(self, cluster: RaftCluster, folder: Path, capfd) -> None:
         self.cluster = cluster
@@ -66,16 +66,16 @@ class SecretsSite:
         self.token.write_text(cluster.root_token)
 
     def call_api(self, method: str, path: str, body=None):
-        """One request as root."""
+        """Send a request as root, and return its JSON."""
         return self._node.call_api(method, quote(path), body, token=self.cluster.root_token)
 
     def read(self, path: str):
-        """The data at a path, or None."""
+        """Return the data at a path, or None for a 404."""
         answer = self._node.request("GET", quote(path), token=self.cluster.root_token)
         return None if answer.status == 404 else self._node.content(answer, path)["data"]
 
     def enable(self, name: str, version: int, namespace: str = "") -> None:
-        """Enable a KV engine, and wait until it serves."""
+        """Enable a KV engine, and wait until it serves requests."""
         self.call_api(
             "PUT", f"{namespace}sys/mounts/{name}", {"type": "kv", "options": {"version": str(version)}}
         )
@@ -85,7 +85,7 @@ class SecretsSite:
         )
 
     def put(self, name: str, data: dict, settings: dict | None = None, engine: str = "two/") -> None:
-        """Write a version, and then metadata."""
+        """Write a new version of a secret, and then its metadata settings if given."""
         version = (self.read(f"{engine}metadata/{name}") or {}).get("current_version", 0)
         self.call_api("PUT", f"{engine}data/{name}", {"data": data, "options": {"cas": version}})
         if settings:
@@ -97,7 +97,7 @@ class SecretsSite:
             self.call_api("DELETE", f"two/metadata/{name}")
 
     def secret(self, name: str, engine: str = "two/"):
-        """Value, settings and version, as the API returns them. None if there is no metadata."""
+        """Return a secret's value, settings and version from the API, or None if it has no metadata."""
         metadata = self.read(f"{engine}metadata/{name}")
         if metadata is None:
             return None
@@ -105,7 +105,7 @@ class SecretsSite:
         return (self.read(f"{engine}data/{name}") or {}).get("data"), settings, metadata["current_version"]
 
     def status(self, method: str, path: str, body=None) -> int:
-        """The status of one request as root."""
+        """Send a request as root, and return its HTTP status."""
         return self._node.request(method, quote(path), body, token=self.cluster.root_token).status
 
     def use_token(self, rights: dict[str, list[str]]) -> None:
@@ -134,7 +134,7 @@ class SecretsSite:
         return Answer(code, *self._capfd.readouterr())
 
     def proxy(self, around: Callable[[HttpRequest, Callable[[], HttpResponse]], HttpResponse]) -> HttpServer:
-        """A proxy. `around` gets each write of a secret or policy, and the function that passes it on."""
+        """Return a proxy to the server. `around` gets each write request, and a function that forwards it."""
 
         def answer(request: HttpRequest) -> HttpResponse:
             def forward() -> HttpResponse:

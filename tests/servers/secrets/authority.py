@@ -11,18 +11,18 @@ WEB = {"allowed_domains": "web.test", "allow_subdomains": True, "key_type": "ec"
 
 
 def put(site, path, body=None):
-    """A write to the engine."""
+    """Write to a path of the engine, and return the response's data."""
     return (site.call_api("PUT", f"ca/{path}", body or {}) or {}).get("data")
 
 
 def root(site, name, key_type="ec"):
-    """A new root. Returns its id."""
+    """Generate a root CA, and return its issuer ID."""
     body = {"common_name": name, "issuer_name": name, "key_name": f"{name}-key", "key_type": key_type}
     return put(site, "root/generate/internal", body | {"ttl": "240h"})["issuer_id"]
 
 
 def intermediate(site, name, **settings):
-    """A new CA below the default one, with an unnamed key. Returns its id."""
+    """Create an intermediate CA with an unnamed key under the default issuer, and return its issuer ID."""
     request = put(site, "intermediate/generate/internal", {"common_name": name, "key_type": "ec"})["csr"]
     signed = put(site, "root/sign-intermediate", {"csr": request, "ttl": "100h"})["certificate"]
     [new] = put(site, "intermediate/set-signed", {"certificate": signed})["imported_issuers"]
@@ -31,7 +31,7 @@ def intermediate(site, name, **settings):
 
 
 def issue(site, role, *, revoked=False):
-    """A new certificate."""
+    """Issue a certificate, revoke it if requested, and return it."""
     issued = put(site, f"issue/{role}", {"common_name": "a.web.test"})
     if revoked:
         put(site, "revoke", {"serial_number": issued["serial_number"]})
@@ -39,26 +39,26 @@ def issue(site, role, *, revoked=False):
 
 
 def certificate_of(site, issuer):
-    """That of a CA."""
+    """Return an issuer's certificate."""
     return x509.load_pem_x509_certificate(site.read(f"ca/issuer/{issuer}")["certificate"].encode())
 
 
 def listed(site, issuer, authority):
-    """The serial numbers on an issuer's CRL, which that certificate must have signed."""
+    """Return the serial numbers on an issuer's CRL, and assert that `authority` signed the CRL."""
     crl = x509.load_pem_x509_crl(site.read(f"ca/issuer/{issuer}/crl")["crl"].encode())
     assert crl.is_signature_valid(authority.public_key())
     return {each.serial_number for each in crl}
 
 
 def restore(site, *arguments, to=""):
-    """With a plan in JSON."""
+    """Run `secrets restore` with JSON output."""
     return site.restore(*arguments, "-o", "json", to=to)
 
 
 def ocsp_status(site, certificate, authority, engine="ca/"):
-    """What OCSP says of a certificate: GOOD, REVOKED or UNKNOWN, or else why it refuses."""
+    """Return a certificate's OCSP status (GOOD, REVOKED or UNKNOWN), or the responder's error status."""
     request = ocsp.OCSPRequestBuilder().add_certificate(certificate, authority, hashes.SHA256()).build()
-    # Not in the URL: whether a server takes its base64 there depends on the random serial number.
+    # Use POST: whether a server accepts the base64 request in the URL depends on the random serial number.
     node, body = site.cluster.leader(), request.public_bytes(Encoding.DER)
     headers = {"Content-Type": "application/ocsp-request"}
     reply = client.request(

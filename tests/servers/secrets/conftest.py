@@ -1,4 +1,4 @@
-"""The engines of a test of `secrets restore`, in a shared server."""
+"""Fixtures that give each test of `secrets restore` its own engines in a shared server."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ from bao_backup.adapters.openbao import route
 
 @pytest.fixture(autouse=True)
 def _one_probe_for_a_balancer(monkeypatch):
-    """Each address here is one node, and 20 TLS handshakes would be most of a restore's work.
+    """Probe for a load balancer only once.
 
+    Each address here is a single node, and 20 TLS handshakes would be most of a restore's work.
     `servers/balancers` tests the probes.
     """
     monkeypatch.setattr(route, "ROUTE_SAMPLES", 1)
@@ -22,7 +23,7 @@ def _one_probe_for_a_balancer(monkeypatch):
 
 @pytest.fixture
 def secrets_site(openbao, tmp_path, capfd) -> Iterator[SecretsSite]:
-    """Empty engines. They are removed afterwards, with the policies that the test wrote."""
+    """Provide the empty engines `one/` and `two/`, and then remove them and the test's policies."""
     made = SecretsSite(openbao, tmp_path, capfd)
     before = set(made.call_api("LIST", "sys/policies/acl")["data"]["keys"])
     made.enable("two", 2)
@@ -36,7 +37,7 @@ def secrets_site(openbao, tmp_path, capfd) -> Iterator[SecretsSite]:
 
 @pytest.fixture(params=[OPENBAO, VAULT])
 def site(request, cluster_of, tmp_path, capfd) -> Iterator[SecretsSite]:
-    """A shared server of each product. The engines and auth methods of the test are removed afterwards."""
+    """Provide a shared server of each product, and then remove the test's engines and auth methods."""
     made = SecretsSite(cluster_of(request.param, 1), tmp_path, capfd)
     before = {table: set(made.read(table)) for table in ("sys/auth", "sys/mounts")}
     yield made

@@ -1,4 +1,4 @@
-"""Backups of one product in the other: the fields and tuning that only one of them knows."""
+"""Restoring one product's backup into the other, with fields and tuning that only one of them supports."""
 
 import json
 
@@ -16,7 +16,7 @@ JWT_ROLE = {"role_type": "jwt", "user_claim": "sub", "bound_audiences": "web"}
 
 @pytest.fixture
 def other(site, cluster_of, tmp_path, capfd):
-    """A server of the other product, which restores the backups of `site`."""
+    """Provide a server of the other product, into which the backups of `site` are restored."""
     (tmp_path / "other").mkdir()
     product = VAULT if site.cluster.program.is_openbao else OPENBAO
     made = SecretsSite(cluster_of(product, 1), tmp_path / "other", capfd)
@@ -29,14 +29,14 @@ def other(site, cluster_of, tmp_path, capfd):
 
 
 def migrate(site, other, path):
-    """Restore a mount of `site` into `other`. Returns the answer, and path -> why it is not restored."""
+    """Restore a mount of `site` into `other`. Return the result, and path -> reason for each refusal."""
     done = other.restore(path, "-r", "--enable", "-o", "json", "--server-binary", str(site.cluster.binary))
     assert done.out, done.err
     return done, {step["path"]: step["note"] for step in json.loads(done.out)["refused"]}
 
 
-def test_no_role_is_written_without_a_field_that_is_set(site, other):
-    """The role beside it has only defaults for what the other product lacks, and logs in."""
+def test_a_role_that_sets_a_field_the_other_product_lacks_is_refused(site, other):
+    """A second role, which leaves such fields at their defaults, is restored and can log in."""
     is_openbao = site.cluster.program.is_openbao
     field, value = ("token_strictly_bind_ip", True) if is_openbao else ("alias_metadata", {"team": "a"})
     site.call_api("PUT", "sys/auth/people", {"type": "jwt"})
@@ -60,8 +60,8 @@ def test_no_role_is_written_without_a_field_that_is_set(site, other):
     assert statuses == [200, 400]
 
 
-def test_settings_whose_own_fields_are_unset(site, other):
-    """Vault stores a size of its role cache that nobody has chosen."""
+def test_auth_configs_with_default_product_specific_fields_restore_across_products(site, other):
+    """Vault stores a size for its role cache even if nobody has set one. A second run changes nothing."""
     cluster = {"kubernetes_host": "https://127.0.0.1:9", "kubernetes_ca_cert": ISSUER.certificate}
     configs = {"cert": {"disable_binding": True, "role_cache_size": 200}, "kubernetes": cluster}
     for kind, config in configs.items():
@@ -76,8 +76,8 @@ def test_settings_whose_own_fields_are_unset(site, other):
     assert other.read("auth/by-cert/config")["disable_binding"]
 
 
-def test_a_mount_is_filled_without_tuning_that_the_server_lacks(site, other):
-    """What is missing is named, also by the next run."""
+def test_a_kv_engine_is_restored_across_products_except_for_an_unsupported_setting(site, other):
+    """The command exits 1 and names the setting, and a second run names it again."""
     tuning = {"max_lease_ttl": "1h", "trim_request_trailing_slashes": True}
     site.enable("apps", 2)
     site.call_api("PUT", "sys/mounts/apps/tune", tuning)
@@ -99,8 +99,8 @@ def test_a_mount_is_filled_without_tuning_that_the_server_lacks(site, other):
     assert field in again.out + again.err
 
 
-def test_an_ssh_ca_signs_in_the_other_product(site, other):
-    """Vault gets OpenBao's default issuer, and no role of another one."""
+def test_an_ssh_ca_restored_into_the_other_product_signs_with_the_same_key(site, other):
+    """Vault gets OpenBao's default issuer. A role that uses another issuer is held back."""
     site.call_api("PUT", "sys/mounts/hosts", {"type": "ssh"})
     made = site.call_api("PUT", "hosts/config/ca", {"key_type": "ed25519"})["data"]
     roles, lost = {"staff": ROLE}, set()
@@ -122,8 +122,8 @@ def test_an_ssh_ca_signs_in_the_other_product(site, other):
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
-def test_a_limit_that_only_vault_has(site, other):
-    """It answers 500."""
+def test_a_secret_over_vaults_json_array_limit_is_refused_and_the_other_is_restored(site, other):
+    """OpenBao has no such limit. Vault responds to the write with a 500."""
     site.enable("one", 1)
     site.call_api("PUT", "one/long", {"list": [1] * 20_000})
     site.call_api("PUT", "one/short", {"list": [1]})

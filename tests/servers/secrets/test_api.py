@@ -23,7 +23,7 @@ POLICY = "sys/policies/acl/app"
 
 
 def access(secrets_site: SecretsSite) -> tuple[Server, Keys]:
-    """The server with the root token, and its unseal key."""
+    """Return the server with its root token, and its unseal key."""
     cluster = secrets_site.cluster
     return Server(tuple(cluster.addresses), secrets_site.token, cluster.ca_file), Keys(
         unseal_keys=secrets_site.keys
@@ -31,8 +31,10 @@ def access(secrets_site: SecretsSite) -> tuple[Server, Keys]:
 
 
 @pytest.mark.parametrize("encrypted", [False, True])
-def test_a_folder_is_found_read_and_restored(secrets_site: SecretsSite, tmp_path, capfd, encrypted) -> None:
-    """Nothing is written without a confirmation, and nothing is printed."""
+def test_the_api_lists_diffs_reads_and_restores_a_lost_folder_of_secrets(
+    secrets_site: SecretsSite, tmp_path, capfd, encrypted
+) -> None:
+    """The restore writes nothing unless `confirm` returns True, and the API prints nothing."""
     server, keys = access(secrets_site)
     owner = key_pair(tmp_path / "identity")
     encryption = {"encrypt_to": [owner.recipient], "identities": [owner.identity]} if encrypted else {}
@@ -63,8 +65,10 @@ def test_a_folder_is_found_read_and_restored(secrets_site: SecretsSite, tmp_path
     assert (capfd.readouterr(), old.warnings) == (("", ""), [])
 
 
-def test_a_change_after_the_plan_stays(secrets_site: SecretsSite) -> None:
-    """Also where check-and-set would not notice it: in KV version 1, in a policy, in metadata."""
+def test_a_write_by_another_client_after_the_plan_fails_the_restore_and_is_kept(
+    secrets_site: SecretsSite,
+) -> None:
+    """The cases are those that check-and-set does not cover: KV v1, a policy, and KV v2 metadata."""
     server, keys = access(secrets_site)
     secrets_site.call_api("PUT", "one/db", {"v": "old"})
     secrets_site.cluster.policy("app", "# old")

@@ -1,4 +1,4 @@
-"""A plan shows what needs action, and ends with its warnings. --verbose and JSON have everything."""
+"""A plan shows what needs action, and ends with its warnings. --verbose and JSON show everything."""
 
 import json
 
@@ -9,8 +9,8 @@ pytestmark = pytest.mark.servers
 LOGINS = 20
 
 
-def test_a_plan_is_brief(site):
-    """A method with many logins is lost, and a PKI engine."""
+def test_the_default_plan_summarises_aliases_and_warnings_that_verbose_lists_in_full(site):
+    """The lost mounts are an auth method with many aliases, and a PKI engine. JSON has everything too."""
     site.call_api("PUT", "sys/auth/people", {"type": "userpass"})
     accessor = site.read("sys/auth")["people/"]["accessor"]
     aliases = [

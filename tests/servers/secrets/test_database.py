@@ -1,4 +1,4 @@
-"""Database engines of real servers with a real PostgreSQL: what is restored creates users that log in."""
+"""Restoring database engines with a real PostgreSQL: the restored roles create users that can log in."""
 
 import json
 import uuid
@@ -19,7 +19,7 @@ ROLE = {
     "default_ttl": "1h",
     "max_ttl": "2h",
 }
-#: As the help names them.
+#: The capabilities that the command's help lists.
 RIGHTS = {
     f"db/{each}/*": ["read", "list", "create", "update"] for each in ("config", "roles", "static-roles")
 }
@@ -27,26 +27,26 @@ RIGHTS = {
 
 @pytest.fixture(scope="module")
 def postgres():
-    """One for all tests."""
+    """Start one PostgreSQL server for all tests of this module."""
     with Postgres() as server:
         yield server
 
 
 def new_user(postgres):
-    """The name of a superuser with `PASSWORD`."""
+    """Create a superuser with `PASSWORD`, and return its name."""
     name = f"user_{uuid.uuid4().hex}"
     postgres.execute(f"CREATE ROLE {name} SUPERUSER LOGIN PASSWORD '{PASSWORD}'")
     return name
 
 
 def connect(site, name, **fields):
-    """Write a connection."""
+    """Create or update a database connection."""
     plugin = {"plugin_name": "postgresql-database-plugin", "allowed_roles": "app,fixed"}
     site.call_api("PUT", f"db/config/{name}", plugin | fields)
 
 
 def logs_in(site, postgres, path):
-    """Whether the credentials at a path work. Their lease is revoked."""
+    """Return whether the credentials at a path can log in, and revoke their lease."""
     answer = site.call_api("GET", f"db/{path}")
     works = postgres.admits(answer["data"]["username"], answer["data"]["password"])
     if answer["lease_id"]:
@@ -56,7 +56,7 @@ def logs_in(site, postgres, path):
 
 @pytest.fixture
 def db(site, postgres):
-    """An engine with the connection `pg`, whose password only the server knows, and two of its roles."""
+    """Set up an engine with two roles and the connection `pg`, whose password only the server knows."""
     site.call_api("PUT", "sys/mounts/db", {"type": "database"})
     login = {"username": new_user(postgres), "password": PASSWORD}
     connect(site, "pg", connection_url=postgres.url(), max_open_connections=3, **login)
@@ -67,8 +67,11 @@ def db(site, postgres):
     return site
 
 
-def test_a_disabled_engine_comes_back(db, postgres):
-    """Only the rotation that the plan names happens, and only after the plan."""
+def test_a_disabled_database_engine_is_restored_and_issues_working_credentials(db, postgres):
+    """The plan announces the rotation of the static role's password, and a dry run does not rotate it.
+
+    The password of a connection is not rotated, and no password is printed.
+    """
     inline = new_user(postgres)
     connect(db, "inline", connection_url=postgres.url(f"{inline}:{PASSWORD}"))
     db.call_api("PUT", "db/roles/forbidden", ROLE)
@@ -97,8 +100,11 @@ def test_a_disabled_engine_comes_back(db, postgres):
     assert again.plan == {path: "not compared" if "/config/" in path else "unchanged" for path in again.plan}
 
 
-def test_a_connection_brings_its_missing_roles(db, postgres):
-    """Users and leases stay as they are, and the roles of other connections stay lost."""
+def test_restoring_a_connection_also_restores_its_missing_roles(db, postgres):
+    """Existing users keep their passwords. Edited roles and those of other connections are not restored.
+
+    If the token may not create the roles, the connection is not written either.
+    """
     db.call_api("PUT", "db/roles/other", ROLE | {"db_name": "other"})
     db.call_api("PUT", "db/roles/edited", ROLE)
     leased, fixed = db.read("db/creds/app"), db.read("db/static-creds/fixed")
@@ -125,8 +131,8 @@ def test_a_connection_brings_its_missing_roles(db, postgres):
     assert all(postgres.admits(each["username"], each["password"]) for each in (leased, fixed))
 
 
-def test_a_stale_password_replaces_no_valid_one(db, postgres):
-    """The password was rotated after the backup, so the server has the only copy."""
+def test_restoring_a_connection_fails_if_its_password_was_rotated_after_the_backup(db, postgres):
+    """The server has the only copy of the valid password, so the connection must keep working."""
     db.back_up()
     db.call_api("PUT", "db/rotate-root/pg")
     connect(db, "pg", allowed_roles="app")
@@ -141,8 +147,12 @@ def test_a_stale_password_replaces_no_valid_one(db, postgres):
     assert logs_in(db, postgres, "creds/app")
 
 
-def test_an_overwritten_password_comes_back_only_when_named(db, postgres):
-    """In bulk, the write might undo a rotation. The plan's command does it."""
+def test_a_connection_that_cannot_be_compared_is_restored_by_the_printed_command(db, postgres):
+    """Only the password differs, and the API hides it. Writing it by default might undo a rotation.
+
+    So neither a plain restore nor a recursive one with --overwrite writes it. If a visible field differs too,
+    a restore by path writes the connection.
+    """
     words = (
         f"host=127.0.0.1 port={postgres.port} dbname=postgres user={{{{username}}}} password={{{{password}}}}"
     )
@@ -164,8 +174,8 @@ def test_an_overwritten_password_comes_back_only_when_named(db, postgres):
     assert logs_in(db, postgres, "creds/app")
 
 
-def test_a_refusal_stops_only_what_depends_on_it(db, postgres):
-    """Servers answer 500 for the static roles. Each cause is named, and the driver's text is not."""
+def test_refused_database_items_are_explained_and_hold_back_only_their_dependants(db, postgres):
+    """Servers respond with a 500 for the static roles. Each cause is named, without the driver's error."""
     users = {name: new_user(postgres) for name in ("dropped", "unlisted", "stale", "root", "weak", "strong")}
     for name, user in (("old", users["root"]), ("weak", users["weak"])):
         connect(db, name, connection_url=postgres.url(), username=user, password=PASSWORD, allowed_roles="*")
@@ -200,8 +210,8 @@ def test_a_refusal_stops_only_what_depends_on_it(db, postgres):
     assert logs_in(db, postgres, "static-creds/fixed")
 
 
-def test_password_policies_come_along(db):
-    """That of a connection and that of a role. One that the server has is replaced only by its name."""
+def test_missing_password_policies_are_restored_with_their_connection_or_role(db):
+    """A password policy that exists on the server is overwritten only when it is restored by its own path."""
     lengths, folder = {"of-connection": 31, "of-role": 33}, "sys/policies/password/"
 
     def put_policy(name, length):
@@ -241,7 +251,7 @@ def test_password_policies_come_along(db):
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
 def test_a_password_policy_follows_its_engine_into_a_namespace(site, postgres):
-    """The printed command has the path in the backup, and the one at the server."""
+    """The printed follow-up command has both the path in the backup and the path on the server."""
     rules = 'length = 35\nrule "charset" { charset = "abcdefgh" }'
     site.call_api("PUT", "sys/policies/password/long", {"policy": rules})
     site.call_api("PUT", "sys/mounts/db", {"type": "database"})

@@ -1,4 +1,4 @@
-"""`--enable` on real servers: engines, auth methods and namespaces come back, and are used."""
+"""`--enable` on real servers: engines, auth methods and namespaces are recreated, and work again."""
 
 import json
 
@@ -22,17 +22,21 @@ TUNING = {
 
 
 def entry(site, table, path):
-    """A mount, without what the server chooses."""
+    """Return a mount's table entry, without the UUID and accessor that the server generates."""
     return {name: value for name, value in site.read(table)[path].items() if name not in ("uuid", "accessor")}
 
 
 def delete_namespace(site, path):
-    """A server deletes it in the background."""
+    """Delete a namespace, and wait until the server has finished deleting it in the background."""
     wait_until("the deletion", lambda: site.status("DELETE", path) and site.read(path) is None, seconds=60)
 
 
-def test_a_kv_engine_comes_back_as_it_was(site):
-    """With version, tuning and limits. After a failure in between, the same command goes on."""
+def test_enable_recreates_a_deleted_kv_engine_with_its_tuning_config_and_secrets(site):
+    """After a failure halfway, the same command resumes.
+
+    Restoring a single secret also recreates the engine, but keeps a config that has changed on the server.
+    The token auth method and a path that now has another type of engine are reported as errors.
+    """
     site.enable("apps", 2)
     site.call_api("PUT", "sys/mounts/apps/tune", TUNING)
     site.call_api(
@@ -77,8 +81,11 @@ def test_a_kv_engine_comes_back_as_it_was(site):
     assert "a mount of type transit at this path" in site.restore("apps/", *WHOLE).err
 
 
-def test_auth_methods_come_back_with_their_configuration(site):
-    """Also with what the API hides. One whose users cannot come back is enabled, and the command fails."""
+def test_enable_recreates_deleted_auth_methods_with_their_tuning_and_config(site):
+    """This includes `token_reviewer_jwt`, which the API hides and the restore does not print.
+
+    userpass is enabled too, but its users cannot be restored, so that command exits 1.
+    """
     issuer = TokenIssuer()
     cluster = {"kubernetes_host": "https://127.0.0.1:9", "kubernetes_ca_cert": issuer.certificate}
     configs = {
@@ -138,10 +145,10 @@ def test_auth_methods_come_back_with_their_configuration(site):
         ("codes/", "sys/mounts/codes", "totp", "keys/a", {"key": "GEZDGNBVGY3TQOJQ"}),
     ],
 )
-def test_a_mount_that_cannot_be_restored_fails_only_while_it_lacks_something(
+def test_a_mount_with_unrestorable_items_fails_the_restore_only_while_they_are_missing(
     site, path, call, kind, item, body
 ):
-    """So a second run confirms a repair by hand."""
+    """This lets a second run confirm a manual repair."""
 
     def outcome():
         answer = site.restore(path, *WHOLE)
@@ -161,8 +168,8 @@ def test_a_mount_that_cannot_be_restored_fails_only_while_it_lacks_something(
 @pytest.mark.parametrize(
     ("path", "call", "kind"), [("ca/", "sys/mounts/ca", "pki"), ("auth/apps/", "sys/auth/apps", "approle")]
 )
-def test_a_mount_that_was_enabled_by_hand_has_other_lifetimes(site, path, call, kind):
-    """It keeps its tuning, so the same roles issue what lives for 32 days."""
+def test_the_plan_warns_if_a_manually_enabled_mount_lacks_the_backups_max_lease_ttl(site, path, call, kind):
+    """Such a mount keeps its own tuning, so the restored roles would issue credentials for 32 days."""
     site.call_api("PUT", call, {"type": kind, "config": {"max_lease_ttl": "1h"}})
     site.back_up()
     assert "max_lease_ttl" not in site.restore(path, *WHOLE).err
@@ -175,8 +182,11 @@ def test_a_mount_that_was_enabled_by_hand_has_other_lifetimes(site, path, call, 
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
-def test_a_namespace_comes_back_with_all_in_it(site):
-    """Also with the namespaces below it, and with a default policy that allows less than a new one."""
+def test_enable_recreates_a_deleted_namespace_with_its_mounts_policy_and_children(site):
+    """The namespace's default policy is restored too, although it allows less than a new one would.
+
+    Identity groups are not restored, and the output says so.
+    """
     rules = 'path "kv/data/db" { capabilities = ["read"] }'
     site.call_api("PUT", "sys/namespaces/shop", {"custom_metadata": {"owner": "ada"}})
     site.call_api("PUT", "shop/sys/namespaces/eu", {})
@@ -226,8 +236,8 @@ def test_a_namespace_comes_back_with_all_in_it(site):
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
-def test_a_namespace_does_not_come_back_without_its_seal(site, tmp_path):
-    """It would be open to whoever unseals the cluster."""
+def test_enable_refuses_to_recreate_a_namespace_that_had_its_own_seal(site, tmp_path):
+    """Without its seal, the namespace would be open to anyone who unseals the cluster."""
     seal = {"seal": 'seal "shamir" {\n shares = 1\n threshold = 1\n}'}
     shares = site.call_api("PUT", "sys/namespaces/bank", seal)["data"]["key_shares"]
     key = (shares if isinstance(shares, list) else next(iter(shares.values())))[0]

@@ -1,4 +1,4 @@
-"""What `secrets restore` writes is what the server's API returned before the accident."""
+"""After `secrets restore`, the server's API returns what it returned before the loss."""
 
 from __future__ import annotations
 
@@ -23,8 +23,13 @@ POLICIES = "sys/policies/acl/"
 
 
 @every_server
-def test_a_folder_comes_back_and_newer_work_stays(secrets_site: SecretsSite) -> None:
-    """First the plan alone, then what is missing, then with --overwrite what was changed."""
+def test_a_folder_restore_creates_lost_secrets_and_keeps_changed_and_newer_ones(
+    secrets_site: SecretsSite,
+) -> None:
+    """A dry run only plans, a plain run creates the missing secrets, and --overwrite resets changed ones.
+
+    Secrets that were already deleted or destroyed in the backup are not restored.
+    """
     for name in (*ODD, "app/soft", "app/changed", "app/same", "app/dead", "app/gone", "apple", "app"):
         secrets_site.put(name, VALUE | {"name": name})
     for name in ("app/set", "app/relabelled"):
@@ -81,8 +86,13 @@ def test_a_folder_comes_back_and_newer_work_stays(secrets_site: SecretsSite) -> 
     assert secrets_site.restore("two/app/", "-r", "--overwrite").out.splitlines()[-1] == "nothing to restore"
 
 
-def test_a_deleted_engine_comes_back(secrets_site: SecretsSite) -> None:
-    """Once it is enabled again, also if that was a moment ago. Its own settings are named."""
+def test_secrets_are_restored_into_an_engine_that_was_just_enabled_again_by_hand(
+    secrets_site: SecretsSite,
+) -> None:
+    """While the engine is missing, the error suggests --into and --enable.
+
+    Afterwards, the output names the engine's former settings.
+    """
     secrets_site.put("app/db", VALUE, SETTINGS)
     secrets_site.call_api(
         "PUT", "two/config", {"max_versions": 5, "cas_required": True, "delete_version_after": "800h"}
@@ -100,8 +110,10 @@ def test_a_deleted_engine_comes_back(secrets_site: SecretsSite) -> None:
 
 
 @pytest.mark.parametrize("server_name", [VAULT], indirect=True)
-def test_a_backup_of_an_engine_that_is_being_disabled(secrets_site: SecretsSite) -> None:
-    """It has a part of the secrets. They are restored, and that is no success."""
+def test_a_backup_taken_while_an_engine_was_being_disabled_restores_partly_and_exits_1(
+    secrets_site: SecretsSite,
+) -> None:
+    """Such a backup has only some of the engine's secrets, so restoring them is not a success."""
     count = 150
 
     def entries() -> dict[str, int]:
@@ -125,8 +137,8 @@ def test_a_backup_of_an_engine_that_is_being_disabled(secrets_site: SecretsSite)
     assert 0 < len(secrets_site.call_api("LIST", "one/")["data"]["keys"]) < count
 
 
-def test_a_secret_with_a_lower_limit_than_its_engine_gets_no_promise(secrets_site):
-    """Whether the current version survives depends on the server's version."""
+def test_the_plan_warns_that_a_max_versions_below_the_engines_may_destroy_versions(secrets_site):
+    """Whether the secret's current version survives the write depends on the server's release."""
     secrets_site.call_api("PUT", "two/config", {"max_versions": 20})
     secrets_site.put("db", {"v": 1}, {"max_versions": 1})
     secrets_site.back_up()
@@ -138,8 +150,8 @@ def test_a_secret_with_a_lower_limit_than_its_engine_gets_no_promise(secrets_sit
         assert "may destroy versions 1 to 2 (max_versions)" in text
 
 
-def test_a_lower_limit_of_versions_destroys_none(secrets_site: SecretsSite) -> None:
-    """The restore never deletes, not even by way of `max_versions`."""
+def test_restoring_a_lower_max_versions_destroys_no_existing_version(secrets_site: SecretsSite) -> None:
+    """A restore must not delete data, even indirectly."""
     secrets_site.put("db", {"v": 0}, {"max_versions": 1})
     secrets_site.back_up()
     secrets_site.call_api("PUT", "two/metadata/db", {"max_versions": 10})
@@ -151,10 +163,10 @@ def test_a_lower_limit_of_versions_destroys_none(secrets_site: SecretsSite) -> N
 
 
 @pytest.mark.parametrize("setting", ["two/metadata/brief", "two/config"])
-def test_what_has_expired_since_the_backup_comes_back_only_by_name(
+def test_a_secret_that_expired_after_the_backup_is_restored_only_by_its_own_path(
     secrets_site: SecretsSite, setting: str
 ) -> None:
-    """Until then it is restored with its folder, and the plan says that its lifetime begins anew."""
+    """Until it expires, it is restored with its folder, and the plan says that its lifetime starts over."""
     secrets_site.put("lasting", {"v": 1})
     secrets_site.call_api("PUT", setting, {"delete_version_after": "1h"})
     secrets_site.put("brief", {"v": 1})
@@ -175,8 +187,13 @@ def test_what_has_expired_since_the_backup_comes_back_only_by_name(
 
 
 @every_server
-def test_one_secret_gets_its_metadata(secrets_site: SecretsSite) -> None:
-    """Metadata that the server has stays, with a warning. A deleted version is called so."""
+def test_a_single_secret_is_restored_with_metadata_but_keeps_the_servers_by_default(
+    secrets_site: SecretsSite,
+) -> None:
+    """Existing metadata is kept with a warning, unless --overwrite is given.
+
+    The plan also says that the backup's version was deleted.
+    """
     secrets_site.put("db", {"v": 1}, SETTINGS)
     secrets_site.call_api("DELETE", "two/data/db")
     secrets_site.back_up()
@@ -194,8 +211,10 @@ def test_one_secret_gets_its_metadata(secrets_site: SecretsSite) -> None:
 
 
 @every_server
-def test_version_1_and_other_places(secrets_site: SecretsSite) -> None:
-    """Beside the original, and into an engine of the other version."""
+def test_secrets_restore_to_kv_v1_and_with_into_to_other_paths_and_kv_versions(
+    secrets_site: SecretsSite,
+) -> None:
+    """Across KV versions, the output warns that API paths change, and that v1 cannot hold the metadata."""
     secrets_site.put("app/db", VALUE, SETTINGS)
     for name in (*ODD, "app/changed"):
         secrets_site.call_api("PUT", f"one/{name}", VALUE | {"name": name})
@@ -226,8 +245,10 @@ def test_version_1_and_other_places(secrets_site: SecretsSite) -> None:
     assert "must use two/data/PATH instead of two/PATH" in json.loads(single.out)["note"]
 
 
-def test_namespaces_and_another_cluster(secrets_site: SecretsSite, cluster_of) -> None:
-    """A path may begin with its namespace. What OpenBao has stored goes into Vault, too."""
+def test_secrets_restore_within_and_across_namespaces_and_from_openbao_into_vault(
+    secrets_site: SecretsSite, cluster_of
+) -> None:
+    """The namespace is given with --namespace or as the start of the path. Policies are covered too."""
     for name in ("team-a", "team-b"):
         secrets_site.call_api("PUT", f"sys/namespaces/{name}", {})
         secrets_site.enable("kv", 2, f"{name}/")
@@ -277,8 +298,11 @@ def test_namespaces_and_another_cluster(secrets_site: SecretsSite, cluster_of) -
         wait_until("the namespaces to go", lambda: not names & _namespaces(secrets_site), seconds=30)
 
 
-def test_into_a_namespace_below_the_selected_one(secrets_site: SecretsSite) -> None:
-    """The server names such an engine by its whole path. Once the namespace is gone, the error says so."""
+def test_into_restores_to_an_engine_in_a_child_of_the_selected_namespace(secrets_site: SecretsSite) -> None:
+    """The server reports such an engine by its full path.
+
+    After the namespace is deleted, the error says that there is no such engine or namespace.
+    """
     for above, name in (("", "outer"), ("outer/", "inner")):
         secrets_site.call_api("PUT", f"{above}sys/namespaces/{name}", {})
     try:
@@ -305,8 +329,10 @@ def _namespaces(secrets_site: SecretsSite, above: str = "") -> set[str]:
 
 
 @every_server
-def test_policies(secrets_site: SecretsSite) -> None:
-    """A lost one, an overwritten one and a newer one. The server's own are left alone."""
+def test_lost_policies_are_restored_and_a_changed_one_is_overwritten_only_by_path(
+    secrets_site: SecretsSite,
+) -> None:
+    """A policy that exists only on the server is left alone. --into restores one under another name."""
     for name in ("lost", "changed", "team/lost"):
         secrets_site.cluster.policy(name, f"# {name}\n{RULES}")
     secrets_site.back_up()
@@ -331,8 +357,8 @@ def test_policies(secrets_site: SecretsSite) -> None:
         assert secrets_site.read(POLICIES + name)["policy"] == f"# {original}\n{RULES}"
 
 
-def test_a_policy_keeps_its_end(secrets_site: SecretsSite) -> None:
-    """Rights that were given for a time do not come back for ever."""
+def test_a_restored_policy_keeps_its_original_expiry_time(secrets_site: SecretsSite) -> None:
+    """Permissions that were granted temporarily must not become permanent through a restore."""
     secrets_site.call_api(
         "PUT", f"{POLICIES}brief", {"policy": RULES, "ttl": "5h", "cas_required": True, "cas": -1}
     )
@@ -345,8 +371,9 @@ def test_a_policy_keeps_its_end(secrets_site: SecretsSite) -> None:
     assert secrets_site.read(f"{POLICIES}brief") | {"modified": ""} == before | {"modified": ""}
 
 
-def test_wrong_paths_are_explained(secrets_site: SecretsSite) -> None:
-    """Nothing is written."""
+def test_restore_exits_1_with_a_specific_message_for_each_invalid_path_or_destination(
+    secrets_site: SecretsSite,
+) -> None:
     secrets_site.put("app/db", {"v": 1})
     secrets_site.back_up()
     for arguments, expected_text in (

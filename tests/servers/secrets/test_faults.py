@@ -1,4 +1,4 @@
-"""`secrets restore` with other writers, lost answers, rate limits and too few rights."""
+"""`secrets restore` with concurrent writers, lost responses, rate limits and missing permissions."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.servers.secrets.accident import NO_SETTINGS, SETTINGS, SecretsSite
 
 pytestmark = pytest.mark.servers
 
-#: What the help names.
+#: The capabilities that the command's help lists.
 RIGHTS = {
     "two/data/*": ["create", "read", "update"],
     "two/metadata/*": ["create", "read", "update", "list"],
@@ -25,7 +25,7 @@ RIGHTS = {
 
 
 def grant(secrets_site: SecretsSite, rights: dict[str, list[str]]) -> None:
-    """Let the restores use a token with only these rights."""
+    """Make the following restores use a token with only these capabilities."""
     rules = {"path": {path: {"capabilities": each} for path, each in rights.items()}}
     secrets_site.cluster.policy("restorer", json.dumps(rules))
     token = secrets_site.call_api(
@@ -35,8 +35,10 @@ def grant(secrets_site: SecretsSite, rights: dict[str, list[str]]) -> None:
 
 
 @every_server
-def test_it_goes_on_after_each_write(secrets_site: SecretsSite) -> None:
-    """The server takes a write, and its answer is lost. It is read back, and the next run sends the rest."""
+def test_after_a_lost_write_response_the_next_run_finishes_without_repeating_a_write(
+    secrets_site: SecretsSite,
+) -> None:
+    """The server applies the write, but its response is lost. The restore reads it back to confirm it."""
     secrets_site.put("db", {"v": 1}, SETTINGS)
     secrets_site.back_up()
     for last in (1, 2, 3):
@@ -57,8 +59,8 @@ def test_it_goes_on_after_each_write(secrets_site: SecretsSite) -> None:
 
 
 @every_server
-def test_check_and_set_keeps_another_write(secrets_site: SecretsSite) -> None:
-    """Somebody writes at the last moment. That secret keeps value and metadata, and the others come back."""
+def test_a_secret_written_concurrently_is_kept_and_the_others_are_restored(secrets_site: SecretsSite) -> None:
+    """Another client writes just before the restore does, so check-and-set refuses that secret."""
     for name in ("a", "b", "c"):
         secrets_site.put(name, {"v": "old"}, {"max_versions": 3})
     secrets_site.back_up()
@@ -79,8 +81,10 @@ def test_check_and_set_keeps_another_write(secrets_site: SecretsSite) -> None:
 
 
 @every_server
-def test_rights(secrets_site: SecretsSite) -> None:
-    """Those of the help are enough. Without one of them nothing is written, and the error names it."""
+def test_the_documented_capabilities_suffice_and_a_missing_one_fails_before_any_write(
+    secrets_site: SecretsSite,
+) -> None:
+    """The error names the missing capability, and a dry run warns that the restore would fail."""
     secrets_site.put("a", {"v": 1})
     secrets_site.put("b", {"v": 1}, SETTINGS)
     secrets_site.put("c", {"v": 1})
@@ -104,8 +108,9 @@ def test_rights(secrets_site: SecretsSite) -> None:
         assert (answer.code, answer.out.endswith(" restored\n")) == (0, True), answer.err
 
 
-def test_one_secret_needs_no_right_on_its_metadata(secrets_site: SecretsSite) -> None:
-    """A token that may only write the value restores it, and is told what it leaves out."""
+def test_without_metadata_permission_a_single_secrets_value_is_restored_with_a_warning(
+    secrets_site: SecretsSite,
+) -> None:
     secrets_site.put("db", {"v": 1}, SETTINGS)
     secrets_site.back_up()
     secrets_site.lose("db")
@@ -122,8 +127,10 @@ def test_one_secret_needs_no_right_on_its_metadata(secrets_site: SecretsSite) ->
     assert secrets_site.secret("db") == ({"v": 1}, NO_SETTINGS, 1)
 
 
-def test_without_the_engine_s_limit_the_backup_s_is_used(secrets_site: SecretsSite) -> None:
-    """The right on `config` is optional."""
+def test_the_plan_uses_the_backups_max_versions_if_the_engine_config_is_unreadable(
+    secrets_site: SecretsSite,
+) -> None:
+    """The permission to read `config` is optional."""
     secrets_site.call_api("PUT", "two/config", {"max_versions": 2})
     secrets_site.put("db", {"v": 1})
     secrets_site.back_up()
@@ -139,8 +146,8 @@ def test_without_the_engine_s_limit_the_backup_s_is_used(secrets_site: SecretsSi
     assert ("destroy" in stderr, "will be kept" in stderr) == (False, True), stderr
 
 
-def test_a_rate_limit_only_slows_it_down(secrets_site: SecretsSite) -> None:
-    """Each third write is refused, as a quota does it. No secret is written twice."""
+def test_rate_limited_writes_are_retried_and_each_secret_is_written_once(secrets_site: SecretsSite) -> None:
+    """The proxy refuses every third write with a 429, as a quota would."""
     names = [f"s{number}" for number in range(6)]
     for name in names:
         secrets_site.put(name, {"v": name})

@@ -1,4 +1,4 @@
-"""An auth method comes back with what restricted its logins. Judged by logging in."""
+"""An auth method is restored with the restrictions on its logins. The tests check by logging in."""
 
 import json
 import uuid
@@ -19,14 +19,14 @@ pytestmark = pytest.mark.servers
 ISSUER = TokenIssuer()
 WHOLE = ("auth/sso/", "-r", "--enable")
 ALLOW = "--allow-lost-restrictions"
-#: What `Company.hire` makes of each person's login.
+#: The outcome of each user's login after `SsoSite.hire`.
 RESTRICTED = {"alice": "reads", "mallory": "refused", "dan": "denied", "carol": "denied", "root": "MFA"}
 METHOD_RIGHTS = {
     "sys/auth": ["read"],
     "sys/auth/*": ["read", "update", "sudo"],
     "auth/sso/*": ["create", "read", "update", "list"],
 }
-#: As the help names them.
+#: The capabilities that the command's help lists.
 IDENTITY_RIGHTS = {
     "identity/entity-alias": ["update"],
     "identity/group-alias": ["update"],
@@ -43,11 +43,11 @@ class SsoSite:
         self.site, self.namespace = site, namespace
 
     def call_api(self, method, path, body=None):
-        """One request as root. Returns its data."""
+        """Send a request as root, and return the response's data."""
         return (self.site.call_api(method, self.namespace + path, body) or {}).get("data")
 
     def found(self, **options):
-        """Set up the secret, the policies and the method."""
+        """Create the secret, the policies, the auth method and its role, and return self."""
         self.call_api("PUT", "sys/mounts/vaulted", {"type": "kv"})
         self.call_api("PUT", "vaulted/prod", {"v": "1"})
         self.policy("sso-staff", 'path "vaulted/*" { capabilities = ["read"] }')
@@ -61,34 +61,34 @@ class SsoSite:
         self.call_api("PUT", f"sys/policies/acl/{name}", {"policy": rules})
 
     def enable(self, path="sso", issuer=ISSUER, **options):
-        """Enable a method by hand."""
+        """Enable a JWT method directly on the server, and configure it to trust the issuer, if given."""
         self.call_api("PUT", f"sys/auth/{path}", {"type": "jwt", **options})
         if issuer:
             self.call_api("PUT", f"auth/{path}/config", {"jwt_validation_pubkeys": [issuer.public_key]})
 
     def role(self, path="sso"):
-        """Write the role by hand."""
+        """Write the role `staff` directly on the server."""
         role = {"role_type": "jwt", "user_claim": "sub", "groups_claim": "groups", "bound_audiences": "bao"}
         self.call_api("PUT", f"auth/{path}/role/staff", role | {"token_policies": "sso-staff"})
 
     def accessor(self, path="sso"):
-        """The method's accessor."""
+        """Return the method's accessor."""
         return self.call_api("GET", "sys/auth")[f"{path}/"]["accessor"]
 
     def entity(self, name, **fields):
-        """An entity with an alias. Returns its id."""
+        """Create an entity with an alias, and return its ID."""
         entity = self.call_api("PUT", "identity/entity", {"name": f"sso-{uuid.uuid4()}", **fields})["id"]
         alias = {"name": name, "canonical_id": entity, "mount_accessor": self.accessor()}
         self.call_api("PUT", "identity/entity-alias", alias | {"custom_metadata": {"desk": "7"}})
         return entity
 
     def require_mfa(self, name, **whom):
-        """A login enforcement with a TOTP method."""
+        """Create a login enforcement with a TOTP method."""
         method = self.call_api("PUT", "identity/mfa/method/totp", {"issuer": "test"})["method_id"]
         self.call_api("PUT", f"identity/mfa/login-enforcement/{name}", {"mfa_method_ids": [method], **whom})
 
     def hire(self, *, external=True):
-        """Restrict people in each way that goes through an alias. Returns the ids of their entities."""
+        """Restrict users in each way that depends on an alias, and return name -> entity ID."""
         ids = {name: self.entity(name) for name in ("alice", "root")}
         ids |= {
             "mallory": self.entity("mallory", disabled=True),
@@ -108,7 +108,7 @@ class SsoSite:
         return ids
 
     def login(self, name, path="sso"):
-        """What becomes of a person who logs in and reads the secret."""
+        """Log in as a user, try to read the secret, and return the outcome as one word."""
         node = self.site.cluster.leader()
         jwt = ISSUER.issue(subject=name, audience="bao", groups=["temps"] if name == "carol" else [])
         answer = node.request("PUT", f"{self.namespace}auth/{path}/login", {"role": "staff", "jwt": jwt})
@@ -121,17 +121,17 @@ class SsoSite:
         return "reads" if read.status == 200 else "denied"
 
     def logins(self, path="sso"):
-        """As `login`, for everybody."""
+        """Return name -> outcome of `login`, for all users."""
         return {name: self.login(name, path) for name in RESTRICTED}
 
     def lose(self, *paths):
-        """Take the backup, and disable methods."""
+        """Take the backup, and then disable the given auth methods (`sso` by default)."""
         self.site.back_up()
         for path in paths or ("sso",):
             self.call_api("DELETE", f"sys/auth/{path}")
 
     def has_role(self, path="sso"):
-        """Whether the role is at the server."""
+        """Return whether the role exists on the server."""
         return self.site.read(f"{self.namespace}auth/{path}/role/staff") is not None
 
     def restore(self, *arguments, **options):
@@ -141,7 +141,7 @@ class SsoSite:
 
 
 def tidy(site):
-    """Remove all that a `Company` leaves in a shared server beside its mounts."""
+    """Remove the `sso-` identities, policies and rules that an `SsoSite` leaves in a shared server."""
     folders = (
         "identity/mfa/login-enforcement",
         "identity/entity/name",
@@ -158,7 +158,7 @@ def tidy(site):
 
 @pytest.fixture(autouse=True)
 def one_throwaway_server(site, monkeypatch):
-    """A test's restores from the same backup share one, since starting it takes most of their time."""
+    """Share one temporary server among a test's restores of a backup, as starting it takes most time."""
     serve_backup, servers = branches.serve_backup, {}
 
     def shared(source, unsealed, binary):
@@ -174,7 +174,7 @@ def one_throwaway_server(site, monkeypatch):
 
 @pytest.fixture
 def sso_site(site):
-    """In the root namespace of each product."""
+    """Provide an `SsoSite` in the root namespace of each product."""
     yield SsoSite(site).found()
     tidy(site)
 
@@ -182,8 +182,11 @@ def sso_site(site):
 only_openbao = pytest.mark.parametrize("site", [OPENBAO], indirect=True)
 
 
-def test_restrictions_are_back_before_the_role(sso_site):
-    """With the permissions in the help. If a binding fails, nobody gets in, and the next run goes on."""
+def test_aliases_are_rebound_to_their_restricted_identities_before_the_role_is_restored(sso_site):
+    """The token has only the documented capabilities.
+
+    If rebinding fails, the role is not written, so nobody can log in, and the next run finishes the restore.
+    """
     ids = sso_site.hire()
     assert sso_site.logins() == RESTRICTED
     sso_site.lose()
@@ -202,7 +205,7 @@ def test_restrictions_are_back_before_the_role(sso_site):
             assert "rebinds the login mallory of auth/sso/ to its entity" in failed.notes.values()
             sso_site.call_api(
                 "DELETE", "sys/auth/sso"
-            )  # the group's alias is now at a second disabled method
+            )  # the group's alias now belongs to a second disabled method
     done = sso_site.restore(*WHOLE)
     assert (done.code, json.loads(done.out)["warnings"]) == (0, []), done.err
     assert sso_site.logins() == RESTRICTED
@@ -210,8 +213,8 @@ def test_restrictions_are_back_before_the_role(sso_site):
     assert [alias["custom_metadata"] for alias in aliases] == [{"desk": "7"}] * 2
 
 
-def test_one_role_of_a_local_method_that_was_enabled_by_hand(site):
-    """Also for an entity that was disabled after the backup."""
+def test_restoring_one_role_into_a_manually_enabled_local_method_rebinds_its_aliases(site):
+    """An entity that was disabled after the backup stays locked out too."""
     sso_site = SsoSite(site).found(local=True)
     try:
         ids = sso_site.hire(external=False)
@@ -226,15 +229,18 @@ def test_one_role_of_a_local_method_that_was_enabled_by_hand(site):
 
 
 @pytest.mark.parametrize(("site", "product"), [(OPENBAO, OPENBAO), (VAULT, VAULT)], indirect=["site"])
-def test_mfa_rules_and_quotas_of_methods_and_engines_come_back(sso_site, product):
-    """A server refuses a rule that names a disabled method, so the first restore drops the second one."""
+def test_mfa_rules_and_rate_limit_quotas_are_restored_with_their_mounts(sso_site, product):
+    """A server refuses an MFA rule that names a disabled method.
+
+    So the first restore writes the rule without the second method, and the second restore adds that method.
+    """
     sso_site.enable("other")
     sso_site.role("other")
     sso_site.require_mfa(
         "sso-everybody", auth_method_accessors=[sso_site.accessor(), sso_site.accessor("other")]
     )
     logins = {"path": "auth/sso", "role": "staff"}
-    if product == OPENBAO:  # it drops the connection over a quota for a JWT role
+    if product == OPENBAO:  # OpenBao drops the connection if a quota names a JWT role
         logins = {"path": "auth/sso/login"}
     quotas = {
         "sso-logins": {"rate": 1, "interval": "1h", **logins},
@@ -259,8 +265,12 @@ def test_mfa_rules_and_quotas_of_methods_and_engines_come_back(sso_site, product
 
 
 @only_openbao
-def test_a_token_without_identity_permissions(sso_site):
-    """It suffices while entities only record logins. Otherwise the plan says who would get in."""
+def test_without_identity_permissions_a_role_is_held_back_if_restrictions_would_be_lost(sso_site):
+    """Such a token is enough while the entities only record logins.
+
+    Otherwise the plan names the users who could log in unrestricted, and `allow_lost_restrictions` restores
+    the role anyway.
+    """
     assert sso_site.login("alice") == "reads"
     sso_site.call_api("PUT", "sys/quotas/rate-limit/sso-all", {"path": "auth/sso", "rate": 900})
     sso_site.lose()
@@ -290,8 +300,11 @@ def test_a_token_without_identity_permissions(sso_site):
     assert any("mallory" in text for text in plan.warnings)
 
 
-def test_roles_wait_for_a_token_that_can_bring_back_the_groups(sso_site):
-    """A login before that would get a new entity for good. Afterwards, either token confirms the repair."""
+def test_a_role_is_held_back_until_the_token_may_rebind_the_group_aliases(sso_site):
+    """A login before the rebinding would get a new entity permanently.
+
+    After root has restored the method, a run with the limited token succeeds too.
+    """
     site = sso_site.site
     sso_site.call_api("PUT", "auth/sso/role/staff", {"role_type": "jwt", "token_policies": "default"})
     group = {"name": "sso-temps", "type": "external", "policies": "sso-staff"}
@@ -314,8 +327,11 @@ def test_roles_wait_for_a_token_that_can_bring_back_the_groups(sso_site):
 
 
 @pytest.mark.parametrize("site", [VAULT], indirect=True)
-def test_an_ldap_method_is_bound_by_a_second_run(site):
-    """Until it is configured, it returns its defaults. Nobody logs in, so the address is never called."""
+def test_a_second_run_with_identity_permissions_rebinds_the_aliases_of_an_ldap_method(site):
+    """An unconfigured LDAP method returns its defaults, and the restore exits 1 until it is configured.
+
+    Nobody logs in, so the LDAP address is never contacted.
+    """
     config = {"url": "ldap://127.0.0.1:9", "userdn": "ou=people"}
     site.call_api("PUT", "sys/auth/sso", {"type": "ldap"})
     site.call_api("PUT", "auth/sso/config", config)
@@ -339,8 +355,11 @@ def test_an_ldap_method_is_bound_by_a_second_run(site):
 
 
 @only_openbao
-def test_entities_are_never_merged(sso_site):
-    """Two people have logged in since. One matters, until the new entity is disabled, too."""
+def test_a_new_entity_for_a_disabled_user_blocks_the_role_and_is_not_merged(sso_site):
+    """Two users got new entities by logging in after the loss, and neither alias is rebound.
+
+    Only the formerly disabled user blocks the restore, until that user's new entity is disabled too.
+    """
     ids = sso_site.hire()
     sso_site.lose()
     sso_site.enable()
@@ -360,8 +379,11 @@ def test_entities_are_never_merged(sso_site):
     assert "2 aliases are not rebound" in done.err
 
 
-def test_a_method_that_is_disabled_twice(sso_site):
-    """Its second accessor is in no backup. Once the role is there, the restore still fails."""
+def test_restore_exits_1_if_restrictions_refer_to_an_accessor_that_is_in_no_backup(sso_site):
+    """The method was disabled twice, and the restrictions were added under its second accessor.
+
+    The restore fails although the role already exists, unless --allow-lost-restrictions is given.
+    """
     sso_site.lose()
     sso_site.enable()
     sso_site.entity("mallory", disabled=True)
@@ -379,8 +401,8 @@ def test_a_method_that_is_disabled_twice(sso_site):
     assert sso_site.restore(*WHOLE, ALLOW).code == 0
 
 
-def test_groups_rules_and_policies_that_were_deleted_with_the_method(sso_site):
-    """The entities are left, so their aliases can be bound, but that restricts nobody."""
+def test_a_role_is_held_back_if_the_groups_or_policies_restricting_users_were_deleted(sso_site):
+    """The entities still exist, so their aliases can be rebound, but that alone restricts nobody."""
     ids = sso_site.hire(external=False)
     sso_site.call_api("PUT", "identity/group", {"name": "sso-temps", "policies": "sso-no-prod"})
     sso_site.call_api("PUT", "identity/group/name/sso-temps", {"member_entity_ids": ids["alice"]})
@@ -396,8 +418,8 @@ def test_groups_rules_and_policies_that_were_deleted_with_the_method(sso_site):
 
 
 @only_openbao
-def test_a_role_waits_for_its_deleted_deny(sso_site):
-    """Also in a method that has kept its accessor."""
+def test_a_role_is_held_back_until_its_deleted_deny_policy_is_restored(sso_site):
+    """This applies even though the auth method was never disabled and has kept its accessor."""
     both = {"role_type": "jwt", "token_policies": "sso-staff,sso-no-prod"}
     sso_site.call_api("PUT", "auth/sso/role/staff", both)
     sso_site.site.back_up()
@@ -412,8 +434,12 @@ def test_a_role_waits_for_its_deleted_deny(sso_site):
 
 
 @only_openbao
-def test_into_binds_only_a_method_that_trusts_the_same_issuer(sso_site):
-    """Another issuer's users would get these entities. A group stays with a method that exists."""
+def test_into_rebinds_aliases_only_to_a_method_that_trusts_the_same_issuer(sso_site):
+    """Otherwise another issuer's users would get these entities.
+
+    A group alias stays with the original method while that exists, so the restore also needs
+    --allow-lost-restrictions.
+    """
     sso_site.hire()
     sso_site.call_api("PUT", "sys/quotas/rate-limit/sso-all", {"path": "auth/sso", "rate": 900})
     sso_site.site.back_up()
@@ -437,8 +463,8 @@ def test_into_binds_only_a_method_that_trusts_the_same_issuer(sso_site):
 
 
 @only_openbao
-def test_templates_with_the_old_accessor_are_named(sso_site):
-    """One that denies holds back the role, until it has the new accessor."""
+def test_templates_with_the_old_accessor_are_reported_and_a_deny_holds_back_the_role(sso_site):
+    """The role is restored once the denying policy uses the new accessor."""
     rules = """
         path "vaulted/*" { capabilities = ["read"] }
         path "vaulted/{{identity.entity.aliases.%s.name}}" { capabilities = ["deny"] }
@@ -463,8 +489,8 @@ def test_templates_with_the_old_accessor_are_named(sso_site):
 
 
 @only_openbao
-def test_in_a_namespace(site):
-    """Its entities outlive a method, but not the namespace."""
+def test_restrictions_in_a_namespace_are_restored_unless_the_namespace_was_deleted(site):
+    """Entities outlive an auth method, but not their namespace. Without them, the roles are held back."""
     site.call_api("PUT", "sys/namespaces/firm", {})
     try:
         sso_site = SsoSite(site, "firm/").found()
@@ -489,8 +515,11 @@ def test_in_a_namespace(site):
 
 
 @only_openbao
-def test_an_approle_and_a_userpass_method(sso_site):
-    """A role id is not shown. Users do not come back, but one who is created again is still disabled."""
+def test_disabled_entities_stay_locked_out_after_restoring_approle_and_userpass(sso_site):
+    """An AppRole alias is the role ID, which is not printed.
+
+    Userpass users are not restored, but a user who is created again is still disabled.
+    """
     site = sso_site.site
     for kind, name in (("approle", "the-role-id"), ("userpass", "ada")):
         site.call_api("PUT", f"sys/auth/{kind}-2", {"type": kind})
@@ -519,8 +548,9 @@ def test_an_approle_and_a_userpass_method(sso_site):
 
 
 @pytest.mark.parametrize("site", [VAULT], indirect=True)
-def test_a_backup_of_vault_in_a_new_openbao(sso_site, cluster_of, tmp_path, capfd):
-    """The entities are not there. Once somebody has made equal ones, the role is written."""
+def test_a_vault_role_is_held_back_in_openbao_until_equivalent_entities_exist(
+    sso_site, cluster_of, tmp_path, capfd
+):
     sso_site.hire()
     sso_site.site.back_up()
     target = SsoSite(SecretsSite(cluster_of(OPENBAO, 1), tmp_path, capfd))

@@ -15,7 +15,7 @@ from tests.servers.secrets.accident import SecretsSite
 pytestmark = pytest.mark.servers
 
 SECRETS = 24
-#: With their weights.
+#: Each event, with its weight.
 EVENTS = {"put": 8, "delete": 4, "undelete": 1, "destroy": 2, "limit": 3, "lifetime": 1, "lose": 1}
 LOSS = re.compile(r"the write destroys versions? (\d+)(?: to (\d+))?")
 
@@ -25,18 +25,18 @@ class Secret:
     """The model of one secret. Each value is unique."""
 
     name: str
-    #: Each version that was ever written since it was last lost.
+    #: Each version written since the secret was last deleted entirely.
     values: dict[int, str] = field(default_factory=dict)
     brief: bool = False
 
     @property
     def newest(self) -> str | None:
-        """The value of the current version, even if that is deleted."""
+        """Return the value of the current version, even if that version is deleted."""
         return self.values.get(len(self.values))
 
 
 def live(secrets_site: SecretsSite, secret: Secret, dice: random.Random, count: int) -> None:
-    """Let random events happen at the server and in the model."""
+    """Apply random events to a secret, both on the server and in the model."""
     name = secret.name
     for event in dice.choices(list(EVENTS), list(EVENTS.values()), k=count):
         some = {"versions": [max(1, len(secret.values) - dice.randrange(2))]}
@@ -59,7 +59,7 @@ def live(secrets_site: SecretsSite, secret: Secret, dice: random.Random, count: 
 
 
 def versions(secrets_site: SecretsSite, secret: Secret) -> dict[int, bool]:
-    """The versions that the server lists, and whether each can be recovered."""
+    """Return version -> whether it is recoverable, for the versions that the server lists."""
     listed = (secrets_site.read(f"two/metadata/{secret.name}") or {}).get("versions") or {}
     return {int(number): not state["destroyed"] for number, state in listed.items()}
 
@@ -67,7 +67,7 @@ def versions(secrets_site: SecretsSite, secret: Secret) -> dict[int, bool]:
 def check(
     secrets_site: SecretsSite, secret: Secret, before: dict[int, bool], plan: str, restored: str | None
 ) -> bool:
-    """Assert that the plan named what is gone, and no more. Returns whether a value was written."""
+    """Assert that the plan named exactly the destroyed versions. Return whether a value was written."""
     after = versions(secrets_site, secret)
     gone = [number for number, recoverable in sorted(before.items()) if recoverable and not after.get(number)]
     named = LOSS.search(plan)
@@ -91,8 +91,10 @@ def recover(secrets_site: SecretsSite, secret: Secret) -> None:
 
 
 @pytest.mark.parametrize(("server_name", "seed"), [(name, seed) for seed, name in enumerate(PROGRAMS)])
-def test_nothing_is_lost_unless_the_plan_names_it(secrets_site: SecretsSite, seed: int) -> None:
-    """A folder, then single secrets, then the folder with --overwrite."""
+def test_after_random_edits_a_restore_destroys_exactly_the_versions_its_plan_names(
+    secrets_site: SecretsSite, seed: int
+) -> None:
+    """The test restores a folder, then single secrets, then the folder with --overwrite."""
     dice = random.Random(seed)
     secrets = [Secret(f"s{number}") for number in range(SECRETS)]
     secrets_site.call_api("PUT", "two/config", {"max_versions": (0, 3, 2)[seed % 3]})
@@ -108,7 +110,8 @@ def test_nothing_is_lost_unless_the_plan_names_it(secrets_site: SecretsSite, see
     seen = set()
 
     def restore_folder(*options: str) -> None:
-        # Brief versions expire, restored ones too. An expiry between plan and write counts as a conflict.
+        # Let short-lived versions expire, including restored ones. An expiry between the plan and the write
+        # would count as a conflict.
         time.sleep(1)
         before = {secret.name: versions(secrets_site, secret) for secret in secrets}
         done = secrets_site.restore("two/", "-r", "-o", "json", *options)

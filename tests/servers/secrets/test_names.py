@@ -1,4 +1,4 @@
-"""`secrets list`, `history` and `diff` name keys, CAs and roles by the paths that a real server reads."""
+"""`secrets list`, `history` and `diff` name keys, CAs and roles by their paths in a real server's API."""
 
 import json
 
@@ -9,7 +9,7 @@ from bao_backup.cli.main import main
 
 pytestmark = pytest.mark.servers
 
-#: A mount -> its type, and what is written there.
+#: A mount -> its type, and the writes that fill it.
 MOUNTS = {
     "cards": ("transit", {"keys/a": {}, "keys/b": {}}),
     "hosts": (
@@ -29,8 +29,8 @@ MOUNTS = {
 }
 
 
-def test_list_history_and_diff(site, tmp_path, capfd):
-    """History leads to the backup that has a lost key, and shows nothing of a record, even with --values."""
+def test_list_history_and_diff_name_keys_and_roles_by_api_path_without_their_content(site, tmp_path, capfd):
+    """The history names the backup that has a lost key. Even --values shows no fields of these records."""
     target, keys = f"--target=file://{tmp_path}/target", f"--unseal-keys={site.keys}"
     server = (f"--address={site.cluster.leader().url}", f"--ca-file={site.cluster.ca_file}")
     (tmp_path / "target").mkdir()

@@ -1,4 +1,4 @@
-"""The secrets in the configuration of auth methods, which no server returns."""
+"""Restoring auth method configs with secrets that the server never returns, so they cannot be compared."""
 
 import json
 from urllib.parse import parse_qs, urlsplit
@@ -13,8 +13,11 @@ pytestmark = pytest.mark.servers
 WHOLE = ("-r", "--enable", "-o", "json")
 
 
-def test_a_reviewer_token_that_was_replaced_or_wiped(site):
-    """Judged by the token that the cluster gets when somebody logs in."""
+def test_a_replaced_or_cleared_reviewer_jwt_is_restored_only_by_its_config_path(site):
+    """The test checks which token a mock Kubernetes API receives during a login.
+
+    A recursive restore keeps a replaced token even with --overwrite, and prints the command that restores it.
+    """
     issuer, bearers = TokenIssuer(), []
 
     def review(request):
@@ -54,8 +57,11 @@ def test_a_reviewer_token_that_was_replaced_or_wiped(site):
         assert reviewer() == "e30.e30.b2xk"
 
 
-def test_the_secret_of_an_oidc_client(site):
-    """Judged by the secret that the provider gets. While that is down, the refusal says so."""
+def test_a_replaced_oidc_client_secret_is_kept_until_the_printed_command_is_run(site):
+    """The test checks which secret a mock provider receives.
+
+    While the provider is down, the restore exits 1 and says that the discovery URL cannot be fetched.
+    """
     secrets = []
 
     def provide(request):

@@ -1,4 +1,4 @@
-"""OpenBao's `pagination_limit` cuts each list without saying so."""
+"""OpenBao's `pagination_limit` silently truncates every list response."""
 
 import json
 
@@ -12,8 +12,8 @@ pytestmark = [pytest.mark.servers, pytest.mark.parametrize("site", [OPENBAO], in
 NAMES = ("a", "a-b", "b")
 
 
-def test_a_plan_is_the_same_with_pages_of_one(site):
-    """Issuers and keys are found in lists, and so is what only the server has."""
+def test_the_plans_are_the_same_with_a_token_limited_to_one_entry_per_page(site):
+    """A plan needs list requests to find issuers, keys, and the items that only the server has."""
     site.enable("two", 2)
     site.enable("one", 1)
     for path, kind in {"ca": "pki", "hosts": "ssh", "cards": "transit", "db": "database"}.items():

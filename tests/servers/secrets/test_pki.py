@@ -1,4 +1,4 @@
-"""PKI engines of real servers: what is restored issues, and what was revoked stays so."""
+"""Restoring PKI engines on real servers: restored CAs issue, and revoked certificates stay revoked."""
 
 import json
 import signal
@@ -34,7 +34,7 @@ CONFIG = {
     "auto-tidy": {"enabled": True, "tidy_cert_store": True, "pause_duration": "1500ms"},
     "acme": {"enabled": True, "default_directory_policy": "role:web", "eab_policy": "always-required"},
 }
-#: Each product ignores the fields of the other.
+#: Unusual role settings. Each product ignores the fields of the other.
 ODD = {
     **dict.fromkeys(("ou", "organization", "country", "locality", "province", "postal_code"), "a,b"),
     **dict.fromkeys(("allow_localhost", "require_cn", "use_csr_sans", "allow_wildcard_certificates"), False),
@@ -50,7 +50,7 @@ ODD = {
     "allowed_other_sans": "1.2.3;utf8:x",
     "policy_identifiers": '[{"oid": "1.2.3", "cps": "http://ca.test", "notice": "a, b"}]',
 }
-#: As the help names them.
+#: The capabilities that the command's help lists.
 RIGHTS = {
     **{
         f"ca/{path}": ["read", "list", "update"]
@@ -63,7 +63,7 @@ RIGHTS = {
 
 
 def everything(site):
-    """What the API returns, with certificates and public keys in place of ids."""
+    """Return the engine's issuers, keys, roles and config, with IDs replaced by stable identifiers."""
     found, ids = {}, {}
     for folder, mark in (("issuer", "certificate"), ("key", "subject_key_id")):
         for each in site.call_api("LIST", f"ca/{folder}s")["data"]["keys"]:
@@ -82,15 +82,18 @@ def everything(site):
 
 @pytest.fixture
 def ca(site):
-    """An engine with the root `main` and the role `web`."""
+    """Set up a PKI engine with the root `main` and the role `web`."""
     site.call_api("PUT", "sys/mounts/ca", {"type": "pki"})
     root(site, "main")
     put(site, "roles/web", WEB)
     return site
 
 
-def test_a_disabled_engine_comes_back(ca):
-    """With several kinds of issuers, references by id, and its configuration."""
+def test_a_disabled_pki_engine_is_restored_with_issuers_roles_config_and_revocations(ca):
+    """The engine has several kinds of issuers, and references by ID. A second run changes nothing.
+
+    A single issuer can also be restored into a new engine.
+    """
     for name, body in CONFIG.items():
         put(ca, f"config/{name}", body)
     put(
@@ -155,8 +158,11 @@ def test_a_disabled_engine_comes_back(ca):
     assert ca.read("ca/config/urls")["crl_distribution_points"] == ["{{cluster_path}}/crl"]
 
 
-def test_one_issuer_brings_what_it_needs_and_changes_nothing_else(ca):
-    """Its key, its revocations and the roles with its id. The default stays, though it follows imports."""
+def test_restoring_one_issuer_brings_its_key_revocations_and_roles_and_keeps_the_rest(ca):
+    """The roles that refer to the issuer by ID are restored. Edited and unrelated roles are left alone.
+
+    The default issuer does not change, although it is set to follow the latest import.
+    """
     second = root(ca, "second")
     put(ca, "roles/by-id", WEB | {"issuer_ref": second})
     put(ca, "roles/edited", WEB | {"issuer_ref": second})
@@ -181,8 +187,8 @@ def test_one_issuer_brings_what_it_needs_and_changes_nothing_else(ca):
         assert (ca.read("ca/roles/edited")["ttl"], ca.read("ca/roles/web")) == (300, None)
 
 
-def test_a_restore_that_stops_allows_nothing_and_the_next_one_finishes(ca):
-    """No key arrives before the revocations, and a missing right is named before any write."""
+def test_a_failed_pki_restore_imports_no_key_and_the_next_run_finishes(ca):
+    """Keys are imported only after the revocations. A missing permission is reported before any write."""
     put(ca, "config/crl", CONFIG["crl"])
     serials = {issue(ca, "web", revoked=True).serial_number for _ in range(3)}
     authority, before = certificate_of(ca, "main"), everything(ca)
@@ -212,8 +218,7 @@ def test_a_restore_that_stops_allows_nothing_and_the_next_one_finishes(ca):
     assert listed(ca, "main", authority) == serials
 
 
-def test_a_new_ca_of_the_same_name_is_kept(ca):
-    """Also with --overwrite. --into restores the backup's beside it."""
+def test_a_different_ca_with_the_same_name_is_kept_and_into_restores_beside_it(ca):
     old = certificate_of(ca, "main")
     ca.back_up()
     ca.call_api("DELETE", "ca/root")
@@ -231,8 +236,8 @@ def test_a_new_ca_of_the_same_name_is_kept(ca):
     x509.load_pem_x509_certificate(issued.encode()).verify_directly_issued_by(old)
 
 
-def test_the_default_issuer_is_found_as_the_api_names_it(ca):
-    """Most roots have no name, and nobody knows their ids."""
+def test_the_path_issuer_default_restores_the_unnamed_default_issuer(ca):
+    """Most roots have no name, and nobody remembers their IDs."""
     unnamed = put(ca, "root/generate/internal", {"common_name": "unnamed", "key_type": "ec"})["issuer_id"]
     put(ca, "config/issuers", {"default": unnamed})
     authority, revoked = certificate_of(ca, "default"), issue(ca, "web", revoked=True)
@@ -248,7 +253,10 @@ def test_the_default_issuer_is_found_as_the_api_names_it(ca):
 
 
 def rotate(site, name, key=""):
-    """Another root with the subject of `main`, as the default issuer. It has a new key, or this one."""
+    """Create a new default root with the subject of `main`, and return its certificate.
+
+    The root uses `key` if given, and otherwise a new key.
+    """
     body = {"common_name": "main", "issuer_name": name, "ttl": "240h"}
     if key:
         put(site, "root/generate/existing", body | {"key_ref": key})
@@ -259,13 +267,13 @@ def rotate(site, name, key=""):
 
 
 def disable(site):
-    """Take a backup, and lose the engine."""
+    """Take a backup, and then disable the engine."""
     site.back_up()
     site.call_api("DELETE", "sys/mounts/ca")
 
 
-def test_revocations_go_to_the_issuer_that_signed_them(ca):
-    """Three CAs have one subject. The first is deleted, and comes back from an older backup."""
+def test_among_cas_with_one_subject_each_revocation_is_restored_to_its_signer(ca):
+    """The first of the three CAs was deleted, and is restored from an older backup."""
     first, orphan = certificate_of(ca, "main"), issue(ca, "web")
     ca.back_up()
     older = ca.snapshot.read_bytes()
@@ -297,8 +305,11 @@ def test_revocations_go_to_the_issuer_that_signed_them(ca):
     assert listed(ca, "main", first) == {orphan.serial_number}
 
 
-def test_a_retired_form_of_a_reissued_root_hides_no_revocation(ca):
-    """Servers file a revocation under either form, and leave those of the retired one off the CRL."""
+def test_revocations_reach_the_crl_of_a_reissued_root_despite_its_retired_certificate(ca):
+    """The retired and the reissued certificate share one key and subject.
+
+    Servers file a revocation under either issuer, and leave those of the retired one off the CRL.
+    """
     authority = rotate(ca, "reissued", "main-key")
     retired = certificate_of(ca, "main").public_bytes(Encoding.PEM).decode()
     ca.call_api("DELETE", "ca/issuer/main")
@@ -315,8 +326,8 @@ def test_a_retired_form_of_a_reissued_root_hides_no_revocation(ca):
     assert ca.read("ca/issuer/main")["usage"] == "read-only"
 
 
-def test_a_cross_signed_root_shares_its_key_and_revocations(ca):
-    """Either form alone brings them, whichever form the server has filed them under."""
+def test_restoring_a_root_or_its_cross_signed_form_brings_the_shared_revocations(ca):
+    """Either issuer alone brings the key and all revocations, whichever one the server filed them under."""
     old = certificate_of(ca, "main")
     new = certificate_of(ca, root(ca, "new"))
     request = put(ca, "intermediate/cross-sign", {"common_name": "new", "key_ref": "new-key"})["csr"]
@@ -343,8 +354,8 @@ def test_a_cross_signed_root_shares_its_key_and_revocations(ca):
     assert top == old
 
 
-def test_an_issuer_that_is_revoked_only_as_a_certificate_stays_so(ca):
-    """It was revoked before its import, and a restore keeps that order."""
+def test_an_intermediate_that_was_revoked_before_its_import_is_restored_as_revoked(ca):
+    """Such a CA is revoked only as a certificate, not as an issuer, and the restore keeps that order."""
     request = put(ca, "intermediate/generate/internal", {"common_name": "child", "key_type": "ec"})["csr"]
     signed = put(ca, "root/sign-intermediate", {"csr": request, "ttl": "100h"})
     put(ca, "revoke", {"serial_number": signed["serial_number"]})
@@ -358,8 +369,8 @@ def test_an_issuer_that_is_revoked_only_as_a_certificate_stays_so(ca):
     assert ocsp_status(ca, child, authority) == "REVOKED"
 
 
-def test_the_plan_warns_of_later_revocations(ca):
-    """Whenever a CA comes back, and not for a role. The command that it prints revokes them again."""
+def test_the_plan_warns_that_restoring_a_ca_undoes_revocations_made_after_the_backup(ca):
+    """Restoring only a role gives no such warning. The suggested command revokes a certificate again."""
     later, authority = issue(ca, "web"), certificate_of(ca, "main")
     ca.back_up()
     ca.call_api("DELETE", "ca/roles/web")
@@ -377,8 +388,8 @@ def test_the_plan_warns_of_later_revocations(ca):
 
 
 @pytest.mark.parametrize("refused", ["revocation", "settings"])
-def test_a_refusal_keeps_only_its_own_ca_from_signing(ca, refused):
-    """The other CA and the roles come back, and the next run finishes."""
+def test_a_refused_write_holds_back_only_the_key_of_the_affected_ca(ca, refused):
+    """The other CA and the roles are restored, and the next run finishes the restore."""
     put(ca, "roles/of-second", WEB | {"issuer_ref": "second"})
     second = certificate_of(ca, root(ca, "second"))
     main, of_main = certificate_of(ca, "main"), issue(ca, "web", revoked=True)
@@ -408,8 +419,12 @@ def test_a_refusal_keeps_only_its_own_ca_from_signing(ca, refused):
 
 
 @pytest.mark.parametrize("config", [None, {"expiry": "1h"}, {"expiry": "3600"}])
-def test_revocations_do_not_rebuild_the_crl_one_by_one(ca, config):
-    """`auto_rebuild` is on meanwhile, also for a short-lived CRL. After a kill, the next run puts it back."""
+def test_auto_rebuild_is_on_while_revocations_are_restored_and_is_reset_after_a_kill(ca, config):
+    """Without `auto_rebuild`, the server would rebuild the CRL after every revocation.
+
+    The setting is also turned on for a short-lived CRL. The first run is killed, and the next one restores
+    the original config.
+    """
     if config:
         put(ca, "config/crl", config)
     serials = {issue(ca, "web", revoked=True).serial_number for _ in range(3)}
@@ -444,7 +459,7 @@ def test_revocations_do_not_rebuild_the_crl_one_by_one(ca, config):
 
 @pytest.fixture
 def other(ca, cluster_of, tmp_path, capfd):
-    """A server of the other product, which restores the backups of `ca`."""
+    """Provide a server of the other product, into which the backups of `ca` are restored."""
     (tmp_path / "other").mkdir()
     product = VAULT if ca.cluster.program.is_openbao else OPENBAO
     made = SecretsSite(cluster_of(product, 1), tmp_path / "other", capfd)
@@ -453,8 +468,8 @@ def other(ca, cluster_of, tmp_path, capfd):
     made.call_api("DELETE", "sys/mounts/ca")
 
 
-def test_a_value_that_the_other_product_does_not_know_is_named(ca, other):
-    """No role is written without its restriction, and all else is restored."""
+def test_pki_settings_that_the_other_product_lacks_are_reported_and_the_rest_restored(ca, other):
+    """A role is not written without its restriction. Each run exits 1."""
     if ca.cluster.program.is_openbao:
         role, crl = {"not_after_bound": "forbid"}, {"allow_expired_cert_revocation": True}
         put(ca, "cel/roles/none", {"cel_program": {"expression": "'refused'"}})

@@ -1,4 +1,4 @@
-"""Writes that a server refuses or drops: each is named, and the rest is restored."""
+"""Writes that a server refuses or drops: each one is reported, and the rest is restored."""
 
 import json
 
@@ -14,12 +14,12 @@ JSON = ("-o", "json")
 
 
 def refusals(answer):
-    """Path -> why it is not restored."""
+    """Return path -> reason, for each refused write."""
     return {step["path"]: step["note"] for step in json.loads(answer.out)["refused"]}
 
 
-def test_a_write_that_is_accepted_and_not_stored(site):
-    """A proxy answers in the server's place. Only reading back shows that."""
+def test_a_write_that_is_acknowledged_but_not_stored_fails_the_restore(site):
+    """A proxy responds with 204 without forwarding the write, which only reading it back can reveal."""
     site.enable("two", 2)
     site.enable("one", 1)
     site.put("value", {"v": 1})
@@ -51,8 +51,8 @@ def test_a_write_that_is_accepted_and_not_stored(site):
             assert (done.code, words in done.err) == (1, True), done.err
 
 
-def test_a_mount_is_filled_after_a_lost_response(site):
-    """The server has enabled it, as reading it back shows."""
+def test_the_restore_succeeds_if_the_response_to_enabling_a_mount_is_lost(site):
+    """Reading the mount back shows that the server has enabled it."""
     site.enable("one", 1)
     site.call_api("PUT", "one/a", {"v": 1})
     site.back_up()
@@ -68,8 +68,8 @@ def test_a_mount_is_filled_after_a_lost_response(site):
     assert (done.code, site.read("one/a")) == (0, {"v": 1}), done.err
 
 
-def test_a_policy_that_denies_one_write(site):
-    """The check of the permissions cannot see a denied parameter."""
+def test_a_secret_with_a_denied_parameter_is_refused_and_the_others_are_restored(site):
+    """The permission check before the restore cannot see `denied_parameters`."""
     site.enable("one", 1)
     names = [f"s{number:02}" for number in range(40)]
     for name in names:
@@ -87,8 +87,8 @@ def test_a_policy_that_denies_one_write(site):
     assert site.call_api("LIST", "one/")["data"]["keys"] == names[1:]
 
 
-def test_a_refused_policy_holds_back_only_the_roles_that_may_get_it(secrets_site):
-    """By their own list, by a program, or through a group."""
+def test_a_refused_policy_holds_back_only_the_roles_that_could_grant_it(secrets_site):
+    """A role can grant a policy through its own policy list, a CEL program, or a group."""
     site, logins = secrets_site, {"bind_secret_id": False, "token_bound_cidrs": "127.0.0.1"}
     site.call_api("PUT", "sys/namespaces/refusing", {})
     site.call_api("PUT", "refusing/sys/auth/apps", {"type": "approle"})
@@ -123,8 +123,8 @@ def test_a_refused_policy_holds_back_only_the_roles_that_may_get_it(secrets_site
 
 
 @pytest.mark.parametrize("site", [VAULT], indirect=True)
-def test_more_revocations_than_the_crl_may_have(site):
-    """Vault answers 500, although it has stored each revocation."""
+def test_exceeding_vaults_max_crl_entries_fails_the_restore_until_the_limit_is_lifted(site):
+    """Vault responds with a 500, although it has stored each revocation."""
     site.call_api("PUT", "sys/mounts/ca", {"type": "pki"})
     root(site, "main")
     put(site, "roles/web", WEB)

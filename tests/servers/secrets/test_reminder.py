@@ -1,4 +1,4 @@
-"""A restore ends no mark of a shrunk backup, and says so."""
+"""`secrets restore` does not clear a backup's `shrunk` mark, and reminds the user of it."""
 
 import json
 
@@ -12,8 +12,8 @@ from bao_backup.core.catalog.names import attestation_key
 pytestmark = pytest.mark.servers
 
 
-def test_only_a_mark_that_waits_is_named(secrets_site, tmp_path, capfd):
-    """After one secret, one policy or a folder, but not after a dry run."""
+def test_a_restore_suggests_accept_only_if_a_backup_is_marked_as_shrunk(secrets_site, tmp_path, capfd):
+    """The reminder follows the restore of a secret, a policy or a folder, but not a dry run."""
     folder, url = tmp_path / "target", secrets_site.cluster.leader().url
     folder.mkdir()
     access = (

@@ -1,4 +1,4 @@
-"""Roles of real servers: each restored one is compared with what the API returned before."""
+"""Restoring auth roles on real servers: each one is compared with what the API returned before."""
 
 import ssl
 from contextlib import closing
@@ -26,7 +26,7 @@ TOKENS = {
     "token_max_ttl": "1h",
     "token_bound_cidrs": "127.0.0.1,10.0.0.0/8",
 }
-#: Type -> the folder of its roles, a role with few fields, and what one with many has besides.
+#: Auth type -> its folder of roles, a minimal role, and the extra fields of a full role.
 ROLES = {
     "approle": (
         "role",
@@ -58,18 +58,21 @@ ROLES = {
 
 
 def server_of(site):
-    """For the API."""
+    """Return the site's server as a `Server` of the Python API."""
     return Server(tuple(site.cluster.addresses), site.token, site.cluster.ca_file)
 
 
 def filled(fields):
-    """A server returns an empty list or null, by how the field became empty."""
+    """Drop empty fields, which a server returns as an empty list or null depending on their history."""
     return {name: value for name, value in fields.items() if value}
 
 
 @pytest.mark.parametrize("method", ROLES)
-def test_every_field_comes_back(site, method):
-    """In a new role and in a changed one, which also loses what was added. With the rights that it names."""
+def test_writing_a_saved_role_reproduces_its_fields_for_each_auth_method_type(site, method):
+    """The role is first missing and then changed, and fields that were added since are removed.
+
+    The token has only the capability that `required_capabilities` names, plus read access.
+    """
     folder, few, more = ROLES[method]
     site.call_api("PUT", "sys/auth/lost", {"type": method})
     path, kind = f"auth/lost/{folder}/web", canonical_auth_type(method)
@@ -93,8 +96,8 @@ def test_every_field_comes_back(site, method):
             assert roles.compare(item).presence is Presence.SAME
 
 
-def test_refusals(site):
-    """A role id in use, a field that the server ignores, and one that it rejects: none is a success."""
+def test_writing_a_role_returns_a_reason_if_the_server_rejects_or_alters_it(site):
+    """The cases are a role ID in use, an ignored field, an altered value, and a rejected value."""
     site.call_api("PUT", "sys/auth/lost", {"type": "approle"})
     site.call_api("PUT", "auth/lost/role/renamed", {"role_id": "the-id"})
     with closing(Session(build_server_access(server_of(site)))) as session:
@@ -112,8 +115,8 @@ def test_refusals(site):
         assert "cannot be negative" in write("c", role_id="id-c", secret_id_num_uses=-1)
 
 
-def test_approles_come_back_and_log_in(site):
-    """With their role ids, and the rights that the help names. Changed and newer roles stay."""
+def test_a_deleted_approle_is_restored_with_its_role_id_and_can_log_in(site):
+    """The token has only the documented capabilities. Changed and newer roles are left alone."""
     site.call_api("PUT", "sys/auth/apps", {"type": "approle"})
     for name in ("web", "changed", "same"):
         site.call_api(
@@ -139,8 +142,8 @@ def test_approles_come_back_and_log_in(site):
     assert login["auth"]["policies"] == ["app", "default"]
 
 
-def test_a_destination_that_does_not_fit(site):
-    """It is refused before a throwaway server starts."""
+def test_restoring_a_role_into_an_unsuitable_path_fails_with_the_reason(site):
+    """No --server-binary is passed, as the destination is checked before a temporary server starts."""
     site.call_api("PUT", "sys/auth/apps", {"type": "approle"})
     site.call_api("PUT", "sys/auth/people", {"type": "jwt"})
     site.back_up()
@@ -155,8 +158,8 @@ def test_a_destination_that_does_not_fit(site):
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
-def test_one_role_beside_its_original_in_a_namespace(site):
-    """By the API. One named role replaces what is there, but a copy cannot have the same role id."""
+def test_the_api_restores_a_role_over_another_name_in_a_namespace_without_its_role_id(site):
+    """A role restored by its path replaces the destination, but a copy cannot have the same role ID."""
     site.call_api("PUT", "sys/namespaces/roles", {})
     site.call_api("PUT", "roles/sys/auth/apps", {"type": "approle"})
     path = "roles/auth/apps/role/web"
@@ -175,8 +178,8 @@ def test_one_role_beside_its_original_in_a_namespace(site):
     site.call_api("DELETE", "sys/namespaces/roles")
 
 
-def test_a_revoked_client_stays_out(site, tmp_path):
-    """The revocation lists come first. If the server refuses one, no certificate is trusted."""
+def test_a_revoked_client_cannot_log_in_after_a_cert_auth_method_is_restored(site, tmp_path):
+    """The CRLs are restored first. If the server refuses one, the trusted certificate is not written."""
     node, binary = site.cluster.leader(), ("--server-binary", str(site.cluster.binary))
     site.call_api("PUT", "sys/mounts/clients", {"type": "pki"})
     root = site.call_api(
@@ -234,8 +237,7 @@ def test_a_revoked_client_stays_out(site, tmp_path):
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
-def test_cel_roles_come_back_with_their_method(site):
-    """Also if it has no other role."""
+def test_a_cel_role_is_restored_with_a_jwt_method_that_has_no_other_role(site):
     site.call_api("PUT", "sys/auth/people", {"type": "jwt"})
     path, program = (
         "auth/people/cel/role/web",

@@ -19,7 +19,7 @@ ROLE = {"role_id": "web", "bind_secret_id": False, "token_bound_cidrs": "127.0.0
 
 @pytest.fixture
 def new_site(tmp_path, authority, capfd, request):
-    """Starts a server of a product."""
+    """Return a function that starts a new server of the given product."""
 
     def start(name):
         cluster = RaftCluster(tmp_path / name.split()[0], program(name), authority=authority)
@@ -31,7 +31,7 @@ def new_site(tmp_path, authority, capfd, request):
 
 
 def deploy(site, namespace=""):
-    """An application's mounts, policy and role. Returns a ciphertext of its key."""
+    """Create an application's mounts, policy and role, and return a ciphertext of its transit key."""
     site.enable("kv", 2, namespace)
     site.put("db", {"password": f"of {namespace}"}, engine=f"{namespace}kv/")
     site.put("other", {"password": "not for the application"}, engine=f"{namespace}kv/")
@@ -43,13 +43,13 @@ def deploy(site, namespace=""):
 
 
 def destroy(site):
-    """Remove what `deploy` has made in the root namespace."""
+    """Remove what `deploy` created in the root namespace, and the `secret/` engine."""
     for path in ("auth/apps", "policies/acl/app", "mounts/kv", "mounts/cards", "mounts/secret"):
         site.call_api("DELETE", f"sys/{path}")
 
 
 def assert_application_works(site, ciphertext, namespace=""):
-    """It logs in, reads and decrypts, and gets no more than its policy allows."""
+    """Assert that the application logs in, reads and decrypts, and is denied another secret."""
     node = site.cluster.leader()
     token = node.call_api("PUT", f"{namespace}auth/apps/login", {"role_id": "web"})["auth"]["client_token"]
     secret = node.call_api("GET", f"{namespace}kv/data/db", token=token)["data"]["data"]
@@ -60,8 +60,12 @@ def assert_application_works(site, ciphertext, namespace=""):
     assert node.request("GET", f"{namespace}kv/data/other", token=token).status == 403
 
 
-def test_vault_comes_back_after_everything_was_destroyed(new_site):
-    """By an administrator whose own login and policy are newer than the backup's."""
+def test_restoring_the_root_of_a_wiped_vault_brings_back_a_working_application(new_site):
+    """The administrator's login and policy are newer than the backup, and are kept.
+
+    A dry run with --overwrite warns that the token's own policy would be replaced. One warning lists what
+    cannot be restored.
+    """
     site = new_site(VAULT)
     binary = ("--server-binary", str(site.cluster.binary))
     assert "not restored" not in site.restore(*WHOLE).err
@@ -73,7 +77,7 @@ def test_vault_comes_back_after_everything_was_destroyed(new_site):
     site.call_api("PUT", "sys/policies/password/pin", {"policy": PIN})
     site.call_api(
         "PUT", "sys/quotas/rate-limit/kv", {"path": "kv", "rate": 900}
-    )  # restored, so in no warning
+    )  # quotas are restored, so no warning names this
     site.back_up()
     destroy(site)
     site.call_api("DELETE", "sys/policies/password/pin")
@@ -106,8 +110,12 @@ def test_vault_comes_back_after_everything_was_destroyed(new_site):
     assert "this restore's token" not in done.err
 
 
-def test_openbao_comes_back_with_its_namespaces(new_site):
-    """One namespace was deleted, and one has only lost a mount. Vault takes all that is outside them."""
+def test_restoring_the_root_of_openbao_brings_back_the_applications_in_its_namespaces(new_site):
+    """One namespace was deleted, and one only lost a mount.
+
+    Restored into Vault, the same backup brings back the root namespace's application, and leaves out the
+    namespaces.
+    """
     site = new_site(OPENBAO)
     binary = ("--server-binary", str(site.cluster.binary))
     assert "not restored" not in site.restore(*WHOLE).err

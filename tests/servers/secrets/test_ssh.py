@@ -1,4 +1,4 @@
-"""SSH CAs of real servers: each restored one signs, and its roles refuse what they refused."""
+"""Restoring SSH CAs on real servers: each restored CA signs, and its roles keep their restrictions."""
 
 import pytest
 from cryptography.hazmat.primitives import serialization
@@ -30,15 +30,18 @@ RIGHTS = {
 
 
 def signer(site, role):
-    """The public key of the CA that signs for a role."""
+    """Sign a key with a role, and return the public key of the signing CA."""
     signed = site.call_api("PUT", f"hosts/sign/{role}", {"public_key": USER, "valid_principals": "ada"})
     certificate = serialization.load_ssh_public_identity(signed["data"]["signed_key"].strip().encode())
     certificate.verify_cert_signature()
     return certificate.signature_key().public_bytes(*OPENSSH)
 
 
-def test_a_disabled_engine_signs_again(site):
-    """By the rights that the help names. OpenBao's roles keep their issuers, which get new ids."""
+def test_a_disabled_ssh_engine_is_restored_and_signs_with_the_same_cas(site):
+    """The token has only the documented capabilities. OpenBao's roles keep their issuers, under new IDs.
+
+    A deleted CA can also be restored alone, but a newer CA is not replaced, even with --overwrite.
+    """
     site.call_api("PUT", "sys/mounts/hosts", {"type": "ssh"})
     site.call_api("PUT", "hosts/config/ca", {"key_type": "ed25519"})
     roles = {"staff": ROLE}
@@ -91,8 +94,8 @@ def test_a_disabled_engine_signs_again(site):
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
-def test_an_issuer_comes_back_beside_a_newer_one(site):
-    """The server keeps its default, and the issuer that has taken the name."""
+def test_an_ssh_issuer_whose_name_is_taken_is_restored_beside_the_newer_one_with_into(site):
+    """The server keeps its default issuer, and the issuer that has taken the name."""
     site.call_api("PUT", "sys/mounts/hosts", {"type": "ssh"})
     body = {"key_type": "ed25519", "set_default": True}
     old = site.call_api("PUT", "hosts/issuers/import/main", body)["data"]["public_key"]
@@ -118,8 +121,8 @@ def test_an_issuer_comes_back_beside_a_newer_one(site):
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
-def test_a_recreated_ca_does_not_sign_unnoticed(site):
-    """The backup's CA comes back beside it, and signs again when that is asked for."""
+def test_a_recreated_ssh_ca_is_reported_and_stays_default_until_the_config_is_restored(site):
+    """The backup's CA is restored beside the new one, and signs again once `config/issuers` is restored."""
     site.call_api("PUT", "sys/mounts/hosts", {"type": "ssh"})
     site.call_api("PUT", "hosts/config/ca", {"key_type": "ed25519"})
     site.back_up()

@@ -1,4 +1,4 @@
-"""`disable_upsert` is on while a transit engine is filled, and as it was afterwards."""
+"""`disable_upsert` is turned on while transit keys are restored, and is reset afterwards."""
 
 import json
 import os
@@ -18,7 +18,7 @@ WHOLE = ("cards/", "-r", "--enable")
 
 
 def fill(site, config=None, engine="cards"):
-    """Back up two keys. Returns their ciphertexts."""
+    """Create two transit keys, take a backup, and return name -> ciphertext."""
     site.call_api("PUT", f"sys/mounts/{engine}", {"type": "transit"})
     old = {name: encrypt(site, name) for name in ("a", "b")}
     if config is not None:
@@ -28,20 +28,20 @@ def fill(site, config=None, engine="cards"):
 
 
 def is_closed(site):
-    """Whether `disable_upsert` is on."""
+    """Return whether `disable_upsert` is on."""
     return site.read("cards/config/keys")["disable_upsert"]
 
 
 def assert_restored(site, old, *, closed=False):
-    """The keys work, the flag is as expected, and no marker is left."""
+    """Assert that the keys decrypt, the flag has the expected value, and no marker is left."""
     assert all(decrypts(site, name, ciphertext) for name, ciphertext in old.items())
     assert is_closed(site) == closed
     assert site.status("LIST", "cubbyhole/bao-backup") == 404
 
 
 @pytest.mark.parametrize("config", [None, False, True])
-def test_an_application_gets_no_new_key(site, config):
-    """It encrypts just before each key is written, in a new engine and in one that has lost its keys."""
+def test_an_encrypt_request_during_the_restore_cannot_create_a_new_transit_key(site, config):
+    """A client encrypts just before each key is written, in a new engine and in one that lost its keys."""
     old = fill(site, config)
     statuses = []
 
@@ -67,8 +67,11 @@ def test_an_application_gets_no_new_key(site, config):
     assert statuses == [400] * 4
 
 
-def test_a_second_run_puts_it_back_after_a_kill_at_each_write(site):
-    """The writes are the marker, the mount, the flag, two keys, and the flag again. Last comes Ctrl-C."""
+def test_a_second_run_resets_disable_upsert_after_a_kill_or_ctrl_c(site):
+    """The writes are the marker, the mount, the flag, two keys, and the flag again.
+
+    The first run is killed after each of them except the first key. In the last case it gets Ctrl-C instead.
+    """
     old = fill(site)
     files = ("--token-file", site.token, "--unseal-keys", site.keys)
     command = [sys.executable, "-m", "bao_backup", "secrets", "restore", site.snapshot, *WHOLE, *files]
@@ -96,8 +99,11 @@ def test_a_second_run_puts_it_back_after_a_kill_at_each_write(site):
         assert_restored(site, old)
 
 
-def test_it_stays_on_while_a_key_is_missing(site):
-    """Neither one key alone nor another token ends that. A lost response to the flag is read back."""
+def test_disable_upsert_stays_on_after_a_failed_key_until_the_same_token_finishes(site):
+    """Neither restoring a single key nor a run with another token turns the flag off.
+
+    The response to setting the flag is lost, so the restore reads the flag back.
+    """
     old = fill(site)
     site.call_api("DELETE", "sys/mounts/cards")
 
@@ -120,8 +126,8 @@ def test_it_stays_on_while_a_key_is_missing(site):
     assert_restored(site, old)
 
 
-def test_a_token_that_cannot_read_it_goes_by_the_backup(site):
-    """There it is on, so the plan has no risk to name."""
+def test_no_upsert_warning_if_the_flag_is_unreadable_but_was_on_in_the_backup(site):
+    """A token that cannot read `disable_upsert` relies on the backup's value."""
     old = fill(site, config=True)
     delete(site, "a")
     site.use_token({path: RIGHTS[path] for path in ("cards/keys/*", "cards/restore/*")})
@@ -130,8 +136,8 @@ def test_a_token_that_cannot_read_it_goes_by_the_backup(site):
     assert_restored(site, old, closed=True)
 
 
-def test_a_token_without_the_permission_is_warned(site):
-    """The restore goes on. If an application then takes a name, that is a failure, also in the next run."""
+def test_a_token_that_cannot_set_disable_upsert_gets_a_warning_and_still_restores(site):
+    """If a client then creates a key with the same name, this run and the next one exit 1."""
     old = fill(site)
     for name in old:
         delete(site, name)

@@ -1,4 +1,4 @@
-"""Transit keys of real servers: each restored one is used."""
+"""Restoring transit keys on real servers: the tests use the restored keys."""
 
 import json
 import re
@@ -21,12 +21,12 @@ RIGHTS = {
 
 
 def encrypt(site, name, **more):
-    """The ciphertext."""
+    """Encrypt `TEXT` with a key, and return the ciphertext."""
     return site.call_api("PUT", f"cards/encrypt/{name}", {"plaintext": TEXT, **more})["data"]["ciphertext"]
 
 
 def decrypts(site, name, ciphertext, **more):
-    """Whether the key returns the text."""
+    """Return whether the key decrypts the ciphertext to `TEXT`."""
     body = {"ciphertext": ciphertext, **more}
     path = f"cards/decrypt/{name}"
     return (
@@ -36,13 +36,13 @@ def decrypts(site, name, ciphertext, **more):
 
 
 def delete(site, name):
-    """As by accident."""
+    """Allow the deletion of a key, and delete it."""
     site.call_api("PUT", f"cards/keys/{name}/config", {"deletion_allowed": True})
     site.call_api("DELETE", f"cards/keys/{name}")
 
 
-def test_a_disabled_engine_comes_back(site):
-    """With the old versions and the flags of its keys, by the rights that the help names."""
+def test_a_disabled_transit_engine_is_restored_with_its_key_versions_and_settings(site):
+    """The token has only the documented capabilities. If one is missing, the engine is not even enabled."""
     site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
     keys = {
         "aes": {"auto_rotate_period": "720h"},
@@ -100,8 +100,8 @@ def test_a_disabled_engine_comes_back(site):
     assert decrypts(site, "aes", old["aes"])
 
 
-def test_a_key_that_refuses_old_data_is_not_unchanged(site):
-    """The plan's command makes it decrypt again."""
+def test_a_key_with_a_raised_min_decryption_version_is_reported_as_changed(site):
+    """The restore exits 1, and the command in its plan makes the key decrypt old data again."""
     site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
     old = encrypt(site, "aes")
     site.back_up()
@@ -117,8 +117,8 @@ def test_a_key_that_refuses_old_data_is_not_unchanged(site):
     assert site.restore("cards/keys/aes", *JSON).plan["cards/keys/aes"] == "unchanged"
 
 
-def test_another_key_of_the_same_second(site):
-    """The server's HMAC tells them apart. Without the right to ask, the plan says that it is not known."""
+def test_a_different_key_created_in_the_same_second_is_detected_by_its_hmac(site):
+    """Without permission to verify an HMAC, the plan shows the keys as "not compared", and says why."""
     site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
     for name in ("anew", "other"):
         site.call_api("PUT", f"cards/keys/{name}", {"exportable": True, "allow_plaintext_backup": True})
@@ -147,15 +147,19 @@ def test_another_key_of_the_same_second(site):
     assert ("not known" in note, "update on cards/verify/anew" in note) == (True, True)
 
 
-def test_a_key_is_never_replaced(site):
-    """An application makes a deleted key anew with its next call. Data of both keys stays readable."""
+def test_a_recreated_transit_key_is_not_replaced_even_with_overwrite(site):
+    """An application recreates a deleted key with its next request.
+
+    The suggested --into restores the old key under another name, so the data of both keys stays readable. The
+    test also checks the errors for invalid paths and options.
+    """
     site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
     old = {name: encrypt(site, name) for name in ("lost", "anew", "rotated")}
     site.back_up()
     delete(site, "lost")
     delete(site, "anew")
     created = site.read("cards/keys/rotated")["keys"]["1"]
-    time.sleep(max(0, created + 1 - time.time()))  # this token can compare only their seconds
+    time.sleep(max(0, created + 1 - time.time()))  # this token can compare only creation seconds
     new = encrypt(site, "anew")
     site.call_api("PUT", "cards/keys/rotated/rotate")
     site.use_token(RIGHTS)
@@ -187,8 +191,8 @@ def test_a_key_is_never_replaced(site):
         assert (refused.code, why in refused.err) == (1, True), refused.err
 
 
-def test_unknown_numbers_are_named(site):
-    """Servers store any number. The other keys come back."""
+def test_keys_of_an_unknown_type_or_kdf_are_reported_and_the_other_key_is_restored(site):
+    """Servers store any number in these fields, which lets the test imitate a future release."""
     site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
     site.call_api("PUT", "cards/keys/known", {"exportable": True, "allow_plaintext_backup": True})
     record = json.loads(b64decode(site.read("cards/backup/known")["backup"]))
@@ -208,8 +212,8 @@ def test_unknown_numbers_are_named(site):
 
 
 @pytest.mark.parametrize("site", [VAULT], indirect=True)
-def test_vault_gets_no_soft_deleted_key(site, secrets_site):
-    """It does not know the flag, so clients could use the key again."""
+def test_a_key_soft_deleted_in_openbao_is_not_restored_into_vault(site, secrets_site):
+    """Vault does not know the flag, so clients could use the key again."""
     secrets_site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
     encrypt(secrets_site, "gone")
     secrets_site.call_api("DELETE", "cards/keys/gone/soft-delete")
@@ -225,8 +229,8 @@ def test_vault_gets_no_soft_deleted_key(site, secrets_site):
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
-def test_an_ml_dsa_key_needs_an_empty_cache(site):
-    """A token that may not empty it is told how to, and that advice works."""
+def test_restoring_an_ml_dsa_key_without_cache_permission_prints_a_working_remedy(site):
+    """A restored ML-DSA key works only after the engine's cache is cleared, which this token may not do."""
     site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
     site.call_api("PUT", "cards/keys/quantum", {"type": "mldsa-44"})
     site.back_up()

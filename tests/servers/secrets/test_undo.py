@@ -1,4 +1,4 @@
-"""The command that `secrets history` prints undoes the accident."""
+"""The command that `secrets history` suggests undoes an accidental change."""
 
 import json
 import shlex
@@ -13,7 +13,7 @@ RULES = 'path "a" { capabilities = ["%s"] }'
 
 @pytest.fixture
 def commands(secrets_site, tmp_path, monkeypatch):
-    """`backup` and `secrets history` on a new target. The shell names the server, as it does for `bao`."""
+    """Return functions for `backup` and `secrets history`, which find the server through BAO_ variables."""
     (tmp_path / "target").mkdir()
     target = f"--target=file://{tmp_path}/target"
     monkeypatch.setenv("BAO_ADDR", secrets_site.cluster.leader().url)
@@ -31,8 +31,8 @@ def commands(secrets_site, tmp_path, monkeypatch):
     return back_up, history
 
 
-def test_the_printed_command_brings_the_value_back(secrets_site, commands):
-    """After each kind of accident."""
+def test_the_command_that_history_suggests_undoes_each_kind_of_accidental_change(secrets_site, commands):
+    """The changes are overwrites, deletions, destroyed versions, metadata, a policy and a disabled engine."""
     back_up, history = commands
     names = ("twice", "deleted", "destroyed", "vanished", "metadata", "repeated")
     for name in names:
@@ -84,8 +84,10 @@ def test_the_printed_command_brings_the_value_back(secrets_site, commands):
     secrets_site.call_api("DELETE", "sys/mounts/disabled")
 
 
-def test_the_printed_command_leaves_deleted_what_was_meant_to_go(secrets_site, commands):
-    """Some secrets were deleted on purpose: before the accident, or since the last backup."""
+def test_the_command_that_history_suggests_does_not_revive_deliberately_deleted_secrets(
+    secrets_site, commands
+):
+    """Those secrets were deleted either before the accident, or after the last backup."""
     back_up, history = commands
     lost = ("db", "db/replica", "part/a", "part/b", "whole/a", "whole/sub/b")
     retired = ("leaked", "part/leaked")

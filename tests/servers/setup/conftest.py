@@ -1,4 +1,4 @@
-"""A host beside a real server."""
+"""Fixtures for a host that is set up against a real server."""
 
 import tempfile
 from pathlib import Path
@@ -10,12 +10,12 @@ from tests.servers.setup.neighbours import Machine
 
 @pytest.fixture
 def host(openbao, tmp_path):
-    """Nothing is set up yet."""
+    """Return a host on which nothing is set up yet."""
     return Host(tmp_path, openbao)
 
 
 @pytest.fixture
 def machine():
-    """Not below `tmp_path`, which only its owner can enter."""
+    """Provide a `Machine` in /tmp, because only its owner can enter `tmp_path`."""
     with tempfile.TemporaryDirectory(dir="/tmp") as folder:
         yield Machine(Path(folder))

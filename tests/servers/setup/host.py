@@ -9,12 +9,12 @@ from tests.harness import forks
 
 
 def contents(folder):
-    """Every file below the folder."""
+    """Return path -> content for every file below the folder."""
     return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
 class Host:
-    """Hosts in one folder share its safe and its target. Each folder has its own roles on the server."""
+    """A host. Hosts in one folder share a safe, a target, and their own roles on the server."""
 
     def __init__(self, folder, cluster, name="host"):
         self.cluster = cluster
@@ -30,12 +30,15 @@ class Host:
         )
 
     def command(self, *options):
-        """The command line, without the answers that a prompt can give."""
+        """Return the `init --production` command line, without the options that a prompt can supply."""
         fixed = ("--file", self.document, "--safe", self.safe, "--role-prefix", self.prefix)
         return [sys.executable, "-m", "bao_backup", "init", "--production", *map(str, (*fixed, *options))]
 
     def init(self, *options, code=0):
-        """Run it as Ansible would."""
+        """Run `init` non-interactively, as Ansible would.
+
+        Assert its exit code, and that no secret is shown.
+        """
         done = forks.run(
             self.command("--non-interactive", "--target", self.target, *options), env=self.variables
         )
@@ -53,19 +56,19 @@ class Host:
 
     @property
     def spec(self):
-        """The document's `spec`."""
+        """Return the document's `spec`."""
         return yaml.safe_load(self.document.read_text())["spec"]
 
     @property
     def recipients(self):
-        """Whom backups are encrypted to."""
+        """Return the recipients to which backups are encrypted."""
         return self.spec["backup"]["target"]["encryption"]["recipients"]
 
     def secret_ids(self):
-        """The accessors of the backups' role."""
+        """Return the secret ID accessors of the backup role."""
         return self.cluster.call_api("LIST", f"{self.role}/secret-id")["data"]["keys"]
 
     def policies(self):
-        """This folder's policies on the server."""
+        """Return the names of this folder's policies on the server."""
         names = self.cluster.call_api("LIST", "sys/policies/acl")["data"]["keys"]
         return [name for name in names if name.startswith(self.prefix)]

@@ -1,4 +1,4 @@
-"""A machine with further users, which only the commands of a test see. It needs root."""
+"""A machine with extra users that only a test's commands can see. Using it requires root."""
 
 import os
 import subprocess
@@ -12,7 +12,7 @@ _WITH_USERS = 'mount --bind "$0/passwd" /etc/passwd && mount --bind "$0/group" /
 
 
 class Machine:
-    """It has the user bao-backup. Everybody can enter its folder."""
+    """A machine that has the user bao-backup, and a folder that every user can enter."""
 
     def __init__(self, folder):
         self.folder = folder
@@ -23,12 +23,12 @@ class Machine:
             (folder / file).write_text("\n".join([*others, f"bao-backup:x:{entry}", ""]))
 
     def run(self, script, user=0):
-        """Run a script in `sh`, as this user."""
+        """Run a script in `sh` as the given user ID."""
         become = ["setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups"]
         private = ["unshare", "--mount", "--propagation", "private", "sh", "-c", _WITH_USERS, self.folder]
         command = [*private, *become, "sh", "-euc", script]
         return subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False)
 
     def succeeds(self, script, user=0):
-        """Whether the script does."""
+        """Return whether the script exits 0."""
         return self.run(script, user).returncode == 0

@@ -1,4 +1,4 @@
-"""The safe's page and "Keep it working", pasted after a backup was forged or a login has leaked."""
+"""Pastes the commands of the safe's README and "Keep it working" for a forged backup or a leaked login."""
 
 import os
 import re
@@ -22,7 +22,7 @@ CONFIRMATION = [("to continue", "default/vault")]
 
 @pytest.fixture(params=[OPENBAO, pytest.param(VAULT, marks=pytest.mark.repeat)])
 def site(request, tmp_path, authority):
-    """A set-up on a server of its own, since it is rolled back."""
+    """Set up a host against its own server, because a test rolls that server back."""
     with RaftCluster(tmp_path / "servers", program(request.param), authority=authority) as cluster:
         host = Host(tmp_path, cluster)
         host.init()
@@ -31,7 +31,7 @@ def site(request, tmp_path, authority):
 
 @pytest.fixture
 def shell(site, tmp_path):
-    """An administrator's terminal, after "Start here"."""
+    """Open an administrator's terminal, and run the "Start here" section of the safe's README."""
     home = tmp_path / "home"
     home.mkdir()
     (home / "bao").symlink_to(site.cluster.binary)
@@ -43,24 +43,24 @@ def shell(site, tmp_path):
 
 
 def section(page, heading):
-    """The blocks below a heading."""
+    """Return the code blocks below a heading."""
     return [block.text for block in blocks_of(page.read_text()) if block.heading == heading]
 
 
 def of_safe(site, heading):
-    """The first block of a section of the safe's page."""
+    """Return the first code block of a section of the safe's README."""
     return section(site.safe / "README.md", heading)[0]
 
 
 def paste(shell, text, answers=(), failed=""):
-    """Return what the commands print."""
+    """Paste commands, assert that they fail or succeed as expected, and return their output."""
     done = shell.paste(text, answers)
     assert done.failed == failed, done.printed
     return done.printed
 
 
 def sign_with_a_new_key(site, shell):
-    """The former public keys stay. Returns the file of the new one."""
+    """Make the host sign with a new key and still trust the former ones. Return the public key's file."""
     folder = site.folder / "secrets/signing"
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir()
@@ -80,12 +80,15 @@ def log_in(site, login):
 
 
 def read_login(folder):
-    """The credentials in an AppRole's Secret."""
+    """Return the credentials in an AppRole's Secret."""
     return {name: (folder / name).read_text().strip() for name in ("role_id", "secret_id")}
 
 
-def test_the_safe_trusts_what_the_host_trusts(site, shell):
-    """An unsigned backup is restored only from a file, and a newer key's only with that key."""
+def test_the_updated_safe_refuses_backups_not_signed_with_a_key_that_the_host_trusts(site, shell):
+    """An unsigned backup can be restored only from a downloaded file.
+
+    A backup signed with a newer key needs --trusted-key, or another update of the safe.
+    """
     without_key = shutil.copy(site.document, site.folder / "unsigned.yaml")
     sign_with_a_new_key(site, shell)
     signed = site.run("backup").stdout.split()[0]
@@ -115,8 +118,11 @@ def test_the_safe_trusts_what_the_host_trusts(site, shell):
     paste(shell, f"{test}\nBACKUP={signed}\n{test}")
 
 
-def test_a_copy_of_the_safe_is_locked_out(site, shell):
-    """Another role's token stays. The safe's test fails until the update, despite the shell's own login."""
+def test_the_guides_commands_revoke_the_login_and_token_of_a_stolen_safe(site, shell):
+    """The token of the host's role stays valid.
+
+    The safe's own test then fails until the safe is updated, although the shell has an administrator's login.
+    """
     site.run("backup")
     copied = read_login(site.safe / "secrets/restore-login")
     tokens = [log_in(site, copied), log_in(site, read_login(site.folder / "secrets/login"))]
@@ -139,8 +145,7 @@ def test_a_copy_of_the_safe_is_locked_out(site, shell):
     assert [response.status for response in snapshots] == [403, 200]
 
 
-def test_the_secret_id_of_the_host_is_replaced(site, shell):
-    """Only the new one logs in."""
+def test_after_the_guides_secret_id_replacement_only_the_hosts_new_one_logs_in(site, shell):
     old = read_login(site.folder / "secrets/login")
     blocks = "\n".join(section(KEEP_IT_WORKING, "Replace the host's secret ID"))
     blocks = blocks.replace("/etc/bao-backup", str(site.folder))

@@ -1,4 +1,4 @@
-"""`init --production` on a site's first host. `servers/manual` follows it to the service and a recovery."""
+"""`init --production` on a site's first host. `servers/manual` continues with the service and a recovery."""
 
 import itertools
 import os
@@ -20,8 +20,11 @@ pytestmark = pytest.mark.servers
 
 
 @pytest.mark.smoke
-def test_the_safe_restores_what_the_host_backs_up(host, tmp_path):
-    """Neither has the administrator's token, and the host has none of the safe's secrets."""
+def test_after_init_the_host_backs_up_and_a_dry_run_restore_from_the_safe_passes(host, tmp_path):
+    """The administrator's token is stored nowhere, and the host has none of the safe's secrets.
+
+    The safe and the host's secrets are accessible only to their owner.
+    """
     assert "drills are left out" in host.init().stderr
     assert "restoreTest" not in host.spec["backup"]
     host.run("backup")
@@ -36,8 +39,7 @@ def test_the_safe_restores_what_the_host_backs_up(host, tmp_path):
     assert [path for path in private if path.stat().st_mode & 0o077] == []
 
 
-def test_a_finished_set_up_stays_as_it_is(host, tmp_path):
-    """Also once the safe has been moved away."""
+def test_repeating_init_changes_nothing_even_after_the_safe_was_moved_away(host, tmp_path):
     host.init()
     shutil.rmtree(host.safe)
     before = contents(tmp_path), host.secret_ids()
@@ -46,8 +48,11 @@ def test_a_finished_set_up_stays_as_it_is(host, tmp_path):
 
 
 @pytest.mark.parametrize("name", [OPENBAO, VAULT])
-def test_one_standby_leads_to_all_nodes(name, tmp_path, authority):
-    """The roles are those of `policy`. Plain `init` only names the nodes."""
+def test_init_discovers_all_nodes_from_a_standby_and_leaves_out_a_dead_one(name, tmp_path, authority):
+    """Plain `init` only mentions the other nodes.
+
+    `init --production` also reuses the roles that the script of `policy server` created.
+    """
     server = program(name)
     with RaftCluster(tmp_path / "servers", server, count=3, authority=authority) as cluster:
         host = Host(tmp_path, cluster)
@@ -80,8 +85,8 @@ def test_one_standby_leads_to_all_nodes(name, tmp_path, authority):
         assert {*other.spec["connection"]["addresses"]} == {*cluster.addresses} - {standbys[0].url}
 
 
-def test_an_administrator_who_may_not_list_the_nodes_keeps_the_given_address(host):
-    """The plan says so. A login without an administrator's rights is refused."""
+def test_init_keeps_the_given_address_if_the_login_may_not_list_the_nodes(host):
+    """The plan names the missing permission. A login without any administrative permissions exits 2."""
     paths = ("sys/auth", "sys/auth/approle", "sys/policies/acl/*", "auth/approle/*")
     rules = (f'path "{path}" {{ capabilities = ["create", "read", "update", "sudo"] }}' for path in paths)
     created = host.cluster.call_api("POST", "auth/token/create", {"policies": [host.prefix]})
@@ -92,8 +97,8 @@ def test_an_administrator_who_may_not_list_the_nodes_keeps_the_given_address(hos
     assert host.spec["connection"]["addresses"] == [host.variables["BAO_ADDR"]]
 
 
-def test_the_hint_leads_from_plain_init_to_production(host, tmp_path):
-    """The backups continue in the same folder."""
+def test_the_hints_lead_from_a_plain_init_to_a_production_set_up_with_its_backups(host, tmp_path):
+    """The hints name --cluster and --accept-existing-backups, so the backups continue in the same folder."""
     host.target.mkdir()
     plain = [*host.command()[:4], "--non-interactive", "--target", host.target, "--file", host.document]
     forks.run(plain, env=host.variables)
@@ -106,8 +111,8 @@ def test_the_hint_leads_from_plain_init_to_production(host, tmp_path):
     assert "keeping" not in stderr, "only the plan knows which retention applies"
 
 
-def test_a_policy_that_differs_stops_it_before_any_change(host, tmp_path):
-    """Other names get past it."""
+def test_a_conflicting_policy_stops_init_before_any_change(host, tmp_path):
+    """With another --role-prefix, `init` succeeds and leaves that policy alone."""
     rules = 'path "secret/*" { capabilities = ["read"] }'
     host.cluster.policy(f"{host.prefix}-restore", rules)
     assert "--role-prefix" in host.init(code=1).stderr
@@ -117,8 +122,8 @@ def test_a_policy_that_differs_stops_it_before_any_change(host, tmp_path):
 
 
 @pytest.mark.parametrize("setting", [{"secret_id_ttl": 3600}, {"token_policies": ["admin"]}])
-def test_a_role_that_differs_is_neither_used_nor_changed(host, setting):
-    """One would stop the backups in an hour, and the other grants too much."""
+def test_init_exits_1_and_keeps_an_existing_role_that_has_different_settings(host, setting):
+    """A `secret_id_ttl` would stop the backups after an hour, and another policy would grant too much."""
     host.init()
     host.cluster.call_api("POST", host.role, setting)
     shutil.rmtree(host.folder)
@@ -127,15 +132,15 @@ def test_a_role_that_differs_is_neither_used_nor_changed(host, setting):
 
 
 @pytest.mark.parametrize("safe", ["target/safe", "link/safe", "host/secrets/safe", "host", "."])
-def test_the_safe_is_apart_from_the_target_and_the_secrets(host, tmp_path, safe):
-    """A link does not hide where it is."""
+def test_init_refuses_a_safe_that_overlaps_the_target_or_the_hosts_secrets(host, tmp_path, safe):
+    """A symlink does not hide the overlap."""
     (tmp_path / "link").symlink_to("target")
     assert "must be apart" in host.init("--safe", tmp_path / safe, code=1).stderr
     assert (contents(tmp_path), host.policies()) == ({}, [])
 
 
-def test_it_continues_after_each_lost_response(openbao, authority, tmp_path):
-    """The server may have acted on the request. No file is replaced, so no identity is."""
+def test_a_second_init_finishes_after_each_lost_response_and_replaces_no_file(openbao, authority, tmp_path):
+    """The server may have acted on the request. Replacing a file could lose an identity."""
     with FaultyProxy(openbao.leader().url, authority) as proxy:
         for nth in itertools.count(1):
             host = Host(tmp_path / str(nth), openbao)
@@ -152,8 +157,11 @@ def test_it_continues_after_each_lost_response(openbao, authority, tmp_path):
     assert nth > 15
 
 
-def test_it_continues_after_a_kill_at_each_file(host, tmp_path):
-    """A kill leaves the files that were written until then."""
+def test_init_recreates_the_files_that_a_killed_run_did_not_write(host, tmp_path):
+    """The test imitates a kill by deleting the files that are written last.
+
+    No second secret ID is created.
+    """
     host.init()
     whole = contents(tmp_path)
     made_once = {"identity.txt", "cluster-id", "role_id", "secret_id"}
@@ -167,8 +175,13 @@ def test_it_continues_after_a_kill_at_each_file(host, tmp_path):
     assert len(host.secret_ids()) == 1
 
 
-def test_wrong_answers_are_asked_again(host, minio_tls, tmp_path):
-    """The store's users have no permissions yet. Until the plan is confirmed, nothing changes."""
+def test_interactive_init_asks_again_after_invalid_answers_and_waits_for_confirmation(
+    host, minio_tls, tmp_path
+):
+    """Declining the plan changes nothing. The store's users have no permissions yet.
+
+    No secret is printed, and the store's keys are not written to the safe.
+    """
     for user in ("init-maker", "init-pruner"):
         minio_tls.add_user(user, f"secret-of-{user}", ["s3:GetObject"], ["elsewhere"])
     minio_tls.root.make_bucket("init")
@@ -205,8 +218,8 @@ def test_wrong_answers_are_asked_again(host, minio_tls, tmp_path):
     assert (host.safe / "secrets/store/caCert").read_text() == minio_tls.ca_file.read_text()
 
 
-def test_the_shells_keys_for_the_store_are_not_taken(host, minio, bucket):
-    """They are often the administrator's."""
+def test_init_requires_credentials_instead_of_using_the_shells_aws_keys(host, minio, bucket):
+    """The keys in the shell are often the administrator's own."""
     keys = minio.root.keys
     host.variables |= {"AWS_ACCESS_KEY_ID": keys.access_key, "AWS_SECRET_ACCESS_KEY": keys.secret_key}
     assert "--credentials" in host.init("--target", f"s3://{bucket}?endpoint={minio.url}", code=1).stderr

@@ -1,4 +1,4 @@
-"""`init --production` beside an earlier set-up, earlier backups, and other people's files."""
+"""`init --production` where an earlier set-up, earlier backups or other users' files already exist."""
 
 import os
 import re
@@ -14,13 +14,19 @@ pytestmark = pytest.mark.servers
 
 
 def mismatches(done):
-    """The warnings of a run beside a finished set-up."""
+    """Return the warnings of a run that found a finished set-up."""
     assert done.stdout == ""
     return [line for line in done.stderr.splitlines() if line.startswith("warning:")]
 
 
-def test_a_finished_set_up_is_named_and_kept(host, tmp_path, server_binary, authority):
-    """Somebody repeats the page's command for a second cluster, and then only changes the file's name."""
+def test_init_keeps_a_finished_set_up_and_warns_if_cluster_target_or_server_differ(
+    host, tmp_path, server_binary, authority
+):
+    """This happens when a user repeats the guide's command for a second cluster.
+
+    If the user then changes only the names of the file and the safe, `init` exits 1 and asks for another
+    folder.
+    """
     host.init("--cluster", "prod")
     before = contents(tmp_path)
     again = host.init("--cluster", "prod")
@@ -40,8 +46,10 @@ def test_a_finished_set_up_is_named_and_kept(host, tmp_path, server_binary, auth
     assert len(mismatches(host.init())) == 1
 
 
-def test_a_balancer_is_left_out_with_a_word(openbao_cluster, tmp_path, authority):
-    """The same options later find the set-up to be theirs."""
+def test_init_replaces_a_load_balancers_address_with_the_nodes_and_reports_it(
+    openbao_cluster, tmp_path, authority
+):
+    """A later run with the same options recognises the set-up, and gives no warning."""
     host = Host(tmp_path, openbao_cluster)
     with FaultyProxy(openbao_cluster.leader().url, authority) as balancer:
         assert f"{balancer.url} is left out" in host.init("--address", balancer.url).stderr
@@ -50,8 +58,10 @@ def test_a_balancer_is_left_out_with_a_word(openbao_cluster, tmp_path, authority
     assert "is left out, since" not in Host(tmp_path / "direct", openbao_cluster).init().stderr
 
 
-def test_new_users_are_led_to_a_preview(host, minio, bucket, tmp_path):
-    """They cannot list. The preview comes between their permissions and the first deletion."""
+def test_init_suggests_a_prune_dry_run_if_new_store_users_cannot_list_backups_yet(
+    host, minio, bucket, tmp_path
+):
+    """The dry run comes after the script that grants their permissions, and before the service starts."""
     users = []
     for option, user in (("--credentials", "preview-maker"), ("--prune-credentials", "preview-pruner")):
         minio.add_user(user, "a-password", ["s3:GetObject"], ["none"])
@@ -71,8 +81,8 @@ def test_new_users_are_led_to_a_preview(host, minio, bucket, tmp_path):
     )
 
 
-def test_a_stale_safe_is_previewed(host, tmp_path):
-    """The lost host kept more than its safe says. An empty folder needs no preview."""
+def test_a_new_host_is_told_to_preview_the_retention_that_it_takes_from_the_safe(host, tmp_path):
+    """The lost host kept more backups than its stale safe says. An empty target needs no preview."""
     assert "--dry-run" not in host.init("--min-keep", "1").stderr
     for _ in range(3):
         host.document.write_text(host.document.read_text().replace("minKeep: 1", "minKeep: 9"))
@@ -87,8 +97,8 @@ def test_a_stale_safe_is_previewed(host, tmp_path):
 
 @needs_root
 @pytest.mark.parametrize("is_shared", [False, True])
-def test_the_service_gets_only_the_set_ups_own_files(openbao, machine, is_shared):
-    """The document may be beside a server's configuration, whose group must stay."""
+def test_the_printed_chgrp_gives_the_service_only_the_files_that_init_created(openbao, machine, is_shared):
+    """The document may be in the same folder as a server's configuration, whose group must not change."""
     host = Host(machine.folder, openbao)
     if is_shared:
         assert machine.succeeds(

@@ -1,4 +1,4 @@
-"""What `init --production` tested with its shell's variables is what the scheduled jobs get."""
+"""The scheduled jobs get the settings that `init --production` tested with its shell's variables."""
 
 import os
 import subprocess
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.servers
 
 
 def notifying(host, *lines):
-    """The option for these receivers."""
+    """Write the receivers to a file, and return the option that names it."""
     file = host.folder.parent / "receivers"
     file.write_text("\n".join(lines))
     return "--notify-file", file
@@ -29,8 +29,11 @@ def run_backup_job(host):
     assert (done.returncode, done.stderr) == (0, "")
 
 
-def test_the_printed_command_gives_the_jobs_the_proxy(host, tmp_path):
-    """Only the proxy reaches the receiver. `deploy/test_deb` has a real systemd read the same file."""
+def test_the_printed_command_passes_the_shells_http_proxy_to_the_cron_job(host, tmp_path):
+    """The receiver is reachable only through the proxy.
+
+    `deploy/test_deb` checks that a real systemd reads the same file.
+    """
     with Hook() as proxy:
         host.variables["http_proxy"] = proxy.url.replace("://", "://user:pa$$ it's@")
         stderr = host.init(*notifying(host, f"ping=http://127.0.0.1:{free_ports(1)[0]}/alive")).stderr
@@ -45,8 +48,8 @@ def test_the_printed_command_gives_the_jobs_the_proxy(host, tmp_path):
         assert proxy.accepted[-1].headers["proxy-authorization"] == test.headers["proxy-authorization"]
 
 
-def test_a_proxy_that_nothing_uses_is_not_mentioned(host):
-    """Many shells have one for the internet."""
+def test_init_does_not_mention_a_proxy_that_no_proxy_bypasses(host):
+    """Many shells have a proxy that is only for the internet."""
     host.variables |= {"http_proxy": "http://127.0.0.1:9", "no_proxy": "127.0.0.1"}
     with Hook() as hook:
         stderr = host.init(*notifying(host, hook.address)).stderr
@@ -54,8 +57,8 @@ def test_a_proxy_that_nothing_uses_is_not_mentioned(host):
     assert "proxy.env" not in (host.folder / "crontab").read_text()
 
 
-def test_a_new_host_is_told_of_the_proxy_for_the_safes_receivers(host, tmp_path):
-    """It does not test them."""
+def test_a_new_host_with_a_proxy_is_told_to_pass_it_on_for_the_safes_receivers(host, tmp_path):
+    """The new host does not test the receivers that it takes from the safe."""
     with Hook() as hook:
         host.init(*notifying(host, hook.address))
     new = Host(tmp_path, host.cluster, "new")
@@ -63,8 +66,8 @@ def test_a_new_host_is_told_of_the_proxy_for_the_safes_receivers(host, tmp_path)
     assert 'HTTP_PROXY "$HTTP_PROXY"' in new.init().stderr
 
 
-def test_a_ca_that_the_service_cannot_read_is_reported(host, authority):
-    """One that it can read is passed on."""
+def test_an_unreadable_ssl_cert_file_is_reported_and_not_passed_to_the_jobs(host, authority):
+    """The service can read SSL_CERT_DIR, so that variable is passed on."""
     host.variables |= {"SSL_CERT_FILE": str(authority.ca_file), "SSL_CERT_DIR": "/etc"}
     assert "the jobs do not get SSL_CERT_FILE" in host.init().stderr
     for file in ("crontab", "bao-backup.service"):
@@ -72,8 +75,7 @@ def test_a_ca_that_the_service_cannot_read_is_reported(host, authority):
         assert ("SSL_CERT_FILE" in text, "SSL_CERT_DIR=/etc" in text) == (False, True)
 
 
-def test_receivers_of_one_name_are_all_saved(host):
-    """Both pings then hear of a backup."""
+def test_two_receivers_with_the_same_name_are_both_saved_and_pinged_by_a_backup(host):
     with Hook() as first, Hook() as second:
         host.init(*notifying(host, f"ping={first.address}", f"ping={second.address}"))
         tests = len(first.accepted), len(second.accepted)
@@ -83,8 +85,8 @@ def test_receivers_of_one_name_are_all_saved(host):
     assert len(list((host.safe / "secrets/bao-backup-notify").iterdir())) == 2
 
 
-def test_the_shells_storage_account_is_saved(host, azurite, container, tmp_path):
-    """The same options then set up a new host, and find a finished set-up to be theirs."""
+def test_the_shells_azure_storage_account_is_saved_in_the_documents(host, azurite, container, tmp_path):
+    """The same options then recognise the finished set-up, and set up a new host without the variable."""
     (tmp_path / "maker").write_text(f"AZURE_STORAGE_KEY={KEY}")
     (tmp_path / "pruner").write_text(f"AZURE_STORAGE_SAS_TOKEN={azurite.root.shared_access('racwdl')}")
     options = (
@@ -101,8 +103,8 @@ def test_the_shells_storage_account_is_saved(host, azurite, container, tmp_path)
     host.run("backup")
 
 
-def test_without_keys_it_says_whose_login_counts(host, azurite, container):
-    """The shell's own would pass for the machine's identity."""
+def test_init_warns_that_the_jobs_do_not_get_the_shells_azure_sas_token(host, azurite, container):
+    """Without --credentials, the shell's login could be mistaken for the machine's identity."""
     host.variables["AZURE_STORAGE_SAS_TOKEN"] = azurite.root.shared_access("racwdl")
     stderr = host.init("--target", f"azure://{container}?endpoint={azurite.url}&account={ACCOUNT}").stderr
     assert "warning: the jobs do not get this shell's AZURE_STORAGE_SAS_TOKEN" in stderr

@@ -1,4 +1,4 @@
-"""`init --production` with an existing safe: for a new host, and never for another cluster."""
+"""`init --production` with an existing safe, which sets up a new host but never another cluster."""
 
 import os
 import re
@@ -14,15 +14,15 @@ pytestmark = pytest.mark.servers
 
 @pytest.fixture
 def new(host, tmp_path):
-    """The successor of a host that has made a backup."""
+    """Return a replacement for a host that has made one backup."""
     host.init("--cluster", "team/prod", "--keep-monthly", "84")
     host.run("backup")
     return Host(tmp_path, host.cluster, "new")
 
 
 @pytest.mark.parametrize("names_its_cluster", [True, False])
-def test_a_new_host_continues_the_backups(host, new, names_its_cluster):
-    """It keeps the retention, or it would delete years. A safe that was made by hand has no cluster ID."""
+def test_a_new_host_continues_the_backups_with_the_safes_identity_and_retention(host, new, names_its_cluster):
+    """The default retention would delete years of backups. A safe that was made by hand has no cluster ID."""
     if not names_its_cluster:
         (host.safe / "cluster-id").unlink()
         (host.safe / "README.md").unlink()
@@ -37,7 +37,7 @@ def test_a_new_host_continues_the_backups(host, new, names_its_cluster):
     assert len(list(host.target.glob("team/prod/*.snap.age"))) == 2
 
 
-def test_the_printed_commands_before_the_first_backup_pass(new, tmp_path, server_binary):
+def test_the_commands_that_a_new_host_must_run_before_its_first_backup_succeed(new, tmp_path, server_binary):
     """No backup is encrypted to the new drill identity yet, which `check` would report."""
     (tmp_path / "bao").symlink_to(server_binary)
     new.variables["PATH"] = str(tmp_path)
@@ -50,7 +50,7 @@ def test_the_printed_commands_before_the_first_backup_pass(new, tmp_path, server
 
 
 def test_the_printed_commands_revoke_the_lost_hosts_login(host, new, tmp_path, server_binary):
-    """Pasted without an accessor, they revoke nothing."""
+    """If the revoke command is pasted without filling in an accessor, it revokes nothing."""
     (lost,) = host.secret_ids()
     find, revoke = (line for line in new.init().stderr.splitlines() if "secret-id-accessor" in line)
     (tmp_path / "bao").symlink_to(server_binary)
@@ -69,8 +69,8 @@ def test_the_printed_commands_revoke_the_lost_hosts_login(host, new, tmp_path, s
     new.run("backup")
 
 
-def test_other_addresses_need_consent(new, authority):
-    """A rehearsal's copy differs from production in nothing else."""
+def test_a_new_host_with_other_server_addresses_needs_accept_other_addresses(new, authority):
+    """The addresses are all that distinguishes a rehearsal's copy of the cluster from production."""
     with FaultyProxy(new.cluster.leader().url, authority) as elsewhere:
         assert "--accept-other-addresses" in new.init("--address", elsewhere.url, code=1).stderr
         assert (new.folder.exists(), len(new.secret_ids())) == (False, 1)
@@ -78,8 +78,10 @@ def test_other_addresses_need_consent(new, authority):
         assert new.spec["connection"]["addresses"] == [elsewhere.url]
 
 
-def test_another_cluster_gets_neither_the_safe_nor_the_folder(new, tmp_path, server_binary, authority):
-    """No consent changes that."""
+def test_init_for_another_cluster_refuses_the_existing_safe_and_backup_folder(
+    new, tmp_path, server_binary, authority
+):
+    """--accept-other-addresses does not override this."""
     with RaftCluster(tmp_path / "servers", server_binary, authority=authority) as cluster:
         other = Host(tmp_path, cluster, "other")
         assert "the safe belongs to" in other.init("--accept-other-addresses", code=1).stderr
@@ -90,8 +92,8 @@ def test_another_cluster_gets_neither_the_safe_nor_the_folder(new, tmp_path, ser
         assert (other.folder.exists(), other.policies()) == (False, [])
 
 
-def test_what_contradicts_the_safe_is_refused(new, tmp_path):
-    """Another name, another target, a disk that is not mounted, and a safe that has lost its identity."""
+def test_init_fails_and_creates_nothing_if_options_or_files_contradict_the_safe(new, tmp_path):
+    """The cases are another cluster name, another target, an unmounted disk, and a missing identity."""
     new.init("--cluster", "staging", code=1)
     new.init("--target", tmp_path / "elsewhere", code=1)
     new.target.rename(tmp_path / "unmounted")
@@ -101,8 +103,8 @@ def test_what_contradicts_the_safe_is_refused(new, tmp_path):
     assert not any(path.exists() for path in (new.folder, new.target, new.safe / "identity.txt"))
 
 
-def test_a_new_safe_takes_over_backups_only_with_consent(new, tmp_path):
-    """As when production's playbook runs without its safe: the default retention would delete six years."""
+def test_a_new_safe_takes_over_backups_only_with_accept_existing_backups(new, tmp_path):
+    """If production's playbook ran without its safe, the default retention would delete six years."""
     options = ("--safe", tmp_path / "second", "--cluster", "team/prod")
     assert "--accept-existing-backups" in new.init(*options, code=1).stderr
     assert (new.folder.exists(), len(new.secret_ids())) == (False, 1)

@@ -1,4 +1,4 @@
-"""What root pastes gives the service its own files, and leaves those of other users as they are."""
+"""The permissions script of a folder target gives the service its own files, and leaves others alone."""
 
 import shlex
 
@@ -18,27 +18,27 @@ WRITE = f"mkdir -p {OWN} && touch {OWN}/backup"
 
 
 def script(machine):
-    """The folder's script."""
+    """Return the permissions script for a folder target."""
     target = {"provider": "file", "path": str(machine.folder / "target"), "pathPrefix": PREFIX}
     return to_script((store_bundle(policy_request(cluster(target))),))
 
 
 def grant(machine):
-    """Run the folder's script in each shell, and return its warnings."""
+    """Run the script in each shell, and return its warnings."""
     first, second = (machine.run(f"umask 077; {shell} -c {shlex.quote(script(machine))}") for shell in SHELLS)
     assert (first.returncode, second.returncode, first.stderr) == (0, 0, second.stderr)
     return first.stderr
 
 
 def rights(path):
-    """Its owner, group and mode."""
+    """Return a path's owner, group and mode."""
     status = path.stat()
     return status.st_uid, status.st_gid, status.st_mode
 
 
 @pytest.mark.parametrize("before", ["", "mkdir target", "mkdir -p target/lost+found", f"mkdir -p {OWN}"])
-def test_a_folder_without_other_users_becomes_the_services(machine, before):
-    """Such as a new disk."""
+def test_a_target_folder_without_other_users_is_given_to_the_service(machine, before):
+    """A new disk is the typical case."""
     assert machine.succeeds(before)
     assert grant(machine) == ""
     assert (machine.folder / "target").stat().st_uid == SERVICE
@@ -58,11 +58,11 @@ def test_a_folder_without_other_users_becomes_the_services(machine, before):
         (
             "mkdir -m 1777 target; cd target; seq -f %0200g 2000 | xargs touch",
             "target",
-        ),  # more than a pipe holds
+        ),  # the file names overflow a pipe's buffer
     ],
 )
-def test_of_a_shared_folder_the_service_gets_its_subfolder(machine, before, theirs):
-    """The others go on writing, and cannot read the backups."""
+def test_in_a_shared_target_folder_the_service_gets_only_its_own_subfolder(machine, before, theirs):
+    """The other users can still write, and cannot read the backups."""
     assert machine.succeeds(before)
     shared = rights(machine.folder / "target")
     assert grant(machine) == ""
@@ -74,8 +74,10 @@ def test_of_a_shared_folder_the_service_gets_its_subfolder(machine, before, thei
 
 @pytest.mark.parametrize("mode", ["750", "711", "744"])
 @pytest.mark.parametrize("closed", ["target", f"target/{PREFIX}/openbao"])
-def test_a_closed_folder_is_named(machine, closed, mode):
-    """Opening it is its owner's decision. The store opens each folder for reading, as `ls` does."""
+def test_the_script_warns_of_a_folder_that_the_service_cannot_list_and_leaves_it_closed(
+    machine, closed, mode
+):
+    """Granting access is the owner's decision. The store opens each folder for reading, as `ls` does."""
     use = f"ls target 'target/{PREFIX}' 'target/{PREFIX}/openbao' && {WRITE}"
     assert machine.succeeds(f"mkdir -p {OWN}-2; chmod {mode} '{closed}'")
     (warning,) = grant(machine).splitlines()
@@ -87,16 +89,16 @@ def test_a_closed_folder_is_named(machine, closed, mode):
 
 
 @pytest.mark.parametrize(("mode", "works"), [(0o700, False), (0o711, True)])
-def test_above_the_target_the_service_only_has_to_enter(machine, mode, works):
-    """The store does not read those folders."""
+def test_the_service_needs_only_execute_permission_on_folders_above_the_target(machine, mode, works):
+    """The store does not list those folders. Without the permission, the script warns."""
     machine.folder.chmod(mode)
     assert (grant(machine) == "", machine.succeeds(WRITE, SERVICE)) == (works, works)
 
 
 @pytest.mark.parametrize("mode", ["750", "2750"])
 @pytest.mark.parametrize("share", ["", f"touch target/dump; chmod o+rx target target/*/ {OWN}/.."])
-def test_another_job_still_reads_through_its_group(machine, mode, share):
-    """Both after the script and after the command that it prints."""
+def test_another_job_keeps_its_group_read_access_after_the_script_and_its_repair(machine, mode, share):
+    """The repair is the command that the script prints. With setgid, new backups are readable too."""
     assert machine.succeeds(
         f"umask 027; {WRITE}; chgrp -R {NEIGHBOUR} target; "
         f"find target -type d -exec chmod {mode} {{}} +; {share}"
@@ -111,7 +113,7 @@ def test_another_job_still_reads_through_its_group(machine, mode, share):
     assert machine.succeeds(f"cat {OWN}/next", NEIGHBOUR) == (mode == "2750")
 
 
-def test_a_new_target_is_closed_to_the_group_of_its_parent(machine):
+def test_a_new_target_is_not_readable_by_the_group_of_its_setgid_parent(machine):
     """The setgid bit would otherwise pass that group on to every backup."""
     assert machine.succeeds(f"chgrp {NEIGHBOUR} .; chmod g+s .")
     assert grant(machine) == ""
@@ -119,15 +121,14 @@ def test_a_new_target_is_closed_to_the_group_of_its_parent(machine):
     assert not machine.succeeds("ls target", NEIGHBOUR)
 
 
-def test_no_folder_is_created_through_a_link(machine):
-    """The link is above the cluster's subfolder."""
+def test_the_script_warns_and_creates_no_folder_through_a_symlinked_prefix(machine):
     assert machine.succeeds(f"mkdir -m 777 target private; ln -s ../private 'target/{PREFIX}'")
     assert "link" in grant(machine)
     assert not list((machine.folder / "private").iterdir())
 
 
-def test_a_folder_that_cannot_be_listed_keeps_its_owner(machine):
-    """It may be shared. Root lacks these capabilities on some network shares."""
+def test_the_script_exits_1_and_keeps_the_owner_if_root_cannot_list_a_subfolder(machine):
+    """The target may be shared. On some network shares, root cannot override permissions."""
     assert machine.succeeds(f'install -d -o {NEIGHBOUR} -m 700 "$(dirname {OWN})"')
     before = rights(machine.folder / "target")
     limited = "setpriv --bounding-set=-dac_override,-dac_read_search --inh-caps=-all"
@@ -136,8 +137,8 @@ def test_a_folder_that_cannot_be_listed_keeps_its_owner(machine):
 
 
 @pytest.mark.parametrize("before", ["", f"mkdir -p {OWN}-2"])
-def test_the_printed_command_gives_the_service_roots_earlier_backups(machine, before):
-    """It follows no link, not even one that appears after the script ran."""
+def test_the_printed_command_gives_the_service_earlier_backups_owned_by_root(machine, before):
+    """The command follows no symlink, not even one that appears after the script ran."""
     private = "private/openbao/prod"
     assert machine.succeeds(
         f'{before}\numask 027; {WRITE}; mkdir -p {private}; ln -s "$PWD/private" {OWN}/link'
@@ -153,8 +154,8 @@ def test_the_printed_command_gives_the_service_roots_earlier_backups(machine, be
 
 
 @pytest.mark.parametrize("mode", ["777", "755"])
-def test_a_link_gives_nothing_away(machine, mode):
-    """Another user made it."""
+def test_a_symlink_in_place_of_the_clusters_folder_is_reported_and_not_followed(machine, mode):
+    """Another user could have created the link, to have root give away the folder that it points to."""
     assert machine.succeeds(
         f'mkdir -p private "$(dirname {OWN})"; chmod {mode} target; ln -s "$PWD/private" {OWN}'
     )

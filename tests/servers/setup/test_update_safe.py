@@ -1,4 +1,4 @@
-"""`init --production --update-safe`. `servers/manual/test_a_year_later` follows it to a recovery."""
+"""`init --production --update-safe`. `servers/manual/test_a_year_later` continues with a recovery."""
 
 import itertools
 import shutil
@@ -17,7 +17,7 @@ from tests.servers.setup.host import Host, contents
 
 pytestmark = pytest.mark.servers
 
-#: Runs the program, and kills it before its nth change of a name in the file system.
+#: Runs the program, and kills it just before its nth rename, link or removal of a file.
 KILLED = """
 import itertools, os, runpy, sys
 nth, changes = int(sys.argv.pop(1)), itertools.count(1)
@@ -30,13 +30,13 @@ runpy.run_module("bao_backup", run_name="__main__")
 
 
 def arguments(host):
-    """Those of an update. The role prefix is not among them."""
+    """Return the arguments of an update, which do not include the role prefix."""
     files = ("--file", host.document, "--safe", host.safe)
     return ["init", "--production", "--update-safe", "--non-interactive", *files]
 
 
 def update(host, *options, code=0):
-    """Run it. It changes nothing on the host, and never an identity."""
+    """Run an update. Assert that it changes neither the host nor the identity, and prints no secret."""
     before = contents(host.folder), (host.safe / "identity.txt").read_bytes()
     done = forks.run([sys.executable, "-m", "bao_backup", *arguments(host), *options], env=host.variables)
     assert done.returncode == code, done.stderr
@@ -54,19 +54,19 @@ def edit(host, change):
 
 
 def in_safe(host, name):
-    """The `spec` of one of the safe's documents."""
+    """Return the `spec` of one of the safe's documents."""
     return yaml.safe_load((host.safe / name).read_text())["spec"]
 
 
 def try_the_safe(host):
-    """As its page does."""
+    """Run a dry-run restore from the safe, as its README describes."""
     options = ("--dry-run", "--identity", host.safe / "identity.txt")
     return host.run("restore", "latest", *options, config=host.safe / "restore.yaml")
 
 
 @pytest.fixture
 def site(host, tmp_path):
-    """A set-up with a receiver and a backup."""
+    """Return a host that is set up with one receiver, and has made a backup."""
     with Hook() as hook:
         (tmp_path / "receivers").write_text(f"ops={hook.address}")
         host.init("--notify-file", tmp_path / "receivers")
@@ -74,15 +74,15 @@ def site(host, tmp_path):
     return host
 
 
-def test_a_fresh_safe_is_not_written(site, tmp_path):
-    """The shell names another server, and its CA does not exist."""
+def test_update_safe_writes_nothing_to_a_current_safe_and_ignores_the_shells_server(site, tmp_path):
+    """BAO_ADDR names another server, and BAO_CACERT names a missing file."""
     site.variables |= {"BAO_ADDR": "https://127.0.0.1:9", "BAO_CACERT": "/nowhere"}
     before = contents(tmp_path)
     assert (update(site).stdout, contents(tmp_path)) == ("", before)
 
 
 def change_several_files(site):
-    """A longer retention, another receiver, a further CA, and a note in the safe's page."""
+    """Extend the retention, rename the receiver, add a CA, and append a note to the safe's README."""
     edit(site, lambda spec: spec["backup"]["retention"].update(keepMonthly=84))
     receivers = site.folder / "secrets/bao-backup-notify"
     (receivers / "ops").rename(receivers / "pager")
@@ -92,8 +92,8 @@ def change_several_files(site):
         page.write(f"The key holders' note: {SECRET}\n")
 
 
-def test_the_safe_follows_the_host_and_keeps_its_former_files(site):
-    """A new host then keeps as much as this one."""
+def test_update_safe_copies_the_hosts_changes_and_archives_the_replaced_files(site):
+    """A new host that is set up from the safe then gets the current retention."""
     change_several_files(site)
     before = contents(site.safe)
     assert "keepMonthly: 12 -> 84" in update(site).stderr
@@ -108,8 +108,8 @@ def test_the_safe_follows_the_host_and_keeps_its_former_files(site):
     try_the_safe(site)
 
 
-def test_a_kill_at_any_step_loses_no_file(site, tmp_path):
-    """The safe's page and documents exist at every moment, and the same command finishes."""
+def test_killing_update_safe_at_any_file_operation_loses_no_file(site, tmp_path):
+    """The safe's README and documents exist after each kill, and the same command finishes the update."""
     change_several_files(site)
     (site.safe / "secrets/restore-login/role_id").write_text("purged")
     drawer = shutil.copytree(site.safe, tmp_path / "drawer")
@@ -130,8 +130,11 @@ def test_a_kill_at_any_step_loses_no_file(site, tmp_path):
 
 
 @pytest.mark.parametrize("server_name", [OPENBAO, VAULT], indirect=True)
-def test_only_what_the_login_lacks_is_created(site):
-    """The roles have the site's prefix. No secret ID is revoked."""
+def test_update_safe_recreates_only_the_missing_policy_role_or_secret_id(site):
+    """The update finds the site's role prefix by itself, and revokes no secret ID.
+
+    If the policy exists with other rules, the update exits 1.
+    """
     role, policy = f"auth/approle/role/{site.prefix}-restore", f"sys/policies/acl/{site.prefix}-restore"
     file = site.safe / "secrets/restore-login/secret_id"
     for purged, is_renewed in ((policy, False), (role, True)):
@@ -148,8 +151,8 @@ def test_only_what_the_login_lacks_is_created(site):
     assert ("--role-prefix" in update(site, code=1).stderr, contents(site.safe)) == (True, before)
 
 
-def test_a_failed_login_of_the_safe_points_to_a_token(site):
-    """In an emergency, that is quicker than an update."""
+def test_a_restore_with_the_safes_revoked_login_exits_2_and_suggests_token_file(site):
+    """In an emergency, a token is quicker than an update of the safe."""
     (site.safe / "secrets/restore-login/secret_id").write_text("revoked")
     options = ("--config", site.safe / "restore.yaml", "--identity", site.safe / "identity.txt", "--dry-run")
     command = [sys.executable, "-m", "bao_backup", "restore", "latest", *options]
@@ -157,8 +160,11 @@ def test_a_failed_login_of_the_safe_points_to_a_token(site):
     assert (failed.returncode, "--token-file" in failed.stderr) == (2, True)
 
 
-def test_a_new_identity_must_be_first_and_a_recipient(site, tmp_path):
-    """Safety backups are then encrypted to it. The old key must stay."""
+def test_update_safe_accepts_a_new_identity_only_if_it_is_first_and_a_recipient(site, tmp_path):
+    """Safety backups are then encrypted to the new identity.
+
+    An identity file without the old key is refused.
+    """
     new, file = key_pair(tmp_path / "new"), site.safe / "identity.txt"
     old = file.read_text()
     file.write_text(new.identity.read_text() + old)
@@ -179,8 +185,10 @@ def test_a_new_identity_must_be_first_and_a_recipient(site, tmp_path):
     update(site, "--safe", overwritten)
 
 
-def test_other_servers_need_consent_and_another_cluster_is_refused(site, tmp_path, server_binary, authority):
-    """A safe without a cluster ID goes by the newest backup."""
+def test_update_safe_needs_consent_for_other_addresses_and_refuses_another_cluster(
+    site, tmp_path, server_binary, authority
+):
+    """If the safe has no cluster ID, the newest backup identifies its cluster."""
     with FaultyProxy(site.cluster.leader().url, authority) as elsewhere:
         edit(site, lambda spec: spec["connection"].update(addresses=[elsewhere.url]))
         before = contents(site.safe)
@@ -197,8 +205,10 @@ def test_other_servers_need_consent_and_another_cluster_is_refused(site, tmp_pat
         assert other.policies() == []
 
 
-def test_the_safe_gets_the_nodes_and_no_balancer(openbao_cluster, tmp_path, authority):
-    """In an autoscaling group, the document has a balancer and the addresses of nodes that are gone."""
+def test_update_safe_gives_the_restore_document_the_live_nodes_and_no_load_balancer(
+    openbao_cluster, tmp_path, authority
+):
+    """With an autoscaling group, the host's document has a load balancer and nodes that no longer exist."""
     host = Host(tmp_path, openbao_cluster)
     host.init()
     with FaultyProxy(openbao_cluster.leader().url, authority) as balancer:
@@ -209,8 +219,8 @@ def test_the_safe_gets_the_nodes_and_no_balancer(openbao_cluster, tmp_path, auth
     assert in_safe(host, "clusters.yaml")["connection"]["addresses"] == addresses
 
 
-def test_without_the_list_of_nodes_it_warns_of_a_balancer(site):
-    """The document's addresses then go into the safe as they are."""
+def test_update_safe_warns_of_load_balancers_if_it_may_not_list_the_nodes(site):
+    """The document's addresses are then copied to the safe unchecked."""
     site.cluster.policy(site.prefix, 'path "sys/auth" { capabilities = ["read"] }')
     login = site.cluster.call_api("POST", "auth/token/create", {"policies": [site.prefix]})
     site.variables["BAO_TOKEN"] = login["auth"]["client_token"]
@@ -218,16 +228,18 @@ def test_without_the_list_of_nodes_it_warns_of_a_balancer(site):
 
 
 @pytest.mark.parametrize("server_name", [OPENBAO, VAULT], indirect=True)
-def test_a_locked_role_keeps_its_hint(site):
-    """A new secret ID does not end a lockout."""
+def test_update_safe_exits_2_with_the_lockout_hint_if_the_restore_role_is_locked(site):
+    """A new secret ID would not lift the lockout."""
     role_id = (site.safe / "secrets/restore-login/role_id").read_text().strip()
     for _ in range(6):
         site.cluster.leader().request("POST", "auth/approle/login", {"role_id": role_id, "secret_id": "old"})
     assert "sys/locked-users" in update(site, code=2).stderr
 
 
-def test_a_filled_in_seal_is_kept(tmp_path, server_binary, authority):
-    """The server does not say where its key is."""
+def test_update_safe_keeps_the_static_key_path_that_the_user_filled_into_the_readme(
+    tmp_path, server_binary, authority
+):
+    """The server does not reveal where its key is. Text that was appended to the README is dropped."""
     seal = static_seal(tmp_path / "keys", "one")
     with RaftCluster(tmp_path / "servers", server_binary, authority=authority, seal=seal) as cluster:
         host = Host(tmp_path, cluster)
@@ -239,8 +251,8 @@ def test_a_filled_in_seal_is_kept(tmp_path, server_binary, authority):
     assert page.read_text() == filled
 
 
-def test_it_names_the_secrets_that_a_new_host_would_lack(site):
-    """The host's login and drill identity are made anew."""
+def test_update_safe_warns_of_secrets_and_files_that_a_new_host_would_lack(site):
+    """The host's login is not among them, because a new host gets its own, like its drill identity."""
     second = {"bucket": "b", "endpoint": "https://127.0.0.1:9", "credentialsSecretRef": {"name": "far-keys"}}
     further = {"secondaryTargets": [{"name": "far", "target": second}]}
     edit(site, lambda spec: spec["backup"].update(further))
