@@ -165,4 +165,4 @@ def test_copy_and_list_report_how_many_backups_they_omit(command, world, second)
     world.add(5)
     assert "skipped: 1 unusable backup" in command("copy", "--into", second.as_uri()).err
     assert "the filters exclude 2 backups" in command("list", "--since", "2020-11-04").err
-    assert "leave out" not in command("list").err
+    assert "exclude" not in command("list").err
