@@ -77,7 +77,7 @@ def is_recorded(world: World) -> bool:
 def test_prove_and_reseal_mark_corrupt_records_as_damage_but_not_unknown_formats(
     command: Command, world: World, keys: tuple[str, str], name: str, case: str
 ) -> None:
-    """Only exit code 6 records damage. Retention then keeps the previous backup."""
+    """Only exit code 6 records damage and advises another backup. Retention then keeps the previous one."""
     changes, of_prove, of_reseal, expected_text = CASES[case]
     older = world.add(0, body=GENUINE.read_bytes())
     key = world.add(1, body=altered(changes))
@@ -85,7 +85,7 @@ def test_prove_and_reseal_mark_corrupt_records_as_damage_but_not_unknown_formats
     assert answer.code == (of_prove if name == "prove" else of_reseal), answer.err
     assert expected_text in answer.err
     assert ("warning" in answer.err) == (answer.code == 0 and expected_text != "")
-    assert "inconsistent" not in answer.err
+    assert ("take another backup" in answer.err) == (answer.code == 6)
     assert is_recorded(world) == (answer.code == 6)
     assert command("prune", "--max-count", "1").code == 0
     assert (older in world.files()) == (answer.code == 6)
