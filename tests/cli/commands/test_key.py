@@ -34,6 +34,13 @@ def test_key_generate_writes_an_owner_only_private_key_and_prints_the_public_key
     assert public in file.with_suffix(".pub").read_text()
 
 
+@pytest.mark.parametrize("output", ["table", "json"])
+def test_key_generate_does_not_print_the_private_key(command: Command, tmp_path: Path, output: str) -> None:
+    answer = command("key", "generate", "mine", "--verbose", "--output", output, config=None)
+    private = (tmp_path / "mine.key").read_text().splitlines()[1]
+    assert (answer.code, private in answer.out + answer.err) == (0, False)
+
+
 def test_key_generate_exits_1_and_does_not_overwrite_an_existing_key(
     command: Command, tmp_path: Path
 ) -> None:
