@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from tests.cli.commands.restore.world import NEW, OLD, RestoreWorld
 from tests.cli.conftest import QUICK, move_to_closed_port
 
-from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
+from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer, archive
 from bao_backup.adapters.local.clusters import ClusterTable
 from bao_backup.adapters.local.database import DATABASE_FILE, Database
 from bao_backup.adapters.local.locks import lock_state_directory
@@ -500,12 +500,21 @@ def test_restore_exits_1_while_the_manager_holds_the_lock_for_a_backup(
 
 
 def test_restore_with_state_leaves_no_lock_and_repeats_state_in_the_undo_command(
-    site: RestoreWorld, tmp_path: Path
+    site: RestoreWorld, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The restore holds the cluster's lock while the server receives the snapshot."""
     state = tmp_path / "of-serve"
     os.close(lock_state_directory(state))
     lock_of(site, state)
+    locks, parse_snapshot = [], archive.parse_snapshot
+
+    def record_lock(*arguments, **options):
+        locks.append(lock_of(site, state))
+        return parse_snapshot(*arguments, **options)
+
+    monkeypatch.setattr(archive, "parse_snapshot", record_lock)
     answer = site.command("restore", "--latest", "--yes", "--state", str(state))
+    assert [lock and lock.operation for lock in locks] == ["Restore"]
     assert (answer.code, lock_of(site, state)) == (0, None)
     assert f"--state {state}" in answer.out.splitlines()[-2]
 
