@@ -153,7 +153,7 @@ def test_a_sas_token_that_lacks_a_permission_is_denied_and_the_hint_names_its_le
     for act in acts:
         error = failure(in_azurite(azurite, container, {"sasToken": access}), act)
         assert error.reason == "StorageDenied"
-        assert " and ".join(missing) in error.hint
+        assert f"(SAS permissions: {' and '.join(missing)})" in error.hint
 
 
 @pytest.mark.parametrize("act", ["put", "put in parts", "create"])
