@@ -116,14 +116,14 @@ def test_an_upload_resumes_after_a_transient_fault_and_stores_the_exact_bytes(
 
 @settings(max_examples=25)
 @given(
-    befalls=st.lists(st.sampled_from([UploadFault.NOTHING, *HARMLESS]), max_size=4),
+    faults=st.lists(st.sampled_from([UploadFault.NOTHING, *HARMLESS]), max_size=4),
     sizes=st.lists(st.integers(0, 3 * MIB), max_size=6),
 )
 def test_an_upload_stores_the_exact_bytes_for_random_transient_faults_and_chunk_sizes(
-    befalls: list[UploadFault], sizes: list[int]
+    faults: list[UploadFault], sizes: list[int]
 ) -> None:
     chunks = [next(blocks(1, size, seed)) for seed, size in enumerate(sizes)]
-    with ResumableService(*befalls) as service:
+    with ResumableService(*faults) as service:
         opened(service, max_retries=6).put("key", iter(chunks))
         assert service.objects == {"key": b"".join(chunks)}
 
