@@ -219,12 +219,16 @@ def test_a_failed_pki_restore_imports_no_key_and_the_next_run_finishes(ca):
 
 
 def test_a_different_ca_with_the_same_name_is_kept_and_into_restores_beside_it(ca):
+    """The restore fails even with --overwrite."""
     old = certificate_of(ca, "main")
     ca.back_up()
     ca.call_api("DELETE", "ca/root")
     new = certificate_of(ca, root(ca, "main"))
 
     refused, whole = restore(ca, "ca/issuer/main"), restore(ca, *WHOLE)
+    for arguments in (("ca/issuer/main",), WHOLE):
+        forced = restore(ca, *arguments, "--overwrite")
+        assert (forced.code, certificate_of(ca, "main")) == (1, new), forced.err
     done = restore(ca, "ca/issuer/main", "--into", "ca/issuer/former")
 
     assert refused.code != 0
