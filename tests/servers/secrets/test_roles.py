@@ -16,6 +16,7 @@ from bao_backup.api.server_access import build_server_access
 from bao_backup.core.secrets.item import Item
 from bao_backup.core.secrets.plan import Presence
 from bao_backup.core.secrets.roles import canonical_auth_type
+from bao_backup.executor.secrets import branches
 
 pytestmark = pytest.mark.servers
 
@@ -142,9 +143,11 @@ def test_a_deleted_approle_is_restored_with_its_role_id_and_can_log_in(site):
     assert login["auth"]["policies"] == ["app", "default"]
 
 
-def test_restoring_a_role_into_an_unsuitable_path_fails_with_the_reason(site):
-    """No --server-binary is passed, as the destination is checked before a temporary server starts."""
+def test_restoring_a_role_into_an_unsuitable_path_fails_with_the_reason(site, monkeypatch):
+    """The destination is checked before a temporary server starts."""
+    monkeypatch.setattr(branches, "serve_backup", lambda *_: pytest.fail("a temporary server was started"))
     site.call_api("PUT", "sys/auth/apps", {"type": "approle"})
+    site.call_api("PUT", "auth/apps/role/web", {"token_ttl": 60})  # an empty method needs no server anyway
     site.call_api("PUT", "sys/auth/people", {"type": "jwt"})
     site.back_up()
     for into, why in {
