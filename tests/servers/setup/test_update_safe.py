@@ -220,7 +220,7 @@ def test_update_safe_gives_the_restore_document_the_live_nodes_and_no_load_balan
 
 
 def test_update_safe_warns_of_load_balancers_if_it_may_not_list_the_nodes(site):
-    """The document's addresses are then copied to the safe unchecked."""
+    """Without that list, the update can only use the document's addresses as they are."""
     site.cluster.policy(site.prefix, 'path "sys/auth" { capabilities = ["read"] }')
     login = site.cluster.call_api("POST", "auth/token/create", {"policies": [site.prefix]})
     site.variables["BAO_TOKEN"] = login["auth"]["client_token"]
