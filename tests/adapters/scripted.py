@@ -127,10 +127,10 @@ class ScriptedServer(Running):
             if self._context is not None:
                 secured = stack.enter_context(self._context.wrap_socket(connection, server_side=True))
             with secured.makefile("rb") as lines:
-                asked = lines.readline().split()
-                if len(asked) != 3 or not asked[2].startswith(b"HTTP/"):
+                request_line = lines.readline().split()
+                if len(request_line) != 3 or not request_line[2].startswith(b"HTTP/"):
                     return  # no HTTP: a look at the certificate, or TLS where there is none
-                method, path = asked[0].decode(), asked[1].decode()
+                method, path = request_line[0].decode(), request_line[1].decode()
                 headers = {}
                 while (line := lines.readline().strip()) and b":" in line:
                     name, _, value = line.decode().partition(":")

@@ -35,7 +35,7 @@ def self_signed(folder, *extensions, subject="/O=OpenBao/CN=OpenBao"):
     return context, certificate
 
 
-def ask_store(context, ca):
+def head_missing_object(context, ca):
     """Ask a store with this certificate for a missing object."""
     with ScriptedServer({"/bucket/key": reply(404, b"")}, context) as server:
         target = Target(bucket="bucket", endpoint=server.url, max_retries=0)
@@ -79,7 +79,7 @@ def test_a_trusted_certificate_that_a_store_cannot_use(tmp_path, extensions, cur
     """Asking for the CA would not help."""
     context, file = self_signed(tmp_path, *extensions)
     with pytest.raises(StorageUntrustedError) as raised:
-        ask_store(context, file.read_text())
+        head_missing_object(context, file.read_text())
     assert cure in raised.value.hint
 
 
@@ -89,17 +89,17 @@ def test_a_reissued_certificate_of_a_store(tmp_path):
     context, file = self_signed(tmp_path, NO_CA, NAME)
     for ca, cause in (("", "unknown CA"), (former, "outdated")):
         with pytest.raises(StorageUntrustedError, match=cause) as raised:
-            ask_store(context, ca)
+            head_missing_object(context, ca)
         assert "AWS_CA_BUNDLE" in raised.value.hint
     with pytest.raises(ObjectNotFoundError):
-        ask_store(context, file.read_text())
+        head_missing_object(context, file.read_text())
 
 
 def test_an_expired_certificate_of_a_store(tmp_path):
     """Obstore and our own client, which asks token services, name the same cause."""
     context, file = self_made(tmp_path, days=-1)
     with pytest.raises(StorageUntrustedError, match="has expired"):
-        ask_store(context, file.read_text())
+        head_missing_object(context, file.read_text())
     trusting = create_tls_context(file.read_text())
     trusting.check_hostname = False
     with ScriptedServer({}, context) as server, pytest.raises(StorageUntrustedError, match="has expired"):

@@ -37,9 +37,9 @@ def test_it_is_read_in_chunks(path: Path) -> None:
 def test_another_key_is_not_there(path: Path) -> None:
     """For example that of a receipt."""
     file = SnapshotFile(path)
-    for ask in (lambda: file.head("y"), lambda: list(file.get(f"{path}.json"))):
+    for request in (lambda: file.head("y"), lambda: list(file.get(f"{path}.json"))):
         with pytest.raises(ObjectNotFoundError):
-            ask()
+            request()
 
 
 def test_a_file_that_is_replaced_or_written_to_is_noticed(path: Path) -> None:

@@ -159,9 +159,9 @@ def test_what_is_seen_while_it_is_applied() -> None:
     bao, leader = restoring()
     bao.cluster.looks_until_applied = 9
     send(bao, leader)
-    for ask in (bao.find_leader, lambda: bao.look_up_token(leader), lambda: bao.seal(leader)):
+    for query in (bao.find_leader, lambda: bao.look_up_token(leader), lambda: bao.seal(leader)):
         with pytest.raises((LeaderError, LeaderLostError)):
-            ask()
+            query()
     bao.cluster.while_applying = NodeState.ACTIVE
     assert bao.look_up_token(leader).valid is True
     assert bao.nodes()[0].applied_index == 100

@@ -39,7 +39,7 @@ def serving(act: Act, context: ssl.SSLContext | None = None) -> Iterator[str]:
         yield f"{scheme}://127.0.0.1:{listening.getsockname()[1]}/"
 
 
-def asked(url: str, timeout: float = 60, context: ssl.SSLContext | None = None, **options: float) -> bytes:
+def get_body(url: str, timeout: float = 60, context: ssl.SSLContext | None = None, **options: float) -> bytes:
     """The body of the answer."""
     return Client(lambda: context, proxy=None, **options).request("GET", url, timeout=timeout).body
 
@@ -70,7 +70,7 @@ def test_a_whole_answer(tmp_path: Path, answer: bytes, tls: bool) -> None:
     """By its length, in chunks, or to its end, whatever its status is."""
     authority = Authority(tmp_path)
     with serving(saying(answer), authority.server_context("server") if tls else None) as url:
-        assert asked(url, context=authority.client_context() if tls else None) == b"body"
+        assert get_body(url, context=authority.client_context() if tls else None) == b"body"
 
 
 def test_an_answer_on_a_connection_that_stays_open() -> None:
@@ -85,7 +85,7 @@ def test_an_answer_on_a_connection_that_stays_open() -> None:
 
     with serving(act) as url:
         begun = time.monotonic()
-        assert asked(url, timeout=120) == b"body"
+        assert get_body(url, timeout=120) == b"body"
         assert time.monotonic() - begun < 60
 
 
@@ -101,7 +101,7 @@ def test_an_answer_on_a_connection_that_stays_open() -> None:
 def test_a_part_of_an_answer_is_none(answer: bytes) -> None:
     """An incomplete answer is an error, and the request may have had its effect."""
     with serving(saying(answer)) as url, pytest.raises(NoResponseError) as raised:
-        asked(url)
+        get_body(url)
     assert isinstance(raised.value.cause, HTTPException)
     assert raised.value.sent
 
@@ -113,7 +113,7 @@ def test_an_answer_that_drips(part: str) -> None:
     with serving(drops) as url:
         begun = time.monotonic()
         with pytest.raises(NoResponseError, match="timed out"):
-            asked(url, timeout=0.5)
+            get_body(url, timeout=0.5)
         assert time.monotonic() - begun < 10
 
 
@@ -124,7 +124,7 @@ def test_an_endless_answer_is_refused() -> None:
         serving(endless) as url,
         pytest.raises(NoResponseError, match=f"limit of {MAX_RESPONSE_BYTES} bytes"),
     ):
-        asked(url)
+        get_body(url)
 
 
 def test_the_connection_has_a_time_out_of_its_own(tmp_path: Path) -> None:
@@ -134,7 +134,7 @@ def test_the_connection_has_a_time_out_of_its_own(tmp_path: Path) -> None:
         url = f"https://127.0.0.1:{listening.getsockname()[1]}/"
         begun = time.monotonic()
         with pytest.raises(NoResponseError, match="timed out") as raised:
-            asked(url, 60, context, connect_timeout=0.3)
+            get_body(url, 60, context, connect_timeout=0.3)
         assert not raised.value.sent
         assert time.monotonic() - begun < 30
 
@@ -143,7 +143,7 @@ def test_the_connection_has_a_time_out_of_its_own(tmp_path: Path) -> None:
         to.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nbody")
 
     with serving(late) as url:
-        assert asked(url, 60, connect_timeout=0.3) == b"body"
+        assert get_body(url, 60, connect_timeout=0.3) == b"body"
 
 
 def test_a_request_is_sent_as_it_is():

@@ -74,7 +74,7 @@ def body_for(call: Recorded, server: DevelopmentServer) -> bytes:
         return b""
     if not call.name.startswith("restore"):
         return json.dumps(call.body).encode()
-    snapshot = ask(server, "GET", call.path, server.cluster.root_token)[2]
+    snapshot = call_api(server, "GET", call.path, server.cluster.root_token)[2]
     return {
         "restore": snapshot,
         "restore of a cut snapshot": snapshot[: len(snapshot) // 2],
@@ -82,7 +82,7 @@ def body_for(call: Recorded, server: DevelopmentServer) -> bytes:
     }[call.name]
 
 
-def ask(
+def call_api(
     server: DevelopmentServer, method: str, path: str, token: str, body: bytes = b""
 ) -> tuple[int, Message, bytes]:
     """One call: the answer's status, headers and body."""
@@ -112,7 +112,7 @@ def compare(real: Any, ours: Any, key: str) -> None:
 def test_as_recorded(call: Recorded, server: DevelopmentServer) -> None:
     """Status, headers, the body's shape, and every value that does not vary, are the real server's."""
     token, sent = token_for(call, server.cluster), body_for(call, server)
-    status, headers, body = ask(server, call.method, call.path, token, sent)
+    status, headers, body = call_api(server, call.method, call.path, token, sent)
     assert status == call.status
     assert {name: headers[name] for name in call.headers} == call.headers
     if call.headers.get("Content-Type") == "application/gzip":

@@ -168,17 +168,17 @@ def test_a_majority_leads(tmp_path: Path) -> None:
 def test_serve(tmp_path: Path) -> None:
     """The command prints where it listens and how to log in, and ends when it is stopped."""
     lines: list[str] = []
-    said, stop = threading.Event(), threading.Event()
+    printed, stop = threading.Event(), threading.Event()
 
     def say(line: str) -> None:
         lines.append(line)
         if "curl" in line:
-            said.set()
+            printed.set()
 
     thread = threading.Thread(target=serve_development, kwargs={"print_line": say, "stop": stop, "port": 0})
     thread.start()
     try:
-        assert said.wait(60)
+        assert printed.wait(60)
         address = lines[0].split()[3].removesuffix(":")
         user, password = next(line for line in lines if "userpass" in line).split()[1::2]
         (tmp_path / "username").write_text(user, encoding="utf-8")

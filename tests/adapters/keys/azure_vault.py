@@ -46,15 +46,15 @@ class AzureVault(HttpServer):
             return 200, {"key": {"kty": "RSA", "n": as_text(modulus), "e": "AQAB", "kid": kid}}
         if path not in (f"{KEY}/wrapkey", f"{version}/unwrapkey"):
             return 404, _error("KeyNotFound")
-        asked = json.loads(body)
-        value = urlsafe_b64decode(asked["value"] + "==")
+        request = json.loads(body)
+        value = urlsafe_b64decode(request["value"] + "==")
         try:
             changed = (
                 self.wrap(value) if path.endswith("/wrapkey") else self._key.decrypt(value, RSA_OAEP_256)
             )
         except ValueError:
             return 400, _error("BadParameter")
-        assert asked["alg"] == "RSA-OAEP-256"
+        assert request["alg"] == "RSA-OAEP-256"
         return 200, {"kid": kid, "value": as_text(changed)}
 
     def identify(self) -> tuple[int, dict[str, Any]]:

@@ -34,21 +34,21 @@ class KeyService(HttpServer):
             return self._as_google(json.loads(request.body))
         return json_response(404, {})
 
-    def _as_amazon(self, asked: dict[str, str]) -> HttpResponse:
+    def _as_amazon(self, payload: dict[str, str]) -> HttpResponse:
         if self.denied:
             return json_response(400, {"__type": "AccessDeniedException"})
-        if b64decode(asked["CiphertextBlob"]) != self.wrapped or asked["KeyId"] not in {
+        if b64decode(payload["CiphertextBlob"]) != self.wrapped or payload["KeyId"] not in {
             AWS_KEY,
             AWS_KEY.rpartition("/")[2],
         }:
             return json_response(400, {"__type": "IncorrectKeyException"})
         return json_response(200, {"Plaintext": self._plaintext, "KeyId": AWS_KEY})
 
-    def _as_google(self, asked: dict[str, str]) -> HttpResponse:
+    def _as_google(self, payload: dict[str, str]) -> HttpResponse:
         if self.disabled:
             error = {"code": 400, "message": "it is not enabled", "status": "FAILED_PRECONDITION"}
             return json_response(400, {"error": error})
-        if self.denied or b64decode(asked["ciphertext"]) != self.wrapped:
+        if self.denied or b64decode(payload["ciphertext"]) != self.wrapped:
             code = 403 if self.denied else 400
             return json_response(code, {"error": {"code": code, "message": "refused"}})
         return json_response(200, {"plaintext": self._plaintext})

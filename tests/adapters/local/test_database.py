@@ -124,14 +124,14 @@ def test_killed_while_writing(tmp_path: Path) -> None:
             [sys.executable, "-c", WRITE_UNTIL_KILLED, str(file)], stdout=subprocess.PIPE
         )
         assert writer.stdout is not None
-        told = [int(writer.stdout.readline()) for _ in range(lines)]
+        committed = [int(writer.stdout.readline()) for _ in range(lines)]
         writer.kill()
-        told += [int(line) for line in writer.communicate()[0].splitlines()]
+        committed += [int(line) for line in writer.communicate()[0].splitlines()]
         with closing(Database(file)) as database:
             row = ClusterTable(database).get(UID)
             assert database.fetch_all("PRAGMA integrity_check") == [("ok",)]
         assert row is not None
-        assert row.status.consecutive_failures - told[-1] in {0, 1}
+        assert row.status.consecutive_failures - committed[-1] in {0, 1}
         assert row.status.last_failure_message.endswith(f"x{row.status.consecutive_failures}")
 
 

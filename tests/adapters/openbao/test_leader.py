@@ -43,7 +43,7 @@ def test_the_active_one(position: int, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("script", "said"),
+    ("script", "expected_text"),
     [
         (reply(429), "standby"),
         (reply(472), "DR secondary"),
@@ -63,9 +63,9 @@ def test_the_active_one(position: int, tmp_path: Path) -> None:
         (Script((b"HTTP/1.1 200 OK\r\nX: " + b"x" * 100_000,)), "the response is not HTTP"),
     ],
 )
-def test_each_state_by_its_name(script: Script, said: str, tmp_path: Path) -> None:
+def test_each_state_by_its_name(script: Script, expected_text: str, tmp_path: Path) -> None:
     """The error names the state and the address of each other node."""
-    with pytest.raises(LeaderError, match=rf"http://127\.0\.0\.1:\d+: {said}") as caught:
+    with pytest.raises(LeaderError, match=rf"http://127\.0\.0\.1:\d+: {expected_text}") as caught:
         find(tmp_path, script)
     assert caught.value.exit_code == 3
     assert "\n" not in caught.value.message
@@ -90,10 +90,10 @@ def test_the_silent_do_not_hold_it_up(tmp_path: Path) -> None:
 
 def test_the_silent_do_not_add_up(tmp_path: Path) -> None:
     """Ten addresses are asked at once: none answers before all were asked."""
-    all_asked = threading.Barrier(10, timeout=60)
+    all_probed = threading.Barrier(10, timeout=60)
 
     def answer(_request: HttpRequest) -> HttpResponse:
-        all_asked.wait()
+        all_probed.wait()
         return HttpResponse(501)
 
     with contextlib.ExitStack() as stack:
@@ -116,10 +116,10 @@ def test_a_name(tmp_path: Path) -> None:
 def test_a_name_stands_for_all_its_addresses(tmp_path: Path) -> None:
     """Every IP address of a Service's name is asked, and the token goes to the active node."""
     hosts = ["127.0.0.1", "127.0.0.2", "127.0.0.3", "127.0.0.4"]
-    asked: list[str] = []
+    resolved_hosts: list[str] = []
 
     def resolve(host: str, _port: int) -> list[str]:
-        asked.append(host)
+        resolved_hosts.append(host)
         return hosts
 
     with contextlib.ExitStack() as stack:
@@ -143,14 +143,14 @@ def test_a_name_stands_for_all_its_addresses(tmp_path: Path) -> None:
         servers[1].scripts[HEALTH] = reply(429)
         with pytest.raises(LeaderError) as caught:
             bao.find_leader()
-    said = caught.value.why.replace(f"http://bao.test:{first.port} ", "")
-    assert sorted(said.split(", ")) == [
+    states = caught.value.why.replace(f"http://bao.test:{first.port} ", "")
+    assert sorted(states.split(", ")) == [
         "(127.0.0.1): standby",
         "(127.0.0.2): standby",
         "(127.0.0.3): sealed",
         "(127.0.0.4): connection refused",
     ]
-    assert asked == ["bao.test", "bao.test"]
+    assert resolved_hosts == ["bao.test", "bao.test"]
 
 
 def test_no_token_elsewhere(tmp_path: Path) -> None:

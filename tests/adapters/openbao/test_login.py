@@ -123,7 +123,7 @@ def test_gone(folder: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("answer", "said"),
+    ("answer", "expected_text"),
     [
         (reply(200, b"<html>"), "the response contains no token"),
         (reply(200, b'{"auth":null}'), "the response contains no token"),
@@ -131,11 +131,11 @@ def test_gone(folder: Path) -> None:
         (given("", mfa_requirement={"mfa_request_id": "1"}), "the login requires a second factor"),
     ],
 )
-def test_no_token(answer: Script, said: str, folder: Path) -> None:
+def test_no_token(answer: Script, expected_text: str, folder: Path) -> None:
     """A success without a token is a LoginError."""
     with ScriptedServer({PATHS[AuthMethod.JWT]: answer}) as server:
         bao, leader = client(server, folder, AuthMethod.JWT)
-        with pytest.raises(LoginError, match=said):
+        with pytest.raises(LoginError, match=expected_text):
             bao.login(leader)
 
 
@@ -285,6 +285,6 @@ def test_a_token_that_is_not_revoked(answer: Script, folder: Path) -> None:
             bao.revoke(leader)
         assert "expire on its own" in caught.value.hint
         assert "s.obtained" not in caught.value.message
-        asked = len(server.seen)
+        request_count = len(server.seen)
         bao.revoke(leader)
-        assert len(server.seen) == asked
+        assert len(server.seen) == request_count

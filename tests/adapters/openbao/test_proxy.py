@@ -92,7 +92,7 @@ def test_much_data_through_two_layers_of_tls(monkeypatch, tmp_path):
     authority, data = Authority(tmp_path / "ca"), os.urandom(8 << 20)
     with (
         HttpServer(
-            lambda asked: HttpResponse(200, asked.body), context=authority.server_context("bao")
+            lambda request: HttpResponse(200, request.body), context=authority.server_context("bao")
         ) as server,
         ForwardProxy(server.url, authority.server_context("proxy")) as proxy,
     ):

@@ -30,7 +30,7 @@ FOUND = {PATHS[0]: ["read", "update"], PATHS[1]: ["deny"]}
 DENIED = reply(403, b'{"errors":["permission denied"]}')
 
 
-def told(body: object, status: int = 200) -> Script:
+def json_reply(body: object, status: int = 200) -> Script:
     """A JSON answer."""
     return reply(status, json.dumps(body).encode(), "Content-Type: application/json")
 
@@ -38,10 +38,10 @@ def told(body: object, status: int = 200) -> Script:
 @pytest.mark.parametrize(
     ("script", "expected"),
     [
-        (told({"data": FOUND}), {PATHS[0]: {"read", "update"}, PATHS[1]: {"deny"}}),
-        (told({**FOUND, "data": FOUND}), {PATHS[0]: {"read", "update"}, PATHS[1]: {"deny"}}),
-        (told(FOUND), {PATHS[0]: {"read", "update"}, PATHS[1]: {"deny"}}),
-        (told({"data": {PATHS[0]: ["root"]}}), {PATHS[0]: {"root"}, PATHS[1]: {"deny"}}),
+        (json_reply({"data": FOUND}), {PATHS[0]: {"read", "update"}, PATHS[1]: {"deny"}}),
+        (json_reply({**FOUND, "data": FOUND}), {PATHS[0]: {"read", "update"}, PATHS[1]: {"deny"}}),
+        (json_reply(FOUND), {PATHS[0]: {"read", "update"}, PATHS[1]: {"deny"}}),
+        (json_reply({"data": {PATHS[0]: ["root"]}}), {PATHS[0]: {"root"}, PATHS[1]: {"deny"}}),
         (reply(403, b'{"errors":["1 error occurred:\\n\\t* permission denied\\n\\n"]}'), None),
         (reply(404), None),
     ],
@@ -68,14 +68,14 @@ def test_capabilities_of_an_unknown_token(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("script", "expected"),
     [
-        (told({"server_time_utc": 1795000000}), datetime(2026, 11, 18, 11, 6, 40, tzinfo=UTC)),
+        (json_reply({"server_time_utc": 1795000000}), datetime(2026, 11, 18, 11, 6, 40, tzinfo=UTC)),
         (
             reply(200, b"{}", "Date: Wed, 18 Nov 2026 11:06:40 GMT"),
             datetime(2026, 11, 18, 11, 6, 40, tzinfo=UTC),
         ),
         (reply(200, b"{}", "Date: yesterday"), None),
-        (told({"server_time_utc": 10**18}), None),
-        (told({"server_time_utc": "now"}), None),
+        (json_reply({"server_time_utc": 10**18}), None),
+        (json_reply({"server_time_utc": "now"}), None),
     ],
 )
 def test_its_time(script: Script, expected: object, tmp_path: Path) -> None:
@@ -92,14 +92,14 @@ def test_who_cannot_say(script: Script, tmp_path: Path) -> None:
     """A node that stopped serving raises LeaderLostError for each query, and no error shows the token."""
     with ScriptedServer({CAPABILITIES: script, SEAL: script, LOOKUP: script, MEMBERS: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
-        asks: list[Callable[[], object]] = [
+        queries: list[Callable[[], object]] = [
             lambda: bao.capabilities(leader, PATHS),
             lambda: bao.seal(leader),
             lambda: bao.members(leader),
         ]
-        for ask in asks:
+        for query in queries:
             with pytest.raises(LeaderLostError):
-                ask()
+                query()
         with pytest.raises(LeaderLostError) as caught:
             bao.look_up_token(leader)
     assert TOKEN not in caught.value.message
@@ -137,13 +137,13 @@ def test_no_login(tmp_path: Path) -> None:
 def test_seal(*, sealed: bool, tmp_path: Path) -> None:
     """Sealed nodes also report the seal, without a token."""
     status = {"type": "shamir", "initialized": True, "sealed": sealed, "t": 3, "n": 5}
-    with ScriptedServer({SEAL: told(status)}) as server:
+    with ScriptedServer({SEAL: json_reply(status)}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         assert bao.seal(leader) == Seal(type="shamir", shares=5, threshold=3)
     assert "x-vault-token" not in server.seen[0].headers
 
 
-@pytest.mark.parametrize("script", [reply(200), told({"t": "three"}), reply(404)])
+@pytest.mark.parametrize("script", [reply(200), json_reply({"t": "three"}), reply(404)])
 def test_no_seal(script: Script, tmp_path: Path) -> None:
     """An answer that is not from OpenBao is an error."""
     with ScriptedServer({SEAL: script}) as server:
@@ -154,7 +154,7 @@ def test_no_seal(script: Script, tmp_path: Path) -> None:
 
 #: What real servers say of a token, word for word.
 ENDLESS = {"ttl": 0, "expire_time": None, "num_uses": 0, "type": "service"}
-TOLD: dict[str, tuple[Script, TokenInfo]] = {
+TOKEN_LOOKUPS: dict[str, tuple[Script, TokenInfo]] = {
     "OpenBao does not know it": (DENIED, TokenInfo(valid=False)),
     "Vault does not know it": (
         reply(403, b'{"errors":["2 errors occurred:\\n\\t* permission denied\\n\\t* invalid token\\n\\n"]}'),
@@ -168,15 +168,15 @@ TOLD: dict[str, tuple[Script, TokenInfo]] = {
     "a refusal without a word": (reply(403), TokenInfo()),
     "a refusal without an error": (reply(403, b'{"errors":[]}'), TokenInfo()),
     "a refusal of two": (reply(403, b'{"errors":["permission denied","x"]}'), TokenInfo()),
-    "a root token": (told({"data": ENDLESS}), TokenInfo(valid=True)),
-    "one of few uses": (told({"data": {**ENDLESS, "num_uses": 5}}), TokenInfo(valid=True, uses_left=5)),
-    "one that ends": (told({"data": {**ENDLESS, "ttl": 60}}), TokenInfo(valid=True, seconds_left=60)),
-    "one of which it says nothing": (told({"data": {}}), TokenInfo(valid=True)),
-    "nonsense": (told({"data": {"num_uses": None}}), TokenInfo(valid=True)),
+    "a root token": (json_reply({"data": ENDLESS}), TokenInfo(valid=True)),
+    "one of few uses": (json_reply({"data": {**ENDLESS, "num_uses": 5}}), TokenInfo(valid=True, uses_left=5)),
+    "one that ends": (json_reply({"data": {**ENDLESS, "ttl": 60}}), TokenInfo(valid=True, seconds_left=60)),
+    "one of which it says nothing": (json_reply({"data": {}}), TokenInfo(valid=True)),
+    "nonsense": (json_reply({"data": {"num_uses": None}}), TokenInfo(valid=True)),
 }
 
 
-@pytest.mark.parametrize(("script", "facts"), TOLD.values(), ids=TOLD)
+@pytest.mark.parametrize(("script", "facts"), TOKEN_LOOKUPS.values(), ids=TOKEN_LOOKUPS)
 def test_what_is_said_of_the_login(script: Script, facts: TokenInfo, tmp_path: Path) -> None:
     """A token is only "unknown" after the server's exact message."""
     with ScriptedServer({LOOKUP: script}) as server:
@@ -186,7 +186,7 @@ def test_what_is_said_of_the_login(script: Script, facts: TokenInfo, tmp_path: P
     assert seen.headers["x-vault-token"] == TOKEN
 
 
-@pytest.mark.parametrize("script", [told({}), told([]), reply(200), reply(404), reply(400)])
+@pytest.mark.parametrize("script", [json_reply({}), json_reply([]), reply(200), reply(404), reply(400)])
 def test_no_answer_of_a_login(script: Script, tmp_path: Path) -> None:
     """An answer that is not from OpenBao says nothing about the token."""
     with ScriptedServer({LOOKUP: script}) as server:
@@ -196,12 +196,12 @@ def test_no_answer_of_a_login(script: Script, tmp_path: Path) -> None:
 
 
 MARKER = "s.marker"
-WRAPPED = told({"wrap_info": {"token": MARKER, "ttl": 7200}})
+WRAPPED = json_reply({"wrap_info": {"token": MARKER, "ttl": 7200}})
 
 
 def test_a_marker_is_written_and_found(tmp_path: Path) -> None:
     """The marker has the requested lifetime. Only the marker itself is sent to look for it."""
-    with ScriptedServer({WRAP: WRAPPED, UNWRAPPED: told({"data": {"creation_ttl": 7200}})}) as server:
+    with ScriptedServer({WRAP: WRAPPED, UNWRAPPED: json_reply({"data": {"creation_ttl": 7200}})}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         assert bao.write_marker(leader, 7200) == 7200
         assert bao.has_marker(leader) is True
@@ -212,7 +212,8 @@ def test_a_marker_is_written_and_found(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "script", [DENIED, reply(200), reply(400), told({"wrap_info": None}), told({"wrap_info": {"ttl": 5}})]
+    "script",
+    [DENIED, reply(200), reply(400), json_reply({"wrap_info": None}), json_reply({"wrap_info": {"ttl": 5}})],
 )
 def test_no_marker_is_written(script: Script, tmp_path: Path) -> None:
     """Without the right, or without an answer of OpenBao, there is no marker."""
@@ -262,13 +263,13 @@ SERVERS = [{"address": "10.0.0.1:8201", "leader": True}, {"address": "10.0.0.2:8
 @pytest.mark.parametrize(
     ("script", "members"),
     [
-        (told({"data": {"config": {"servers": SERVERS}}}), ("10.0.0.1:8201", "10.0.0.2:8201", "")),
-        (told({"data": {"config": {"servers": []}}}), ()),
+        (json_reply({"data": {"config": {"servers": SERVERS}}}), ("10.0.0.1:8201", "10.0.0.2:8201", "")),
+        (json_reply({"data": {"config": {"servers": []}}}), ()),
         (DENIED, None),
         (reply(404), None),
-        (told({"data": {}}), None),
-        (told({"data": {"config": []}}), None),
-        (told({"data": {"config": {"servers": {}}}}), None),
+        (json_reply({"data": {}}), None),
+        (json_reply({"data": {"config": []}}), None),
+        (json_reply({"data": {"config": {"servers": {}}}}), None),
         (reply(200), None),
     ],
 )
@@ -289,14 +290,14 @@ def health(*, sealed: bool = False, standby: bool = False) -> dict[str, object]:
 @pytest.mark.parametrize(
     ("script", "state", "index"),
     [
-        (told(health()), NodeState.ACTIVE, 42),
-        (told(health(standby=True), 429), NodeState.STANDBY, 42),
-        (told(health(standby=True), 473), NodeState.STANDBY, 42),
-        (told(health(standby=True), 474), NodeState.STANDBY, 42),
-        (told(health(standby=True), 472), NodeState.OTHER, 0),
-        (told(health(sealed=True, standby=True), 503), NodeState.SEALED, 0),
-        (told(health(sealed=True), 501), NodeState.NOT_INITIALISED, 0),
-        (told(health(sealed=True), 530), NodeState.OTHER, 0),
+        (json_reply(health()), NodeState.ACTIVE, 42),
+        (json_reply(health(standby=True), 429), NodeState.STANDBY, 42),
+        (json_reply(health(standby=True), 473), NodeState.STANDBY, 42),
+        (json_reply(health(standby=True), 474), NodeState.STANDBY, 42),
+        (json_reply(health(standby=True), 472), NodeState.OTHER, 0),
+        (json_reply(health(sealed=True, standby=True), 503), NodeState.SEALED, 0),
+        (json_reply(health(sealed=True), 501), NodeState.NOT_INITIALISED, 0),
+        (json_reply(health(sealed=True), 530), NodeState.OTHER, 0),
         # A proxy in between.
         (reply(503, b"<html>no server is available</html>"), NodeState.OTHER, 0),
         (reply(429), NodeState.OTHER, 0),
@@ -307,7 +308,7 @@ def health(*, sealed: bool = False, standby: bool = False) -> dict[str, object]:
 )
 def test_nodes(script: Script, state: NodeState, index: int, tmp_path: Path) -> None:
     """Each answer is a state, and serving nodes report their Raft index."""
-    scripts = {HEALTH: script, LEADER: told({"raft_applied_index": 42})}
+    scripts = {HEALTH: script, LEADER: json_reply({"raft_applied_index": 42})}
     with ScriptedServer(scripts) as server:
         (node,) = HttpBao(settings_for(server.url, folder=tmp_path)).nodes()
     assert (node.address, node.ip) == (server.url, "127.0.0.1")
@@ -316,32 +317,34 @@ def test_nodes(script: Script, state: NodeState, index: int, tmp_path: Path) -> 
     assert (node.leader is not None) is (state is NodeState.ACTIVE)
 
 
-@pytest.mark.parametrize("script", [reply(404), reply(503), Script(()), told({"raft_applied_index": "x"})])
+@pytest.mark.parametrize(
+    "script", [reply(404), reply(503), Script(()), json_reply({"raft_applied_index": "x"})]
+)
 def test_no_index(script: Script, tmp_path: Path) -> None:
     """A node without an index still has its state."""
-    with ScriptedServer({HEALTH: told(health()), LEADER: script}) as server:
+    with ScriptedServer({HEALTH: json_reply(health()), LEADER: script}) as server:
         (node,) = HttpBao(settings_for(server.url, folder=tmp_path)).nodes()
     assert (node.state, node.applied_index) == (NodeState.ACTIVE, 0)
 
 
 @pytest.mark.parametrize(
-    ("said", "leadership"),
+    ("leader_body", "leadership"),
     [
         ({"leader_address": "https://a:8200", "active_time": "T"}, "https://a:8200 since T"),
         ({"leader_address": "", "active_time": "T"}, ""),
         ({"leader_address": "https://a:8200"}, ""),
     ],
 )
-def test_who_leads_since_when(said: dict[str, object], leadership: str, tmp_path: Path) -> None:
+def test_who_leads_since_when(leader_body: dict[str, object], leadership: str, tmp_path: Path) -> None:
     """The node reports leader and term. Empty if one of them is missing."""
-    with ScriptedServer({HEALTH: told(health()), LEADER: told(said)}) as server:
+    with ScriptedServer({HEALTH: json_reply(health()), LEADER: json_reply(leader_body)}) as server:
         (node,) = HttpBao(settings_for(server.url, folder=tmp_path)).nodes()
     assert node.leadership == leadership
 
 
 def test_nodes_in_order(tmp_path: Path) -> None:
     """The nodes are sorted like the addresses. Missing answers count as unreachable."""
-    active = {HEALTH: told(health()), LEADER: told({"raft_applied_index": 7})}
+    active = {HEALTH: json_reply(health()), LEADER: json_reply({"raft_applied_index": 7})}
     with ExitStack() as stack:
         silent = stack.enter_context(ScriptedServer({HEALTH: Script((), End.HOLD)}))
         first = stack.enter_context(ScriptedServer(active))

@@ -155,8 +155,8 @@ def test_answers(script: Script, expected: type[BaoBackupError], tmp_path: Path)
 def test_the_servers_words(tmp_path: Path) -> None:
     """The error quotes the server, unless the text repeats the token."""
     assert "the server returned 400, the server's words" in failure(reply(400, ERRORS), tmp_path).why
-    told = reply(400, b'{"errors":["what is %s?"]}' % TOKEN.encode())
-    assert "the server returned 400" in failure(told, tmp_path).why
+    echoing = reply(400, b'{"errors":["what is %s?"]}' % TOKEN.encode())
+    assert "the server returned 400" in failure(echoing, tmp_path).why
 
 
 def test_a_snapshot_that_the_server_cannot_read_is_no_matter_of_keys(tmp_path: Path) -> None:

@@ -92,8 +92,8 @@ def test_the_server_name(ours: Authority, tmp_path: Path) -> None:
 def test_another_name(ours: Authority, tmp_path: Path) -> None:
     """A certificate for other names is refused, and the error lists them."""
     context = ours.server_context("others", ("a.test", "b.test", "10.0.0.1"))
-    said = "it is valid for a\\.test, b\\.test, 10\\.0\\.0\\.1, not for bao\\.test"
-    with pytest.raises(ServerUntrustedError, match=said):
+    expected_text = "it is valid for a\\.test, b\\.test, 10\\.0\\.0\\.1, not for bao\\.test"
+    with pytest.raises(ServerUntrustedError, match=expected_text):
         leader_ip(tmp_path, context, ours.ca_file, "bao.test")
 
 
@@ -168,9 +168,12 @@ def test_a_missing_or_foreign_client_certificate(
 ) -> None:
     """The error distinguishes the two cases, and names the option."""
     foreign = Authority(tmp_path / "theirs").issue("client", ())
-    for shown, said in ((None, "none is configured"), (foreign, "not issued by the server's client CA")):
+    for shown, expected_text in (
+        (None, "none is configured"),
+        (foreign, "not issued by the server's client CA"),
+    ):
         settings = settings_for(strict.url, folder=tmp_path, ca_file=str(ours.ca_file), certificate=shown)
-        with pytest.raises(ServerAddressError, match=said):
+        with pytest.raises(ServerAddressError, match=expected_text):
             HttpBao(settings).find_leader()
 
 
@@ -184,9 +187,9 @@ def test_unusable_client_certificates(ours: Authority, strict: ScriptedServer, t
         "the key belongs to another": Certificate(one.certificate, other.key),
         "expected a PEM certificate": Certificate(text, text),
     }
-    for said, pair in pairs.items():
+    for expected_text, pair in pairs.items():
         bao = HttpBao(settings_for(strict.url, folder=tmp_path, ca_file=str(ours.ca_file), certificate=pair))
-        with pytest.raises(ConfigurationError, match=said) as caught:
+        with pytest.raises(ConfigurationError, match=expected_text) as caught:
             bao.find_leader()
         assert str(pair.certificate) in caught.value.message
 
@@ -199,11 +202,11 @@ def test_self_signed(ours: Authority, tmp_path: Path) -> None:
     assert leader_ip(tmp_path, context, file, "bao.test") == "127.0.0.1"
 
 
-@pytest.mark.parametrize(("days", "said"), [(-1, "it has expired"), (20, "it is not valid yet")])
-def test_time(days: int, said: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("days", "expected_text"), [(-1, "it has expired"), (20, "it is not valid yet")])
+def test_time(days: int, expected_text: str, tmp_path: Path) -> None:
     """A certificate is good in its time alone."""
     context, file = self_made(tmp_path, days=days)
-    with pytest.raises(ServerUntrustedError, match=said) as caught:
+    with pytest.raises(ServerUntrustedError, match=expected_text) as caught:
         leader_ip(tmp_path, context, file, "bao.test")
     assert not caught.value.transient
 

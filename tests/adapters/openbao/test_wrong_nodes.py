@@ -32,12 +32,12 @@ def refusal(status: int, error: str) -> HttpResponse:
 
 def balancer(path: str, *answers: HttpResponse) -> HttpServer:
     """A leader at index 100 and a standby answer in turn. `path` gets these answers, then always the last."""
-    left, asked = list(answers), {}
+    left, leader_answered = list(answers), {}
 
     def answer(request: HttpRequest) -> HttpResponse:
         if request.path == path:
             return left.pop(0) if left[1:] else left[0]
-        leads = asked[request.path] = not asked.get(request.path, True)
+        leads = leader_answered[request.path] = not leader_answered.get(request.path, True)
         if request.path == "/v1/sys/health":
             return json_response(200 if leads else 429, {"sealed": False, "standby": not leads})
         index = 100 if leads else 5
@@ -99,10 +99,10 @@ def test_the_leader_at_two_addresses(tmp_path: Path) -> None:
     """It is one leader, even while a quota hides the answers of `sys/leader` that would show this."""
     active = json_response(200, {"sealed": False, "standby": False})
     with (
-        balancer("/v1/sys/leader", HttpResponse(404), QUOTA) as front,
+        balancer("/v1/sys/leader", HttpResponse(404), QUOTA) as load_balancer,
         HttpServer(lambda request: active if request.path == "/v1/sys/health" else QUOTA) as own,
     ):
-        bao, leader = logged_in(front.url, tmp_path)
+        bao, leader = logged_in(load_balancer.url, tmp_path)
         assert not bao.route(leader).direct
         bao.prefer_address(own.url)
         for _ in range(2):  # the balancer's two nodes

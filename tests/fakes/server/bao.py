@@ -29,7 +29,7 @@ from bao_backup.core.server.routes import Route
 from bao_backup.core.snapshot.contents import Seal
 
 #: The descriptions of states whose name is not clear enough.
-_SAID = {NodeState.UNREACHABLE: "connection refused"}
+_DESCRIPTIONS = {NodeState.UNREACHABLE: "connection refused"}
 
 
 class MemoryBao:
@@ -80,9 +80,11 @@ class MemoryBao:
             if state is NodeState.ACTIVE:
                 self._end(fault)
                 return self._leader(address)
-        said = ", ".join(f"{address}: {_SAID.get(state, state)}" for address, state in states.items())
+        details = ", ".join(
+            f"{address}: {_DESCRIPTIONS.get(state, state)}" for address, state in states.items()
+        )
         error = LeaderError(
-            "find the active node of the cluster", said, hint=user_action_hint([*states.values()])
+            "find the active node of the cluster", details, hint=user_action_hint([*states.values()])
         )
         error.uninitialized = are_uninitialized(states.values())
         raise error
@@ -154,7 +156,9 @@ class MemoryBao:
         fault = self._begin("seal", leader.address)
         self.cluster.look()
         if self.cluster.reported_state(leader.address) is NodeState.UNREACHABLE:
-            raise LeaderLostError(f"read the seal status of {leader.address}", _SAID[NodeState.UNREACHABLE])
+            raise LeaderLostError(
+                f"read the seal status of {leader.address}", _DESCRIPTIONS[NodeState.UNREACHABLE]
+            )
         self._end(fault)
         return self.cluster.seal
 
@@ -217,8 +221,8 @@ class MemoryBao:
         self._require_login(doing)
         self._require_leader(doing, leader)
         self._end(fault)
-        may_ask = self.cluster.allows_lookup and self._token in self.cluster.tokens
-        return tuple(self.cluster.states) if may_ask else None
+        is_allowed = self.cluster.allows_lookup and self._token in self.cluster.tokens
+        return tuple(self.cluster.states) if is_allowed else None
 
     def read_without_forwarding(self, node: Leader, path: str, *, login: bool = True) -> NodeResponse:
         """Standbys serve no reads, and the leader has no paths but those of the other methods."""
@@ -226,7 +230,7 @@ class MemoryBao:
         if login:
             self._require_login(doing)
         if state is NodeState.UNREACHABLE:
-            raise LeaderLostError(doing, _SAID[state])
+            raise LeaderLostError(doing, _DESCRIPTIONS[state])
         return NodeResponse({NodeState.ACTIVE: 404, NodeState.STANDBY: 307}.get(state, 503), {})
 
     def restore(self, leader: Leader, chunks: Iterator[bytes], size: int, *, force: bool) -> None:
@@ -252,7 +256,7 @@ class MemoryBao:
     def _require_leader(self, doing: str, leader: Leader) -> None:
         state = self.cluster.reported_state(leader.address)
         if state is not NodeState.ACTIVE:
-            raise LeaderLostError(doing, f"the server is not the leader: {_SAID.get(state, state)}")
+            raise LeaderLostError(doing, f"the server is not the leader: {_DESCRIPTIONS.get(state, state)}")
 
     def _require_login(self, doing: str) -> None:
         if not self._token:
@@ -283,7 +287,7 @@ class MemoryBao:
         return Node(
             address=address,
             state=state,
-            description=_SAID.get(state, state.value),
+            description=_DESCRIPTIONS.get(state, state.value),
             leader=self._leader(address) if active else None,
             applied_index=self.cluster.applied_index if serves else 0,
             leadership=f"{address} since {self.cluster.elections}" if active else "",
