@@ -1,4 +1,4 @@
-"""A server that sends exactly the bytes of a test, to test clients."""
+"""A server for testing clients: it sends exactly the bytes that a test specifies."""
 
 from __future__ import annotations
 
@@ -19,7 +19,8 @@ from tests.harness.running import Running
 HEALTHY = b'{"initialized":true,"sealed":false,"standby":false,"version":"2.4.4"}'
 GZIP_HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: application/gzip\r\n"
 CHUNKED = GZIP_HEAD + b"Transfer-Encoding: chunked\r\n\r\n"
-#: Answers in many small pieces, by the part that does not end. A pause after each resets a socket's timeout.
+#: Responses that arrive in tiny pieces, keyed by the part that never completes. Each piece resets the
+#: socket's timeout.
 DRIPPING = {
     "header": (GZIP_HEAD + b"Server: ", *[b"x"] * 150),
     "body": (GZIP_HEAD + b"Content-Length: 1000\r\n\r\n", *[b"x"] * 150),
@@ -32,7 +33,7 @@ class End(StrEnum):
 
     CLOSE = "close"
     RESET = "reset"
-    HOLD = "hold"  # open and silent, until the server ends
+    HOLD = "hold"  # open and silent, until the server stops
 
 
 @dataclass(frozen=True)
@@ -42,13 +43,13 @@ class Script:
     pieces: tuple[bytes, ...]
     end: End = End.CLOSE
     pause: float = 0.0
-    #: How many bytes of the request's body it reads before that; all of them if not told otherwise.
+    #: How many bytes of the request's body to read before responding. None means the whole body.
     reads: int | None = None
 
 
 @dataclass(frozen=True)
 class Seen:
-    """A request that came."""
+    """A request that the server received."""
 
     method: str
     path: str
@@ -57,7 +58,7 @@ class Seen:
 
 
 def reply(status: int, body: bytes = b"", *headers: str) -> Script:
-    """A whole answer with a length."""
+    """Return the script of a complete response with a Content-Length."""
     length = f"Content-Length: {len(body)}"
     lines = [f"HTTP/1.1 {status} Status", length, "Connection: close", *headers, "", ""]
     return Script(("\r\n".join(lines).encode() + body,))
@@ -85,22 +86,22 @@ class ScriptedServer(Running):
 
     @property
     def url(self) -> str:
-        """Its address for clients."""
+        """The server's base URL."""
         return f"{'https' if self._context else 'http'}://127.0.0.1:{self.port}"
 
     @property
     def posted(self) -> list[Seen]:
-        """The requests that were to change something."""
+        """The received requests whose method is not GET."""
         return [each for each in self.seen if each.method != "GET"]
 
     @property
     def calls(self) -> list[Seen]:
-        """The requests, without those that only ask which node answers."""
+        """The received requests, without the health and leader probes."""
         return [each for each in self.seen if each.path not in ("/v1/sys/health", "/v1/sys/leader")]
 
     @contextlib.contextmanager
     def when_called(self, act: Callable[[], None]) -> Iterator[None]:
-        """Do that in another thread, as soon as one of `calls` has come."""
+        """Run `act` in another thread as soon as the first of `calls` arrives."""
 
         def wait_and_act() -> None:
             wait_until("a call", lambda: bool(self.calls), seconds=15)
@@ -129,7 +130,7 @@ class ScriptedServer(Running):
             with secured.makefile("rb") as lines:
                 request_line = lines.readline().split()
                 if len(request_line) != 3 or not request_line[2].startswith(b"HTTP/"):
-                    return  # no HTTP: a look at the certificate, or TLS where there is none
+                    return  # not HTTP: a certificate probe, or a TLS handshake on a plain port
                 method, path = request_line[0].decode(), request_line[1].decode()
                 headers = {}
                 while (line := lines.readline().strip()) and b":" in line:

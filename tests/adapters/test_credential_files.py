@@ -1,4 +1,4 @@
-"""Credentials in one file, and other small files as Windows saves them."""
+"""Reading credentials from a single file, and small files in the encodings that Windows uses."""
 
 import json
 
@@ -26,7 +26,7 @@ GOOGLE = json.dumps({"type": "service_account"}, indent=1)
 
 @pytest.fixture
 def read(tmp_path, monkeypatch):
-    """Read a file with this text, with AWS_PROFILE set to `profile`."""
+    """A function that writes `text` to a file and reads it as credentials, with AWS_PROFILE=`profile`."""
 
     def run(text, profile="", encoding="utf-8"):
         monkeypatch.setenv("AWS_PROFILE", profile)
@@ -57,8 +57,10 @@ def read(tmp_path, monkeypatch):
         (GOOGLE, "", {"credentials.json": GOOGLE}),
     ],
 )
-def test_the_same_as_a_folder(read, text, profile, expected, encoding):
-    """Variables of each shell, profiles, and what the consoles save."""
+def test_each_credentials_file_format_and_encoding_is_parsed_to_its_keys(
+    read, text, profile, expected, encoding
+):
+    """The formats are shell variables, AWS profiles, and the files that the cloud consoles offer."""
     assert find_credentials(read(text, profile, encoding)) == expected
 
 
@@ -82,24 +84,23 @@ def test_the_same_as_a_folder(read, text, profile, expected, encoding):
         ('{"AccessKey": "hush"}', "", "not a Google Cloud key"),
     ],
 )
-def test_nothing_is_guessed_or_shown(read, text, profile, expected):
-    """The error names the cause."""
+def test_a_bad_credentials_file_is_refused_with_the_cause_but_not_the_secret(read, text, profile, expected):
     with pytest.raises(ConfigurationError) as caught:
         read(text, profile)
     assert expected in caught.value.message
     assert "hush" not in caught.value.message
 
 
-def test_an_endpoint_in_the_file_is_not_dropped(read):
-    """The keys would go to Amazon."""
+def test_a_file_that_sets_an_endpoint_is_refused_unless_the_target_has_one(read):
+    """If the endpoint were ignored, the keys would be sent to Amazon."""
     credentials = read(f"{ENV}AWS_ENDPOINT_URL=http://127.0.0.1:9")
     with pytest.raises(ConfigurationError, match="sets an endpoint"):
         open_store(parse_target_url("s3://backups"), credentials)
     assert open_store(parse_target_url("s3://backups?endpoint=http://127.0.0.1:9"), credentials)
 
 
-def test_a_pipe_serves_each_reading():
-    """Credentials are read again while they are in use."""
+def test_credentials_from_a_pipe_can_be_read_twice():
+    """Credentials are reread while they are in use."""
     with as_pipe(ENV.encode()) as pipe:
         first, second = (require_credentials(pipe) for _ in range(2))
     assert first
@@ -107,8 +108,8 @@ def test_a_pipe_serves_each_reading():
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_keys_and_certificates_from_windows(tmp_path, encoding):
-    """A CA, a signing key, its public key, and the files of a Secret."""
+def test_keys_and_certificates_are_read_in_windows_encodings(tmp_path, encoding):
+    """The files are a CA certificate, a signing key, its public key, and one file of a Secret."""
 
     def saved(name, text):
         (tmp_path / name).write_text(text, encoding, newline="\r\n")

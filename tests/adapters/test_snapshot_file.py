@@ -1,4 +1,4 @@
-"""A snapshot in a file of this machine: read as an object of a store is."""
+"""Reading a local snapshot file through the same interface as an object in a store."""
 
 from __future__ import annotations
 
@@ -21,8 +21,7 @@ def path(tmp_path: Path) -> Path:
     return file
 
 
-def test_it_is_read_in_chunks(path: Path) -> None:
-    """The chunks are complete, with the size and time from the system."""
+def test_a_snapshot_file_is_listed_with_its_size_and_read_in_chunks(path: Path) -> None:
     file = SnapshotFile(path)
     stored = file.head(str(path))
     assert (stored.key, stored.size) == (str(path), len(BODY))
@@ -34,16 +33,16 @@ def test_it_is_read_in_chunks(path: Path) -> None:
     assert list(file.list("elsewhere")) == []
 
 
-def test_another_key_is_not_there(path: Path) -> None:
-    """For example that of a receipt."""
+def test_head_and_get_of_another_key_raise_not_found(path: Path) -> None:
+    """Callers also look for other keys, such as the receipt's."""
     file = SnapshotFile(path)
     for request in (lambda: file.head("y"), lambda: list(file.get(f"{path}.json"))):
         with pytest.raises(ObjectNotFoundError):
             request()
 
 
-def test_a_file_that_is_replaced_or_written_to_is_noticed(path: Path) -> None:
-    """Before the first byte, or after the last."""
+def test_reading_a_file_that_was_appended_to_or_replaced_raises_object_changed(path: Path) -> None:
+    """The file is checked before the first byte and after the last."""
     file = SnapshotFile(path)
     etag = file.head(str(path)).etag
     chunks = file.get(str(path), etag=etag)
@@ -60,8 +59,7 @@ def test_a_file_that_is_replaced_or_written_to_is_noticed(path: Path) -> None:
         next(file.get(str(path), etag=etag))
 
 
-def test_what_cannot_be_read_is_told(tmp_path: Path) -> None:
-    """A file that is not there, and one that is a folder."""
+def test_a_missing_file_or_a_directory_fails_with_the_cause(tmp_path: Path) -> None:
     missing = SnapshotFile(tmp_path / "none")
     with pytest.raises(ObjectNotFoundError, match="no such file"):
         missing.head(str(tmp_path / "none"))
@@ -69,7 +67,7 @@ def test_what_cannot_be_read_is_told(tmp_path: Path) -> None:
         list(SnapshotFile(tmp_path).get(str(tmp_path)))
 
 
-def test_what_is_no_plain_file_is_refused_at_once(tmp_path: Path) -> None:
+def test_a_pipe_directory_or_device_is_refused_as_not_a_regular_file(tmp_path: Path) -> None:
     """A pipe can be read only once, and opening one may block."""
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
@@ -78,8 +76,7 @@ def test_what_is_no_plain_file_is_refused_at_once(tmp_path: Path) -> None:
             SnapshotFile(other).head(str(other))
 
 
-def test_a_link_is_the_file_that_it_leads_to(path: Path, tmp_path: Path) -> None:
-    """A changed link is noticed."""
+def test_a_symlink_is_followed_and_retargeting_it_raises_object_changed(path: Path, tmp_path: Path) -> None:
     link, other = tmp_path / "link.snap", tmp_path / "other.snap"
     link.symlink_to(path)
     file = SnapshotFile(link)

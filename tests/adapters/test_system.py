@@ -24,7 +24,7 @@ from bao_backup.user_input import MAX_SMALL_FILE_BYTES
     ],
 )
 def test_a_secret_without_a_known_key_is_refused(tmp_path: Path, files: dict[str, str], why: str) -> None:
-    """The machine's own identity would be used silently; the error has the names, and no value."""
+    """Otherwise the machine's own identity would silently be used. The error shows names, but no values."""
     for name, value in files.items():
         (tmp_path / name).write_text(value)
     with pytest.raises(ConfigurationError) as raised:
@@ -37,15 +37,16 @@ def test_a_secret_without_a_known_key_is_refused(tmp_path: Path, files: dict[str
 @pytest.mark.parametrize(
     "names", [("accessKeyId", "secretAccessKey"), ("ACCESS_KEY_ID", "ACCESS_SECRET_KEY")]
 )
-def test_names_of_other_tools_are_known(tmp_path: Path, names: tuple[str, str]) -> None:
-    """As those of barman; the others are in the providers' records."""
+def test_both_native_and_barman_key_names_are_read_from_a_secret(
+    tmp_path: Path, names: tuple[str, str]
+) -> None:
+    """The names that other tools use are listed in the providers' records."""
     for name in names:
         (tmp_path / name).write_text("x")
     assert require_credentials(str(tmp_path)) == dict.fromkeys(names, "x")
 
 
-def test_what_else_is_in_the_folder_is_not_read(tmp_path: Path) -> None:
-    """Other files are ignored, and a byte order mark is removed."""
+def test_unrelated_files_in_a_secret_are_ignored_and_a_bom_is_stripped(tmp_path: Path) -> None:
     (tmp_path / "keystore.jks").write_bytes(b"\xfe\xed\xfe\xed\x00\xff")
     (tmp_path / "dump").write_bytes(bytes(MAX_SMALL_FILE_BYTES + 1))
     (tmp_path / "accessKeyId").write_bytes(b"\xef\xbb\xbfid")

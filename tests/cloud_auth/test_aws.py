@@ -1,4 +1,4 @@
-"""The proof of an AWS identity: a request that only the token service understands, signed and complete."""
+"""Logging in with an AWS identity: the proof is a complete, signed request for the token service (STS)."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ KEYS = {
 
 @pytest.fixture(autouse=True)
 def variables(monkeypatch: pytest.MonkeyPatch) -> None:
-    """An environment with keys."""
+    """Put AWS access keys into the environment."""
     for name, value in KEYS.items():
         monkeypatch.setenv(name, value)
 
 
 def decoded(proof: Mapping[str, str]) -> tuple[str, str, dict[str, str]]:
-    """URL, body and headers of the request."""
+    """Return the URL, body and headers of the signed request in a proof."""
     url, body, headers = (
         b64decode(proof[f"iam_request_{name}"]).decode() for name in ("url", "body", "headers")
     )
@@ -44,8 +44,10 @@ def decoded(proof: Mapping[str, str]) -> tuple[str, str, dict[str, str]]:
         ("cn-north-1", "sts.cn-north-1.amazonaws.com.cn", "cn-north-1"),
     ],
 )
-def test_the_request(region: str, host: str, scope: str) -> None:
-    """It asks who signed it, in the region that the server will ask. The secret key is not in it."""
+def test_the_proof_is_a_get_caller_identity_request_signed_for_the_region(
+    region: str, host: str, scope: str
+) -> None:
+    """The server forwards the request to STS in that region. The headers do not contain the secret key."""
     proof = prove_identity(Auth(method=AuthMethod.AWS, role="backup", region=region))
     url, body, headers = decoded(proof)
     assert (proof["iam_http_request_method"], url) == ("POST", f"https://{host}/")
@@ -56,16 +58,18 @@ def test_the_request(region: str, host: str, scope: str) -> None:
     assert "PRIVATE" not in json.dumps(headers)
 
 
-def test_the_server_that_it_is_for() -> None:
-    """The signature covers the header, so that no other server can use the request."""
+def test_the_audience_is_sent_as_a_signed_server_id_header() -> None:
+    """The signature covers the header, so that no other server can replay the request."""
     _, _, headers = decoded(prove_identity(Auth(method=AuthMethod.AWS, role="r", audience="bao.example")))
     assert headers["x-vault-aws-iam-server-id"] == "bao.example"
     signed = headers["authorization"].partition("SignedHeaders=")[2].partition(",")[0]
     assert "x-vault-aws-iam-server-id" in signed.split(";")
 
 
-def test_no_identity(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The error is one of the login. It does not advise to change the credentials of a store."""
+def test_missing_aws_credentials_get_a_hint_about_an_identity_not_about_a_store(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """The metadata service is first disabled, and then unreachable."""
     for name in KEYS:
         monkeypatch.delenv(name)
     with pytest.raises(ConfigurationError, match="turns off the instance metadata service") as disabled:
@@ -80,7 +84,7 @@ def test_no_identity(monkeypatch: pytest.MonkeyPatch) -> None:
         assert "secretAccessKey" not in hint
 
 
-def test_a_region_that_is_none() -> None:
-    """It becomes a part of a host name."""
+def test_an_invalid_region_name_is_a_configuration_error() -> None:
+    """The region becomes part of a host name."""
     with pytest.raises(ConfigurationError, match="not a valid region name"):
         prove_identity(Auth(method=AuthMethod.AWS, role="backup", region="x.example/"))

@@ -1,4 +1,4 @@
-"""The proof of an identity of Azure: a token for the server's resource, and the names of a machine."""
+"""Logging in with an Azure identity: the proof is a token for the server's resource, and the VM's names."""
 
 from __future__ import annotations
 
@@ -36,15 +36,19 @@ INSTANCE = {
         ),
     ],
 )
-def test_a_managed_identity(monkeypatch: pytest.MonkeyPatch, instance: str, names: dict[str, str]) -> None:
-    """A virtual machine also proves where it is. Where only tokens are served, the token is enough."""
+def test_a_managed_identity_proof_has_the_token_and_the_vm_names_if_available(
+    monkeypatch: pytest.MonkeyPatch, instance: str, names: dict[str, str]
+) -> None:
+    """Some metadata services serve only tokens, and the token is then enough."""
     with Machine(issue=lambda _: GIVEN, resource=RESOURCE, instance=instance) as machine:
         monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
         assert prove_identity(AUTH) == {"jwt": GIVEN, **names}
 
 
-def test_the_identity_of_a_pod(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """The token of its ServiceAccount is exchanged for one whose audience is exactly the resource."""
+def test_a_pods_service_account_token_is_exchanged_for_an_entra_token(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """The audience of the new token must be exactly the server's resource."""
     authority = Authority(tmp_path / "ca")
     (tmp_path / "token").write_text("of-the-pod", encoding="utf-8")
     context = authority.server_context("entra")
@@ -61,8 +65,9 @@ def test_the_identity_of_a_pod(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) 
         assert prove_identity(AUTH) == {"jwt": GIVEN}
 
 
-def test_a_machine_without_an_identity(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The error is one of the login."""
+def test_a_machine_without_a_managed_identity_gets_a_login_error_with_a_hint(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     with Machine(client="another", resource=RESOURCE) as machine:
         monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
         with pytest.raises(LoginError, match="access was refused") as caught:

@@ -1,4 +1,4 @@
-"""The proof of a service account of Google Cloud: a token for one role of the server."""
+"""Logging in with a Google Cloud service account: the proof is a token for one role of the server."""
 
 from __future__ import annotations
 
@@ -18,8 +18,9 @@ from bao_backup.core.server.auth_methods import AuthMethod
 AUTH = Auth(method=AuthMethod.GCP, role="backup")
 
 
-def test_the_identity_of_a_machine(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The metadata service is asked for a token that names the role, and the instance."""
+def test_a_machines_proof_is_the_metadata_services_token_for_the_role(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     issuer = TokenIssuer()
     given = {"http://vault/backup": issuer.issue()}
     with GoogleMetadata(identify=given.__getitem__) as metadata:
@@ -27,8 +28,10 @@ def test_the_identity_of_a_machine(monkeypatch: pytest.MonkeyPatch) -> None:
         assert prove_identity(AUTH) == {"jwt": given["http://vault/backup"]}
 
 
-def test_the_key_of_a_service_account(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """It signs the token itself, for at most the quarter of an hour that a role accepts by default."""
+def test_a_service_account_key_signs_a_jwt_for_the_role_valid_for_15_minutes(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """By default, a role accepts tokens that are valid for at most 15 minutes."""
     key = AccountKey()
     (tmp_path / "key.json").write_text(key.file, encoding="utf-8")
     monkeypatch.setenv("GOOGLE_APPLICATION_CREDENTIALS", str(tmp_path / "key.json"))
@@ -37,8 +40,10 @@ def test_the_key_of_a_service_account(monkeypatch: pytest.MonkeyPatch, tmp_path:
     assert 800 < claims["exp"] - time.time() <= 900
 
 
-def test_no_identity(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The error is one of the login, and its hint is not about a store."""
+def test_a_404_from_the_metadata_service_is_a_login_error_with_an_identity_hint(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """The hint must be about the login, and not about a store."""
     with GoogleMetadata() as metadata:
         metadata.override = HttpResponse(404)
         monkeypatch.setenv("GCE_METADATA_HOST", metadata.host)

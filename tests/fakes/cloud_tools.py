@@ -1,8 +1,8 @@
-"""Stand-ins for gcloud, az, aws and mc, which keep the roles and bindings that printed scripts make.
+"""Fakes of gcloud, az, aws and mc, which record the roles and bindings that the printed scripts create.
 
 Sources: Google Cloud CLI 528, `surface/iam/roles` and `command_lib/iam/iam_util.py`; Azure CLI 2.91,
-`command_modules/role/custom.py` and `identity`; the AWS CLI's models of IAM and EKS. mc is as before
-October 2024, when it refused to attach a policy twice. Tests on MinIO have a real, newer one.
+`command_modules/role/custom.py` and `identity`; the AWS CLI's models of IAM and EKS. mc behaves like releases
+before October 2024, which refuse to attach a policy twice. The tests on MinIO use a real, newer mc.
 """
 
 import json
@@ -13,7 +13,7 @@ from pathlib import Path
 
 import jmespath
 
-#: The tools are shell functions that ask the test's process. The real ones are not on the PATH.
+#: The tools are shell functions that call back into the test's process. The real ones are not on the PATH.
 _TOOLS = """exec 3>&1 4<&0 > /dev/null
 ask() {
   printf '%s\\0' "$PWD" "$@" >&3; echo >&3
@@ -22,15 +22,15 @@ ask() {
 gcloud() { ask gcloud "$@"; }; az() { ask az "$@"; }; aws() { ask aws "$@"; }; mc() { ask mc "$@"; }
 """
 
-#: How people run the scripts.
+#: The shells with which users run the scripts.
 SHELLS = ("/bin/sh -eu", "/bin/bash -euo pipefail")
 
-#: IAM User Guide, "IAM and STS character limits": for all inline policies of one identity.
+#: The total size of an identity's inline policies (IAM User Guide, "IAM and STS character limits").
 _INLINE_QUOTAS = {"user": 2048, "role": 10240}
 
 
 class RefusedError(Exception):
-    """The tool prints this, and exits with 1."""
+    """A tool's error: the tool prints the message and exits with 1."""
 
 
 def _require(condition, message):
@@ -39,7 +39,7 @@ def _require(condition, message):
 
 
 class Cloud:
-    """An account at each vendor."""
+    """One simulated account at each vendor."""
 
     def __init__(self, folder, shell=SHELLS[0]):
         self._shell = shell
@@ -47,7 +47,7 @@ class Cloud:
         (folder / "bin").mkdir(parents=True)
         for tool in ("cat", "grep", "mktemp", "rm", "tr", "wc"):
             (folder / "bin" / tool).symlink_to(shutil.which(tool))
-        #: Name -> its permissions. On AWS: its trust policy.
+        #: Each role's permissions, by name. On AWS, its trust policy.
         self.roles = {}
         #: (account, role, bucket) -> the conditions under which the role is bound.
         self.bindings = defaultdict(set)
@@ -55,13 +55,13 @@ class Cloud:
         self.identities = {}
         #: The inline policies of AWS's users and roles, by name.
         self.inline = defaultdict(dict)
-        #: What each call replaces as a whole, such as lifecycle rules.
+        #: Documents that a call replaces as a whole, such as lifecycle rules.
         self.documents = {}
         #: The number of calls that the last script made.
         self.calls = 0
 
     def run(self, script, *, failing_call=0, failing=(), options=""):
-        """Run a script. Returns its exit code and its standard error. Calls with a word in `failing` fail."""
+        """Run a script, and return its exit code and stderr. Calls with a word in `failing` fail."""
         self.calls = 0
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
         command = [*self._shell.split(), *options.split(), "-c", _TOOLS + script]
@@ -85,7 +85,7 @@ class Cloud:
         return self._call(words)
 
     def grants(self):
-        """Each account, permission, bucket and condition that the bindings amount to."""
+        """Return each (account, permission, bucket, condition) that the bindings grant."""
         return {
             (account, permission, bucket, condition)
             for (account, role, bucket), conditions in self.bindings.items()

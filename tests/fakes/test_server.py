@@ -1,4 +1,4 @@
-"""Faults of the cluster in memory take effect exactly where they are placed."""
+"""The in-memory cluster: injected faults take effect exactly where they are placed."""
 
 from __future__ import annotations
 
@@ -32,12 +32,11 @@ BODY = bytes(range(256)) * 10
 
 
 def cluster() -> MemoryCluster:
-    """Two nodes; the archive arrives in uneven parts."""
+    """Return a cluster of two nodes whose archive arrives in uneven parts."""
     return MemoryCluster(lambda: [BODY[:100], b"", BODY[100:]], (ONE, TWO))
 
 
-def test_no_fault() -> None:
-    """Without faults the archive arrives complete, and the calls are recorded in order."""
+def test_without_faults_the_snapshot_is_complete_and_calls_are_recorded_in_order() -> None:
     bao = MemoryBao(cluster())
     leader = bao.find_leader()
     bao.login(leader)
@@ -47,8 +46,7 @@ def test_no_fault() -> None:
     assert bao.cluster.tokens == {}
 
 
-def test_the_kth_call() -> None:
-    """A fault applies to the calls that it names: here the second and third."""
+def test_a_fault_at_call_2_for_2_times_fails_the_second_and_third_call_only() -> None:
     fault = BaoFault(method="find_leader", call=2, times=2, error=LeaderError("find", "an election"))
     bao = MemoryBao(cluster(), [fault])
     assert bao.find_leader().address == ONE
@@ -59,8 +57,7 @@ def test_the_kth_call() -> None:
 
 
 @pytest.mark.parametrize("after", [0, 1, 99, 100, 101, len(BODY)])
-def test_after_so_many_bytes(after: int) -> None:
-    """A stream returns exactly this many bytes, and then fails; the next one is complete."""
+def test_a_faulty_snapshot_fails_after_exactly_n_bytes_and_the_next_is_complete(after: int) -> None:
     error = SnapshotCutOffError("read", "the connection ended")
     bao = MemoryBao(cluster(), [BaoFault(method="snapshot", after=after, error=error)])
     leader = bao.find_leader()
@@ -73,8 +70,7 @@ def test_after_so_many_bytes(after: int) -> None:
     assert b"".join(bao.snapshot(leader)) == BODY
 
 
-def test_an_election_in_mid_stream() -> None:
-    """If another node is elected, the stream is cut, and the old leader serves nothing any more."""
+def test_an_election_cuts_off_the_snapshot_and_only_the_new_leader_serves_another() -> None:
     bao = MemoryBao(cluster(), [BaoFault(method="snapshot", after=500, elects=TWO)])
     leader = bao.find_leader()
     bao.login(leader)
@@ -87,8 +83,7 @@ def test_an_election_in_mid_stream() -> None:
     assert b"".join(bao.snapshot(after)) == BODY
 
 
-def test_an_election_before_the_login() -> None:
-    """An election at a call makes that call fail."""
+def test_losing_the_leader_at_login_fails_the_login_and_the_next_leader_search() -> None:
     bao = MemoryBao(cluster(), [BaoFault(method="login", elects="")])
     leader = bao.find_leader()
     with pytest.raises(LeaderLostError):
@@ -97,8 +92,7 @@ def test_an_election_before_the_login() -> None:
         bao.find_leader()
 
 
-def test_a_lost_answer() -> None:
-    """A call whose answer is lost has taken effect: the token exists, and nobody knows it."""
+def test_a_login_whose_response_is_lost_fails_but_still_creates_a_token() -> None:
     fault = BaoFault(method="login", lost_answer=True, error=LoginError("log in", "no answer"))
     bao = MemoryBao(cluster(), [fault])
     with pytest.raises(LoginError):
@@ -106,8 +100,7 @@ def test_a_lost_answer() -> None:
     assert len(bao.cluster.tokens) == 1
 
 
-def test_a_stall() -> None:
-    """A stream that stalls ends with its limit."""
+def test_a_stalled_snapshot_raises_snapshot_stalled_after_the_stall_timeout() -> None:
     bao = MemoryBao(cluster(), [BaoFault(method="snapshot", after=5, stall=True)], stall_seconds=0.05)
     leader = bao.find_leader()
     bao.login(leader)
@@ -123,7 +116,7 @@ SUM = sha256(ARCHIVE).hexdigest()
 
 
 def restoring(*faults: BaoFault, stall_seconds: float = 60.0) -> tuple[MemoryBao, Leader]:
-    """A login that may restore."""
+    """Return a logged-in client that may restore, and its leader."""
     bao = MemoryBao(cluster(), faults, stall_seconds=stall_seconds)
     leader = bao.find_leader()
     bao.login(leader)
@@ -131,14 +124,14 @@ def restoring(*faults: BaoFault, stall_seconds: float = 60.0) -> tuple[MemoryBao
 
 
 def send(bao: MemoryBao, leader: Leader, *, force: bool = False) -> None:
-    """The archive, in small chunks."""
+    """Restore ARCHIVE, in small chunks."""
     pieces = (ARCHIVE[start : start + 100] for start in range(0, len(ARCHIVE), 100))
     bao.restore(leader, pieces, len(ARCHIVE), force=force)
 
 
 @pytest.mark.parametrize("looks", [0, 1, 3])
-def test_a_restore_is_applied_after_so_many_looks(looks: int) -> None:
-    """It is accepted at once; until it is applied the leader is silent; then the archive is the new state."""
+def test_an_accepted_restore_is_applied_after_the_configured_number_of_polls(looks: int) -> None:
+    """Until then the leader is unreachable. Afterwards, the archive is the cluster's new state."""
     bao, leader = restoring()
     bao.cluster.looks_until_applied = looks
     bao.cluster.forgets_tokens = True
@@ -154,8 +147,8 @@ def test_a_restore_is_applied_after_so_many_looks(looks: int) -> None:
     assert b"".join(bao.snapshot(leader)) == ARCHIVE
 
 
-def test_what_is_seen_while_it_is_applied() -> None:
-    """A silent leader serves nothing; one that is shown as active has its old data."""
+def test_while_applying_a_restore_the_leader_is_unreachable_or_shows_old_data() -> None:
+    """`while_applying` selects between the two."""
     bao, leader = restoring()
     bao.cluster.looks_until_applied = 9
     send(bao, leader)
@@ -168,8 +161,7 @@ def test_what_is_seen_while_it_is_applied() -> None:
     assert bao.cluster.applied == []
 
 
-def test_other_keys_seal() -> None:
-    """A snapshot of other keys is refused without force, and with it seals every node."""
+def test_a_snapshot_with_other_keys_needs_force_and_then_seals_every_node() -> None:
     bao, leader = restoring()
     bao.cluster.keys_differ = True
     with pytest.raises(RestoreRefusedError):
@@ -182,8 +174,7 @@ def test_other_keys_seal() -> None:
 
 
 @pytest.mark.parametrize("applies", [True, False])
-def test_an_answer_that_is_lost(*, applies: bool) -> None:
-    """Without an answer after the last byte the caller does not know whether it is applied."""
+def test_a_lost_restore_response_raises_unknown_whether_or_not_it_is_applied(*, applies: bool) -> None:
     bao, leader = restoring(BaoFault(method="restore", lost_answer=True))
     bao.cluster.applies = applies
     with pytest.raises(RestoreUnknownError):
@@ -194,8 +185,7 @@ def test_an_answer_that_is_lost(*, applies: bool) -> None:
 
 
 @pytest.mark.parametrize("after", [0, 1, 100, len(ARCHIVE) - 1])
-def test_a_restore_that_is_cut_off(after: int) -> None:
-    """A partial body is not applied, the source is closed, and the next attempt succeeds."""
+def test_an_election_in_mid_upload_cuts_off_the_restore_and_a_retry_is_accepted(after: int) -> None:
     bao, leader = restoring(BaoFault(method="restore", after=after, elects=TWO))
     with pytest.raises(RestoreCutOffError, match=f"after {after} bytes"):
         send(bao, leader)
@@ -204,8 +194,7 @@ def test_a_restore_that_is_cut_off(after: int) -> None:
     assert bao.cluster.submissions == 2
 
 
-def test_all_was_sent_and_nothing_taken() -> None:
-    """A fault after the last byte leaves the outcome unknown, and the server unchanged."""
+def test_a_fault_after_the_last_byte_raises_unknown_and_applies_nothing() -> None:
     bao, leader = restoring(BaoFault(method="restore", after=len(ARCHIVE)))
     with pytest.raises(RestoreUnknownError):
         send(bao, leader)
@@ -213,8 +202,7 @@ def test_all_was_sent_and_nothing_taken() -> None:
     assert bao.cluster.submissions == 1
 
 
-def test_the_leader_is_lost_before() -> None:
-    """A leader that steps down before the first byte has received nothing."""
+def test_a_leader_lost_before_the_first_byte_receives_no_restore() -> None:
     bao, leader = restoring(BaoFault(method="restore", elects=TWO))
     with pytest.raises(LeaderLostError):
         send(bao, leader)
@@ -224,8 +212,10 @@ def test_the_leader_is_lost_before() -> None:
 @pytest.mark.parametrize(
     ("after", "expected"), [(10, RestoreCutOffError), (len(ARCHIVE), RestoreUnknownError)]
 )
-def test_a_restore_that_stalls(after: int, expected: type[Exception]) -> None:
-    """It ends at its limit, or if interrupted; the result depends on the bytes that were sent."""
+def test_a_stalled_restore_fails_on_timeout_or_interrupt_as_cut_off_or_unknown(
+    after: int, expected: type[Exception]
+) -> None:
+    """The restore counts as cut off if it stalls before the last byte, and as unknown after it."""
     fault = BaoFault(method="restore", after=after, stall=True)
     bao, leader = restoring(fault, stall_seconds=0.05)
     with pytest.raises(expected, match="no data for 0\\.05 s"):
@@ -244,8 +234,8 @@ def test_a_restore_that_stalls(after: int, expected: type[Exception]) -> None:
     thread.join()
 
 
-def test_rights_by_path() -> None:
-    """Each path has its own right, and a login that may not ask cannot read them."""
+def test_capabilities_are_per_path_so_a_forced_restore_can_be_denied() -> None:
+    """A login that may not query its capabilities gets None."""
     bao, leader = restoring()
     bao.cluster.capabilities = {"sys/storage/raft/snapshot": frozenset({"update"})}
     paths = ["sys/storage/raft/snapshot", "sys/storage/raft/snapshot-force"]
@@ -258,15 +248,15 @@ def test_rights_by_path() -> None:
 
 
 def test_a_corrupt_archive_is_refused() -> None:
-    """It checks its input like a server."""
+    """The fake validates an archive as a real server does."""
     bao, leader = restoring()
     with pytest.raises(RestoreRefusedError, match="failed to read"):
         bao.restore(leader, iter([ARCHIVE[:-9]]), len(ARCHIVE) - 9, force=True)
     assert not bao.cluster.applying
 
 
-def test_what_is_said_of_a_login() -> None:
-    """As configured in the cluster: its uses, and whether it may ask."""
+def test_token_lookup_and_members_follow_the_clusters_token_settings() -> None:
+    """The settings are the token's number of uses, its permission to look itself up, and its validity."""
     bao, leader = restoring()
     assert bao.look_up_token(leader) == TokenInfo(valid=True)
     assert bao.members(leader) == (ONE, TWO)
@@ -279,8 +269,8 @@ def test_what_is_said_of_a_login() -> None:
     assert bao.look_up_token(leader) == TokenInfo(valid=False)
 
 
-def test_what_was_accepted_may_be_lost() -> None:
-    """As if the leader dies: the next one has a later start of leadership, and the old data."""
+def test_a_dropped_restore_is_not_applied_and_a_new_leader_takes_over() -> None:
+    """This simulates a leader that dies after it has accepted the snapshot."""
     bao, leader = restoring()
     bao.cluster.looks_until_applied = 3
     before = bao.nodes()[0].leadership
@@ -300,8 +290,8 @@ def test_what_was_accepted_may_be_lost() -> None:
 
 
 @pytest.mark.parametrize("accepts", [True, False, None])
-def test_what_the_snapshots_data_accepts(accepts: bool | None) -> None:
-    """Its own credentials, or those of before."""
+def test_login_after_a_restore_fails_only_if_the_restored_data_rejects_it(accepts: bool | None) -> None:
+    """With `restored_accepts_login` set to None, the cluster accepts what it accepted before."""
     bao, leader = restoring()
     bao.cluster.restored_accepts_login = accepts
     send(bao, leader)

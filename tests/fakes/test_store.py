@@ -1,4 +1,4 @@
-"""A store that fails at a chosen moment: it fails there, with the effect that it should have."""
+"""`FaultyStore`: a fault fails the chosen call, and has the intended effect on the stored objects."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ ACTS: dict[Method, Act] = {
 
 
 def prepared(method: Method) -> MemoryStore:
-    """A store in which the method would succeed."""
+    """Return a store in which `method` would succeed."""
     store = MemoryStore()
     if method not in ("put", "create"):
         store.put(KEY, blocks(4))
@@ -32,8 +32,7 @@ def prepared(method: Method) -> MemoryStore:
 
 
 @pytest.mark.parametrize("method", ACTS)
-def test_fails_before(method: Method) -> None:
-    """A call fails without effect, and the next succeeds."""
+def test_a_plain_fault_fails_the_call_without_effect_and_the_next_call_succeeds(method: Method) -> None:
     inner = prepared(method)
     before = [(stored.key, stored.etag) for stored in inner.list("")]
     store = FaultyStore(inner, [Fault(method, ERROR)])
@@ -46,8 +45,7 @@ def test_fails_before(method: Method) -> None:
 
 
 @pytest.mark.parametrize("method", ["put", "create", "delete"])
-def test_fails_after(method: Method) -> None:
-    """A lost answer: the call took effect, and fails."""
+def test_a_lost_answer_fault_fails_the_call_after_it_has_taken_effect(method: Method) -> None:
     inner = prepared(method)
     with pytest.raises(StorageUnavailableError):
         ACTS[method](FaultyStore(inner, [Fault(method, ERROR, lost_answer=True)]))
@@ -55,8 +53,7 @@ def test_fails_after(method: Method) -> None:
 
 
 @pytest.mark.parametrize("after", [0, 1, 2 * MIB, 4 * MIB, 99 * MIB])
-def test_put_part_way(after: int) -> None:
-    """An upload fails after this many bytes: nothing is visible, and the source is closed."""
+def test_a_put_that_fails_after_n_bytes_stores_nothing_and_closes_its_source(after: int) -> None:
     inner = MemoryStore()
     closed: list[bool] = []
     sent: list[int] = []
@@ -78,8 +75,7 @@ def test_put_part_way(after: int) -> None:
     assert next(generator, None) is None
 
 
-def test_get_and_list_part_way() -> None:
-    """A read fails after this many bytes, a listing after this many objects."""
+def test_get_fails_after_n_bytes_and_list_after_n_objects() -> None:
     inner = MemoryStore()
     for name in "abc":
         inner.put(name, blocks(3))
@@ -93,8 +89,7 @@ def test_get_and_list_part_way() -> None:
     assert read(store, "a") == b"".join(blocks(3))
 
 
-def test_which_call() -> None:
-    """Faults apply to the n-th call, for any key or for one, and for as many in a row as configured."""
+def test_a_fault_selects_calls_by_number_repeat_count_and_key() -> None:
     faults = [Fault("head", ERROR, call=2, times=2), Fault("create", ERROR, key="b", call=2)]
     store = FaultyStore(MemoryStore(), faults)
     store.create("a", b"")
@@ -112,8 +107,7 @@ def test_which_call() -> None:
     store.create("b", b"")
 
 
-def test_one_of_many_deletions() -> None:
-    """Each of them may fail separately, and the others continue; an error of the whole call ends them all."""
+def test_delete_many_continues_past_a_storage_error_but_not_an_interrupt() -> None:
     inner = MemoryStore()
     for name in "abc":
         inner.create(name, b"")

@@ -1,4 +1,4 @@
-"""Our own HTTP requests: timeouts, and incomplete answers."""
+"""bao-backup's own HTTP client: timeouts, size limits, and incomplete responses."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ Act = Callable[[socket.socket], None]
 
 @contextmanager
 def serving(act: Act, context: ssl.SSLContext | None = None) -> Iterator[str]:
-    """A server that reads one request and does this then; without `act` that it never even accepts."""
+    """Yield the URL of a server that reads one request, and then calls `act` with the connection."""
     with socket.create_server(("127.0.0.1", 0)) as listening:
 
         def serve() -> None:
@@ -40,12 +40,12 @@ def serving(act: Act, context: ssl.SSLContext | None = None) -> Iterator[str]:
 
 
 def get_body(url: str, timeout: float = 60, context: ssl.SSLContext | None = None, **options: float) -> bytes:
-    """The body of the answer."""
+    """Send a GET request, and return the response's body."""
     return Client(lambda: context, proxy=None, **options).request("GET", url, timeout=timeout).body
 
 
 def saying(text: bytes, *more: bytes, between: float = 0) -> Act:
-    """Send this, and each of `more` after a while."""
+    """Return an action that sends `text`, and then each of `more` after a pause of `between` seconds."""
 
     def act(to: socket.socket) -> None:
         to.sendall(text)
@@ -66,16 +66,16 @@ def saying(text: bytes, *more: bytes, between: float = 0) -> Act:
     ],
 )
 @pytest.mark.parametrize("tls", [False, True])
-def test_a_whole_answer(tmp_path: Path, answer: bytes, tls: bool) -> None:
-    """By its length, in chunks, or to its end, whatever its status is."""
+def test_a_complete_response_is_read_in_each_framing_whatever_its_status(
+    tmp_path: Path, answer: bytes, tls: bool
+) -> None:
+    """The body is delimited by Content-Length, by chunks, or by the end of the connection."""
     authority = Authority(tmp_path)
     with serving(saying(answer), authority.server_context("server") if tls else None) as url:
         assert get_body(url, context=authority.client_context() if tls else None) == b"body"
 
 
-def test_an_answer_on_a_connection_that_stays_open() -> None:
-    """The answer ends after its length, without waiting for more data."""
-
+def test_a_response_ends_at_its_content_length_although_the_connection_stays_open() -> None:
     def act(to: socket.socket) -> None:
         to.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nbo")
         time.sleep(0.1)
@@ -98,8 +98,8 @@ def test_an_answer_on_a_connection_that_stays_open() -> None:
         b"",
     ],
 )
-def test_a_part_of_an_answer_is_none(answer: bytes) -> None:
-    """An incomplete answer is an error, and the request may have had its effect."""
+def test_a_truncated_response_raises_no_response_and_marks_the_request_as_sent(answer: bytes) -> None:
+    """The request may have taken effect."""
     with serving(saying(answer)) as url, pytest.raises(NoResponseError) as raised:
         get_body(url)
     assert isinstance(raised.value.cause, HTTPException)
@@ -107,8 +107,7 @@ def test_a_part_of_an_answer_is_none(answer: bytes) -> None:
 
 
 @pytest.mark.parametrize("part", DRIPPING)
-def test_an_answer_that_drips(part: str) -> None:
-    """The timeout also applies to an answer that arrives byte by byte, in any of its parts."""
+def test_the_timeout_also_applies_to_a_response_that_trickles_in_byte_by_byte(part: str) -> None:
     drops = saying(*DRIPPING[part], between=0.1)
     with serving(drops) as url:
         begun = time.monotonic()
@@ -117,8 +116,7 @@ def test_an_answer_that_drips(part: str) -> None:
         assert time.monotonic() - begun < 10
 
 
-def test_an_endless_answer_is_refused() -> None:
-    """An answer above the size limit is not read."""
+def test_a_response_above_the_size_limit_is_refused() -> None:
     endless = saying(b"HTTP/1.1 200 OK\r\n\r\n", *[b"x" * (1 << 20)] * 20)
     with (
         serving(endless) as url,
@@ -127,10 +125,9 @@ def test_an_endless_answer_is_refused() -> None:
         get_body(url)
 
 
-def test_the_connection_has_a_time_out_of_its_own(tmp_path: Path) -> None:
-    """The timeout for connecting is shorter than that for the answer."""
+def test_the_connect_timeout_limits_the_handshake_but_not_the_response(tmp_path: Path) -> None:
     context = Authority(tmp_path).client_context()
-    with socket.create_server(("127.0.0.1", 0)) as listening:  # connected by the system, never accepted
+    with socket.create_server(("127.0.0.1", 0)) as listening:  # the kernel connects; nothing accepts
         url = f"https://127.0.0.1:{listening.getsockname()[1]}/"
         begun = time.monotonic()
         with pytest.raises(NoResponseError, match="timed out") as raised:
@@ -146,8 +143,8 @@ def test_the_connection_has_a_time_out_of_its_own(tmp_path: Path) -> None:
         assert get_body(url, 60, connect_timeout=0.3) == b"body"
 
 
-def test_a_request_is_sent_as_it_is():
-    """A signature covers the URL. A redirect is an answer like any other."""
+def test_the_url_is_sent_unnormalised_and_a_redirect_is_returned_not_followed():
+    """A request's signature covers its URL."""
     target = "/a/../b%2f%7e?z=%2b&a"
     with HttpServer(lambda _: HttpResponse(307, headers={"Location": "/elsewhere"})) as server:
         assert Client().request("PUT", server.url + target, body=b"body", timeout=60).status == 307
@@ -155,15 +152,15 @@ def test_a_request_is_sent_as_it_is():
 
 
 @pytest.mark.parametrize(("path", "headers"), [("/a secret", {}), ("/", {"Token": "secret\nmore"})])
-def test_an_invalid_request_is_not_repeated_in_the_error(path, headers):
-    """The library's own error quotes it."""
+def test_the_error_for_an_invalid_path_or_header_does_not_quote_it(path, headers):
+    """The library's own error would quote it, and it may contain a secret."""
     with HttpServer(lambda _: HttpResponse()) as server, pytest.raises(NoResponseError) as raised:
         Client().request("GET", server.url + path, headers, timeout=60)
     assert "secret" not in f"{raised.value} {raised.value.__cause__} {raised.value.__context__}"
 
 
-def test_a_negative_chunk_does_not_lift_the_limit_of_the_servers_calls():
-    """They read through the same response class."""
+def test_a_negative_chunk_size_raises_instead_of_bypassing_the_read_limit():
+    """Calls to OpenBao and Vault read their responses through this same class."""
     ours, theirs = socket.socketpair()
     with ours, theirs, TimedResponse(ours) as response:
         theirs.sendall(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n-1\r\n" + b"x" * 1000)

@@ -1,4 +1,4 @@
-"""When requests share a connection, and when one is sent twice."""
+"""Keep-alive: when requests reuse a connection, and when a request is sent twice."""
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -21,8 +21,8 @@ def _get(kept, url, timeout=60):
 
 
 @pytest.mark.parametrize(("pause", "connections"), [(0, 1), (IDLE - 0.1, 1), (IDLE, 2)])
-def test_a_connection_is_shared_for_a_moment(pause, connections):
-    """Later, a firewall may have dropped it."""
+def test_a_connection_is_reused_only_within_the_keep_alive_time(pause, connections):
+    """After that time, a firewall may have dropped it."""
     now = 0
     kept = _client(lambda: now)
     with HttpServer(lambda _: FINE) as server:
@@ -32,8 +32,8 @@ def test_a_connection_is_shared_for_a_moment(pause, connections):
         assert server.connections == connections
 
 
-def test_a_request_that_meets_the_end_of_a_kept_connection_is_sent_again():
-    """Once: a new connection that fails is the host's failure."""
+def test_a_request_on_a_stale_connection_is_retried_once_on_a_new_one():
+    """If the new connection fails too, the host itself has failed."""
     answers = iter([FINE, HANG_UP, FINE, HANG_UP, HANG_UP])
     kept = _client()
     with HttpServer(lambda _: next(answers)) as server:
@@ -44,8 +44,8 @@ def test_a_request_that_meets_the_end_of_a_kept_connection_is_sent_again():
 
 
 @pytest.mark.parametrize(("status", "connections"), [(404, 1), (429, 2), (503, 2)])
-def test_a_retry_may_reach_another_node(status, connections):
-    """A balancer chooses one for each connection."""
+def test_a_connection_is_reused_after_a_404_but_not_after_a_429_or_503(status, connections):
+    """A load balancer picks a node for each connection, so a retry on a new one may reach another node."""
     kept = _client()
     with HttpServer(lambda _: HttpResponse(status)) as server:
         for _ in range(2):
@@ -53,8 +53,8 @@ def test_a_retry_may_reach_another_node(status, connections):
         assert server.connections == connections
 
 
-def test_a_write_is_never_sent_twice():
-    """Not even if it meets the end of a kept connection."""
+def test_without_retry_stale_a_request_on_a_stale_connection_is_not_resent():
+    """Writes use this setting, because they must never be sent twice."""
     answers, kept = iter([FINE, HANG_UP]), _client(repeat=False)
     with HttpServer(lambda _: next(answers)) as server:
         _get(kept, server.url)
@@ -63,7 +63,7 @@ def test_a_write_is_never_sent_twice():
     assert (len(server.requests), raised.value.sent) == (2, True)
 
 
-def test_a_timeout_is_not_waited_for_twice():
+def test_a_timeout_on_a_reused_connection_is_not_retried():
     """Retries are the caller's decision."""
     kept, ended = _client(), threading.Event()
     with HttpServer(lambda request: (request.path == "/" or ended.wait(60)) and FINE) as server:
@@ -74,8 +74,7 @@ def test_a_timeout_is_not_waited_for_twice():
         assert server.connections == 1
 
 
-def test_threads_get_their_own_answers():
-    """Two requests that are under way at once never share a connection."""
+def test_concurrent_requests_use_separate_connections_and_get_their_own_responses():
     both, kept = threading.Barrier(2, timeout=60), _client()
 
     def answer(request):

@@ -1,4 +1,4 @@
-"""Libraries that connect by themselves, inside `guarded`."""
+"""Libraries that open their own connections, inside `enforce_network_rules`."""
 
 import gzip
 import socket
@@ -13,13 +13,13 @@ from tests.harness.http_server import HttpResponse, HttpServer
 
 from bao_backup.net.library_guard import MAX_LIBRARY_RESPONSE_BYTES, enforce_network_rules
 
-#: More than the limit and the buffers of the sockets together.
+#: More than the response limit and the socket buffers together.
 ENDLESS = 64 << 20
 
 
 @contextmanager
 def flooding(start, line):
-    """The port of a server that repeats a line, and a list that gets how many bytes it could send."""
+    """Start a server that repeats a line. Yield its port, and a list that receives the bytes-sent count."""
     sent = []
 
     def serve():
@@ -47,15 +47,14 @@ def flooding(start, line):
     ],
     ids=["http", "a negative chunk", "mail"],
 )
-def test_an_endless_reply_is_not_read(url, start, line):
-    """The notification fails, long before the server has sent all."""
+def test_a_notification_fails_early_if_the_http_or_smtp_reply_is_endless(url, start, line):
     with flooding(start, line) as (port, sent), enforce_network_rules(60):
         assert not apprise.Apprise.instantiate(url.format(port)).notify("text")
     assert 0 < sent[0] < ENDLESS
 
 
-def test_a_reply_is_not_inflated():
-    """Nobody asks for compression, and a small answer stays small."""
+def test_a_guarded_library_neither_requests_nor_decompresses_gzip():
+    """A small compressed response could otherwise expand beyond the size limit."""
     packed = gzip.compress(bytes(4 * MAX_LIBRARY_RESPONSE_BYTES))
     with HttpServer(lambda _: HttpResponse(200, packed, {"Content-Encoding": "gzip"})) as server:
         with enforce_network_rules(60) as outcomes:
@@ -66,8 +65,8 @@ def test_a_reply_is_not_inflated():
 
 
 @pytest.mark.parametrize("variable", ["SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "OTHER"])
-def test_whose_cas_count(variable, monkeypatch, tmp_path):
-    """Ours, and those of the library. `verify=no` in a URL still works."""
+def test_a_guarded_library_trusts_ssl_cert_file_and_requests_ca_bundle(variable, monkeypatch, tmp_path):
+    """The first variable is bao-backup's, and the second the library's. `verify=no` in a URL still works."""
     authority = Authority(tmp_path)
     monkeypatch.setenv(variable, str(authority.ca_file))
     with (

@@ -1,4 +1,4 @@
-"""No module of the source can send a request, or log in to a cloud, beside the rules."""
+"""No source module can bypass the network rules to send a request or log in to a cloud."""
 
 import ast
 import re
@@ -14,11 +14,11 @@ GUARD, PROXY = "bao_backup.net.library_guard", "bao_backup.net.proxy"
 TRANSPORT = "bao_backup.adapters.storage.credentials.transport"
 VARIABLE = "a proxy variable"
 
-#: What connects or chooses a proxy by itself, and the only places that may name it.
+#: APIs that connect or choose a proxy on their own, and the only modules that may use them.
 HOMES = {
     r"urllib\.request|httpx|httplib2|urllib\.urlopen|asyncio\.open_connection": (),
     r"urllib3|socks": ("net/",),
-    # The server's connection carries snapshots.
+    # The server has a connection class of its own, because it carries snapshots.
     r"http\.client\.HTTPS?Connection|socket\.create_connection": (
         "adapters/openbao/connection.py",
         "adapters/openbao/proxy.py",
@@ -28,12 +28,12 @@ HOMES = {
         "adapters/openbao/connection.py",
     ),
     r"aiohttp|kubernetes_asyncio\.client\.rest": ("adapters/kubernetes/api/",),
-    # They try one identity after the other. Only a person at a terminal asks a seal's key service.
+    # These try one identity after another. Only a user at a terminal calls a seal's key service.
     r"google\.auth\.default|(DefaultAzure|ChainedToken)Credential\(\)": ("adapters/keys/key_services.py",),
     r"google\.auth\.transport": (),
     VARIABLE: ("net/proxy.py",),
 }
-#: Libraries that connect, and what a user of theirs must build on.
+#: Libraries that open connections, and what a module that uses them must also use.
 COMPANIONS = {
     r"apprise|requests|smtplib|google\.cloud|azure\.keyvault": GUARD,
     r"boto3|ApiClient\(\)": PROXY,
@@ -46,7 +46,7 @@ COMPANIONS = {
 
 @cache
 def names():
-    """For each module, the dotted names that it imports, uses or loads by their text, and what it calls."""
+    """Return, for each module, the dotted names that it imports, uses, calls, or loads dynamically."""
     found = {}
     for file in SOURCE.rglob("*.py"):
         found[str(file.relative_to(SOURCE))] = set(names_in(ast.parse(file.read_text())))
@@ -54,7 +54,7 @@ def names():
 
 
 def names_in(tree):
-    """Also those in functions."""
+    """Yield the names that a syntax tree imports, uses or calls, including those inside functions."""
     for node in ast.walk(tree):
         match node:
             case ast.Import():
@@ -77,22 +77,22 @@ def names_in(tree):
 
 
 def users(pattern):
-    """The modules that name this, or something below it."""
+    """Return the modules that use a name matching `pattern`, or a name below it."""
     wanted = re.compile(rf"({pattern})(\..*)?")
     return {module for module, used in names().items() if any(map(wanted.fullmatch, used))}
 
 
 @pytest.mark.parametrize("pattern", HOMES)
-def test_only_its_home_connects(pattern):
-    """Use `net.client.Client`, `net.proxy.proxy_for` or `net.tls.trusting`."""
+def test_low_level_network_apis_are_used_only_by_their_designated_modules(pattern):
+    """Other modules must use `net.client.Client`, `net.proxy.proxy_for` or `net.tls.create_tls_context`."""
     homes = HOMES[pattern]
     assert {module for module in users(pattern) if not module.startswith(homes)} == set()
     assert bool(users(pattern)) is bool(homes)
 
 
 @pytest.mark.parametrize("pattern", COMPANIONS)
-def test_a_library_that_connects_is_held_to_the_rules(pattern):
-    """Its user gives it our transport or proxy, or calls it inside `guarded`."""
+def test_a_module_that_uses_a_network_library_also_uses_our_guard_or_transport(pattern):
+    """The module gives the library our transport or proxy, or calls it inside `enforce_network_rules`."""
     subjects = {module for module in users(pattern) if not module.startswith("net/")}
     assert subjects
     assert subjects - users(COMPANIONS[pattern]) == set()

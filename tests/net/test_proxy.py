@@ -1,4 +1,4 @@
-"""The choice of a proxy, with the rules of all programs that read the variables."""
+"""Choosing and using a proxy, with the conventions of the other programs that read the proxy variables."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ NAMES = ("http_proxy", "https_proxy", "all_proxy", "no_proxy")
 
 @pytest.fixture(autouse=True)
 def no_proxies(monkeypatch: pytest.MonkeyPatch) -> None:
-    """None of this machine's own."""
+    """Remove this machine's proxy variables from the environment."""
     for name in NAMES:
         monkeypatch.delenv(name, raising=False)
         monkeypatch.delenv(name.upper(), raising=False)
@@ -51,10 +51,10 @@ def no_proxies(monkeypatch: pytest.MonkeyPatch) -> None:
     ],
 )
 @pytest.mark.parametrize("of_the_target", [False, True])
-def test_excluded(
+def test_each_form_of_no_proxy_bypasses_the_proxy_only_for_matching_hosts(
     monkeypatch: pytest.MonkeyPatch, excluded: str, url: str, direct: bool, of_the_target: bool
 ) -> None:
-    """NO_PROXY in all of its forms, for the environment's proxy and for the target's own."""
+    """NO_PROXY applies both to the environment's proxy and to one that the target configures."""
     monkeypatch.setenv("NO_PROXY", excluded)
     if not of_the_target:
         monkeypatch.setenv("HTTPS_PROXY", PROXY)
@@ -63,8 +63,10 @@ def test_excluded(
     assert (proxy and proxy.url) == (None if direct else PROXY)
 
 
-def test_the_environments(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each scheme has its variable. ALL_PROXY is the default, and a proxy's scheme is optional."""
+def test_a_url_uses_its_schemes_proxy_variable_and_falls_back_to_all_proxy(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """A proxy URL without a scheme means http."""
     monkeypatch.setenv("HTTPS_PROXY", "secure.example:1")
     monkeypatch.setenv("ALL_PROXY", PROXY)
     assert proxy_for("https://s3.example").url == "http://secure.example:1"
@@ -81,8 +83,8 @@ def test_the_environments(monkeypatch: pytest.MonkeyPatch) -> None:
         ("socks5h://user:secret@proxy", "proxy:1080"),
     ],
 )
-def test_a_password_is_not_shown(url, shown):
-    """Errors name a proxy by its host and port, whose default is that of the proxy's scheme."""
+def test_a_proxy_is_shown_as_host_and_port_without_its_password(url, shown):
+    """The default port is that of the proxy's scheme."""
     proxy = parse_proxy("HTTPS_PROXY", url)
     assert (str(proxy), "secret" in repr(proxy)) == (shown, False)
 
@@ -97,8 +99,7 @@ def test_a_password_is_not_shown(url, shown):
         "http://",
     ],
 )
-def test_an_invalid_proxy(url, monkeypatch):
-    """The error names the variable, and nothing of its value."""
+def test_an_invalid_proxy_url_is_refused_naming_the_variable_but_not_the_value(url, monkeypatch):
     monkeypatch.setenv("HTTPS_PROXY", url)
     with pytest.raises(ConfigurationError, match="HTTPS_PROXY") as raised:
         proxy_for("https://s3.example")
@@ -107,8 +108,11 @@ def test_an_invalid_proxy(url, monkeypatch):
 
 @pytest.mark.parametrize("scheme", ["http", "https"])
 @pytest.mark.parametrize("proxy_has_tls", [False, True])
-def test_through_an_http_proxy(scheme, proxy_has_tls, tmp_path):
-    """Only the proxy knows the name. Through a tunnel, the host never sees the proxy's password."""
+def test_requests_reach_the_host_through_an_http_or_https_proxy(scheme, proxy_has_tls, tmp_path):
+    """Only the proxy can resolve the host's name.
+
+    Through a tunnel, the host never sees the proxy's password.
+    """
     authority = Authority(tmp_path)
     of_host = authority.server_context("host", ("host.test",)) if scheme == "https" else None
     of_proxy = authority.server_context("proxy") if proxy_has_tls else None
@@ -128,8 +132,7 @@ def test_through_an_http_proxy(scheme, proxy_has_tls, tmp_path):
 
 
 @pytest.mark.parametrize("scheme", ["http", "https"])
-def test_a_proxy_that_is_not_trusted_gets_no_password(scheme, tmp_path):
-    """Its certificate is verified like any other."""
+def test_a_proxy_with_an_untrusted_certificate_gets_no_request_or_password(scheme, tmp_path):
     with HttpServer(lambda _: HttpResponse(), context=Authority(tmp_path).server_context("proxy")) as proxy:
         client = Client(proxy=proxy.url.replace("//", "//me:secret@"))
         with pytest.raises(
@@ -139,8 +142,7 @@ def test_a_proxy_that_is_not_trusted_gets_no_password(scheme, tmp_path):
     assert not proxy.requests
 
 
-def test_a_proxy_that_opens_no_tunnel():
-    """The error has its status."""
+def test_a_refused_tunnel_fails_with_the_proxys_status_and_counts_as_not_sent():
     with (
         HttpServer(lambda _: HttpResponse(407)) as proxy,
         pytest.raises(NoResponseError, match="407") as raised,
@@ -149,8 +151,8 @@ def test_a_proxy_that_opens_no_tunnel():
     assert not raised.value.sent
 
 
-def test_a_host_with_an_international_name():
-    """A webhook's URL has it escaped."""
+def test_a_percent_encoded_international_host_is_sent_to_the_proxy_as_punycode():
+    """A webhook's URL contains such a host percent-encoded."""
     with HttpServer(lambda _: HttpResponse(407)) as proxy, pytest.raises(NoResponseError):
         Client(proxy=proxy.url).request("GET", "https://b%C3%BCcher.test/", timeout=60)
     assert proxy.requests[0].target == "xn--bcher-kva.test:443"

@@ -1,4 +1,4 @@
-"""The recorded answers of a real OpenBao 2.4.4, by name: `tests/data/openbao-2.4.4/answers.json`."""
+"""The recorded responses of a real OpenBao 2.4.4, from `tests/data/openbao-2.4.4/answers.json`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ ANSWERS = Path(__file__).parents[2] / "data" / "openbao-2.4.4" / "answers.json"
 
 @dataclass(frozen=True)
 class Recorded:
-    """A request and the answer to it."""
+    """A recorded request and its response."""
 
     name: str
     method: str
@@ -25,7 +25,7 @@ class Recorded:
 
 
 def recorded() -> list[Recorded]:
-    """All records, in the order of their calls."""
+    """Return all recorded calls, in the order in which they were made."""
     return [
         Recorded(
             name=name,

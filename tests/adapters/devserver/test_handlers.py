@@ -1,4 +1,4 @@
-"""The development server gives the recorded answers of a real OpenBao 2.4.4 to every recorded call."""
+"""The development server responds to every recorded call as a real OpenBao 2.4.4 did."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 from bao_backup.core.snapshot.reader import ArchiveReader
 
 CALLS = recorded()
-#: What differs from server to server, and from call to call: only its type is compared.
+#: Fields that differ between servers or calls: only their types are compared.
 VARYING = {
     "accessor",
     "active_time",
@@ -41,7 +41,7 @@ VARYING = {
 
 @pytest.fixture
 def server(call: Recorded) -> Iterator[DevelopmentServer]:
-    """A server in the state in which the recorded one was at that call."""
+    """A development server in the state that the real server had for this call."""
     cluster = DevelopmentCluster(initialised="uninitialised" not in call.name)
     cluster.logins.users["backup"] = "fixture-password"
     cluster.logins.app_roles["77be5c5e-db40-48b5-0c15-34dbdedfe919"] = "47bb6caf-c149-6112-0ac0-7301db1534a2"
@@ -53,7 +53,7 @@ def server(call: Recorded) -> Iterator[DevelopmentServer]:
 
 
 def token_for(call: Recorded, cluster: DevelopmentCluster) -> str:
-    """The equivalent of the token in the recorded call."""
+    """Return a token of `cluster` that is equivalent to the one in the recorded call."""
     if not call.with_token:
         return ""
     if "wrong token" in call.name:
@@ -69,7 +69,10 @@ def token_for(call: Recorded, cluster: DevelopmentCluster) -> str:
 
 
 def body_for(call: Recorded, server: DevelopmentServer) -> bytes:
-    """The recorded body; for a restore a snapshot of this very server, cut or whole as recorded."""
+    """Return the recorded request body.
+
+    A restore gets this server's own snapshot, truncated if recorded so.
+    """
     if call.body is None:
         return b""
     if not call.name.startswith("restore"):
@@ -85,7 +88,7 @@ def body_for(call: Recorded, server: DevelopmentServer) -> bytes:
 def call_api(
     server: DevelopmentServer, method: str, path: str, token: str, body: bytes = b""
 ) -> tuple[int, Message, bytes]:
-    """One call: the answer's status, headers and body."""
+    """Send one request, and return the response's status, headers and body."""
     connection = HTTPConnection(server.address.removeprefix("http://"), timeout=60)
     with contextlib.closing(connection):
         connection.request(method, path, body or None, {"X-Vault-Token": token} if token else {})
@@ -109,8 +112,10 @@ def compare(real: Any, ours: Any, key: str) -> None:
 
 
 @pytest.mark.parametrize("call", CALLS, ids=[call.name for call in CALLS])
-def test_as_recorded(call: Recorded, server: DevelopmentServer) -> None:
-    """Status, headers, the body's shape, and every value that does not vary, are the real server's."""
+def test_each_recorded_call_gets_the_response_of_the_real_server(
+    call: Recorded, server: DevelopmentServer
+) -> None:
+    """Status, headers, the body's structure, and all values that do not vary are compared."""
     token, sent = token_for(call, server.cluster), body_for(call, server)
     status, headers, body = call_api(server, call.method, call.path, token, sent)
     assert status == call.status

@@ -1,4 +1,4 @@
-"""What the development server does besides answering single calls."""
+"""The development server beyond single calls: snapshots, restores, restarts and leadership."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ MIB = 1 << 20
 
 @pytest.fixture
 def cluster() -> DevelopmentCluster:
-    """One node, with a secret."""
+    """A cluster of one node that holds one secret."""
     cluster = DevelopmentCluster()
     cluster.write("app/1", {"password": "before"})
     return cluster
@@ -35,13 +35,13 @@ def cluster() -> DevelopmentCluster:
 
 @pytest.fixture
 def server(cluster: DevelopmentCluster) -> Iterator[DevelopmentServer]:
-    """It serves."""
+    """A running server of that cluster."""
     with DevelopmentServer(cluster, port=free_ports(1)[0]) as server:
         yield server
 
 
 def begin(server: DevelopmentServer, folder: Path) -> SnapshotStream:
-    """A snapshot as root."""
+    """Start a snapshot with the root token, and return its stream."""
     (folder / "token").write_text(server.cluster.root_token, encoding="utf-8")
     bao = HttpBao(settings_for(server.address, folder=folder, method=AuthMethod.TOKEN))
     leader = bao.find_leader()
@@ -50,21 +50,22 @@ def begin(server: DevelopmentServer, folder: Path) -> SnapshotStream:
 
 
 def prove(archive: bytes) -> Contents:
-    """The verified contents of an archive."""
+    """Verify an archive, and return its contents."""
     reader = ArchiveReader()
     reader.feed(archive)
     return reader.finish()
 
 
 def restore(server: DevelopmentServer, archive: bytes, path: str = "snapshot") -> int:
-    """The status of an upload."""
+    """Upload an archive for a restore, and return the HTTP status."""
     url = f"{server.address}/v1/sys/storage/raft/{path}"
     headers = {"X-Vault-Token": server.cluster.root_token}
     return client.request("POST", url, body=archive, headers=headers).status
 
 
-def test_inventory(server: DevelopmentServer, tmp_path: Path) -> None:
-    """A snapshot reads like a real one: areas, seal, barrier term, version; no secret in plain."""
+def test_a_snapshot_has_the_areas_seal_term_and_version_of_a_real_one(
+    server: DevelopmentServer, tmp_path: Path
+) -> None:
     archive = b"".join(begin(server, tmp_path))
     contents = prove(archive)
     areas = {area.name.partition("/")[0] for area in contents.inventory.areas}
@@ -78,8 +79,7 @@ def test_inventory(server: DevelopmentServer, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("padding", [0, 1, 64 << 10, 3 * MIB + 1])
-def test_padding(padding: int, tmp_path: Path) -> None:
-    """Snapshots can be made larger, with data that does not compress."""
+def test_padding_enlarges_a_snapshot_with_incompressible_data(padding: int, tmp_path: Path) -> None:
     with DevelopmentServer(DevelopmentCluster(padding=padding)) as server:
         archive = b"".join(begin(server, tmp_path))
     contents = prove(archive)
@@ -87,8 +87,9 @@ def test_padding(padding: int, tmp_path: Path) -> None:
     assert contents.size > padding
 
 
-def test_restore(server: DevelopmentServer, tmp_path: Path) -> None:
-    """A snapshot that is put back brings the secrets of its time back."""
+def test_a_restore_reverts_the_secrets_to_those_in_the_snapshot(
+    server: DevelopmentServer, tmp_path: Path
+) -> None:
     archive = b"".join(begin(server, tmp_path))
     server.cluster.write("app/1", {"password": "after"})
     server.cluster.write("app/2", {"password": "later"})
@@ -98,16 +99,18 @@ def test_restore(server: DevelopmentServer, tmp_path: Path) -> None:
     }
 
 
-def test_restore_of_another_cluster(server: DevelopmentServer, tmp_path: Path) -> None:
-    """A snapshot of another cluster is refused, and nothing changes."""
+def test_restoring_another_clusters_snapshot_returns_400_and_keeps_the_secret(
+    server: DevelopmentServer, tmp_path: Path
+) -> None:
     with DevelopmentServer(DevelopmentCluster()) as other:
         archive = b"".join(begin(other, tmp_path))
     assert restore(server, archive) == 400
     assert server.cluster.secrets["app/1"].data == {"password": "before"}
 
 
-def test_a_stopped_server_comes_back(server: DevelopmentServer, tmp_path: Path) -> None:
-    """A stopped server can be started again on its port, and keeps its data."""
+def test_a_stopped_server_restarts_on_the_same_port_with_its_data(
+    server: DevelopmentServer, tmp_path: Path
+) -> None:
     address = server.address
     assert b"".join(begin(server, tmp_path))
     server.stop()
@@ -119,8 +122,7 @@ def test_a_stopped_server_comes_back(server: DevelopmentServer, tmp_path: Path) 
     assert "app/1" in server.cluster.secrets
 
 
-def test_rate(tmp_path: Path) -> None:
-    """Snapshots go at the rate that is set, from the moment that it is set."""
+def test_a_rate_set_on_a_running_server_throttles_the_snapshot(tmp_path: Path) -> None:
     with DevelopmentServer(DevelopmentCluster(padding=2 * MIB, level=0)) as server:
         server.rate = 4 * MIB
         begun = time.monotonic()
@@ -129,8 +131,7 @@ def test_rate(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("way", ["stop", "seal"])
-def test_a_stream_is_cut(way: str, tmp_path: Path) -> None:
-    """A server that is stopped or sealed does not finish its snapshots."""
+def test_stopping_or_sealing_the_server_cuts_off_a_running_snapshot(way: str, tmp_path: Path) -> None:
     with DevelopmentServer(DevelopmentCluster(padding=8 * MIB)) as server:
         server.rate = 2 * MIB
         stream = iter(begin(server, tmp_path))
@@ -143,8 +144,7 @@ def test_a_stream_is_cut(way: str, tmp_path: Path) -> None:
             list(stream)
 
 
-def test_a_majority_leads(tmp_path: Path) -> None:
-    """Two of three nodes have a leader, one alone has none."""
+def test_two_of_three_nodes_elect_a_leader_but_one_alone_does_not(tmp_path: Path) -> None:
     cluster = DevelopmentCluster(3)
     servers = [DevelopmentServer(cluster, number, port=port) for number, port in enumerate(free_ports(3))]
     for server in servers:
@@ -165,8 +165,7 @@ def test_a_majority_leads(tmp_path: Path) -> None:
             server.stop()
 
 
-def test_serve(tmp_path: Path) -> None:
-    """The command prints where it listens and how to log in, and ends when it is stopped."""
+def test_serve_development_prints_a_working_address_and_login_and_can_be_stopped(tmp_path: Path) -> None:
     lines: list[str] = []
     printed, stop = threading.Event(), threading.Event()
 
@@ -193,8 +192,9 @@ def test_serve(tmp_path: Path) -> None:
     assert address.startswith("http://127.0.0.1:")
 
 
-def test_a_restore_brings_tokens_and_policies_back(server: DevelopmentServer, tmp_path: Path) -> None:
-    """After a restore, older tokens and policies are valid again, and newer tokens are not."""
+def test_a_restore_revives_a_revoked_token_and_drops_newer_tokens_and_policies(
+    server: DevelopmentServer, tmp_path: Path
+) -> None:
     older = server.cluster.grant(("default",))
     archive = b"".join(begin(server, tmp_path))
     younger = server.cluster.grant(("default",))
@@ -208,11 +208,10 @@ def test_a_restore_brings_tokens_and_policies_back(server: DevelopmentServer, tm
     assert server.cluster.index > index
 
 
-def test_a_forced_restore_of_another_cluster(server: DevelopmentServer, tmp_path: Path) -> None:
-    """A forced restore seals the server.
-
-    Only the other cluster's key opens it, and then it has all of that data.
-    """
+def test_a_forced_restore_of_another_clusters_snapshot_seals_the_server(
+    server: DevelopmentServer, tmp_path: Path
+) -> None:
+    """Only the other cluster's key unseals the server, which then has that cluster's identity and data."""
     cluster = server.cluster
     other = DevelopmentCluster()
     other.write("app/9", {"password": "theirs"})
@@ -229,8 +228,9 @@ def test_a_forced_restore_of_another_cluster(server: DevelopmentServer, tmp_path
     assert prove(b"".join(begin(server, tmp_path))).inventory.entries > 0
 
 
-def test_a_slow_restore(server: DevelopmentServer, tmp_path: Path) -> None:
-    """The call returns at once. Then the leader does not respond until the snapshot is applied."""
+def test_a_slow_restore_returns_first_and_blocks_requests_until_it_is_applied(
+    server: DevelopmentServer, tmp_path: Path
+) -> None:
     cluster = server.cluster
     archive = b"".join(begin(server, tmp_path))
     cluster.write("app/1", {"password": "after"})

@@ -1,4 +1,4 @@
-"""Only a server with nothing but a loopback interface passes."""
+"""The isolation check of a drill passes only if the server's network has nothing but a loopback interface."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ NAMESPACE = ("unshare", "--user", "--map-root-user", "--net")
 
 @contextmanager
 def listener(folder: Path, *start: str, interface: str = "") -> Iterator[socket.socket]:
-    """A connection to a process that this command started."""
+    """Start a listener with the command prefix `start`, and yield a connection to it."""
     place = folder / "socket"
     process = subprocess.Popen(
         [*start, sys.executable, "-c", LISTENER, str(place), *filter(None, [interface])]
@@ -48,21 +48,19 @@ def listener(folder: Path, *start: str, interface: str = "") -> Iterator[socket.
 
 
 @pytest.mark.system
-def test_a_network_of_its_own_passes(tmp_path: Path) -> None:
-    """There is only a loopback interface."""
+def test_a_process_in_a_loopback_only_network_namespace_counts_as_isolated(tmp_path: Path) -> None:
     with listener(tmp_path, *NAMESPACE) as stream:
         verify_isolation(stream)
 
 
 @pytest.mark.system
-def test_the_same_network_does_not(tmp_path: Path) -> None:
-    """A process that was started as any other."""
+def test_a_process_in_the_callers_network_is_refused_as_not_isolated(tmp_path: Path) -> None:
     with listener(tmp_path) as stream, pytest.raises(NotIsolatedError, match="shares the network"):
         verify_isolation(stream)
 
 
 @pytest.mark.system
-def test_another_interface_does_not(tmp_path: Path) -> None:
+def test_a_namespace_with_a_second_interface_is_refused_as_not_isolated(tmp_path: Path) -> None:
     """Another interface may lead out of the namespace."""
     with (
         listener(tmp_path, *NAMESPACE, interface="way-out") as stream,

@@ -1,4 +1,4 @@
-"""A dynamically linked program runs in a root directory that has nothing else of this machine."""
+"""Running a dynamically linked program in a root directory that contains only its libraries."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from bao_backup.adapters.drill.programs import Executable
 
 
 @pytest.mark.system
-def test_a_program_with_shared_libraries(tmp_path: Path) -> None:
-    """`echo` stands in for the server: it prints its arguments. Without the copies it does not start."""
+def test_a_confined_program_starts_once_its_shared_libraries_are_copied(tmp_path: Path) -> None:
+    """`echo` stands in for the server, and prints its arguments."""
     echo = shutil.which("echo")
     command = [*NAMESPACE, sys.executable, "-m", confined.__name__, str(tmp_path), echo]
     assert "cannot execute" in subprocess.run(command, capture_output=True, text=True, check=False).stderr

@@ -1,4 +1,4 @@
-"""A server that fails by itself is told from one that this machine stops."""
+"""Telling a drill server's own failure from one that the host machine caused."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 
 from bao_backup.adapters.drill.isolated_server import ServerMonitor
 
-#: As OpenBao 2.7.2 and Vault 2.0.1 write it.
+#: The log line as OpenBao 2.7.2 and Vault 2.0.1 write it.
 GAVE_UP = '2026-12-25T21:05:18.793Z [ERROR] core: post-unseal setup failed: error="{}"'
 FULL = "[ERROR] storage.raft: failed to commit logs: error=write /data/raft.db: no space left on device"
 
@@ -30,8 +30,10 @@ FULL = "[ERROR] storage.raft: failed to commit logs: error=write /data/raft.db: 
         ("[ERROR] core: read-only post-unseal setup failed: error=x", "", None, None),
     ],
 )
-def test_trouble(tmp_path: Path, log: str, end: str, words: str | None, *, of_machine: bool | None) -> None:
-    """From the process and from its log. What an earlier start wrote does not count."""
+def test_exit_status_and_log_show_whether_the_server_or_the_host_is_at_fault(
+    tmp_path: Path, log: str, end: str, words: str | None, *, of_machine: bool | None
+) -> None:
+    """Harmless log lines, and lines from an earlier start of the server, are ignored."""
     earlier = f"{FULL}\n"
     (tmp_path / "log").write_text(f"{earlier}{log}\n")
     with subprocess.Popen(["sh", "-c", end or "read _"], stdin=subprocess.PIPE) as process:

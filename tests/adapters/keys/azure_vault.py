@@ -1,4 +1,4 @@
-"""A vault on loopback that encrypts and decrypts like Azure Key Vault, with a managed identity.
+"""A mock of Azure Key Vault on loopback, with a managed identity. It wraps and unwraps keys.
 
 It uses TLS, because Azure's library sends no token without it.
 """
@@ -21,7 +21,7 @@ RSA_OAEP_256 = padding.OAEP(padding.MGF1(hashes.SHA256()), hashes.SHA256(), None
 
 
 class AzureVault(HttpServer):
-    """Has one version of one RSA key. `asked` has the paths that were requested with a token."""
+    """A vault with one version of one RSA key. `requested_paths` lists the authenticated requests."""
 
     def __init__(self, tls: ssl.SSLContext) -> None:
         self._key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
@@ -31,11 +31,11 @@ class AzureVault(HttpServer):
         super().__init__(self._route, context=tls)
 
     def wrap(self, data: bytes) -> bytes:
-        """The data encrypted with the key."""
+        """Return the data encrypted with the vault's key."""
         return self._key.public_key().encrypt(data, RSA_OAEP_256)
 
     def answer(self, path: str, body: bytes) -> tuple[int, dict[str, Any]]:
-        """Status and content for a request with a token. A path without a version means the newest one."""
+        """Return status and body for an authenticated request. A path without a version means the newest."""
         self.requested_paths.append(path)
         version = f"{KEY}/{VERSION}"
         kid = self.url + version
@@ -58,7 +58,7 @@ class AzureVault(HttpServer):
         return 200, {"kid": kid, "value": as_text(changed)}
 
     def identify(self) -> tuple[int, dict[str, Any]]:
-        """A token of the managed identity."""
+        """Return status and body for a request for the managed identity's token."""
         if not self.has_identity:
             return 400, {"statusCode": 400, "message": "no identity"}
         token = {"access_token": TOKEN, "expires_on": "4102444800", "token_type": "Bearer"}
@@ -76,7 +76,7 @@ class AzureVault(HttpServer):
 
 
 def as_text(value: bytes) -> str:
-    """Bytes as Azure writes them: base64url without padding."""
+    """Encode bytes as Azure does: base64url without padding."""
     return urlsafe_b64encode(value).decode().rstrip("=")
 
 

@@ -1,4 +1,4 @@
-"""A server on loopback that decrypts one data key like AWS KMS and Google Cloud KMS."""
+"""A mock of AWS KMS and Google Cloud KMS on loopback, which decrypts one data key."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ GOOGLE_KEY = "projects/p/locations/global/keyRings/r/cryptoKeys/k"
 
 
 class KeyService(HttpServer):
-    """Decrypts `wrapped` to `key`; `denied` makes it refuse the caller."""
+    """A key service that decrypts `wrapped` to `key`, or refuses the caller if `denied` is set."""
 
     def __init__(self, key: bytes, wrapped: bytes = b"the wrapped data key") -> None:
         self.wrapped = wrapped
         self.denied = False
-        #: Google's key version is disabled.
+        #: Whether Google's key version is disabled.
         self.disabled = False
         #: The Authorization header of the last request.
         self.authorization = ""

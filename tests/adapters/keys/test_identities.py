@@ -1,4 +1,4 @@
-"""Identities as the real programs write them, and as people save them."""
+"""Reading age and SSH identities, as the real programs write them and as users save them."""
 
 import subprocess
 import textwrap
@@ -13,7 +13,7 @@ from bao_backup.wiring import load_identities
 
 pytestmark = pytest.mark.system
 
-#: Only their beginnings are looked at. Debian's age is older than post-quantum keys.
+#: Made-up keys, since only their prefixes are checked. Debian's age predates post-quantum keys.
 OTHERS = {
     "a post-quantum key": "AGE-SECRET-KEY-PQ-1QQQQQQQQ",
     "a key for an age plugin": "AGE-PLUGIN-YUBIKEY-1QQQQQQQQ",
@@ -21,13 +21,13 @@ OTHERS = {
 
 
 def run(package, program, *arguments):
-    """The output of a real program."""
+    """Run a program of a Debian package, and return its output."""
     command = [debian.require(package, program), *map(str, arguments)]
     return subprocess.run(command, capture_output=True, check=True, text=True).stdout
 
 
 def rewrite(owner, form, passphrase=""):
-    """Let ssh-keygen write the key in another form."""
+    """Rewrite the key in another format with ssh-keygen."""
     run("openssh-client", "ssh-keygen", "-p", "-m", form, "-P", "", "-N", passphrase, "-f", owner.identity)
 
 
@@ -38,7 +38,7 @@ def opens(owner):
 
 
 def refusal(file):
-    """The error for a file, which repeats none of its long lines."""
+    """Return the error message for an identity file, and check that it quotes no key material."""
     with pytest.raises(IdentityError) as raised:
         load_identities([file])
     lines = [line for line in file.read_text("latin-1").splitlines() if len(line) > 40]
@@ -47,8 +47,8 @@ def refusal(file):
 
 
 @pytest.mark.parametrize("form", ["RFC4716", "PEM", "PKCS8"])
-def test_each_form_of_an_rsa_key(tmp_path, form):
-    """Age reads all three."""
+def test_an_rsa_key_decrypts_in_each_format_but_is_refused_with_a_passphrase(tmp_path, form):
+    """The age program reads all three formats, too."""
     owner = key_pair(tmp_path / "key", "rsa")
     rewrite(owner, form)
     assert age("-d", "-i", owner.identity, data=age("-r", owner.recipient, data=b"x")) == b"x"
@@ -59,16 +59,16 @@ def test_each_form_of_an_rsa_key(tmp_path, form):
     )
 
 
-def test_an_ed25519_key_of_openssl(tmp_path):
-    """It is in PKCS #8."""
+def test_an_ed25519_key_generated_by_openssl_decrypts(tmp_path):
+    """OpenSSL writes the key in PKCS #8."""
     run("openssl", "openssl", "genpkey", "-algorithm", "ed25519", "-out", file := tmp_path / "key.pem")
     encrypted = age("-e", "-i", file, data=b"snapshot")
     assert b"".join(decrypt([encrypted], load_identities([file]), "it")) == b"snapshot"
 
 
 @pytest.mark.parametrize("cipher", ["aes256-ctr", "aes256-gcm@openssh.com", "chacha20-poly1305@openssh.com"])
-def test_a_passphrase_is_named_with_each_cipher(tmp_path, cipher):
-    """The library knows only some of them."""
+def test_a_passphrase_protected_ssh_key_is_refused_as_such_with_each_cipher(tmp_path, cipher):
+    """The library that parses the keys knows only some of these ciphers."""
     options = ("-t", "ed25519", "-a", "1", "-Z", cipher, "-N", "a passphrase")
     run("openssh-client", "ssh-keygen", *options, "-f", tmp_path / "key")
     assert "with a passphrase, which is not supported" in refusal(tmp_path / "key")
@@ -87,23 +87,21 @@ SAVED = {
 
 @pytest.mark.parametrize("kind", ["age", "ed25519"])
 @pytest.mark.parametrize("how", SAVED)
-def test_a_file_as_people_save_it(tmp_path, kind, how):
-    """It opens all the same."""
+def test_an_identity_decrypts_despite_windows_encoding_or_extra_whitespace(tmp_path, kind, how):
     owner = key_pair(tmp_path / "key", kind)
     owner.identity.write_bytes(SAVED[how](owner.identity.read_text()))
     assert opens(owner)
 
 
 @pytest.mark.parametrize("line_end", [" ", "\\n"])
-def test_an_ssh_key_on_one_line(tmp_path, line_end):
-    """As `echo $KEY` and some CI systems leave it."""
+def test_an_ssh_key_collapsed_to_one_line_still_decrypts(tmp_path, line_end):
+    """`echo $KEY` and some CI systems leave a key in this form."""
     owner = key_pair(tmp_path / "key", "ed25519")
     owner.identity.write_text(owner.identity.read_text().strip().replace("\n", line_end))
     assert opens(owner)
 
 
-def test_all_keys_of_a_person_in_one_file(tmp_path):
-    """Each that can be used is used."""
+def test_each_usable_key_in_a_file_decrypts_despite_unsupported_keys_beside_it(tmp_path):
     owners = [key_pair(tmp_path / kind, kind) for kind in ("ed25519", "age", "rsa")]
     locked = key_pair(tmp_path / "locked", "ed25519", "a passphrase")
     texts = [*OTHERS.values(), *(owner.identity.read_text() for owner in (locked, *owners))]
@@ -112,8 +110,8 @@ def test_all_keys_of_a_person_in_one_file(tmp_path):
 
 
 @pytest.mark.parametrize("what", OTHERS)
-def test_a_key_that_is_not_supported(tmp_path, what):
-    """It is named where it might have been the right one, and does not get in the way otherwise."""
+def test_an_unsupported_key_is_named_in_errors_but_does_not_block_other_keys(tmp_path, what):
+    """If no identity decrypts a backup, the unsupported key may have been the right one."""
     anna, ben = key_pair(tmp_path / "anna", "age"), key_pair(tmp_path / "ben", "age")
     (file := tmp_path / "other.txt").write_text(f"# a comment\n{OTHERS[what]}\n")
     identities = load_identities([file, anna.identity])
@@ -126,15 +124,14 @@ def test_a_key_that_is_not_supported(tmp_path, what):
 
 
 @pytest.mark.parametrize("armor", [(), ("--armor",)])
-def test_a_file_that_is_encrypted_itself(tmp_path, armor):
-    """The hint has the pipe."""
+def test_an_encrypted_identity_file_is_refused_with_a_hint_to_pipe_it_through_age(tmp_path, armor):
     anna = key_pair(tmp_path / "anna", "age")
     (file := tmp_path / "anna.age").write_bytes(age("-r", anna.recipient, *armor, anna.identity))
     assert all(words in refusal(file) for words in ("not supported", "<(age --decrypt FILE)"))
 
 
-def test_what_is_no_identity(tmp_path):
-    """Each is told by its cause. In a Secret's folder, it is passed over."""
+def test_an_invalid_identity_file_is_refused_with_its_cause_but_skipped_in_a_folder(tmp_path):
+    """A mounted Secret may hold other files beside the identity."""
     owner, other = key_pair(tmp_path / "key", "ed25519"), key_pair(tmp_path / "ecdsa", "ecdsa")
     (tmp_path / "cut").write_text(key_pair(tmp_path / "age", "age").identity.read_text()[:-5])
     (tmp_path / "half").write_text(owner.identity.read_text()[:200])

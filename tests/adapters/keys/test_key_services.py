@@ -1,4 +1,4 @@
-"""Backups under the seal of a cloud's key service, opened by the vendors' own libraries."""
+"""`prove --kms`: backups sealed by a cloud's key service are opened with the vendor's own library."""
 
 from __future__ import annotations
 
@@ -30,21 +30,21 @@ from bao_backup.core.snapshot.writer import build_archive, varint
 
 pytestmark = pytest.mark.servers
 
-#: The program with the vendors' libraries behind its own: an installation with all their extras.
+#: Runs the program with the vendors' libraries appended to its path, as if all extras were installed.
 PROGRAM = "import sys; sys.path.append(sys.argv.pop(1)); from bao_backup.cli.main import run; run()"
-#: Type of the seal -> its key.
+#: The key for each seal type.
 SEALS = {"awskms": AWS_KEY, "gcpckms": GOOGLE_KEY}
 DATA_KEY = bytes(range(32))
 AES = load_aes_gcm()
 
 
 def field(number: int, value: bytes) -> bytes:
-    """A bytes field of a protobuf message."""
+    """Encode a bytes field of a protobuf message."""
     return varint(number << 3 | 2) + varint(len(value)) + value
 
 
 def sealed_by(seal: str, key_id: str, wrapped: bytes) -> bytes:
-    """The genuine snapshot, with its root key and checksums under a key service as the servers do it."""
+    """Return the genuine snapshot, with root key and checksums sealed by a key service as a server would."""
 
     def encrypt(text: bytes) -> bytes:
         sealed = AES.encrypt(DATA_KEY, bytes(12), text)
@@ -62,7 +62,7 @@ def sealed_by(seal: str, key_id: str, wrapped: bytes) -> bytes:
 
 @pytest.fixture
 def login(tmp_path: Path) -> dict[str, str]:
-    """The usual variables of both vendors, with addresses on loopback."""
+    """The usual credential variables of AWS and Google, with Google's token address on loopback."""
     private = rsa.generate_private_key(public_exponent=65537, key_size=2048).private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
@@ -77,7 +77,7 @@ def login(tmp_path: Path) -> dict[str, str]:
 
 
 def prove(snapshot: Path, key: str, service: KeyService, login: dict[str, str]) -> Answer:
-    """`prove --kms` with the stand-in as AWS or Google."""
+    """Run `prove --kms` with the mock in place of AWS or Google."""
     account = Path(login["GOOGLE_APPLICATION_CREDENTIALS"])
     known = json.loads(account.read_text())
     account.write_text(json.dumps(known | {"token_uri": f"{service.url}/token"}))
@@ -98,8 +98,9 @@ def run(*order: str, login: dict[str, str]) -> Answer:
 
 
 @pytest.mark.parametrize("seal", SEALS)
-def test_each_service(seal: str, tmp_path: Path, login: dict[str, str]) -> None:
-    """Each service opens the backup. The error distinguishes a missing right from an unknown key."""
+def test_prove_kms_exits_0_with_the_right_key_1_if_denied_and_6_with_a_wrong_key(
+    seal: str, tmp_path: Path, login: dict[str, str]
+) -> None:
     snapshot = tmp_path / "backup.snap"
     with KeyService(DATA_KEY) as service:
         snapshot.write_bytes(sealed_by(seal, SEALS[seal], service.wrapped))
@@ -114,8 +115,8 @@ def test_each_service(seal: str, tmp_path: Path, login: dict[str, str]) -> None:
         assert (answer.code, "KeysRefused" in answer.err) == (6, True)
 
 
-def test_a_disabled_key_version_is_no_wrong_key(tmp_path, login):
-    """Google answers both with the status 400."""
+def test_a_disabled_google_key_version_exits_1_instead_of_counting_as_a_wrong_key(tmp_path, login):
+    """Google responds with status 400 in both cases."""
     snapshot = tmp_path / "backup.snap"
     with KeyService(DATA_KEY) as service:
         snapshot.write_bytes(sealed_by("gcpckms", GOOGLE_KEY, service.wrapped))
@@ -124,8 +125,8 @@ def test_a_disabled_key_version_is_no_wrong_key(tmp_path, login):
     assert (answer.code, "the key version is disabled" in answer.err) == (1, True)
 
 
-def test_a_key_without_its_region(tmp_path, login):
-    """AWS_REGION counts before AWS_DEFAULT_REGION, as in the AWS CLI."""
+def test_a_bare_aws_key_id_uses_aws_region_rather_than_aws_default_region(tmp_path, login):
+    """The AWS CLI has the same precedence."""
     snapshot = tmp_path / "backup.snap"
     regions = {"AWS_REGION": "eu-central-1", "AWS_DEFAULT_REGION": "us-west-2"}
     with KeyService(DATA_KEY) as service:
@@ -134,7 +135,9 @@ def test_a_key_without_its_region(tmp_path, login):
     assert (answer.code, "/eu-central-1/kms/" in service.authorization) == (0, True), answer.err
 
 
-def test_a_key_that_the_archive_names_is_not_asked(tmp_path: Path, login: dict[str, str]) -> None:
+def test_prove_uses_the_given_kms_key_and_not_the_one_named_in_the_archive(
+    tmp_path: Path, login: dict[str, str]
+) -> None:
     """An attacker with write access to the store could name a key of their own."""
     snapshot = tmp_path / "backup.snap"
     with KeyService(DATA_KEY) as service:
@@ -145,14 +148,14 @@ def test_a_key_that_the_archive_names_is_not_asked(tmp_path: Path, login: dict[s
 
 @pytest.fixture
 def azure(tmp_path: Path) -> Iterator[AzureVault]:
-    """A vault whose CA is in `ca.crt`."""
+    """A running mock of Azure Key Vault, whose CA certificate is in `ca.crt`."""
     tls = Authority(tmp_path).server_context("vault")
     with AzureVault(tls) as vault:
         yield vault
 
 
 def identity(folder: Path, vault: AzureVault) -> dict[str, str]:
-    """The variables of a managed identity, and the vault's CA for programs in Python and in Go."""
+    """Return the variables that give Python and Go programs a managed identity and the vault's CA."""
     trusted = str(folder / "ca.crt")
     return {
         "AZURE_TOKEN_CREDENTIALS": "ManagedIdentityCredential",
@@ -166,7 +169,7 @@ def identity(folder: Path, vault: AzureVault) -> dict[str, str]:
 def prove_azure(
     folder: Path, vault: AzureVault, *more: str, version: str = azure_vault.VERSION, wrapped: bytes = b""
 ) -> Answer:
-    """`prove --kms` of a backup whose blobs have this version of the key, and this data key."""
+    """Run `prove --kms` on a backup with this key version and wrapped key, and check that no token leaks."""
     snapshot = folder / "backup.snap"
     snapshot.write_bytes(sealed_by("azurekeyvault", version, wrapped or vault.wrap(DATA_KEY)))
     login = identity(folder, vault)
@@ -178,8 +181,10 @@ def prove_azure(
 
 
 @pytest.mark.parametrize("encode", [bytes, lambda raw: azure_vault.as_text(raw).encode()])
-def test_azure(encode: Callable[[bytes], bytes], tmp_path: Path, azure: AzureVault) -> None:
-    """Servers store the wrapped key as its bytes; older ones stored it as Azure's base64url text."""
+def test_an_azure_sealed_backup_opens_and_a_wrong_wrapped_key_exits_6(
+    encode: Callable[[bytes], bytes], tmp_path: Path, azure: AzureVault
+) -> None:
+    """Servers store the wrapped key as raw bytes; older ones stored it as Azure's base64url text."""
     answer = prove_azure(tmp_path, azure, wrapped=encode(azure.wrap(DATA_KEY)))
     assert answer.code == 0, answer.err
     assert "these keys open it" in answer.out
@@ -187,8 +192,10 @@ def test_azure(encode: Callable[[bytes], bytes], tmp_path: Path, azure: AzureVau
     assert (answer.code, "KeysRefused" in answer.err) == (6, True)
 
 
-def test_azure_refuses_the_caller(tmp_path: Path, azure: AzureVault) -> None:
-    """The error is one line, without the library's own messages."""
+def test_azure_denial_or_a_missing_identity_exits_1_without_library_noise(
+    tmp_path: Path, azure: AzureVault
+) -> None:
+    """The missing identity must add no lines to the error, although Azure's library logs its own messages."""
     azure.denied = True
     answer = prove_azure(tmp_path, azure)
     assert (answer.code, "returned 403" in answer.err) == (1, True)
@@ -200,16 +207,20 @@ def test_azure_refuses_the_caller(tmp_path: Path, azure: AzureVault) -> None:
 
 
 @pytest.mark.parametrize("version", ["0" * 32, f"../other/{azure_vault.VERSION}"])
-def test_azure_asks_for_the_named_key_only(version: str, tmp_path: Path, azure: AzureVault) -> None:
-    """The archive only selects the version of the key, never another key."""
+def test_a_wrong_azure_key_version_exits_6_and_no_other_key_is_requested(
+    version: str, tmp_path: Path, azure: AzureVault
+) -> None:
+    """The archive may select the version of the key, but never another key."""
     answer = prove_azure(tmp_path, azure, version=version)
     assert (answer.code, "KeysRefused" in answer.err) == (6, True)
     assert all(path.startswith(f"{azure_vault.KEY}/{version}") for path in azure.requested_paths)
     assert bool(azure.requested_paths) == version.isalnum()
 
 
-def test_azure_has_its_address_in_the_key(tmp_path: Path, azure: AzureVault) -> None:
-    """An additional endpoint is refused, not ignored."""
+def test_an_azure_seal_with_kms_endpoint_or_an_aws_key_exits_1_without_a_request(
+    tmp_path: Path, azure: AzureVault
+) -> None:
+    """An Azure key's URL already contains the vault's address."""
     answer = prove_azure(tmp_path, azure, "--kms-endpoint", azure.url)
     assert (answer.code, "remove --kms-endpoint" in answer.err) == (1, True)
     answer = prove_azure(tmp_path, azure, "--kms", AWS_KEY)
@@ -219,14 +230,13 @@ def test_azure_has_its_address_in_the_key(tmp_path: Path, azure: AzureVault) -> 
 
 # OpenBao 2.7 does not have this seal built in.
 @pytest.mark.parametrize("server", [OPENBAO_BEFORE, VAULT])
-def test_azure_seals_a_real_server(
+def test_prove_opens_the_snapshot_of_a_real_server_sealed_by_azure_key_vault(
     server: str, tmp_path: Path, azure: AzureVault, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The server itself wraps its keys by the vault, and its backup opens."""
     login = identity(tmp_path, azure)
     for name, value in login.items():
         monkeypatch.setenv(name, value)
-    # Servers make the vault's address from its name and the domain.
+    # Servers build the vault's address from its name and the domain.
     domain = azure.url.removeprefix("https://127.")
     stanza = f"""seal "azurekeyvault" {{
       tenant_id = "tenant"

@@ -1,4 +1,4 @@
-"""New unseal keys, encrypted to people by age."""
+"""`reseal --recipient`: each new unseal key is encrypted to its holder with age."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ from tests.core.snapshot.archives import GENUINE
 from bao_backup.cli.main import main
 
 
-def test_each_key_is_for_one_person(tmp_path: Path, capsys) -> None:
-    """Two people decrypt theirs, and these open the copy."""
+def test_reseal_encrypts_each_new_key_to_its_recipient_and_the_keys_open_the_copy(
+    tmp_path: Path, capsys
+) -> None:
     keys, copy = tmp_path / "keys", tmp_path / "copy.snap"
     keys.write_text(json.loads(GENUINE.with_name("snapshot.json").read_text())["unseal_key"])
     people = [pyrage.x25519.Identity.generate() for _ in range(2)]

@@ -1,4 +1,7 @@
-"""Unseal keys as people keep them. tests/servers/barrier/test_key_files.py has those of real programs."""
+"""Reading unseal keys in the formats in which users keep them.
+
+tests/servers/barrier/test_key_files.py covers the files that real programs write.
+"""
 
 import json
 import re
@@ -14,7 +17,7 @@ from bao_backup.adapters.keys.unseal_keys import read_shares
 from bao_backup.core.errors.keys import KeysUnusableError
 from bao_backup.executor.keys.files import read_key_files
 
-#: In base64, the second one begins like a comment.
+#: In base64, the second key begins with "//", like a comment.
 KEYS = (sha512(b"a").digest()[:33], b"\xff\xff" + sha512(b"b").digest()[:31], sha512(b"c").digest()[:33])
 A, B, C = (b64encode(key).decode() for key in KEYS)
 HEX = [key.hex() for key in KEYS]
@@ -60,19 +63,18 @@ KEPT = {
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("form", KEPT)
-def test_every_key_in_its_order(form, encoding):
-    """Also from Windows."""
+def test_each_key_file_format_and_encoding_yields_all_keys_in_order(form, encoding):
     text = KEPT[form] if encoding == "utf-8" else KEPT[form].replace("\n", "\r\n")
     assert read_shares(text.encode(encoding)) == KEYS
 
 
-def test_a_key_that_powershell_appended():
-    """The file then has two encodings."""
+def test_a_utf8_file_with_keys_appended_in_utf16_yields_all_keys():
+    """PowerShell appends in UTF-16, whatever the file's encoding is."""
     assert read_shares(f"Key 1: {A}\n".encode() + f"Key 2: {B}\r\n{C}\r\n".encode("utf-16")) == KEYS
 
 
-def test_a_repeated_key_stays():
-    """Whoever checks the keys names it."""
+def test_a_repeated_key_is_returned_twice():
+    """The code that validates the keys reports the duplicate."""
     assert read_shares(f"{A}\n{A}".encode()) == read_shares(json.dumps({"key1": A, "key2": A}).encode())
     assert read_shares(f"{A}\n{A}".encode()) == (KEYS[0], KEYS[0])
 
@@ -96,7 +98,7 @@ REFUSED = [
     (f"$ANSIBLE_VAULT;1.1;AES256\n{HEX[0]}", "ansible-vault view"),
     ("key1: ENC[AES256_GCM,data:abc]", "sops -d"),
     (f"Initial Root Token: {TOKEN}", "contains no keys"),
-    # Deeper than the limit that the client of Kubernetes sets, in case its tests ran before.
+    # Deeper than the recursion limit that the Kubernetes client sets, in case its tests ran earlier.
     ('{"a":' * 13_000 + "1" + "}" * 13_000, "too deeply"),
     ("kind: Secret\ndata: " + "[" * 100_000, "too deeply: the limit is 100 levels"),
     (f"{A}\n" * 1001, "limit is 1,000 keys"),
@@ -104,8 +106,7 @@ REFUSED = [
 
 
 @pytest.mark.parametrize(("text", "expected"), REFUSED, ids=range(len(REFUSED)))
-def test_nothing_is_dropped_or_shown(text, expected):
-    """The error names the position and the cause."""
+def test_a_malformed_key_file_is_refused_with_the_cause_but_without_its_keys(text, expected):
     with pytest.raises(KeysUnusableError) as caught:
         read_shares(text.encode())
     assert re.search(expected, caught.value.message)
@@ -113,14 +114,14 @@ def test_nothing_is_dropped_or_shown(text, expected):
 
 
 @pytest.mark.parametrize("text", [f"{A}\n{B}\n{C}\n", HEX[0], INIT])
-def test_what_base64_wrapped(text):
+def test_a_key_file_in_line_wrapped_base64_is_refused_as_encoded_twice(text):
     """GNU's base64 breaks its output into lines of 76 characters, as `encodebytes` does."""
     with pytest.raises(KeysUnusableError, match="encoded twice"):
         read_shares(encodebytes(text.encode()))
 
 
-def test_recovery_keys_only_where_they_help():
-    """They make a root token, and open no backup."""
+def test_recovery_keys_are_refused_unless_the_caller_allows_them():
+    """Recovery keys can generate a root token, but cannot open a backup."""
     raw = json.dumps({"unseal_keys_b64": None, "recovery_keys_b64": [A, B, C]}).encode()
     assert read_shares(raw, allow_recovery=True) == KEYS
     with pytest.raises(KeysUnusableError, match="recovery keys"):
@@ -135,8 +136,8 @@ def test_recovery_keys_only_where_they_help():
         {"alice": A, "bob": B, "carol": C, "ca.crt": f"-----BEGIN CERTIFICATE-----\n{encoded(A)}\n"},
     ],
 )
-def test_a_mounted_secret(tmp_path, files):
-    """With the links that the kubelet makes."""
+def test_unseal_keys_are_read_in_order_from_a_mounted_secret(tmp_path, files):
+    """The folder has the symlinks that the kubelet creates."""
     (tmp_path / "..data").mkdir()
     for name, text in files.items():
         (tmp_path / "..data" / name).write_text(text)
@@ -145,16 +146,14 @@ def test_a_mounted_secret(tmp_path, files):
 
 
 @pytest.mark.parametrize("value", [A, B, HEX[0], f"{A},{C}"])
-def test_a_key_as_the_name_of_the_file(value):
-    """The error does not repeat it."""
+def test_a_key_given_instead_of_a_file_name_is_refused_without_being_echoed(value):
     with pytest.raises(KeysUnusableError, match="instead of a file name") as caught:
         read_key_files(Path(value))
     assert value[4:14] not in caught.value.message
 
 
 @given(st.sampled_from(list(KEPT.values())), st.integers(0, 300), st.integers(0, 30), st.binary(max_size=4))
-def test_any_damage_gives_keys_or_our_error(text, at, cut, inserted):
-    """And the error has no key."""
+def test_a_randomly_damaged_key_file_yields_keys_or_an_error_that_leaks_no_key(text, at, cut, inserted):
     raw = text.encode()
     try:
         shown = "" if read_shares(raw[:at] + inserted + raw[at + cut :]) else A

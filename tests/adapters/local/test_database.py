@@ -1,4 +1,4 @@
-"""The manager's memory: one at a time, whole after a crash, refused when a newer version wrote it."""
+"""The database of `serve`: one manager at a time, crash safety, schema versions, and its tables."""
 
 from __future__ import annotations
 
@@ -63,21 +63,20 @@ for number in range(1, 1_000_000):
 
 @pytest.fixture
 def database(tmp_path: Path) -> Iterator[Database]:
-    """A memory with one cluster."""
+    """A database that holds one cluster."""
     with closing(Database(tmp_path / DATABASE_FILE)) as opened:
         ClusterTable(opened).put_document(UID, "default", "bao", "{}")
         yield opened
 
 
-def test_wal(database: Database) -> None:
-    """The file is in WAL mode, and committed changes are on the disk."""
+def test_a_new_database_has_wal_mode_full_sync_and_the_current_schema(database: Database) -> None:
     assert database.fetch_all("PRAGMA journal_mode") == [("wal",)]
     assert database.fetch_all("PRAGMA synchronous") == [(2,)]
     assert database.fetch_all("PRAGMA user_version") == [(SCHEMA_VERSION,)]
 
 
-def test_two_open_a_new_file_at_once(tmp_path: Path) -> None:
-    """A status is asked for while the first manager starts: neither of them fails."""
+def test_four_threads_can_open_a_new_database_at_once(tmp_path: Path) -> None:
+    """A command may ask for the status while the first manager is starting."""
     together = threading.Barrier(4)
 
     def open_new(file: Path) -> None:
@@ -89,8 +88,7 @@ def test_two_open_a_new_file_at_once(tmp_path: Path) -> None:
             list(pool.map(open_new, [tmp_path / str(number)] * 4))
 
 
-def test_newer_schema(tmp_path: Path) -> None:
-    """The database of a newer version is refused with a clear error, and stays unchanged."""
+def test_a_database_with_a_newer_schema_is_refused_and_left_unchanged(tmp_path: Path) -> None:
     file = tmp_path / DATABASE_FILE
     Database(file).close()
     with closing(sqlite3.connect(file)) as connection:
@@ -106,8 +104,9 @@ def test_newer_schema(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "content", [b"no database at all, but long enough to be taken for one" * 50, b"short"]
 )
-def test_damaged(tmp_path: Path, content: bytes) -> None:
-    """A damaged file is an error with a hint, and stays unchanged."""
+def test_a_file_that_is_no_database_is_refused_with_a_hint_and_left_unchanged(
+    tmp_path: Path, content: bytes
+) -> None:
     file = tmp_path / DATABASE_FILE
     file.write_bytes(content)
     with pytest.raises(ConfigurationError) as caught:
@@ -116,8 +115,7 @@ def test_damaged(tmp_path: Path, content: bytes) -> None:
     assert file.read_bytes() == content
 
 
-def test_killed_while_writing(tmp_path: Path) -> None:
-    """A killed writer loses no committed change."""
+def test_killing_a_writer_loses_no_committed_change(tmp_path: Path) -> None:
     file = tmp_path / DATABASE_FILE
     for lines in (1, 3, 10):
         writer = subprocess.Popen(
@@ -135,8 +133,7 @@ def test_killed_while_writing(tmp_path: Path) -> None:
         assert row.status.last_failure_message.endswith(f"x{row.status.consecutive_failures}")
 
 
-def test_full_disk(database: Database) -> None:
-    """On a full disk, a write fails with a clear error and changes nothing. Later it works."""
+def test_a_write_to_a_full_disk_fails_cleanly_and_succeeds_once_there_is_space(database: Database) -> None:
     clusters = ClusterTable(database)
     pages = database.fetch_all("PRAGMA page_count")[0][0]
     database.fetch_all(f"PRAGMA max_page_count = {pages}")
@@ -153,9 +150,7 @@ def test_full_disk(database: Database) -> None:
     assert clusters.save(UID, 1, large, None)
 
 
-def test_all_or_nothing(database: Database) -> None:
-    """An interrupted change has no effect, and the next one works."""
-
+def test_an_interrupted_transaction_is_rolled_back_and_the_next_write_succeeds(database: Database) -> None:
     def break_off() -> None:
         with database.transaction():
             database.execute("DELETE FROM cluster")
@@ -168,8 +163,8 @@ def test_all_or_nothing(database: Database) -> None:
     assert clusters.save(UID, 1, BackupStatus(), None)
 
 
-def test_one_manager(tmp_path: Path) -> None:
-    """A second manager is refused as long as the first one runs, in the same process or another."""
+def test_a_second_manager_is_refused_while_the_first_holds_the_state_directory(tmp_path: Path) -> None:
+    """The first manager may be in the same process or in another."""
     folder = tmp_path / "state"
     assert not is_manager_running(folder)
     code = (
@@ -194,9 +189,7 @@ def test_one_manager(tmp_path: Path) -> None:
         lock_state_directory(folder)
 
 
-def test_looking_disturbs_no_start(tmp_path: Path) -> None:
-    """Testing whether a manager runs does not prevent one from starting."""
-
+def test_checking_for_a_running_manager_does_not_keep_one_from_starting(tmp_path: Path) -> None:
     async def look_and_hold() -> None:
         looking = [
             asyncio.to_thread(lambda: [is_manager_running(tmp_path) for _ in range(300)]) for _ in range(3)
@@ -209,8 +202,8 @@ def test_looking_disturbs_no_start(tmp_path: Path) -> None:
     asyncio.run(look_and_hold())
 
 
-def test_looking_disturbs_no_claim(tmp_path: Path) -> None:
-    """Looking whether a run has a process locks its claim for a moment; the run starts all the same."""
+def test_claiming_a_run_succeeds_despite_a_brief_liveness_check(tmp_path: Path) -> None:
+    """Checking whether a run has a process locks its claim file for a moment."""
     folder = RunFolder(tmp_path / "run")
     claim = folder.claim()
     assert claim is not None
@@ -220,7 +213,7 @@ def test_looking_disturbs_no_claim(tmp_path: Path) -> None:
     fcntl.flock(looking, fcntl.LOCK_EX)
 
     def done_looking(_frame, event, called):
-        if (event, called) == ("c_call", time.sleep):  # the claim pauses; a timer might be too late
+        if (event, called) == ("c_call", time.sleep):  # claim() sleeps; a timer might fire too late
             fcntl.flock(looking, fcntl.LOCK_UN)
 
     sys.setprofile(done_looking)
@@ -233,11 +226,10 @@ def test_looking_disturbs_no_claim(tmp_path: Path) -> None:
     os.close(claim)
 
 
-# --- what is in it -----------------------------------------------------------------------------
+# --- contents of the tables --------------------------------------------------------------------
 
 
-def test_counted_once(database: Database) -> None:
-    """A run is counted once, however often it is recorded, and the history is limited."""
+def test_a_run_recorded_twice_is_counted_once_and_the_history_is_limited(database: Database) -> None:
     runs, clusters = RunTable(database), ClusterTable(database)
     for number in range(4):
         runs.add(UID, f"{NAME}-r{number}", NOW, 60)
@@ -252,8 +244,8 @@ def test_counted_once(database: Database) -> None:
     assert runs.add(UID, f"{NAME}-r2", NOW, 60) is None
 
 
-def test_counted_beyond_what_a_result_names(database: Database) -> None:
-    """A result has room to name a few of the backups that were dropped; all of them are counted."""
+def test_the_dropped_counter_includes_backups_that_the_result_does_not_list(database: Database) -> None:
+    """A result has room for the names of only a few dropped backups."""
     runs = RunTable(database)
     runs.add(UID, NAME, NOW, 10.0)
     retention = RetentionOutcome(kept=1, dropped=("a", "b"), more_dropped=40)
@@ -263,8 +255,7 @@ def test_counted_beyond_what_a_result_names(database: Database) -> None:
     assert row.dropped == 42
 
 
-def test_requests_of_one_cluster(database: Database) -> None:
-    """Two requests stay separate, the older one first, and each gets the result of its run."""
+def test_two_trigger_requests_queue_in_order_and_only_the_first_gets_its_result(database: Database) -> None:
     requests, runs, clusters = TriggerRequests(database), RunTable(database), ClusterTable(database)
     first, second = requests.submit(UID), requests.submit(UID)
     assert requests.oldest_pending(UID) == first
@@ -286,8 +277,10 @@ def test_requests_of_one_cluster(database: Database) -> None:
     assert requests.get(UID, "request-99") is None
 
 
-def test_no_request_for_a_cluster_that_was_just_removed(database: Database, tmp_path: Path) -> None:
-    """Nobody would ever answer the request."""
+def test_a_trigger_request_for_a_just_removed_cluster_is_not_queued(
+    database: Database, tmp_path: Path
+) -> None:
+    """No manager would ever process the request."""
     with closing(Database(tmp_path / DATABASE_FILE)) as manager:
         assert ClusterTable(database).get(UID) is not None
         ClusterTable(manager).set_configured([])
@@ -296,8 +289,7 @@ def test_no_request_for_a_cluster_that_was_just_removed(database: Database, tmp_
     assert (requests.oldest_pending(UID), requests.pending_uids()) == ("", set())
 
 
-def test_few_are_kept(database: Database) -> None:
-    """Old events and requests that are done go; a request that waits stays."""
+def test_old_events_and_completed_requests_are_deleted_but_a_pending_one_is_kept(database: Database) -> None:
     events, requests = EventTable(database), TriggerRequests(database)
     for number in range(MAX_EVENTS + 50):
         events.add(UID, EventRow(str(number), "BackupStarted", "it began", False))
@@ -311,8 +303,8 @@ def test_few_are_kept(database: Database) -> None:
     assert requests.oldest_pending(UID) == waiting
 
 
-def test_a_damaged_page_in_the_middle_has_the_same_remedy(tmp_path: Path) -> None:
-    """SQLite finds it only when it reads that page."""
+def test_a_damaged_page_fails_a_later_read_with_the_hint_to_move_the_file_aside(tmp_path: Path) -> None:
+    """SQLite notices the damage only when it reads that page."""
     file = tmp_path / DATABASE_FILE
     with closing(Database(file)) as database, database.transaction():
         for number in range(200):
@@ -326,7 +318,7 @@ def test_a_damaged_page_in_the_middle_has_the_same_remedy(tmp_path: Path) -> Non
     assert "move the file aside" in caught.value.hint
 
 
-def test_a_file_without_content_is_noticed(tmp_path: Path) -> None:
+def test_a_zero_byte_database_is_flagged_as_emptied_but_a_new_one_is_not(tmp_path: Path) -> None:
     """An empty file is not a new installation: something has emptied it."""
     file = tmp_path / DATABASE_FILE
     with closing(Database(file)) as database:
@@ -339,8 +331,8 @@ def test_a_file_without_content_is_noticed(tmp_path: Path) -> None:
         assert database.file_problems() == ()
 
 
-def test_a_full_disk_is_noticed_and_so_is_its_end(tmp_path: Path) -> None:
-    """By a limit of the file's own, which SQLite reports as it reports a full disk."""
+def test_is_writable_is_false_on_a_full_disk_and_true_again_with_space(tmp_path: Path) -> None:
+    """The test limits the file's page count, which SQLite reports just like a full disk."""
     with closing(Database(tmp_path / DATABASE_FILE)) as database:
         assert database.is_writable()
         database.execute("PRAGMA max_page_count = 1")

@@ -1,4 +1,4 @@
-"""Commands that look for a manager do not take each other for one."""
+"""Commands that check for a running manager do not mistake each other for one."""
 
 import fcntl
 import os
@@ -6,8 +6,8 @@ import os
 from bao_backup.adapters.local.locks import is_manager_running, lock_state_directory
 
 
-def test_another_command_that_looks_is_no_manager(tmp_path, monkeypatch):
-    """The second one looks at the moment at which the first one has its lock."""
+def test_two_overlapping_checks_for_a_manager_both_find_none(tmp_path, monkeypatch):
+    """The second check runs just when the first one holds its lock."""
     os.close(lock_state_directory(tmp_path))
     flock, seen = fcntl.flock, []
 

@@ -1,4 +1,4 @@
-"""`restore` and the embedded manager never work on a cluster at the same time, and no lock is left."""
+"""`restore` and `serve` never work on a cluster at the same time, and no stale lock remains."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ OWN = RestoreTarget("default", "prod", (ADDRESS,), match_by_name=True)
 NOW = datetime(2026, 11, 22, 2, tzinfo=UTC)
 BACKUP = OperationLock(operation="Backup", holder=LOCK_HOLDER, message="backup-prod-1")
 
-#: A restore by command that is killed in the middle.
+#: A `restore` command that is killed while it holds the lock.
 KILLED = """
 import os, signal, sys
 from datetime import datetime, UTC
@@ -52,7 +52,7 @@ with RestoreLocks(Path(sys.argv[1]), own).hold(datetime.now(UTC)):
 
 
 def document(name: str = "prod", address: str = ADDRESS, **status: Any) -> dict[str, Any]:
-    """A cluster's document."""
+    """Return an OpenBaoCluster document."""
     return {
         "apiVersion": "openbao.org/v1alpha1",
         "kind": "OpenBaoCluster",
@@ -70,14 +70,14 @@ def document(name: str = "prod", address: str = ADDRESS, **status: Any) -> dict[
 
 
 class Memory:
-    """A state folder, and managers that come and go."""
+    """A state directory, on which a test starts and stops managers."""
 
     def __init__(self, state: Path) -> None:
         self.state = state
         self._runtime: LocalRuntime | None = None
 
     def manager(self, *documents: dict[str, Any], most_runs: int = 4) -> LocalRuntime:
-        """A manager with these documents, or with that of default/prod. The previous manager has ended."""
+        """Stop the previous manager, and start one with these documents (by default, default/prod)."""
         self.close()
         self._runtime = LocalRuntime(
             self.state,
@@ -92,30 +92,30 @@ class Memory:
         return self._runtime
 
     def close(self) -> None:
-        """No manager any more."""
+        """Stop the manager, if there is one."""
         if self._runtime is not None:
             self._runtime.close()
             self._runtime = None
 
     def row(self, uid: str = UID) -> ClusterRow:
-        """What is remembered."""
+        """Return the cluster's row in the database."""
         with closing(Database(self.state / DATABASE_FILE)) as database:
             row = ClusterTable(database).get(uid)
         assert row is not None
         return row
 
     def lock(self, lock: OperationLock | None, uid: str = UID) -> None:
-        """Let this lock be there."""
+        """Store this operation lock for the cluster."""
         with closing(Database(self.state / DATABASE_FILE)) as database:
             row = self.row(uid)
             assert ClusterTable(database).save(uid, row.version, row.status, lock)
 
     def restore(self, overwritten: RestoreTarget = OWN) -> RestoreLocks:
-        """A restore by command."""
+        """Return the locks that a `restore` command would use."""
         return RestoreLocks(self.state, overwritten)
 
     def killed(self, *, while_held: Any = None) -> None:
-        """A restore by command that is killed while it holds the lock."""
+        """Run a `restore` process that is killed while it holds the lock."""
         process = subprocess.Popen(
             [sys.executable, "-c", KILLED, str(self.state)],
             stdin=subprocess.PIPE,
@@ -132,7 +132,7 @@ class Memory:
 
 @pytest.fixture
 def memory(tmp_path: Path) -> Iterator[Memory]:
-    """The state folder of a manager that knows default/prod."""
+    """The state directory of a running manager that manages default/prod."""
     memory = Memory(tmp_path / "state")
     memory.manager()
     yield memory
@@ -144,8 +144,7 @@ def observed(runtime: LocalRuntime) -> Any:
     return asyncio.run(runtime.observe(UID))[0]
 
 
-def test_a_restore_holds_the_lock_and_gives_it_back(memory: Memory) -> None:
-    """During the restore, the manager starts no backup, and reports why."""
+def test_a_restore_blocks_backups_with_the_operation_lock_and_then_releases_it(memory: Memory) -> None:
     runtime = memory.manager()
     with memory.restore().hold(NOW):
         lock = memory.row().lock
@@ -160,8 +159,7 @@ def test_a_restore_holds_the_lock_and_gives_it_back(memory: Memory) -> None:
     assert observed(runtime).lock is None
 
 
-def test_what_the_manager_writes_leaves_the_lock(memory: Memory) -> None:
-    """Decisions from before the lock are not written."""
+def test_a_managers_stale_write_does_not_overwrite_the_lock_of_a_restore(memory: Memory) -> None:
     runtime = memory.manager()
     seen, version = asyncio.run(runtime.observe(UID))
     with memory.restore().hold(NOW):
@@ -172,22 +170,19 @@ def test_what_the_manager_writes_leaves_the_lock(memory: Memory) -> None:
         assert seen.lock is not None
 
 
-def test_the_lock_is_given_back_when_the_restore_fails(memory: Memory) -> None:
-    """The lock is released after every error."""
+def test_the_lock_is_released_when_the_restore_fails(memory: Memory) -> None:
     with pytest.raises(ValueError, match="boom"), memory.restore().hold(NOW):
         raise ValueError("boom")
     assert memory.row().lock is None
 
 
-def test_a_restore_is_no_run_that_takes_a_place(memory: Memory) -> None:
-    """A restore does not count for the limit on runs."""
+def test_a_restore_does_not_count_towards_the_limit_on_concurrent_runs(memory: Memory) -> None:
     runtime = memory.manager(document(), document("other", "https://other:8200"), most_runs=1)
     with memory.restore().hold(NOW):
         assert asyncio.run(runtime.observe("default/other"))[0].has_capacity
 
 
-def test_two_restores_at_once_are_refused(memory: Memory) -> None:
-    """The second restore gets an error that names the first one."""
+def test_a_second_concurrent_restore_is_refused_with_the_pid_of_the_first(memory: Memory) -> None:
     with (
         memory.restore().hold(NOW),
         pytest.raises(ConfigurationError, match=rf"in progress \(process {os.getpid()}\)"),
@@ -197,8 +192,7 @@ def test_two_restores_at_once_are_refused(memory: Memory) -> None:
     assert memory.row().lock is None
 
 
-def test_a_backup_that_is_under_way_is_waited_for_by_a_person(memory: Memory) -> None:
-    """The restore is refused, with or without a manager, and the backup keeps its lock."""
+def test_a_restore_is_refused_while_a_backup_process_runs_without_a_manager(memory: Memory) -> None:
     folder = RunFolder(memory.state / "runs" / sha256(UID.encode()).hexdigest()[:16] / "backup-prod-1")
     claim = folder.claim()
     assert claim is not None
@@ -210,15 +204,14 @@ def test_a_backup_that_is_under_way_is_waited_for_by_a_person(memory: Memory) ->
     assert memory.restore().check() == 1
 
 
-def test_a_backup_that_the_manager_is_about_to_begin(memory: Memory) -> None:
-    """It is written down and has no process yet."""
+def test_a_restore_is_refused_while_the_manager_is_starting_a_backup(memory: Memory) -> None:
+    """The backup holds the operation lock, but has no process yet."""
     memory.lock(BACKUP)
     with pytest.raises(ConfigurationError, match="is starting or finishing the run backup-prod-1"):
         memory.restore().check()
 
 
-def test_a_backup_that_died_with_its_manager_hinders_nobody(memory: Memory) -> None:
-    """No manager runs, and no process has the run."""
+def test_a_restore_takes_over_the_lock_of_a_backup_that_died_with_its_manager(memory: Memory) -> None:
     memory.lock(BACKUP)
     memory.close()
     with memory.restore().hold(NOW):
@@ -228,14 +221,14 @@ def test_a_backup_that_died_with_its_manager_hinders_nobody(memory: Memory) -> N
     assert memory.row().lock is None
 
 
-def test_the_lock_of_another_in_the_document(memory: Memory) -> None:
-    """It is respected as the manager does it."""
+def test_a_restore_is_refused_if_the_document_has_a_foreign_operation_lock(memory: Memory) -> None:
+    """The manager respects such a lock, too."""
     memory.manager(document(operationLock={"operation": "Upgrade", "holder": "somebody"}))
     with pytest.raises(ConfigurationError, match="somebody holds the operation lock of default/prod for"):
         memory.restore().check()
 
 
-# --- which clusters ------------------------------------------------------------------------------
+# --- which clusters are locked -------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -249,15 +242,15 @@ def test_the_lock_of_another_in_the_document(memory: Memory) -> None:
         (RestoreTarget("team", "copy", ("https://bao-0.example:8201",), match_by_name=True), 0),
     ],
 )
-def test_clusters_are_found_by_name_and_by_servers(
+def test_the_clusters_to_lock_are_matched_by_name_or_by_server_address(
     memory: Memory, overwritten: RestoreTarget, count: int
 ) -> None:
-    """With --to the servers alone count, since the document's own are left alone."""
+    """With --to only the addresses count, because the restore does not touch the document's own servers."""
     assert memory.restore(overwritten).check() == count
 
 
-def test_two_documents_of_one_cluster_are_both_locked(memory: Memory) -> None:
-    """Both locks are released at the end, and also if the second one is not available."""
+def test_a_restore_locks_both_documents_of_one_cluster_or_neither(memory: Memory) -> None:
+    """If the second lock is unavailable, the first one is released again."""
     memory.manager(document(), document("twin"))
     with memory.restore().hold(NOW):
         assert memory.row().lock is not None
@@ -269,8 +262,7 @@ def test_two_documents_of_one_cluster_are_both_locked(memory: Memory) -> None:
     assert memory.row().lock is None
 
 
-def test_without_a_memory_there_is_nothing_to_lock(tmp_path: Path) -> None:
-    """Without a database, none is created."""
+def test_a_restore_without_a_state_directory_locks_nothing_and_creates_no_file(tmp_path: Path) -> None:
     locks = RestoreLocks(tmp_path / "nowhere", OWN)
     assert locks.check() == 0
     with locks.hold(NOW):
@@ -278,11 +270,10 @@ def test_without_a_memory_there_is_nothing_to_lock(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
-# --- killed --------------------------------------------------------------------------------------
+# --- killed restores, and the manager's reaction -------------------------------------------------
 
 
-def test_a_killed_restore_leaves_a_lock_that_the_manager_gives_back(memory: Memory) -> None:
-    """The lock is valid as long as the process lives. Afterwards the manager releases it."""
+def test_the_manager_releases_the_lock_of_a_restore_once_its_process_is_killed(memory: Memory) -> None:
     runtime = memory.manager()
 
     def while_held(pid: int) -> None:
@@ -299,8 +290,7 @@ def test_a_killed_restore_leaves_a_lock_that_the_manager_gives_back(memory: Memo
     assert UID not in runtime.poll()
 
 
-def test_a_killed_restore_hinders_no_other(memory: Memory) -> None:
-    """The next command takes the lock over, also without a manager."""
+def test_a_new_restore_takes_over_the_lock_of_a_killed_one_without_a_manager(memory: Memory) -> None:
     memory.close()
     memory.killed()
     with memory.restore().hold(NOW):
@@ -310,8 +300,8 @@ def test_a_killed_restore_hinders_no_other(memory: Memory) -> None:
     assert memory.row().lock is None
 
 
-def test_the_end_of_a_restore_is_news(memory: Memory) -> None:
-    """A waiting slot is reconciled at once."""
+def test_the_managers_poll_reports_the_cluster_once_when_a_restore_ends(memory: Memory) -> None:
+    """The manager can then start a waiting backup at once."""
     runtime = memory.manager()
     with memory.restore().hold(NOW):
         assert UID not in runtime.poll()
@@ -319,8 +309,7 @@ def test_the_end_of_a_restore_is_news(memory: Memory) -> None:
     assert UID not in runtime.poll()
 
 
-def test_a_cluster_that_leaves_goes_only_after_the_restore(memory: Memory) -> None:
-    """The document is removed during the restore."""
+def test_a_cluster_removed_during_a_restore_stays_managed_until_the_restore_ends(memory: Memory) -> None:
     runtime = memory.manager()
     with memory.restore().hold(NOW):
         runtime.apply_documents([document("other", "https://other:8200")], [])
@@ -333,8 +322,9 @@ def test_a_cluster_that_leaves_goes_only_after_the_restore(memory: Memory) -> No
     )
 
 
-def test_a_manager_of_another_folder_is_another_matter(memory: Memory, tmp_path: Path) -> None:
-    """Its runs do not block a restore here."""
+def test_a_manager_in_another_state_directory_does_not_block_a_restore(
+    memory: Memory, tmp_path: Path
+) -> None:
     memory.lock(BACKUP)
     memory.close()
     held = lock_state_directory(tmp_path / "other")

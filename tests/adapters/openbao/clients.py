@@ -13,7 +13,7 @@ from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.nodes import Leader
 
 TOKEN = "s.aSecretToken"
-#: The methods whose credential is one file.
+#: The credential's file name, for the methods that need just one file.
 FILES = {AuthMethod.TOKEN: "token", AuthMethod.JWT: "jwt", AuthMethod.KUBERNETES: "jwt"}
 
 
@@ -27,7 +27,7 @@ def settings_for(
     connect_seconds: float = 60.0,
     stall_seconds: float = 60.0,
 ) -> ServerAccess:
-    """Settings whose credentials are the files of one folder."""
+    """Return access settings that read their credentials from the files in `folder`."""
     auth = Auth(method=method, role="backup", file=str(folder / FILES.get(method, "")))
     return ServerAccess(
         connection=ConnectionSpec(
@@ -45,11 +45,11 @@ def settings_for(
 
 
 def no_pause(_seconds: float, _why: str) -> None:
-    """Repeat a request at once that a rate limit has refused."""
+    """Handle a rate limit by retrying at once."""
 
 
 def logged_in(url: str, folder: Path, stall_seconds: float = 60.0) -> tuple[HttpBao, Leader]:
-    """A client that has a token already, and the address it is for."""
+    """Return a client that is logged in with a token, and the leader that it talks to."""
     (folder / "token").write_text(TOKEN, encoding="utf-8")
     bao = HttpBao(settings_for(url, folder=folder, stall_seconds=stall_seconds))
     bao.set_rate_limit_handler(no_pause)

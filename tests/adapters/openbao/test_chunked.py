@@ -1,4 +1,4 @@
-"""The chunked coding is decoded, however the bytes are split."""
+"""Decoding HTTP's chunked transfer coding, however the input is split."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from hypothesis import strategies as st
 
 from bao_backup.adapters.openbao.snapshot.chunked import ChunkedBody
 
-# A chunk's content may look like anything, the end of a body included.
+# A chunk may contain anything, even bytes that look like the end of the body.
 CONTENTS = st.one_of(st.binary(min_size=1, max_size=40), st.just(b"\r\n0\r\n\r\n"), st.just(b"5\r\n"))
 HEADERS = st.sampled_from(["%x\r\n", "%X\r\n", "%04x\r\n", "%x;name=value\r\n", "%x \t\r\n"])
 TRAILERS = st.sampled_from([b"", b"Name: value\r\n", b"A: 1\r\nB: 2\r\n"])
 
 
 def decode(coded: bytes, cuts: list[int]) -> tuple[bytes, bool]:
-    """The body, and whether it ended, from pieces of the input."""
+    """Feed the input in pieces split at `cuts`, and return the body and whether it was complete."""
     body, received = ChunkedBody(), bytearray(coded)
     edges = [0, *sorted({cut % (len(coded) + 1) for cut in cuts}), len(coded)]
     parts = [b"".join(body.feed(received, start, end)) for start, end in pairwise(edges)]
@@ -30,8 +30,10 @@ def decode(coded: bytes, cuts: list[int]) -> tuple[bytes, bool]:
     after=st.binary(max_size=5),
     cuts=st.lists(st.integers(0, 500), max_size=20),
 )
-def test_whole(chunks: list[tuple[bytes, str]], trailers: bytes, after: bytes, cuts: list[int]) -> None:
-    """Every split gives the same body and the same end, and later bytes are left."""
+def test_a_chunked_body_decodes_the_same_however_the_input_is_split(
+    chunks: list[tuple[bytes, str]], trailers: bytes, after: bytes, cuts: list[int]
+) -> None:
+    """Bytes after the end are ignored. Without the final empty line, the body is incomplete."""
     coded = b"".join((header % len(content)).encode() + content + b"\r\n" for content, header in chunks)
     whole = b"".join(content for content, _ in chunks)
     assert decode(coded + b"0\r\n" + trailers + b"\r\n" + after, cuts) == (whole, True)
@@ -42,14 +44,12 @@ def test_whole(chunks: list[tuple[bytes, str]], trailers: bytes, after: bytes, c
     "coded",
     [b"x\r\n", b"\r\n", b"-1\r\n", b"0x5\r\n", b"1_0\r\n", b"5\n", b"5 5\r\n", b"1\r\nab\r\n", b"f" * 16],
 )
-def test_wrong(coded: bytes) -> None:
-    """Invalid chunks are refused."""
+def test_malformed_chunks_raise_value_error(coded: bytes) -> None:
     with pytest.raises(ValueError, match="chunk"):
         decode(coded + b"\r\n" + b"x" * 5000, list(range(5000)))
 
 
-def test_every_prefix() -> None:
-    """Only the complete body counts as complete."""
+def test_a_chunked_body_truncated_at_any_byte_is_not_complete() -> None:
     coded = b"5\r\nhello\r\n6\r\n world\r\n0\r\n\r\n"
     for end in range(len(coded)):
         assert decode(coded[:end], [])[1] is False

@@ -1,9 +1,9 @@
-"""The first comparisons of a restore run at the same moment, in a process that has decoded nothing yet."""
+"""A restore's first comparisons run concurrently, in a process that has not decoded anything yet."""
 
 import subprocess
 import sys
 
-#: A second thread decodes just when msgspec has begun to prepare the type of a version for the first.
+#: A second thread decodes just after msgspec has begun to prepare the nested version type for the first.
 PROGRAM = """
 import sys, threading
 from bao_backup.adapters.openbao.secrets.kv import ServerMetadata, KvV2Folder
@@ -25,7 +25,7 @@ decode()
 """
 
 
-def test_threads_decode_their_first_answers_together():
-    """Before msgspec 0.23, this ends in a segmentation fault."""
+def test_two_threads_decode_their_first_kv_metadata_at_once_without_a_crash():
+    """With msgspec before 0.23, this causes a segmentation fault."""
     done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout, done.stderr) == (0, "1\n1\n", "")

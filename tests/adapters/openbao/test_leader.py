@@ -1,4 +1,4 @@
-"""How the active node is found among addresses that are up, down, sealed, silent, or not OpenBao."""
+"""Finding the active node among addresses that are up, down, sealed, unresponsive, or not OpenBao."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ SILENT = Script((), End.HOLD)
 
 
 def find(folder: Path, *scripts: Script, connect_seconds: float = 60.0) -> int:
-    """Which of the servers leads; raises as `find_leader` does."""
+    """Start one server per script, and return the leader's index. Raises as `find_leader` does."""
     with contextlib.ExitStack() as stack:
         servers = [stack.enter_context(ScriptedServer({HEALTH: script})) for script in scripts]
         urls = [server.url for server in servers]
@@ -35,8 +35,7 @@ def find(folder: Path, *scripts: Script, connect_seconds: float = 60.0) -> int:
 
 
 @pytest.mark.parametrize("position", [0, 1, 2])
-def test_the_active_one(position: int, tmp_path: Path) -> None:
-    """The active node is found at any position of the list."""
+def test_the_active_node_is_found_at_any_position_among_the_addresses(position: int, tmp_path: Path) -> None:
     scripts = [reply(429, b"{}"), reply(503, b"{}")]
     scripts.insert(position, ACTIVE)
     assert find(tmp_path, *scripts) == position
@@ -63,16 +62,16 @@ def test_the_active_one(position: int, tmp_path: Path) -> None:
         (Script((b"HTTP/1.1 200 OK\r\nX: " + b"x" * 100_000,)), "the response is not HTTP"),
     ],
 )
-def test_each_state_by_its_name(script: Script, expected_text: str, tmp_path: Path) -> None:
-    """The error names the state and the address of each other node."""
+def test_without_a_leader_the_one_line_error_names_the_nodes_address_and_state(
+    script: Script, expected_text: str, tmp_path: Path
+) -> None:
     with pytest.raises(LeaderError, match=rf"http://127\.0\.0\.1:\d+: {expected_text}") as caught:
         find(tmp_path, script)
     assert caught.value.exit_code == 3
     assert "\n" not in caught.value.message
 
 
-def test_refused_and_unknown(tmp_path: Path) -> None:
-    """Refused connections and unknown names are reported for each address, in the configured order."""
+def test_a_refused_connection_and_an_unknown_host_are_reported_in_order(tmp_path: Path) -> None:
     bao = HttpBao(settings_for("https://127.0.0.1:1", "https://no-such-host.invalid:8200", folder=tmp_path))
     with pytest.raises(LeaderError) as caught:
         bao.find_leader()
@@ -81,15 +80,14 @@ def test_refused_and_unknown(tmp_path: Path) -> None:
     assert second == "https://no-such-host.invalid:8200: the host name does not resolve"
 
 
-def test_the_silent_do_not_hold_it_up(tmp_path: Path) -> None:
-    """Addresses without an answer do not delay an active node."""
+def test_unresponsive_addresses_do_not_delay_finding_the_active_node(tmp_path: Path) -> None:
     begun = time.monotonic()
     assert find(tmp_path, SILENT, SILENT, ACTIVE, SILENT, connect_seconds=60) == 2
     assert time.monotonic() - begun < 30
 
 
-def test_the_silent_do_not_add_up(tmp_path: Path) -> None:
-    """Ten addresses are asked at once: none answers before all were asked."""
+def test_ten_addresses_are_probed_concurrently(tmp_path: Path) -> None:
+    """No server responds until all ten have received a request."""
     all_probed = threading.Barrier(10, timeout=60)
 
     def answer(_request: HttpRequest) -> HttpResponse:
@@ -103,8 +101,7 @@ def test_the_silent_do_not_add_up(tmp_path: Path) -> None:
     assert caught.value.why.count("not initialised") == 10
 
 
-def test_a_name(tmp_path: Path) -> None:
-    """A host name is resolved, and the leader has the IP address that responded."""
+def test_a_leader_found_by_host_name_records_the_ip_address_that_responded(tmp_path: Path) -> None:
     with ScriptedServer({HEALTH: ACTIVE}) as server:
         address = f"http://localhost:{server.port}"
         leader = HttpBao(settings_for(address, folder=tmp_path)).find_leader()
@@ -113,8 +110,8 @@ def test_a_name(tmp_path: Path) -> None:
 
 
 @pytest.mark.system  # macOS has only 127.0.0.1
-def test_a_name_stands_for_all_its_addresses(tmp_path: Path) -> None:
-    """Every IP address of a Service's name is asked, and the token goes to the active node."""
+def test_all_ips_of_a_host_name_are_probed_and_the_active_one_gets_the_request(tmp_path: Path) -> None:
+    """The name of a Kubernetes Service may resolve to several nodes."""
     hosts = ["127.0.0.1", "127.0.0.2", "127.0.0.3", "127.0.0.4"]
     resolved_hosts: list[str] = []
 
@@ -153,8 +150,8 @@ def test_a_name_stands_for_all_its_addresses(tmp_path: Path) -> None:
     assert resolved_hosts == ["bao.test", "bao.test"]
 
 
-def test_no_token_elsewhere(tmp_path: Path) -> None:
-    """A leader with an address that is not configured gets no connection."""
+def test_no_request_is_sent_to_a_leader_whose_address_is_not_configured(tmp_path: Path) -> None:
+    """The request would carry the token."""
     with ScriptedServer({}) as elsewhere:
         bao = HttpBao(settings_for("http://127.0.0.1:1", folder=tmp_path))
         (tmp_path / "token").write_text("s.token", encoding="utf-8")
@@ -180,27 +177,25 @@ def test_no_token_elsewhere(tmp_path: Path) -> None:
         "https://[::1",
     ],
 )
-def test_wrong_addresses(address: str, tmp_path: Path) -> None:
-    """An address with more than scheme, host, port and a plain path is refused before any request."""
+def test_a_malformed_server_address_is_a_configuration_error(address: str, tmp_path: Path) -> None:
+    """An address may consist only of scheme, host, port and a plain path."""
     with pytest.raises(ConfigurationError, match="server address"):
         HttpBao(settings_for(address, folder=tmp_path))
 
 
-def test_no_password_in_an_address() -> None:
-    """Credentials in an address are refused, and not repeated."""
+def test_an_address_with_a_password_is_refused_without_echoing_it() -> None:
     with pytest.raises(ConfigurationError) as caught:
         parse_address("https://root:s.secret@bao:8200")
     assert "s.secret" not in caught.value.message
 
 
-def test_no_address(tmp_path: Path) -> None:
-    """At least one address is needed."""
+def test_an_empty_address_list_is_a_configuration_error(tmp_path: Path) -> None:
     with pytest.raises(ConfigurationError, match="no address is configured"):
         HttpBao(settings_for(folder=tmp_path))
 
 
-def test_a_node_that_hangs_behind_a_balancer(tmp_path, monkeypatch):
-    """It uses up the time of the search, which then cannot tell that the address is wrong."""
+def test_a_search_that_times_out_behind_a_load_balancer_fails_as_no_leader(tmp_path, monkeypatch):
+    """A hanging node uses up the time, so the search cannot conclude that the address is wrong."""
     states, now = [429], 0
     # With a short real deadline, a slow machine could use up the time before the second probe.
     monkeypatch.setattr("bao_backup.adapters.openbao.leader.time", SimpleNamespace(monotonic=lambda: now))

@@ -36,7 +36,7 @@ SECRETS = ("the.jwt.itself", "the-secret-id", "the-password")
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Path:
-    """A folder with all credentials, each with a line end as people write them."""
+    """A folder with the credentials of all methods. Each file ends in a newline, as handwritten ones do."""
     files = {
         "jwt": "the.jwt.itself",
         "role_id": "the-role-id",
@@ -51,7 +51,7 @@ def folder(tmp_path: Path) -> Path:
 
 
 def given(token: str = "s.obtained", **more: object) -> Script:
-    """A good answer to a login."""
+    """Return a successful login response."""
     return reply(200, json.dumps({"auth": {"client_token": token, **more}}).encode())
 
 
@@ -63,8 +63,9 @@ def client(server: ScriptedServer, folder: Path, method: AuthMethod) -> tuple[Ht
 
 
 @pytest.mark.parametrize("method", PATHS)
-def test_each_method(method: AuthMethod, folder: Path) -> None:
-    """Each method posts its credentials to its mount, and the token it gets opens the snapshot."""
+def test_each_auth_method_posts_its_credentials_and_its_token_can_be_revoked(
+    method: AuthMethod, folder: Path
+) -> None:
     with ScriptedServer({PATHS[method]: given(), REVOKE: reply(204)}) as server:
         bao, leader = client(server, folder, method)
         bao.login(leader)
@@ -80,8 +81,9 @@ def test_each_method(method: AuthMethod, folder: Path) -> None:
 
 @pytest.mark.parametrize("method", PATHS)
 @pytest.mark.parametrize("status", [400, 403, 404])
-def test_refused(method: AuthMethod, status: int, folder: Path) -> None:
-    """The error names the mount, and quotes the server."""
+def test_a_refused_login_names_the_method_and_quotes_the_server_with_exit_code_2(
+    method: AuthMethod, status: int, folder: Path
+) -> None:
     with ScriptedServer({PATHS[method]: reply(status, b'{"errors":["not\\nyou"]}')}) as server:
         bao, leader = client(server, folder, method)
         with pytest.raises(LoginError, match=f"returned {status}, not you") as caught:
@@ -93,8 +95,9 @@ def test_refused(method: AuthMethod, status: int, folder: Path) -> None:
 
 @pytest.mark.parametrize("status", [400, 500, 503])
 @pytest.mark.parametrize("method", PATHS)
-def test_a_server_that_repeats_secrets(method: AuthMethod, status: int, folder: Path) -> None:
-    """Messages that repeat a credential are not quoted, whatever the status."""
+def test_a_credential_echoed_by_the_server_is_kept_out_of_the_login_error(
+    method: AuthMethod, status: int, folder: Path
+) -> None:
     words = json.dumps({"errors": [f"no good: {value}" for value in SENT[method].values()]}).encode()
     with ScriptedServer({PATHS[method]: reply(status, words)}) as server:
         bao, leader = client(server, folder, method)
@@ -104,8 +107,10 @@ def test_a_server_that_repeats_secrets(method: AuthMethod, status: int, folder: 
 
 
 @pytest.mark.parametrize("status", [302, 307, 429, 472, 473, 500, 503])
-def test_cannot_serve(status: int, folder: Path) -> None:
-    """If a node is not the leader (any more), this is not a refusal. Redirects are not followed."""
+def test_a_redirect_or_unavailable_node_at_login_is_a_lost_leader_not_a_refusal(
+    status: int, folder: Path
+) -> None:
+    """The redirect is not followed."""
     with ScriptedServer({}) as elsewhere, ScriptedServer({}) as server:
         path = PATHS[AuthMethod.APPROLE]
         server.scripts[path] = reply(status, b"{}", f"Location: {elsewhere.url}{path}")
@@ -115,8 +120,7 @@ def test_cannot_serve(status: int, folder: Path) -> None:
         assert elsewhere.seen == []
 
 
-def test_gone(folder: Path) -> None:
-    """A lost connection is not a refusal either."""
+def test_a_refused_connection_at_login_is_a_lost_leader(folder: Path) -> None:
     bao = HttpBao(settings_for("http://127.0.0.1:1", folder=folder, method=AuthMethod.JWT))
     with pytest.raises(LeaderLostError, match="connection refused"):
         bao.login(Leader(address="http://127.0.0.1:1"))
@@ -131,8 +135,9 @@ def test_gone(folder: Path) -> None:
         (given("", mfa_requirement={"mfa_request_id": "1"}), "the login requires a second factor"),
     ],
 )
-def test_no_token(answer: Script, expected_text: str, folder: Path) -> None:
-    """A success without a token is a LoginError."""
+def test_a_200_response_without_a_token_is_a_login_error(
+    answer: Script, expected_text: str, folder: Path
+) -> None:
     with ScriptedServer({PATHS[AuthMethod.JWT]: answer}) as server:
         bao, leader = client(server, folder, AuthMethod.JWT)
         with pytest.raises(LoginError, match=expected_text):
@@ -151,8 +156,10 @@ def test_no_token(answer: Script, expected_text: str, folder: Path) -> None:
         (AuthMethod.USERPASS, "password"),
     ],
 )
-def test_files(method: AuthMethod, name: str, folder: Path) -> None:
-    """The error names a missing, empty or unreadable file, and nothing is sent."""
+def test_a_binary_empty_or_missing_credential_file_fails_before_any_request(
+    method: AuthMethod, name: str, folder: Path
+) -> None:
+    """The error names the file. Only an AppRole's `secret_id` may be missing."""
     with ScriptedServer({}) as server:
         bao, leader = client(server, folder, method)
         (folder / name).write_bytes(b"\xff\xfe secret")
@@ -171,8 +178,10 @@ def test_files(method: AuthMethod, name: str, folder: Path) -> None:
 
 
 @pytest.mark.parametrize("content", ["s.one\ns.two", "s.one\r\nX-Injected: 1", "s.tok en", "s.töken"])
-def test_a_token_is_one_word(content: str, folder: Path) -> None:
-    """A text that is not valid in a header is refused at once, and not repeated."""
+def test_a_token_with_whitespace_or_non_ascii_is_refused_unsent_and_not_echoed(
+    content: str, folder: Path
+) -> None:
+    """Such a token is not valid in an HTTP header."""
     (folder / "token").write_text(content, encoding="utf-8")
     with ScriptedServer({}) as server:
         bao, leader = client(server, folder, AuthMethod.TOKEN)
@@ -183,8 +192,9 @@ def test_a_token_is_one_word(content: str, folder: Path) -> None:
 
 
 @pytest.mark.parametrize("content", ['"s.quoted"', "'s.quoted'", "token=s.named", "VAULT_TOKEN = s.named"])
-def test_a_token_stands_alone(content: str, folder: Path) -> None:
-    """Quotes and names beside the token are recognised."""
+def test_a_quoted_token_or_one_after_a_variable_name_is_refused_and_not_echoed(
+    content: str, folder: Path
+) -> None:
     (folder / "token").write_text(content, encoding="utf-8")
     with ScriptedServer({}) as server:
         bao, leader = client(server, folder, AuthMethod.TOKEN)
@@ -196,8 +206,8 @@ def test_a_token_stands_alone(content: str, folder: Path) -> None:
         assert "s.named" not in caught.value.message
 
 
-def test_a_byte_order_mark(folder: Path) -> None:
-    """A byte order mark of an editor is ignored."""
+def test_a_byte_order_mark_in_a_jwt_file_is_stripped(folder: Path) -> None:
+    """Some editors write one."""
     (folder / "jwt").write_text("the.jwt.itself", encoding="utf-8-sig")
     with ScriptedServer({PATHS[AuthMethod.JWT]: given()}) as server:
         bao, leader = client(server, folder, AuthMethod.JWT)
@@ -205,8 +215,8 @@ def test_a_byte_order_mark(folder: Path) -> None:
     assert json.loads(server.seen[0].body)["jwt"] == "the.jwt.itself"
 
 
-def test_an_approle_without_a_secret_id(folder: Path) -> None:
-    """Some roles need no secret id. For others, the error says that it is missing."""
+def test_approle_logs_in_without_a_secret_id_and_a_refusal_hints_at_the_file(folder: Path) -> None:
+    """Some roles need no secret id."""
     (folder / "secret_id").unlink()
     path = PATHS[AuthMethod.APPROLE]
     with ScriptedServer({path: given()}) as server:
@@ -219,8 +229,8 @@ def test_an_approle_without_a_secret_id(folder: Path) -> None:
     assert "put it in the file secret_id" in caught.value.hint
 
 
-def test_rotation(folder: Path) -> None:
-    """Each login reads the credentials again."""
+def test_each_login_rereads_the_credential_file(folder: Path) -> None:
+    """Credentials may be rotated between logins."""
     path = PATHS[AuthMethod.JWT]
     with ScriptedServer({path: given()}) as server:
         bao, leader = client(server, folder, AuthMethod.JWT)
@@ -233,7 +243,7 @@ def test_rotation(folder: Path) -> None:
 @pytest.mark.parametrize(
     "refused", [reply(400, b'{"errors":["invalid role"]}'), reply(403), reply(503), reply(200), Script(())]
 )
-def test_a_failed_login_leaves_the_earlier_one(refused: Script, folder: Path) -> None:
+def test_a_failed_login_keeps_the_token_of_the_earlier_login(refused: Script, folder: Path) -> None:
     """The earlier token may still be needed."""
     path = PATHS[AuthMethod.JWT]
     with ScriptedServer({path: given(), LOOKUP: reply(200, b'{"data":{}}')}) as server:
@@ -247,8 +257,10 @@ def test_a_failed_login_leaves_the_earlier_one(refused: Script, folder: Path) ->
 
 
 @pytest.mark.parametrize("content", ["", "s.one s.two", None])
-def test_a_token_file_that_turned_bad_leaves_the_earlier_one(content: str | None, folder: Path) -> None:
-    """The file may be invalid while it is replaced."""
+def test_the_earlier_token_is_kept_if_the_token_file_becomes_invalid(
+    content: str | None, folder: Path
+) -> None:
+    """The file may be invalid for a moment while it is being replaced."""
     with ScriptedServer({LOOKUP: reply(200, b'{"data":{}}')}) as server:
         bao, leader = client(server, folder, AuthMethod.TOKEN)
         bao.login(leader)
@@ -264,8 +276,10 @@ def test_a_token_file_that_turned_bad_leaves_the_earlier_one(content: str | None
 
 
 @pytest.mark.parametrize("method", [AuthMethod.TOKEN, AuthMethod.JWT])
-def test_what_is_not_revoked(method: AuthMethod, folder: Path) -> None:
-    """A configured token is not ours to revoke, a batch token cannot be; both are forgotten."""
+def test_a_configured_token_or_a_batch_token_is_forgotten_without_being_revoked(
+    method: AuthMethod, folder: Path
+) -> None:
+    """A configured token is not ours to revoke, and a batch token cannot be revoked."""
     with ScriptedServer({PATHS[AuthMethod.JWT]: given("b.batch", token_type="batch")}) as server:
         bao, leader = client(server, folder, method)
         bao.login(leader)
@@ -276,8 +290,9 @@ def test_what_is_not_revoked(method: AuthMethod, folder: Path) -> None:
 
 
 @pytest.mark.parametrize("answer", [reply(403, b'{"errors":["permission denied"]}'), reply(307), Script(())])
-def test_a_token_that_is_not_revoked(answer: Script, folder: Path) -> None:
-    """That it could not be revoked is a LoginError; it is forgotten all the same."""
+def test_a_failed_revocation_raises_a_login_error_but_still_forgets_the_token(
+    answer: Script, folder: Path
+) -> None:
     with ScriptedServer({PATHS[AuthMethod.JWT]: given(), REVOKE: answer}) as server:
         bao, leader = client(server, folder, AuthMethod.JWT)
         bao.login(leader)

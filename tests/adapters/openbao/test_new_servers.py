@@ -1,4 +1,4 @@
-"""New servers over HTTP: who is asked, and where keys may go."""
+"""The HTTP adapter for uninitialised servers: which nodes it probes, and where it may send unseal keys."""
 
 from itertools import cycle
 
@@ -19,13 +19,13 @@ REMOVED = json_response(530, {"initialized": True, "sealed": True, "removed_from
 
 
 def servers_at(address, **more):
-    """The adapter for one address."""
+    """Return the adapter for one address."""
     connection = ConnectionSpec(addresses=(address,))
     return HttpNewServers(ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN)), **more)
 
 
 def node_with(*health, unseal=None):
-    """A stub that gives these answers to `sys/health` in turn."""
+    """Return a stub server that cycles through these responses to `sys/health`."""
     answers = cycle(health)
     others = {"/v1/sys/seal-status": SEAL, "/v1/sys/unseal": unseal}
     return HttpServer(lambda request: others.get(request.path) or next(answers))
@@ -36,24 +36,22 @@ def node_with(*health, unseal=None):
     [([NEW], False), ([NEW, NEW, NEW, LIVING], True), ([REMOVED], True), ([HttpResponse(502)], None)],
     ids=["new", "a balancer with a living node", "removed", "a proxy without a server"],
 )
-def test_one_initialised_answer_counts(health, initialized):
-    """A server is new only if it says so every time."""
+def test_a_server_counts_as_new_only_if_every_probe_says_uninitialised(health, initialized):
+    """A load balancer may have an initialised node behind it, beside new ones."""
     with node_with(*health) as stub:
         (status,) = servers_at(stub.url).fetch_statuses()
     assert status.initialized is initialized
 
 
 @pytest.mark.system  # macOS has only 127.0.0.1
-def test_every_ip_address_of_a_name_is_asked():
-    """The one at which nothing listens is reported, too."""
+def test_each_ip_of_a_host_name_gets_a_status_even_if_it_is_unreachable():
     with node_with(LIVING) as stub:
         address = stub.url.replace("127.0.0.1", "localhost")
         found = servers_at(address, resolve=lambda *_: ["127.0.0.2", "127.0.0.1"]).fetch_statuses()
     assert [(node.ip, node.initialized) for node in found] == [("127.0.0.1", True), ("127.0.0.2", None)]
 
 
-def test_a_key_follows_no_redirect():
-    """The other server gets no request at all."""
+def test_a_redirect_of_an_unseal_request_is_refused_and_not_followed():
     with node_with(NEW) as other:
         redirect = HttpResponse(307, headers={"Location": f"{other.url}/v1/sys/unseal"})
         with node_with(NEW, unseal=redirect) as stub:
@@ -63,8 +61,7 @@ def test_a_key_follows_no_redirect():
     assert other.requests == []
 
 
-def test_a_key_that_the_server_repeats_is_in_no_error():
-    """The error has only the status."""
+def test_an_unseal_error_shows_only_the_status_if_the_server_echoes_the_key():
     with node_with(NEW, unseal=json_response(400, {"errors": ["bad key a2V5"]})) as stub:
         servers = servers_at(stub.url)
         with pytest.raises(RestoreRefusedError) as refused:
@@ -72,7 +69,6 @@ def test_a_key_that_the_server_repeats_is_in_no_error():
     assert refused.value.why == "the server returned 400 Bad Request"
 
 
-def test_plain_http_needs_the_permission():
-    """It is refused before any connection."""
+def test_a_plain_http_address_is_refused_without_allow_insecure():
     with pytest.raises(ConfigurationError, match="plain HTTP"):
         servers_at("http://bao.invalid:8200")

@@ -1,4 +1,4 @@
-"""The proxy variables of the servers' own clients."""
+"""Connecting through proxies, with the variables that the `bao` and `vault` clients use."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def _without_proxies(monkeypatch: pytest.MonkeyPatch) -> None:
         ("HTTPS_PROXY", "https://bao", True, "HTTPS_PROXY"),
         ("https_proxy", "https://bao", True, "https_proxy"),
         ("HTTPS_PROXY HTTP_PROXY", "http://bao", True, "HTTP_PROXY"),
-        ("HTTPS_PROXY", "https://bao", False, None),  # in a document's runs it is for the store
+        ("HTTPS_PROXY", "https://bao", False, None),  # in a document's runs, it applies only to the store
         ("HTTPS_PROXY", "https://127.0.0.1", True, None),
         ("HTTPS_PROXY NO_PROXY", "https://bao", True, None),
         ("ALL_PROXY", "https://bao", True, None),
@@ -51,8 +51,10 @@ def _without_proxies(monkeypatch: pytest.MonkeyPatch) -> None:
         ("BAO_PROXY_ADDR", "unix:///run/bao", True, None),
     ],
 )
-def test_which_variable(variables, address, from_shell, chosen, monkeypatch, tmp_path) -> None:
-    """The order is that of the server's client."""
+def test_the_proxy_variable_is_chosen_with_the_precedence_of_the_bao_client(
+    variables, address, from_shell, chosen, monkeypatch, tmp_path
+) -> None:
+    """General variables such as HTTPS_PROXY apply only to settings that come from the shell."""
     for name in variables.split():
         monkeypatch.setenv(name, "bao" if name == "NO_PROXY" else "proxy:3128")
     proxy = proxy_for(parse_address(address), replace(settings_for(folder=tmp_path), from_shell=from_shell))
@@ -62,8 +64,10 @@ def test_which_variable(variables, address, from_shell, chosen, monkeypatch, tmp
 @pytest.mark.parametrize(
     "url", ["ftp://a:secret@proxy", "http://a:secret@proxy:port", "http://a:secret@proxy"]
 )
-def test_unusable(url: str, monkeypatch, tmp_path) -> None:
-    """An unsupported or invalid URL, and a token in plain HTTP to another machine."""
+def test_an_invalid_or_insecure_proxy_url_is_refused_without_showing_its_password(
+    url: str, monkeypatch, tmp_path
+) -> None:
+    """The last URL is valid, but the token would travel to another machine in plain HTTP."""
     monkeypatch.setenv("BAO_PROXY_ADDR", url)
     settings = settings_for("http://127.0.0.1:1", folder=tmp_path)
     settings = replace(settings, connection=replace(settings.connection, allow_insecure=False))
@@ -74,8 +78,10 @@ def test_unusable(url: str, monkeypatch, tmp_path) -> None:
 
 @pytest.mark.parametrize(("scheme", "method"), [("http", "GET"), ("https", "CONNECT")])
 @pytest.mark.parametrize("tls", [False, True])
-def test_through_an_http_proxy(scheme: str, method: str, tls: bool, monkeypatch, tmp_path: Path) -> None:
-    """Only the proxy knows the name, and the certificate is the server's."""
+def test_the_leader_is_found_through_an_http_or_https_proxy(
+    scheme: str, method: str, tls: bool, monkeypatch, tmp_path: Path
+) -> None:
+    """Only the proxy can resolve the server's name, and the certificate that is checked is the server's."""
     authority = Authority(tmp_path / "ca")
     context = authority.server_context("bao", ("bao.test",)) if scheme == "https" else None
     of_proxy = authority.server_context("proxy") if tls else None
@@ -87,8 +93,7 @@ def test_through_an_http_proxy(scheme: str, method: str, tls: bool, monkeypatch,
     assert proxy.destinations == [(method, "bao.test:8200")]
 
 
-def test_much_data_through_two_layers_of_tls(monkeypatch, tmp_path):
-    """It arrives whole in both directions."""
+def test_8_mib_pass_intact_both_ways_through_an_https_proxy_to_an_https_server(monkeypatch, tmp_path):
     authority, data = Authority(tmp_path / "ca"), os.urandom(8 << 20)
     with (
         HttpServer(
@@ -108,8 +113,11 @@ def test_much_data_through_two_layers_of_tls(monkeypatch, tmp_path):
     assert len(proxy.destinations) == 1
 
 
-def test_a_proxy_that_is_not_trusted(monkeypatch, tmp_path):
-    """It gets no password, even if the server's certificate is not verified."""
+def test_a_proxy_with_an_untrusted_certificate_gets_no_request_despite_skip_verify(monkeypatch, tmp_path):
+    """The request would carry the proxy's password.
+
+    `skip_verify` applies only to the server's certificate.
+    """
     with HttpServer(
         lambda _: HttpResponse(), context=Authority(tmp_path / "ca").server_context("proxy")
     ) as proxy:
@@ -121,8 +129,8 @@ def test_a_proxy_that_is_not_trusted(monkeypatch, tmp_path):
     assert not proxy.requests
 
 
-def test_a_proxy_that_refuses(monkeypatch, tmp_path: Path) -> None:
-    """It gets its login, and the error names it without the password."""
+def test_a_proxys_407_is_reported_with_its_variable_but_not_its_password(monkeypatch, tmp_path: Path) -> None:
+    """The proxy does receive the credentials from its URL, percent-decoded."""
     with HttpServer(lambda _: HttpResponse(407)) as proxy:
         monkeypatch.setenv("BAO_HTTP_PROXY", proxy.url.replace("//", "//me:se%40cret@"))
         with pytest.raises(LeaderError, match="from BAO_HTTP_PROXY returned 407") as caught:
@@ -131,8 +139,12 @@ def test_a_proxy_that_refuses(monkeypatch, tmp_path: Path) -> None:
     assert "cret" not in caught.value.message
 
 
-def test_a_general_proxy_that_fails_is_passed_by(monkeypatch, tmp_path: Path) -> None:
-    """It may be meant for the store alone. Linux takes 0.0.0.0 for this machine, and the rules do not."""
+def test_an_unreachable_http_proxy_falls_back_to_a_direct_connection(monkeypatch, tmp_path: Path) -> None:
+    """A general variable such as HTTP_PROXY may be meant only for the store.
+
+    The address is 0.0.0.0 because Linux routes it to this machine, while the proxy rules do not exempt it as
+    they do loopback.
+    """
     monkeypatch.setenv("HTTP_PROXY", "http://127.0.0.1:1")
     with ScriptedServer(ACTIVE) as server:
         settings = replace(
@@ -144,7 +156,7 @@ def test_a_general_proxy_that_fails_is_passed_by(monkeypatch, tmp_path: Path) ->
 
 @pytest.fixture
 def socks() -> Iterator[tuple[int, list[bytes]]]:
-    """The port of a SOCKS5 proxy that answers one request as an active server, and what it has received."""
+    """A SOCKS5 proxy that answers one request like an active node. Yields its port and received data."""
     received = []
     answers = (b"\x05\x02", b"\x01\x00", b"\x05\x00\x00\x01" + bytes(6), reply(200, HEALTHY).pieces[0])
 
@@ -159,8 +171,10 @@ def socks() -> Iterator[tuple[int, list[bytes]]]:
         yield listener.getsockname()[1], received
 
 
-def test_through_socks(socks, monkeypatch, tmp_path: Path) -> None:
-    """The messages are those of RFC 1928 and RFC 1929."""
+def test_the_leader_is_found_through_a_socks5_proxy_with_a_password(
+    socks, monkeypatch, tmp_path: Path
+) -> None:
+    """The expected messages are those of RFC 1928 and RFC 1929."""
     port, received = socks
     monkeypatch.setenv("BAO_PROXY_ADDR", f"socks5://me:{'word' * 50}@127.0.0.1:{port}")
     assert HttpBao(settings_for("http://bao.test:8200", folder=tmp_path)).find_leader()
@@ -172,8 +186,8 @@ def test_through_socks(socks, monkeypatch, tmp_path: Path) -> None:
     assert received[3].startswith(b"GET /v1/sys/health ")
 
 
-def test_small_requests_through_socks(socks):
-    """Receivers take such a proxy, too."""
+def test_the_general_http_client_sends_a_request_through_a_socks5_proxy(socks):
+    """Notification receivers can be configured with such a proxy, too."""
     port, received = socks
     answer = Client(proxy=f"socks5://me:word@127.0.0.1:{port}").request(
         "GET", "http://hook.test/a", timeout=60
@@ -181,9 +195,7 @@ def test_small_requests_through_socks(socks):
     assert (answer.status, b"hook.test" in received[2], received[3][:7]) == (200, True, b"GET /a ")
 
 
-def test_a_socks_proxy_that_speaks_something_else(monkeypatch, tmp_path):
-    """The error names it, without the password."""
-
+def test_a_socks_proxy_that_answers_in_http_is_reported_without_its_password(monkeypatch, tmp_path):
     def serve():
         with listener.accept()[0] as client:
             client.recv(4096)

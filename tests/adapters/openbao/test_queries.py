@@ -1,4 +1,4 @@
-"""Small answers of the server: capabilities, seal, login, and the states of nodes."""
+"""Small queries to the server: capabilities, seal, token, markers, members, and node states."""
 
 from __future__ import annotations
 
@@ -24,14 +24,14 @@ MEMBERS = "/v1/sys/storage/raft/configuration"
 WRAP, UNWRAPPED = "/v1/sys/wrapping/wrap", "/v1/sys/wrapping/lookup"
 HEALTH, LEADER, LOOKUP = "/v1/sys/health", "/v1/sys/leader", "/v1/auth/token/lookup-self"
 PATHS = ["sys/storage/raft/snapshot", "sys/storage/raft/snapshot-force"]
-#: What says: not the leader, or not now.
+#: Responses that mean that the node is not the leader, or cannot serve now.
 LOST = [reply(307), reply(429), reply(473), reply(500), reply(503), Script(()), Script((b"no HTTP\r\n",))]
 FOUND = {PATHS[0]: ["read", "update"], PATHS[1]: ["deny"]}
 DENIED = reply(403, b'{"errors":["permission denied"]}')
 
 
 def json_reply(body: object, status: int = 200) -> Script:
-    """A JSON answer."""
+    """Return the script of a JSON response."""
     return reply(status, json.dumps(body).encode(), "Content-Type: application/json")
 
 
@@ -46,8 +46,10 @@ def json_reply(body: object, status: int = 200) -> Script:
         (reply(404), None),
     ],
 )
-def test_capabilities(script: Script, expected: object, tmp_path: Path) -> None:
-    """Each path has the server's capabilities. A missing path is denied. None without an answer."""
+def test_capabilities_are_returned_per_path_or_none_if_the_query_is_refused(
+    script: Script, expected: object, tmp_path: Path
+) -> None:
+    """A path that the response lacks counts as denied."""
     with ScriptedServer({CAPABILITIES: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         assert bao.capabilities(leader, PATHS) == expected
@@ -56,8 +58,8 @@ def test_capabilities(script: Script, expected: object, tmp_path: Path) -> None:
     assert seen.headers["x-vault-token"] == TOKEN
 
 
-def test_capabilities_of_an_unknown_token(tmp_path: Path) -> None:
-    """An unknown token is distinguished from one without rights."""
+def test_a_capabilities_query_with_an_unknown_token_raises_unknown_token(tmp_path: Path) -> None:
+    """The server words its 403 differently for an unknown token than for one that lacks permission."""
     with ScriptedServer({CAPABILITIES: DENIED}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         with pytest.raises(UnknownTokenError) as caught:
@@ -78,8 +80,10 @@ def test_capabilities_of_an_unknown_token(tmp_path: Path) -> None:
         (json_reply({"server_time_utc": "now"}), None),
     ],
 )
-def test_its_time(script: Script, expected: object, tmp_path: Path) -> None:
-    """The time comes from the body or the date of the answer, without a token."""
+def test_server_time_comes_from_the_body_or_date_header_and_is_none_if_invalid(
+    script: Script, expected: object, tmp_path: Path
+) -> None:
+    """The request carries no token."""
     with ScriptedServer({HEALTH: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         assert bao.server_time(leader) == expected
@@ -88,8 +92,7 @@ def test_its_time(script: Script, expected: object, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("script", LOST)
-def test_who_cannot_say(script: Script, tmp_path: Path) -> None:
-    """A node that stopped serving raises LeaderLostError for each query, and no error shows the token."""
+def test_queries_raise_leader_lost_if_the_node_stops_serving(script: Script, tmp_path: Path) -> None:
     with ScriptedServer({CAPABILITIES: script, SEAL: script, LOOKUP: script, MEMBERS: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         queries: list[Callable[[], object]] = [
@@ -110,8 +113,8 @@ def test_who_cannot_say(script: Script, tmp_path: Path) -> None:
     [Script((), End.HOLD), *(Script(pieces, pause=0.05) for pieces in DRIPPING.values())],
     ids=["silence", *DRIPPING],
 )
-def test_no_answer_in_time(script: Script, tmp_path: Path) -> None:
-    """A node that hangs, as during a restore, or that sends a byte now and then, is a lost leader."""
+def test_a_silent_or_trickling_node_times_out_as_a_lost_leader(script: Script, tmp_path: Path) -> None:
+    """A node hangs like this during a restore."""
     (tmp_path / "token").write_text(TOKEN, encoding="utf-8")
     with ScriptedServer({LOOKUP: script}) as server:
         bao = HttpBao(settings_for(server.url, folder=tmp_path, connect_seconds=0.2))
@@ -120,8 +123,7 @@ def test_no_answer_in_time(script: Script, tmp_path: Path) -> None:
             bao.look_up_token(Leader(address=server.url))
 
 
-def test_no_login(tmp_path: Path) -> None:
-    """A query that needs a login is an internal error without one."""
+def test_a_query_before_login_is_an_internal_error_and_sends_no_request(tmp_path: Path) -> None:
     with ScriptedServer({}) as server:
         bao, leader = HttpBao(settings_for(server.url, folder=tmp_path)), Leader(address=server.url)
         with pytest.raises(InternalError):
@@ -134,8 +136,9 @@ def test_no_login(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("sealed", [True, False])
-def test_seal(*, sealed: bool, tmp_path: Path) -> None:
-    """Sealed nodes also report the seal, without a token."""
+def test_the_seal_is_read_without_a_token_from_a_sealed_or_unsealed_node(
+    *, sealed: bool, tmp_path: Path
+) -> None:
     status = {"type": "shamir", "initialized": True, "sealed": sealed, "t": 3, "n": 5}
     with ScriptedServer({SEAL: json_reply(status)}) as server:
         bao, leader = logged_in(server.url, tmp_path)
@@ -144,15 +147,14 @@ def test_seal(*, sealed: bool, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("script", [reply(200), json_reply({"t": "three"}), reply(404)])
-def test_no_seal(script: Script, tmp_path: Path) -> None:
-    """An answer that is not from OpenBao is an error."""
+def test_a_seal_status_that_is_not_from_openbao_raises_leader_lost(script: Script, tmp_path: Path) -> None:
     with ScriptedServer({SEAL: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         with pytest.raises(LeaderLostError, match="not an OpenBao response"):
             bao.seal(leader)
 
 
-#: What real servers say of a token, word for word.
+#: Token lookup responses. The servers' messages are quoted verbatim from real ones.
 ENDLESS = {"ttl": 0, "expire_time": None, "num_uses": 0, "type": "service"}
 TOKEN_LOOKUPS: dict[str, tuple[Script, TokenInfo]] = {
     "OpenBao does not know it": (DENIED, TokenInfo(valid=False)),
@@ -177,8 +179,10 @@ TOKEN_LOOKUPS: dict[str, tuple[Script, TokenInfo]] = {
 
 
 @pytest.mark.parametrize(("script", "facts"), TOKEN_LOOKUPS.values(), ids=TOKEN_LOOKUPS)
-def test_what_is_said_of_the_login(script: Script, facts: TokenInfo, tmp_path: Path) -> None:
-    """A token is only "unknown" after the server's exact message."""
+def test_each_token_lookup_response_maps_to_validity_uses_and_ttl(
+    script: Script, facts: TokenInfo, tmp_path: Path
+) -> None:
+    """A token counts as invalid only after the server's exact message for an unknown token."""
     with ScriptedServer({LOOKUP: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         assert bao.look_up_token(leader) == facts
@@ -187,8 +191,10 @@ def test_what_is_said_of_the_login(script: Script, facts: TokenInfo, tmp_path: P
 
 
 @pytest.mark.parametrize("script", [json_reply({}), json_reply([]), reply(200), reply(404), reply(400)])
-def test_no_answer_of_a_login(script: Script, tmp_path: Path) -> None:
-    """An answer that is not from OpenBao says nothing about the token."""
+def test_a_token_lookup_response_that_is_not_from_openbao_raises_leader_lost(
+    script: Script, tmp_path: Path
+) -> None:
+    """Such a response says nothing about the token."""
     with ScriptedServer({LOOKUP: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         with pytest.raises(LeaderLostError):
@@ -199,8 +205,8 @@ MARKER = "s.marker"
 WRAPPED = json_reply({"wrap_info": {"token": MARKER, "ttl": 7200}})
 
 
-def test_a_marker_is_written_and_found(tmp_path: Path) -> None:
-    """The marker has the requested lifetime. Only the marker itself is sent to look for it."""
+def test_a_marker_is_written_with_its_ttl_and_found_without_the_login_token(tmp_path: Path) -> None:
+    """A marker is a response-wrapping token on the server."""
     with ScriptedServer({WRAP: WRAPPED, UNWRAPPED: json_reply({"data": {"creation_ttl": 7200}})}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         assert bao.write_marker(leader, 7200) == 7200
@@ -215,8 +221,9 @@ def test_a_marker_is_written_and_found(tmp_path: Path) -> None:
     "script",
     [DENIED, reply(200), reply(400), json_reply({"wrap_info": None}), json_reply({"wrap_info": {"ttl": 5}})],
 )
-def test_no_marker_is_written(script: Script, tmp_path: Path) -> None:
-    """Without the right, or without an answer of OpenBao, there is no marker."""
+def test_write_marker_returns_0_if_it_is_denied_or_the_response_is_invalid(
+    script: Script, tmp_path: Path
+) -> None:
     with ScriptedServer({WRAP: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         assert bao.write_marker(leader, 7200) == 0
@@ -231,7 +238,7 @@ GONE = b'{"errors":["wrapping token is not valid or does not exist"]}'
     ("script", "found"),
     [
         (reply(400, GONE), False),
-        # None of these says whether the data has it.
+        # None of these shows whether the server's data contains the marker.
         (reply(400, b'{"errors":["missing \'token\' value in input"]}'), None),
         (reply(400, b"<html>bad request</html>"), None),
         (reply(403, GONE), None),
@@ -242,10 +249,10 @@ GONE = b'{"errors":["wrapping token is not valid or does not exist"]}'
         (Script(()), None),
     ],
 )
-def test_only_a_clear_no_says_that_a_marker_is_gone(
+def test_a_marker_counts_as_gone_only_on_the_servers_exact_400_response(
     script: Script, found: bool | None, tmp_path: Path
 ) -> None:
-    """A proxy's refusal, an error or silence proves nothing. No error repeats the marker."""
+    """Any other response proves nothing and raises LeaderLostError, which does not contain the marker."""
     with ScriptedServer({WRAP: WRAPPED, UNWRAPPED: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         bao.write_marker(leader, 7200)
@@ -273,8 +280,9 @@ SERVERS = [{"address": "10.0.0.1:8201", "leader": True}, {"address": "10.0.0.2:8
         (reply(200), None),
     ],
 )
-def test_members(script: Script, members: object, tmp_path: Path) -> None:
-    """The members come from the Raft configuration. None if the login may not ask."""
+def test_members_lists_the_raft_addresses_or_is_none_if_denied_or_malformed(
+    script: Script, members: object, tmp_path: Path
+) -> None:
     with ScriptedServer({MEMBERS: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         assert bao.members(leader) == members
@@ -283,7 +291,7 @@ def test_members(script: Script, members: object, tmp_path: Path) -> None:
 
 
 def health(*, sealed: bool = False, standby: bool = False) -> dict[str, object]:
-    """The body of a `sys/health`."""
+    """Return the body of a `sys/health` response."""
     return {"sealed": sealed, "standby": standby, "version": "2.4.4", "cluster_id": "id"}
 
 
@@ -298,7 +306,7 @@ def health(*, sealed: bool = False, standby: bool = False) -> dict[str, object]:
         (json_reply(health(sealed=True, standby=True), 503), NodeState.SEALED, 0),
         (json_reply(health(sealed=True), 501), NodeState.NOT_INITIALISED, 0),
         (json_reply(health(sealed=True), 530), NodeState.OTHER, 0),
-        # A proxy in between.
+        # Responses from a proxy in between.
         (reply(503, b"<html>no server is available</html>"), NodeState.OTHER, 0),
         (reply(429), NodeState.OTHER, 0),
         (reply(200), NodeState.OTHER, 0),
@@ -306,8 +314,10 @@ def health(*, sealed: bool = False, standby: bool = False) -> dict[str, object]:
         (Script(()), NodeState.UNREACHABLE, 0),
     ],
 )
-def test_nodes(script: Script, state: NodeState, index: int, tmp_path: Path) -> None:
-    """Each answer is a state, and serving nodes report their Raft index."""
+def test_each_health_response_maps_to_a_node_state_and_raft_index(
+    script: Script, state: NodeState, index: int, tmp_path: Path
+) -> None:
+    """Only active and standby nodes have an index."""
     scripts = {HEALTH: script, LEADER: json_reply({"raft_applied_index": 42})}
     with ScriptedServer(scripts) as server:
         (node,) = HttpBao(settings_for(server.url, folder=tmp_path)).nodes()
@@ -320,8 +330,9 @@ def test_nodes(script: Script, state: NodeState, index: int, tmp_path: Path) -> 
 @pytest.mark.parametrize(
     "script", [reply(404), reply(503), Script(()), json_reply({"raft_applied_index": "x"})]
 )
-def test_no_index(script: Script, tmp_path: Path) -> None:
-    """A node without an index still has its state."""
+def test_an_active_node_whose_index_query_fails_stays_active_with_index_0(
+    script: Script, tmp_path: Path
+) -> None:
     with ScriptedServer({HEALTH: json_reply(health()), LEADER: script}) as server:
         (node,) = HttpBao(settings_for(server.url, folder=tmp_path)).nodes()
     assert (node.state, node.applied_index) == (NodeState.ACTIVE, 0)
@@ -335,15 +346,15 @@ def test_no_index(script: Script, tmp_path: Path) -> None:
         ({"leader_address": "https://a:8200"}, ""),
     ],
 )
-def test_who_leads_since_when(leader_body: dict[str, object], leadership: str, tmp_path: Path) -> None:
-    """The node reports leader and term. Empty if one of them is missing."""
+def test_leadership_is_leader_address_and_start_time_or_empty_if_one_is_missing(
+    leader_body: dict[str, object], leadership: str, tmp_path: Path
+) -> None:
     with ScriptedServer({HEALTH: json_reply(health()), LEADER: json_reply(leader_body)}) as server:
         (node,) = HttpBao(settings_for(server.url, folder=tmp_path)).nodes()
     assert node.leadership == leadership
 
 
-def test_nodes_in_order(tmp_path: Path) -> None:
-    """The nodes are sorted like the addresses. Missing answers count as unreachable."""
+def test_nodes_are_listed_in_address_order_including_unreachable_ones(tmp_path: Path) -> None:
     active = {HEALTH: json_reply(health()), LEADER: json_reply({"raft_applied_index": 7})}
     with ExitStack() as stack:
         silent = stack.enter_context(ScriptedServer({HEALTH: Script((), End.HOLD)}))
@@ -360,4 +371,4 @@ def test_nodes_in_order(tmp_path: Path) -> None:
     assert nodes[1].leader is not None
     assert nodes[1].applied_index == 7
     assert late.state is unreachable
-    assert late.description in ("no response within 0.2 s", "no response within 1 s")  # of a call, or of all
+    assert late.description in ("no response within 0.2 s", "no response within 1 s")  # per call, or overall

@@ -1,4 +1,4 @@
-"""Every failure of a restore call, and what the server has received by then."""
+"""Uploading a snapshot for a restore: each failure, and what the server has received by then."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ ACCEPTED = Script((b"HTTP/1.1 204 No Content\r\n\r\n",))
 
 
 class SourceError(Exception):
-    """An error of the source."""
+    """An error raised by the source of the snapshot's chunks."""
 
 
 class Site:
@@ -61,7 +61,7 @@ class Site:
         self.bao.login(self.leader)
 
     def restore(self, chunks: Iterator[bytes], size: int = len(BODY), *, force: bool = False) -> None:
-        """The call."""
+        """Upload these chunks for a restore."""
         self.bao.restore(self.leader, chunks, size, force=force)
 
     def received(self) -> bytes:
@@ -77,7 +77,7 @@ def pieces(body: bytes = BODY, size: int = 50_000) -> Iterator[bytes]:
 
 
 def failure(script: Script, folder: Path, *, answer: float = 60.0, path: str = PLAIN) -> BaoBackupError:
-    """The error after a complete body and this answer."""
+    """Upload a complete body to a server that responds with `script`, and return the error."""
     with ScriptedServer({path: script}) as server:
         site = Site(server, folder, answer=answer)
         with pytest.raises(BaoBackupError) as caught:
@@ -90,8 +90,9 @@ def failure(script: Script, folder: Path, *, answer: float = 60.0, path: str = P
 
 @pytest.mark.parametrize(("force", "path"), [(False, PLAIN), (True, FORCE)])
 @pytest.mark.parametrize("script", [ACCEPTED, reply(200), reply(204)])
-def test_accepted(*, force: bool, path: str, script: Script, tmp_path: Path) -> None:
-    """The whole body goes to the one path, with its length and the token; it returns when it is accepted."""
+def test_a_restore_posts_the_whole_snapshot_once_with_its_length_and_the_token(
+    *, force: bool, path: str, script: Script, tmp_path: Path
+) -> None:
     with ScriptedServer({path: script}) as server:
         Site(server, tmp_path).restore(pieces(), force=force)
     (seen,) = server.posted
@@ -112,8 +113,9 @@ def test_accepted(*, force: bool, path: str, script: Script, tmp_path: Path) -> 
     )
 )
 @example(sizes=[0, 0])
-def test_every_cut_into_chunks(tmp_path_factory: pytest.TempPathFactory, sizes: list[int]) -> None:
-    """The server gets the same bytes for all chunk sizes."""
+def test_the_server_receives_the_same_bytes_whatever_the_chunk_sizes(
+    tmp_path_factory: pytest.TempPathFactory, sizes: list[int]
+) -> None:
     chunks = [bytes([number + 1]) * size for number, size in enumerate(sizes)]
     with ScriptedServer({PLAIN: ACCEPTED}) as server:
         site = Site(server, tmp_path_factory.mktemp("site"))
@@ -134,7 +136,7 @@ def test_every_cut_into_chunks(tmp_path_factory: pytest.TempPathFactory, sizes: 
         (reply(472), LeaderLostError),
         (reply(473), LeaderLostError),
         (reply(503, ERRORS), LeaderLostError),
-        # Somebody in between, who does not know either.
+        # From a proxy or a broken connection, which leaves the outcome unknown.
         (reply(500, b"<html>oops</html>"), RestoreUnknownError),
         (reply(502), RestoreUnknownError),
         (reply(503, b"upstream connect error or disconnect/reset before headers"), RestoreUnknownError),
@@ -147,20 +149,20 @@ def test_every_cut_into_chunks(tmp_path_factory: pytest.TempPathFactory, sizes: 
         (Script((b"HTTP/1.1 400 Bad\r\nContent-Length: 100\r\n\r\n{",)), RestoreRefusedError),
     ],
 )
-def test_answers(script: Script, expected: type[BaoBackupError], tmp_path: Path) -> None:
-    """Each answer to a whole body is the one error that it means."""
+def test_each_failure_response_to_a_complete_upload_maps_to_its_error_type(
+    script: Script, expected: type[BaoBackupError], tmp_path: Path
+) -> None:
     assert type(failure(script, tmp_path)) is expected
 
 
-def test_the_servers_words(tmp_path: Path) -> None:
-    """The error quotes the server, unless the text repeats the token."""
+def test_a_restore_error_quotes_the_server_but_not_an_echoed_token(tmp_path: Path) -> None:
     assert "the server returned 400, the server's words" in failure(reply(400, ERRORS), tmp_path).why
     echoing = reply(400, b'{"errors":["what is %s?"]}' % TOKEN.encode())
     assert "the server returned 400" in failure(echoing, tmp_path).why
 
 
-def test_a_snapshot_that_the_server_cannot_read_is_no_matter_of_keys(tmp_path: Path) -> None:
-    """Only an error about other keys mentions force."""
+def test_a_400_hints_at_force_but_a_500_points_to_the_servers_log(tmp_path: Path) -> None:
+    """Force helps only with a snapshot under other keys, not with one that the server cannot read."""
     assert "--force" in failure(reply(400, ERRORS), tmp_path).hint
     error = failure(reply(500, ERRORS), tmp_path)
     assert "--force" not in error.hint
@@ -175,8 +177,10 @@ def test_a_snapshot_that_the_server_cannot_read_is_no_matter_of_keys(tmp_path: P
     ],
     ids=["in its own words", "without a word"],
 )
-def test_a_server_that_reads_no_longer(script: Script, tmp_path: Path) -> None:
-    """Vault and OpenBao read a request for 30 s only. The hint names the option."""
+def test_a_server_that_stops_reading_a_long_upload_gets_a_read_timeout_hint(
+    script: Script, tmp_path: Path
+) -> None:
+    """By default, Vault and OpenBao read a request for only 30 s."""
     with ScriptedServer({PLAIN: script}) as server:
         site = Site(server, tmp_path, long=0.0)
         with pytest.raises((RestoreRefusedError, RestoreCutOffError)) as caught:
@@ -193,8 +197,8 @@ def test_a_server_that_reads_no_longer(script: Script, tmp_path: Path) -> None:
         (reply(413, ERRORS), "max_request_size"),
     ],
 )
-def test_a_new_server_is_not_to_be_unsealed_after_a_listener_limit(script, setting, tmp_path):
-    """Nobody has its throwaway keys."""
+def test_a_listener_limit_on_a_new_server_hints_at_the_setting_not_at_unsealing(script, setting, tmp_path):
+    """A new server was initialised with throwaway keys, so the user could not unseal it."""
     with ScriptedServer({FORCE: script}) as server:
         servers = HttpNewServers(settings_for(server.url, folder=tmp_path))
         node = servers.node(*servers.fetch_statuses())
@@ -205,22 +209,19 @@ def test_a_new_server_is_not_to_be_unsealed_after_a_listener_limit(script, setti
 
 
 @pytest.mark.parametrize("path", [PLAIN, FORCE])
-def test_the_policy_that_is_missing(path: str, tmp_path: Path) -> None:
-    """A denial names the very path that was used, and leads to a separate login for it."""
+def test_a_denied_restore_names_the_api_path_and_suggests_a_restore_login(path: str, tmp_path: Path) -> None:
     error = failure(reply(403, ERRORS), tmp_path / ".", path=path)
     assert error.why.endswith(path.removeprefix("/v1/"))
     assert ("--for restore" in error.hint, "--force" in error.hint) == (True, path.endswith("force"))
 
 
-def test_no_answer_in_time(tmp_path: Path) -> None:
-    """If a server received everything, and does not answer, the outcome is unknown."""
+def test_a_timeout_after_the_complete_upload_leaves_the_outcome_unknown(tmp_path: Path) -> None:
     error = failure(Script((), End.HOLD), tmp_path, answer=0.3)
     assert type(error) is RestoreUnknownError
     assert "no response within 0.3 s" in error.why
 
 
-def test_nobody_listens(tmp_path: Path) -> None:
-    """Without a connection nothing is sent, and the source is closed."""
+def test_a_refused_connection_raises_leader_lost_and_closes_the_source(tmp_path: Path) -> None:
     with ScriptedServer({}) as server:
         site = Site(server, tmp_path)
     closed = threading.Event()
@@ -238,8 +239,7 @@ def test_nobody_listens(tmp_path: Path) -> None:
     assert closed.is_set()
 
 
-def test_no_login(tmp_path: Path) -> None:
-    """A restore without a login is a defect of the caller."""
+def test_a_restore_before_login_is_an_internal_error(tmp_path: Path) -> None:
     with ScriptedServer({}) as server:
         bao = HttpBao(settings_for(server.url, folder=tmp_path))
         with pytest.raises(InternalError):
@@ -247,15 +247,15 @@ def test_no_login(tmp_path: Path) -> None:
 
 
 def raising(after: int) -> Iterator[bytes]:
-    """A source that fails after this number of bytes, even after the last one."""
+    """Yield this many bytes of the body, which may be all of them, and then raise SourceError."""
     for start in range(0, after, 10_000):
         yield BODY[start : min(start + 10_000, after)]
     raise SourceError
 
 
 @pytest.mark.parametrize("after", [0, 1, HOLD_BACK_BYTES, 150_000, len(BODY) - 1, len(BODY)])
-def test_a_source_that_raises(after: int, tmp_path: Path) -> None:
-    """Its exception surfaces, and the server never has the last 64 KiB, not even when all was read."""
+def test_a_source_error_propagates_and_the_last_64_kib_are_never_sent(after: int, tmp_path: Path) -> None:
+    """This holds even if the source fails after its last byte."""
     with ScriptedServer({PLAIN: ACCEPTED}) as server:
         site = Site(server, tmp_path)
         with pytest.raises(SourceError):
@@ -275,8 +275,9 @@ def test_a_source_that_raises(after: int, tmp_path: Path) -> None:
         (lambda: pieces(BODY + b"x" * 500_000), "is longer than the announced 300000 bytes"),
     ],
 )
-def test_a_source_of_another_size(source: Callable[[], Iterator[bytes]], why: str, tmp_path: Path) -> None:
-    """One that is shorter or longer than announced is cut off before the server has its end."""
+def test_a_source_shorter_or_longer_than_announced_is_cut_off_before_its_end(
+    source: Callable[[], Iterator[bytes]], why: str, tmp_path: Path
+) -> None:
     with ScriptedServer({PLAIN: ACCEPTED}) as server:
         site = Site(server, tmp_path)
         with pytest.raises(RestoreCutOffError, match=why):
@@ -285,7 +286,7 @@ def test_a_source_of_another_size(source: Callable[[], Iterator[bytes]], why: st
 
 
 def endless() -> Iterator[bytes]:
-    """More than any buffer between two programs holds."""
+    """Yield 1 GiB, which is more than any socket buffer holds."""
     for _ in range(1 << 10):
         yield bytes(1 << 20)
 
@@ -302,10 +303,10 @@ def endless() -> Iterator[bytes]:
         (reply(204).pieces, RestoreUnknownError),
     ],
 )
-def test_an_answer_in_mid_body(
+def test_each_response_in_the_middle_of_an_upload_maps_to_its_error_type(
     answer: tuple[bytes, ...], expected: type[BaoBackupError], tmp_path: Path
 ) -> None:
-    """A server that answers before it has all is heard, and the rest is not sent."""
+    """The server has stopped reading, so the client must notice the response while it is still sending."""
     with ScriptedServer({PLAIN: Script(answer, End.HOLD, reads=100_000)}) as server:
         site = Site(server, tmp_path)
         with pytest.raises(expected) as caught:
@@ -314,24 +315,23 @@ def test_an_answer_in_mid_body(
 
 
 @pytest.mark.parametrize("end", [End.CLOSE, End.RESET])
-def test_the_connection_ends_in_mid_body(end: End, tmp_path: Path) -> None:
-    """Without an answer, it was cut off, and nothing was applied."""
+def test_a_connection_closed_in_mid_upload_is_reported_as_cut_off(end: End, tmp_path: Path) -> None:
+    """The server cannot have applied an incomplete snapshot."""
     with ScriptedServer({PLAIN: Script((), end, reads=100_000)}) as server:
         site = Site(server, tmp_path)
         with pytest.raises(RestoreCutOffError, match=r"after [0-9]+ bytes"):
             site.restore(endless(), 1 << 30)
 
 
-def test_a_server_that_takes_no_more(tmp_path: Path) -> None:
-    """Writes have a timeout."""
+def test_an_upload_that_the_server_stops_reading_times_out_as_cut_off(tmp_path: Path) -> None:
     with ScriptedServer({PLAIN: Script((), End.HOLD, reads=100_000)}) as server:
-        site = Site(server, tmp_path, stall=0.3, connect=2.0)  # it listens so long for a last answer
+        site = Site(server, tmp_path, stall=0.3, connect=2.0)  # connect: the wait for a late response
         with pytest.raises(RestoreCutOffError, match=r"accepted no data for 0\.3 s after [0-9]+ bytes"):
             site.restore(endless(), 1 << 30)
 
 
 def interrupted(site: Site, chunks: Iterator[bytes], size: int) -> BaoBackupError:
-    """The error of a hanging call after an interrupt from another thread. It ends at once."""
+    """Interrupt a hanging restore from another thread, check that it returns soon, and return its error."""
     begun = time.monotonic()
     with site.server.when_called(site.bao.interrupt), pytest.raises(BaoBackupError) as caught:
         site.restore(chunks, size)
@@ -340,22 +340,19 @@ def interrupted(site: Site, chunks: Iterator[bytes], size: int) -> BaoBackupErro
     return caught.value
 
 
-def test_interrupted_in_mid_body(tmp_path: Path) -> None:
-    """An interrupt while the body goes out cuts it off."""
+def test_an_interrupt_in_mid_upload_is_reported_as_cut_off(tmp_path: Path) -> None:
     with ScriptedServer({PLAIN: Script((), End.HOLD, reads=100_000)}) as server:
         site = Site(server, tmp_path)
         assert type(interrupted(site, endless(), 1 << 30)) is RestoreCutOffError
 
 
-def test_interrupted_before_the_answer(tmp_path: Path) -> None:
-    """After the last byte, an interrupt leaves the outcome unknown."""
+def test_an_interrupt_after_the_last_byte_leaves_the_outcome_unknown(tmp_path: Path) -> None:
     with ScriptedServer({PLAIN: Script((), End.HOLD)}) as server:
         site = Site(server, tmp_path)
         assert type(interrupted(site, pieces(), len(BODY))) is RestoreUnknownError
 
 
-def test_interrupted_between_two_chunks(tmp_path: Path) -> None:
-    """An interrupt takes effect at the next chunk, and the end is never sent."""
+def test_an_interrupt_between_two_chunks_cuts_off_the_upload_before_its_end(tmp_path: Path) -> None:
     with ScriptedServer({PLAIN: ACCEPTED}) as server:
         site = Site(server, tmp_path)
 

@@ -1,4 +1,4 @@
-"""Records of a newer server: a value that this version does not know is named, and never dropped."""
+"""Records of a newer server: a value that this version does not support is reported, not dropped."""
 
 import json
 
@@ -11,13 +11,13 @@ ROLE = {"db_name": "pg", "statements": {}, "default_ttl": 0, "max_ttl": 0}
 
 
 class Stored:
-    """An engine with one record."""
+    """A stand-in for `StoredEngine` that holds one record."""
 
     def __init__(self, folder, record):
         self._folders = {folder: [("a", json.dumps(record).encode())]}
 
     def records(self, folder):
-        """As `StoredEngine`."""
+        """Return the records in a folder, like `StoredEngine.records`."""
         return iter(self._folders.get(folder, ()))
 
 
@@ -33,8 +33,8 @@ class Stored:
         (StaticRoles, ROLE | {"static_account": {"username": "a", "new": True}}, "new"),
     ],
 )
-def test_a_database_record(part, record, unknown):
-    """A field that is not set is no obstacle."""
+def test_an_unknown_value_makes_a_database_record_unrestorable_unless_it_is_empty(part, record, unknown):
+    """The reason names the field and says to upgrade bao-backup."""
     (item,) = part(None, "db/", "any/").load(Stored(part.storage_folder, record), None)
 
     assert item.absent_reason == (

@@ -1,4 +1,4 @@
-"""A root token from unseal keys, where the server's last answer is not what it should be."""
+"""Generating a root token from unseal keys, including malformed responses and refusals."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ PAD = "0123456"
 
 
 def encoded(token: bytes) -> str:
-    """The token as a server sends it."""
+    """Encode a token as a server does: XORed with the one-time pad, in base64 without padding."""
     return b64encode(bytes(a ^ b for a, b in zip(token, PAD.encode(), strict=False))).decode().rstrip("=")
 
 
 def make(folder: Path, pad: str, answer: str) -> str:
-    """The token from a server that begins with this one-time pad, and ends with this answer."""
+    """Generate a root token on a server that hands out `pad` and finally returns `answer`."""
     bodies = {
         "attempt": {"nonce": "n", "otp": pad, "required": 1},
         "update": {"complete": True, "encoded_token": answer},
@@ -38,8 +38,8 @@ def make(folder: Path, pad: str, answer: str) -> str:
         return maker.generate(lambda _number, _required: b"share")
 
 
-def test_the_pad_opens_the_token(tmp_path: Path) -> None:
-    """Servers leave out the padding of Base64."""
+def test_the_root_token_is_decoded_with_the_one_time_pad(tmp_path: Path) -> None:
+    """Servers omit the base64 padding."""
     assert make(tmp_path, PAD, encoded(b"s.token")) == "s.token"
 
 
@@ -54,8 +54,8 @@ def test_the_pad_opens_the_token(tmp_path: Path) -> None:
     ],
     ids=["nothing", "no Base64", "too short", "no text", "control characters"],
 )
-def test_an_answer_without_a_token_is_refused(tmp_path: Path, pad: str, answer: str) -> None:
-    """No empty or broken token is returned, and the error holds no part of the answer."""
+def test_an_empty_or_malformed_encoded_token_is_a_login_error(tmp_path: Path, pad: str, answer: str) -> None:
+    """The error chains no other exception, which might contain part of the response."""
     with pytest.raises(LoginError, match="no token for this attempt") as caught:
         make(tmp_path, pad, answer)
     assert caught.value.__context__ is None
@@ -73,8 +73,10 @@ OPENBAO_SETTING, VAULT_SETTING = "disable_unauthed_generate_root_endpoints", "en
         ("", "", {OPENBAO_SETTING, VAULT_SETTING}),
     ],
 )
-def test_the_advice_follows_product_and_version(tmp_path, product, version, advice):
-    """Each product ignores the setting of the other, and Vault 1 has none."""
+def test_a_403_on_generate_root_gets_a_hint_that_fits_the_product_and_version(
+    tmp_path, product, version, advice
+):
+    """Each product ignores the other's setting, and Vault 1 has no such setting."""
     with ScriptedServer({"/v1/sys/generate-root/attempt": reply(403, b"{}")}) as server:
         leader = Leader(address=server.url, product=product, version=version)
         with pytest.raises(ConfigurationError) as caught:

@@ -1,4 +1,4 @@
-"""The restore of one secret claims only what the server's answer shows."""
+"""Restoring a single secret reports only an outcome that the server's response proves."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ each_engine = pytest.mark.parametrize("engine", [PLAIN, VERSIONED], ids=["plain"
 
 
 def answering(script: Script) -> ScriptedServer:
-    """A leader that gives this answer to every call about the secret `kv/db`."""
+    """Return a leader that responds with `script` to every request for the secret `kv/db`."""
     paths = ("/v1/kv/db", "/v1/kv/data/db", "/v1/kv/metadata/db")
     config = reply(200, b'{"data":{"max_versions":0}}')
     return ScriptedServer(
@@ -61,7 +61,7 @@ def answering(script: Script) -> ScriptedServer:
 
 @contextmanager
 def client(server: ScriptedServer, folder: Path, engine):
-    """The engine `kv/` of a leader that has been found."""
+    """Yield the engine at `kv/`, in a session with this server."""
     (folder / "token").write_text(TOKEN, encoding="utf-8")
     with closing(Session(settings_for(server.url, folder=folder))) as session:
         yield engine(session, "kv/", "")
@@ -69,8 +69,10 @@ def client(server: ScriptedServer, folder: Path, engine):
 
 @each_engine
 @pytest.mark.parametrize("answer", UNCLEAR)
-def test_a_write_without_a_clear_answer_is_unknown(engine, answer: str, tmp_path: Path) -> None:
-    """The server got the secret once, and may have stored it. The error does not show the value."""
+def test_a_secret_write_without_a_clear_response_has_an_unknown_outcome(
+    engine, answer: str, tmp_path: Path
+) -> None:
+    """The server received the secret once, and may have stored it. The error does not show the value."""
     with (
         answering(UNCLEAR[answer]) as server,
         client(server, tmp_path, engine) as secrets,
@@ -82,8 +84,9 @@ def test_a_write_without_a_clear_answer_is_unknown(engine, answer: str, tmp_path
 
 
 @pytest.mark.parametrize("why", REFUSALS)
-def test_a_refused_write_changed_nothing(why: str, tmp_path: Path) -> None:
-    """The error says why the server refused it."""
+def test_a_denied_sealed_or_redirected_write_raises_not_written_with_the_reason(
+    why: str, tmp_path: Path
+) -> None:
     with (
         answering(REFUSALS[why]) as server,
         client(server, tmp_path, VERSIONED) as secrets,
@@ -93,14 +96,13 @@ def test_a_refused_write_changed_nothing(why: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("why", OF_ONE_SECRET)
-def test_a_refusal_of_one_secret_is_returned(why: str, tmp_path: Path) -> None:
-    """The others can still be written. The server is not quoted."""
+def test_a_refusal_specific_to_one_secret_is_returned_instead_of_raised(why: str, tmp_path: Path) -> None:
+    """The other secrets can still be written. The reason does not quote the server."""
     with answering(OF_ONE_SECRET[why]) as server, client(server, tmp_path, VERSIONED) as secrets:
         assert secrets.write(ITEM, FOUND) == why
 
 
-def test_a_write_that_was_never_sent_changed_nothing(tmp_path: Path) -> None:
-    """The server ended before the connection."""
+def test_a_write_whose_connection_is_refused_raises_not_written(tmp_path: Path) -> None:
     with ExitStack() as stack:
         with answering(reply(204)) as server:
             secrets = stack.enter_context(client(server, tmp_path, PLAIN))
@@ -109,8 +111,8 @@ def test_a_write_that_was_never_sent_changed_nothing(tmp_path: Path) -> None:
 
 
 @each_engine
-def test_a_web_page_is_no_version(engine, tmp_path: Path) -> None:
-    """Nobody is asked to confirm a version that the server did not name."""
+def test_comparing_a_secret_fails_if_the_response_is_a_web_page(engine, tmp_path: Path) -> None:
+    """The user must not be asked to confirm a version that the server did not report."""
     with (
         answering(WEB_PAGE) as server,
         client(server, tmp_path, engine) as secrets,

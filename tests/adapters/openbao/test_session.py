@@ -1,4 +1,4 @@
-"""A live server is reached through `LeaderSession`, which knows what its standbys answer."""
+"""Requests to a live cluster go through `LeaderSession`, which knows which reads standbys serve."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from bao_backup.core.server.routes import StandbyReads, standby_reads
 #: The modules that may open a connection themselves.
 OWN_CONNECTIONS = {
     "adapters/openbao/session.py",
-    "adapters/openbao/health.py",  # asks each node for its own state
+    "adapters/openbao/health.py",  # probes each node for its own state
     "adapters/openbao/new_servers.py",  # an uninitialised node has no leader yet
     "adapters/openbao/drill_setup.py",  # the throwaway server has one node
     "adapters/openbao/transit.py",  # the seal's key service is not the cluster
@@ -26,8 +26,8 @@ OWN_CONNECTIONS = {
 HEALTH = {"sealed": False, "standby": False, "version": "2.7.2", "cluster_id": "one"}
 
 
-def test_no_other_module_connects_to_a_server() -> None:
-    """Each caller of `ServerConnection`, in the whole source."""
+def test_only_the_listed_modules_create_a_server_connection() -> None:
+    """All other modules must go through `LeaderSession`."""
     source = ROOT / "src" / "bao_backup"
     texts = {file.relative_to(source).as_posix(): file.read_text("utf-8") for file in source.rglob("*.py")}
     assert {
@@ -51,13 +51,15 @@ def test_no_other_module_connects_to_a_server() -> None:
         ("", "", StandbyReads.ALWAYS),
     ],
 )
-def test_what_standbys_answer(product: str, version: str, reads: StandbyReads) -> None:
-    """An unknown server gets the worst case."""
+def test_product_and_version_determine_which_reads_a_standby_serves(
+    product: str, version: str, reads: StandbyReads
+) -> None:
+    """An unknown server is assumed to be the worst case, in which standbys always serve reads."""
     assert standby_reads(Leader(address="https://bao", product=product, version=version)) is reads
 
 
-def test_a_server_that_refuses_the_headers_is_asked_without(tmp_path) -> None:
-    """A later release may write its index otherwise. Each new connection is then checked instead."""
+def test_a_request_whose_index_header_is_rejected_is_retried_without_it(tmp_path) -> None:
+    """A later release may encode its index differently. Each new connection is then checked instead."""
 
     def answer(request):
         if "x-vault-index" in request.headers:

@@ -1,4 +1,4 @@
-"""Every failure of a snapshot's stream."""
+"""Streaming a snapshot from the server, and each way in which the stream can fail."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ WHOLE = CHUNKED + b"5\r\nhello\r\n6;extension=1\r\n world\r\n0\r\n"
 
 
 def read(script: Script, folder: Path, stall_seconds: float = 60.0) -> bytes:
-    """The chunks that a client gets for this answer."""
+    """Return the bytes that a client reads from a snapshot response with this script."""
     with ScriptedServer({PATH: script}) as server:
         bao, leader = logged_in(server.url, folder, stall_seconds)
         return b"".join(bao.snapshot(leader))
@@ -44,14 +44,15 @@ def read(script: Script, folder: Path, stall_seconds: float = 60.0) -> bytes:
     ],
 )
 @pytest.mark.parametrize("size", [1, 7, 1000])
-def test_whole(answer: bytes, size: int, tmp_path: Path) -> None:
-    """A whole body arrives in every framing, in whatever pieces it is sent."""
+def test_a_snapshot_arrives_intact_in_each_http_framing_and_piece_size(
+    answer: bytes, size: int, tmp_path: Path
+) -> None:
     pieces = tuple(answer[at : at + size] for at in range(0, len(answer), size))
     assert read(Script(pieces), tmp_path) == b"hello world"
 
 
-def test_closed_while_it_is_closed() -> None:
-    """A signal handler may call `close` while the same thread is in it."""
+def test_a_reentrant_close_of_the_snapshot_stream_does_not_deadlock() -> None:
+    """A signal handler may call `close` while the same thread is already inside it."""
     here, there = socket.socketpair()
 
     class Interrupted(http.client.HTTPResponse):
@@ -74,18 +75,14 @@ def test_closed_while_it_is_closed() -> None:
         assert here.fileno() == -1
 
 
-def test_no_wait_after_the_end(tmp_path: Path) -> None:
-    """The last chunk ends the stream, although the connection stays open."""
+def test_the_last_chunk_ends_the_stream_although_the_connection_stays_open(tmp_path: Path) -> None:
     begun = time.monotonic()
     assert read(Script((WHOLE + b"\r\n",), End.HOLD), tmp_path, stall_seconds=60) == b"hello world"
     assert time.monotonic() - begun < 30
 
 
-def test_large(tmp_path: Path) -> None:
-    """Small chunks become chunks of about 1 MiB, and a rest, without a change.
-
-    From 3.14 on, Python reads more of them with the headers, which `deploy/test_newest_python.py` covers.
-    """
+def test_small_http_chunks_are_merged_into_chunks_of_up_to_1_mib(tmp_path: Path) -> None:
+    """Python 3.14 and later read more chunks with the headers; `deploy/test_newest_python.py` covers that."""
     part = bytes(range(256)) * 128
     answer = CHUNKED + (b"8000\r\n" + part + b"\r\n") * 80 + b"0\r\n\r\n"
     with ScriptedServer({PATH: Script((answer,))}) as server:
@@ -114,27 +111,26 @@ def test_large(tmp_path: Path) -> None:
         pytest.param(GZIP_HEAD + b"Content-Length: 11\r\n\r\n", id="nothing of what was announced"),
     ],
 )
-def test_cut_off(answer: bytes, tmp_path: Path) -> None:
-    """A body that ends before its end is never a whole one."""
+def test_a_truncated_or_badly_chunked_snapshot_is_reported_as_cut_off(answer: bytes, tmp_path: Path) -> None:
     with pytest.raises(SnapshotCutOffError, match=r"after [0-9]+ bytes"):
         read(Script((answer,)), tmp_path)
 
 
-def test_reset(tmp_path: Path) -> None:
-    """The error says that the connection was reset."""
+def test_a_connection_reset_in_mid_snapshot_is_reported_as_cut_off(tmp_path: Path) -> None:
     with pytest.raises(SnapshotCutOffError, match=r"connection reset by peer|the connection ended"):
         read(Script((CHUNKED, b"5\r\nhello\r\n"), End.RESET, pause=0.1), tmp_path)
 
 
 @pytest.mark.parametrize("sent", [b"", b"HTTP/1.1 200", CHUNKED, CHUNKED + b"5\r\nhe"])
-def test_stall(sent: bytes, tmp_path: Path) -> None:
-    """Silence beyond the limit ends the read, wherever it sets in."""
+def test_a_server_that_goes_silent_in_headers_or_body_raises_snapshot_stalled(
+    sent: bytes, tmp_path: Path
+) -> None:
     with pytest.raises(SnapshotStalledError, match=r"0\.2 s"):
         read(Script((sent,), End.HOLD), tmp_path, stall_seconds=0.2)
 
 
-def test_interrupt_before_the_head(tmp_path: Path) -> None:
-    """A server without an answer does not delay a cancelled run."""
+def test_an_interrupt_aborts_the_wait_for_the_snapshots_response_headers(tmp_path: Path) -> None:
+    """An unresponsive server must not delay a cancelled run."""
     begun = time.monotonic()
     with ScriptedServer({PATH: Script((b"HTTP/1.1 200",), End.HOLD)}) as server:
         bao, leader = logged_in(server.url, tmp_path, 60.0)
@@ -144,8 +140,8 @@ def test_interrupt_before_the_head(tmp_path: Path) -> None:
     bao.interrupt()
 
 
-def test_slow_is_no_stall() -> None:
-    """A slow stream is fine as long as data arrives. It is all in the socket, so none can come late."""
+def test_a_slow_but_steady_stream_may_outlast_the_stall_timeout() -> None:
+    """All data is in the socket beforehand, so that a busy machine cannot make any of it late."""
 
     class Slow(socket.socket):
         def recv_into(self, buffer):
@@ -163,8 +159,8 @@ def test_slow_is_no_stall() -> None:
     assert time.monotonic() - begun > 0.1
 
 
-def test_another_content_type(tmp_path: Path) -> None:
-    """A page of a proxy is not a snapshot, whatever its status."""
+def test_a_200_response_with_an_html_content_type_is_not_accepted_as_a_snapshot(tmp_path: Path) -> None:
+    """A proxy may send such a page."""
     with pytest.raises(SnapshotError, match="text/html"):
         read(reply(200, b"<html>hello</html>", "Content-Type: text/html; charset=utf-8"), tmp_path)
 
@@ -172,8 +168,7 @@ def test_another_content_type(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "framing", [b"Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n", b"Content-Length: 0\r\n\r\n"]
 )
-def test_empty(framing: bytes, tmp_path: Path) -> None:
-    """An empty body is an error."""
+def test_an_empty_snapshot_body_is_an_error(framing: bytes, tmp_path: Path) -> None:
     with pytest.raises(SnapshotError, match="empty"):
         read(Script((GZIP_HEAD + framing,)), tmp_path)
 
@@ -186,21 +181,22 @@ def test_empty(framing: bytes, tmp_path: Path) -> None:
         b"SSH-2.0-OpenSSH_9.2\r\n",
     ],
 )
-def test_no_http(answer: bytes, tmp_path: Path) -> None:
-    """Endless headers and other protocols are errors."""
+def test_oversized_headers_or_another_protocol_are_reported_as_not_http(
+    answer: bytes, tmp_path: Path
+) -> None:
     with pytest.raises(SnapshotError, match="not HTTP"):
         read(Script((answer,)), tmp_path)
 
 
 @pytest.mark.parametrize("status", [301, 302, 307, 308, 429, 472, 473, 500, 502, 503])
-def test_not_the_leader(status: int, tmp_path: Path) -> None:
-    """A redirect, a standby, a sealed node and a failing one are not the leader (any more)."""
+def test_a_redirect_standby_or_5xx_status_for_a_snapshot_raises_leader_lost(
+    status: int, tmp_path: Path
+) -> None:
     with pytest.raises(LeaderLostError, match=str(status)):
         read(reply(status, b'{"errors":["Vault is sealed"]}'), tmp_path)
 
 
-def test_gone(tmp_path: Path) -> None:
-    """A server that is not there, or ends the connection without an answer, is not the leader."""
+def test_a_closed_or_refused_connection_for_a_snapshot_raises_leader_lost(tmp_path: Path) -> None:
     with pytest.raises(LeaderLostError, match="without a response"):
         read(Script(()), tmp_path)
     bao, leader = logged_in("http://127.0.0.1:1", tmp_path)
@@ -208,8 +204,7 @@ def test_gone(tmp_path: Path) -> None:
         bao.snapshot(leader)
 
 
-def test_denied(tmp_path: Path) -> None:
-    """The hint for a 403 has the policy and the namespace."""
+def test_a_403_raises_snapshot_denied_with_a_hint_at_the_root_namespace(tmp_path: Path) -> None:
     with pytest.raises(SnapshotDeniedError, match="permission denied") as caught:
         read(reply(403, b'{"errors":["1 error occurred:\\n\\t* permission denied\\n\\n"]}'), tmp_path)
     assert "root namespace" in caught.value.message
@@ -217,36 +212,35 @@ def test_denied(tmp_path: Path) -> None:
     assert TOKEN not in caught.value.message
 
 
-def test_a_server_that_repeats_the_token(tmp_path: Path) -> None:
-    """Messages that repeat the token are not quoted."""
+def test_a_token_echoed_by_the_server_is_kept_out_of_the_snapshot_error(tmp_path: Path) -> None:
     with pytest.raises(SnapshotDeniedError, match="403") as caught:
         read(reply(403, b'{"errors":["no such token: %b"]}' % TOKEN.encode()), tmp_path)
     assert TOKEN not in caught.value.message
 
 
 @pytest.mark.parametrize("status", [400, 404, 405])
-def test_refused(status: int, tmp_path: Path) -> None:
-    """Other refusals quote the server, and do not count as a lost leader."""
+def test_a_400_404_or_405_is_a_snapshot_error_that_quotes_the_server(status: int, tmp_path: Path) -> None:
     with pytest.raises(SnapshotError, match="unsupported path") as caught:
         read(reply(status, b'{"errors":["unsupported path"]}'), tmp_path)
-    # Only a server without Raft storage has no such path.
+    # Only a server without Raft storage lacks this path.
     assert type(caught.value) is (NoSnapshotsError if status == 404 else SnapshotError)
 
 
-def test_a_redirect_is_not_followed(tmp_path: Path) -> None:
-    """The token is only sent to the configured host."""
+def test_a_redirect_of_the_snapshot_request_is_not_followed(tmp_path: Path) -> None:
+    """The token may be sent only to a configured host."""
     with ScriptedServer({}) as elsewhere, ScriptedServer({}) as server:
         server.scripts[PATH] = reply(307, b"", f"Location: {elsewhere.url}{PATH}")
         bao, leader = logged_in(server.url, tmp_path)
         with pytest.raises(LeaderLostError):
             bao.snapshot(leader)
-        # Behind a load balancer the next connection may lead to the leader.
+        # The request may be retried: behind a load balancer, the next connection may reach the leader.
         assert {(seen.path, seen.headers["x-vault-token"]) for seen in server.calls} == {(PATH, TOKEN)}
         assert elsewhere.seen == []
 
 
-def test_headers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The token is in its header, no namespace is sent, and no proxy of the environment is used."""
+def test_the_snapshot_request_has_the_token_no_namespace_and_ignores_http_proxy(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("http_proxy", "http://127.0.0.1:1")
     with ScriptedServer({PATH: Script((WHOLE + b"\r\n",))}) as server:
         bao, leader = logged_in(server.url, tmp_path)

@@ -33,7 +33,7 @@ def ours(tmp_path_factory: pytest.TempPathFactory) -> Authority:
 
 
 def self_made(folder: Path, *, days: int) -> tuple[ssl.SSLContext, Path]:
-    """A server with a self-signed certificate that is valid for this number of days."""
+    """Return a server context and its self-signed certificate, valid for ten days until `days` from now."""
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "localhost")])
     end = datetime.now(UTC) + timedelta(days=days)
@@ -59,19 +59,20 @@ def self_made(folder: Path, *, days: int) -> tuple[ssl.SSLContext, Path]:
 
 
 def leader_ip(folder: Path, context: ssl.SSLContext, ca_file: Path, server_name: str = "") -> str:
-    """Which IP address leads; raises as `find_leader` does."""
+    """Serve an active node with `context`, and return the leader's IP. Raises as `find_leader` does."""
     with ScriptedServer(ACTIVE, context) as server:
         settings = settings_for(server.url, folder=folder, ca_file=str(ca_file), server_name=server_name)
         return HttpBao(settings).find_leader().ip
 
 
-def test_the_private_ca(ours: Authority, tmp_path: Path) -> None:
-    """A certificate of the configured CA for the address is trusted."""
+def test_a_server_certificate_from_the_configured_ca_is_trusted(ours: Authority, tmp_path: Path) -> None:
     assert leader_ip(tmp_path, ours.server_context("good"), ours.ca_file) == "127.0.0.1"
 
 
-def test_a_folder_of_cas(ours: Authority, tmp_path: Path) -> None:
-    """Each file in it counts. An empty one trusts nobody, not the CAs of the system."""
+def test_a_ca_folder_trusts_the_certificate_in_it_and_an_empty_one_is_refused(
+    ours: Authority, tmp_path: Path
+) -> None:
+    """An empty folder must not fall back to the system's CAs."""
     folder = tmp_path / "authorities"
     folder.mkdir()
     with pytest.raises(ConfigurationError, match="no PEM certificate"):
@@ -81,24 +82,29 @@ def test_a_folder_of_cas(ours: Authority, tmp_path: Path) -> None:
     assert leader_ip(tmp_path, ours.server_context("of-a-folder"), folder) == "127.0.0.1"
 
 
-def test_the_server_name(ours: Authority, tmp_path: Path) -> None:
-    """The certificate must contain the configured server name, not the host of the address."""
+def test_a_configured_server_name_is_verified_instead_of_the_host(ours: Authority, tmp_path: Path) -> None:
     context = ours.server_context("named", ("bao.test",))
     assert leader_ip(tmp_path, context, ours.ca_file, "bao.test") == "127.0.0.1"
     with pytest.raises(ServerUntrustedError, match="it is valid for bao\\.test, not for 127\\.0\\.0\\.1"):
         leader_ip(tmp_path, context, ours.ca_file)
 
 
-def test_another_name(ours: Authority, tmp_path: Path) -> None:
-    """A certificate for other names is refused, and the error lists them."""
+def test_a_certificate_for_other_names_is_refused_and_the_error_lists_them(
+    ours: Authority, tmp_path: Path
+) -> None:
     context = ours.server_context("others", ("a.test", "b.test", "10.0.0.1"))
     expected_text = "it is valid for a\\.test, b\\.test, 10\\.0\\.0\\.1, not for bao\\.test"
     with pytest.raises(ServerUntrustedError, match=expected_text):
         leader_ip(tmp_path, context, ours.ca_file, "bao.test")
 
 
-def test_a_wildcard_before_a_single_label(ours: Authority, tmp_path: Path) -> None:
-    """It covers nothing, although the servers' own client accepts it. Only that error explains wildcards."""
+def test_a_wildcard_before_a_single_label_is_refused_with_an_explanation(
+    ours: Authority, tmp_path: Path
+) -> None:
+    """`*.bao-internal` matches no name here, although the servers' own client accepts it.
+
+    The errors for unrelated names do not mention wildcards.
+    """
     context = ours.server_context("of-a-chart", ("*.bao-internal", "*.bao-internal.bao.svc.cluster.local"))
     assert (
         leader_ip(tmp_path, context, ours.ca_file, "bao-0.bao-internal.bao.svc.cluster.local") == "127.0.0.1"
@@ -109,15 +115,15 @@ def test_a_wildcard_before_a_single_label(ours: Authority, tmp_path: Path) -> No
         assert ("wildcard" in refused.value.why) == is_explained
 
 
-def test_another_ca(ours: Authority, tmp_path: Path) -> None:
-    """A certificate of an unknown CA is refused, whatever name it holds."""
+def test_a_server_certificate_from_another_ca_is_refused(ours: Authority, tmp_path: Path) -> None:
     theirs = Authority(tmp_path / "theirs", "somebody else")
     with pytest.raises(ServerUntrustedError, match="not issued by the configured CA"):
         leader_ip(tmp_path, theirs.server_context("theirs"), ours.ca_file)
 
 
-def test_no_ca(ours: Authority, tmp_path: Path) -> None:
-    """Without a configured CA, the error says that a private CA must be named."""
+def test_without_a_configured_ca_a_private_certificate_is_refused_with_a_hint(
+    ours: Authority, tmp_path: Path
+) -> None:
     with ScriptedServer(ACTIVE, ours.server_context("private")) as server:
         bao = HttpBao(settings_for(server.url, folder=tmp_path))
         with pytest.raises(
@@ -136,15 +142,18 @@ def strict(ours: Authority) -> Iterator[ScriptedServer]:
         yield server
 
 
-def test_a_client_certificate(ours: Authority, strict: ScriptedServer, tmp_path: Path) -> None:
-    """A configured one is shown."""
+def test_a_configured_client_certificate_satisfies_a_server_that_demands_one(
+    ours: Authority, strict: ScriptedServer, tmp_path: Path
+) -> None:
     shown = ours.issue("client", ())
     settings = settings_for(strict.url, folder=tmp_path, ca_file=str(ours.ca_file), certificate=shown)
     assert HttpBao(settings).find_leader().ip == "127.0.0.1"
 
 
-def test_a_login_by_certificate(ours: Authority, strict: ScriptedServer, tmp_path: Path) -> None:
-    """Every call shows the certificate of the login, and the login names its role if there is one."""
+def test_cert_auth_presents_the_login_certificate_and_sends_the_role_if_set(
+    ours: Authority, strict: ScriptedServer, tmp_path: Path
+) -> None:
+    """The login's certificate replaces the connection's client certificate in every request."""
     shown, foreign = ours.issue("login", ()), Authority(tmp_path / "theirs").issue("client", ())
     (tmp_path / "tls.crt").write_bytes(shown.certificate.read_bytes())
     (tmp_path / "tls.key").write_bytes(shown.key.read_bytes())
@@ -163,10 +172,9 @@ def test_a_login_by_certificate(ours: Authority, strict: ScriptedServer, tmp_pat
     assert "trusts the certificate" in caught.value.hint
 
 
-def test_a_missing_or_foreign_client_certificate(
+def test_a_missing_and_a_foreign_client_certificate_get_different_errors(
     ours: Authority, strict: ScriptedServer, tmp_path: Path
 ) -> None:
-    """The error distinguishes the two cases, and names the option."""
     foreign = Authority(tmp_path / "theirs").issue("client", ())
     for shown, expected_text in (
         (None, "none is configured"),
@@ -177,8 +185,9 @@ def test_a_missing_or_foreign_client_certificate(
             HttpBao(settings).find_leader()
 
 
-def test_unusable_client_certificates(ours: Authority, strict: ScriptedServer, tmp_path: Path) -> None:
-    """A missing file, another certificate's key, and text: each error names the file."""
+def test_a_missing_mismatched_or_non_pem_client_certificate_error_names_the_file(
+    ours: Authority, strict: ScriptedServer, tmp_path: Path
+) -> None:
     one, other = ours.issue("one", ()), ours.issue("other", ())
     text = tmp_path / "text"
     text.write_text("x", encoding="utf-8")
@@ -194,8 +203,9 @@ def test_unusable_client_certificates(ours: Authority, strict: ScriptedServer, t
         assert str(pair.certificate) in caught.value.message
 
 
-def test_self_signed(ours: Authority, tmp_path: Path) -> None:
-    """A self-signed certificate is only valid if it is the configured CA."""
+def test_a_self_signed_certificate_is_trusted_only_if_configured_as_the_ca(
+    ours: Authority, tmp_path: Path
+) -> None:
     context, file = self_made(tmp_path, days=5)
     with pytest.raises(ServerUntrustedError, match="it is self-signed"):
         leader_ip(tmp_path, context, ours.ca_file, "bao.test")
@@ -203,16 +213,19 @@ def test_self_signed(ours: Authority, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("days", "expected_text"), [(-1, "it has expired"), (20, "it is not valid yet")])
-def test_time(days: int, expected_text: str, tmp_path: Path) -> None:
-    """A certificate is good in its time alone."""
+def test_an_expired_or_not_yet_valid_certificate_is_a_permanent_error(
+    days: int, expected_text: str, tmp_path: Path
+) -> None:
     context, file = self_made(tmp_path, days=days)
     with pytest.raises(ServerUntrustedError, match=expected_text) as caught:
         leader_ip(tmp_path, context, file, "bao.test")
     assert not caught.value.transient
 
 
-def test_untrusted_among_others(ours: Authority, tmp_path: Path) -> None:
-    """ServerUntrusted is only the reason if no address responded: a standby may become the leader."""
+def test_an_untrusted_node_raises_server_untrusted_unless_a_standby_responded(
+    ours: Authority, tmp_path: Path
+) -> None:
+    """A standby may become the leader, so the error is then transient."""
     context = Authority(tmp_path / "theirs").server_context("theirs")
     with (
         ScriptedServer(ACTIVE, context) as untrusted,
@@ -228,8 +241,10 @@ def test_untrusted_among_others(ours: Authority, tmp_path: Path) -> None:
     assert caught.value.transient
 
 
-def test_the_wrong_scheme(ours: Authority, tmp_path: Path) -> None:
-    """The error distinguishes a server without TLS from a wrong certificate."""
+def test_https_to_a_plain_http_server_is_reported_as_a_failed_handshake(
+    ours: Authority, tmp_path: Path
+) -> None:
+    """The user must be able to tell this from an untrusted certificate."""
     with ScriptedServer(ACTIVE) as server:
         address = server.url.replace("http:", "https:")
         bao = HttpBao(settings_for(address, folder=tmp_path, ca_file=str(ours.ca_file)))
@@ -237,8 +252,7 @@ def test_the_wrong_scheme(ours: Authority, tmp_path: Path) -> None:
             bao.find_leader()
 
 
-def test_old_tls(ours: Authority, tmp_path: Path) -> None:
-    """TLS before 1.2 is refused."""
+def test_a_server_limited_to_tls_1_1_fails_the_handshake(ours: Authority, tmp_path: Path) -> None:
     context = ours.server_context("old")
     with pytest.warns(DeprecationWarning, match="TLSv1_1"):
         context.maximum_version = ssl.TLSVersion.TLSv1_1
@@ -246,8 +260,9 @@ def test_old_tls(ours: Authority, tmp_path: Path) -> None:
         leader_ip(tmp_path, context, ours.ca_file)
 
 
-def test_the_ca_file(ours: Authority, tmp_path: Path) -> None:
-    """A CA file that is missing or holds no certificate is a matter of configuration, and is named."""
+def test_a_missing_or_non_pem_ca_file_is_a_configuration_error_that_names_it(
+    ours: Authority, tmp_path: Path
+) -> None:
     context = ours.server_context("unused")
     with pytest.raises(ConfigurationError, match=r"missing\.crt: no such file"):
         leader_ip(tmp_path, context, tmp_path / "missing.crt")
@@ -256,8 +271,7 @@ def test_the_ca_file(ours: Authority, tmp_path: Path) -> None:
         leader_ip(tmp_path, context, tmp_path / "text.crt")
 
 
-def test_a_new_ca(ours: Authority, tmp_path: Path) -> None:
-    """A CA file that was replaced is used at the next call."""
+def test_a_replaced_ca_file_takes_effect_at_the_next_call(ours: Authority, tmp_path: Path) -> None:
     ca_file = tmp_path / "ca.crt"
     ca_file.write_bytes(Authority(tmp_path / "old").ca_file.read_bytes())
     with ScriptedServer(ACTIVE, ours.server_context("renewed")) as server:

@@ -1,4 +1,7 @@
-"""A transit key is restored only from two records that fit together. Real ones: `tests/servers/secrets`."""
+"""A transit key is restored only if its policy and archive records fit together.
+
+`tests/servers/secrets` covers the records of real servers.
+"""
 
 import json
 from types import SimpleNamespace
@@ -28,8 +31,8 @@ ARCHIVE = {"keys": [VERSION, VERSION]}
         ([], ARCHIVE, False),
     ],
 )
-def test_an_unknown_form_is_named(policy, archive, known):
-    """Alone or among others, and never with the archive of another key."""
+def test_a_transit_key_with_malformed_or_mismatched_records_is_marked_unreadable(policy, archive, known):
+    """The key is loaded both by name and with all keys. Another key's archive must not replace its own."""
     stored = {"archive/a": ARCHIVE, "archive/b": archive, "archive/c": ARCHIVE, "policy/b": policy}
     records = {name: json.dumps(value).encode() for name, value in stored.items() if value is not None}
     backup = SimpleNamespace(

@@ -1,4 +1,4 @@
-"""Snapshots and refusals of other nodes than the leader, rate limits, and limits of the listener."""
+"""Behind a load balancer: responses from nodes other than the leader, rate limits, and listener limits."""
 
 from __future__ import annotations
 
@@ -20,18 +20,21 @@ NGINX_503 = HttpResponse(503, b"<html><title>503 Service Temporarily Unavailable
 
 
 def snapshot(index: int) -> HttpResponse:
-    """A snapshot with this Raft index."""
+    """Return a response that holds a snapshot with this Raft index."""
     archive = b"".join(build_archive([(b"logical/1/a", b"b")], index=index))
     return HttpResponse(200, archive, {"Content-Type": "application/gzip"})
 
 
 def refusal(status: int, error: str) -> HttpResponse:
-    """An error of a server."""
+    """Return a server's error response."""
     return json_response(status, {"errors": [error]})
 
 
 def balancer(path: str, *answers: HttpResponse) -> HttpServer:
-    """A leader at index 100 and a standby answer in turn. `path` gets these answers, then always the last."""
+    """Return a load balancer that alternates between a leader at index 100 and a standby.
+
+    Requests for `path` get `answers` in order, and the last one from then on.
+    """
     left, leader_answered = list(answers), {}
 
     def answer(request: HttpRequest) -> HttpResponse:
@@ -59,8 +62,9 @@ OTHER_NODES = {
 
 
 @pytest.mark.parametrize("other", OTHER_NODES.values(), ids=OTHER_NODES)
-def test_another_node_answers_first(other: HttpResponse, tmp_path: Path) -> None:
-    """Only the bytes of the leader's snapshot are given out."""
+def test_a_snapshot_answered_by_other_nodes_is_retried_until_the_leaders_arrives(
+    other: HttpResponse, tmp_path: Path
+) -> None:
     with balancer(SNAPSHOT, other, other, snapshot(100)) as server:
         bao, leader = logged_in(server.url, tmp_path)
         stream = bao.snapshot(leader)
@@ -69,24 +73,26 @@ def test_another_node_answers_first(other: HttpResponse, tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("name", ["behind", "redirects"])
-def test_only_other_nodes_answer(name: str, tmp_path: Path) -> None:
-    """Not one byte is given out, and the error names the balancer."""
+def test_a_balancer_that_never_reaches_the_leader_fails_before_the_first_byte(
+    name: str, tmp_path: Path
+) -> None:
+    """The error names the load balancer as the cause."""
     with balancer(SNAPSHOT, OTHER_NODES[name]) as server:
         bao, leader = logged_in(server.url, tmp_path)
         with pytest.raises(WrongNodeError, match="a load balancer sent"):
             next(iter(bao.snapshot(leader)))
 
 
-def test_a_failure_of_sys_leader_does_not_skip_the_check(tmp_path: Path) -> None:
-    """Only a lasting refusal does."""
+def test_a_504_from_sys_leader_fails_the_snapshot_instead_of_skipping_the_check(tmp_path: Path) -> None:
+    """The check that the snapshot is the leader's is skipped only if `sys/leader` is refused permanently."""
     with balancer("/v1/sys/leader", HttpResponse(504)) as server:
         bao, leader = logged_in(server.url, tmp_path)
         with pytest.raises(LeaderLostError, match="504"):
             bao.snapshot(leader)
 
 
-def test_nodes_that_disagree_about_the_marker(tmp_path: Path) -> None:
-    """A node that is behind is no evidence that the marker has vanished."""
+def test_nodes_that_disagree_about_the_marker_raise_leader_lost(tmp_path: Path) -> None:
+    """A lagging node is no evidence that the marker has vanished."""
     gone = refusal(400, "wrapping token is not valid or does not exist")
     with balancer(LOOKUP, gone, json_response(200, {"data": {}})) as server:
         bao, leader = logged_in(server.url, tmp_path)
@@ -95,8 +101,8 @@ def test_nodes_that_disagree_about_the_marker(tmp_path: Path) -> None:
             bao.has_marker(leader)
 
 
-def test_the_leader_at_two_addresses(tmp_path: Path) -> None:
-    """It is one leader, even while a quota hides the answers of `sys/leader` that would show this."""
+def test_a_leader_seen_directly_and_through_a_balancer_counts_as_one_leader(tmp_path: Path) -> None:
+    """This holds even while a rate limit hides the `sys/leader` responses that would prove it."""
     active = json_response(200, {"sealed": False, "standby": False})
     with (
         balancer("/v1/sys/leader", HttpResponse(404), QUOTA) as load_balancer,
@@ -105,12 +111,12 @@ def test_the_leader_at_two_addresses(tmp_path: Path) -> None:
         bao, leader = logged_in(load_balancer.url, tmp_path)
         assert not bao.route(leader).direct
         bao.prefer_address(own.url)
-        for _ in range(2):  # the balancer's two nodes
+        for _ in range(2):  # once for each node behind the balancer
             assert HealthSample(nodes=bao.nodes()).leader.address == own.url
 
 
-def test_a_rate_limit(tmp_path: Path) -> None:
-    """It is waited for as long as the server asks, up to a limit, and the run can end the wait."""
+def test_a_rate_limited_snapshot_waits_for_retry_after_and_eventually_gives_up(tmp_path: Path) -> None:
+    """A cancelled run can also interrupt the wait."""
 
     def interrupt(_seconds: float, _why: str) -> None:
         raise InterruptedRunError("run", "told to end")
@@ -128,8 +134,8 @@ def test_a_rate_limit(tmp_path: Path) -> None:
             bao.snapshot(leader)
 
 
-def test_the_rate_limit_of_nginx(tmp_path: Path) -> None:
-    """Its 503 is waited for briefly, and leaves no doubt about a restore."""
+def test_an_nginx_503_is_retried_briefly_for_a_snapshot_and_throttles_a_restore(tmp_path: Path) -> None:
+    """This 503 is nginx's rate limit, so the restore's outcome is not in doubt: it was not applied."""
     pauses = []
     with balancer(SNAPSHOT, NGINX_503, snapshot(100), NGINX_503) as server:
         bao, leader = logged_in(server.url, tmp_path)
@@ -142,8 +148,8 @@ def test_the_rate_limit_of_nginx(tmp_path: Path) -> None:
             bao.restore(leader, iter([b"x"]), 1, force=False)
 
 
-def test_the_503_of_nginx_is_no_sealed_node(tmp_path: Path) -> None:
-    """After a restore, that would send people for their unseal keys."""
+def test_an_nginx_503_on_sys_health_is_not_mistaken_for_a_sealed_node(tmp_path: Path) -> None:
+    """After a restore, that mistake would make users fetch their unseal keys for nothing."""
     with balancer("/v1/sys/health", NGINX_503) as server:
         bao, _ = logged_in(server.url, tmp_path)
         assert [node.state for node in bao.nodes()] == [NodeState.OTHER]
@@ -161,8 +167,9 @@ def test_the_503_of_nginx_is_no_sealed_node(tmp_path: Path) -> None:
         (HttpResponse(413), "client_max_body_size"),
     ],
 )
-def test_limits_of_the_listener(answer: HttpResponse, setting: str, tmp_path: Path) -> None:
-    """The hint names the setting that has cut a restore."""
+def test_a_restore_that_hits_a_listener_limit_gets_a_hint_with_the_setting(
+    answer: HttpResponse, setting: str, tmp_path: Path
+) -> None:
     with balancer(SNAPSHOT, answer) as server:
         bao, leader = logged_in(server.url, tmp_path)
         with pytest.raises(BaoBackupError) as caught:

@@ -30,12 +30,12 @@ from bao_backup.ports import Clock
 class RestoreRun:
     """A restore's run, which belongs to the cluster."""
 
-    #: uid of its restore
+    #: The uid of the restore that owns the run.
     restore: str
     uid: str = ""
     #: Whether it is suspended.
     held: bool = True
-    #: None while it is under way.
+    #: None while the run is in progress.
     result: Result | None = None
     forgotten: bool = False
 
@@ -45,7 +45,7 @@ class RestoreRun:
         return RunState.FINISHED if self.result is not None else RunState.UNFINISHED
 
     def seen(self, name: str) -> Run:
-        """The run, as managers see it."""
+        """Return the run as a manager observes it."""
         return Run(name=name, state=self.state, result=self.result, uid=self.uid, held=self.held)
 
 
@@ -57,19 +57,19 @@ class _Cluster:
     lock: OperationLock | None = None
     version: int = 1
     trigger: str = ""
-    #: Backups and checks by name. None while they are under way.
+    #: The results of backups and checks, by run name. None while a run is in progress.
     runs: dict[str, Result | None] = field(default_factory=dict)
     forgotten: set[str] = field(default_factory=set)
-    #: By name.
+    #: The runs of restores, by run name.
     restore_runs: dict[str, RestoreRun] = field(default_factory=dict)
     events: list[RecordEvent] = field(default_factory=list)
 
 
 class MemoryRuntime:
-    """Clusters, their status and their runs.
+    """An in-memory runtime that holds clusters, their status and their runs.
 
     Args:
-        clock: the time.
+        clock: the source of the current time.
         health: returns the server's health. None if the manager cannot probe it.
     """
 
@@ -77,9 +77,10 @@ class MemoryRuntime:
         self._clock = clock
         self._health = health
         self._clusters: dict[str, _Cluster] = {}
-        #: Returns the unfinished restores of a cluster, by namespace and name. None: there are no documents.
+        #: Returns a cluster's unfinished restores, by namespace and name. None if the runtime has no restore
+        #: documents.
         self._restores_of: Callable[[str, str], tuple[UnfinishedRestore, ...]] | None = None
-        #: Every started run, in order: cluster and run.
+        #: Every started run, in order, as (cluster uid, run).
         self.started: list[tuple[str, StartRun]] = []
         #: The same for checks.
         self.checks: list[tuple[str, StartTask]] = []
@@ -120,7 +121,7 @@ class MemoryRuntime:
         run.result = result if result is not None else _no_result(name, self._clock.now(), unknown)
 
     def under_way(self) -> list[tuple[str, str]]:
-        """Cluster and name of each run that has not ended."""
+        """Return (cluster uid, run name) for each run that is in progress."""
         return [
             (uid, name)
             for uid, cluster in self._clusters.items()
@@ -143,7 +144,7 @@ class MemoryRuntime:
     # --- for restores -----------------------------------------------------------------------------
 
     def show_restores(self, of: Callable[[str, str], tuple[UnfinishedRestore, ...]]) -> None:
-        """Show clusters their unfinished restores, which `of` returns by namespace and name."""
+        """Set the function that returns a cluster's unfinished restores, by namespace and name."""
         self._restores_of = of
 
     def find(self, namespace: str, name: str) -> str | None:

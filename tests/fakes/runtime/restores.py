@@ -1,4 +1,4 @@
-"""The port `RestoreRuntime` in memory, over the clusters of a `MemoryRuntime`."""
+"""The port `RestoreRuntime` in memory, on top of the clusters of a `MemoryRuntime`."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class _MemoryRestore:
     namespace: str
     name: str
     created: datetime
-    #: The name of its cluster, also for an invalid document.
+    #: The name of the restore's cluster, which is known even if the document is invalid.
     cluster: str
     document: OpenBaoRestore | None
     problems: tuple[Problem, ...]
@@ -53,15 +53,15 @@ class MemoryRestores:
     """Restores, their status and their runs. A run belongs to the cluster, and may outlive its restore.
 
     Args:
-        clusters: the clusters, which see these restores from now on.
-        clock: the time.
+        clusters: the runtime whose clusters will observe these restores.
+        clock: the source of the current time.
     """
 
     def __init__(self, clusters: MemoryRuntime, clock: Clock) -> None:
         self._clusters = clusters
         self._clock = clock
         self._restores: dict[str, _MemoryRestore] = {}
-        #: Every created run, and every started one, in order: the restore's uid, and the run.
+        #: Every created run and every released run, in order, as (restore uid, run).
         self.made: list[tuple[str, StartRestore]] = []
         self.started: list[tuple[str, ReleaseRun]] = []
         clusters.show_restores(self._unfinished)
@@ -95,7 +95,7 @@ class MemoryRestores:
         del self._restores[uid]
 
     def begin_removal(self, uid: str) -> None:
-        """Delete the document, while a finalizer still keeps it."""
+        """Mark the document as deleted, while a finalizer still keeps it."""
         restore = self._restore(uid)
         restore.leaving = True
         restore.version += 1

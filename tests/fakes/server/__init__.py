@@ -1,7 +1,7 @@
-"""A cluster in memory behind the port `Bao`: several nodes, elections, restores, and faults as data.
+"""An in-memory cluster behind the port `Bao`: several nodes, elections, restores, and faults as data.
 
-Tests of flows use it, since every call and every chunk can fail. It uses no socket and no file, and never
-replays recorded answers.
+The tests of flows use it because any call and any chunk can be made to fail. It uses no sockets or files, and
+never replays recorded responses.
 """
 
 from tests.fakes.server.bao import MemoryBao

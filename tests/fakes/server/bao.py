@@ -33,9 +33,9 @@ _DESCRIPTIONS = {NodeState.UNREACHABLE: "connection refused"}
 
 
 class MemoryBao:
-    """The port to a `MemoryCluster`. `calls` tells what was asked, in order: (method, address).
+    """A client of a `MemoryCluster`. `calls` lists all calls in order, as (method, address).
 
-    With `token` that one is used, and stays; without it each login obtains one.
+    If `token` is given, it is used and never revoked. Otherwise each login obtains a new token.
     """
 
     def __init__(
@@ -61,7 +61,7 @@ class MemoryBao:
         """This cluster has no rate limit, so no call waits."""
 
     def route(self, leader: Leader) -> Route:
-        """Each address is one node."""
+        """Return a direct route, since each address is a single node."""
         self._require_leader(f"determine whether {leader.address} is a single node", leader)
         return Route(advertised=True)
 
@@ -90,7 +90,7 @@ class MemoryBao:
         raise error
 
     def use_login(self, access: ServerAccess) -> None:
-        """Use its token, or with any other method the cluster's one login."""
+        """Switch to the token in `access`, or, for any other auth method, to the cluster's single login."""
         self._configured = read_token(access).value if access.auth.method is AuthMethod.TOKEN else ""
 
     def login(self, leader: Leader) -> None:
@@ -122,7 +122,7 @@ class MemoryBao:
         return stream
 
     def interrupt(self) -> None:
-        """End a restore that is under way. Snapshots begin at once."""
+        """Abort a running restore. A snapshot call never blocks, so there is nothing else to abort."""
         if self.restores:
             self.restores[-1].interrupt()
 
@@ -140,7 +140,7 @@ class MemoryBao:
         self._end(fault)
 
     def capabilities(self, leader: Leader, paths: Sequence[str]) -> Mapping[str, frozenset[str]] | None:
-        """The rights of the login at each path. None if the login may not ask."""
+        """Return the login's capabilities for each path, or None if it may not query them."""
         fault = self._begin("capabilities", leader.address)
         doing = f"read the login's permissions from {leader.address}"
         self._require_login(doing)
@@ -225,7 +225,7 @@ class MemoryBao:
         return tuple(self.cluster.states) if is_allowed else None
 
     def read_without_forwarding(self, node: Leader, path: str, *, login: bool = True) -> NodeResponse:
-        """Standbys serve no reads, and the leader has no paths but those of the other methods."""
+        """Respond with 404 on the leader, which has no other paths, 307 on a standby, and else 503."""
         doing, state = f"read {path} at {node.address}", self.cluster.reported_state(node.address)
         if login:
             self._require_login(doing)
@@ -266,7 +266,7 @@ class MemoryBao:
         return Leader(address=address, version=self.cluster.version, cluster_id=self.cluster.cluster_id)
 
     def _begin(self, method: Method, address: str) -> BaoFault | None:
-        """Count the call. Cause its fault, or return a fault of the stream."""
+        """Record the call and return its fault. A fault that is due before the call is triggered here."""
         self.calls.append((method, address))
         count = sum(each == method for each, _ in self.calls)
         for fault in self._faults:

@@ -29,7 +29,7 @@ class MemoryCluster:
 
     Args:
         archive: returns the bytes of a snapshot for each call. A restored snapshot replaces it.
-        addresses: the first one leads.
+        addresses: the nodes' addresses. The first node is the leader.
     """
 
     def __init__(
@@ -52,39 +52,40 @@ class MemoryCluster:
         #: Whether the credentials are valid, and whether they allow reading snapshots.
         self.accepts_login = True
         self.allows_snapshot = True
-        #: The rights of every login, by path. None: it may restore, but not ask for its rights.
+        #: The capabilities of every login, by path. None: a login may restore, but not query its
+        #: capabilities.
         self.capabilities: dict[str, frozenset[str]] | None = {
             RESTORE_PATH: frozenset({"read", "update"}),
             FORCE_PATH: frozenset({"update"}),
             MARKER_PATH: frozenset({"update"}),
         }
-        #: Markers in the data. A restored snapshot does not have later markers.
+        #: The markers in the data. A restore removes them, since the snapshot predates them.
         self.markers: set[str] = set()
 
         # --- the behaviour of restores
         #: Whether the snapshot has other keys: then it is refused without force, and with force it seals all
         #: nodes.
         self.keys_differ = False
-        #: Why the server refuses the snapshot. Empty: it accepts it.
+        #: The status and message with which the server refuses the snapshot. Empty to accept it.
         self.refuses = ""
         #: The number of calls (`nodes`, `seal`) until an accepted snapshot is applied.
         self.looks_until_applied = 2
-        #: The leader's state until then. Vault does not respond. With ACTIVE it still shows the old data,
-        #: like OpenBao, and like each server for a moment after its answer.
+        #: The leader's state until then. Vault does not respond. With ACTIVE the leader still shows the old
+        #: data, as OpenBao does, and as any server does for a moment after its response.
         self.while_applying = NodeState.UNREACHABLE
         #: False: the accepted snapshot is lost, as if the leader failed before it applied it.
         self.applies = True
         #: How many times a login's token may be used; 0 for any number.
         self.token_uses = 0
-        #: Whether a token may read its own facts, and ask for the members.
+        #: Whether a token may look itself up, and list the members.
         self.allows_lookup = True
-        #: Whether the snapshot is older than the present tokens.
+        #: Whether the snapshot predates the current tokens, so that a restore invalidates them.
         self.forgets_tokens = False
-        #: Whether the snapshot's data accepts the credentials; None: as before.
+        #: Whether the restored data accepts the credentials. None leaves `accepts_login` unchanged.
         self.restored_accepts_login: bool | None = None
-        #: Called at each call after a snapshot was accepted, with its number, to simulate other events.
+        #: Called with the number of each poll after a snapshot was accepted, to simulate other events.
         self.on_look: Callable[[int], None] = _nothing
-        #: The cluster's id in the snapshot; None for the same.
+        #: The cluster id in the snapshot. None keeps the current id.
         self.restored_cluster_id: str | None = None
 
         #: How many times a snapshot was sent to the leader, successfully or not.
@@ -158,7 +159,7 @@ class MemoryCluster:
         return self._accepted is not None
 
     def look(self) -> None:
-        """Count a call, which brings the application of a snapshot closer."""
+        """Count a poll, and apply the accepted snapshot if it is due."""
         with self._lock:
             self._looks_left -= 1
             if self._looks is not None:

@@ -14,7 +14,7 @@ from bao_backup.core.snapshot.reader import ArchiveReader
 
 
 class MemoryRestore:
-    """One restore call: the bytes so far, and its fault."""
+    """One restore call, with the bytes received so far and the fault to inject."""
 
     def __init__(
         self,
@@ -37,7 +37,7 @@ class MemoryRestore:
         self.stalled = threading.Event()
 
     def interrupt(self) -> None:
-        """End the call, from any thread."""
+        """Abort the call. Any thread may do this."""
         self._interrupted.set()
 
     def run(self, chunks: Iterator[bytes], size: int) -> None:
@@ -93,7 +93,7 @@ class MemoryRestore:
         self._cluster.accept(bytes(self._sent))
 
     def lost(self, fault: BaoFault) -> None:
-        """Apply the snapshot, and lose the answer."""
+        """Raise the error of a lost response. The snapshot has already been accepted."""
         happen(self._cluster, fault)
         raise self._unknown("the connection ended")
 

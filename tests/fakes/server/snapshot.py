@@ -33,7 +33,7 @@ class MemorySnapshot:
 
     @property
     def closed(self) -> bool:
-        """Whether this side has closed it."""
+        """Whether the client has closed the stream."""
         return self._closed.is_set()
 
     def __iter__(self) -> Iterator[bytes]:

@@ -1,6 +1,6 @@
-"""A bucket in memory behind the Store port, and faults for any store.
+"""An in-memory bucket behind the Store port, and fault injection for any store.
 
-It uses no file and no socket, and never replays recorded answers.
+The bucket uses no files or sockets, and never replays recorded responses.
 """
 
 from tests.fakes.store.faulty import Fault, FaultyStore, Method

@@ -1,4 +1,4 @@
-"""Wraps any store, and lets chosen calls fail."""
+"""A wrapper that makes chosen calls to any store fail."""
 
 from __future__ import annotations
 
@@ -29,14 +29,15 @@ class Fault:
 
     method: Method
     error: BaseException
-    #: The first failing call of this method, from 1. With `key`, only calls with this key (or prefix) count.
+    #: The first failing call of this method, counted from 1. With `key`, only calls with this key (or prefix)
+    #: count.
     call: int = 1
     key: str | None = None
     #: How many calls in a row fail.
     times: int = 1
     #: put and get: fail after this number of bytes. list: after this number of objects.
     after: int | None = None
-    #: The call takes effect, but its answer is lost.
+    #: The call takes effect, but its response is lost.
     lost_answer: bool = False
 
 
@@ -51,16 +52,16 @@ class FaultyStore:
 
     @property
     def location(self) -> str:
-        """The inner store's."""
+        """The inner store's location."""
         return self._store.location
 
     @property
     def conditional(self) -> bool:
-        """The inner store's."""
+        """Whether the inner store supports conditional writes."""
         return self._store.conditional
 
     def put(self, key: str, chunks: Iterator[bytes]) -> Stored:
-        """As the inner store. A fault with `after` aborts the upload."""
+        """Delegate to the inner store. A fault with `after` aborts the upload."""
         fault = self._due("put", key)
         try:
             if fault is not None and fault.after is not None:
@@ -70,33 +71,33 @@ class FaultyStore:
             _close(chunks)
 
     def create(self, key: str, body: bytes) -> Stored:
-        """As the inner store."""
+        """Delegate to the inner store, unless a fault is due."""
         return self._run(self._due("create", key), lambda: self._store.create(key, body))
 
     def replace(self, stored: Stored, body: bytes) -> Stored:
-        """As the inner store."""
+        """Delegate to the inner store, unless a fault is due."""
         return self._run(self._due("replace", stored.key), lambda: self._store.replace(stored, body))
 
     def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
-        """As the inner store; the fault comes when it is read."""
+        """Delegate to the inner store. A fault is raised while the chunks are read."""
         fault = self._due("get", key)
         chunks = self._store.get(key, etag=etag)
         return chunks if fault is None else _cut(chunks, fault.after or 0, fault.error, len)
 
     def head(self, key: str) -> Stored:
-        """As the inner store."""
+        """Delegate to the inner store, unless a fault is due."""
         return self._run(self._due("head", key), lambda: self._store.head(key))
 
     def list(self, prefix: str, *, after: str = "") -> Iterator[Stored]:
-        """As the inner store; the fault comes when it is read."""
+        """Delegate to the inner store. A fault is raised while the listing is read."""
         return self._listed(prefix, self._store.list(prefix, after=after))
 
     def list_tiers(self, prefix: str) -> Iterator[Stored]:
-        """As the inner store. Faults of `list` apply."""
+        """Delegate to the inner store. Faults of `list` apply."""
         return self._listed(prefix, self._store.list_tiers(prefix))
 
     def exempt(self, key: str, until: datetime | None) -> bool:
-        """As the inner store."""
+        """Delegate to the inner store, unless a fault is due."""
         return self._run(self._due("exempt", key), lambda: self._store.exempt(key, until))
 
     def _listed(self, prefix: str, found: Iterator[Stored]) -> Iterator[Stored]:
@@ -104,11 +105,11 @@ class FaultyStore:
         return found if fault is None else _cut(found, fault.after or 0, fault.error, lambda _stored: 1)
 
     def delete(self, key: str) -> None:
-        """As the inner store."""
+        """Delegate to the inner store, unless a fault is due."""
         self._run(self._due("delete", key), lambda: self._store.delete(key))
 
     def delete_if_unchanged(self, stored: Stored) -> None:
-        """As the inner store. Faults of `delete` apply."""
+        """Delegate to the inner store. Faults of `delete` apply."""
         self._run(self._due("delete", stored.key), lambda: self._store.delete_if_unchanged(stored))
 
     def delete_many(self, keys: Sequence[str]) -> Mapping[str, StorageError]:
@@ -122,15 +123,15 @@ class FaultyStore:
         return failed
 
     def sweep(self, prefix: str, abandoned_after: float = ABANDONED_AFTER_SECONDS) -> int:
-        """As the inner store."""
+        """Delegate to the inner store, unless a fault is due."""
         return self._run(self._due("sweep", prefix), lambda: self._store.sweep(prefix, abandoned_after))
 
     def now(self, prefix: str) -> datetime | None:
-        """As the inner store. Faults of `describe` apply."""
+        """Delegate to the inner store. Faults of `describe` apply."""
         return self._run(self._due("describe", prefix), lambda: self._store.now(prefix))
 
     def describe(self) -> StoreFacts:
-        """As the inner store."""
+        """Delegate to the inner store, unless a fault is due."""
         return self._run(self._due("describe", ""), self._store.describe)
 
     def _due(self, method: Method, key: str) -> Fault | None:

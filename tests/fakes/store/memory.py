@@ -34,7 +34,7 @@ class MemoryStore:
     def __init__(
         self, name: str = "bucket", now: Callable[[], datetime] = _now, locked_for: timedelta | None = None
     ) -> None:
-        """`locked_for`: how long each object is locked."""
+        """Create an empty bucket. `locked_for` is how long each new object is locked."""
         self._name = name
         self._now = now
         self._locked_for = locked_for
@@ -50,7 +50,7 @@ class MemoryStore:
 
     @property
     def location(self) -> str:
-        """Such as "memory://bucket"."""
+        """The bucket's URL, such as "memory://bucket"."""
         return f"memory://{self._name}"
 
     @property
@@ -66,7 +66,7 @@ class MemoryStore:
             return self._keep(key, body)
 
     def create(self, key: str, body: bytes) -> Stored:
-        """Check and write under one lock."""
+        """Create the object atomically, unless the key exists."""
         check_key(key)
         with self._lock:
             if key in self._objects:
@@ -74,7 +74,7 @@ class MemoryStore:
             return self._keep(key, body)
 
     def replace(self, stored: Stored, body: bytes) -> Stored:
-        """Compare and write under one lock."""
+        """Replace the object atomically, unless its ETag has changed."""
         check_key(stored.key)
         with self._lock:
             there = self._objects.get(stored.key)
@@ -83,7 +83,7 @@ class MemoryStore:
             return self._keep(stored.key, body)
 
     def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
-        """Yield chunks of 1 MiB of the present object."""
+        """Yield the object in chunks of 1 MiB."""
         check_key(key)
         return self._read(key, etag)
 
@@ -92,18 +92,18 @@ class MemoryStore:
         return self._find("inspect", check_key(key))[0]
 
     def list(self, prefix: str, *, after: str = "") -> Iterator[Stored]:
-        """All present objects."""
+        """Yield the objects under `prefix` whose keys sort after `after`, in key order."""
         folder = check_prefix(prefix)
         with self._lock:
             found = [self._objects[key][0] for key in sorted(self._objects) if key > after]
         yield from (stored for stored in found if not folder or stored.key.startswith(f"{folder}/"))
 
     def list_tiers(self, prefix: str) -> Iterator[Stored]:
-        """As `list`, with what the test has archived."""
+        """List the objects, and flag those whose keys are in `archived`."""
         return (replace(stored, archived=stored.key in self.archived) for stored in self.list(prefix))
 
     def exempt(self, key: str, until: datetime | None) -> bool:
-        """Note the key in `exempted`."""
+        """Add the key to `exempted`, or remove it if `until` is None."""
         self.head(key)
         (self.exempted.discard if until is None else self.exempted.add)(key)
         return True
@@ -115,7 +115,7 @@ class MemoryStore:
             self._delete(key)
 
     def delete_if_unchanged(self, stored: Stored) -> None:
-        """Compare and delete under one lock."""
+        """Delete the object atomically, unless its ETag has changed."""
         with self._lock:
             there = self._objects.get(stored.key)
             if there is not None and there[0].etag != stored.etag:
@@ -138,7 +138,7 @@ class MemoryStore:
         return 0
 
     def now(self, _prefix: str, /) -> datetime:
-        """The time that new objects get."""
+        """Return the store's time, with which new objects are stamped."""
         return self._now()
 
     def describe(self) -> StoreFacts:
