@@ -137,8 +137,8 @@ class Running:
             code = self.process.wait(seconds * SLOWER)
         except subprocess.TimeoutExpired:
             self.kill()
-            said = tail(self._log.with_suffix(".err"))
-            raise HarnessError(f"it did not end within {seconds * SLOWER:g} s{said}") from None
+            log_tail = tail(self._log.with_suffix(".err"))
+            raise HarnessError(f"it did not end within {seconds * SLOWER:g} s{log_tail}") from None
         out = self._log.with_suffix(".out").read_text(encoding="utf-8", errors="replace")
         seconds = time.monotonic() - self._begun
         report = self._log.with_suffix(".result")

@@ -10,7 +10,7 @@ from tests.servers.program import LeakChecker, Site
 
 
 @pytest.mark.parametrize(
-    "said",
+    "log_line",
     [
         "denied for known-secret-value",
         "X-Vault-Token: hvs.CAESIAbcdefghijklmnopqrstuvwxyz",
@@ -18,11 +18,11 @@ from tests.servers.program import LeakChecker, Site
         "jwt=eyJhbGciOiJSUzI1NiJ9.eyJpc3MiOiJ4In0.c2ln",
     ],
 )
-def test_leaks_are_seen(said: str) -> None:
+def test_leaks_are_seen(log_line: str) -> None:
     """A known secret, and anything that looks like a token; the value itself is not repeated."""
     leak_checker = LeakChecker()
     leak_checker.secret("a key", "known-secret-value")
-    leak_checker.saw("a log", f"2026-11-22 02:00:00 {said}\n")
+    leak_checker.saw("a log", f"2026-11-22 02:00:00 {log_line}\n")
     [leak] = leak_checker.leaks()
     assert leak.endswith(" in a log")
     assert "known-secret-value" not in leak

@@ -37,9 +37,9 @@ def warned(ended):
     return [(line["name"], line["words"]) for line in ended.json["lines"] if line["state"] == "Warning"]
 
 
-def by_token(site, cluster, in_bucket, schedule="@daily", path="auth/token/create", **asked):
+def by_token(site, cluster, in_bucket, schedule="@daily", path="auth/token/create", **properties):
     """Describe a cluster with a token of these properties."""
-    created = cluster.call_api("PUT", path, {"policies": [allow_snapshots(cluster)], **asked})
+    created = cluster.call_api("PUT", path, {"policies": [allow_snapshots(cluster)], **properties})
     secret = site.secret("short", token=created["auth"]["client_token"])
     auth = {"method": "token", "secretRef": {"name": secret}}
     site.describe("prod", cluster, in_bucket.target(site), auth=auth, schedule=schedule)
@@ -47,7 +47,7 @@ def by_token(site, cluster, in_bucket, schedule="@daily", path="auth/token/creat
 
 
 @pytest.mark.parametrize(
-    ("asked", "hours", "warns"),
+    ("properties", "hours", "warns"),
     [
         ({"ttl": "2h"}, 2, True),
         ({"period": "72h"}, 72, False),
@@ -55,9 +55,9 @@ def by_token(site, cluster, in_bucket, schedule="@daily", path="auth/token/creat
     ],
     ids=["short", "periodic", "periodic with a limit"],
 )
-def test_the_end_of_a_token(site, openbao, in_bucket, asked, hours, warns):
+def test_the_end_of_a_token(site, openbao, in_bucket, properties, hours, warns):
     """A token that each run renews raises no warning."""
-    by_token(site, openbao, in_bucket, **asked)
+    by_token(site, openbao, in_bucket, **properties)
     ended = site.backup("prod")
     assert hours_left(ended)["Token"] == hours
     assert ("warning: the token expires at" in ended.err) is warns
@@ -177,8 +177,8 @@ def test_a_refused_renewal_has_its_own_cause(site, openbao, in_bucket, cause):
     denied = cause == "permission denied"
     rule = 'path "auth/token/renew-self" { capabilities = ["deny"] }'
     openbao.call_api("PUT", "sys/policies/acl/no-renewal", {"policy": rule})
-    asked = {"policies": [allow_snapshots(openbao), "no-renewal"]} if denied else {"renewable": False}
-    by_token(site, openbao, in_bucket, period="72h", **asked)
+    properties = {"policies": [allow_snapshots(openbao), "no-renewal"]} if denied else {"renewable": False}
+    by_token(site, openbao, in_bucket, period="72h", **properties)
     ended = site.backup("prod")
     assert (ended.code, hours_left(ended)["Token"]) == (0, 72)
     checked = site.run("check", "prod", "--output", "json")

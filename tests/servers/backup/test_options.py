@@ -53,10 +53,10 @@ def test_a_run_with_many_options(full_openbao: RaftCluster, site: Site, locking:
 
     assert place.visible() == sorted(name for key in keys for name in (key, f"{key}.json"))
     for name in place.visible():
-        said = locking.root.call_api("HEAD", f"/lockable/{name}").headers
-        assert said["x-amz-server-side-encryption-aws-kms-key-id"] == f"arn:aws:kms:{KMS_KEY}"
-        assert said["x-amz-meta-cluster"] == "stored"
-        assert said["x-amz-object-lock-mode"] == "GOVERNANCE"
+        headers = locking.root.call_api("HEAD", f"/lockable/{name}").headers
+        assert headers["x-amz-server-side-encryption-aws-kms-key-id"] == f"arn:aws:kms:{KMS_KEY}"
+        assert headers["x-amz-meta-cluster"] == "stored"
+        assert headers["x-amz-object-lock-mode"] == "GOVERNANCE"
 
     until = datetime.fromisoformat(json.loads(place.read(f"{keys[0]}.json"))["lockedUntil"])
     assert timedelta(days=1) < until - datetime.now(UTC) < timedelta(days=3)

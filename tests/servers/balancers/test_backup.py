@@ -39,9 +39,9 @@ def test_nodes_with_old_data(name: str, shell_of, authority, tmp_path: Path) -> 
     with RaftCluster(tmp_path / "cluster", program(name), count=3, authority=authority) as cluster:
         shell = shell_of(cluster)
         cluster.policy("printed", to_hcl({SNAPSHOT_PATH: ("read",), CAPABILITIES_PATH: ("update",)}))
-        asked = {"policies": ["printed"], "no_default_policy": True}
+        token_request = {"policies": ["printed"], "no_default_policy": True}
         shell.token_file.write_text(
-            cluster.call_api("PUT", "auth/token/create", asked)["auth"]["client_token"]
+            cluster.call_api("PUT", "auth/token/create", token_request)["auth"]["client_token"]
         )
         old = cluster.leader()
         sites = {"only_old": elsewhere(f"https://{ROUND_ROBIN}", SNAPSHOT_PATH, f"proxy_pass {old.url}")}
@@ -100,7 +100,7 @@ def test_check_says_what_an_address_is(openbao_cluster, shell_of, authority, tmp
     shell, leader = shell_of(openbao_cluster), openbao_cluster.leader().url
     sites = {"active": f"location / {{ proxy_pass {leader}; }}"}
     with Nginx(tmp_path / "nginx", authority, openbao_cluster.addresses, sites) as nginx:
-        for address, said, restores in (
+        for address, expected_text, restores in (
             (leader, "is one node", True),
             (nginx.urls[ROUND_ROBIN], "is a load balancer that picks a node for each request", False),
             (nginx.urls[RANDOM], "is a load balancer that picks a node for each request", False),
@@ -110,7 +110,7 @@ def test_check_says_what_an_address_is(openbao_cluster, shell_of, authority, tmp
             ended = shell.run("check", address)
             assert ended.code == 0, ended.out
             [line] = [line for line in ended.json["lines"] if line["name"] == "nodes"]
-            assert said in json.dumps(line)
+            assert expected_text in json.dumps(line)
             assert (f"a restore needs the leader's own address, {leader}" in json.dumps(line)) != restores
 
 

@@ -124,8 +124,10 @@ def test_a_target_that_locks(site: Site, openbao: RaftCluster, locking: Minio) -
     assert ended.code == 0, ended.out
     assert "each backup is locked for 30 days" in lines(ended)["lock"]["words"]
     assert world.place.visible() == []
-    told = locking.root.call_api("GET", "/lockable", {"versions": ""}).body.decode()
-    versions = re.findall(r"<Version>.*?<Key>([^<]+)</Key>.*?<VersionId>([^<]+)</VersionId>", told, re.DOTALL)
+    listing = locking.root.call_api("GET", "/lockable", {"versions": ""}).body.decode()
+    versions = re.findall(
+        r"<Version>.*?<Key>([^<]+)</Key>.*?<VersionId>([^<]+)</VersionId>", listing, re.DOTALL
+    )
     assert len(versions) >= 2
     for key, version in versions:
         locking.root.call_api("DELETE", f"/lockable/{key}", {"versionId": version})
@@ -274,9 +276,9 @@ def test_the_least_rights(world: World) -> None:
 def test_the_servers_clock(world: World) -> None:
     """A server whose clock is five minutes ahead, simulated by a stub, fails that line."""
     health = {"sealed": False, "standby": False, "version": "1.21.0", "cluster_id": "x"}
-    said = json.dumps({**health, "server_time_utc": int(time.time()) + 300}).encode()
+    body = json.dumps({**health, "server_time_utc": int(time.time()) + 300}).encode()
     denied = reply(403, b'{"errors":["permission denied"]}')
-    scripts = {"/v1/sys/health": reply(200, said), "/v1/sys/capabilities-self": denied}
+    scripts = {"/v1/sys/health": reply(200, body), "/v1/sys/capabilities-self": denied}
     with ScriptedServer({**scripts, "/v1/auth/token/lookup-self": reply(200, b'{"data":{}}')}) as server:
         ended = check(world, addresses=[server.url])
     assert not_passed(ended) == {"serverClock": "Failed", "snapshot": "Failed"}

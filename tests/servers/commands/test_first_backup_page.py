@@ -18,7 +18,7 @@ pytestmark = pytest.mark.servers
 PAGE = (ROOT / "docs/start/first-backup.md").read_text(encoding="utf-8")
 #: It is installed already: the tests run it from its sources.
 INSTALL = "1. Install bao-backup"
-ASKED = "anything else cancels):"
+CONFIRMATION_PROMPT = "anything else cancels):"
 
 
 def port_with_a_free_neighbour() -> int:
@@ -47,7 +47,7 @@ def test_the_page(tmp_path: Path, server: str, client: str) -> None:
             text = re.sub(r"\bbao(?= )", client, block.text)
             if "PORT=" in text:
                 text = with_values(text, {"PORT": str(port_with_a_free_neighbour())})
-            answers = [(ASKED, "default/openbao")] if "bao-backup restore" in text else []
+            answers = [(CONFIRMATION_PROMPT, "default/openbao")] if "bao-backup restore" in text else []
             done = terminal.paste(text, answers)
             assert done.failed == "", done.printed
             assert not_printed(block.prints, done.printed) == [], done.printed

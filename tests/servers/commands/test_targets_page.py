@@ -32,20 +32,26 @@ def answers(port):
 @pytest.mark.parametrize("protocol", ["sftp", "webdav"])
 def test_rclone_in_front(openbao, site, in_folder, tmp_path, protocol):
     """It gets copies, applies its retention, and takes a backup as a fallback."""
-    rclone, disk, (behind, front) = build.binary("rclone"), tmp_path / "nas", free_ports(2)
+    rclone, disk, (remote_port, gateway_port) = build.binary("rclone"), tmp_path / "nas", free_ports(2)
     disk.mkdir()
-    script, entry = re.findall(r"```\w+\n(.*?)```", RECIPE.replace("8333", str(front)), re.DOTALL)
+    script, entry = re.findall(r"```\w+\n(.*?)```", RECIPE.replace("8333", str(gateway_port)), re.DOTALL)
     site.secret("nas", accessKeyId=KEYS.access_key, secretAccessKey=KEYS.secret_key)
     variables = {"HOME": str(tmp_path), "PATH": f"{rclone.parent}:{os.environ['PATH']}"}
     password = subprocess.check_output([rclone, "obscure", "word"], env=variables, text=True).strip()
-    remote = {"TYPE": protocol, "USER": "backup", "PASS": password, "HOST": "127.0.0.1", "PORT": str(behind)}
-    remote["URL"] = f"http://127.0.0.1:{behind}"
+    remote = {
+        "TYPE": protocol,
+        "USER": "backup",
+        "PASS": password,
+        "HOST": "127.0.0.1",
+        "PORT": str(remote_port),
+    }
+    remote["URL"] = f"http://127.0.0.1:{remote_port}"
     variables |= {f"RCLONE_CONFIG_NAS_{name}": value for name, value in remote.items()}
-    login = ("--user", "backup", "--pass", "word", "--addr", f"127.0.0.1:{behind}")
+    login = ("--user", "backup", "--pass", "word", "--addr", f"127.0.0.1:{remote_port}")
     script = f"set -e; cd {site.folder}\n" + script.replace("rclone serve", "exec rclone serve")
     servers = (
-        (protocol, [rclone, "serve", protocol, disk, *login], lambda: f":{behind}" in log.read_text()),
-        ("s3", ["bash", "-c", script], lambda: answers(front)),
+        (protocol, [rclone, "serve", protocol, disk, *login], lambda: f":{remote_port}" in log.read_text()),
+        ("s3", ["bash", "-c", script], lambda: answers(gateway_port)),
     )
     with ExitStack() as stack:
         for name, command, ready in servers:

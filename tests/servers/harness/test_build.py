@@ -43,12 +43,12 @@ def hello(tmp_path: Path) -> build.Target:
 
 def test_build(hello: build.Target, cache: Path) -> None:
     """A missing binary is built once, and not again while its pins are the same."""
-    said: list[str] = []
-    build.build([hello], said.append)
+    messages: list[str] = []
+    build.build([hello], messages.append)
     assert subprocess.run([cache / "hello"], capture_output=True, check=True).stderr == b"hello\n"
-    assert said[-1].startswith("hello: built in ")
-    build.build([hello], said.append)
-    assert said[-1] == "hello: up to date"
+    assert messages[-1].startswith("hello: built in ")
+    build.build([hello], messages.append)
+    assert messages[-1] == "hello: up to date"
 
 
 def test_out_of_date(hello: build.Target) -> None:
@@ -74,14 +74,14 @@ def test_failure(hello: build.Target, cache: Path) -> None:
 
 def test_one_at_a_time(hello: build.Target) -> None:
     """Two parallel runs build once: the second waits for the first."""
-    said: list[str] = []
-    runs = [threading.Thread(target=build.build, args=[[hello], said.append]) for _ in range(2)]
+    messages: list[str] = []
+    runs = [threading.Thread(target=build.build, args=[[hello], messages.append]) for _ in range(2)]
     for run in runs:
         run.start()
     for run in runs:
         run.join()
-    assert sum(line.startswith("hello: built in ") for line in said) == 1
-    assert "another build is under way: waiting for it" in said
+    assert sum(line.startswith("hello: built in ") for line in messages) == 1
+    assert "another build is under way: waiting for it" in messages
 
 
 def test_npm_package(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -93,18 +93,18 @@ def test_npm_package(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatc
     lock = {**about, "lockfileVersion": 3, "packages": {"": about}}
     (folder / "package-lock.json").write_text(json.dumps(lock))
     hello = Package("hello", "package.json", folder)
-    said: list[str] = []
-    build.build([hello], said.append)
+    messages: list[str] = []
+    build.build([hello], messages.append)
     assert (cache / "hello" / hello.program).exists()
-    build.build([hello], said.append)
-    assert said[-1] == "hello: up to date"
+    build.build([hello], messages.append)
+    assert messages[-1] == "hello: up to date"
     (folder / "package-lock.json").write_text(json.dumps(lock, indent=1))
     assert build.ready(hello) is None
-    build.build([hello], said.append)
+    build.build([hello], messages.append)
     monkeypatch.setattr(debian, "PATH", str(tmp_path))
     (folder / "package-lock.json").write_text(json.dumps(lock))
     with pytest.raises(HarnessError, match=r"apt-get install .* nodejs npm"):
-        build.build([hello], said.append)
+        build.build([hello], messages.append)
 
 
 def test_wheel(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -120,15 +120,15 @@ def test_wheel(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch) -> 
     lock = tmp_path / "hello.lock"
     lock.write_text(f"hello==1.0 --hash=sha256:{hashlib.sha256(file.read_bytes()).hexdigest()}\n")
     hello = Wheel("hello", lock, "hello/bin/hello")
-    said: list[str] = []
-    build.build([hello], said.append)
+    messages: list[str] = []
+    build.build([hello], messages.append)
     assert subprocess.run([cache / "hello"], capture_output=True, check=True).stdout == b"hello\n"
-    build.build([hello], said.append)
-    assert said[-1] == "hello: up to date"
+    build.build([hello], messages.append)
+    assert messages[-1] == "hello: up to date"
     lock.write_text(f"hello==1.0 --hash=sha256:{'0' * 64}\n")
     assert build.ready(hello) is None
     with pytest.raises(HarnessError, match="DO NOT MATCH"):
-        build.build([hello], said.append)
+        build.build([hello], messages.append)
     assert not list(cache.glob(".wheel-*"))
 
 

@@ -20,11 +20,11 @@ SNAPSHOT = "sys/storage/raft/snapshot"
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_version(name: str) -> None:
     """A program reports the product and version that its name pins."""
-    asked = program(name)
-    said = subprocess.run([asked.binary, "version"], capture_output=True, text=True, check=True).stdout
-    product = {"openbao": "OpenBao", "vault": "Vault"}[asked.product]
-    assert said.replace(",", " ").split()[:2] == [product, f"v{asked.version}"]
-    assert of_binary(asked.binary) == asked
+    pinned = program(name)
+    output = subprocess.run([pinned.binary, "version"], capture_output=True, text=True, check=True).stdout
+    product = {"openbao": "OpenBao", "vault": "Vault"}[pinned.product]
+    assert output.replace(",", " ").split()[:2] == [product, f"v{pinned.version}"]
+    assert of_binary(pinned.binary) == pinned
 
 
 @pytest.mark.parametrize(("name", "count"), [*((name, 1) for name in PROGRAMS), (OPENBAO, 3)])
@@ -34,8 +34,8 @@ def test_cluster(cluster_of: Callable[[str, int], RaftCluster], name: str, count
     assert cluster.program.name == name
     assert cluster.voters() == count
     assert sorted(node.health() or 0 for node in cluster.nodes) == [ACTIVE] + [STANDBY] * (count - 1)
-    told = {node.request("GET", "sys/seal-status").json()["version"] for node in cluster.nodes}
-    assert told == {cluster.program.version}
+    versions = {node.request("GET", "sys/seal-status").json()["version"] for node in cluster.nodes}
+    assert versions == {cluster.program.version}
     cluster.write_secret("kept", {"value": name})
     assert cluster.read_secret("kept") == {"value": name}
     snapshot = cluster.leader().request("GET", SNAPSHOT, token=cluster.root_token)
@@ -62,12 +62,12 @@ def test_known_settings(cluster_of: Callable[[str, int], RaftCluster], name: str
 
 
 @pytest.mark.parametrize(
-    ("name", "told", "status"),
+    ("name", "without_token", "status"),
     [(OPENBAO, False, 405), (OPENBAO, True, 200), (OPENBAO_BEFORE, True, 200), (VAULT, False, 403)],
 )
-def test_without_token(tmp_path: Path, name: str, told: bool, status: int) -> None:
+def test_without_token(tmp_path: Path, name: str, without_token: bool, status: int) -> None:
     """Whether generate-root answers without a token: only if it is configured."""
-    with RaftCluster(tmp_path, program(name), tls=False, without_token=told) as cluster:
+    with RaftCluster(tmp_path, program(name), tls=False, without_token=without_token) as cluster:
         url = f"{cluster.addresses[0]}/v1/sys/generate-root/attempt"
         assert client.request("GET", url).status == status
 

@@ -70,11 +70,11 @@ def connect(proxy: TcpProxy, timeout: float = 60) -> socket.socket:
 
 def assert_silent(client: socket.socket) -> None:
     """Nothing arrives for a while, not even the end. Other reads keep their long timeout."""
-    patience = client.gettimeout()
+    timeout = client.gettimeout()
     client.settimeout(0.3)
     with pytest.raises(TimeoutError):
         client.recv(1)
-    client.settimeout(patience)
+    client.settimeout(timeout)
 
 
 def read_all(proxy: TcpProxy) -> bytes:

@@ -100,8 +100,8 @@ def revoked(cluster: RaftCluster) -> str:
 
 def used_up(cluster: RaftCluster) -> str:
     """Its last use was a lookup of itself."""
-    asked = {"policies": [allow_snapshots(cluster)], "num_uses": 1}
-    token: str = cluster.call_api("PUT", "auth/token/create", asked)["auth"]["client_token"]
+    token_request = {"policies": [allow_snapshots(cluster)], "num_uses": 1}
+    token: str = cluster.call_api("PUT", "auth/token/create", token_request)["auth"]["client_token"]
     cluster.leader().request("GET", "auth/token/lookup-self", token=token)
     return token
 
@@ -141,8 +141,8 @@ def test_a_token_without_the_right(client: Client) -> None:
 )
 def test_tokens_that_do(client: Client, parameters: dict[str, Any]) -> None:
     """A token with one use is enough for a backup; so are batch and periodic ones."""
-    asked = {"policies": [allow_snapshots(client.cluster)], "ttl": "1h"} | parameters
-    token = client.cluster.call_api("PUT", "auth/token/create", asked)["auth"]["client_token"]
+    token_request = {"policies": [allow_snapshots(client.cluster)], "ttl": "1h"} | parameters
+    token = client.cluster.call_api("PUT", "auth/token/create", token_request)["auth"]["client_token"]
     assert client.read(client.open(token=token)) > 1000
 
 
@@ -267,18 +267,18 @@ def test_a_storage_without_snapshots(in_memory: str, tmp_path: Path) -> None:
     """For example PostgreSQL: the error says what to do, and there is no retry."""
     from tests.harness.client import request  # noqa: PLC0415
 
-    def ask(path: str, body: bytes) -> Any:
+    def put(path: str, body: bytes) -> Any:
         return request("PUT", f"{in_memory}/v1/{path}", body=body).json()
 
     deadline = time.monotonic() + 120
     while True:
         try:
-            keys = ask("sys/init", b'{"secret_shares":1,"secret_threshold":1}')
+            keys = put("sys/init", b'{"secret_shares":1,"secret_threshold":1}')
             break
         except HarnessError:
             assert time.monotonic() < deadline
             time.sleep(0.1)
-    ask("sys/unseal", b'{"key":"%s"}' % keys["keys_base64"][0].encode())
+    put("sys/unseal", b'{"key":"%s"}' % keys["keys_base64"][0].encode())
     (tmp_path / "token").write_text(keys["root_token"], encoding="utf-8")
     auth = Auth(method=AuthMethod.TOKEN, file=str(tmp_path / "token"))
     bao = HttpBao(ServerAccess(connection=ConnectionSpec(addresses=(in_memory,)), auth=auth))

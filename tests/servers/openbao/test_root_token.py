@@ -40,12 +40,12 @@ def cluster(tmp_path_factory: pytest.TempPathFactory, server_binary: Path) -> It
         yield cluster
 
 
-def make(cluster: RaftCluster, ask_share: Callable[[int, int], bytes], *, cancel_open: bool = False) -> str:
+def make(cluster: RaftCluster, next_share: Callable[[int, int], bytes], *, cancel_open: bool = False) -> str:
     """A token from the shares that `ask_share` returns."""
     connection = ConnectionSpec(addresses=tuple(cluster.addresses), ca_file=str(cluster.ca_file))
     settings = ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN))
     return RootTokenGenerator(HttpBao(settings).find_leader(), settings, cancel_open=cancel_open).generate(
-        ask_share
+        next_share
     )
 
 
