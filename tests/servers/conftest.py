@@ -1,4 +1,4 @@
-"""What the end-to-end tests share: the witness of all runs, a site, and the targets."""
+"""Fixtures of the end-to-end tests: the leak checker, a site, targets, and clusters filled with data."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _filled = pytest.StashKey[set[Path]]()
 
 @pytest.fixture(scope="module")
 def leak_checker() -> Iterator[LeakChecker]:
-    """Records all runs of a module; at the end it checks that none of their output contains a secret."""
+    """Record all runs of a module, and check at the end that their output contains no secret."""
     leak_checker = LeakChecker()
     leak_checker.secret("MinIO's access key", ROOT.access_key)
     leak_checker.secret("MinIO's secret key", ROOT.secret_key)
@@ -28,7 +28,7 @@ def leak_checker() -> Iterator[LeakChecker]:
 
 @pytest.fixture
 def site(tmp_path: Path, leak_checker: LeakChecker) -> Iterator[Site]:
-    """A folder with documents and Secrets, and the program to run with them."""
+    """A folder with documents and Secrets, with methods that run bao-backup on them."""
     site = Site(tmp_path / "site", leak_checker)
     yield site
     site.end()
@@ -36,7 +36,7 @@ def site(tmp_path: Path, leak_checker: LeakChecker) -> Iterator[Site]:
 
 @pytest.fixture
 def in_bucket(minio: Minio, bucket: str, leak_checker: LeakChecker) -> Iterator[BucketPlace]:
-    """A bucket of MinIO; the witness reads the receipts that are left in it."""
+    """A MinIO bucket as a target. After the test, its receipts are checked for leaked secrets."""
     place = BucketPlace(minio, bucket)
     yield place
     _show_receipts(place, leak_checker)
@@ -44,7 +44,7 @@ def in_bucket(minio: Minio, bucket: str, leak_checker: LeakChecker) -> Iterator[
 
 @pytest.fixture
 def in_folder(tmp_path: Path, leak_checker: LeakChecker) -> Iterator[FolderPlace]:
-    """A folder; the witness reads the receipts that are left in it."""
+    """A folder as a target. After the test, its receipts are checked for leaked secrets."""
     (tmp_path / "backups").mkdir()
     place = FolderPlace(tmp_path / "backups")
     yield place
@@ -53,7 +53,7 @@ def in_folder(tmp_path: Path, leak_checker: LeakChecker) -> Iterator[FolderPlace
 
 @pytest.fixture
 def places(in_bucket: BucketPlace, in_folder: FolderPlace) -> dict[str, Place]:
-    """Both kinds of target, by the name of the cluster that goes to each."""
+    """A bucket and a folder, keyed by the name of the cluster that is backed up to each."""
     return {"to-bucket": in_bucket, "to-folder": in_folder}
 
 
@@ -69,9 +69,9 @@ def _full_openbao_for_all(
 
 @pytest.fixture
 def full_openbao(_full_openbao_for_all: RaftCluster) -> RaftCluster:
-    """A cluster of one node, with enough data for a snapshot in several parts.
+    """A single-node cluster with enough data that its snapshot is uploaded in several parts.
 
-    It is not the one of `openbao`, whose users rely on small snapshots.
+    It is separate from the `openbao` fixture, whose tests rely on small snapshots.
     """
     _full_openbao_for_all.heal()
     return _full_openbao_for_all
@@ -79,7 +79,7 @@ def full_openbao(_full_openbao_for_all: RaftCluster) -> RaftCluster:
 
 @pytest.fixture
 def full_cluster(openbao_cluster: RaftCluster, request: pytest.FixtureRequest) -> RaftCluster:
-    """The cluster of three nodes, with enough in it for a snapshot of several parts."""
+    """The three-node cluster, filled so that its snapshot is uploaded in several parts."""
     filled = request.config.stash.setdefault(_filled, set())
     if openbao_cluster.folder not in filled:
         openbao_cluster.fill(FILLED_THREE)

@@ -1,4 +1,4 @@
-"""The targets of the tests' backups: a bucket and a folder, read independently of the program."""
+"""Backup targets for the tests, a bucket and a folder, which are read independently of bao-backup."""
 
 from __future__ import annotations
 
@@ -13,27 +13,27 @@ from tests.servers.program import PART, Ended, Site
 
 
 class Place(Protocol):
-    """A target, and its content."""
+    """A backup target whose contents a test can inspect."""
 
     def target(self, site: Site) -> dict[str, Any]:
-        """The target of a run."""
+        """Return the target as it appears in a cluster's document."""
         ...
 
     def visible(self) -> list[str]:
-        """All that a user can see there, outside the history."""
+        """Return the keys that a user can see in the target, except those of the history."""
         ...
 
     def read(self, key: str) -> bytes:
-        """An object's bytes."""
+        """Return an object's bytes."""
         ...
 
     def leftovers(self) -> Sequence[object]:
-        """Leftovers of unfinished uploads, which `visible` does not return."""
+        """Return the leftovers of unfinished uploads, which `visible` omits."""
         ...
 
 
 class BucketPlace:
-    """A bucket of MinIO, seen by its owner."""
+    """A MinIO bucket, inspected with the root user's keys."""
 
     def __init__(self, minio: Minio, bucket: str) -> None:
         self.minio = minio
@@ -42,7 +42,7 @@ class BucketPlace:
     def target(
         self, site: Site, *, endpoint: str = "", keys: Keys = ROOT, bucket: str = "", **more: Any
     ) -> dict[str, Any]:
-        """The target, through `endpoint` (a proxy) and as another user where told."""
+        """Return the target, optionally with another endpoint (a proxy), other keys or another bucket."""
         name = site.secret("store-keys", accessKeyId=keys.access_key, secretAccessKey=keys.secret_key)
         return {
             "provider": "s3",
@@ -69,7 +69,7 @@ class BucketPlace:
 
 
 class FolderPlace:
-    """A folder."""
+    """A local folder as a backup target."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -95,13 +95,13 @@ def _hidden(name: str) -> bool:
 
 
 def assert_untouched(place: Place) -> None:
-    """There is neither a visible object nor an invisible leftover."""
+    """Assert that the target has neither a visible object nor a leftover of an unfinished upload."""
     assert place.visible() == []
     assert list(place.leftovers()) == []
 
 
 def assert_backup(place: Place, ended: Ended, *, tries: int = 1) -> None:
-    """It succeeded, and exactly its backup and receipt are in the place."""
+    """Assert that the run succeeded, and that the target contains exactly its snapshot and receipt."""
     result = ended.result
     assert ended.code == 0, ended.err
     assert result["outcome"] == "Succeeded"
@@ -115,7 +115,7 @@ def assert_backup(place: Place, ended: Ended, *, tries: int = 1) -> None:
 
 
 def assert_failed(ended: Ended, code: int, reason: str) -> str:
-    """It failed with this exit code, reason and a message; returns the message."""
+    """Assert that the run failed with this exit code and reason, and return its message."""
     result = ended.result
     message: str = result["message"]
     assert (result["outcome"], result["reason"]) == ("Failed", reason), ended.err

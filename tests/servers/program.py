@@ -1,6 +1,6 @@
-"""The program as users run it: a separate process, with documents, Secrets and an exit code.
+"""Runs bao-backup as users do: as a separate process, with documents, Secrets and an exit code.
 
-A `Witness` records all output of such processes, and checks at the end that it contains no secret.
+A `LeakChecker` records all output of these processes, and checks at the end that it contains no secret.
 """
 
 from __future__ import annotations
@@ -29,43 +29,43 @@ from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.environment import to_environment
 
-#: A port on which nothing listens, where the library would look for a cloud's identity.
+#: A closed port that replaces the metadata endpoint, where the AWS library looks for credentials.
 NOWHERE = "http://127.0.0.1:9"
-#: Whatever looks like a token of Vault or OpenBao, or like a JWT.
+#: Matches anything that looks like a Vault or OpenBao token, or like a JWT.
 TOKENS = re.compile(r"\b(?:hv[sbr]\.[\w-]{20,}|[sbr]\.[A-Za-z0-9]{24,}|eyJ[\w-]+\.eyJ[\w-]+)")
-#: Small enough that a snapshot of `FILLED` bytes is several parts.
+#: The part size, small enough that a snapshot of `FILLED` bytes is uploaded in several parts.
 PART = 5 << 20
-#: What a cluster of one node holds at least in these tests, and one of three: there the end of the
-#: stream must be out of the dying leader's reach, beyond the 4 MiB that Linux buffers for a socket.
+#: The minimum amount of data in a single-node and in a three-node cluster. The latter is larger so that a
+#: dying leader cannot have sent the end of the stream yet: Linux buffers 4 MiB for a socket.
 FILLED = 7 << 20
 FILLED_THREE = 14 << 20
 
 
 class LeakChecker:
-    """Knows all secrets of the tests, and everything that the program printed and wrote."""
+    """Collects the tests' secrets and bao-backup's output and files, and finds secrets that leaked."""
 
     def __init__(self) -> None:
         self._secrets: dict[str, str] = {}
         self._seen: list[tuple[str, str]] = []
 
     def secret(self, what: str, value: str) -> str:
-        """Remember that `value` must not appear anywhere; return it."""
+        """Register `value` as a secret that must not appear anywhere, and return it."""
         if value:
             self._secrets[value] = what
         return value
 
     def saw(self, where: str, text: str | bytes) -> None:
-        """Remember this output, or this content of a file."""
+        """Record some output, or the content of a file, to be searched for secrets."""
         self._seen.append((where, text if isinstance(text, str) else text.decode(errors="replace")))
 
     def saw_folder(self, folder: Path) -> None:
-        """Remember all files of a folder."""
+        """Record the content of every file in a folder."""
         for file in folder.rglob("*"):
             if file.is_file():
                 self.saw(str(file), file.read_bytes())
 
     def leaks(self) -> list[str]:
-        """Which secret appeared where; the values themselves are not repeated."""
+        """Return which secret appeared where, without repeating the values."""
         found = []
         for where, text in self._seen:
             found += [f"{what} in {where}" for value, what in self._secrets.items() if value in text]
@@ -74,29 +74,29 @@ class LeakChecker:
 
     @property
     def places(self) -> int:
-        """How many texts it has looked at."""
+        """The number of recorded texts."""
         return len(self._seen)
 
 
 @dataclass(frozen=True)
 class Ended:
-    """A process that has ended."""
+    """The exit code, output and duration of a finished process."""
 
     code: int
     out: str = field(repr=False)
     err: str
     seconds: float
-    #: What a Job wrote as its result; empty when it wrote none.
+    #: The result file that a Job wrote; empty if it wrote none.
     result: dict[str, Any] = field(default_factory=dict)
 
     @property
     def json(self) -> Any:
-        """The output of a command with `--output json`."""
+        """The parsed output of a command that ran with `--output json`."""
         return json.loads(self.out)
 
 
 class Running:
-    """A process of the program that has begun."""
+    """A bao-backup process that has been started."""
 
     def __init__(
         self,
@@ -106,12 +106,12 @@ class Running:
         log: Path,
         terminal: int | None = None,
     ) -> None:
-        """`terminal`: the descriptor of a terminal that replaces the file as standard error."""
+        """Start the process. If `terminal` is given, standard error goes to that descriptor, not a file."""
         self._leak_checker = leak_checker
         self._log = log
         self._begun = time.monotonic()
         with log.with_suffix(".out").open("wb") as out, log.with_suffix(".err").open("wb") as err:
-            # In a session of its own, as a service is: a signal to the tests is not one to it.
+            # The process gets its own session, like a service, so signals sent to the tests do not reach it.
             self.process = forks.start(
                 command, env=variables, stdout=out, stderr=err if terminal is None else terminal
             )
@@ -119,7 +119,7 @@ class Running:
 
     @property
     def pid(self) -> int:
-        """Its pid."""
+        """The process ID."""
         return self.process.pid
 
     @property
@@ -128,11 +128,11 @@ class Running:
         return self._log.with_suffix(".err").read_text(encoding="utf-8", errors="replace")
 
     def signal(self, number: signal.Signals) -> None:
-        """Send it a signal."""
+        """Send a signal to the process."""
         os.kill(self.pid, number)
 
     def wait(self, seconds: float = 60) -> Ended:
-        """Wait for its end; after a timeout it is killed, and HarnessError is raised."""
+        """Wait for the process to exit. On a timeout, kill it and raise HarnessError."""
         try:
             code = self.process.wait(seconds * SLOWER)
         except subprocess.TimeoutExpired:
@@ -147,14 +147,14 @@ class Running:
         return Ended(code, out, self.stderr, seconds, json.loads(result))
 
     def kill(self) -> None:
-        """SIGKILL."""
+        """Kill the process group with SIGKILL, and wait for the process."""
         if self.process.poll() is None:
             kill_group(self.pid)
         self.process.wait()
 
 
 class Site:
-    """One folder with documents and Secrets, and the program that works with them."""
+    """A folder with documents and Secrets, with methods that run bao-backup on them."""
 
     def __init__(self, folder: Path, leak_checker: LeakChecker) -> None:
         self.folder = folder
@@ -165,7 +165,7 @@ class Site:
         self.documents.mkdir(parents=True)
         self.secrets.mkdir()
 
-    # --- what it is configured with ------------------------------------------------------------
+    # --- configuration ---------------------------------------------------------------------------
 
     def secret(self, name: str, **files: str) -> str:
         """Create a Secret: a folder with a file for each key; return its name."""
@@ -178,7 +178,7 @@ class Site:
         return name
 
     def token(self, cluster: RaftCluster, policies: Sequence[str] = ()) -> dict[str, Any]:
-        """A login by a token that may read snapshots, or with one of these policies."""
+        """Return a token login. The token has `policies`, or by default permission to read snapshots."""
         self.leak_checker.secret("the root token", cluster.root_token)
         self.leak_checker.secret("the unseal key", cluster.unseal_key)
         token = create_token(cluster, policies or [allow_snapshots(cluster)])
@@ -211,7 +211,7 @@ class Site:
                 },
             },
         }
-        # JSON is YAML, too; a rename, since a manager may be reading it.
+        # The file is renamed into place, because a manager may be reading it.
         draft = self.documents / f".{name}"
         draft.write_text(yaml.safe_dump(document), encoding="utf-8")
         draft.rename(self.documents / f"{name}.yaml")
@@ -225,7 +225,7 @@ class Site:
         target: Mapping[str, Any] | None = None,
         **settings: Any,
     ) -> dict[str, str]:
-        """The variables of a Job for the cluster, with settings changed that no document has."""
+        """Return the environment of a Job for the cluster, overriding settings that documents lack."""
         text = (self.documents / f"{name}.yaml").read_text(encoding="utf-8")
         found = settings_from_document(parse_cluster(yaml.safe_load(text), strict=True), str(self.secrets))
         connection = replace(found.bao.connection, addresses=addresses or found.bao.connection.addresses)
@@ -236,7 +236,7 @@ class Site:
         )
         return to_environment(replace(found, **settings))
 
-    # --- what it does --------------------------------------------------------------------------
+    # --- running commands ------------------------------------------------------------------------
 
     def begin(
         self,
@@ -245,7 +245,7 @@ class Site:
         inside: Sequence[str] = (),
         terminal: int | None = None,
     ) -> Running:
-        """Start the program; `inside` is a command that becomes it."""
+        """Start bao-backup. `inside` is a wrapper command that then executes it."""
         command = [*inside, sys.executable, "-m", "bao_backup", *arguments]
         log = self.folder / f"run-{len(self._runs)}"
         report = {"BACKUP_RESULT_PATH": str(log.with_suffix(".result"))}
@@ -262,23 +262,23 @@ class Site:
         variables: Mapping[str, str] | None = None,
         seconds: float = 60,
     ) -> Ended:
-        """Run a command for the cluster of this name, to its end; return JSON if there is any."""
+        """Run a command for the named cluster, and wait for it to exit."""
         return self.begin(command, *self.source(name), *arguments, variables=variables).wait(seconds)
 
     def source(self, name: str) -> list[str]:
-        """The options that name the cluster."""
+        """Return the options that select the cluster."""
         return ["--config", str(self.documents), "--secrets", str(self.secrets), "--cluster", name]
 
     def backup(self, name: str) -> Ended:
-        """`backup` by the document, with the result as JSON."""
+        """Run `backup` with the cluster's document and JSON output."""
         return self.run("backup", name, "--output", "json")
 
     def begin_job(self, variables: Mapping[str, str], inside: Sequence[str] = ()) -> Running:
-        """`backup` by an environment, as in a Job."""
+        """Start `backup` configured by environment variables, as in a Job."""
         return self.begin("backup", variables=variables, inside=inside)
 
     def end(self) -> None:
-        """End all running processes, and check every written file except the Secrets."""
+        """Kill all running processes, and record the files of all subfolders except the Secrets."""
         for running in self._runs:
             running.kill()
         for each in self.folder.iterdir():
@@ -286,7 +286,7 @@ class Site:
                 self.leak_checker.saw_folder(each)
 
     def _environment(self) -> dict[str, str]:
-        """No variable of a cloud, of Vault or of the tests' own process."""
+        """Return a minimal environment that inherits no cloud or Vault variable from the test process."""
         return {
             "PATH": os.environ["PATH"],
             "HOME": str(self.folder),

@@ -1,4 +1,4 @@
-"""The benchmarks run, and results that do not depend on the machine's speed are right."""
+"""The benchmarks run, and those results that do not depend on the machine's speed are correct."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from bench.usage.figures import ContenderError, Pair, Usage
 pytestmark = [pytest.mark.servers, pytest.mark.repeat]
 
 TREE = Path(__file__).resolve().parents[2]
-#: The cases of each test. All in one test could exceed its time limit on a busy machine.
+#: The benchmark cases of each test. A single test for all could time out on a busy machine.
 GROUPS = {
     "real": ("backup", "encrypted", "servers", "restore"),
     "replayed": ("catalogue", "memory", "identities", "start", "verify"),
@@ -37,7 +37,7 @@ GROUPS = {
 
 
 def bench(*words: str | Path) -> subprocess.CompletedProcess[str]:
-    """`python -m bench`."""
+    """Run `python -m bench` with these arguments."""
     command = [sys.executable, "-m", "bench", *map(str, words)]
     return subprocess.run(command, cwd=TREE, capture_output=True, text=True, check=False)
 
@@ -51,7 +51,7 @@ def updated(folder: Path, *words: str | Path) -> subprocess.CompletedProcess[str
 
 
 def measured(folder: Path, group: str) -> dict[str, Any]:
-    """The sections of these cases at small sizes, each with its rows by name."""
+    """Run a group of cases at small sizes, and return their sections, each with its rows by name."""
     figures = folder / "figures.json"
     done = updated(folder, "--json", figures, *GROUPS[group])
     assert done.returncode == 0, done.stderr
@@ -66,12 +66,12 @@ def measured(folder: Path, group: str) -> dict[str, Any]:
 
 
 def targets(section: dict[str, Any]) -> list[float | None]:
-    """Of its rows."""
+    """Return the target of each row of a section."""
     return [row["target"] for row in section["rows"].values()]
 
 
-def test_backups_and_restores_of_real_servers(tmp_path: Path) -> None:
-    """The cases themselves check that each contender stored a whole snapshot, and that the data is back."""
+def test_backup_and_restore_benchmarks_run_on_real_servers_and_report_targets(tmp_path: Path) -> None:
+    """The cases themselves check that each contender stored a whole snapshot and restored the data."""
     found = measured(tmp_path, "real")
     assert targets(found["backup"]) == [1.1, None, None, None, 1.25, 90]
     assert targets(found["encrypted"]) == [1.0, None, 100]
@@ -82,13 +82,13 @@ def test_backups_and_restores_of_real_servers(tmp_path: Path) -> None:
     assert found["restore"]["rows"]["OpenBao, 4 MiB: confirmed / data back"]["least"] > 1
 
 
-def test_a_lost_cluster(tmp_path: Path) -> None:
-    """The case itself reads an old secret from each node, after both contenders."""
+def test_the_disaster_benchmark_runs_and_reports_its_targets(tmp_path: Path) -> None:
+    """The case itself reads an old secret from each node after each contender has recovered the cluster."""
     assert targets(measured(tmp_path, "disaster")["disaster"]) == [None, 60]
 
 
-def test_cases_with_a_replayed_snapshot(tmp_path: Path) -> None:
-    """Memory has a bound: a run holds only a few parts of a snapshot, and one cloud's library."""
+def test_benchmarks_with_a_replayed_snapshot_run_with_bounded_peak_memory(tmp_path: Path) -> None:
+    """Memory is bounded because a run holds only a few parts of a snapshot and one cloud's library."""
     found = measured(tmp_path, "replayed")
     assert targets(found["catalogue"]) == [None, 1.5, 90]
     assert targets(found["memory"]) == [90] * 4
@@ -98,8 +98,8 @@ def test_cases_with_a_replayed_snapshot(tmp_path: Path) -> None:
     ] * 3
 
 
-def test_a_fleet_and_restored_secrets(tmp_path: Path) -> None:
-    """The cases themselves check each answer, and what the server has afterwards."""
+def test_fleet_and_recovery_benchmarks_run_and_recover_stays_under_150_mib(tmp_path: Path) -> None:
+    """The cases themselves check each result, and the server's data afterwards."""
     found = measured(tmp_path, "files")
     assert targets(found["fleet"]) == [5, 25]
     assert targets(found["recover"]) == [0.1, 150]
@@ -108,29 +108,29 @@ def test_a_fleet_and_restored_secrets(tmp_path: Path) -> None:
     assert 0 < found["recover"]["rows"]["peak memory"]["value"] < 150
 
 
-def test_the_operator_at_scale(tmp_path: Path) -> None:
-    """No slot is lost or started twice. A stall may cost the Lease: tests/cluster checks the rest."""
+def test_the_operator_benchmark_loses_no_slot_and_starts_none_twice(tmp_path: Path) -> None:
+    """The other figures are checked in tests/cluster, since a stall here may cost the operator its Lease."""
     section = measured(tmp_path, "operator")["operator"]
     assert section["rows"]["slots lost or started twice"]["value"] == 0
     assert targets(section).count(0) == 3
 
 
-def test_several_targets(tmp_path: Path) -> None:
-    """The cases themselves check what each target has. A manager's runs need no more requests than cron."""
+def test_target_benchmarks_run_and_a_manager_needs_no_more_requests_than_cron(tmp_path: Path) -> None:
+    """The cases themselves check the contents of each target."""
     found = measured(tmp_path, "targets")
     assert targets(found["targets"]) == [180, 180, 180, 180]
     requests = {what: row["value"] for what, row in found["copies"]["rows"].items()}
     assert 0 < requests["a manager's two runs, 4 backups"] <= requests["cron, 4 backups"]
 
 
-def test_every_case_is_tested() -> None:
-    """A new case needs a group."""
+def test_every_benchmark_case_belongs_to_a_test_group() -> None:
+    """A new case must be added to `GROUPS`, or no test would run it."""
     assert sorted(name for group in GROUPS.values() for name in group) == sorted(CASES)
 
 
-def test_a_failed_case_loses_no_other(tmp_path: Path) -> None:
-    """It is named, the exit status is 1, and only the measured case changes on the page."""
-    # A tenth of one cluster is none, and `health` refuses an empty file.
+def test_a_failed_benchmark_case_exits_1_but_the_other_case_is_recorded(tmp_path: Path) -> None:
+    """The error names the failed case, and only the figures of the measured case change on the page."""
+    # A tenth of one cluster rounds to zero clusters, and `health` refuses an empty file.
     done = updated(tmp_path, "--clusters", "1", "fleet", "opening")
     assert (done.returncode, done.stderr.splitlines()[-1]) == (1, "bench: no figures of fleet")
     before, after = stored(), stored(tmp_path)
@@ -139,13 +139,13 @@ def test_a_failed_case_loses_no_other(tmp_path: Path) -> None:
     assert (tmp_path / PAGE).read_text() == document(after)
 
 
-def test_the_page_shows_the_stored_figures() -> None:
-    """No figure is typed in."""
+def test_the_benchmark_page_equals_the_page_generated_from_the_stored_figures() -> None:
+    """No figure on the page may be typed in by hand."""
     assert (TREE / PAGE).read_text() == document(stored())
 
 
 def test_the_page_names_each_measured_version() -> None:
-    """An old figure must not pass for one of the newest release."""
+    """An old figure must not be mistaken for a figure of the newest release."""
     sections = {
         title: Section(title, "", [Row("time", "2 s", "1 s", 2.0)], conditions=Conditions(version=version))
         for title, version in (("Backups", "0.3.0"), ("Restores", "0.6.0"))
@@ -155,23 +155,22 @@ def test_the_page_names_each_measured_version() -> None:
     assert "bao-backup 0.6.0 (Restores)" in page
 
 
-def test_the_order_alternates() -> None:
-    """The results keep the order of the arguments."""
+def test_contenders_alternate_between_rounds_and_results_keep_their_order() -> None:
     order: list[str] = []
     contenders = [lambda name=name: order.append(name) or name for name in "ab"]
     assert [in_turn(number, *contenders) for number in range(2)] == [["a", "b"]] * 2
     assert order == list("abba")
 
 
-def test_a_ratio_agrees_with_its_row() -> None:
-    """The median of the rounds' own ratios would be 0.9 here."""
+def test_a_rows_ratio_is_the_ratio_of_the_two_medians_that_it_shows() -> None:
+    """The median of the per-round ratios would be 0.9 here, not 1.2."""
     times = [(6, 3), (4.5, 5), (9, 10)]
     row = timed("", [Pair(Usage(0, mine, 0, 0), Usage(0, peer, 0, 0)) for mine, peer in times])
     assert (row.ours, row.peer, row.value) == ("6.00 s (4.50 to 9.00)", "5.00 s (3.00 to 10.00)", 1.2)
 
 
-def test_the_verdict_names_what_is_missed() -> None:
-    """A figure at its target meets it."""
+def test_the_verdict_counts_met_targets_and_names_each_missed_one() -> None:
+    """A figure that equals its target meets it."""
     rows = [
         Row("equal", "2 s", "1 s", 2.0, 2.0),
         Row("slow", "3 s", "1 s", 3.0, 2.0),
@@ -184,8 +183,7 @@ def test_the_verdict_names_what_is_missed() -> None:
     assert "large: 91 MiB, target 90 MiB" in large
 
 
-def test_a_cut_snapshot_does_not_count() -> None:
-    """Not even if only its last byte is missing."""
+def test_a_contenders_truncated_snapshot_is_rejected_even_if_one_byte_short() -> None:
     packed = gzip.compress(bytes(4096), compresslevel=0)
     check_whole("peer", len(packed), packed[-4:], 3000)
     for cut in (packed[:-1], packed[:-12], packed[:2000]):
@@ -194,14 +192,12 @@ def test_a_cut_snapshot_does_not_count() -> None:
 
 
 @pytest.mark.parametrize("words", [["--quick"], ["--runs", "4"]])
-def test_few_rounds_do_not_reach_the_page(words: list[str]) -> None:
-    """Nothing is started."""
+def test_updating_the_page_with_fewer_than_5_rounds_exits_2(words: list[str]) -> None:
     done = bench(*words, "--update", "start")
     assert (done.returncode, "at least 5 rounds" in done.stderr) == (2, True)
 
 
-def test_unknown_case() -> None:
-    """An unknown case is reported before anything is started."""
+def test_an_unknown_benchmark_case_exits_2_and_lists_the_known_cases() -> None:
     done = bench("nonsense")
     assert done.returncode == 2
     assert f"there are {', '.join(CASES)}" in done.stderr

@@ -1,4 +1,4 @@
-"""What `make demo` and `make picture` run."""
+"""Tests of the demo and the recorded session, which `make demo` and `make picture` run."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ DEMO = (sys.executable, "-m", "demo")
 HEADING = re.compile(r"^\d\. .*", re.MULTILINE)
 
 
-def test_the_demo(tmp_path: Path) -> None:
-    """All four steps on a real OpenBao. It ignores the user's settings, and leaves nothing behind."""
+def test_the_demo_completes_its_four_steps_and_leaves_no_temporary_files(tmp_path: Path) -> None:
+    """The demo runs on a real OpenBao, and ignores the user's own `BAO_` and `VAULT_` variables."""
     nobody = f"http://127.0.0.1:{free_ports(1)[0]}"
     of_user = {"VAULT_AGENT_ADDR": nobody, "BAO_TOKEN": "mine", "BAO_NAMESPACE": "mine"}
     variables = os.environ | of_user | {"TMPDIR": str(tmp_path)}
@@ -43,8 +43,11 @@ def test_the_demo(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
-def test_the_demo_offline_with_its_options(tmp_path: Path) -> None:
-    """It rolls the stand-in back, serves the status page during the pause, and keeps its files."""
+def test_the_offline_demo_serves_its_page_rolls_back_and_keeps_its_files(tmp_path: Path) -> None:
+    """Without a server binary the demo uses the stand-in server.
+
+    With `--pause` it serves the status page while it waits, and with `--keep` its folder remains.
+    """
     offline = {"BAO_BACKUP_SERVERS": str(tmp_path / "cache"), "PIP_NO_INDEX": "1", "TMPDIR": str(tmp_path)}
     log = tmp_path / "log"
     command = [*DEMO, "--pause", "--keep"]
@@ -67,8 +70,7 @@ def test_the_demo_offline_with_its_options(tmp_path: Path) -> None:
     assert list(kept.rglob("*.snap"))
 
 
-def test_a_wrong_result_or_a_failed_command_ends_the_demo(tmp_path: Path) -> None:
-    """Neither is passed over."""
+def test_a_wrong_result_or_a_failed_command_aborts_the_demo(tmp_path: Path) -> None:
     terminal = Terminal(tmp_path)
     with pytest.raises(SystemExit, match="expected 2, found 3"):
         terminal.check("Two are kept.", found=3, expected=2)
@@ -76,8 +78,8 @@ def test_a_wrong_result_or_a_failed_command_ends_the_demo(tmp_path: Path) -> Non
         terminal.run("false")
 
 
-def test_a_session_is_recorded(tmp_path: Path) -> None:
-    """Its commands work on a real OpenBao. The picture shows what they print, and nothing of this machine."""
+def test_a_recorded_session_shows_real_output_without_the_temporary_path(tmp_path: Path) -> None:
+    """The commands for the picture run on a real OpenBao, whose address is replaced by an example."""
     with stage(tmp_path) as place:
         rows = rows_of(SESSIONS["session"], place)
     shown = "\n".join(row.plain for row in rows)

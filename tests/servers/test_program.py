@@ -1,4 +1,4 @@
-"""The witness of the end-to-end tests detects secrets."""
+"""The leak checker of the end-to-end tests detects secrets."""
 
 from __future__ import annotations
 
@@ -18,8 +18,7 @@ from tests.servers.program import LeakChecker, Site
         "jwt=eyJhbGciOiJSUzI1NiJ9.eyJpc3MiOiJ4In0.c2ln",
     ],
 )
-def test_leaks_are_seen(log_line: str) -> None:
-    """A known secret, and anything that looks like a token; the value itself is not repeated."""
+def test_leak_checker_reports_known_secrets_and_tokens_without_the_secret(log_line: str) -> None:
     leak_checker = LeakChecker()
     leak_checker.secret("a key", "known-secret-value")
     leak_checker.saw("a log", f"2026-11-22 02:00:00 {log_line}\n")
@@ -28,8 +27,7 @@ def test_leaks_are_seen(log_line: str) -> None:
     assert "known-secret-value" not in leak
 
 
-def test_harmless_words_are_no_leaks() -> None:
-    """Digests, keys of backups and file names are none."""
+def test_leak_checker_ignores_digests_backup_keys_and_file_names() -> None:
     leak_checker = LeakChecker()
     leak_checker.saw(
         "a log", f"backups.default.vault.2026 sha256 {'0a' * 32} s.snap hvs.short tests.servers.x"
@@ -37,8 +35,7 @@ def test_harmless_words_are_no_leaks() -> None:
     assert leak_checker.leaks() == []
 
 
-def test_secrets_in_any_stream_are_seen(tmp_path: Path) -> None:
-    """In the command line, on standard output and error, and in files that a run leaves."""
+def test_leak_checker_finds_secrets_in_a_runs_command_line_output_and_files(tmp_path: Path) -> None:
     leak_checker = LeakChecker()
     site = Site(tmp_path / "site", leak_checker)
     leak_checker.secret("an option", "--padding=12345")

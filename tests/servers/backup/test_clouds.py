@@ -1,4 +1,4 @@
-"""Other clouds' stores as targets, end to end: backed up, listed, verified, downloaded and pruned."""
+"""End-to-end tests with Azure and Google targets: backup, list, verify, download and prune."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.servers
 
 
 class AzurePlace:
-    """A container of Azurite, seen by the account's owner."""
+    """An Azurite container, inspected with the account key."""
 
     def __init__(self, azurite: Azurite, container: str) -> None:
         self.azurite = azurite
@@ -29,7 +29,7 @@ class AzurePlace:
 
     @property
     def server(self) -> str:
-        """The URL of the server itself."""
+        """The server's URL, without the account name."""
         return self.azurite.url.removesuffix(f"/{ACCOUNT}")
 
     def target(self, site: Site, server: str = "") -> dict[str, Any]:
@@ -43,7 +43,7 @@ class AzurePlace:
         }
 
     def wrong_target(self, site: Site) -> dict[str, Any]:
-        """A container that is not there."""
+        """Return a target whose container does not exist."""
         return {**self.target(site), "azure": {"storageAccount": ACCOUNT, "container": "missing"}}
 
     def visible(self) -> list[str]:
@@ -76,7 +76,7 @@ class GooglePlace:
         }
 
     def wrong_target(self, site: Site) -> dict[str, Any]:
-        """A bucket that is not there."""
+        """Return a target whose bucket does not exist."""
         return {**self.target(site), "bucket": "missing"}
 
     def visible(self) -> list[str]:
@@ -86,19 +86,19 @@ class GooglePlace:
         return self.gcs.get(self.bucket, key)
 
     def leftovers(self) -> Sequence[object]:
-        """They cannot be listed there."""
+        """Return nothing, because this store cannot list unfinished uploads."""
         return []
 
 
 @pytest.fixture
 def gcs(request: pytest.FixtureRequest) -> GooglePlace:
-    """A bucket."""
+    """A bucket of fake-gcs-server as a target."""
     return GooglePlace(request.getfixturevalue("fake_gcs"), request.getfixturevalue("gcs_bucket"))
 
 
 @pytest.fixture
 def azure(request: pytest.FixtureRequest) -> AzurePlace:
-    """A container."""
+    """An Azurite container as a target."""
     return AzurePlace(request.getfixturevalue("azurite"), request.getfixturevalue("container"))
 
 
@@ -107,7 +107,7 @@ Cloud = AzurePlace | GooglePlace
 
 @pytest.fixture(params=["azure", "gcs"])
 def cloud(request: pytest.FixtureRequest, leak_checker: LeakChecker) -> Iterator[Cloud]:
-    """Each cloud in turn; the witness reads the receipts that are left in it."""
+    """Each cloud's target in turn. After the test, its receipts are checked for leaked secrets."""
     place: Cloud = request.getfixturevalue(request.param)
     yield place
     for key in (key for key in place.visible() if key.endswith(".json")):
@@ -124,13 +124,14 @@ def backed_up(site: Site, place: Place) -> str:
     return key
 
 
-def test_all_commands(full_openbao: RaftCluster, site: Site, cloud: Cloud, tmp_path: Path) -> None:
-    """A backup in several parts is verified in its store, downloaded byte for byte, and pruned."""
+def test_a_multipart_backup_is_listed_verified_downloaded_and_pruned(
+    full_openbao: RaftCluster, site: Site, cloud: Cloud, tmp_path: Path
+) -> None:
     site.describe("clouded", full_openbao, cloud.target(site), retention={"maxCount": 1})
     first = site.begin_job(site.job("clouded")).wait()
     assert_backup(cloud, first)
     assert first.result["size"] > PART
-    time.sleep(1)  # keys, and Azure's own times, tell seconds: of two in one nobody knows the newer
+    time.sleep(1)  # keys and Azure's timestamps count whole seconds, so a tie could not be ordered
     second = backed_up(site, cloud)
     listed = site.run("list", "clouded", "--output", "json").json["backups"]
     assert {(each["key"], each["proven"]) for each in listed} == {
@@ -150,22 +151,25 @@ def test_all_commands(full_openbao: RaftCluster, site: Site, cloud: Cloud, tmp_p
     assert statement.startswith(f"{second}.verified-")
 
 
-def test_a_run_that_is_killed(full_openbao: RaftCluster, site: Site, cloud: Cloud) -> None:
-    """Nothing of it is visible, and the next run succeeds, whatever it left invisibly."""
+def test_a_backup_killed_mid_upload_leaves_no_snapshot_and_the_next_succeeds(
+    full_openbao: RaftCluster, site: Site, cloud: Cloud
+) -> None:
+    """Invisible leftovers of the unfinished upload must not affect the next run."""
     with FaultyProxy(cloud.server) as proxy:
         proxy.set(CallFault(CallFaultKind.HOLD, Call.PUT, nth=2))
         site.describe("clouded", full_openbao, cloud.target(site, proxy.url))
         run = site.begin_job(site.job("clouded"))
         assert proxy.reached.wait(30)
         run.kill()
-        # What may lie there is the object by which the run asked the store for its time.
+        # The probe object with which the run read the store's clock may remain.
         assert [key for key in cloud.visible() if ".bao-backup-check-" not in key] == []
     site.describe("clouded", full_openbao, cloud.target(site))
     assert len(cloud.read(backed_up(site, cloud))) > PART
 
 
-def test_bucket_is_missing(full_openbao: RaftCluster, site: Site, cloud: Cloud) -> None:
-    """Exit 5 reports it, and nothing is created."""
+def test_a_missing_bucket_or_container_exits_5_with_bucket_not_found(
+    full_openbao: RaftCluster, site: Site, cloud: Cloud
+) -> None:
     site.describe("clouded", full_openbao, cloud.wrong_target(site))
     ended = site.begin_job(site.job("clouded")).wait()
     assert_failed(ended, 5, "BucketNotFound")

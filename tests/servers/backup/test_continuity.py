@@ -1,4 +1,4 @@
-"""On real servers the Raft index shows a restored copy and nothing else, and one target alone restores."""
+"""Fork detection by the Raft index, and a restore from a secondary target alone, on real servers."""
 
 import shutil
 
@@ -15,15 +15,20 @@ BOTH = pytest.mark.parametrize("server_name", [OPENBAO, VAULT], indirect=True)
 
 
 def back_up(site):
-    """The result of a backup that succeeded."""
+    """Run a backup, assert that it succeeds, and return its result."""
     ended = site.backup(NAME)
     assert ended.code == 0, ended.err
     return ended.json
 
 
 @BOTH
-def test_a_restore_is_no_fork_and_a_restored_copy_is(openbao, server_name, site, in_folder, tmp_path):
-    """The copy has production's cluster id and node names. Its runs delete nothing, and `latest` refuses."""
+def test_a_restored_copy_is_detected_as_a_fork_but_a_rolled_back_cluster_is_not(
+    openbao, server_name, site, in_folder, tmp_path
+):
+    """The copy has production's cluster id and node names.
+
+    Its runs delete no backups, and `restore --latest` is refused. After `accept`, retention applies again.
+    """
 
     def describe(cluster):
         site.describe(NAME, cluster, in_folder.target(site), retention={"maxCount": 2})
@@ -56,8 +61,13 @@ def test_a_restore_is_no_fork_and_a_restored_copy_is(openbao, server_name, site,
     assert (back_up(site)["forked"], len(proven(in_folder))) == ("", 2)
 
 
-def test_a_restore_from_the_secondary_target_alone(openbao, site, in_bucket, in_folder):
-    """The README's backup, into MinIO. Then the bucket is lost, and only the other target's URL is known."""
+def test_a_restore_succeeds_from_the_secondary_target_when_the_primary_is_lost(
+    openbao, site, in_bucket, in_folder
+):
+    """The backup goes to MinIO as in the README.
+
+    The restore is given only the URL of the folder with the copy.
+    """
     openbao.write_secret("kept", {"password": "before"})
     variables = {
         "BAO_ADDR": openbao.addresses[0],

@@ -1,4 +1,4 @@
-"""A folder as target whose disk is full, missing or read-only."""
+"""Backups to a folder whose disk is full, missing or read-only."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.servers.program import FILLED, Site
 pytestmark = pytest.mark.servers
 
 NO_RIGHT = "no right to mount a small disk; a limit of the file's size stands for it"
-#: Becomes the program, with no right to write a file of more than so many bytes.
+#: A wrapper that limits the size of written files to its first argument, and then executes the rest.
 LIMITED = (
     "import os, resource, sys; size = int(sys.argv[1]);"
     " resource.setrlimit(resource.RLIMIT_FSIZE, (size, size)); os.execv(sys.argv[2], sys.argv[2:])"
@@ -27,7 +27,7 @@ LIMITED = (
 
 @pytest.fixture
 def small_disk(tmp_path: Path) -> Iterator[FolderPlace]:
-    """A separate file system, with room for half a snapshot."""
+    """A target on a separate file system that has room for half a snapshot."""
     if os.geteuid() != 0 or shutil.which("mount") is None:
         pytest.skip(NO_RIGHT)
     folder = tmp_path / "disk"
@@ -41,12 +41,14 @@ def small_disk(tmp_path: Path) -> Iterator[FolderPlace]:
 
 
 def remount(disk: FolderPlace, options: str) -> None:
-    """Change how the disk is mounted."""
+    """Remount the disk with these options."""
     subprocess.run(["mount", "-o", f"remount,{options}", str(disk.path)], check=True)
 
 
-def test_disk_is_full(full_openbao: RaftCluster, site: Site, small_disk: FolderPlace) -> None:
-    """Exit 5, StorageFull; the partial file is deleted; with more room the next run succeeds."""
+def test_a_full_disk_exits_5_with_storage_full_and_frees_the_partial_file(
+    full_openbao: RaftCluster, site: Site, small_disk: FolderPlace
+) -> None:
+    """The run does not retry. The next run succeeds once the disk is larger."""
     site.describe("full", full_openbao, small_disk.target(site))
     ended = site.begin_job(site.job("full")).wait()
     assert "no space left" in assert_failed(ended, 5, "StorageFull")
@@ -57,8 +59,10 @@ def test_disk_is_full(full_openbao: RaftCluster, site: Site, small_disk: FolderP
     assert_backup(small_disk, site.begin_job(site.job("full")).wait())
 
 
-def test_file_may_not_be_so_large(full_openbao: RaftCluster, site: Site, in_folder: FolderPlace) -> None:
-    """The kernel refuses a write in the middle, as with a quota: exit 5, StorageFull, nothing left."""
+def test_a_file_size_limit_exits_5_with_storage_full_and_leaves_no_file(
+    full_openbao: RaftCluster, site: Site, in_folder: FolderPlace
+) -> None:
+    """The kernel refuses a write in the middle of the file, as it does for a quota."""
     assert resource.getrlimit(resource.RLIMIT_FSIZE)[1] in (resource.RLIM_INFINITY, -1)
     site.describe("limited", full_openbao, in_folder.target(site))
     limited = [sys.executable, "-c", LIMITED, str(FILLED // 2)]
@@ -68,8 +72,10 @@ def test_file_may_not_be_so_large(full_openbao: RaftCluster, site: Site, in_fold
     assert_backup(in_folder, site.begin_job(site.job("limited")).wait())
 
 
-def test_folder_is_missing(full_openbao: RaftCluster, site: Site, tmp_path: Path) -> None:
-    """An unmounted volume is exit 5: no folder is created in its place."""
+def test_a_missing_target_folder_exits_5_and_is_not_created(
+    full_openbao: RaftCluster, site: Site, tmp_path: Path
+) -> None:
+    """The folder may be a volume that is not mounted."""
     place = FolderPlace(tmp_path / "not-mounted")
     site.describe("missing", full_openbao, place.target(site))
     ended = site.begin_job(site.job("missing")).wait()
@@ -77,8 +83,9 @@ def test_folder_is_missing(full_openbao: RaftCluster, site: Site, tmp_path: Path
     assert not place.path.exists()
 
 
-def test_disk_is_read_only(full_openbao: RaftCluster, site: Site, small_disk: FolderPlace) -> None:
-    """Exit 5, StorageDenied; writable again, the next run succeeds."""
+def test_a_read_only_disk_exits_5_with_storage_denied_until_it_is_writable(
+    full_openbao: RaftCluster, site: Site, small_disk: FolderPlace
+) -> None:
     remount(small_disk, f"ro,size={4 * FILLED}")
     site.describe("denied", full_openbao, small_disk.target(site))
     ended = site.begin_job(site.job("denied")).wait()
@@ -88,8 +95,9 @@ def test_disk_is_read_only(full_openbao: RaftCluster, site: Site, small_disk: Fo
     assert_backup(small_disk, site.begin_job(site.job("denied")).wait())
 
 
-def test_files_are_for_their_owner(full_openbao: RaftCluster, site: Site, in_folder: FolderPlace) -> None:
-    """Only the owner and group can read the files."""
+def test_backup_files_grant_no_permissions_beyond_their_owner_and_group(
+    full_openbao: RaftCluster, site: Site, in_folder: FolderPlace
+) -> None:
     site.describe("private", full_openbao, in_folder.target(site))
     assert_backup(in_folder, site.begin_job(site.job("private")).wait())
     for name in in_folder.visible():

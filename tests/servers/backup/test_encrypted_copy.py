@@ -1,4 +1,4 @@
-"""An encrypted copy in a bucket is enough to get a secret back when the primary target is lost."""
+"""An encrypted copy in a bucket is enough to restore a secret when the primary target is lost."""
 
 import shutil
 
@@ -8,8 +8,10 @@ from tests.harness.age import key_pair
 pytestmark = [pytest.mark.servers, pytest.mark.smoke]
 
 
-def test_a_secret_comes_back_from_the_encrypted_copy(openbao, site, in_folder, in_bucket, tmp_path):
-    """Without the identity, the same command is refused and writes nothing."""
+def test_a_secret_is_restored_from_the_encrypted_copy_if_the_primary_is_lost(
+    openbao, site, in_folder, in_bucket, tmp_path
+):
+    """Without the age identity, the same command exits 1 and does not restore the secret."""
     owner = key_pair(tmp_path / "identity.txt")
     offsite = in_bucket.target(site, encryption={"recipients": [owner.recipient]})
     secondaries = [{"name": "offsite", "target": offsite}]

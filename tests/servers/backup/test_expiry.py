@@ -1,4 +1,4 @@
-"""Runs and checks report when the credentials of a real server end."""
+"""Backups and checks report when the credentials for a real server expire."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ HOUR = 3600
 
 
 def hours_left(ended):
-    """The rounded hours until each credential of the result ends."""
+    """Return the rounded hours until each credential in the run's result expires."""
     now = datetime.now(UTC)
     return {
         each["subject"]: round((datetime.fromisoformat(each["time"]) - now).total_seconds() / HOUR)
@@ -32,13 +32,13 @@ def hours_left(ended):
 
 
 def warned(ended):
-    """The names and texts of a check's warnings."""
+    """Assert that a check passed, and return the name and text of each of its warnings."""
     assert ended.code == 0, ended.out
     return [(line["name"], line["words"]) for line in ended.json["lines"] if line["state"] == "Warning"]
 
 
 def by_token(site, cluster, in_bucket, schedule="@daily", path="auth/token/create", **properties):
-    """Describe a cluster with a token of these properties."""
+    """Describe a cluster that logs in with a new token of these properties, and return the token."""
     created = cluster.call_api("PUT", path, {"policies": [allow_snapshots(cluster)], **properties})
     secret = site.secret("short", token=created["auth"]["client_token"])
     auth = {"method": "token", "secretRef": {"name": secret}}
@@ -55,8 +55,10 @@ def by_token(site, cluster, in_bucket, schedule="@daily", path="auth/token/creat
     ],
     ids=["short", "periodic", "periodic with a limit"],
 )
-def test_the_end_of_a_token(site, openbao, in_bucket, properties, hours, warns):
-    """A token that each run renews raises no warning."""
+def test_backup_and_check_warn_of_a_tokens_expiry_unless_runs_can_renew_it(
+    site, openbao, in_bucket, properties, hours, warns
+):
+    """A periodic token without `explicit_max_ttl` is renewed by each run, and so causes no warning."""
     by_token(site, openbao, in_bucket, **properties)
     ended = site.backup("prod")
     assert hours_left(ended)["Token"] == hours
@@ -75,8 +77,10 @@ def test_the_end_of_a_token(site, openbao, in_bucket, properties, hours, warns):
     ],
     ids=["periodic", "fixed", "periodic at its limit"],
 )
-def test_a_token_of_a_token_role(site, openbao, in_bucket, role, periodic):
-    """A lookup does not show the role's period. A token without one is never extended."""
+def test_a_token_from_a_role_is_extended_only_if_periodic_and_below_its_limit(
+    site, openbao, in_bucket, role, periodic
+):
+    """Otherwise the backup warns of its expiry. A token lookup does not show the role's period."""
     name = uuid4().hex
     openbao.call_api("POST", f"auth/token/roles/{name}", {"orphan": True, **role})
     token = by_token(site, openbao, in_bucket, path=f"auth/token/create/{name}", ttl="72h")
@@ -93,12 +97,12 @@ def test_a_token_of_a_token_role(site, openbao, in_bucket, role, periodic):
 
 
 def look_up(cluster, token):
-    """What the server knows of a token."""
+    """Return the server's lookup data for a token."""
     return cluster.call_api("POST", "auth/token/lookup", {"token": token})["data"]
 
 
-def test_a_long_token_survives_a_lowered_max_lease_ttl(site, openbao, in_bucket):
-    """A renewal would cut it to the new limit."""
+def test_a_backup_does_not_shorten_a_long_token_after_max_lease_ttl_is_lowered(site, openbao, in_bucket):
+    """A renewal would cut the token's TTL to the new limit."""
     name = uuid4().hex
     openbao.call_api("POST", f"auth/token/roles/{name}", {"orphan": True})
     openbao.call_api("POST", "sys/auth/token/tune", {"max_lease_ttl": "8760h"})
@@ -110,8 +114,8 @@ def test_a_long_token_survives_a_lowered_max_lease_ttl(site, openbao, in_bucket)
     assert look_up(openbao, token)["ttl"] > 7999 * HOUR
 
 
-def test_finding_a_period_spends_no_use_of_a_token(site, openbao, in_bucket):
-    """The snapshot takes one use, and the lookup another."""
+def test_a_backup_spends_only_two_uses_of_a_limited_use_token(site, openbao, in_bucket):
+    """The snapshot takes one use and the lookup another. None is spent on finding the token's period."""
     name = uuid4().hex
     openbao.call_api("POST", f"auth/token/roles/{name}", {"token_num_uses": 10})
     token = by_token(site, openbao, in_bucket, path=f"auth/token/create/{name}", ttl="72h")
@@ -120,7 +124,7 @@ def test_finding_a_period_spends_no_use_of_a_token(site, openbao, in_bucket):
 
 
 def test_a_token_is_still_renewed_after_its_roles_period_was_lowered(site, openbao, in_bucket):
-    """The first renewal shortens it, so it depends on the next ones."""
+    """The first renewal shortens the token's TTL, so the token depends on later renewals."""
     name = uuid4().hex
     openbao.call_api("POST", f"auth/token/roles/{name}", {"token_period": "720h"})
     token = by_token(site, openbao, in_bucket, path=f"auth/token/create/{name}")
@@ -132,8 +136,11 @@ def test_a_token_is_still_renewed_after_its_roles_period_was_lowered(site, openb
     assert ends[0] < ends[1]
 
 
-def test_a_runs_own_renewal_does_not_hide_a_tokens_limit(site, openbao, in_bucket):
-    """A person replaces the token, and tries it before the manager's next run."""
+def test_a_replaced_periodic_token_still_warns_of_its_explicit_max_ttl(site, openbao, in_bucket):
+    """A user replaces the token, and tries it with a backup before the manager's next run.
+
+    The renewal by that backup must not hide the token's limit.
+    """
     name = uuid4().hex
     user = {
         "token_policies": allow_snapshots(openbao),
@@ -152,8 +159,8 @@ def test_a_runs_own_renewal_does_not_hide_a_tokens_limit(site, openbao, in_bucke
 
 
 @every_server
-def test_the_server_decides_how_long_a_periodic_token_lasts(site, openbao, in_bucket):
-    """`max_lease_ttl` caps the period, so the token ends before the next slot, whatever its own limit."""
+def test_a_period_capped_by_max_lease_ttl_warns_if_it_ends_before_the_next_slot(site, openbao, in_bucket):
+    """The TTL that the server grants counts, not the token's own period or `explicit_max_ttl`."""
     openbao.call_api("POST", "sys/auth/token/tune", {"default_lease_ttl": "1h", "max_lease_ttl": "1h"})
     try:
         by_token(site, openbao, in_bucket, schedule="0 0 29 2 *", period="768h", explicit_max_ttl="99999h")
@@ -172,8 +179,10 @@ def test_the_server_decides_how_long_a_periodic_token_lasts(site, openbao, in_bu
 
 @every_server
 @pytest.mark.parametrize("cause", ["permission denied", "not renewable"])
-def test_a_refused_renewal_has_its_own_cause(site, openbao, in_bucket, cause):
-    """Only a denial is blamed on the policy. The token ends when the lookup said."""
+def test_a_refused_token_renewal_warns_with_its_cause_and_the_backup_succeeds(
+    site, openbao, in_bucket, cause
+):
+    """Only "permission denied" is blamed on the policy. The reported expiry is the one from the lookup."""
     denied = cause == "permission denied"
     rule = 'path "auth/token/renew-self" { capabilities = ["deny"] }'
     openbao.call_api("PUT", "sys/policies/acl/no-renewal", {"policy": rule})
@@ -189,8 +198,8 @@ def test_a_refused_renewal_has_its_own_cause(site, openbao, in_bucket, cause):
         assert "revoke" not in warning
 
 
-def test_a_token_that_may_not_look_itself_up_still_backs_up(site, openbao, in_bucket):
-    """Earlier versions printed such a policy. The run says what it cannot know."""
+def test_a_token_denied_lookup_self_still_backs_up_and_warns_of_unknown_expiry(site, openbao, in_bucket):
+    """Earlier releases printed a policy without this permission."""
     by_token(site, openbao, in_bucket, ttl="2h", no_default_policy=True)
     ended = site.backup("prod")
     assert ended.code == 0
@@ -199,8 +208,10 @@ def test_a_token_that_may_not_look_itself_up_still_backs_up(site, openbao, in_bu
     assert [name for name, _ in warned(site.run("check", "prod", "--output", "json"))] == ["login"]
 
 
-def test_the_ends_of_certificates_and_of_the_signing_key(site, in_bucket, server_binary, tmp_path):
-    """The login's own token is new in each run, and a CA of the bundle that is not used does not count."""
+def test_backup_and_check_report_the_expiry_of_certificates_and_the_signing_key(
+    site, in_bucket, server_binary, tmp_path
+):
+    """The AppRole token is not reported, since each run gets a new one, nor is an unused CA in the bundle."""
     authority, unused = Authority(tmp_path / "ca", days=2), Authority(tmp_path / "old", "old", days=1)
     bundle, client = tmp_path / "bundle.crt", authority.issue("client", days=3)
     bundle.write_text(unused.ca_file.read_text() + authority.ca_file.read_text())

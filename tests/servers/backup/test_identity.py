@@ -1,4 +1,4 @@
-"""The store's identity, end to end: a role by web identity, the machine's identity, and neither."""
+"""End-to-end logins to the store by a role with web identity, by the machine's identity, and by neither."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ RIGHTS = [
 
 @pytest.fixture
 def by_role(minio_roles: Minio, leak_checker: LeakChecker) -> Iterator[BucketPlace]:
-    """A bucket in which the role has the rights of a run."""
+    """A bucket in which the role has the permissions that a run needs."""
     minio_roles.root.make_bucket(BUCKET)
     minio_roles.add_policy("of-the-role", RIGHTS, [BUCKET])
     place = BucketPlace(minio_roles, BUCKET)
@@ -34,13 +34,13 @@ def by_role(minio_roles: Minio, leak_checker: LeakChecker) -> Iterator[BucketPla
 
 
 def token(site: Site, issuer: OpenIdIssuer, seconds: int = 600) -> dict[str, str]:
-    """A token as the Job mounts it, and the variable that names it."""
+    """Write a web identity token as a Job mounts it, and return the variable that points to it."""
     site.secret("web-identity", token=issuer.tokens.issue(audience="sts.amazonaws.com", seconds=seconds))
     return {"AWS_WEB_IDENTITY_TOKEN_FILE": str(site.secrets / "web-identity" / "token")}
 
 
 def target(place: BucketPlace, **more: Any) -> dict[str, Any]:
-    """The bucket without any keys."""
+    """Return the bucket as a target without access keys."""
     return {
         "endpoint": place.minio.url,
         "bucket": place.bucket,
@@ -51,15 +51,15 @@ def target(place: BucketPlace, **more: Any) -> dict[str, Any]:
 
 
 def role_of(place: BucketPlace) -> str:
-    """What `roleArn` has to be."""
+    """Return the role's ARN, for `roleArn`."""
     assert place.minio.openid is not None
     return place.minio.openid.role
 
 
-def test_role_with_the_ca_in_a_secret(
+def test_a_web_identity_role_backs_up_with_the_stores_ca_in_a_secret(
     full_openbao: RaftCluster, by_role: BucketPlace, site: Site, issuer: OpenIdIssuer
 ) -> None:
-    """A Secret with the CA and no keys, and a role: the projected token is really exchanged."""
+    """The Secret holds no access keys, so the projected token must really be exchanged for credentials."""
     assert by_role.minio.ca_file is not None
     secret = site.secret("store-ca", caCert=by_role.minio.ca_file.read_text())
     where = target(by_role, roleArn=role_of(by_role), credentialsSecretRef={"name": secret})
@@ -69,19 +69,17 @@ def test_role_with_the_ca_in_a_secret(
     assert not ended.result.get("warnings")
 
 
-def test_role_without_a_secret(
+def test_a_web_identity_role_backs_up_with_aws_ca_bundle_and_no_secret(
     full_openbao: RaftCluster, by_role: BucketPlace, site: Site, issuer: OpenIdIssuer
 ) -> None:
-    """No Secret at all: the CA is a file that the environment names."""
     site.describe("role", full_openbao, target(by_role, roleArn=role_of(by_role)))
     variables = token(site, issuer) | {"AWS_CA_BUNDLE": str(by_role.minio.ca_file)}
     assert_backup(by_role, site.begin_job(site.job("role") | variables).wait())
 
 
-def test_role_with_an_old_token(
+def test_an_expired_web_identity_token_exits_5_and_a_fresh_one_succeeds(
     full_openbao: RaftCluster, by_role: BucketPlace, site: Site, issuer: OpenIdIssuer
 ) -> None:
-    """A failed login to the store, before a snapshot is requested; with a new token it works."""
     site.describe("role", full_openbao, target(by_role, roleArn=role_of(by_role)))
     authority = {"AWS_CA_BUNDLE": str(by_role.minio.ca_file)}
     ended = site.begin_job(site.job("role") | authority | token(site, issuer, seconds=-60)).wait()
@@ -91,10 +89,9 @@ def test_role_with_an_old_token(
     assert_backup(by_role, site.begin_job(site.job("role") | authority | token(site, issuer)).wait())
 
 
-def test_keys_of_the_machine(
+def test_backup_without_keys_or_role_uses_the_instance_metadata_credentials(
     full_openbao: RaftCluster, in_bucket: BucketPlace, site: Site, leak_checker: LeakChecker
 ) -> None:
-    """Neither keys nor a role: the machine's own, from its metadata service."""
     user = in_bucket.minio.add_user("machine", "secret-of-machine", RIGHTS, [in_bucket.bucket])
     leak_checker.secret("the machine's secret key", user.keys.secret_key)
     site.describe("machine", full_openbao, target(in_bucket))
@@ -104,8 +101,10 @@ def test_keys_of_the_machine(
         assert len(metadata.requests) == 3
 
 
-def test_no_identity(full_openbao: RaftCluster, in_bucket: BucketPlace, site: Site) -> None:
-    """If the machine has none either, the error lists the tried sources, and what to do."""
+def test_backup_without_any_store_credentials_exits_5_naming_the_sources_tried(
+    full_openbao: RaftCluster, in_bucket: BucketPlace, site: Site
+) -> None:
+    """The error also suggests `roleArn`."""
     site.describe("machine", full_openbao, target(in_bucket))
     ended = site.begin_job(site.job("machine")).wait()
     message = assert_failed(ended, 5, "StorageLoginFailed")

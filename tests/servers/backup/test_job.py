@@ -1,7 +1,7 @@
-"""Names as on Kubernetes: the existing operator's Jobs, and a Service in front of all nodes.
+"""Backups with Kubernetes host names: the OpenBao operator's Jobs, and a Service in front of all nodes.
 
-Nothing resolves these names here, so the program runs with another /etc/hosts, in a mount namespace, which
-needs root. Each node has its own loopback address, with port 8200.
+These names do not resolve here, so bao-backup runs with another /etc/hosts in a mount namespace, which
+requires root. Each node has its own loopback address, with port 8200.
 """
 
 from __future__ import annotations
@@ -26,13 +26,13 @@ pytestmark = pytest.mark.servers
 PORT = 8200
 PODS = [f"pods-{index}.pods.default.svc" for index in range(3)]
 SERVICE = "pods.default.svc"
-#: Puts the file $1 in the place of /etc/hosts, for itself alone, and becomes the rest.
+#: Bind-mounts the file $1 over /etc/hosts, and then executes the remaining arguments.
 WITH_HOSTS = 'mount --bind "$1" /etc/hosts && shift && exec "$@"'
 
 
 @pytest.fixture
 def pods(openbao_cluster: RaftCluster) -> Iterator[dict[str, str]]:
-    """The three nodes, each with its own address: the pod's name -> the address."""
+    """Give each of the three nodes its own loopback address, and yield the addresses by pod name."""
     with ExitStack() as stack:
         found = {}
         for number, (name, node) in enumerate(zip(PODS, openbao_cluster.nodes, strict=True)):
@@ -47,7 +47,7 @@ def pods(openbao_cluster: RaftCluster) -> Iterator[dict[str, str]]:
 
 @pytest.fixture
 def with_hosts(pods: dict[str, str], tmp_path: Path) -> Sequence[str]:
-    """A command that becomes another one, for which the pods' and the Service's names resolve."""
+    """A wrapper command under which the names of the pods and the Service resolve."""
     lines = ["127.0.0.1 localhost"]
     lines += [f"{address} {name}" for name, address in pods.items()]
     lines += [f"{address} {SERVICE}" for address in pods.values()]
@@ -62,7 +62,7 @@ def with_hosts(pods: dict[str, str], tmp_path: Path) -> Sequence[str]:
 
 
 def job(site: Site, cluster: RaftCluster, minio: Minio, bucket: str) -> dict[str, str]:
-    """The variables that the existing operator's Jobs have, whatever the login."""
+    """Return the variables that the OpenBao operator gives its Jobs, except those of the login."""
     keys = minio.root.keys
     secret = site.secret("s3", accessKeyId=keys.access_key, secretAccessKey=keys.secret_key)
     return {
@@ -85,10 +85,10 @@ def job(site: Site, cluster: RaftCluster, minio: Minio, bucket: str) -> dict[str
     }
 
 
-def test_job_of_the_existing_operator(
+def test_an_openbao_operator_job_logs_in_by_jwt_and_backs_up_the_leader_pod(
     openbao_cluster: RaftCluster, minio: Minio, bucket: str, site: Site, with_hosts: Sequence[str]
 ) -> None:
-    """By its variables alone, with JWT, the leader among the StatefulSet's pods is found and backed up."""
+    """The Job's variables are the only configuration. The leader is found among the StatefulSet's pods."""
     issuer = TokenIssuer()
     enable_jwt(openbao_cluster, [allow_snapshots(openbao_cluster)], issuer, role="openbao-operator-backup")
     site.secret("projected", token=issuer.issue())
@@ -105,7 +105,7 @@ def test_job_of_the_existing_operator(
 
 
 @pytest.mark.parametrize("path", ["bao-token", "bao-token/token"], ids=["folder", "file"])
-def test_job_with_a_token(
+def test_a_job_backs_up_with_a_token_path_that_is_a_file_or_a_mounted_folder(
     openbao_cluster: RaftCluster,
     minio: Minio,
     bucket: str,
@@ -113,17 +113,16 @@ def test_job_with_a_token(
     with_hosts: Sequence[str],
     path: str,
 ) -> None:
-    """`BACKUP_TOKEN_PATH` is the token's file, or the folder that the Secret is mounted at."""
     site.secret("bao-token", token=create_token(openbao_cluster, [allow_snapshots(openbao_cluster)]))
     login = {"BACKUP_AUTH_METHOD": "token", "BACKUP_TOKEN_PATH": str(site.secrets / path)}
     ended = site.begin_job(job(site, openbao_cluster, minio, bucket) | login, with_hosts).wait()
     assert_backup(BucketPlace(minio, bucket), ended)
 
 
-def test_job_before_an_upgrade(
+def test_a_jobs_filename_prefix_pre_upgrade_starts_the_backups_file_name(
     openbao_cluster: RaftCluster, minio: Minio, bucket: str, site: Site, with_hosts: Sequence[str]
 ) -> None:
-    """`BACKUP_FILENAME_PREFIX` is the class in the backup's name."""
+    """`BACKUP_FILENAME_PREFIX` sets the class of the backup."""
     site.secret("bao-token", token=create_token(openbao_cluster, [allow_snapshots(openbao_cluster)]))
     more = {
         "BACKUP_AUTH_METHOD": "token",
@@ -135,21 +134,20 @@ def test_job_before_an_upgrade(
     assert ended.result["key"].startswith("of/operator/default/pods/pre-upgrade-2")
 
 
-def test_job_without_its_variables(site: Site) -> None:
-    """Exit 1 names all missing variables at once."""
+def test_a_job_with_missing_variables_exits_1_and_names_them_together(site: Site) -> None:
     ended = site.begin_job({"CLUSTER_NAME": "pods"}).wait()
     message = assert_failed(ended, 1, "InvalidConfiguration")
     for name in ("CLUSTER_NAMESPACE", "BACKUP_BUCKET", "BACKUP_JWT_AUTH_ROLE"):
         assert name in message
 
 
-def test_name_that_stands_for_all_nodes(
+def test_backup_through_a_service_name_succeeds_before_and_after_a_failover(
     openbao_cluster: RaftCluster,
     site: Site,
     in_folder: FolderPlace,
     with_hosts: Sequence[str],
 ) -> None:
-    """Behind a Service's name the leader is found at any of its addresses."""
+    """The name resolves to all nodes, and the leader may be at any of the addresses."""
     site.describe("service", openbao_cluster, in_folder.target(site))
     job = site.job("service", addresses=(f"https://{SERVICE}:{PORT}",))
     first = site.begin_job(job, with_hosts).wait()
@@ -161,14 +159,13 @@ def test_name_that_stands_for_all_nodes(
     assert second.code == 0, second.err
 
 
-def test_name_of_standbys_only(
+def test_a_service_name_without_a_leader_exits_3_and_reports_each_address(
     openbao_cluster: RaftCluster,
     site: Site,
     in_folder: FolderPlace,
     pods: dict[str, str],
     with_hosts: Sequence[str],
 ) -> None:
-    """Without a leader behind the name, exit 3 reports the answer of each address."""
     openbao_cluster.kill(openbao_cluster.leader())
     openbao_cluster.kill(
         openbao_cluster.nodes[[node.process.running for node in openbao_cluster.nodes].index(True)]

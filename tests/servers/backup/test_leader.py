@@ -1,4 +1,4 @@
-"""The leader is found, and if it is lost during the stream, the next one is: nothing partial remains."""
+"""A backup finds the leader, or its successor if the stream is interrupted, and leaves nothing partial."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ from tests.servers.program import PART, Running, Site
 
 pytestmark = pytest.mark.servers
 
-#: So that the leader still writes when it is told to end.
+#: Bytes per second, slow enough that the leader is still sending when it is disrupted.
 SLOWLY = 4 << 20
-#: The first part is on its way to the store by then.
+#: At this offset of the stream, the first part is being uploaded.
 IN_MID_STREAM = PART + (1 << 20)
 
 
@@ -32,22 +32,22 @@ def proxies(full_cluster: RaftCluster) -> Iterator[dict[str, TcpProxy]]:
 
 
 def addresses(proxies: dict[str, TcpProxy]) -> list[str]:
-    """The addresses that the program gets."""
+    """Return the proxies' URLs, which bao-backup is given as the nodes' addresses."""
     return [proxy.url for proxy in proxies.values()]
 
 
 def kill(cluster: RaftCluster, leader: RaftNode) -> None:
-    """SIGKILL, as a crash."""
+    """Crash the leader with SIGKILL."""
     cluster.kill(leader)
 
 
 def seal(cluster: RaftCluster, leader: RaftNode) -> None:
-    """Seal it: it gives up leadership, and serves nothing."""
+    """Seal the leader, so that it gives up leadership and serves no requests."""
     cluster.seal(leader)
 
 
 def step_down(cluster: RaftCluster, leader: RaftNode) -> None:
-    """Make it a standby; an open snapshot may delay the answer."""
+    """Make the leader step down, in a thread because an open snapshot may delay the response."""
     assert leader is cluster.leader()
     threading.Thread(target=cluster.step_down, daemon=True).start()
     wait_until("another leader", lambda: cluster.find_leader() not in (None, leader), seconds=60)
@@ -70,19 +70,19 @@ def in_mid_stream(
 
 
 @pytest.mark.parametrize("disrupt", [kill, seal, step_down])
-def test_leader_lost_in_mid_stream(
+def test_a_leader_lost_mid_stream_is_followed_by_a_retry_on_the_new_leader(
     full_cluster: RaftCluster,
     proxies: dict[str, TcpProxy],
     in_mid_stream: Running,
     in_bucket: BucketPlace,
     disrupt: Callable[[RaftCluster, RaftNode], None],
 ) -> None:
-    """The upload is aborted, the new leader is found, and the second try succeeds through it."""
+    """The first upload is aborted, and the second attempt stores the backup."""
     old = full_cluster.leader()
-    # A server seals or steps down only when it has written the whole snapshot. The run must not get it.
+    # A server seals or steps down only after it has sent the whole snapshot, so the proxy discards the rest.
     proxies[old.name].set(ByteFault(ByteFaultKind.DISCARD, IN_MID_STREAM + 1))
     disrupt(full_cluster, old)
-    # A node that only ceases to lead may go on with the stream; here it is cut off, as by a Service.
+    # A node that merely loses leadership may continue the stream, so cut it off as a Service would.
     proxies[old.name].reset_all()
     ended = in_mid_stream.wait(90)
     assert "attempt 1 failed" in ended.err
@@ -93,14 +93,14 @@ def test_leader_lost_in_mid_stream(
 
 
 @pytest.mark.parametrize("disrupt", [seal, step_down])
-def test_leader_that_ceases_to_lead_may_end_its_stream(
+def test_backup_succeeds_if_the_leader_seals_or_steps_down_with_the_stream_open(
     full_cluster: RaftCluster,
     proxies: dict[str, TcpProxy],
     in_mid_stream: Running,
     in_bucket: BucketPlace,
     disrupt: Callable[[RaftCluster, RaftNode], None],
 ) -> None:
-    """Servers complete a snapshot that they have begun; it counts, or the second attempt does."""
+    """Servers complete a snapshot that they have started. Either the first or second attempt may count."""
     old = full_cluster.leader()
     proxies[old.name].release()
     disrupt(full_cluster, old)
@@ -109,12 +109,13 @@ def test_leader_that_ceases_to_lead_may_end_its_stream(
     assert_backup(in_bucket, ended, tries=ended.result["tries"])
 
 
-def test_waits_for_an_election(full_cluster: RaftCluster, site: Site, in_bucket: BucketPlace) -> None:
-    """A run that starts without a leader reports it, waits, and backs up through the elected one."""
+def test_a_backup_started_without_a_leader_waits_for_the_election_and_succeeds(
+    full_cluster: RaftCluster, site: Site, in_bucket: BucketPlace
+) -> None:
     old = full_cluster.leader()
     standby = full_cluster.standbys()[0]
     site.describe("election", full_cluster, in_bucket.target(site))
-    # Two nodes would elect one within a second or two, perhaps before the run has started.
+    # Two live nodes would elect a leader within a second or two, perhaps before the run has started.
     full_cluster.seal(standby)
     full_cluster.kill(old)
     run = site.begin_job(site.job("election"))
@@ -123,10 +124,9 @@ def test_waits_for_an_election(full_cluster: RaftCluster, site: Site, in_bucket:
     assert_backup(in_bucket, run.wait())
 
 
-def test_sealed_and_unreachable_nodes_are_passed_over(
+def test_backup_skips_sealed_unreachable_and_unresolvable_addresses(
     full_cluster: RaftCluster, site: Site, places: dict[str, Place]
 ) -> None:
-    """One of three nodes leads with another; the third is sealed, a fourth address is unused."""
     sealed = full_cluster.standbys()[0]
     full_cluster.seal(sealed)
     wait_until("it is sealed", sealed.health, equals=SEALED, seconds=10)
@@ -139,8 +139,9 @@ def test_sealed_and_unreachable_nodes_are_passed_over(
         assert_backup(place, site.begin_job(site.job(name)).wait())
 
 
-def test_only_a_standby_is_reachable(full_cluster: RaftCluster, site: Site, in_bucket: BucketPlace) -> None:
-    """Exit 3, and the message gives each address's state; no token is sent."""
+def test_reaching_only_a_standby_exits_3_and_gives_the_state_of_each_address(
+    full_cluster: RaftCluster, site: Site, in_bucket: BucketPlace
+) -> None:
     standby = full_cluster.standbys()[0]
     nobody = f"https://127.0.0.1:{free_ports(1)[0]}"
     site.describe("standby", full_cluster, in_bucket.target(site), addresses=[standby.url, nobody])
@@ -152,8 +153,9 @@ def test_only_a_standby_is_reachable(full_cluster: RaftCluster, site: Site, in_b
     assert_untouched(in_bucket)
 
 
-def test_all_nodes_are_sealed(full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace) -> None:
-    """Exit 3 reports the seal; if unsealed while a run waits, that run succeeds."""
+def test_a_sealed_cluster_exits_3_unless_it_is_unsealed_while_the_run_waits(
+    full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace
+) -> None:
     node = full_openbao.leader()
     site.describe("sealed", full_openbao, in_bucket.target(site))
     full_openbao.seal(node)
@@ -166,25 +168,24 @@ def test_all_nodes_are_sealed(full_openbao: RaftCluster, site: Site, in_bucket: 
 
 
 @pytest.mark.parametrize("connection", [{"caFile": ""}, {"serverName": "another.test"}], ids=["ca", "name"])
-def test_certificate_that_does_not_verify(
+def test_an_unknown_ca_or_wrong_server_name_exits_3_with_server_untrusted(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace, connection: dict[str, str]
 ) -> None:
-    """An unknown CA or a wrong name is exit 3 at once, with its own reason."""
     site.describe("distrust", full_openbao, in_bucket.target(site), connection=connection)
     ended = site.begin_job(site.job("distrust")).wait(20)
     assert_failed(ended, 3, "ServerUntrusted")
     assert_untouched(in_bucket)
 
 
-def test_server_name_is_what_certificates_are_held_to(
+def test_backup_succeeds_with_a_server_name_that_the_certificate_contains(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace
 ) -> None:
-    """With `serverName` the address may be an IP address that is not in the certificate."""
+    """With `serverName`, the address may be an IP address that is not in the certificate."""
     site.describe("named", full_openbao, in_bucket.target(site), connection={"serverName": "openbao.test"})
     assert_backup(in_bucket, site.begin_job(site.job("named")).wait())
 
 
-def test_the_address_of_the_store_is_not_waited_for(
+def test_a_stores_url_as_server_address_exits_3_without_waiting_for_a_leader(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace, minio: Minio
 ) -> None:
     """Both addresses are in one document, so they are easily swapped. A store never becomes a leader."""

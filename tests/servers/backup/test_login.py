@@ -1,4 +1,4 @@
-"""Each login method, end to end: a correct one backs up and leaves no token, a wrong one is exit 2."""
+"""Each login method end to end: a valid login backs up and revokes its token, and a wrong one exits 2."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ Login = Callable[[RaftCluster, Site, list[str]], dict[str, Any]]
 
 
 def jwt(cluster: RaftCluster, site: Site, policies: list[str], mount: str = "jwt-operator") -> dict[str, Any]:
-    """A JWT of a trusted issuer, from a file as Kubernetes projects it."""
+    """Set up a login with a trusted issuer's JWT, read from a file as Kubernetes projects it."""
     issuer = logins.TokenIssuer()
     logins.enable_jwt(cluster, policies, issuer, mount=mount)
     site.secret("projected", jwt=issuer.issue())
@@ -31,26 +31,26 @@ def jwt(cluster: RaftCluster, site: Site, policies: list[str], mount: str = "jwt
 
 
 def kubernetes(cluster: RaftCluster, site: Site, policies: list[str]) -> dict[str, Any]:
-    """The same at the mount and by the method of Kubernetes."""
+    """Set up a JWT login with the `kubernetes` method and mount."""
     return jwt(cluster, site, policies, mount="kubernetes")
 
 
 def approle(cluster: RaftCluster, site: Site, policies: list[str]) -> dict[str, Any]:
-    """A role id and a secret id."""
+    """Set up an AppRole login with a role id and a secret id."""
     role = logins.enable_approle(cluster, policies)
     site.secret("approle", role_id=role.role_id, secret_id=role.secret_id)
     return {"method": "approle", "secretRef": {"name": "approle"}}
 
 
 def userpass(cluster: RaftCluster, site: Site, policies: list[str]) -> dict[str, Any]:
-    """A user and his password."""
+    """Set up a login with a user name and password."""
     logins.enable_userpass(cluster, policies, name="backup-user", password=PASSWORD)
     site.secret("userpass", username="backup-user", password=PASSWORD)
     return {"method": "userpass", "secretRef": {"name": "userpass"}}
 
 
 def at_another_mount(cluster: RaftCluster, site: Site, policies: list[str]) -> dict[str, Any]:
-    """A method that is mounted under a name of one's own."""
+    """Set up an AppRole login at a custom mount path."""
     role = logins.enable_approle(cluster, policies, mount="machines/backup")
     site.secret("approle", role_id=role.role_id, secret_id=role.secret_id)
     return {"method": "approle", "mountPath": "machines/backup", "secretRef": {"name": "approle"}}
@@ -60,15 +60,14 @@ EACH = [jwt, kubernetes, approle, userpass, at_another_mount]
 
 
 def accessors(cluster: RaftCluster) -> set[str]:
-    """The accessors of the server's tokens."""
+    """Return the accessors of the server's tokens."""
     return set(cluster.call_api("LIST", "auth/token/accessors")["data"]["keys"])
 
 
 @pytest.mark.parametrize("login", EACH, ids=lambda login: str(login.__name__))
-def test_logs_in_and_gives_the_token_back(
+def test_each_login_method_backs_up_and_revokes_its_token_afterwards(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace, login: Login
 ) -> None:
-    """The backup exists, and the server has no additional token."""
     auth = login(full_openbao, site, [logins.allow_snapshots(full_openbao)])
     site.describe("login", full_openbao, in_bucket.target(site), auth=auth)
     before = accessors(full_openbao)
@@ -79,10 +78,10 @@ def test_logs_in_and_gives_the_token_back(
 
 
 @pytest.mark.parametrize("login", EACH, ids=lambda login: str(login.__name__))
-def test_token_without_the_policy(
+def test_a_login_without_the_snapshot_policy_exits_4_and_prints_the_policy(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace, login: Login
 ) -> None:
-    """Exit 4, SnapshotDenied, names the missing policy, without a retry; the token is revoked."""
+    """The run does not retry, and still revokes its token."""
     auth = login(full_openbao, site, ["default"])
     site.describe("login", full_openbao, in_bucket.target(site), auth=auth)
     before = accessors(full_openbao)
@@ -94,10 +93,9 @@ def test_token_without_the_policy(
     assert_untouched(in_bucket)
 
 
-def test_token_that_was_configured_stays(
+def test_a_configured_token_is_not_revoked_after_the_backup(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace
 ) -> None:
-    """A configured token is used, and not revoked."""
     site.describe("token", full_openbao, in_bucket.target(site), auth=site.token(full_openbao))
     before = accessors(full_openbao)
     assert_backup(in_bucket, site.begin_job(site.job("token")).wait())
@@ -106,10 +104,9 @@ def test_token_that_was_configured_stays(
     assert full_openbao.call_api("GET", "auth/token/lookup-self", token=token)["data"]["ttl"] > 0
 
 
-def test_configured_token_without_the_policy(
+def test_a_configured_token_without_the_snapshot_policy_exits_4_naming_the_path(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace
 ) -> None:
-    """The same as for those that log in: exit 4 and the policy's text."""
     site.describe("token", full_openbao, in_bucket.target(site), auth=site.token(full_openbao, ["default"]))
     ended = site.begin_job(site.job("token")).wait()
     assert "sys/storage/raft/snapshot" in assert_failed(ended, 4, "SnapshotDenied")
@@ -117,14 +114,14 @@ def test_configured_token_without_the_policy(
 
 
 def wrong_jwt(cluster: RaftCluster, site: Site) -> dict[str, Any]:
-    """One of an issuer whom the cluster does not trust."""
+    """Return a login with a JWT from an issuer that the cluster does not trust."""
     auth = jwt(cluster, site, [])
     site.secret("projected", jwt=logins.TokenIssuer().issue())
     return auth
 
 
 def expired_jwt(cluster: RaftCluster, site: Site) -> dict[str, Any]:
-    """An expired token."""
+    """Return a login with an expired JWT."""
     issuer = logins.TokenIssuer()
     logins.enable_jwt(cluster, [], issuer)
     site.secret("projected", jwt=issuer.issue(seconds=-300))
@@ -132,38 +129,38 @@ def expired_jwt(cluster: RaftCluster, site: Site) -> dict[str, Any]:
 
 
 def unknown_role(cluster: RaftCluster, site: Site) -> dict[str, Any]:
-    """A good JWT for a role that is not there."""
+    """Return a login with a valid JWT for a role that does not exist."""
     return jwt(cluster, site, []) | {"role": "nobody"}
 
 
 def wrong_secret_id(cluster: RaftCluster, site: Site) -> dict[str, Any]:
-    """A secret id that was never given out."""
+    """Return an AppRole login with a secret id that was never issued."""
     auth = approle(cluster, site, [])
     site.secret("approle", secret_id="00000000-1111-2222-3333-444444444444")
     return auth
 
 
 def wrong_password(cluster: RaftCluster, site: Site) -> dict[str, Any]:
-    """Not his password."""
+    """Return a userpass login with the wrong password."""
     auth = userpass(cluster, site, [])
     site.secret("userpass", password="wrong-horse-battery")
     return auth
 
 
 def no_such_mount(cluster: RaftCluster, site: Site) -> dict[str, Any]:
-    """Nothing is mounted there."""
+    """Return a login at a path where no auth method is mounted."""
     return userpass(cluster, site, []) | {"mountPath": "nowhere"}
 
 
 def empty_token(cluster: RaftCluster, site: Site) -> dict[str, Any]:
-    """The file of the token is empty."""
+    """Return a token login whose token file is empty."""
     auth = site.token(cluster)
     (site.secrets / "bao-token" / "token").write_text("\n", encoding="utf-8")
     return auth
 
 
 def missing_secret(_cluster: RaftCluster, _site: Site) -> dict[str, Any]:
-    """There is no such Secret."""
+    """Return a login that refers to a Secret that does not exist."""
     return {"method": "approle", "secretRef": {"name": "not-there"}}
 
 
@@ -180,21 +177,22 @@ WRONG = [
 
 
 @pytest.mark.parametrize("wrong", WRONG, ids=lambda wrong: str(wrong.__name__))
-def test_wrong_login(
+def test_wrong_or_missing_credentials_exit_2_with_login_failed_and_store_nothing(
     full_openbao: RaftCluster,
     site: Site,
     in_bucket: BucketPlace,
     wrong: Callable[[RaftCluster, Site], dict[str, Any]],
 ) -> None:
-    """Exit 2, LoginFailed, at once, and no stream was begun."""
     site.describe("wrong", full_openbao, in_bucket.target(site), auth=wrong(full_openbao, site))
     ended = site.begin_job(site.job("wrong")).wait(20)
     assert_failed(ended, 2, "LoginFailed")
     assert_untouched(in_bucket)
 
 
-def test_wrong_configured_token(full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace) -> None:
-    """A token that the server does not know is reported as such, and not as a missing policy."""
+def test_an_unknown_configured_token_exits_2_with_token_unknown(
+    full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace
+) -> None:
+    """The token must not be mistaken for a valid one that lacks the policy."""
     auth = site.token(full_openbao)
     site.secret("bao-token", token="hvs.AAAAAAAAAAAAAAAAAAAAAAAAAAAA")
     site.describe("wrong", full_openbao, in_bucket.target(site), auth=auth)
@@ -202,10 +200,9 @@ def test_wrong_configured_token(full_openbao: RaftCluster, site: Site, in_bucket
     assert_untouched(in_bucket)
 
 
-def test_token_that_cannot_be_revoked_is_a_warning(
+def test_a_failed_token_revocation_warns_but_the_backup_succeeds(
     full_openbao: RaftCluster, authority: Authority, site: Site, in_bucket: BucketPlace
 ) -> None:
-    """The backup is a success; the result reports that a token remains valid."""
     auth = userpass(full_openbao, site, [logins.allow_snapshots(full_openbao)])
     with FaultyProxy(full_openbao.addresses[0], authority) as proxy:
         proxy.set(CallFault(CallFaultKind.ANSWER, Call.REVOKE, status=500, code="no", times=None))
@@ -215,10 +212,9 @@ def test_token_that_cannot_be_revoked_is_a_warning(
     assert ["not revoked" in warning for warning in ended.result["warnings"]] == [True]
 
 
-def test_token_is_given_back_after_a_failure(
+def test_three_cut_off_streams_share_one_login_whose_token_is_revoked(
     full_openbao: RaftCluster, authority: Authority, site: Site, in_bucket: BucketPlace
 ) -> None:
-    """Three broken streams need one login, and leave no token."""
     auth = userpass(full_openbao, site, [logins.allow_snapshots(full_openbao)])
     before = accessors(full_openbao)
     with FaultyProxy(full_openbao.addresses[0], authority) as proxy:

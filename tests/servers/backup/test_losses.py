@@ -1,4 +1,4 @@
-"""Real servers store KV 2 values, and what expires, where the inventory counts them."""
+"""On real servers, the inventory counts KV 2 values and expiring entries where they are actually stored."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ SECRETS = 10
 @pytest.mark.parametrize(
     ("name", "namespace"), [pytest.param(OPENBAO, "losing/", marks=pytest.mark.smoke), (VAULT, "")]
 )
-def test_destroyed_values_are_a_loss(cluster_of, name, namespace, tmp_path):
-    """Their metadata stays, so the engine keeps more than half of its entries."""
+def test_destroying_kv2_values_is_detected_as_a_loss_in_the_inventory(cluster_of, name, namespace, tmp_path):
+    """The metadata of destroyed values remains, so the engine keeps more than half of its entries."""
     cluster = cluster_of(name, 1)
 
     def inventory():
@@ -49,8 +49,11 @@ def test_destroyed_values_are_a_loss(cluster_of, name, namespace, tmp_path):
 
 
 @pytest.mark.parametrize("name", [OPENBAO, VAULT])
-def test_what_expires_is_not_lost(busy_of, name, capsys):
-    """Not one entry of it counts, in any mount or namespace. The message of a real loss leads to the path."""
+def test_expired_entries_do_not_count_as_a_loss_but_deleted_secrets_do(busy_of, name, capsys):
+    """No expiring entry counts, in any mount or namespace.
+
+    For the real loss, `secrets list --raw` maps the reported area to its mount path.
+    """
     made = busy_of(name)
     quiet, busy, expired, lost = (
         prove(file.read_bytes()).inventory for file in (made.quiet, made.busy, made.expired, made.lost)

@@ -1,4 +1,4 @@
-"""A run with many options of its target at once, and its backups afterwards."""
+"""Backups to a target with many options at once: encryption, metadata, tags, object lock and more."""
 
 from __future__ import annotations
 
@@ -31,15 +31,17 @@ OPTIONS: dict[str, Any] = {
 
 @pytest.fixture(scope="module")
 def locking(servers_folder: Path, authority: Authority) -> Iterator[Minio]:
-    """A separate MinIO over TLS with an untrusted certificate: its locked objects cannot be removed."""
+    """A MinIO over TLS with an untrusted certificate, separate because locked objects cannot be removed."""
     folder = servers_folder / "minio-e2e-options"
     with Minio(folder, build.binary("minio"), authority, kms_key=KMS_KEY) as server:
         server.root.make_lockable("lockable")
         yield server
 
 
-def test_a_run_with_many_options(full_openbao: RaftCluster, site: Site, locking: Minio) -> None:
-    """Each object has the configured options; locked ones are kept by the plan, shown, and nothing fails."""
+def test_backups_get_the_targets_kms_key_metadata_and_lock_and_prune_keeps_them(
+    full_openbao: RaftCluster, site: Site, locking: Minio
+) -> None:
+    """`show` prints the end of the lock, and each run warns of `insecureSkipVerify`."""
     place = BucketPlace(locking, "lockable")
     site.describe(
         "stored", full_openbao, place.target(site, region="us-east-1", **OPTIONS), retention={"maxCount": 1}

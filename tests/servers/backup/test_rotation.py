@@ -1,4 +1,4 @@
-"""Credentials that are replaced while `bao-backup serve` runs: the next run has the new ones."""
+"""Credentials that are rotated while `bao-backup serve` runs are used by the next run."""
 
 from __future__ import annotations
 
@@ -20,8 +20,10 @@ RIGHTS = [
 ]
 
 
-def test_nothing_is_restarted(openbao: RaftCluster, site: Site, in_bucket: BucketPlace) -> None:
-    """Store and server forget the old keys and token; runs fail until the Secrets have the new ones."""
+def test_serve_picks_up_rotated_store_keys_and_token_without_a_restart(
+    openbao: RaftCluster, site: Site, in_bucket: BucketPlace
+) -> None:
+    """The old keys and token are revoked first, so runs fail until the Secrets contain the new ones."""
     minio, bucket = in_bucket.minio, in_bucket.bucket
     old = minio.add_user("of-yesterday", "secret-of-yesterday", RIGHTS, [bucket])
     auth = site.token(openbao)
@@ -33,14 +35,14 @@ def test_nothing_is_restarted(openbao: RaftCluster, site: Site, in_bucket: Bucke
     wait_until("the old keys fail", lambda: manager.has_failed("StorageLoginFailed"), seconds=30)
     before = proven(in_bucket)
     new = minio.add_user("of-today", "secret-of-today", RIGHTS, [bucket])
-    in_bucket.target(site, keys=new.keys)  # writes the Secret again
+    in_bucket.target(site, keys=new.keys)  # rewrites the Secret
     wait_until("the new keys are used", lambda: len(proven(in_bucket)) > len(before), seconds=30)
 
     token = (site.secrets / "bao-token" / "token").read_text()
     openbao.call_api("PUT", "auth/token/revoke", {"token": token.strip()})
     wait_until("the old token fails", lambda: manager.has_failed("TokenUnknown"), seconds=30)
     before = proven(in_bucket)
-    site.token(openbao)  # writes the Secret again
+    site.token(openbao)  # rewrites the Secret
     wait_until("the new token is used", lambda: len(proven(in_bucket)) > len(before), seconds=30)
     manager.running.signal(signal.SIGTERM)
     assert manager.running.wait(30).code == 0

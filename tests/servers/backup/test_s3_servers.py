@@ -1,4 +1,4 @@
-"""S3 servers that people run themselves, end to end: checked, backed up, verified, downloaded and pruned."""
+"""End-to-end tests with self-hosted S3 servers: check, backup, verify, download and prune."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.servers
 
 
 @pytest.mark.parametrize("name", S3_PROGRAMS)
-def test_the_life_of_backups(
+def test_a_multipart_backup_is_verified_downloaded_and_pruned_on_each_s3_server(
     name: str,
     s3_server: Callable[[str], S3Server],
     full_openbao: RaftCluster,
@@ -23,7 +23,6 @@ def test_the_life_of_backups(
     leak_checker: LeakChecker,
     tmp_path: Path,
 ) -> None:
-    """A backup in several parts is proven, downloaded byte for byte, and dropped after a newer one."""
     server = s3_server(name)
     server.root.make_bucket("life")
     keys = server.root.keys
@@ -43,7 +42,7 @@ def test_the_life_of_backups(
     first = site.begin_job(site.job("life")).wait()
     assert first.code == 0, first.err
     assert first.result["size"] > PART
-    time.sleep(1)  # keys tell seconds: of two in one nobody knows the newer
+    time.sleep(1)  # keys count whole seconds, so two backups in one second could not be ordered
     second = site.begin_job(site.job("life", retention=None)).wait()
     assert second.code == 0, second.err
     verified = site.run("verify", "life", "--all", "--output", "json")

@@ -1,4 +1,4 @@
-"""By a schedule, from a real cluster of three nodes, to a bucket and a folder, and back into a server."""
+"""Scheduled backups of a real three-node cluster to a bucket and a folder, and their restore."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ EVERY = "@every 3s"
 
 
 class Manager:
-    """`bao-backup serve`, and its reports about its clusters."""
+    """A running `bao-backup serve`, with access to its status, log and metrics."""
 
     def __init__(self, site: Site) -> None:
         self._site = site
@@ -36,31 +36,34 @@ class Manager:
         )
 
     def status(self) -> Mapping[str, Any]:
-        """`status --output json`: cluster -> its backups."""
+        """Return each cluster's backup status from `status --output json`, by cluster name."""
         ended = self._site.begin("status", "--state", self._state, "--output", "json").wait()
         if ended.code != 0:
             raise RequestError(f"status exited with {ended.code}: {ended.err}")
         return {each["name"]: each["status"]["backup"] for each in ended.json["clusters"]}
 
     def has_failed(self, reason: str) -> bool:
-        """Whether a run failed for this reason. After a slow run, the status shows missed slots."""
+        """Return whether the log shows a run that failed for this reason.
+
+        The status cannot be used: after a slow run, it shows missed slots instead.
+        """
         lines = map(json.loads, self.running.stderr.split("\n")[:-1])
         failures = (line["message"] for line in lines if line.get("reason") == "BackupFailed")
         return any(message.startswith(f"{reason}: ") for message in failures)
 
     def metrics(self) -> str:
-        """The metrics for Prometheus."""
+        """Return the Prometheus metrics."""
         text = client.request("GET", f"http://127.0.0.1:{self._port}/metrics").body.decode()
         self._site.leak_checker.saw("the metrics", text)
         return text
 
     def watch_runs(self) -> int:
-        """Show the command lines of the active runs to the witness; return their number."""
+        """Give the command lines of the active runs to the leak checker, and return the number of runs."""
         found = 0
         for child in children_of(self.running.pid):
             try:
                 line = Path(f"/proc/{child}/cmdline").read_bytes()
-            except OSError:  # it has just ended
+            except OSError:  # the child has just exited
                 continue
             found += b"backup" in line
             self._site.leak_checker.saw("command line of a run", line)
@@ -68,16 +71,19 @@ class Manager:
 
 
 def proven(place: Place) -> list[str]:
-    """The keys of the backups there, oldest first."""
+    """Return the keys of the target's snapshots that have a receipt, oldest first."""
     keys = set(place.visible())
     return sorted(key for key in keys if key.endswith(".snap") and f"{key}.json" in keys)
 
 
 @pytest.mark.smoke
-def test_scheduled_backups_bring_a_secret_back(
+def test_serve_backs_up_on_schedule_and_the_latest_backups_restore_a_secret(
     full_cluster: RaftCluster, authority: Authority, site: Site, places: dict[str, Place], tmp_path: Path
 ) -> None:
-    """Slot after slot a backup to each target; each one restores, by the server's own command line."""
+    """Retention keeps two backups in each target.
+
+    The latest backup of each is downloaded, and restored into a fresh cluster by the server's own CLI.
+    """
     full_cluster.write_secret("precious", {"value": "worth keeping"})
     auth = site.token(full_cluster)
     for name, place in places.items():
@@ -118,24 +124,24 @@ def test_scheduled_backups_bring_a_secret_back(
         for name in places:
             fresh.restore(folder / f"{name}.snap", full_cluster)
             assert fresh.read_secret("precious") == {"value": "worth keeping"}
-            # The second restore has to bring it back once more.
+            # Overwrite the secret, so that the second restore has to restore it again.
             fresh.write_secret("precious", {"value": "spoiled"})
 
 
-def test_failing_slots_are_counted_and_recovered_from(
+def test_serve_waits_while_there_is_no_leader_and_backs_up_again_afterwards(
     openbao_cluster: RaftCluster, site: Site, places: dict[str, Place]
 ) -> None:
-    """Without a leader no run starts; with one the next slots succeed; status and metrics report it."""
+    """The status shows the wait. After the recovery, status and metrics show no consecutive failures."""
     auth = site.token(openbao_cluster)
     name, place = "to-folder", places["to-folder"]
-    # Seldom enough for a busy machine to finish a run between two slots.
+    # The interval is long enough for a busy machine to finish a run between two slots.
     when = {"schedule": "@every 10s", "activeDeadlineSeconds": 40}
     site.describe(name, openbao_cluster, place.target(site), auth=auth, **when)
     manager = Manager(site)
     wait_until("a first backup", lambda: bool(proven(place)), seconds=30)
     for node in openbao_cluster.nodes:
         openbao_cluster.kill(node)
-    # A run that is under way may still fail; then it is the preflight that waits for a leader.
+    # A run in progress may still fail. After that, the manager's preflight check waits for a leader.
     wait_until(
         "it waits for a leader",
         lambda: (manager.status()[name].get("waiting") or {}).get("reason"),

@@ -16,22 +16,22 @@ from tests.servers.program import PART, Running, Site
 
 pytestmark = pytest.mark.servers
 
-#: The first part is with the store by then.
+#: At this offset of the stream, the first part has reached the store.
 IN_MID_STREAM = PART + (1 << 20)
-#: So slow that the rest takes minutes.
+#: Bytes per second, so slow that the rest of the stream takes minutes.
 SLOWLY = 8 << 10
 
 
 @pytest.fixture
 def proxy(full_openbao: RaftCluster) -> Iterator[TcpProxy]:
-    """In front of the one node; it passes the snapshot fast to the named point, and slowly from there."""
+    """A proxy in front of the single node that stalls the snapshot at `IN_MID_STREAM`."""
     with TcpProxy(full_openbao.addresses[0]) as proxy:
         proxy.set(ByteFault(ByteFaultKind.STALL, IN_MID_STREAM))
         yield proxy
 
 
 def begin(site: Site, cluster: RaftCluster, proxy: TcpProxy, place: Place, name: str, **job: Any) -> Running:
-    """A run that is in mid-upload."""
+    """Start a backup, and return it once it is in mid-upload with a throttled stream."""
     before = place.visible()
     site.describe(name, cluster, place.target(site), addresses=[proxy.url])
     run = site.begin_job(site.job(name, **job))
@@ -44,20 +44,19 @@ def begin(site: Site, cluster: RaftCluster, proxy: TcpProxy, place: Place, name:
 
 
 def again(proxy: TcpProxy) -> None:
-    """Fast to the named point, for the next run."""
+    """Reset the proxy, so that the next run streams at full speed up to `IN_MID_STREAM`."""
     proxy.throttle(None)
     proxy.set(ByteFault(ByteFaultKind.STALL, IN_MID_STREAM))
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_told_to_end_in_mid_upload(
+def test_sigterm_or_sigint_mid_upload_exits_7_and_aborts_the_upload(
     full_openbao: RaftCluster,
     proxy: TcpProxy,
     site: Site,
     places: dict[str, Place],
     number: signal.Signals,
 ) -> None:
-    """Exit 7 within seconds, reported as Interrupted; nothing is visible and no upload is left."""
     for name, place in places.items():
         again(proxy)
         run = begin(site, full_openbao, proxy, place, name)
@@ -69,10 +68,9 @@ def test_told_to_end_in_mid_upload(
         assert_untouched(place)
 
 
-def test_killed_in_mid_upload(
+def test_sigkill_mid_upload_leaves_only_an_upload_that_the_next_run_removes(
     full_openbao: RaftCluster, proxy: TcpProxy, site: Site, places: dict[str, Place]
 ) -> None:
-    """Nothing is visible; the next run removes what the killed one left, and succeeds."""
     for name, place in places.items():
         again(proxy)
         run = begin(site, full_openbao, proxy, place, name)
@@ -81,16 +79,16 @@ def test_killed_in_mid_upload(
         assert place.visible() == []
         assert len(place.leftovers()) == 1
         proxy.clear()
-        # An upload to a bucket counts as dead only after a day: nobody can see who is at it.
+        # By default an upload to a bucket counts as dead only after a day, because the store does not show
+        # whether its writer is still alive.
         ended = site.begin_job(site.job(name, dead_after=0.0)).wait()
         assert "removed 1 unfinished uploads" in ended.err
         assert_backup(place, ended)
 
 
-def test_upload_under_way_is_not_swept(
+def test_a_parallel_backup_leaves_an_upload_in_progress_alone_and_both_succeed(
     full_openbao: RaftCluster, proxy: TcpProxy, site: Site, places: dict[str, Place]
 ) -> None:
-    """A parallel run does not touch the other's upload; both succeed."""
     for name, place in places.items():
         again(proxy)
         slow = begin(site, full_openbao, proxy, place, name)
@@ -105,9 +103,10 @@ def test_upload_under_way_is_not_swept(
         assert sorted({*place.visible()} - {*beside}) == [ended.result["key"], f"{ended.result['key']}.json"]
 
 
-def test_own_deadline(full_openbao: RaftCluster, proxy: TcpProxy, site: Site, in_bucket: BucketPlace) -> None:
-    """A run that exceeds its deadline aborts its upload, and reports DeadlineExceeded."""
-    # An empty folder is probed first, and on MinIO that can take a whole request timeout.
+def test_a_backup_past_its_deadline_exits_7_and_aborts_its_upload(
+    full_openbao: RaftCluster, proxy: TcpProxy, site: Site, in_bucket: BucketPlace
+) -> None:
+    # A run first probes an empty folder, which on MinIO can take a whole request timeout.
     other = "default/late/notes.txt"
     in_bucket.minio.root.put(in_bucket.bucket, other, b"not a backup")
     deadline = 5.0 * SLOWER
@@ -118,8 +117,9 @@ def test_own_deadline(full_openbao: RaftCluster, proxy: TcpProxy, site: Site, in
     assert in_bucket.leftovers() == []
 
 
-def test_started_twice(full_openbao: RaftCluster, site: Site, places: dict[str, Place]) -> None:
-    """A run whose backup and receipt already exist is done: nothing is written again."""
+def test_a_job_whose_backup_already_exists_succeeds_without_rewriting_it(
+    full_openbao: RaftCluster, site: Site, places: dict[str, Place]
+) -> None:
     for name, place in places.items():
         site.describe(name, full_openbao, place.target(site))
         key = f"default/{name}/2026-11-22T02-00-00Z-0123abcd.snap"

@@ -1,4 +1,4 @@
-"""A store that refuses, fails, is slow or disappears: the right reason, nothing visible, and recovery."""
+"""Backups to a store that refuses, fails, is slow or disappears: the reason, the cleanup and the recovery."""
 
 from __future__ import annotations
 
@@ -19,21 +19,21 @@ from tests.servers.program import Site
 
 pytestmark = pytest.mark.servers
 
-#: The default retries take longer.
+#: Few and short retries, because the defaults would make the tests slow.
 IMPATIENT = {"max_retries": 1, "retry_timeout_seconds": 2}
-#: What a run does to put a backup into a bucket; without these MinIO refuses it.
+#: The permissions that MinIO requires for storing a backup.
 TO_PUT = ("s3:PutObject", "s3:GetObject", "s3:ListBucket", "s3:AbortMultipartUpload")
 
 
 @pytest.fixture
 def proxy(minio: Minio) -> Iterator[FaultyProxy]:
-    """Injects faults into the calls to the store."""
+    """A proxy in front of MinIO that can inject faults."""
     with FaultyProxy(minio.url) as proxy:
         yield proxy
 
 
 def assert_recovers(site: Site, place: BucketPlace, **job: Any) -> None:
-    """The same run again, without any obstacle."""
+    """Run the backup, and assert that it succeeds on the first attempt."""
     assert_backup(place, site.begin_job(site.job("stored", **job)).wait())
 
 
@@ -50,7 +50,7 @@ def assert_recovers(site: Site, place: BucketPlace, **job: Any) -> None:
         (Call.PART, 507, "XMinioStorageFull", "StorageFull"),
     ],
 )
-def test_store_answers_an_error(
+def test_a_persistent_s3_error_exits_5_with_its_reason_and_aborts_the_upload(
     full_openbao: RaftCluster,
     proxy: FaultyProxy,
     site: Site,
@@ -60,7 +60,7 @@ def test_store_answers_an_error(
     code: str,
     reason: str,
 ) -> None:
-    """Exit 5 and its reason; nothing is visible and no upload is left; the next run succeeds."""
+    """The next run succeeds once the store has recovered."""
     proxy.set(CallFault(CallFaultKind.ANSWER, call, status=status, code=code, times=None))
     site.describe("stored", full_openbao, in_bucket.target(site, endpoint=proxy.url))
     ended = site.begin_job(site.job("stored", target=IMPATIENT)).wait()
@@ -72,10 +72,10 @@ def test_store_answers_an_error(
 
 
 @pytest.mark.parametrize("call", [Call.PART, Call.COMPLETE, Call.PUT, Call.HEAD])
-def test_single_errors_cost_no_backup(
+def test_a_single_503_from_the_store_is_retried_and_the_backup_succeeds(
     full_openbao: RaftCluster, proxy: FaultyProxy, site: Site, in_bucket: BucketPlace, call: Call
 ) -> None:
-    """One 503 only repeats a call: the backup and its receipt are complete."""
+    """Only the failed request is repeated, not the snapshot."""
     proxy.set(CallFault(CallFaultKind.ANSWER, call, status=503, code="SlowDown"))
     site.describe("stored", full_openbao, in_bucket.target(site, endpoint=proxy.url))
     assert_recovers(site, in_bucket)
@@ -85,7 +85,7 @@ def test_single_errors_cost_no_backup(
 def test_a_backup_rejected_by_nginx_succeeds_after_raising_its_body_limit(
     full_openbao, minio, authority, site, in_bucket, tmp_path
 ):
-    """The limit is 1 MiB by default, and no part can be that small."""
+    """Nginx's limit is 1 MiB by default, and no part can be that small."""
     forward = f"location / {{ proxy_set_header Host $http_host; proxy_pass {minio.url}; }}"
     limits = {"default": "1m", "raised": PART + 1}
     sites = {name: f"client_max_body_size {limit}; {forward}" for name, limit in limits.items()}
@@ -103,10 +103,10 @@ def test_a_backup_rejected_by_nginx_succeeds_after_raising_its_body_limit(
         assert_backup(in_bucket, back_up_through("raised"))
 
 
-def test_receipt_cannot_be_written(
+def test_a_denied_receipt_write_exits_5_and_deletes_the_snapshot(
     full_openbao: RaftCluster, proxy: FaultyProxy, site: Site, in_bucket: BucketPlace
 ) -> None:
-    """Without its receipt it is not a success, and the run deletes its backup."""
+    """A snapshot without its receipt does not count as a backup."""
     proxy.set(CallFault(CallFaultKind.ANSWER, Call.PUT, status=403, code="AccessDenied", times=None))
     site.describe("stored", full_openbao, in_bucket.target(site, endpoint=proxy.url))
     ended = site.begin_job(site.job("stored", target=IMPATIENT)).wait()
@@ -114,32 +114,29 @@ def test_receipt_cannot_be_written(
     assert in_bucket.visible() == []
 
 
-def test_slow_store_is_waited_for(
+def test_backup_succeeds_when_the_store_responds_slowly_within_the_timeout(
     full_openbao: RaftCluster, proxy: FaultyProxy, site: Site, in_bucket: BucketPlace
 ) -> None:
-    """Calls that are answered late, but within the timeout, are not a failure."""
     proxy.set(CallFault(CallFaultKind.DELAY, Call.PART, seconds=1.5, times=None))
     site.describe("stored", full_openbao, in_bucket.target(site, endpoint=proxy.url))
     assert_recovers(site, in_bucket, target=IMPATIENT)
 
 
-def test_store_that_never_answers_is_given_up(
+def test_a_part_upload_that_never_gets_a_response_times_out_and_exits_5(
     full_openbao: RaftCluster, proxy: FaultyProxy, site: Site, in_bucket: BucketPlace
 ) -> None:
-    """A part that is never acknowledged ends the run within the configured time."""
     proxy.set(CallFault(CallFaultKind.HOLD, Call.PART, times=None))
     site.describe("stored", full_openbao, in_bucket.target(site, endpoint=proxy.url))
     impatient = {"max_retries": 1, "retry_timeout_seconds": 3, "request_timeout_seconds": 5}
     ended = site.begin_job(site.job("stored", target=impatient)).wait()
     assert_failed(ended, 5, "StorageUnavailable")
-    assert ended.seconds < 120  # with the default timeout, two attempts of one part take so long
+    assert ended.seconds < 120  # two attempts of one part would take this long with the default timeout
     assert_untouched(in_bucket)
 
 
-def test_store_goes_away_in_mid_upload(
+def test_a_store_outage_mid_upload_exits_5_and_the_next_run_removes_the_upload(
     full_openbao: RaftCluster, minio: Minio, site: Site, in_bucket: BucketPlace
 ) -> None:
-    """Exit 5 in bounded time; after the store's return the next run removes the leftovers, and succeeds."""
     with TcpProxy(minio.url) as proxy:
         proxy.set(ByteFault(ByteFaultKind.STALL, 2 << 20, Way.UP))
         site.describe("stored", full_openbao, in_bucket.target(site, endpoint=proxy.url))
@@ -148,7 +145,7 @@ def test_store_goes_away_in_mid_upload(
         proxy.go_away()
         ended = run.wait(30)
         assert_failed(ended, 5, "StorageUnreachable")
-        # Nobody could tell it to forget the upload.
+        # The run could not reach the store to abort the upload.
         assert in_bucket.visible() == []
         assert len(in_bucket.leftovers()) == 1
         proxy.come_back()
@@ -157,10 +154,9 @@ def test_store_goes_away_in_mid_upload(
         assert_backup(in_bucket, ended)
 
 
-def test_store_is_back_before_patience_ends(
+def test_a_connection_reset_during_the_upload_is_retried_without_a_new_snapshot(
     full_openbao: RaftCluster, minio: Minio, site: Site, in_bucket: BucketPlace
 ) -> None:
-    """If the store returns soon after connections were cut, only one part is repeated."""
     with TcpProxy(minio.url) as proxy:
         proxy.set(ByteFault(ByteFaultKind.RESET, 2 << 20, Way.UP))
         site.describe("stored", full_openbao, in_bucket.target(site, endpoint=proxy.url))
@@ -169,8 +165,10 @@ def test_store_is_back_before_patience_ends(
 
 
 @pytest.mark.parametrize("call", [Call.GET, Call.PART])
-def test_a_backup_outlasts_a_restart_of_the_store(full_openbao, proxy, site, in_bucket, call):
-    """With the default retries, the store may be away for four seconds, at the start or in mid-upload."""
+def test_a_backup_survives_a_four_second_store_outage_with_the_default_retries(
+    full_openbao, proxy, site, in_bucket, call
+):
+    """The outage is like a restart of the store, at the start of the run or in mid-upload."""
     proxy.set(CallFault(CallFaultKind.DROP, call, times=None))
     site.describe("stored", full_openbao, in_bucket.target(site, endpoint=proxy.url))
     run = site.begin_job(site.job("stored"))
@@ -180,8 +178,9 @@ def test_a_backup_outlasts_a_restart_of_the_store(full_openbao, proxy, site, in_
     assert_backup(in_bucket, run.wait())
 
 
-def test_store_is_not_there(full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace) -> None:
-    """A closed port and an unknown host: exit 5, and the error names the endpoint."""
+def test_a_closed_port_or_unknown_store_host_exits_5_with_storage_unreachable(
+    full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace
+) -> None:
     for endpoint in ("http://127.0.0.1:9", "http://no-such-host.invalid:9000"):
         site.describe("stored", full_openbao, in_bucket.target(site, endpoint=endpoint, allowInsecure=True))
         ended = site.begin_job(site.job("stored", target=IMPATIENT)).wait()
@@ -189,8 +188,9 @@ def test_store_is_not_there(full_openbao: RaftCluster, site: Site, in_bucket: Bu
 
 
 @pytest.mark.smoke
-def test_wrong_credentials(full_openbao: RaftCluster, minio: Minio, site: Site, bucket: str) -> None:
-    """A wrong secret and an unknown key are exit 5, with their own reason, and without a retry."""
+def test_a_wrong_secret_key_or_unknown_access_key_exits_5_as_a_failed_login(
+    full_openbao: RaftCluster, minio: Minio, site: Site, bucket: str
+) -> None:
     place = BucketPlace(minio, bucket)
     for keys in (Keys(minio.root.keys.access_key, "wrong-secret"), Keys("nobody-at-all", "wrong-secret")):
         site.describe("stored", full_openbao, place.target(site, keys=keys))
@@ -202,10 +202,9 @@ def test_wrong_credentials(full_openbao: RaftCluster, minio: Minio, site: Site, 
 
 
 @pytest.mark.smoke
-def test_missing_bucket_is_not_created(
+def test_a_missing_bucket_exits_5_and_is_not_created(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace, minio: Minio
 ) -> None:
-    """Exit 5 reports the missing bucket; it is still missing afterwards."""
     site.describe("stored", full_openbao, in_bucket.target(site, bucket="no-such-bucket"))
     ended = site.backup("stored")
     assert (ended.code, ended.json["reason"]) == (5, "BucketNotFound")
@@ -214,8 +213,9 @@ def test_missing_bucket_is_not_created(
 
 
 @pytest.mark.smoke
-def test_user_who_may_not_put(full_openbao: RaftCluster, minio: Minio, site: Site, bucket: str) -> None:
-    """Exit 5, denied; and nothing is there."""
+def test_a_store_user_without_put_permission_exits_5_with_storage_denied(
+    full_openbao: RaftCluster, minio: Minio, site: Site, bucket: str
+) -> None:
     reader = minio.add_user("reader", "reader-secret", ["s3:GetObject", "s3:ListBucket"], [bucket])
     place = BucketPlace(minio, bucket)
     site.describe("stored", full_openbao, place.target(site, keys=reader.keys))
@@ -225,8 +225,10 @@ def test_user_who_may_not_put(full_openbao: RaftCluster, minio: Minio, site: Sit
 
 
 @pytest.mark.smoke
-def test_user_who_may_not_delete(full_openbao: RaftCluster, minio: Minio, site: Site, bucket: str) -> None:
-    """No right to create buckets or to list uploads is needed; failed deletions are reported."""
+def test_without_delete_permission_backups_succeed_and_report_failed_deletions(
+    full_openbao: RaftCluster, minio: Minio, site: Site, bucket: str
+) -> None:
+    """A backup also needs no permission to create buckets or to list uploads."""
     keeper = minio.add_user("keeper", "keeper-secret", TO_PUT, [bucket])
     place = BucketPlace(minio, bucket)
     site.describe("stored", full_openbao, place.target(site, keys=keeper.keys), retention={"maxCount": 1})

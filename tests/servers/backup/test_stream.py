@@ -22,7 +22,8 @@ SPOILED = [
     pytest.param(CallFaultKind.CLOSE, 0.99, 4, "SnapshotCutOff", id="closed-at-99%"),
     pytest.param(CallFaultKind.CLOSE, 0.9999, 4, "SnapshotCutOff", id="closed-at-99.99%"),
     pytest.param(CallFaultKind.CLOSE, 1.0, 4, "SnapshotCutOff", id="closed-without-last-chunk"),
-    # With the last chunk, as a server that fails in mid-stream: only the archive itself tells.
+    # These streams end with a proper last chunk, as when a server fails in mid-stream, so only the archive
+    # itself reveals the truncation.
     pytest.param(CallFaultKind.END_EARLY, 0.01, 6, "ArchiveTruncated", id="ended-at-1%"),
     pytest.param(
         CallFaultKind.END_EARLY, 0.9999, 6, "ArchiveTruncated", id="ended-at-99.99%", marks=pytest.mark.smoke
@@ -30,14 +31,14 @@ SPOILED = [
     pytest.param(CallFaultKind.FLIP, 0.5, 6, "ArchiveCorrupt", id="flipped-at-50%", marks=pytest.mark.smoke),
     pytest.param(CallFaultKind.FLIP, 1.0, 6, "ArchiveCorrupt", id="flipped-at-its-end"),
 ]
-#: Seconds, in place of the minute that a stream may be silent. The server itself needs one or two
-#: before it sends the first byte, on a busy machine.
+#: The stall limit in seconds, instead of the default minute. On a busy machine, the server needs one or two
+#: seconds before it sends the first byte.
 STALL = 4.0
 
 
 @pytest.fixture
 def proxy(full_openbao: RaftCluster, authority: Authority) -> Iterator[FaultyProxy]:
-    """Injects faults into the streams of the single-node cluster."""
+    """A proxy in front of the single-node cluster that can inject faults into its streams."""
     with FaultyProxy(full_openbao.addresses[0], authority) as proxy:
         yield proxy
 
@@ -54,7 +55,7 @@ def back_up(
 
 
 @pytest.mark.parametrize(("kind", "at", "code", "reason"), SPOILED)
-def test_spoiled_stream_is_never_kept(
+def test_a_truncated_or_corrupt_stream_fails_after_3_attempts_and_stores_nothing(
     full_openbao: RaftCluster,
     proxy: FaultyProxy,
     site: Site,
@@ -64,7 +65,7 @@ def test_spoiled_stream_is_never_kept(
     code: int,
     reason: str,
 ) -> None:
-    """After three attempts nothing is in any target, and exit code and reason say why."""
+    """A broken connection exits 4, and a damaged archive exits 6, each with its own reason."""
     proxy.set(CallFault(kind, Call.SNAPSHOT, at=at, times=None))
     for name, ended in back_up(site, full_openbao, proxy, places).items():
         assert_failed(ended, code, reason)
@@ -73,10 +74,9 @@ def test_spoiled_stream_is_never_kept(
     assert proxy.count(Call.SNAPSHOT) == 6
 
 
-def test_stalled_stream_is_given_up(
+def test_a_stalled_stream_times_out_three_times_and_exits_4(
     full_openbao: RaftCluster, proxy: FaultyProxy, site: Site, places: dict[str, Place]
 ) -> None:
-    """A stream that falls silent after 90 % is noticed after the stall limit, three times."""
     proxy.set(CallFault(CallFaultKind.STALL, Call.SNAPSHOT, at=0.9, times=None))
     for name, ended in back_up(site, full_openbao, proxy, places, stall_seconds=STALL).items():
         message = assert_failed(ended, 4, "SnapshotStalled")
@@ -87,15 +87,14 @@ def test_stalled_stream_is_given_up(
 
 
 @pytest.mark.parametrize("kind", [CallFaultKind.CLOSE, CallFaultKind.END_EARLY, CallFaultKind.STALL])
-def test_one_spoiled_try_costs_no_backup(
+def test_one_cut_or_stalled_stream_is_retried_and_the_second_attempt_is_stored(
     full_openbao: RaftCluster, authority: Authority, site: Site, places: dict[str, Place], kind: CallFaultKind
 ) -> None:
-    """The first stream to each target is damaged: the second attempt stores the only backup."""
     auth = site.token(full_openbao)
     bao = {"stall_seconds": STALL} if kind is CallFaultKind.STALL else {}
     with ExitStack() as stack:
         for name, place in places.items():
-            # A proxy for each, or the quicker run might get both faults.
+            # Each run gets its own proxy, or the quicker run might get both faults.
             proxy = stack.enter_context(FaultyProxy(full_openbao.addresses[0], authority))
             proxy.set(CallFault(kind, Call.SNAPSHOT, at=0.9))
             site.describe(name, full_openbao, place.target(site), addresses=[proxy.url], auth=auth)
@@ -104,10 +103,9 @@ def test_one_spoiled_try_costs_no_backup(
             assert_backup(places[name], run.wait(), tries=2)
 
 
-def test_proxy_that_answers_for_the_server_is_no_snapshot(
+def test_a_proxys_502_for_the_snapshot_exits_4_with_leader_lost_after_3_attempts(
     full_openbao: RaftCluster, proxy: FaultyProxy, site: Site, places: dict[str, Place]
 ) -> None:
-    """A 502 in the server's place is tried again, and then a failed snapshot call."""
     proxy.set(CallFault(CallFaultKind.ANSWER, Call.SNAPSHOT, status=502, code="bad gateway", times=None))
     for name, ended in back_up(site, full_openbao, proxy, places).items():
         assert "502" in assert_failed(ended, 4, "LeaderLost")

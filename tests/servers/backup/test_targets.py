@@ -1,4 +1,4 @@
-"""Several targets on MinIO and in folders, from cron and under `serve`, while one of them fails.
+"""Backups to several targets on MinIO and in folders, from cron and under `serve`, while a target fails.
 
 No slot is lost while one fallback works, no target loses its last good backup, and each catches up.
 """
@@ -32,20 +32,20 @@ STEPS = {
     "listing": [{"call": Call.LIST}],
     "deletion": [{"call": Call.DELETE}, {"call": Call.DELETE_MANY}],
 }
-#: Without these steps, a target has no new backup.
+#: If one of these steps fails, the target gets no new backup.
 NEEDED = ("everything", "upload", "completion", "receipt")
 HASTY = {"requestTimeoutSeconds": 5, "maxRetries": 0}
 ONE = {"maxCount": 1}
 
 
 class Cron:
-    """Each slot is one `backup --config`."""
+    """Runs each slot as one `backup --config`, as cron would."""
 
     def __init__(self, site):
         self.site = site
 
     def slot(self):
-        """The new backup's key, the fallback target that took it, and the targets that failed."""
+        """Run a backup. Return its key, the fallback target that took it, and the targets that failed."""
         ended = self.site.run("backup", NAME, "--output", "json", seconds=180)
         assert ended.code == 0, ended.err
         result = ended.json
@@ -53,7 +53,7 @@ class Cron:
 
 
 class Serve:
-    """Each slot is a request to the manager, and the copies that follow it."""
+    """Runs each slot by triggering the manager and waiting for the copies that follow the backup."""
 
     def __init__(self, site):
         self.site, self.manager = site, Manager(site)
@@ -61,7 +61,7 @@ class Serve:
         wait_until("it manages", lambda: "managing" in self.manager.running.stderr, seconds=60)
 
     def slot(self):
-        """As `Cron.slot`."""
+        """Trigger a backup, and return the same values as `Cron.slot`."""
         copies = self._copies()
         ended = self.site.begin("trigger", NAME, "--wait", *self.state).wait(180)
         assert ended.code == 0, ended.err
@@ -79,7 +79,7 @@ class Serve:
 
 @pytest.fixture
 def proxy(minio):
-    """In front of MinIO."""
+    """A proxy in front of MinIO that can inject faults."""
     with FaultyProxy(minio.url) as found:
         yield found
 
@@ -92,7 +92,7 @@ def spare(tmp_path):
 
 
 def describe(site, openbao, primary, second, spare):
-    """Each target keeps one backup, so that any wrong deletion takes its last."""
+    """Describe three targets that keep one backup each, so that any wrong deletion removes the last."""
     others = [
         {"name": name, "target": target, "fallback": True, "retention": ONE}
         for name, target in (("second", second), ("spare", spare.target(site)))
@@ -101,7 +101,10 @@ def describe(site, openbao, primary, second, spare):
 
 
 def cases():
-    """Every step from cron. The manager's runs are the same programs: it meets each fault, and each step."""
+    """Yield each fault at every step for cron, and a subset for the manager.
+
+    The manager's runs execute the same code, so it is enough that they meet each fault and each step once.
+    """
     for number, fault in enumerate(FAULTS):
         for role in ("primary", "second"):
             yield pytest.param((Cron, role, fault, tuple(STEPS)), id=f"cron-{role}-{fault}")
@@ -111,8 +114,13 @@ def cases():
 
 
 @pytest.mark.parametrize("case", list(cases()))
-def test_a_bucket_fails(openbao, site, in_bucket, in_folder, spare, proxy, case):
-    """As the primary target, and as one that gets copies."""
+def test_a_failing_bucket_loses_no_slot_and_keeps_its_last_backup(
+    openbao, site, in_bucket, in_folder, spare, proxy, case
+):
+    """The bucket fails at each step of a run, as the primary target or as a target that gets copies.
+
+    Another target holds the new backup, and the bucket receives backups again once it recovers.
+    """
     driver, role, fault, steps = case
     targets = [in_bucket.target(site, endpoint=proxy.url, **HASTY), in_folder.target(site)]
     describe(site, openbao, *(targets if role == "primary" else targets[::-1]), spare)
@@ -128,7 +136,7 @@ def test_a_bucket_fails(openbao, site, in_bucket, in_folder, spare, proxy, case)
         assert key in proven(in_bucket if role == "primary" and not taken_by else in_folder), step
         if step in NEEDED:
             assert (taken_by, failing) == ("second" if role == "primary" else "", {role}), step
-            # A stalled request of the step before may still arrive.
+            # A stalled request from the previous step may still arrive.
             there = [each for each in proven(in_bucket) if fault != "stalled" or each in before]
             assert there == before, step
         assert proven(in_bucket), step
@@ -141,8 +149,8 @@ def test_a_bucket_fails(openbao, site, in_bucket, in_folder, spare, proxy, case)
 
 
 @pytest.mark.parametrize(("driver", "role"), [(Cron, "primary"), (Cron, "second"), (Serve, "primary")])
-def test_a_disk_is_read_only_or_full(openbao, site, small_disk, in_folder, spare, driver, role):  # noqa: F811
-    """It keeps its last backup, although its retention would make room."""
+def test_a_full_or_read_only_disk_keeps_its_backup(openbao, site, small_disk, in_folder, spare, driver, role):  # noqa: F811
+    """Retention must not delete the disk's last backup to make room. The other target gets the new one."""
     targets = [small_disk.target(site), in_folder.target(site)]
     describe(site, openbao, *(targets if role == "primary" else targets[::-1]), spare)
     manager = driver(site)
@@ -155,8 +163,10 @@ def test_a_disk_is_read_only_or_full(openbao, site, small_disk, in_folder, spare
 
 
 @pytest.mark.parametrize("driver", [Cron, Serve])
-def test_two_targets_fail(openbao, site, in_bucket, in_folder, spare, proxy, driver):
-    """A folder is gone, and the first fallback refuses. The commands that read find the backup."""
+def test_the_second_fallback_takes_the_backup_when_two_targets_fail(
+    openbao, site, in_bucket, in_folder, spare, proxy, driver
+):
+    """The primary folder is missing, and the first fallback denies access. `show latest` finds the backup."""
     describe(site, openbao, in_folder.target(site), in_bucket.target(site, endpoint=proxy.url), spare)
     manager = driver(site)
     first, _, _ = manager.slot()

@@ -1,4 +1,4 @@
-"""MinIO receives the parts as the document configures them."""
+"""Multipart uploads to MinIO follow the document's `partSize` and `concurrency`."""
 
 from __future__ import annotations
 
@@ -18,8 +18,10 @@ pytestmark = pytest.mark.servers
 
 
 @pytest.mark.parametrize("part_size", [PART, PART + (1 << 20)])
-def test_part_size(full_cluster: RaftCluster, site: Site, in_bucket: BucketPlace, part_size: int) -> None:
-    """A snapshot larger than a part is stored in parts of `partSize`: the ETag ends with their number."""
+def test_a_large_snapshot_is_uploaded_in_parts_of_the_configured_size(
+    full_cluster: RaftCluster, site: Site, in_bucket: BucketPlace, part_size: int
+) -> None:
+    """The ETag of a multipart object ends with the number of its parts."""
     site.describe("parts", full_cluster, in_bucket.target(site, partSize=part_size))
     ended = site.begin_job(site.job("parts")).wait()
     assert_backup(in_bucket, ended)
@@ -31,17 +33,16 @@ def test_part_size(full_cluster: RaftCluster, site: Site, in_bucket: BucketPlace
 
 
 @pytest.mark.parametrize("concurrency", [1, 2])
-def test_concurrency(
+def test_exactly_the_configured_number_of_parts_is_uploaded_in_parallel(
     full_cluster: RaftCluster, minio: Minio, site: Site, in_bucket: BucketPlace, concurrency: int
 ) -> None:
-    """`concurrency` parts are uploaded in parallel, and no more."""
     with FaultyProxy(minio.url) as proxy:
         proxy.set(CallFault(CallFaultKind.HOLD, Call.PART, times=None))
         target = in_bucket.target(site, endpoint=proxy.url, concurrency=concurrency)
         site.describe("parts", full_cluster, target)
         run = site.begin_job(site.job("parts"))
         wait_until("parts are under way", lambda: proxy.count(Call.PART), equals=concurrency, seconds=30)
-        time.sleep(0.5)  # more would come now
+        time.sleep(0.5)  # any further part would arrive in this time
         assert proxy.count(Call.PART) == concurrency
         proxy.set()
         ended = run.wait()

@@ -1,4 +1,4 @@
-"""A shell without the settings of this machine."""
+"""The fixture for running commands in a clean environment, against a cluster behind a load balancer."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.servers.balancers.shell import Shell
 def shell_of(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> Callable[[RaftCluster], Shell]:
-    """Gives the shell for a cluster."""
+    """Return a function that makes a `Shell` for a cluster, after clearing this machine's settings."""
     for name in list(os.environ):
         if name.startswith(CONFIGURING):
             monkeypatch.delenv(name)

@@ -1,4 +1,4 @@
-"""Runs commands in this process against one address, as a person with BAO_ADDR does."""
+"""Runs commands in this process against one address, as a user with BAO_ADDR does."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class Shell:
         self._capsys = capsys
 
     def run(self, command: str, *addresses: str, more: tuple[str, ...] = ()) -> Answer:
-        """Run `backup`, `check` or `restore`, with JSON as its output."""
+        """Run `backup`, `check` or `restore` with JSON output."""
         option = "--to" if command == "restore" else "--address"
         words = [command, "--target", f"file://{self.store}", "--cluster", "default/bao", "--output", "json"]
         words += ["--ca-file", str(self.cluster.ca_file), "--token-file", str(self.token_file)]
@@ -50,7 +50,7 @@ class Shell:
         return name
 
     def back_up_newest(self, address: str) -> dict:
-        """Write a secret, back up, and assert that the backup has it. Returns the receipt."""
+        """Write a secret, back up, assert that the backup contains the secret, and return the receipt."""
         name = self.write()
         ended = self.run("backup", address)
         assert ended.code == 0, ended.err
@@ -63,5 +63,5 @@ class Shell:
         return json.loads((self.store / f"{key}.json").read_bytes())
 
     def stored(self) -> list[str]:
-        """The names of all snapshots in the folder."""
+        """Return the file names of all snapshots in the folder."""
         return sorted(file.name for file in self.store.rglob("*.snap"))

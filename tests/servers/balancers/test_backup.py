@@ -1,4 +1,4 @@
-"""A backup through nginx holds the newest write, whichever nodes are behind it."""
+"""A backup through nginx contains the newest write, whichever nodes are behind the load balancer."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ pytestmark = pytest.mark.servers
 
 
 def elsewhere(default: str, path: str, directive: str) -> str:
-    """A site that passes all requests to `default`, except those for one path."""
+    """Return an nginx site that proxies to `default`, but applies `directive` to one API path."""
     return f"location / {{ proxy_pass {default}; }} location = /v1/{path} {{ {directive}; }}"
 
 
 def cut_off(cluster: RaftCluster, node: RaftNode) -> None:
-    """Restart a standby with Raft on another port: it answers clients, and gets no more entries."""
+    """Restart a standby with Raft on another port, so that it serves clients but receives no entries."""
     file = node.folder / "server.hcl"
     listens = f'cluster_address = "127.0.0.1:{node.place.cluster_port}"'
     file.write_text(file.read_text().replace(listens, f'cluster_address = "127.0.0.1:{free_ports(1)[0]}"'))
@@ -34,8 +34,14 @@ def cut_off(cluster: RaftCluster, node: RaftNode) -> None:
 
 
 @pytest.mark.parametrize("name", [OPENBAO, VAULT])
-def test_nodes_with_old_data(name: str, shell_of, authority, tmp_path: Path) -> None:
-    """A new leader, then a removed node that still runs. The login has only the printed policy."""
+def test_backup_through_a_balancer_has_the_newest_write_despite_a_stale_node(
+    name: str, shell_of, authority, tmp_path: Path
+) -> None:
+    """The leader steps down, and is then removed from the cluster but keeps running.
+
+    If nginx sends every snapshot request to that node, the backup exits 4. The token has only the printed
+    policy.
+    """
     with RaftCluster(tmp_path / "cluster", program(name), count=3, authority=authority) as cluster:
         shell = shell_of(cluster)
         cluster.policy("printed", to_hcl({SNAPSHOT_PATH: ("read",), CAPABILITIES_PATH: ("update",)}))
@@ -68,17 +74,19 @@ def test_nodes_with_old_data(name: str, shell_of, authority, tmp_path: Path) -> 
             stored = shell.stored()
             ended = shell.run("backup", nginx.urls["only_old"])
             assert (ended.code, shell.stored()) == (4, stored)
-            if name == OPENBAO:  # a removed node of Vault seals itself
+            if name == OPENBAO:  # a removed Vault node seals itself
                 assert ended.json["reason"] == "BalancerMissesLeader"
                 assert "load balancer" in ended.err
 
-            shell.token_file.write_text(create_token(cluster, ["printed"]))  # the old node does not know it
+            shell.token_file.write_text(create_token(cluster, ["printed"]))  # unknown to the old node
             back_up_through_each()
 
 
 @pytest.mark.parametrize("name", [OPENBAO, VAULT])
-def test_a_standby_that_lags_and_a_sealed_one(name: str, cluster_of, shell_of, authority, tmp_path) -> None:
-    """The lagging one still belongs to the cluster."""
+def test_backup_through_a_balancer_is_current_with_a_lagging_or_sealed_standby(
+    name: str, cluster_of, shell_of, authority, tmp_path
+) -> None:
+    """The lagging standby is still a member of the cluster."""
     cluster = cluster_of(name, 3)
     shell, node = shell_of(cluster), cluster.standbys()[0]
     configuration = (node.folder / "server.hcl").read_text()
@@ -95,8 +103,10 @@ def test_a_standby_that_lags_and_a_sealed_one(name: str, cluster_of, shell_of, a
             shell.back_up_newest(nginx.urls[balancer])
 
 
-def test_check_says_what_an_address_is(openbao_cluster, shell_of, authority, tmp_path) -> None:
-    """And where a restore needs another address."""
+def test_check_reports_whether_an_address_is_a_node_a_proxy_or_a_load_balancer(
+    openbao_cluster, shell_of, authority, tmp_path
+) -> None:
+    """If a restore cannot use the address, `check` also names the leader's own address."""
     shell, leader = shell_of(openbao_cluster), openbao_cluster.leader().url
     sites = {"active": f"location / {{ proxy_pass {leader}; }}"}
     with Nginx(tmp_path / "nginx", authority, openbao_cluster.addresses, sites) as nginx:
@@ -114,8 +124,13 @@ def test_check_says_what_an_address_is(openbao_cluster, shell_of, authority, tmp
             assert (f"a restore needs the leader's own address, {leader}" in json.dumps(line)) != restores
 
 
-def test_other_proxies(openbao, cluster_of, shell_of, authority, tmp_path) -> None:
-    """A path prefix, a hidden `sys/leader`, a rate limit, and two clusters behind one address."""
+def test_backup_works_through_restrictive_proxies_but_not_with_two_clusters(
+    openbao, cluster_of, shell_of, authority, tmp_path
+) -> None:
+    """A backup succeeds below a path prefix, under a rate limit, and with `sys/leader` blocked.
+
+    A wrong prefix, or two clusters behind one address, exits 3.
+    """
     shell, own = shell_of(openbao), openbao.leader().url
     sites = {
         "below": f"location /team/vault/ {{ proxy_pass {own}/; }} location / {{ return 404; }}",

@@ -1,4 +1,4 @@
-"""Whatever reads a live server gets the leader's data, or refuses before it writes."""
+"""Commands that read from a live server get the leader's data, or refuse before they write."""
 
 from __future__ import annotations
 
@@ -17,10 +17,11 @@ from bao_backup.cli.program import program
 
 pytestmark = pytest.mark.servers
 
-#: A node answers these about itself. A snapshot is checked by its index, and a restore by its connection.
+#: Paths that need not be forwarded to the leader. A node answers them about itself, a snapshot is checked by
+#: its index, and a restore by its connection.
 OF_ONE_NODE = {"sys/health", "sys/leader", "sys/seal-status", "sys/storage/raft/snapshot"}
-#: Each command that can be given a server: its arguments, and its exit code. The test's server allows no
-#: root token without a login.
+#: The arguments and expected exit code of each command that takes a server. `root-token` fails because the
+#: test's server generates no root token without a login.
 LINES = {
     "backup": ("{store} --address {url} --token-file token", 0),
     "check": ("{store} --address {url} --token-file token", 0),
@@ -35,7 +36,7 @@ LINES = {
 
 
 def commands_with_a_server(group: click.Group, above: str = "") -> Iterator[str]:
-    """The names of the commands that take the CA of a server."""
+    """Yield the names of the commands that connect to a server, recognised by `--server-name`."""
     context = click.Context(group)
     for name in group.list_commands(context):
         command = group.get_command(context, name)
@@ -45,8 +46,13 @@ def commands_with_a_server(group: click.Group, above: str = "") -> Iterator[str]
             yield above + name
 
 
-def test_each_command_asks_for_the_leaders_data(openbao, shell_of, authority, tmp_path, monkeypatch, capsys):
-    """Nginx logs each request that a standby could answer from its own data."""
+def test_each_command_sends_headers_that_stop_a_standby_answering_with_old_data(
+    openbao, shell_of, authority, tmp_path, monkeypatch, capsys
+):
+    """Nginx logs each request that a standby could answer from its own data.
+
+    Only `OF_ONE_NODE` may appear.
+    """
     assert set(commands_with_a_server(program)) == LINES.keys()
     shell, own, log = shell_of(openbao), openbao.leader().url, tmp_path / "plain.log"
     shell.write()
@@ -69,8 +75,14 @@ def test_each_command_asks_for_the_leaders_data(openbao, shell_of, authority, tm
 
 
 @pytest.mark.parametrize("name", PROGRAMS)
-def test_a_standby_with_old_data(name: str, cluster_of, authority, tmp_path, capfd) -> None:
-    """It still has the secrets that the leader has lost. OpenBao 2.6 cannot be told to forward."""
+def test_secrets_restore_past_a_stale_standby_restores_all_secrets_or_exits_4(
+    name: str, cluster_of, authority, tmp_path, capfd
+) -> None:
+    """The standby still has the secrets that were deleted on the leader.
+
+    OpenBao 2.6 cannot be made to forward a read. Where forwarding is impossible, the command writes nothing
+    and names the leader's address, with which it succeeds.
+    """
     cluster = cluster_of(name, 3)
     node, secrets_site = cluster.standbys()[0], SecretsSite(cluster, tmp_path, capfd)
     configuration, names = (node.folder / "server.hcl").read_text(), [f"old/{each}" for each in range(9)]

@@ -1,4 +1,4 @@
-"""A quota of a real server is waited for."""
+"""A backup waits out a real server's rate limit quota."""
 
 from __future__ import annotations
 
@@ -11,7 +11,9 @@ QUOTA = "sys/quotas/rate-limit/few"
 
 
 @pytest.mark.parametrize("name", [OPENBAO, VAULT])
-def test_a_quota(name: str, cluster_of, shell_of) -> None:
+def test_a_backup_waits_out_a_rate_limit_quota_and_succeeds_on_its_first_attempt(
+    name: str, cluster_of, shell_of
+) -> None:
     """A backup needs more requests than the quota allows at once."""
     cluster = cluster_of(name, 1)
     shell, leader = shell_of(cluster), cluster.leader()
@@ -20,7 +22,7 @@ def test_a_quota(name: str, cluster_of, shell_of) -> None:
         ended = shell.run("backup", leader.url)
     finally:
         wait_until(
-            "the quota to go",  # it counts this call, too
+            "the quota to go",  # the quota limits this request, too
             lambda: leader.request("DELETE", QUOTA, token=cluster.root_token).status,
             equals=204,
             seconds=60,

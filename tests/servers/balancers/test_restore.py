@@ -1,4 +1,4 @@
-"""A restore through nginx reaches the leader, or nothing."""
+"""A restore through nginx either reaches the leader or is refused."""
 
 from __future__ import annotations
 
@@ -11,8 +11,13 @@ pytestmark = pytest.mark.servers
 
 
 @pytest.mark.parametrize("name", [OPENBAO, VAULT])
-def test_only_where_the_node_is_certain(name: str, cluster_of, shell_of, authority, tmp_path) -> None:
-    """It is refused before the safety backup, unless the connection stays or the leader's address is used."""
+def test_a_restore_through_a_per_request_balancer_exits_4_and_names_the_leader(
+    name: str, cluster_of, shell_of, authority, tmp_path
+) -> None:
+    """The restore is refused before the safety backup.
+
+    It succeeds through a TCP passthrough, with the nodes' own addresses, or with `--follow-leader`.
+    """
     cluster = cluster_of(name, 3)
     shell, leader, standby = shell_of(cluster), cluster.leader().url, cluster.standbys()[0].url
     posts = f"if ($request_method = POST) {{ proxy_pass {standby}; }}"
@@ -28,7 +33,8 @@ def test_only_where_the_node_is_certain(name: str, cluster_of, shell_of, authori
             assert len(shell.stored()) == 1
         assert cluster.read_secret(newer)
 
-        # A restore takes long, and the choice of an address does not depend on the product: each way once.
+        # Restores are slow, and the choice of address is the same for both products, so each way is tested
+        # only once.
         ways = {
             OPENBAO: [([nginx.urls[PASSTHROUGH]], ()), ([nginx.urls[ROUND_ROBIN], *cluster.addresses], ())],
             VAULT: [([nginx.urls[RANDOM]], ("--follow-leader",))],
@@ -42,8 +48,10 @@ def test_only_where_the_node_is_certain(name: str, cluster_of, shell_of, authori
             newer = shell.write()
 
 
-def test_one_node_below_a_path(openbao, shell_of, authority, tmp_path) -> None:
-    """Without another node, a proxy does no harm, even if the restore uses up its rate limit."""
+def test_a_single_node_is_restored_through_a_rate_limited_proxy_with_a_prefix(
+    openbao, shell_of, authority, tmp_path
+) -> None:
+    """With only one node a proxy does no harm, even if the restore uses up its rate limit."""
     shell, own = shell_of(openbao), openbao.leader().url
     site = f"location /vault/ {{ limit_req zone=quick burst=5 nodelay; proxy_pass {own}/; }}"
     with Nginx(tmp_path / "nginx", authority, [own], {"below": site}) as nginx:

@@ -1,4 +1,4 @@
-"""The catalogue of a real bucket by its URL and keys alone, and deletions that a real store refuses."""
+"""Commands on a real bucket given only its URL and keys, and deletions that a real store refuses."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ CLUSTERS = ("a/x", "b/y")
 
 
 def backup_of(key: str, taken: datetime) -> dict[str, bytes]:
-    """A complete backup and its receipt, by key: retention counts nothing less."""
+    """Return a valid snapshot and its receipt by key, since retention counts only complete backups."""
     body = b"".join(build_archive(RECORDS, index=100 + int((taken - FIRST).total_seconds()), term=2))
     return {key: body, receipt_key(key): receipt_of(key, body, taken)}
 
@@ -57,7 +57,7 @@ class Bucket:
                     minio.root.put(name, stored, body)
 
     def run(self, *words: str, keys: Keys = ROOT) -> Answer:
-        """A command on the bucket, with the keys in files."""
+        """Run a command on the bucket, with the access keys in files."""
         credentials = self.folder / "credentials"
         credentials.mkdir(exist_ok=True)
         (credentials / "accessKeyId").write_text(keys.access_key)
@@ -69,18 +69,18 @@ class Bucket:
         return answer
 
     def visible(self) -> set[str]:
-        """All keys."""
+        """Return the keys of the bucket's objects, except those of the history."""
         return {key for key in self.minio.root.keys_in(self.name) if "/history/" not in key}
 
 
 @pytest.fixture
 def filled(minio: Minio, bucket: str, tmp_path: Path, leak_checker: LeakChecker) -> Bucket:
-    """The bucket."""
+    """A bucket with three backups of each of two clusters."""
     return Bucket(minio, bucket, tmp_path, leak_checker)
 
 
-def test_all_clusters_are_listed(filled: Bucket) -> None:
-    """With only the URL and two files."""
+def test_list_all_clusters_shows_both_clusters_backups_from_a_bucket_url(filled: Bucket) -> None:
+    """Only the URL and two credential files are given. Without `--all-clusters`, the command exits 1."""
     answer = filled.run("list", "--all-clusters", "--output", "json")
     assert answer.code == 0, answer.err
     assert [(each["cluster"], each["key"]) for each in answer.json["backups"]] == [
@@ -89,8 +89,7 @@ def test_all_clusters_are_listed(filled: Bucket) -> None:
     assert filled.run("list").code == 1
 
 
-def test_one_cluster_is_pruned(filled: Bucket) -> None:
-    """The other one's backups are not touched."""
+def test_pruning_one_cluster_leaves_the_other_clusters_backups_alone(filled: Bucket) -> None:
     answer = filled.run("prune", "--cluster", "a/x", "--max-count", "1")
     assert (answer.code, answer.err) == (0, "1 kept, 2 dropped\n")
     kept = [filled.keys["a/x"][-1], *filled.keys["b/y"]]
@@ -98,8 +97,10 @@ def test_one_cluster_is_pruned(filled: Bucket) -> None:
 
 
 @pytest.mark.parametrize("allowed", ["nothing", "receipts"])
-def test_what_may_not_be_deleted_stays_good(filled: Bucket, allowed: str) -> None:
-    """A real store's refusals are reported by key; a receipt is written back if its backup stays."""
+def test_a_prune_denied_deletion_exits_5_and_leaves_backups_and_receipts_intact(
+    filled: Bucket, allowed: str
+) -> None:
+    """If the user may delete only receipts, each receipt is written back because its snapshot remains."""
     user = f"pruner-{allowed}"
     actions = ["s3:ListBucket", "s3:GetObject", "s3:PutObject"]
     filled.minio.add_user(user, "secret-of-the-pruner", actions, [filled.name])
@@ -118,13 +119,15 @@ def test_what_may_not_be_deleted_stays_good(filled: Bucket, allowed: str) -> Non
     assert answer.code == 5
     assert answer.error_line.startswith("bao-backup: StorageDenied: cannot prune ")
     assert f"2 not deleted, starting with {filled.keys['a/x'][0]}: " in answer.error_line
-    # The object that asks the store for its time stays too: a later `check` removes it.
+    # The probe object that reads the store's clock remains too. A later `check` removes it.
     left = {key for key in filled.visible() if ".bao-backup-check-" not in key}
     assert {key: filled.minio.root.get(filled.name, key) for key in left} == before
 
 
-def test_azure_by_its_url(azurite: Azurite, container: str, tmp_path: Path) -> None:
-    """The account is in the URL, its key in a file."""
+def test_list_show_and_prune_work_on_an_azure_container_given_by_url(
+    azurite: Azurite, container: str, tmp_path: Path
+) -> None:
+    """The account is in the URL, and its key is in a file."""
     credentials = {"accountKey": AZURE_KEY}
     settings = Target(
         provider=Provider.AZURE,
@@ -136,15 +139,17 @@ def test_azure_by_its_url(azurite: Azurite, container: str, tmp_path: Path) -> N
     assert_pruned(settings, credentials, url, tmp_path)
 
 
-def test_google_cloud_by_its_url(fake_gcs: FakeGcs, gcs_bucket: str, tmp_path: Path) -> None:
-    """A service account's key is in a separate file."""
+def test_list_show_and_prune_work_on_a_gcs_bucket_given_by_url(
+    fake_gcs: FakeGcs, gcs_bucket: str, tmp_path: Path
+) -> None:
+    """The service account's key is in a separate file."""
     credentials = {"credentials.json": AccountKey().file}
     settings = Target(provider=Provider.GCS, bucket=gcs_bucket, endpoint=fake_gcs.url)
     assert_pruned(settings, credentials, f"gs://{gcs_bucket}/team%20a?endpoint={fake_gcs.url}", tmp_path)
 
 
 def assert_pruned(settings: Target, credentials: dict[str, str], url: str, folder: Path) -> None:
-    """Three backups are listed by the URL, found at their printed location, and two of them dropped."""
+    """Store three backups, and assert that `list`, `show` and `prune` work on them given the URL."""
     store = open_store(settings, credentials)
     for day in range(3):
         taken = FIRST + timedelta(days=day)
@@ -156,7 +161,8 @@ def assert_pruned(settings: Target, credentials: dict[str, str], url: str, folde
     options = ("--target", url, "--credentials", str(folder))
     listed = finish(start("list", "--all-clusters", *options, environment=plain_environment()))
     assert (listed.code, len(listed.out.splitlines())) == (0, 4), listed.err
-    # The location that `list` prints, and that of messages, which has Azure's account.
+    # Both the location that `list` prints and the one in messages, which includes Azure's account, must work
+    # as `--target`.
     printed = finish(start("list", *options, environment=plain_environment())).err.partition(" in ")[2]
     in_messages = f"{store.location}/team a/default/prod?{url.partition('?')[2]}"
     for location in (shlex.split(printed)[0].removesuffix(","), in_messages):

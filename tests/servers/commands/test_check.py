@@ -27,7 +27,7 @@ from tests.servers.program import Ended, Site
 
 pytestmark = pytest.mark.servers
 
-#: What a check needs to do at S3 where nothing is dropped.
+#: The S3 permissions that a check needs when no retention is configured.
 WITHOUT_DELETE = ("s3:PutObject", "s3:GetObject", "s3:ListBucket")
 TO_CHECK = (*WITHOUT_DELETE, "s3:DeleteObject")
 USER_SECRET = "secret-of-a-user"
@@ -42,18 +42,18 @@ class World:
     place: BucketPlace
 
     def user(self, name: str, actions: tuple[str, ...]) -> Keys:
-        """Keys of the store with only these rights in the bucket."""
+        """Create a store user with only these permissions on the bucket, and return its keys."""
         minio: Minio = self.place.minio
         return minio.add_user(name, USER_SECRET, actions, [self.place.bucket]).keys
 
 
 def lines(ended: Ended) -> dict[str, dict[str, Any]]:
-    """The printed lines by name."""
+    """Return the lines of a check's report by name."""
     return {line["name"]: line for line in ended.json["lines"]}
 
 
 def not_passed(ended: Ended) -> dict[str, str]:
-    """Lines that did not pass, except for dependent ones and facts that no bucket reports."""
+    """Return the states of lines that did not pass, except dependent ones and facts the store omits."""
     return {
         name: line["state"]
         for name, line in lines(ended).items()
@@ -64,7 +64,7 @@ def not_passed(ended: Ended) -> dict[str, str]:
 
 @pytest.fixture
 def world(site: Site, openbao: RaftCluster, in_bucket: BucketPlace) -> World:
-    """One node, one bucket."""
+    """A single-node cluster, a bucket and a site."""
     return World(site, openbao, in_bucket)
 
 
@@ -75,8 +75,8 @@ def check(world: World, **described: Any) -> Ended:
     return world.site.run("check", "checked", "--output", "json")
 
 
-def test_all_is_right(world: World) -> None:
-    """Every line passes, with exit code 0; no probe and no token is left, and a backup goes there then."""
+def test_check_of_a_correct_configuration_passes_and_leaves_no_probe_object(world: World) -> None:
+    """A backup then succeeds, and the next check lists it."""
     ended = check(world, retention={"maxCount": 3})
     assert ended.code == 0, ended.out
     assert not_passed(ended) == {}
@@ -92,8 +92,8 @@ RULE = """<LifecycleConfiguration><Rule><ID>short</ID><Status>Enabled</Status><F
 </Filter><Expiration><Days>3</Days></Expiration></Rule></LifecycleConfiguration>"""
 
 
-def test_a_bucket_with_rules(world: World) -> None:
-    """Old versions, and a rule that deletes before the retention, are reported, each with what to do."""
+def test_check_notes_versioning_and_warns_of_a_too_short_lifecycle_rule(world: World) -> None:
+    """The rule would delete backups that the retention keeps. Both lines include a remedy."""
     owner, bucket = world.place.minio.root, world.place.bucket
     owner.make_versioned(bucket)
     digest = base64.b64encode(hashlib.md5(RULE.encode(), usedforsecurity=False).digest()).decode()
@@ -110,13 +110,15 @@ def test_a_bucket_with_rules(world: World) -> None:
 
 @pytest.fixture(scope="module")
 def locking(servers_folder: Path) -> Iterator[Minio]:
-    """A separate MinIO: its locked objects cannot be removed."""
+    """A separate MinIO, because locked objects cannot be removed."""
     with Minio(servers_folder / "minio-check-locks", build.binary("minio")) as server:
         yield server
 
 
-def test_a_target_that_locks(site: Site, openbao: RaftCluster, locking: Minio) -> None:
-    """The lock is possible, and no probe is locked: all its versions can be deleted."""
+def test_check_of_a_target_with_object_lock_passes_without_locking_its_probes(
+    site: Site, openbao: RaftCluster, locking: Minio
+) -> None:
+    """Every version of the probe objects can be deleted afterwards."""
     locking.root.make_lockable("lockable")
     world = World(site, openbao, BucketPlace(locking, "lockable"))
     lock = {"mode": "COMPLIANCE", "days": 30}
@@ -133,8 +135,9 @@ def test_a_target_that_locks(site: Site, openbao: RaftCluster, locking: Minio) -
         locking.root.call_api("DELETE", f"/lockable/{key}", {"versionId": version})
 
 
-def test_the_printed_policies_are_enough(world: World, tmp_path: Path) -> None:
-    """The policies that `bao-backup policy` prints for store and server are also enough for a check."""
+def test_check_passes_with_the_store_and_server_policies_that_policy_prints(
+    world: World, tmp_path: Path
+) -> None:
     keys = world.user("check-printed", ("s3:GetObject",))
     target = world.place.target(world.site, keys=keys, pathPrefix="backups")
     role = {"method": "approle", "mountPath": "checks", "secretRef": {"name": "login"}}
@@ -152,80 +155,80 @@ def test_the_printed_policies_are_enough(world: World, tmp_path: Path) -> None:
     assert "more permissions than a backup needs" not in lines(ended)["snapshot"]["words"]
 
 
-# --- what is wrong -----------------------------------------------------------------------------
+# --- misconfigurations -------------------------------------------------------------------------
 
 
 def wrong_token(world: World) -> dict[str, Any]:
-    """A token that was never issued."""
+    """Configure a token that was never issued."""
     name = world.site.secret("bao-token", token="hvs.CAESINobodyGaveThisTokenOut0123")
     return {"auth": {"method": "token", "secretRef": {"name": name}}}
 
 
 def no_snapshot(world: World) -> dict[str, Any]:
-    """A policy without the snapshot."""
+    """Configure a token whose policy does not allow snapshots."""
     world.openbao.policy("nothing", 'path "secret/nothing" { capabilities = ["read"] }')
     token = create_token(world.openbao, ["nothing"])
     return {"auth": {"method": "token", "secretRef": {"name": world.site.secret("bao-token", token=token)}}}
 
 
 def wrong_secret_id(world: World) -> dict[str, Any]:
-    """A login that the server refuses."""
+    """Configure an AppRole login that the server refuses."""
     name = world.site.secret("approle", role_id="role-of-no-one", secret_id="not-the-secret-id")
     return {"auth": {"method": "approle", "secretRef": {"name": name}}}
 
 
 def wrong_address(_world: World) -> dict[str, Any]:
-    """A closed port."""
+    """Configure a closed port as the server's address."""
     return {"addresses": ["https://127.0.0.1:9"]}
 
 
 def wrong_ca(world: World) -> dict[str, Any]:
-    """An authority that has not issued the server's certificate."""
+    """Configure a CA that did not issue the server's certificate."""
     other = Authority(world.site.folder / "other-ca")
     return {"connection": {"caFile": str(other.ca_file)}}
 
 
 def wrong_bucket(world: World) -> dict[str, Any]:
-    """A bucket that is not there."""
+    """Configure a bucket that does not exist."""
     return {"target": world.place.target(world.site, bucket="no-such-bucket")}
 
 
 def wrong_keys(world: World) -> dict[str, Any]:
-    """Unknown keys."""
+    """Configure access keys that the store does not know."""
     return {"target": world.place.target(world.site, keys=Keys("key-of-no-user", USER_SECRET))}
 
 
 def read_only(world: World) -> dict[str, Any]:
-    """Keys without the right to write."""
+    """Configure access keys without permission to write."""
     keys = world.user("check-reads", ("s3:GetObject", "s3:ListBucket"))
     return {"target": world.place.target(world.site, keys=keys)}
 
 
 def no_list(world: World) -> dict[str, Any]:
-    """Keys without the right to list."""
+    """Configure access keys without permission to list."""
     keys = world.user("check-lists-not", ("s3:PutObject", "s3:GetObject", "s3:DeleteObject"))
     return {"target": world.place.target(world.site, keys=keys)}
 
 
 def no_read(world: World) -> dict[str, Any]:
-    """Keys without the right to read."""
+    """Configure access keys without permission to read."""
     keys = world.user("check-reads-not", ("s3:PutObject", "s3:ListBucket", "s3:DeleteObject"))
     return {"target": world.place.target(world.site, keys=keys)}
 
 
 def no_delete(world: World) -> dict[str, Any]:
-    """Keys without the right to delete, although retention needs it."""
+    """Configure a retention, and access keys without permission to delete."""
     keys = world.user("check-deletes-not", WITHOUT_DELETE)
     return {"target": world.place.target(world.site, keys=keys), "retention": {"maxCount": 3}}
 
 
 def no_lock(world: World) -> dict[str, Any]:
-    """A lock is configured, and the bucket does not support it."""
+    """Configure object lock for a bucket that does not support it."""
     lock = {"mode": "GOVERNANCE", "days": 7}
     return {"target": world.place.target(world.site, objectLock=lock)}
 
 
-#: What is wrong -> the lines that fail, the exit code, a piece of the first one's remedy.
+#: For each mistake: its set-up, the lines that fail, the exit code, and part of the first line's remedy.
 WRONG: Mapping[str, tuple[Callable[[World], dict[str, Any]], set[str], int, str]] = {
     "token": (wrong_token, {"snapshot"}, 2, "replace the token, which may be expired"),
     "policy": (no_snapshot, {"snapshot"}, 4, 'path "sys/storage/raft/snapshot"'),
@@ -243,8 +246,10 @@ WRONG: Mapping[str, tuple[Callable[[World], dict[str, Any]], set[str], int, str]
 
 
 @pytest.mark.parametrize("what", WRONG)
-def test_one_thing_is_wrong(world: World, what: str) -> None:
-    """It fails its own line, with its exit code and remedy; all that does not need it is tried and passes."""
+def test_each_misconfiguration_fails_its_own_check_lines_with_exit_code_and_remedy(
+    world: World, what: str
+) -> None:
+    """No other line fails."""
     make, failing, code, remedy = WRONG[what]
     ended = check(world, **make(world))
     found = lines(ended)
@@ -257,15 +262,14 @@ def test_one_thing_is_wrong(world: World, what: str) -> None:
     assert first["words"] in ended.result["message"]
 
 
-def test_all_at_once(world: World) -> None:
-    """Mistakes for server and store are reported together."""
+def test_check_reports_a_wrong_ca_and_a_missing_bucket_in_one_run(world: World) -> None:
     ended = check(world, **wrong_ca(world), **wrong_bucket(world))
     assert {name for name, line in lines(ended).items() if line["state"] == "Failed"} == {"leader", "write"}
     assert ended.code == 3
 
 
-def test_the_least_rights(world: World) -> None:
-    """Keys without access to bucket settings, and without deletion if retention is off: no failure."""
+def test_check_with_minimal_store_permissions_exits_0_with_not_permitted_lines(world: World) -> None:
+    """The keys cannot read bucket settings or delete. Without a retention, neither is needed."""
     keys = world.user("check-least", WITHOUT_DELETE)
     ended = check(world, target=world.place.target(world.site, keys=keys))
     assert ended.code == 0, ended.out
@@ -273,8 +277,8 @@ def test_the_least_rights(world: World) -> None:
     assert not_passed(ended) == {"delete": "NotPermitted"} | expected
 
 
-def test_the_servers_clock(world: World) -> None:
-    """A server whose clock is five minutes ahead, simulated by a stub, fails that line."""
+def test_a_server_clock_five_minutes_ahead_fails_check_with_server_clock_skewed(world: World) -> None:
+    """A stub plays the server."""
     health = {"sealed": False, "standby": False, "version": "1.21.0", "cluster_id": "x"}
     body = json.dumps({**health, "server_time_utc": int(time.time()) + 300}).encode()
     denied = reply(403, b'{"errors":["permission denied"]}')
@@ -286,8 +290,13 @@ def test_the_servers_clock(world: World) -> None:
     assert (ended.code, ended.result["reason"]) == (2, "ServerClockSkewed")
 
 
-def test_the_addresses_of_replaced_nodes(site: Site, openbao_cluster: RaftCluster, in_folder) -> None:
-    """The cluster is healthy, and the document knows only one of its three nodes."""
+def test_check_warns_of_dead_addresses_and_exits_3_if_only_a_standby_is_left(
+    site: Site, openbao_cluster: RaftCluster, in_folder
+) -> None:
+    """The cluster is healthy, but two of its three nodes were replaced, and the document is out of date.
+
+    The remedy gives the leader's address before it mentions `peers.json`.
+    """
     gone = [f"https://127.0.0.1:{port}" for port in free_ports(2)]
     leader, standby = openbao_cluster.leader().url, openbao_cluster.standbys()[0].url
     site.describe("checked", openbao_cluster, in_folder.target(site), addresses=[leader, *gone])

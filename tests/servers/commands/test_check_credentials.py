@@ -1,4 +1,4 @@
-"""`check` tries the credentials that backups do not use. None of them changes its exit code."""
+"""`check` also tests the credentials that backups do not use, without letting them affect its exit code."""
 
 import base64
 
@@ -16,14 +16,14 @@ DRILLS = {"schedule": "@daily", "server": {}, "unseal": {"secretRef": {"name": "
 
 
 def check(site):
-    """The lines of a check, which exits with 0."""
+    """Run `check`, assert that it exits 0, and return its lines."""
     ended = site.run("check", CLUSTER, "--output", "json")
     assert ended.code == 0, ended.out + ended.err
     return lines(ended)
 
 
-def test_the_keys_of_drills(site, openbao, in_folder):
-    """They are tried before there is a backup."""
+def test_check_skips_missing_drill_keys_warns_of_wrong_ones_and_passes_right_ones(site, openbao, in_folder):
+    """The unseal keys are tested although there is no backup yet."""
     site.describe(CLUSTER, openbao, in_folder.target(site), restoreTest=DRILLS)
     states = [check(site)["drill keys"]["state"]]
     for key in ("mistyped-key", base64.b64encode(bytes(range(32))).decode(), openbao.unseal_key):
@@ -32,8 +32,9 @@ def test_the_keys_of_drills(site, openbao, in_folder):
     assert states == ["Skipped", "Warning", "Warning", "Passed"]
 
 
-def test_the_program_of_drills(site, openbao, in_folder, tmp_path):
-    """A missing one, one that is older than the cluster, and the cluster's own."""
+def test_check_warns_if_the_drill_binary_is_missing_or_older_than_the_cluster(
+    site, openbao, in_folder, tmp_path
+):
     older = tmp_path / "older"
     older.write_text("#!/bin/sh\necho OpenBao v2.0.0\n")
     older.chmod(0o755)
@@ -45,8 +46,9 @@ def test_the_program_of_drills(site, openbao, in_folder, tmp_path):
     assert states == ["Warning", "Warning", "Passed"]
 
 
-def test_the_key_of_an_automatic_seal(site, in_folder, authority, tmp_path):
-    """Another key, and the server's."""
+def test_check_warns_of_a_wrong_static_seal_key_and_passes_the_right_one(
+    site, in_folder, authority, tmp_path
+):
     seal = static_seal(tmp_path, "key")
     with RaftCluster(tmp_path / "static", program(OPENBAO), authority=authority, seal=seal) as cluster:
         site.describe(CLUSTER, cluster, in_folder.target(site), restoreTest=DRILLS)
@@ -65,8 +67,10 @@ def test_the_key_of_an_automatic_seal(site, in_folder, authority, tmp_path):
         (WITHOUT_DELETE, TO_CHECK, "Passed", False),
     ],
 )
-def test_only_the_prune_secret_deletes(site, openbao, in_bucket, backups, prunes, state, blames_prune):
-    """It is tried whatever the backups' keys may do, and no test object stays."""
+def test_check_warns_unless_the_prune_secret_can_delete_and_backup_keys_cannot(
+    site, openbao, in_bucket, backups, prunes, state, blames_prune
+):
+    """The prune Secret is tested whatever the backup's keys may do, and no probe object remains."""
 
     def user(name, actions):
         return in_bucket.minio.add_user(name, USER_SECRET, tuple(actions), [in_bucket.bucket]).keys
@@ -83,8 +87,14 @@ def test_only_the_prune_secret_deletes(site, openbao, in_bucket, backups, prunes
     assert not in_bucket.visible()
 
 
-def test_the_role_for_restores(site, openbao, in_folder, issuer, authority, tmp_path):
-    """A missing role, one that may not restore, the printed one, and another identity's. No token stays."""
+def test_check_passes_the_restore_login_only_with_a_role_that_may_restore(
+    site, openbao, in_folder, issuer, authority, tmp_path
+):
+    """The printed role passes, and its login leaves no token behind.
+
+    A missing role warns. The line is skipped if the role is bound to another identity, or if backups log in
+    by token.
+    """
     printed = Printed(site, in_folder, openbao, "checked-restores")
     file = site.secrets / site.secret("jwt", token=issuer.tokens.issue("host", "openbao-internal")) / "token"
     printed.describe({"method": "jwt", "mountPath": printed.mount, "role": "backups", "file": str(file)})

@@ -1,7 +1,7 @@
-"""With encryption on, no operation stores a plain snapshot, and each works with an identity.
+"""With encryption on, no operation stores a plain snapshot, and each works with an age identity.
 
-The operations come from the command tree and from `bao_backup.api`, and their arguments from the names of
-their parameters. So a new operation is tried without a change here.
+The operations are discovered from the command tree and from `bao_backup.api`, and their arguments from the
+names of their parameters. A new operation is therefore tested without a change to this file.
 """
 
 import contextlib
@@ -26,14 +26,14 @@ from bao_backup.cli.main import main
 pytestmark = pytest.mark.servers
 
 SECRET = "kv/app"
-#: The primary target, a fallback, `spec.backup.copy`, and one that only a URL names.
+#: The primary target, a fallback, the target of `spec.backup.copy`, and a target given only by URL.
 TARGETS = ("target", "off", "tape", "elsewhere")
 GZIP, AGE = b"\x1f\x8b", b"age-encryption.org/v1\n"
 
 
 @pytest.fixture(scope="module")
 def past(tmp_path_factory):
-    """A server of its own, since it is restored; and its plain backup, from before two encrypted ones."""
+    """A cluster of its own, since tests restore it, with one plain backup and two later encrypted ones."""
     folder = tmp_path_factory.mktemp("encrypted")
     (folder / "target").mkdir()
     with RaftCluster(folder / "cluster", program(OPENBAO)) as cluster:
@@ -54,7 +54,7 @@ def past(tmp_path_factory):
 
 @pytest.fixture
 def world(past, tmp_path, monkeypatch):
-    """Those backups in the primary target of a document that encrypts. The others name no recipients."""
+    """A world whose primary target holds the backups of `past`. Only that target names recipients."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("STATE_DIRECTORY", str(tmp_path / "state"))
     monkeypatch.setenv("PATH", str(past.cluster.binary.parent), prepend=":")
@@ -78,7 +78,7 @@ def world(past, tmp_path, monkeypatch):
 
 
 def new_snapshots(past, world):
-    """The snapshots that were written, told by their content. `age` must open each with the identity."""
+    """Return the newly written snapshots, after asserting that none is plain and `age` decrypts each."""
     files = (file for name in TARGETS for file in (world.folder / name).rglob("*") if file.is_file())
     new = [file for file in files if file not in world.before]
     assert [file for file in new if file.read_bytes().startswith(GZIP) or file.suffix == ".snap"] == []
@@ -91,7 +91,7 @@ def new_snapshots(past, world):
 
 
 def commands_of(command, name=""):
-    """Each command that can be given a target, by its name."""
+    """Yield the name and object of each command that accepts both `--config` and `--target`."""
     if isinstance(command, click.Group):
         context = click.Context(command)
         for below in command.list_commands(context):
@@ -101,18 +101,18 @@ def commands_of(command, name=""):
 
 
 def flags_of(command):
-    """Its options."""
+    """Return the option flags of a command."""
     return {flag for parameter in command.params for flag in parameter.opts}
 
 
 COMMANDS = dict(commands_of(command_line.program))
 WRITERS = [name for name, command in COMMANDS.items() if "--encrypt-to" in flags_of(command)]
-#: They refuse a backup that is neither pinned, shrunk nor damaged, with these words.
+#: These commands refuse a backup that is not pinned, shrunk or damaged, with this text.
 REFUSALS = {"unpin": "not pinned", "accept": "shrunk", "discard": "is good"}
 
 
 def words_for(name, past, world, key):
-    """The command with what it needs to work on the backup `key`."""
+    """Return a command line with everything that the command needs to work on the backup `key`."""
     command, cluster = COMMANDS[name], past.cluster
     values = dict.fromkeys(("key", "what", "old", "new", "first", "second"), key)
     values |= {"path": SECRET, "file": "got.snap"}
@@ -138,20 +138,20 @@ def words_for(name, past, world, key):
 
 
 def server_options(past):
-    """What names the server without a document."""
+    """Return the options that specify the server without a document."""
     address = [past.cluster.addresses[0]]
     login = {"--ca-file": [past.cluster.ca_file], "--token-file": [past.folder / "token"]}
     return {"--address": address, "--to": address, **login}
 
 
 def supported(command, options):
-    """The words of those options that the command has."""
+    """Return the command-line words for those of the options that the command accepts."""
     return [str(word) for flag in flags_of(command) & options.keys() for word in (flag, *options[flag])]
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_each_command_works_on_an_encrypted_backup(name, past, world, capfd):
-    """Only those with --encrypt-to write snapshots, so the next test has all that do."""
+def test_each_command_accepts_an_encrypted_backup_and_writes_no_plain_snapshot(name, past, world, capfd):
+    """Only commands with `--encrypt-to` write snapshots, so the next test covers all that do."""
     program_to_run = ("--", "true") if name == "browse" else ()
     code = main(
         [*words_for(name, past, world, past.encrypted), "--config", str(world.config), *program_to_run]
@@ -168,8 +168,10 @@ def test_each_command_works_on_an_encrypted_backup(name, past, world, capfd):
 
 @pytest.mark.parametrize("how", ["document", "target name", "option", "variable"])
 @pytest.mark.parametrize("name", [name for name in WRITERS if name != "check"])
-def test_nothing_plain_is_written_even_from_a_plain_backup(name, how, past, world, capfd, monkeypatch):
-    """However encryption is asked for. No identity is needed for that."""
+def test_with_encryption_on_commands_encrypt_even_when_given_a_plain_backup(
+    name, how, past, world, capfd, monkeypatch
+):
+    """Encryption may be set by the document, an option or a variable. No age identity is needed."""
     words = words_for(name, past, world, past.plain)
     at = words.index("--identity") if "--identity" in words else len(words)
     del words[at : at + 2]
@@ -179,7 +181,7 @@ def test_nothing_plain_is_written_even_from_a_plain_backup(name, how, past, worl
         words += ["--target", world.target.as_uri(), "--cluster", "prod"]
         words += supported(COMMANDS[name], server_options(past))
     if how == "target name":
-        # The fallback got the plain backup before encryption was turned on.
+        # The fallback received the plain backup before encryption was turned on.
         shutil.copytree(world.target, world.folder / "off", dirs_exist_ok=True)
         world.before = set(world.folder.rglob("*"))
         words += ["--target-name", "off"]
@@ -195,12 +197,12 @@ def test_nothing_plain_is_written_even_from_a_plain_backup(name, how, past, worl
 
 
 def methods_of(kind):
-    """The names of its public methods."""
+    """Return the names of a class's public methods."""
     return [name for name, _ in inspect.getmembers(kind, inspect.isfunction) if not name.startswith("_")]
 
 
 def call(operation, past, world, key, **more):
-    """Call it with the arguments that it has parameters for, and use up what it returns."""
+    """Call an operation with the arguments that it accepts, and consume its result."""
     values = {
         "target": world.target.as_uri(),
         "cluster": "prod",
@@ -223,7 +225,7 @@ def call(operation, past, world, key, **more):
     return list(result) if isinstance(result, Iterable) else result
 
 
-def test_the_api_has_no_other_operations():
+def test_the_api_exports_only_the_four_operations_that_these_tests_cover():
     """A new function, or a new class that opens backups, needs a test like the next two."""
     public = {name: getattr(api, name) for name in api.__all__}
     own = {name for name, value in public.items() if value.__module__.startswith("bao_backup.api")}
@@ -234,8 +236,10 @@ def test_the_api_has_no_other_operations():
 @pytest.mark.parametrize(
     ("name", "kind"), [*((name, "encrypted") for name in methods_of(api.Catalogue)), ("restore", "plain")]
 )
-def test_each_operation_of_a_catalogue(name, kind, past, world, authority):
-    """The second catalogue of `copy` names no recipients."""
+def test_each_catalogue_method_works_with_encryption_and_writes_no_plain_snapshot(
+    name, kind, past, world, authority
+):
+    """The destination catalogue of `copy` names no recipients, and the copy must still be encrypted."""
     catalogue = call(api.open_catalogue, past, world, "")
     into = api.open_catalogue((world.folder / "elsewhere").as_uri(), "prod")
     with contextlib.ExitStack() as stack:
@@ -256,8 +260,8 @@ def test_each_operation_of_a_catalogue(name, kind, past, world, authority):
     ("name", "opener"),
     [*((name, "open_backup") for name in methods_of(api.OpenBackup)), ("get", "open_snapshot")],
 )
-def test_each_operation_of_an_open_backup(name, opener, past, world):
-    """From a target, and from the file that a store's own tool would download."""
+def test_each_open_backup_method_reads_an_encrypted_backup_without_warnings(name, opener, past, world):
+    """The backup is opened from a target, or from the file that a store's own tool would download."""
     catalogue = call(api.open_catalogue, past, world, "")
     opening = api.open_snapshot if opener == "open_snapshot" else catalogue.open_backup
     backup = call(opening, past, world, past.encrypted, file=world.target / past.encrypted)

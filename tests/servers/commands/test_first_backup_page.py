@@ -1,4 +1,4 @@
-"""docs/start/first-backup.md, pasted block by block as by a new user."""
+"""Runs docs/start/first-backup.md block by block, as a new user would paste it."""
 
 from __future__ import annotations
 
@@ -16,20 +16,22 @@ from tests.project.tree import ROOT
 pytestmark = pytest.mark.servers
 
 PAGE = (ROOT / "docs/start/first-backup.md").read_text(encoding="utf-8")
-#: It is installed already: the tests run it from its sources.
+#: The section that is skipped, because the tests run bao-backup from its sources.
 INSTALL = "1. Install bao-backup"
 CONFIRMATION_PROMPT = "anything else cancels):"
 
 
 def port_with_a_free_neighbour() -> int:
-    """The server also uses the next port."""
+    """Return a free port whose successor is free too, since the server uses both."""
     ports = free_ports(20)
     return next(port for port in ports if port + 1 in ports)
 
 
 @pytest.mark.parametrize(("server", "client"), [(OPENBAO, "bao"), (VAULT, "vault")])
-def test_the_page(tmp_path: Path, server: str, client: str) -> None:
-    """Every block succeeds and prints what the page says; at the end nothing is left."""
+def test_the_first_backup_pages_commands_succeed_and_print_the_documented_output(
+    tmp_path: Path, server: str, client: str
+) -> None:
+    """The installation is skipped. At the end, the page's trial folder has been removed."""
     programs = tmp_path / "bin"
     programs.mkdir()
     (programs / client).symlink_to(program(server).binary)

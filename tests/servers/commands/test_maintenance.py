@@ -1,4 +1,4 @@
-"""The commands for stored backups, with a real store: exit codes, JSON, and their changes."""
+"""The commands for stored backups on a real store: their exit codes, JSON output and effects."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ SLOTS = ("2020-11-22T02-00-00Z-00000003", "2020-11-21T02-00-00Z-00000002", "2020
 
 
 class Kept:
-    """Three backups of one cluster in a bucket, and the commands for it."""
+    """Three backups of one cluster in a bucket, with methods that run commands on them."""
 
     def __init__(self, site: Site, place: BucketPlace) -> None:
         self.site = site
@@ -34,13 +34,13 @@ class Kept:
         return self.site.run(command, "kept", *arguments)
 
     def json(self, command: str, *arguments: str, code: int = 0) -> Any:
-        """The JSON output of a command that ends with this exit code."""
+        """Run a command, assert its exit code, and return its JSON output."""
         ended = self.run(command, *arguments, "--output", "json")
         assert ended.code == code, ended.err
         return ended.json
 
     def replace(self, key: str, body: bytes) -> None:
-        """Put other bytes in an object's place."""
+        """Overwrite or create an object."""
         self.place.minio.root.put(self.place.bucket, key, body)
 
     def remove(self, key: str) -> None:
@@ -50,7 +50,7 @@ class Kept:
 
 @pytest.fixture
 def kept(openbao: RaftCluster, site: Site, in_bucket: BucketPlace) -> Kept:
-    """A run made the newest one, and the older ones are its copies with their own receipts."""
+    """Three backups: the newest is made by a run, and the older two are copies with their own receipts."""
     kept = Kept(site, in_bucket)
     site.describe("kept", openbao, in_bucket.target(site), schedule="@daily", retention={"maxCount": 2})
     ended = site.begin_job(site.job("kept", key=kept.keys[0])).wait()
@@ -63,8 +63,7 @@ def kept(openbao: RaftCluster, site: Site, in_bucket: BucketPlace) -> Kept:
 
 
 @pytest.mark.smoke
-def test_list(kept: Kept) -> None:
-    """All of them, newest first, proven; as a table with their number."""
+def test_list_shows_the_backups_newest_first_as_json_and_as_a_table(kept: Kept) -> None:
     listed = kept.json("list")
     assert listed["location"] == f"s3://{kept.place.bucket}"
     assert [(each["key"], each["proven"]) for each in listed["backups"]] == [(key, True) for key in kept.keys]
@@ -73,15 +72,15 @@ def test_list(kept: Kept) -> None:
     assert "3 backups" in table.err
 
 
-def test_list_of_nothing(openbao: RaftCluster, site: Site, in_bucket: BucketPlace) -> None:
-    """An empty store is not an error."""
+def test_list_of_an_empty_bucket_exits_0_with_no_backups(
+    openbao: RaftCluster, site: Site, in_bucket: BucketPlace
+) -> None:
     site.describe("none", openbao, in_bucket.target(site))
     ended = site.run("list", "none", "--output", "json")
     assert (ended.code, ended.json["backups"]) == (0, [])
 
 
-def test_show(kept: Kept) -> None:
-    """The receipt; a missing key is exit 5."""
+def test_show_prints_a_backups_receipt_and_exits_5_for_a_missing_key(kept: Kept) -> None:
     shown = kept.json("show", "latest")
     assert shown == json.loads(kept.place.read(f"{kept.keys[0]}.json"))
     assert kept.json("show", kept.keys[2].rpartition("/")[2])["key"] == kept.keys[2]
@@ -92,15 +91,13 @@ def test_show(kept: Kept) -> None:
 
 
 @pytest.mark.smoke
-def test_verify(kept: Kept) -> None:
-    """Whole backups are proven again: exit 0."""
+def test_verify_all_reports_intact_backups_as_proven_and_exits_0(kept: Kept) -> None:
     verdicts = kept.json("verify", "--all")
     assert [(each["key"], each["verdict"]) for each in verdicts] == [(key, "Proven") for key in kept.keys]
 
 
 @pytest.mark.smoke
-def test_verify_finds_a_changed_byte(kept: Kept) -> None:
-    """Exit 6 and the reason for the damaged one; the others are still proven."""
+def test_verify_exits_6_for_a_flipped_bit_and_still_proves_the_other_backups(kept: Kept) -> None:
     body = bytearray(kept.place.read(kept.keys[1]))
     body[len(body) // 2] ^= 1
     kept.replace(kept.keys[1], bytes(body))
@@ -110,15 +107,15 @@ def test_verify_finds_a_changed_byte(kept: Kept) -> None:
     assert kept.run("verify", kept.keys[1]).code == 6
 
 
-def test_verify_finds_a_shortened_object(kept: Kept) -> None:
-    """Exit 6, even if only the last byte is missing."""
+def test_verify_exits_6_for_a_snapshot_that_lacks_its_last_byte(kept: Kept) -> None:
     kept.replace(kept.keys[0], kept.place.read(kept.keys[0])[:-1])
     [verdict] = kept.json("verify", "latest", code=6)
     assert verdict["verdict"] == "Failed"
 
 
-def test_verify_finds_another_snapshot_in_its_place(kept: Kept, openbao: RaftCluster, site: Site) -> None:
-    """A whole snapshot, but not the one of the receipt: exit 6, StoredDiffers."""
+def test_verify_exits_6_for_a_valid_snapshot_that_does_not_match_its_receipt(
+    kept: Kept, openbao: RaftCluster, site: Site
+) -> None:
     openbao.write_secret("later", {"value": "1"})
     other = site.begin_job(site.job("kept", key=f"default/kept/{SLOTS[0][:-1]}9.snap", retention=None)).wait()
     kept.replace(kept.keys[1], kept.place.read(other.result["key"]))
@@ -126,8 +123,8 @@ def test_verify_finds_another_snapshot_in_its_place(kept: Kept, openbao: RaftClu
     assert verdict["reason"] == "StoredDiffers"
 
 
-def test_verify_adopts_what_is_unproven(kept: Kept) -> None:
-    """Without its receipt it is unproven; read again and whole, it gets one."""
+def test_verify_adopts_an_intact_snapshot_without_a_receipt_by_writing_one(kept: Kept) -> None:
+    """Until then, `list` shows the snapshot as unproven, and `show` exits 5."""
     kept.remove(f"{kept.keys[1]}.json")
     listed = kept.json("list")["backups"]
     assert [each["proven"] for each in listed] == [True, False, True]
@@ -140,8 +137,7 @@ def test_verify_adopts_what_is_unproven(kept: Kept) -> None:
     assert all(each["proven"] for each in kept.json("list")["backups"])
 
 
-def test_verify_does_not_adopt_what_is_spoiled(kept: Kept) -> None:
-    """An unproven one that is not whole stays so: exit 6."""
+def test_verify_exits_6_and_writes_no_receipt_for_a_truncated_unproven_snapshot(kept: Kept) -> None:
     kept.remove(f"{kept.keys[1]}.json")
     kept.replace(kept.keys[1], kept.place.read(kept.keys[1])[:-100])
     [verdict] = kept.json("verify", "--unproven", code=6)
@@ -150,8 +146,8 @@ def test_verify_does_not_adopt_what_is_spoiled(kept: Kept) -> None:
 
 
 @pytest.mark.smoke
-def test_prune(kept: Kept) -> None:
-    """A dry run prints the plan and deletes nothing; then the oldest backup and its receipt are deleted."""
+def test_prune_deletes_the_oldest_backup_and_receipt_but_a_dry_run_only_plans(kept: Kept) -> None:
+    """A foreign object beside the backups is kept, and a second prune deletes nothing."""
     kept.replace("default/kept/somebody-elses.snap", b"kept")
     before = kept.place.visible()
     planned = kept.json("prune", "--dry-run")
@@ -166,8 +162,10 @@ def test_prune(kept: Kept) -> None:
     assert kept.json("prune")["outcome"].get("dropped", []) == []
 
 
-def test_inspect(kept: Kept, tmp_path: Path) -> None:
-    """The content, from the store and from a file; single keys only on request."""
+def test_inspect_gives_the_same_inventory_for_a_stored_backup_and_its_download(
+    kept: Kept, tmp_path: Path
+) -> None:
+    """Individual keys are listed only with `--keys`. A truncated file exits 6."""
     file = tmp_path / "fetched.snap"
     assert kept.run("download", "latest", str(file)).code == 0
     stored = kept.json("inspect", "latest")
@@ -182,8 +180,9 @@ def test_inspect(kept: Kept, tmp_path: Path) -> None:
 
 
 @pytest.mark.smoke
-def test_download(kept: Kept, tmp_path: Path) -> None:
-    """Its bytes, readable only by the owner; an existing file is not replaced without --overwrite."""
+def test_download_writes_an_owner_only_file_and_needs_overwrite_to_replace_it(
+    kept: Kept, tmp_path: Path
+) -> None:
     file = tmp_path / "fetched.snap"
     assert kept.run("download", "latest", str(file)).code == 0
     assert file.read_bytes() == kept.place.read(kept.keys[0])
@@ -192,8 +191,7 @@ def test_download(kept: Kept, tmp_path: Path) -> None:
     assert kept.run("download", kept.keys[1], str(file), "--overwrite").code == 0
 
 
-def test_download_of_what_is_spoiled(kept: Kept, tmp_path: Path) -> None:
-    """Exit 6, and there is no file, not even a partial one."""
+def test_download_of_a_truncated_backup_exits_6_and_leaves_no_file(kept: Kept, tmp_path: Path) -> None:
     kept.replace(kept.keys[0], kept.place.read(kept.keys[0])[:-1])
     folder = tmp_path / "fetched"
     folder.mkdir()
@@ -201,8 +199,9 @@ def test_download_of_what_is_spoiled(kept: Kept, tmp_path: Path) -> None:
     assert list(folder.iterdir()) == []
 
 
-def test_full_verification(openbao: RaftCluster, site: Site, in_bucket: BucketPlace) -> None:
-    """`verify: Full` reads the stored object back before its receipt is written, which records it."""
+def test_verify_full_reads_the_backup_back_and_records_that_in_the_receipt(
+    openbao: RaftCluster, site: Site, in_bucket: BucketPlace
+) -> None:
     site.describe("full", openbao, in_bucket.target(site), verify="Full")
     ended = site.begin_job(site.job("full")).wait()
     assert_backup(in_bucket, ended)
@@ -211,8 +210,7 @@ def test_full_verification(openbao: RaftCluster, site: Site, in_bucket: BucketPl
     assert receipt["verification"]["level"] == ended.result["verification"] == "Full"
 
 
-def test_quiet(kept: Kept, tmp_path: Path) -> None:
-    """With --quiet a successful command writes nothing to standard error."""
+def test_quiet_backup_inspect_and_download_write_nothing_to_stderr(kept: Kept, tmp_path: Path) -> None:
     for command in (
         ["backup", "--quiet", "--output", "json"],
         ["inspect", "latest", "--quiet"],
@@ -223,8 +221,9 @@ def test_quiet(kept: Kept, tmp_path: Path) -> None:
     assert kept.run("backup", "--output", "json").err != ""
 
 
-def test_progress_on_a_terminal(full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace) -> None:
-    """A person sees bytes and a rate while it streams."""
+def test_backup_on_a_terminal_shows_the_bytes_and_rate_while_streaming(
+    full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace
+) -> None:
     with TcpProxy(full_openbao.addresses[0]) as proxy:
         proxy.throttle(4 << 20)
         site.describe("seen", full_openbao, in_bucket.target(site), addresses=[proxy.url])
@@ -243,13 +242,13 @@ def test_progress_on_a_terminal(full_openbao: RaftCluster, site: Site, in_bucket
 
 
 def read_terminal(master: int) -> str:
-    """The output to a terminal, until no process has it open."""
+    """Read a terminal's output until no process has it open, and return it."""
     shown = b""
     with open(master, "rb", buffering=0) as terminal:
         while True:
             try:
                 piece = terminal.read(4096)
-            except OSError:  # Linux answers EIO at the end
+            except OSError:  # Linux reports the end with EIO
                 break
             if not piece:
                 break

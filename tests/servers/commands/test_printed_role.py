@@ -1,4 +1,4 @@
-"""The `discard` that a copy prints works for whoever reads it."""
+"""The `discard` command that `copy` prints in a pod also works for a user outside the pod."""
 
 import re
 import shlex
@@ -15,10 +15,10 @@ pytestmark = pytest.mark.servers
 BUCKET = "copies-by-a-role"
 
 
-def test_a_copy_in_a_pod_prints_a_discard_that_works_with_keys(
+def test_the_discard_printed_by_a_copy_under_a_pod_role_works_with_access_keys(
     command, world, minio_roles, issuer, monkeypatch
 ):
-    """An encrypted copy cannot replace a damaged plain one, so a person has to remove that."""
+    """An encrypted copy cannot replace a damaged plain one, so a user has to discard the plain copy."""
     store, token = minio_roles.root, world.folder / "token"
     minio_roles.add_policy(minio_roles.openid.policy, ["s3:*"], [BUCKET])
     store.make_bucket(BUCKET)

@@ -1,4 +1,4 @@
-"""Every command that talks to a server works in a shell in which `bao` works."""
+"""Commands that connect to a server work in any shell that is set up for `bao`."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ pytestmark = pytest.mark.servers
 
 @dataclass
 class Shell:
-    """A folder and variables. The target is `backups` in the folder, and the unseal key is in `keys`."""
+    """A working folder and environment. The target is its folder `backups`; the unseal key is in `keys`."""
 
     folder: Path
     variables: dict[str, str]
 
     def run(self, line: str, code: int = 0) -> subprocess.CompletedProcess[str]:
-        """Run a command with the unseal key as its input, and expect this exit code."""
+        """Run a command with the unseal key on standard input, and assert its exit code."""
         command = [
             sys.executable,
             "-m",
@@ -47,7 +47,7 @@ class Shell:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory, server_binary: Path) -> Iterator[RaftCluster]:
-    """One node that demands a client certificate, and makes root tokens."""
+    """A single node that requires a client certificate, and generates root tokens without a login."""
     folder = tmp_path_factory.mktemp("shell")
     with RaftCluster(folder, server_binary, without_token=True, demands_certificates=True) as cluster:
         yield cluster
@@ -55,7 +55,10 @@ def cluster(tmp_path_factory: pytest.TempPathFactory, server_binary: Path) -> It
 
 @pytest.fixture
 def shell(cluster: RaftCluster, tmp_path: Path) -> Iterator[Shell]:
-    """Each variable is needed: the address is in no certificate. The folder of CAs has a relative path."""
+    """A shell that needs each of its variables to reach the server.
+
+    The address is in no certificate, and the folder of CAs has a relative path.
+    """
     assert cluster.authority is not None
     for folder in ("backups", "cas"):
         (tmp_path / folder).mkdir()
@@ -69,8 +72,10 @@ def shell(cluster: RaftCluster, tmp_path: Path) -> Iterator[Shell]:
         yield Shell(tmp_path, variables | certificate)
 
 
-def test_restores(shell: Shell, cluster: RaftCluster) -> None:
-    """A secret comes back by itself, and with the whole backup."""
+def test_secrets_restore_and_full_restore_use_the_shells_bao_variables(
+    shell: Shell, cluster: RaftCluster
+) -> None:
+    """Each brings an overwritten secret back, after `check` and `backup` ran in the same shell."""
     cluster.write_secret("app", {"password": "right"})
     shell.run("check --target $T")
     shell.run("backup --target $T")
@@ -80,8 +85,10 @@ def test_restores(shell: Shell, cluster: RaftCluster) -> None:
         assert cluster.read_secret("app") == {"password": "right"}
 
 
-def test_the_namespace_of_a_secret(shell: Shell, cluster: RaftCluster) -> None:
-    """BAO_NAMESPACE selects the secret as it does for `bao`, and does not disturb a backup."""
+def test_bao_namespace_selects_the_secret_to_get_or_restore_and_backup_succeeds(
+    shell: Shell, cluster: RaftCluster
+) -> None:
+    """The variable works as it does for `bao`, and `--namespace /` overrides it."""
     cluster.call_api("PUT", "sys/namespaces/team")
     cluster.call_api("PUT", "team/sys/mounts/secret", {"type": "kv"})
     cluster.call_api("PUT", "team/secret/app", {"of": "team"})
@@ -98,22 +105,23 @@ def test_the_namespace_of_a_secret(shell: Shell, cluster: RaftCluster) -> None:
     assert cluster.call_api("GET", "team/secret/app")["data"] == {"of": "team"}
 
 
-def test_root_token(shell: Shell, cluster: RaftCluster) -> None:
-    """It needs no login."""
+def test_root_token_generates_a_root_token_from_the_unseal_key_without_a_login(
+    shell: Shell, cluster: RaftCluster
+) -> None:
     (shell.folder / ".vault-token").unlink()
     token = json.loads(shell.run("root-token --output json").stdout)["token"]
     assert cluster.call_api("GET", "auth/token/lookup-self", token=token)["data"]["policies"] == ["root"]
 
 
 @pytest.mark.parametrize("line", ["root-token", "secrets restore a.snap secret/app --unseal-keys keys --yes"])
-def test_keys_and_secrets_go_to_no_unverified_server(shell: Shell, line: str) -> None:
-    """BAO_SKIP_VERIFY does not count for them."""
+def test_root_token_and_secrets_restore_ignore_bao_skip_verify_and_refuse(shell: Shell, line: str) -> None:
+    """These commands send unseal keys or secrets, so they refuse a server whose certificate is untrusted."""
     shell.variables |= {"VAULT_CAPATH": "", "BAO_SKIP_VERIFY": "true"}
     assert "the server's certificate is not trusted" in shell.run(line, ServerUntrustedError.exit_code).stderr
 
 
-def test_init(shell: Shell) -> None:
-    """The document works without the shell. With it, another cluster's namespace is refused."""
+def test_init_writes_a_document_that_backs_up_without_the_shells_variables(shell: Shell) -> None:
+    """With that document, `secrets restore` refuses BAO_NAMESPACE if BAO_ADDR points to another cluster."""
     assert "the token does not expire" in shell.run("init --target $T").stderr
     Shell(shell.folder, {}).run("backup --config clusters.yaml")
     shell.variables |= {"BAO_NAMESPACE": "team", "BAO_ADDR": "https://127.0.0.1:1"}
@@ -124,8 +132,9 @@ def test_init(shell: Shell) -> None:
 
 
 @pytest.mark.parametrize("allowed", [True, False])
-def test_init_tries_the_rights_of_a_login(shell: Shell, cluster: RaftCluster, allowed: bool) -> None:
-    """A login that cannot back up yet is named as such, and the trial leaves no token behind."""
+def test_init_warns_if_an_approle_lacks_the_snapshot_policy_and_leaves_no_token(
+    shell: Shell, cluster: RaftCluster, allowed: bool
+) -> None:
     role = enable_approle(cluster, [allow_snapshots(cluster) if allowed else "default"])
     secret = shell.folder / "secrets" / "openbao-approle"
     secret.mkdir(parents=True)
@@ -137,8 +146,9 @@ def test_init_tries_the_rights_of_a_login(shell: Shell, cluster: RaftCluster, al
     shell.run("backup --config clusters.yaml", 0 if allowed else SnapshotDeniedError.exit_code)
 
 
-def test_a_program_reaches_the_same_server(shell: Shell, cluster: RaftCluster) -> None:
-    """The API takes as arguments what commands take from the shell, and they verify its backup."""
+def test_the_api_backs_up_with_the_shells_settings_as_arguments_and_verify_passes(
+    shell: Shell, cluster: RaftCluster
+) -> None:
     given = shell.variables
     certificate = Path(given["BAO_CLIENT_CERT"]), Path(given["BAO_CLIENT_KEY"])
     server = Server(

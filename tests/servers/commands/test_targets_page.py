@@ -1,4 +1,4 @@
-"""The manual's recipe for SFTP and WebDAV works as it is written. rclone also plays both servers."""
+"""The manual's recipe for SFTP and WebDAV works as written. Rclone also acts as both servers."""
 
 import os
 import re
@@ -22,7 +22,7 @@ RECIPE = (ROOT / "docs/how-to/targets.md").read_text().partition("## SFTP and We
 
 
 def answers(port):
-    """Whether the bucket is served."""
+    """Return whether the S3 gateway on this port serves the bucket."""
     try:
         return S3(f"http://127.0.0.1:{port}", KEYS).request("HEAD", "/backups").status == 200
     except HarnessError:
@@ -30,8 +30,10 @@ def answers(port):
 
 
 @pytest.mark.parametrize("protocol", ["sftp", "webdav"])
-def test_rclone_in_front(openbao, site, in_folder, tmp_path, protocol):
-    """It gets copies, applies its retention, and takes a backup as a fallback."""
+def test_an_rclone_gateway_target_gets_copies_is_pruned_and_serves_as_fallback(
+    openbao, site, in_folder, tmp_path, protocol
+):
+    """The gateway and the target are set up from the manual's recipe for SFTP and WebDAV."""
     rclone, disk, (remote_port, gateway_port) = build.binary("rclone"), tmp_path / "nas", free_ports(2)
     disk.mkdir()
     script, entry = re.findall(r"```\w+\n(.*?)```", RECIPE.replace("8333", str(gateway_port)), re.DOTALL)
@@ -65,7 +67,7 @@ def test_rclone_in_front(openbao, site, in_folder, tmp_path, protocol):
         for taken_by in ("", "", "nas"):
             if taken_by:
                 in_folder.path.rename(tmp_path / "away")
-            time.sleep(1)  # SFTP has whole seconds, which would not order two backups
+            time.sleep(1)  # SFTP times are whole seconds, so a tie could not be ordered
             ended = site.backup("bao")
             assert ended.code == 0, ended.err
             key, failed = ended.json["key"], [each["name"] for each in ended.json["failedTargets"]]

@@ -1,4 +1,4 @@
-"""The token that a person's `bao login` gave to a token helper is used by this program, too."""
+"""bao-backup uses the token that a user's `bao login` stored with a token helper."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.servers.program import Site
 
 pytestmark = pytest.mark.servers
 
-#: Keeps the token in a file beside itself.
+#: A token helper that keeps the token in a file next to the script.
 KEEPER = """#!/bin/sh
 case "$1" in
   get) cat "$0.kept" 2>/dev/null || true ;;
@@ -24,8 +24,10 @@ esac
 
 
 @every_server
-def test_one_login_for_both(openbao: RaftCluster, site: Site, tmp_path: Path) -> None:
-    """The server's own command reads the same file, and stores its token with the same program."""
+def test_backup_uses_the_token_that_bao_login_stored_with_a_token_helper(
+    openbao: RaftCluster, site: Site, tmp_path: Path
+) -> None:
+    """The server's own CLI and bao-backup read the same configuration file, and call the same helper."""
     home, target = tmp_path / "home", tmp_path / "target"
     home.mkdir()
     target.mkdir()

@@ -1,6 +1,6 @@
-"""Every command that reads a backup, in every situation: its exit code, its record, and what retention does.
+"""The exit code, attestation and effect on retention of each command that reads a backup, by situation.
 
-The bucket holds an older whole backup, and the newest one, which the command reads through a faulty proxy.
+The bucket holds an older, intact backup, and the newest one, which the command reads through a faulty proxy.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from bao_backup.core.catalog.names import attestation_key, parse_attestation_key
 __all__ = ["command", "server", "world"]
 pytestmark = pytest.mark.servers
 
-#: Uncompressed, as OpenBao sends it since 2.6: a wrong bit then passes gzip, and reaches the records.
+#: Uncompressed, as OpenBao sends it since 2.6, so that a flipped bit passes gzip and reaches the records.
 BODY = gzip.compress(gzip.decompress(GENUINE.read_bytes()), 0, mtime=0)
 LONG_AGO = datetime(2020, 1, 1, tzinfo=UTC)
 KEYS = "--unseal-keys keys"
@@ -56,7 +56,7 @@ WITH_KEYS = [name for name, line in LINES.items() if KEYS in line]
 
 
 class Expected(NamedTuple):
-    """How a command ends, and the kind of statement that it leaves beside the newest backup."""
+    """A command's exit code, and the kind of attestation that it writes for the newest backup."""
 
     code: int
     recorded: str = ""
@@ -71,17 +71,17 @@ GOOD = {
 
 
 def for_all(expected: Expected) -> dict[str, Expected]:
-    """The same for each command. `diff` compares receipts, and reads neither backup."""
+    """Expect the same of every command except `diff`, which compares receipts and reads no snapshot."""
     return {**dict.fromkeys(LINES, expected), "diff": Expected(0)}
 
 
 TABLE = {
     "whole": GOOD,
     "damaged": for_all(Expected(6, "damaged")),
-    # `secrets get` stops at the secret, whose own authentication is right.
+    # `secrets get` stops reading at the secret, whose own authentication succeeds.
     "damaged at its end": {**for_all(Expected(6, "damaged")), "secrets get": Expected(0)},
     "damaged, no right to write": for_all(Expected(6)),
-    # A scrub names an archived backup, and goes on with the others.
+    # A scrub reports an archived backup, and continues with the others.
     "archived": {**for_all(Expected(5)), "scrub": Expected(0)},
     "no right to read": dict.fromkeys(["verify", "scrub"], Expected(5)),
     "changed by the network": for_all(Expected(5)),
@@ -104,9 +104,9 @@ class Scene:
     line: str
 
     def set_up(self, situation: str) -> None:
-        """Make the situation real."""
+        """Create the situation, by changing the backup, the proxy's faults or the command line."""
         if situation.startswith("damaged"):
-            # In the keyring, if there is one: there it looks like a wrong key.
+            # Flip a bit in the keyring if there is one, because there the damage looks like a wrong key.
             keyring = dict(records_of(BODY))[b"core/keyring"]
             place = self.body.find(keyring) + 30 if keyring in self.body else len(self.body) // 2
             place = len(self.body) - 5 if situation == "damaged at its end" else place
@@ -135,25 +135,25 @@ class Scene:
 
 
 def refusal(call: Call, code: str, suffix: str) -> CallFault:
-    """The store refuses each such call."""
+    """Return a fault that answers 403 to every such call for keys with this suffix."""
     return CallFault(CallFaultKind.ANSWER, call, times=None, status=403, code=code, suffix=suffix)
 
 
 def flip(reading: int, key: str) -> CallFault:
-    """A wrong bit near the beginning, at another place in each reading."""
+    """Return a fault that flips a bit near the start, at a different offset for each read."""
     return CallFault(CallFaultKind.FLIP, Call.GET, nth=reading, at=reading / 500, suffix=key)
 
 
 @pytest.fixture(scope="module")
 def proxy(_minio_for_all: Minio) -> Iterator[FaultyProxy]:
-    """The way to the store."""
+    """A proxy in front of MinIO that can inject faults."""
     with FaultyProxy(_minio_for_all.url) as proxy:
         yield proxy
 
 
 @pytest.fixture
 def run(command: Command, proxy: FaultyProxy, bucket: str, monkeypatch: pytest.MonkeyPatch) -> Command:
-    """Runs a command line on the bucket."""
+    """Return a function that runs a command line on the bucket, through the proxy."""
     proxy.set()
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", ROOT.access_key)
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", ROOT.secret_key)
@@ -170,10 +170,14 @@ def run(command: Command, proxy: FaultyProxy, bucket: str, monkeypatch: pytest.M
 @pytest.mark.parametrize(
     ("situation", "name"), [(situation, name) for situation, row in TABLE.items() for name in row]
 )
-def test_verdict(
+def test_commands_mark_a_backup_damaged_only_for_real_damage_not_other_failures(
     request: pytest.FixtureRequest, run: Command, world: World, minio: Minio, situation: str, name: str
 ) -> None:
-    """Only damage is recorded, or warned of; and only its record makes retention keep the older backup."""
+    """`TABLE` gives the exit code and attestation for each command and situation.
+
+    Only damage causes a warning against the backup, and only the `damaged` mark makes `latest` and retention
+    keep the older backup. A command that may not write the mark prints a `verify` command that does.
+    """
     bucket, proxy, monkeypatch, command = map(
         request.getfixturevalue, ("bucket", "proxy", "monkeypatch", "command")
     )
@@ -185,7 +189,7 @@ def test_verdict(
     old, new = world.add(0, body=body), world.add(1, body=body)
     for key in world.files():
         minio.root.put(bucket, key, (world.target / key).read_bytes())
-    if name == "scrub":  # it is due, since it was last read long ago
+    if name == "scrub":  # the backup is due, since it was last verified long ago
         minio.root.put(bucket, attestation_key(new, "verified", LONG_AGO), b"{}")
     scene = Scene(partial(minio.root.put, bucket), proxy, monkeypatch, new, body, line)
     scene.set_up(situation)

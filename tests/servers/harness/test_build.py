@@ -1,4 +1,4 @@
-"""How the harness builds servers, with a small Go program in the place of one."""
+"""Tests of how the harness builds servers, with small programs standing in for them."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.servers
 
 @pytest.fixture(autouse=True)
 def cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A separate cache for this test, set by the environment; a Go from a wheel is shared."""
+    """A separate cache for this test, set in the environment. A Go installed from a wheel is shared."""
     wheel = build.cache_folder().parent / "go-wheel"
     folder = tmp_path / "cache" / "bin"
     folder.mkdir(parents=True)
@@ -32,7 +32,7 @@ def cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.fixture
 def hello(tmp_path: Path) -> build.Target:
-    """A program that prints hello."""
+    """The build target of a Go program that prints hello."""
     module = tmp_path / "module"
     module.mkdir()
     (module / "go.mod").write_text("module hello\n\ngo 1.26.0\n")
@@ -41,8 +41,7 @@ def hello(tmp_path: Path) -> build.Target:
     return build.Target("hello", str(module), ".")
 
 
-def test_build(hello: build.Target, cache: Path) -> None:
-    """A missing binary is built once, and not again while its pins are the same."""
+def test_a_missing_go_binary_is_built_once_and_then_up_to_date(hello: build.Target, cache: Path) -> None:
     messages: list[str] = []
     build.build([hello], messages.append)
     assert subprocess.run([cache / "hello"], capture_output=True, check=True).stderr == b"hello\n"
@@ -51,16 +50,16 @@ def test_build(hello: build.Target, cache: Path) -> None:
     assert messages[-1] == "hello: up to date"
 
 
-def test_out_of_date(hello: build.Target) -> None:
-    """A binary whose pins changed is out of date."""
+def test_a_binary_is_out_of_date_after_its_go_sum_changes(hello: build.Target) -> None:
     build.build([hello], lambda _: None)
     assert build.ready(hello)
     Path(hello.module, "go.sum").write_text("\n")
     assert build.ready(hello) is None
 
 
-def test_failure(hello: build.Target, cache: Path) -> None:
-    """A failure shows the end of the log and leaves no binary; the others are still built."""
+def test_a_failed_build_raises_with_the_compiler_error_and_builds_the_others(
+    hello: build.Target, cache: Path
+) -> None:
     broken = Path(hello.module).with_name("broken")
     broken.mkdir()
     (broken / "go.mod").write_text("module broken\n\ngo 1.26.0\n")
@@ -72,8 +71,7 @@ def test_failure(hello: build.Target, cache: Path) -> None:
     assert (cache / "hello").exists()
 
 
-def test_one_at_a_time(hello: build.Target) -> None:
-    """Two parallel runs build once: the second waits for the first."""
+def test_of_two_parallel_builds_one_builds_and_the_other_waits(hello: build.Target) -> None:
     messages: list[str] = []
     runs = [threading.Thread(target=build.build, args=[[hello], messages.append]) for _ in range(2)]
     for run in runs:
@@ -84,8 +82,10 @@ def test_one_at_a_time(hello: build.Target) -> None:
     assert "another build is under way: waiting for it" in messages
 
 
-def test_npm_package(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A package is installed from its lock file, once; without npm the error says what is missing."""
+def test_an_npm_package_is_installed_once_per_lock_file_and_missing_npm_is_named(
+    tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Without npm, the error gives the `apt-get` command that installs it."""
     folder = tmp_path / "hello"
     folder.mkdir()
     about = {"name": "hello", "version": "1.0.0"}
@@ -107,8 +107,9 @@ def test_npm_package(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatc
         build.build([hello], messages.append)
 
 
-def test_wheel(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A wheel's program is unpacked, once; a wheel with another hash is refused."""
+def test_a_wheels_program_is_unpacked_once_and_a_wrong_hash_is_refused(
+    tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     file = tmp_path / "wheels" / "hello-1.0-py3-none-any.whl"
     file.parent.mkdir()
     with zipfile.ZipFile(file, "w") as archive:
@@ -132,8 +133,7 @@ def test_wheel(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch) -> 
     assert not list(cache.glob(".wheel-*"))
 
 
-def test_unknown_name(capsys: pytest.CaptureFixture[str]) -> None:
-    """An unknown name is refused, with the list of valid ones."""
+def test_an_unknown_build_target_exits_and_lists_the_valid_names(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         build.main(["nothing"])
     assert "there are programs, bao-" in capsys.readouterr().err

@@ -1,4 +1,4 @@
-"""The Vault and OpenBao clusters of the harness."""
+"""Tests of the harness's Vault and OpenBao clusters."""
 
 from __future__ import annotations
 
@@ -33,24 +33,22 @@ SNAPSHOT = "sys/storage/raft/snapshot"
 
 
 def log_in(cluster: RaftCluster, path: str, body: dict[str, str]) -> str:
-    """Log in by a method; return the token."""
+    """Log in at this auth path, and return the token."""
     token: str = cluster.call_api("PUT", f"auth/{path}", body, token="")["auth"]["client_token"]
     return token
 
 
 def status_of_snapshot(cluster: RaftCluster, token: str) -> int:
-    """The status that the snapshot call answers to this token."""
+    """Return the HTTP status of a snapshot request with this token."""
     return cluster.leader().request("GET", SNAPSHOT, token=token).status
 
 
-def test_three_nodes(openbao_cluster: RaftCluster) -> None:
-    """Three nodes vote, and one of them leads."""
+def test_a_three_node_cluster_has_three_voters_and_one_leader(openbao_cluster: RaftCluster) -> None:
     assert openbao_cluster.voters() == 3
     assert sorted(node.health() or 0 for node in openbao_cluster.nodes) == [ACTIVE, STANDBY, STANDBY]
 
 
-def test_failover(openbao_cluster: RaftCluster) -> None:
-    """Another node leads after the leader was killed, and the killed one returns as a standby."""
+def test_a_killed_leader_is_replaced_and_rejoins_as_a_standby(openbao_cluster: RaftCluster) -> None:
     openbao_cluster.write_secret("kept", {"value": "1"})
     old = openbao_cluster.leader()
     openbao_cluster.kill(old)
@@ -62,14 +60,14 @@ def test_failover(openbao_cluster: RaftCluster) -> None:
 
 
 @every_server
-def test_a_settled_cluster_can_lose_any_standby(openbao_cluster: RaftCluster) -> None:
-    """The leader stays, although only a node that has just come back gives it the quorum."""
+def test_after_settle_the_leader_survives_the_loss_of_the_other_standby(openbao_cluster: RaftCluster) -> None:
+    """The quorum then depends on the standby that `settle` has just revived, so that must have caught up."""
     leader = openbao_cluster.leader()
     gone, other = openbao_cluster.standbys()
     openbao_cluster.kill(gone)
     openbao_cluster.write_secret("missed", {"value": "1"})
     missed = leader.applied_index()
-    time.sleep(3)  # the leader's pause between two tries grows to seconds
+    time.sleep(3)  # the leader's backoff between retries grows to seconds
     openbao_cluster.settle()
     assert gone.applied_index() > missed
     openbao_cluster.kill(other)
@@ -77,8 +75,7 @@ def test_a_settled_cluster_can_lose_any_standby(openbao_cluster: RaftCluster) ->
     assert openbao_cluster.leader() is leader
 
 
-def test_seal(openbao_cluster: RaftCluster) -> None:
-    """Sealed nodes report it, and are unsealed again."""
+def test_sealed_nodes_report_sealed_and_heal_unseals_them(openbao_cluster: RaftCluster) -> None:
     standby = openbao_cluster.standbys()[0]
     openbao_cluster.seal(standby)
     assert standby.health() == SEALED
@@ -88,8 +85,8 @@ def test_seal(openbao_cluster: RaftCluster) -> None:
     assert all(node.unsealed for node in openbao_cluster.nodes)
 
 
-def test_leader_dies_in_mid_stream(openbao_cluster: RaftCluster) -> None:
-    """A stalled snapshot breaks off when the leader is killed, since most of it is with the leader."""
+def test_a_stalled_snapshot_stream_breaks_when_the_leader_is_killed(openbao_cluster: RaftCluster) -> None:
+    """Most of the snapshot has not left the leader at that point."""
     openbao_cluster.fill(6 << 20)
     leader = openbao_cluster.leader()
     with TcpProxy(leader.url) as proxy:
@@ -108,16 +105,18 @@ def test_leader_dies_in_mid_stream(openbao_cluster: RaftCluster) -> None:
     assert openbao_cluster.wait_for_leader() is not leader
 
 
-def test_step_down(openbao_cluster: RaftCluster) -> None:
-    """A leader that steps down becomes a standby, and another one leads."""
+def test_a_leader_that_steps_down_becomes_a_standby_and_another_node_leads(
+    openbao_cluster: RaftCluster,
+) -> None:
     old = openbao_cluster.leader()
     openbao_cluster.step_down()
     wait_until("the leader to be a standby", old.health, equals=STANDBY, seconds=10)
     assert openbao_cluster.wait_for_leader() is not old
 
 
-def test_restore(openbao: RaftCluster, tmp_path: Path) -> None:
-    """A snapshot brings a secret back to its own server."""
+def test_restoring_a_snapshot_on_its_own_server_brings_back_the_old_secret(
+    openbao: RaftCluster, tmp_path: Path
+) -> None:
     openbao.write_secret("restored", {"value": "before"})
     (tmp_path / "a.snap").write_bytes(
         openbao.leader().request("GET", SNAPSHOT, token=openbao.root_token).body
@@ -127,8 +126,9 @@ def test_restore(openbao: RaftCluster, tmp_path: Path) -> None:
     assert openbao.read_secret("restored") == {"value": "before"}
 
 
-def test_restore_elsewhere(openbao: RaftCluster, server_binary: Path, tmp_path: Path) -> None:
-    """A snapshot brings a secret to a fresh server."""
+def test_restoring_a_snapshot_on_a_fresh_server_brings_the_secret_along(
+    openbao: RaftCluster, server_binary: Path, tmp_path: Path
+) -> None:
     openbao.write_secret("moved", {"value": "1"})
     (tmp_path / "a.snap").write_bytes(
         openbao.leader().request("GET", SNAPSHOT, token=openbao.root_token).body
@@ -139,8 +139,7 @@ def test_restore_elsewhere(openbao: RaftCluster, server_binary: Path, tmp_path: 
         assert fresh.read_secret("moved") == {"value": "1"}
 
 
-def test_logins(openbao: RaftCluster) -> None:
-    """Each login method gives a token for snapshots and for nothing else."""
+def test_each_login_helper_gives_a_token_that_reads_snapshots_but_no_secrets(openbao: RaftCluster) -> None:
     policies = [allow_snapshots(openbao)]
     role = enable_approle(openbao, policies)
     enable_userpass(openbao, policies, name="backup", password="a password")
@@ -166,8 +165,9 @@ def test_logins(openbao: RaftCluster) -> None:
     ("audience", "subject", "seconds"),
     [("another", SUBJECT, 600), (AUDIENCE, "another", 600), (AUDIENCE, SUBJECT, -600)],
 )
-def test_wrong_token(openbao: RaftCluster, audience: str, subject: str, seconds: int) -> None:
-    """A JSON web token of another audience, of another subject or of the past is refused."""
+def test_a_jwt_with_a_wrong_audience_or_subject_or_past_expiry_is_refused(
+    openbao: RaftCluster, audience: str, subject: str, seconds: int
+) -> None:
     issuer = TokenIssuer()
     enable_jwt(openbao, [allow_snapshots(openbao)], issuer, mount="jwt-strict")
     right = {"role": "backup", "jwt": issuer.issue()}
@@ -176,16 +176,15 @@ def test_wrong_token(openbao: RaftCluster, audience: str, subject: str, seconds:
     assert openbao.leader().request("PUT", "auth/jwt-strict/login", body).status in (400, 403)
 
 
-def test_plain_http(server_binary: Path, tmp_path: Path) -> None:
-    """It serves plain HTTP if it is configured."""
+def test_a_cluster_without_tls_serves_plain_http(server_binary: Path, tmp_path: Path) -> None:
     with RaftCluster(tmp_path, server_binary, tls=False) as cluster:
         assert cluster.addresses[0].startswith("http://")
         assert cluster.ca_file is None
         assert cluster.leader().health() == ACTIVE
 
 
-def test_a_node_keeps_its_certificate_beside_another_cluster(openbao, authority, tmp_path):
-    """The other cluster has the same authority, and a node of the same name with fewer hosts."""
+def test_a_restarted_node_keeps_its_certificate_while_another_cluster_exists(openbao, authority, tmp_path):
+    """The other cluster shares the CA, and has a node of the same name with fewer host names."""
     with empty_servers(tmp_path, OPENBAO, authority, retry_join=False):
         openbao.rest()
         openbao.heal()
@@ -201,7 +200,7 @@ def test_a_node_keeps_its_certificate_beside_another_cluster(openbao, authority,
 def test_openbao_with_retry_join_has_at_least_two_threads(
     authority, tmp_path, monkeypatch, inherited, threads
 ):
-    """Go's scheduler reports its own number. A benchmark on a larger machine keeps all its threads."""
+    """Go's scheduler trace gives the number. A higher GOMAXPROCS, as in a benchmark, is kept."""
     monkeypatch.setenv("GOMAXPROCS", str(inherited))
     monkeypatch.setenv("GODEBUG", "schedtrace=100")
     with empty_servers(tmp_path, OPENBAO, authority, count=2) as cluster:

@@ -1,4 +1,4 @@
-"""Only Vault's autopilot deadlock is retried, and only once."""
+"""A failed test is retried only if Vault's autopilot deadlocked, and only once."""
 
 import re
 
@@ -6,7 +6,7 @@ import pytest
 from tests.harness.openbao.deadlock import is_deadlocked
 from tests.project.nested import run_pytest
 
-#: With a round of autopilot every 10 microseconds, most restores hang.
+#: With an autopilot round every 10 microseconds, most restores hang.
 TESTS = """
 import pytest
 from tests.harness.openbao.cluster import RaftCluster
@@ -53,7 +53,7 @@ def test_other(attempt, tmp_path):
     with RaftCluster(tmp_path, program(VAULT), tls=False):
         assert attempt == 2
 """
-#: From a dump of Vault 2.0.1, without arguments and source lines.
+#: From a goroutine dump of Vault 2.0.1, without arguments and source lines.
 STOP = """goroutine 917 [chan receive]:
 github.com/hashicorp/vault/physical/raft.(*RaftBackend).StopAutopilot()
 github.com/hashicorp/vault/vault.(*Core).stopRaftActiveNode()"""
@@ -65,8 +65,8 @@ github.com/hashicorp/vault/physical/raft.(*RaftBackend).startFollowerHeartbeatTr
 
 
 @pytest.mark.servers
-def test_a_real_deadlock_is_retried_once_and_nothing_else_is(tmp_path):
-    """The summary names each retry."""
+def test_a_test_hit_by_vaults_deadlock_is_retried_once_and_other_failures_are_not(tmp_path):
+    """Pytest's summary names each retried test."""
     done = run_pytest(tmp_path, {"test_a.py": TESTS}, "-s", "-rf", "--tb=line", f"--basetemp={tmp_path}/run")
     attempts = re.findall(r"ATTEMPT test_(\w+)", done.stdout)
     assert attempts == ["once", "once", "always", "always", "other"], done.stdout
@@ -74,8 +74,8 @@ def test_a_real_deadlock_is_retried_once_and_nothing_else_is(tmp_path):
     assert re.findall(r"^FAILED .*::test_(\w+)", done.stdout, re.MULTILINE) == ["always", "other"]
 
 
-def test_a_slow_stop_is_no_deadlock():
-    """Each side must wait for the other."""
+def test_a_goroutine_dump_is_a_deadlock_only_if_stop_and_autopilot_both_wait():
+    """A stop that is merely slow must not count as a deadlock."""
     assert is_deadlocked(f"{TRACKER}\n\n{ROUND}\n\n{STOP}")
     assert not is_deadlocked(f"{TRACKER}\n\n{ROUND.replace('sync.RWMutex.RLock', 'runnable')}\n\n{STOP}")
     assert not is_deadlocked(f"{TRACKER}\n\n{ROUND}")

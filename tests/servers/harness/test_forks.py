@@ -1,4 +1,4 @@
-"""A forked program cannot be told from one that was started."""
+"""A program that the harness forks behaves like one that is started as a new process."""
 
 import json
 import os
@@ -28,7 +28,7 @@ VARIABLES = {"LANG": "C.UTF-8", "TZ": "Asia/Tokyo", "OWN": "ü"}
 
 
 def both(words, folder):
-    """The forked run and the started one."""
+    """Run the command both forked and as a new process, and return both results."""
     command, given = [sys.executable, *map(str, words)], {"env": VARIABLES, "cwd": folder}
     started = subprocess.run(
         command, input="typed", capture_output=True, text=True, start_new_session=True, check=False, **given
@@ -41,38 +41,34 @@ def both(words, folder):
     ("end", "code"),
     [("", 0), ("sys.exit(5)", 5), ("sys.exit()", 0), ("os.kill(os.getpid(), signal.SIGTERM)", -15)],
 )
-def test_a_script(tmp_path, end, code):
-    """It sees the same process, and ends in the same way."""
+def test_a_forked_script_has_the_same_process_state_and_exit_as_a_started_one(tmp_path, end, code):
     (tmp_path / "script.py").write_text(f"{REPORT}\nsys.stderr.flush()\n{end}")
     forked, started = both([tmp_path / "script.py", "a word"], tmp_path)
     assert (forked.returncode, started.returncode, forked.stdout) == (code, code, started.stdout)
     assert json.loads(forked.stderr) == json.loads(started.stderr)
 
 
-def test_a_defect_has_its_traceback(tmp_path):
-    """Tests look for it in logs."""
+def test_an_uncaught_exception_in_a_forked_script_is_printed_and_exits_1(tmp_path):
+    """Tests search logs for tracebacks."""
     (tmp_path / "script.py").write_text("1 / 0")
     for done in both([tmp_path / "script.py"], tmp_path):
         assert (done.returncode, done.stderr.splitlines()[-1]) == (1, "ZeroDivisionError: division by zero")
 
 
 @pytest.mark.parametrize("line", ["--version", "list --help", "nonsense", "status --kubeconfig none"])
-def test_the_program(tmp_path, line):
-    """The same output and exit code."""
+def test_forked_bao_backup_has_the_same_output_and_exit_code_as_a_started_one(tmp_path, line):
     forked, started = both(["-m", "bao_backup", *line.split()], tmp_path)
     assert vars(forked) == vars(started)
 
 
-def test_a_time_limit(tmp_path):
-    """A program that hangs does not hang its test."""
+def test_a_forked_program_that_hangs_raises_timeout_expired(tmp_path):
     (tmp_path / "script.py").write_text(FOREVER)
     with pytest.raises(subprocess.TimeoutExpired):
         forks.run([sys.executable, tmp_path / "script.py"], timeout=0.2)
 
 
 @pytest.mark.system
-def test_it_ends_with_the_tests(tmp_path):
-    """Even when they are killed."""
+def test_a_forked_program_exits_when_the_test_process_is_killed(tmp_path):
     (tmp_path / "script.py").write_text(FOREVER)
     code = f"""
 import sys, time
@@ -98,8 +94,8 @@ time.sleep(600)
         "bao-backup check --config <(echo 'kind: [')",
     ],
 )
-def test_a_pasted_command(tmp_path, line):
-    """The same output, exit code and files."""
+def test_a_shell_command_behaves_the_same_with_forked_and_installed_bao_backup(tmp_path, line):
+    """Output, exit code and file modes are compared."""
     ends = []
     for path in (forks.path_for_shells(), forks.INSTALLED):
         shutil.rmtree(tmp_path / "sub", ignore_errors=True)

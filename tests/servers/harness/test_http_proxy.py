@@ -1,4 +1,4 @@
-"""The HTTP proxy of the harness, with real servers behind it: each fault does what it says."""
+"""Tests of each fault of the harness's HTTP proxy, with real servers behind it."""
 
 from __future__ import annotations
 
@@ -46,30 +46,32 @@ BODY = bytes(range(256)) * 4_000
         ("POST", "/v1/auth/token/revoke-self", Call.REVOKE),
     ],
 )
-def test_classify(method: str, target: str, call: Call) -> None:
-    """Each call is known by its method, path and query."""
+def test_s3_and_vault_requests_are_classified_by_method_path_and_query(
+    method: str, target: str, call: Call
+) -> None:
     assert classify(method, target) is call
 
 
-# --- before a store ----------------------------------------------------------------------------
+# --- in front of a store -----------------------------------------------------------------------
 
 
 @pytest.fixture
 def store_proxy(minio: Minio) -> Iterator[FaultyProxy]:
-    """A proxy before MinIO."""
+    """A proxy in front of MinIO."""
     with FaultyProxy(minio.url) as proxy:
         yield proxy
 
 
 @pytest.fixture
 def store(store_proxy: FaultyProxy, minio: Minio) -> S3:
-    """MinIO as a client behind the proxy sees it."""
+    """An S3 client that reaches MinIO through the proxy."""
     return S3(store_proxy.url, minio.root.keys)
 
 
 @pytest.mark.servers
-def test_store_passes(store: S3, store_proxy: FaultyProxy, bucket: str) -> None:
-    """Without faults all signed calls pass, and are recorded."""
+def test_without_faults_signed_s3_requests_pass_and_are_recorded(
+    store: S3, store_proxy: FaultyProxy, bucket: str
+) -> None:
     store.put(bucket, "key", BODY)
     assert store.get(bucket, "key") == BODY
     assert store.keys_in(bucket) == ["key"]
@@ -83,8 +85,9 @@ def test_store_passes(store: S3, store_proxy: FaultyProxy, bucket: str) -> None:
 
 @pytest.mark.servers
 @pytest.mark.parametrize("status", [403, 500, 503])
-def test_answer(store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str, status: int) -> None:
-    """The proxy answers the n-th call of a kind, and the store does not receive it."""
+def test_an_answer_fault_fails_the_nth_put_without_forwarding_it(
+    store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str, status: int
+) -> None:
     store_proxy.set(CallFault(CallFaultKind.ANSWER, Call.PUT, nth=2, status=status, code="Spoiled"))
     answers = [store.request("PUT", f"/{bucket}/{name}", body=b"x") for name in "abc"]
     assert [answer.status for answer in answers] == [200, status, 200]
@@ -94,8 +97,9 @@ def test_answer(store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str, 
 
 
 @pytest.mark.servers
-def test_answer_always(store: S3, store_proxy: FaultyProxy, bucket: str) -> None:
-    """A fault without an end applies to all calls of its kind, until faults are replaced."""
+def test_a_fault_without_a_count_hits_every_matching_request_until_cleared(
+    store: S3, store_proxy: FaultyProxy, bucket: str
+) -> None:
     store_proxy.set(CallFault(CallFaultKind.ANSWER, Call.HEAD, times=None, status=503))
     assert [store.request("HEAD", f"/{bucket}/key").status for _ in range(3)] == [503] * 3
     assert store.keys_in(bucket) == []
@@ -104,8 +108,9 @@ def test_answer_always(store: S3, store_proxy: FaultyProxy, bucket: str) -> None
 
 
 @pytest.mark.servers
-def test_drop(store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str) -> None:
-    """An upload that is dropped in its middle breaks the connection, and stores nothing."""
+def test_a_drop_fault_breaks_the_connection_mid_upload_and_stores_nothing(
+    store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str
+) -> None:
     store_proxy.set(CallFault(CallFaultKind.DROP, Call.PUT, at=0.3))
     with pytest.raises(HarnessError) as failure:
         store.put(bucket, "key", BODY)
@@ -114,8 +119,9 @@ def test_drop(store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str) ->
 
 
 @pytest.mark.servers
-def test_lose(store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str) -> None:
-    """The answer is lost after the store has acted."""
+def test_a_lose_fault_stores_the_object_but_loses_the_response(
+    store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str
+) -> None:
     store_proxy.set(CallFault(CallFaultKind.LOSE, Call.PUT))
     with pytest.raises(HarnessError) as failure:
         store.put(bucket, "key", BODY)
@@ -124,8 +130,9 @@ def test_lose(store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str) ->
 
 
 @pytest.mark.servers
-def test_hold(store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str) -> None:
-    """A call that is held reaches the store when it is released, not before."""
+def test_a_held_request_reaches_the_store_only_after_its_release(
+    store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str
+) -> None:
     store_proxy.set(CallFault(CallFaultKind.HOLD, Call.PUT))
     with ThreadPoolExecutor(1) as pool:
         upload = pool.submit(store.put, bucket, "key", BODY)
@@ -137,8 +144,7 @@ def test_hold(store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str) ->
 
 
 @pytest.mark.servers
-def test_delay(store: S3, store_proxy: FaultyProxy, bucket: str) -> None:
-    """A delayed call takes longer, and succeeds."""
+def test_a_delayed_request_succeeds_after_the_delay(store: S3, store_proxy: FaultyProxy, bucket: str) -> None:
     store_proxy.set(CallFault(CallFaultKind.DELAY, Call.PUT, seconds=0.5))
     started = time.monotonic()
     store.put(bucket, "key", BODY)
@@ -146,16 +152,18 @@ def test_delay(store: S3, store_proxy: FaultyProxy, bucket: str) -> None:
 
 
 @pytest.mark.servers
-def test_short_object(store: S3, store_proxy: FaultyProxy, bucket: str) -> None:
-    """An object may seem to be shorter than it is."""
+def test_an_end_early_fault_returns_a_truncated_object_without_an_error(
+    store: S3, store_proxy: FaultyProxy, bucket: str
+) -> None:
     store.put(bucket, "key", BODY)
     store_proxy.set(CallFault(CallFaultKind.END_EARLY, Call.GET, at=0.25))
     assert store.get(bucket, "key") == BODY[: len(BODY) // 4]
 
 
 @pytest.mark.servers
-def test_store_dies(minio: Minio, bucket: str) -> None:
-    """A store that stopped behind the proxy is also gone for its clients."""
+def test_requests_through_the_proxy_fail_while_the_store_is_down_and_then_recover(
+    minio: Minio, bucket: str
+) -> None:
     with FaultyProxy(minio.url) as proxy:
         store = S3(proxy.url, minio.root.keys)
         store.put(bucket, "key", b"x")
@@ -166,21 +174,21 @@ def test_store_dies(minio: Minio, bucket: str) -> None:
         assert store.get(bucket, "key") == b"x"
 
 
-# --- before a server ---------------------------------------------------------------------------
+# --- in front of a server ----------------------------------------------------------------------
 
 
 @pytest.fixture
 def vault_proxy(openbao: RaftCluster, authority: Authority) -> Iterator[FaultyProxy]:
-    """A proxy before Vault, with TLS on both sides."""
+    """A proxy in front of the server, with TLS on both sides."""
     with FaultyProxy(openbao.leader().url, authority) as proxy:
         yield proxy
 
 
 class Received:
-    """The data that a client receives of a snapshot, and how it ends."""
+    """Downloads a snapshot through the proxy, and records the data and any error."""
 
     def __init__(self, proxy: FaultyProxy, openbao: RaftCluster, silence: float = client.TIMEOUT) -> None:
-        """`silence`: how long it waits for more of the body."""
+        """Download the snapshot. `silence` is the timeout in seconds for each further piece of the body."""
         self.body = bytearray()
         self.error: Exception | None = None
         connection = client.connect(proxy.url, openbao.leader().context)
@@ -201,15 +209,17 @@ class Received:
 
 
 def is_whole(body: bytearray) -> bool:
-    """Whether this is gzip to its end, with nothing after it."""
+    """Return whether the data is a complete gzip stream with nothing after it."""
     reader = zlib.decompressobj(31)
     reader.decompress(body)
     return reader.eof and not reader.unused_data
 
 
 @pytest.mark.servers
-def test_snapshot_passes(vault_proxy: FaultyProxy, openbao: RaftCluster) -> None:
-    """Without faults a snapshot passes over TLS, in chunks and without a length, as Vault sends it."""
+def test_without_faults_a_snapshot_passes_complete_and_chunked_over_tls(
+    vault_proxy: FaultyProxy, openbao: RaftCluster
+) -> None:
+    """Vault sends a snapshot in chunks and without a length, and the proxy must keep it that way."""
     received = Received(vault_proxy, openbao)
     assert received.error is None
     assert (received.status, received.chunked) == (200, True)
@@ -222,20 +232,20 @@ def test_snapshot_passes(vault_proxy: FaultyProxy, openbao: RaftCluster) -> None
 @pytest.mark.parametrize(
     ("kind", "error"),
     [
-        # Where Python reads TLS, a reset may look like an end, if a record is not whole.
+        # Python's TLS layer may report a reset as an end of stream if the last record is incomplete.
         (CallFaultKind.RESET, (ConnectionResetError, IncompleteRead)),
         (CallFaultKind.CLOSE, IncompleteRead),
         (CallFaultKind.END_EARLY, None),
     ],
 )
-def test_cut(
+def test_reset_close_and_end_early_faults_cut_a_snapshot_at_the_given_fraction(
     vault_proxy: FaultyProxy,
     openbao: RaftCluster,
     at: float,
     kind: CallFaultKind,
     error: type[Exception] | tuple[type[Exception], ...] | None,
 ) -> None:
-    """A snapshot is cut at a fraction of its bytes, by a reset or an orderly end of connection or body."""
+    """A reset or a closed connection raises an error in the client, but an early end of the body does not."""
     vault_proxy.set(CallFault(kind, Call.SNAPSHOT, at=at))
     received = Received(vault_proxy, openbao)
     assert vault_proxy.reached.is_set()
@@ -243,14 +253,15 @@ def test_cut(
     expected = int(vault_proxy.round.length * at)
     assert not is_whole(received.body)
     assert len(received.body) <= expected
-    if kind is not CallFaultKind.RESET:  # a reset throws away what the client has not read yet
+    if kind is not CallFaultKind.RESET:  # a reset discards what the client has not read yet
         assert len(received.body) == expected
     assert Received(vault_proxy, openbao).error is None
 
 
 @pytest.mark.servers
-def test_stall(vault_proxy: FaultyProxy, openbao: RaftCluster) -> None:
-    """A stalled snapshot sends nothing until the client gives up."""
+def test_a_stall_fault_stops_a_snapshot_midway_until_the_client_times_out(
+    vault_proxy: FaultyProxy, openbao: RaftCluster
+) -> None:
     vault_proxy.set(CallFault(CallFaultKind.STALL, Call.SNAPSHOT, at=0.5))
     received = Received(vault_proxy, openbao, silence=0.5)
     assert isinstance(received.error, TimeoutError)
@@ -258,8 +269,9 @@ def test_stall(vault_proxy: FaultyProxy, openbao: RaftCluster) -> None:
 
 
 @pytest.mark.servers
-def test_stall_released(vault_proxy: FaultyProxy, openbao: RaftCluster) -> None:
-    """A stalled snapshot continues after its release."""
+def test_a_stalled_snapshot_completes_after_its_release(
+    vault_proxy: FaultyProxy, openbao: RaftCluster
+) -> None:
     vault_proxy.set(CallFault(CallFaultKind.STALL, Call.SNAPSHOT, at=0.5))
     threading.Timer(0.3, vault_proxy.release).start()
     received = Received(vault_proxy, openbao)
@@ -268,8 +280,9 @@ def test_stall_released(vault_proxy: FaultyProxy, openbao: RaftCluster) -> None:
 
 
 @pytest.mark.servers
-def test_flip(store: S3, store_proxy: FaultyProxy, bucket: str) -> None:
-    """A flip changes one bit of one byte, and nothing else."""
+def test_a_flip_fault_changes_exactly_one_bit_at_the_given_position(
+    store: S3, store_proxy: FaultyProxy, bucket: str
+) -> None:
     store.put(bucket, "key", BODY)
     for at, place in ((0.0, 0), (0.5, len(BODY) // 2), (1.0, len(BODY) - 1)):
         store_proxy.set(CallFault(CallFaultKind.FLIP, Call.GET, at=at))
@@ -279,8 +292,9 @@ def test_flip(store: S3, store_proxy: FaultyProxy, bucket: str) -> None:
 
 
 @pytest.mark.servers
-def test_login_refused(vault_proxy: FaultyProxy, openbao: RaftCluster) -> None:
-    """A refusal before Vault has the shape of Vault's own."""
+def test_an_injected_error_for_a_vault_request_has_vaults_json_error_format(
+    vault_proxy: FaultyProxy, openbao: RaftCluster
+) -> None:
     vault_proxy.set(CallFault(CallFaultKind.ANSWER, Call.HEALTH, status=503, code="Vault is sealed"))
     context = openbao.leader().context
     answer = client.request("GET", f"{vault_proxy.url}/v1/sys/health", context=context)
@@ -289,8 +303,9 @@ def test_login_refused(vault_proxy: FaultyProxy, openbao: RaftCluster) -> None:
 
 
 @pytest.mark.servers
-def test_health_lost(vault_proxy: FaultyProxy, openbao: RaftCluster) -> None:
-    """A lost answer is a connection that ends without one."""
+def test_a_lose_fault_on_a_health_request_closes_the_connection_unanswered(
+    vault_proxy: FaultyProxy, openbao: RaftCluster
+) -> None:
     vault_proxy.set(CallFault(CallFaultKind.LOSE, Call.HEALTH))
     with pytest.raises(HarnessError) as failure:
         client.request("GET", f"{vault_proxy.url}/v1/sys/health", context=openbao.leader().context)

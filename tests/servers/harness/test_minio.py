@@ -1,4 +1,4 @@
-"""The MinIO of the harness."""
+"""Tests of the harness's MinIO."""
 
 from __future__ import annotations
 
@@ -9,8 +9,7 @@ from tests.harness.storage.minio import Minio
 pytestmark = pytest.mark.servers
 
 
-def test_kill(minio: Minio, bucket: str) -> None:
-    """An object survives that the server is killed."""
+def test_an_object_survives_a_kill_and_restart_of_minio(minio: Minio, bucket: str) -> None:
     minio.root.put(bucket, "folder/a b+ü.txt", b"kept")
     minio.kill()
     assert not minio.answers()
@@ -18,8 +17,10 @@ def test_kill(minio: Minio, bucket: str) -> None:
     assert minio.root.get(bucket, "folder/a b+ü.txt") == b"kept"
 
 
-def test_uploads(minio: Minio, bucket: str) -> None:
-    """An unfinished upload is only listed without a prefix and for its exact key, and is not an object."""
+def test_an_unfinished_upload_is_listed_only_without_a_prefix_or_by_exact_key(
+    minio: Minio, bucket: str
+) -> None:
+    """The upload does not appear as an object either."""
     upload = minio.root.begin_upload(bucket, "folder/key")
     assert minio.root.uploads(bucket) == [upload]
     assert minio.root.uploads(bucket, "folder/key") == [upload]
@@ -27,8 +28,7 @@ def test_uploads(minio: Minio, bucket: str) -> None:
     assert minio.root.keys_in(bucket) == []
 
 
-def test_user(minio: Minio, bucket: str) -> None:
-    """A user has the rights that it was given and no others."""
+def test_a_read_only_user_can_get_and_list_but_not_put_or_delete(minio: Minio, bucket: str) -> None:
     minio.root.put(bucket, "key", b"content")
     reader = minio.add_user("reader", "secret-of-reader", ["s3:GetObject", "s3:ListBucket"], [bucket])
     assert reader.get(bucket, "key") == b"content"
@@ -38,13 +38,11 @@ def test_user(minio: Minio, bucket: str) -> None:
     assert reader.request("PUT", "/another-bucket").status == 403
 
 
-def test_unsigned(minio: Minio, bucket: str) -> None:
-    """A request without a signature is refused."""
+def test_an_unsigned_request_is_refused_with_403(minio: Minio, bucket: str) -> None:
     assert request("GET", f"{minio.url}/{bucket}").status == 403
 
 
-def test_versions(minio: Minio) -> None:
-    """A versioned bucket is removed with its old versions."""
+def test_remove_bucket_removes_a_versioned_bucket_with_its_old_versions(minio: Minio) -> None:
     minio.root.make_bucket("versioned")
     minio.root.make_versioned("versioned")
     minio.root.put("versioned", "key", b"first")
@@ -53,8 +51,8 @@ def test_versions(minio: Minio) -> None:
     assert minio.root.request("GET", "/versioned").status == 404
 
 
-def test_tls(minio_tls: Minio) -> None:
-    """It speaks TLS with a certificate of the private authority."""
+def test_minio_with_tls_stores_and_returns_an_object_over_https(minio_tls: Minio) -> None:
+    """The certificate is issued by the tests' private CA."""
     assert minio_tls.url.startswith("https://127.0.0.1:")
     minio_tls.root.make_bucket("over-tls")
     minio_tls.root.put("over-tls", "key", b"content")

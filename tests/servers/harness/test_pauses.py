@@ -1,4 +1,4 @@
-"""The pauses with which races are hunted."""
+"""Tests of the random server pauses that are used to provoke race conditions."""
 
 import sys
 from pathlib import Path
@@ -19,12 +19,11 @@ def server(tmp_path):
 
 
 def is_paused(server):
-    """Whether a signal has stopped it."""
+    """Return whether the process is stopped by a signal."""
     return Path(f"/proc/{server.pid}/stat").read_text().rpartition(")")[2].split()[0] == "T"
 
 
-def test_a_server_is_paused_and_resumed_again_and_again(server):
-    """Each pause is counted, and noted in the log."""
+def test_the_pauser_repeatedly_pauses_and_resumes_a_server_and_logs_each_pause(server):
     pauser = Pauser("seed", seconds=0.1, gaps=(0.05, 0.1))
     pauser.servers.append(server)
     with pauser:
@@ -34,8 +33,7 @@ def test_a_server_is_paused_and_resumed_again_and_again(server):
     assert server.log.read_text().count("paused by the tests") == pauser.count >= 2
 
 
-def test_the_end_of_a_run_resumes_the_servers(server):
-    """Also in the middle of a pause."""
+def test_stopping_the_pauser_during_a_pause_resumes_the_server(server):
     pauser = Pauser("seed", seconds=600, gaps=(0, 0))
     pauser.servers += [server] * 20  # so that the first pause picks it
     with pauser:
@@ -44,7 +42,7 @@ def test_the_end_of_a_run_resumes_the_servers(server):
 
 
 def test_a_server_can_be_killed_in_a_pause_and_is_not_paused_afterwards(server):
-    """Tests kill nodes whenever they like."""
+    """Tests may kill a node at any time."""
     with server.paused() as was_running:
         assert was_running
         server.kill()

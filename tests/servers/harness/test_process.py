@@ -1,4 +1,4 @@
-"""How the harness starts and ends processes."""
+"""Tests of how the harness starts, waits for and stops processes."""
 
 from __future__ import annotations
 
@@ -21,17 +21,17 @@ STUBBORN = f"import signal\nsignal.signal(signal.SIGTERM, signal.SIG_IGN)\n{FORE
 
 
 def python(code: str, tmp_path: Path) -> ServerProcess:
-    """A server that is this Python program."""
+    """Return a server process that runs this Python code."""
     return ServerProcess("program", [sys.executable, "-c", code], log=tmp_path / "log")
 
 
 def is_up(process: ServerProcess) -> bool:
-    """Whether the program has reported it."""
+    """Return whether the program has printed "up"."""
     return "up" in process.log.read_text()
 
 
 def is_there(pid: int) -> bool:
-    """Whether a process of that pid runs, and is not only waited for."""
+    """Return whether a process with this pid exists and is not a zombie."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[0] != "Z"
     except (FileNotFoundError, ProcessLookupError):
@@ -39,8 +39,7 @@ def is_there(pid: int) -> bool:
 
 
 @pytest.mark.system
-def test_life(tmp_path: Path) -> None:
-    """A server is ready when it reports it, and gone after it was stopped; it may be started again."""
+def test_a_server_process_starts_stops_and_can_be_started_again(tmp_path: Path) -> None:
     process = python(FOREVER, tmp_path)
     for _ in range(2):
         process.start()
@@ -53,8 +52,10 @@ def test_life(tmp_path: Path) -> None:
 
 
 @pytest.mark.system
-def test_a_server_stops_under_the_rule_of_macos(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """There, a signal to a group of zombies fails with EPERM. On Linux, that error is a real refusal."""
+def test_stopping_a_server_ignores_eperm_from_killpg_only_on_macos(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """On macOS, a signal to a group of zombies fails with EPERM. On Linux, that error is a real refusal."""
 
     def refuse(group: int, _number: int) -> None:
         assert not is_there(group)
@@ -71,24 +72,21 @@ def test_a_server_stops_under_the_rule_of_macos(tmp_path: Path, monkeypatch: pyt
     assert not process.running
 
 
-def test_early_end(tmp_path: Path) -> None:
-    """A server that ends during its start is reported at once, with the end of its log."""
+def test_a_server_that_exits_while_starting_raises_with_the_end_of_its_log(tmp_path: Path) -> None:
     process = python("raise SystemExit('no such port')", tmp_path)
     process.start()
     with pytest.raises(HarnessError, match=r"ended while it started(.|\n)*no such port"):
         process.wait_ready(lambda: False, seconds=30)
 
 
-def test_never_ready(tmp_path: Path) -> None:
-    """A server that is never ready is reported after the deadline, with the end of its log."""
+def test_a_server_that_never_gets_ready_times_out_with_the_end_of_its_log(tmp_path: Path) -> None:
     with python(FOREVER, tmp_path) as process:
         wait_until("the program", lambda: is_up(process), seconds=10)
         with pytest.raises(HarnessError, match=r"not within 0.8 s(.|\n)*up"):
             process.wait_ready(lambda: False, seconds=0.2)
 
 
-def test_a_failed_request_in_a_wait_means_not_yet() -> None:
-    """The wait goes on, and at its limit it reports the failure."""
+def test_wait_until_retries_after_a_failed_request_and_reports_it_on_timeout() -> None:
     answers = [RequestError("307"), "new", "old"]
 
     def probe() -> object:
@@ -103,15 +101,14 @@ def test_a_failed_request_in_a_wait_means_not_yet() -> None:
         wait_until("nobody", lambda: client.request("GET", nobody), seconds=0.01)
 
 
-def test_a_wait_reports_the_last_value() -> None:
-    """A true value does not end a wait for another one."""
+def test_wait_until_times_out_on_a_truthy_but_unequal_value_and_reports_it() -> None:
     with pytest.raises(HarnessError, match="last answer: 429"):
         wait_until("a leader", lambda: 429, equals=200, seconds=0.01)
 
 
 @pytest.mark.parametrize("error", [AssertionError("a leak"), HarnessError("it has ended")])
-def test_any_other_error_ends_a_wait(error: Exception) -> None:
-    """It is not hidden behind a timeout."""
+def test_wait_until_propagates_errors_other_than_a_failed_request(error: Exception) -> None:
+    """Such an error must not be hidden behind a timeout."""
 
     def probe() -> bool:
         raise error
@@ -122,8 +119,7 @@ def test_any_other_error_ends_a_wait(error: Exception) -> None:
 
 
 @pytest.mark.system
-def test_stubborn(tmp_path: Path) -> None:
-    """A server that ignores SIGTERM is killed after the grace."""
+def test_a_server_that_ignores_sigterm_is_killed_after_the_grace_period(tmp_path: Path) -> None:
     process = python(STUBBORN, tmp_path)
     process.start()
     process.wait_ready(lambda: is_up(process), seconds=10)
@@ -133,8 +129,7 @@ def test_stubborn(tmp_path: Path) -> None:
 
 
 @pytest.mark.system
-def test_children_end(tmp_path: Path) -> None:
-    """A server's child processes end with it."""
+def test_killing_a_server_also_kills_its_child_process(tmp_path: Path) -> None:
     code = "import subprocess, sys\n"
     code += f"subprocess.Popen([sys.executable, '-c', {FOREVER!r}]).wait()"
     process = python(code, tmp_path)
@@ -147,8 +142,7 @@ def test_children_end(tmp_path: Path) -> None:
 
 
 @pytest.mark.system
-def test_ends_with_its_parent(tmp_path: Path) -> None:
-    """A server dies with the test run that started it, even when that is killed."""
+def test_a_server_exits_when_the_process_that_started_it_is_killed(tmp_path: Path) -> None:
     code = f"""
 import pathlib, sys, time
 from tests.harness.process import ServerProcess
@@ -167,8 +161,7 @@ time.sleep(600)
     wait_until("the server to end", lambda: not is_there(pid), seconds=5)
 
 
-def test_outlives_the_thread(tmp_path: Path) -> None:
-    """A server that a thread started outlives that thread."""
+def test_a_server_outlives_the_thread_that_started_it(tmp_path: Path) -> None:
     process = python(FOREVER, tmp_path)
     thread = threading.Thread(target=process.start)
     thread.start()
@@ -179,8 +172,7 @@ def test_outlives_the_thread(tmp_path: Path) -> None:
 
 
 @pytest.mark.system
-def test_only_a_process_that_waits_is_asleep(tmp_path: Path) -> None:
-    """One that computes is not."""
+def test_is_asleep_is_true_for_a_sleeping_process_and_false_for_a_busy_one(tmp_path: Path) -> None:
     with (
         python(FOREVER, tmp_path / "a") as idle,
         python("print('up', flush=True)\nwhile 1: 0", tmp_path) as busy,
@@ -189,8 +181,8 @@ def test_only_a_process_that_waits_is_asleep(tmp_path: Path) -> None:
         assert not is_asleep(busy.pid)
 
 
-def test_a_log_is_read_in_complete_lines(tmp_path: Path) -> None:
-    """Wherever a write has got to, also in the middle of a character, a reader gets no part of a line."""
+def test_complete_lines_omits_a_partly_written_last_line(tmp_path: Path) -> None:
+    """The log is cut at every byte, including in the middle of a character."""
     lines = ['{"message": "first"}', '{"message": "größer"}']
     written = "".join(f"{line}\n" for line in lines).encode()
     for end in range(len(written) + 1):
@@ -198,16 +190,15 @@ def test_a_log_is_read_in_complete_lines(tmp_path: Path) -> None:
         assert complete_lines(tmp_path / "log") == lines[: written[:end].count(b"\n")]
 
 
-def test_free_ports() -> None:
-    """Free ports differ from one another and can be listened on."""
+def test_free_ports_are_distinct_and_can_be_listened_on() -> None:
     ports = free_ports(20)
     assert len(set(ports)) == 20
     for port in ports:
         socket.create_server(("127.0.0.1", port)).close()
 
 
-def test_no_port_is_given_out_twice() -> None:
-    """Ports on which nobody listens yet are given neither to this process again, nor to another one."""
+def test_free_ports_gives_no_port_twice_within_or_across_processes() -> None:
+    """This must hold although nobody listens on the ports yet."""
     ours = [*free_ports(200), *free_ports(200)]
     command = [sys.executable, "-c", "from tests.harness.ports import free_ports; print(*free_ports(400))"]
     printed = subprocess.check_output(command, cwd=Path(__file__).resolve().parents[3])

@@ -1,4 +1,4 @@
-"""OpenBao and Vault, each in the versions that tests can ask for, in clusters of the harness."""
+"""Each OpenBao and Vault version that tests can use runs in the harness's clusters."""
 
 from __future__ import annotations
 
@@ -18,8 +18,7 @@ SNAPSHOT = "sys/storage/raft/snapshot"
 
 
 @pytest.mark.parametrize("name", PROGRAMS)
-def test_version(name: str) -> None:
-    """A program reports the product and version that its name pins."""
+def test_each_server_binary_reports_its_pinned_product_and_version(name: str) -> None:
     pinned = program(name)
     output = subprocess.run([pinned.binary, "version"], capture_output=True, text=True, check=True).stdout
     product = {"openbao": "OpenBao", "vault": "Vault"}[pinned.product]
@@ -28,8 +27,9 @@ def test_version(name: str) -> None:
 
 
 @pytest.mark.parametrize(("name", "count"), [*((name, 1) for name in PROGRAMS), (OPENBAO, 3)])
-def test_cluster(cluster_of: Callable[[str, int], RaftCluster], name: str, count: int) -> None:
-    """All nodes vote and run that version; a secret is kept, and a snapshot can be taken."""
+def test_a_cluster_of_each_version_forms_stores_a_secret_and_serves_a_snapshot(
+    cluster_of: Callable[[str, int], RaftCluster], name: str, count: int
+) -> None:
     cluster = cluster_of(name, count)
     assert cluster.program.name == name
     assert cluster.voters() == count
@@ -46,7 +46,7 @@ def test_cluster(cluster_of: Callable[[str, int], RaftCluster], name: str, count
 
 @pytest.mark.parametrize("count", [1, 3])
 def test_vault_runs_without_autopilot(cluster_of: Callable[[str, int], RaftCluster], count: int) -> None:
-    """Its deadlock would fail any test that restores or seals. All nodes vote all the same."""
+    """Autopilot's deadlock could fail any test that restores or seals. All nodes still become voters."""
     cluster = cluster_of(VAULT, count)
     log = cluster.leader().process.log.read_text(encoding="utf-8")
     assert log.rfind("disabling autopilot") > log.rfind("starting autopilot")
@@ -54,8 +54,9 @@ def test_vault_runs_without_autopilot(cluster_of: Callable[[str, int], RaftClust
 
 
 @pytest.mark.parametrize("name", PROGRAMS)
-def test_known_settings(cluster_of: Callable[[str, int], RaftCluster], name: str) -> None:
-    """No setting that a server is started with is unknown to it."""
+def test_no_server_version_logs_a_warning_about_an_unknown_setting(
+    cluster_of: Callable[[str, int], RaftCluster], name: str
+) -> None:
     log = cluster_of(name, 1).nodes[0].process.log.read_text(encoding="utf-8")
     assert "storage: raft" in log.lower()
     assert "unknown or unsupported" not in log
@@ -65,15 +66,17 @@ def test_known_settings(cluster_of: Callable[[str, int], RaftCluster], name: str
     ("name", "without_token", "status"),
     [(OPENBAO, False, 405), (OPENBAO, True, 200), (OPENBAO_BEFORE, True, 200), (VAULT, False, 403)],
 )
-def test_without_token(tmp_path: Path, name: str, without_token: bool, status: int) -> None:
-    """Whether generate-root answers without a token: only if it is configured."""
+def test_generate_root_is_served_unauthenticated_only_with_without_token(
+    tmp_path: Path, name: str, without_token: bool, status: int
+) -> None:
     with RaftCluster(tmp_path, program(name), tls=False, without_token=without_token) as cluster:
         url = f"{cluster.addresses[0]}/v1/sys/generate-root/attempt"
         assert client.request("GET", url).status == status
 
 
-def test_command_line(cluster_of: Callable[[str, int], RaftCluster], tmp_path: Path) -> None:
-    """OpenBao's own command line works on its cluster, and brings a snapshot back."""
+def test_a_snapshot_saved_with_openbaos_cli_restores_the_old_secret(
+    cluster_of: Callable[[str, int], RaftCluster], tmp_path: Path
+) -> None:
     cluster = cluster_of(OPENBAO, 1)
     cluster.write_secret("restored", {"value": "before"})
     cluster.command("operator", "raft", "snapshot", "save", str(tmp_path / "a.snap"))

@@ -1,4 +1,4 @@
-"""The TCP proxy of the harness: each fault does what it says."""
+"""Tests of each fault of the harness's TCP proxy."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ CONTENT = hashlib.shake_256(b"content").digest(4 << 20)
 
 
 class Source:
-    """Sends CONTENT to each client, then reads until the client's end."""
+    """A server that sends CONTENT to each client, and then reads until the client closes."""
 
     def __init__(self) -> None:
         self.listener = socket.create_server(("127.0.0.1", 0))
@@ -51,25 +51,25 @@ def source() -> Iterator[Source]:
     """A server that sends CONTENT."""
     source = Source()
     yield source
-    with suppress(OSError):  # Linux needs this to end `accept`, and macOS refuses it
+    with suppress(OSError):  # Linux needs this to interrupt `accept`, and macOS refuses it
         source.listener.shutdown(socket.SHUT_RDWR)
     source.listener.close()
 
 
 @pytest.fixture
 def proxy(source: Source) -> Iterator[TcpProxy]:
-    """A proxy before it."""
+    """A proxy in front of `source`."""
     with TcpProxy(source.url) as proxy:
         yield proxy
 
 
 def connect(proxy: TcpProxy, timeout: float = 60) -> socket.socket:
-    """A client's connection to the proxy."""
+    """Open a client connection to the proxy."""
     return socket.create_connection(("127.0.0.1", proxy.port), timeout)
 
 
 def assert_silent(client: socket.socket) -> None:
-    """Nothing arrives for a while, not even the end. Other reads keep their long timeout."""
+    """Assert that neither data nor EOF arrives for a moment, and then restore the socket's timeout."""
     timeout = client.gettimeout()
     client.settimeout(0.3)
     with pytest.raises(TimeoutError):
@@ -78,13 +78,13 @@ def assert_silent(client: socket.socket) -> None:
 
 
 def read_all(proxy: TcpProxy) -> bytes:
-    """The data that a client receives until the orderly end."""
+    """Connect to the proxy, and return all data up to EOF."""
     with connect(proxy) as client:
         return read(client)
 
 
 def read(client: socket.socket, size: int | None = None) -> bytes:
-    """This many bytes of a connection, or all until its end."""
+    """Read `size` bytes from a connection, or everything up to EOF."""
     received = bytearray()
     while size is None or len(received) < size:
         piece = client.recv(1 << 16 if size is None else size - len(received))
@@ -94,43 +94,41 @@ def read(client: socket.socket, size: int | None = None) -> bytes:
     return bytes(received)
 
 
-def test_nothing() -> None:
-    """Without a server behind it a connection is reset, on a busy machine before it is established."""
+def test_a_connection_is_reset_when_no_server_is_behind_the_proxy() -> None:
+    """On a busy machine, the reset may arrive before the connection is established."""
     url = f"tcp://127.0.0.1:{free_ports(1)[0]}"
     with TcpProxy(url) as proxy, pytest.raises(ConnectionResetError), connect(proxy) as client:
         client.recv(1)
 
 
-def test_passes(proxy: TcpProxy, source: Source) -> None:
-    """Without faults all bytes pass both ways, and are counted."""
+def test_without_faults_all_bytes_pass_both_ways_and_are_counted(proxy: TcpProxy, source: Source) -> None:
     with connect(proxy) as client:
         assert read(client) == CONTENT
         client.sendall(b"x" * 100_000)
     wait_until("the bytes to arrive", lambda: source.received, equals=100_000, seconds=5)
-    # It counts what it has passed on, so a moment later than that arrives.
+    # The proxy counts bytes after forwarding them, so the count lags behind their arrival.
     wait_until("all to be counted", lambda: proxy.passed[Way.UP] >= 100_000, seconds=5)
     assert proxy.passed == {Way.DOWN: len(CONTENT), Way.UP: 100_000}
     assert proxy.connections == 1
 
 
-def test_close(proxy: TcpProxy) -> None:
-    """A close is an orderly end after exactly this many bytes, for this many connections."""
+def test_a_close_fault_ends_one_connection_cleanly_at_the_exact_byte(proxy: TcpProxy) -> None:
     proxy.set(ByteFault(ByteFaultKind.CLOSE, at=100_001))
     assert read_all(proxy) == CONTENT[:100_001]
     assert proxy.reached.is_set()
     assert read_all(proxy) == CONTENT
 
 
-def test_reset(proxy: TcpProxy, source: Source) -> None:
-    """A reset breaks both sides."""
+def test_a_reset_fault_breaks_the_connection_for_client_and_server(proxy: TcpProxy, source: Source) -> None:
     proxy.set(ByteFault(ByteFaultKind.RESET, at=100_001))
     with pytest.raises(ConnectionResetError):
         read_all(proxy)
     assert source.broken.wait(5)
 
 
-def test_fault_upwards(proxy: TcpProxy, source: Source) -> None:
-    """A fault may count the bytes that the client sends."""
+def test_an_upstream_close_fault_cuts_the_clients_data_at_the_exact_byte(
+    proxy: TcpProxy, source: Source
+) -> None:
     proxy.set(ByteFault(ByteFaultKind.CLOSE, at=5_000, way=Way.UP))
     with connect(proxy) as client:
         assert read(client) == CONTENT
@@ -139,8 +137,7 @@ def test_fault_upwards(proxy: TcpProxy, source: Source) -> None:
     wait_until("the bytes before it to arrive", lambda: source.received, equals=5_000, seconds=5)
 
 
-def test_stall(proxy: TcpProxy) -> None:
-    """A stalled connection sends nothing after exactly this many bytes, until it is released."""
+def test_a_stall_fault_stops_at_the_exact_byte_and_continues_after_release(proxy: TcpProxy) -> None:
     proxy.set(ByteFault(ByteFaultKind.STALL, at=70_000))
     with connect(proxy) as client:
         assert read(client, 70_000) == CONTENT[:70_000]
@@ -150,8 +147,7 @@ def test_stall(proxy: TcpProxy) -> None:
         assert read(client) == CONTENT[70_000:]
 
 
-def test_stall_ends(proxy: TcpProxy, source: Source) -> None:
-    """A stalled connection ends when the proxy goes away."""
+def test_a_stalled_connection_is_reset_when_the_proxy_stops(proxy: TcpProxy, source: Source) -> None:
     proxy.set(ByteFault(ByteFaultKind.STALL, at=70_000))
     with connect(proxy) as client:
         assert proxy.reached.wait(5)
@@ -161,8 +157,8 @@ def test_stall_ends(proxy: TcpProxy, source: Source) -> None:
     assert source.broken.wait(5)
 
 
-def test_discard(proxy: TcpProxy) -> None:
-    """The server sends everything, and the client gets neither the rest nor the end."""
+def test_a_discard_fault_drains_the_server_but_sends_the_client_no_more(proxy: TcpProxy) -> None:
+    """The client receives neither the remaining bytes nor EOF."""
     proxy.set(ByteFault(ByteFaultKind.DISCARD, at=50_000))
     assert not proxy.reached.is_set()
     with connect(proxy) as client:
@@ -172,24 +168,21 @@ def test_discard(proxy: TcpProxy) -> None:
     assert proxy.reached.is_set()
 
 
-def test_throttle(proxy: TcpProxy) -> None:
-    """A throttled connection respects its rate, and transfers all bytes."""
+def test_a_throttled_connection_delivers_all_bytes_no_faster_than_its_rate(proxy: TcpProxy) -> None:
     proxy.throttle(len(CONTENT) * 2)
     started = time.monotonic()
     assert read_all(proxy) == CONTENT
     assert time.monotonic() - started > 0.45
 
 
-def test_throttle_presses_back(proxy: TcpProxy) -> None:
-    """A throttled stream slows down the server: buffers do not grow without bounds."""
+def test_a_throttled_proxy_applies_backpressure_instead_of_buffering(proxy: TcpProxy) -> None:
     proxy.throttle(100_000)
     with connect(proxy) as client:
         read(client, 50_000)
         assert proxy.passed[Way.DOWN] < 200_000
 
 
-def test_pause(proxy: TcpProxy) -> None:
-    """A paused proxy forwards nothing, and then continues where it was."""
+def test_a_paused_proxy_forwards_nothing_until_it_is_resumed(proxy: TcpProxy) -> None:
     proxy.pause()
     with connect(proxy) as client:
         assert_silent(client)
@@ -197,8 +190,7 @@ def test_pause(proxy: TcpProxy) -> None:
         assert read(client) == CONTENT
 
 
-def test_go_away(proxy: TcpProxy) -> None:
-    """A stopped proxy resets open connections, refuses new ones, and returns at its port."""
+def test_a_stopped_proxy_resets_and_refuses_connections_then_reopens_its_port(proxy: TcpProxy) -> None:
     proxy.throttle(100_000)
     port = proxy.port
     with connect(proxy) as client:

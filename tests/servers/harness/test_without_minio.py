@@ -1,4 +1,4 @@
-"""`make test` runs without MinIO only if it cannot reach conda-forge, here through a proxy on loopback."""
+"""`make test` runs without MinIO only if conda-forge is unreachable, simulated by a proxy on loopback."""
 
 import subprocess
 import sys
@@ -24,7 +24,7 @@ def test_with(minio): pass
 
 
 def cache(folder, target):
-    """Put a server that is installed already into another cache."""
+    """Link an already installed server into another cache folder."""
     (folder / build.STAMPS).mkdir(exist_ok=True)
     (folder / target.name).symlink_to(build.binary(target.name))
     (folder / build.STAMPS / target.name).write_text(target.stamp())
@@ -32,7 +32,7 @@ def cache(folder, target):
 
 @pytest.fixture
 def shell(tmp_path):
-    """The variables of a machine that has only OpenBao in its cache, and a dead proxy."""
+    """The environment of a machine that has only OpenBao in its cache, and a proxy that is down."""
     cache(tmp_path, build.OPENBAO)
     proxy = f"http://127.0.0.1:{free_ports(1)[0]}"
     return {"BAO_BACKUP_SERVERS": str(tmp_path), "HTTPS_PROXY": proxy, "CI": "", "TESTS_DEMAND_MINIO": ""}
@@ -40,7 +40,7 @@ def shell(tmp_path):
 
 @contextmanager
 def channel(folder, response):
-    """A channel with a private CA behind a proxy, and the variables that lead to it."""
+    """Yield a fake channel with a private CA behind a proxy, and the variables that route to it."""
     import rattler  # noqa: PLC0415
 
     authority = Authority(folder / "ca")
@@ -51,14 +51,14 @@ def channel(folder, response):
 
 
 def install(variables):
-    """The first step of `make test`."""
+    """Run the first step of `make test`, which installs the servers."""
     command = [sys.executable, "-m", "tests.harness.build", "--quick"]
     shell = environment.for_another_run() | variables
     return subprocess.run(command, cwd=ROOT, env=shell, capture_output=True, text=True, check=False)
 
 
-def test_the_other_tests_run_until_minio_is_cached(tmp_path, shell):
-    """The last line says why. With MinIO in the cache, the network does not matter."""
+def test_offline_make_test_deselects_minio_tests_until_minio_is_cached(tmp_path, shell):
+    """The last line of the output gives the reason. With MinIO in the cache, the network does not matter."""
     assert install(shell).returncode == 0
     done = run_pytest(tmp_path, {"test_a.py": TESTS}, "--part=quick", variables=shell)
     assert "1 passed, 1 deselected" in done.stdout
@@ -70,15 +70,20 @@ def test_the_other_tests_run_until_minio_is_cached(tmp_path, shell):
 
 
 @pytest.mark.parametrize(("variables", "code"), [({}, 0), ({"CI": "1"}, 1), ({"TESTS_DEMAND_MINIO": "1"}, 1)])
-def test_a_blocked_channel_fails_only_ci_and_the_full_runs(tmp_path, shell, variables, code):
-    """A filter that inspects TLS answers with a status."""
+def test_a_channel_that_answers_403_fails_the_install_only_in_ci_and_full_runs(
+    tmp_path, shell, variables, code
+):
+    """A network filter that inspects TLS blocks a site with an HTTP status, not a failed connection."""
     with channel(tmp_path, HttpResponse(403)) as (_, network):
         assert install(shell | network | variables).returncode == code
 
 
 @pytest.mark.parametrize("response", [HttpResponse(200, "another file"), HttpResponse(404)])
-def test_a_failure_of_the_installer_is_fatal(tmp_path, shell, response):
-    """The probe and the installer both use the proxy and trust the CA. An earlier probe does not count."""
+def test_a_reachable_channel_with_a_wrong_or_missing_package_fails_the_install(tmp_path, shell, response):
+    """The probe and the installer both use the proxy and trust the CA.
+
+    The marker from an earlier probe, which found the channel unreachable, is removed.
+    """
     assert install(shell).returncode == 0
     with channel(tmp_path, response) as (server, network):
         done = install(shell | network)

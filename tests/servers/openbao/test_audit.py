@@ -1,4 +1,4 @@
-"""A leader that refuses everything, since its audit device cannot write."""
+"""A leader that refuses every request because its audit device cannot write."""
 
 from __future__ import annotations
 
@@ -15,8 +15,10 @@ from tests.servers.program import Site
 pytestmark = pytest.mark.servers
 
 
-def test_an_audit_device_that_cannot_write(tmp_path: Path, site: Site, in_folder: FolderPlace) -> None:
-    """That is no election: backup and check say that the leader fails, and where to look."""
+def test_a_broken_audit_device_fails_backup_and_check_with_an_audit_hint(
+    tmp_path: Path, site: Site, in_folder: FolderPlace
+) -> None:
+    """The reason is ServerFailed. The failure must not be mistaken for a leader election."""
     with RaftCluster(tmp_path / "audited", program(OPENBAO)) as cluster:
         site.describe("audited", cluster, in_folder.target(site))
         with socket.create_server(("127.0.0.1", 0)) as collector:
@@ -37,5 +39,5 @@ def test_an_audit_device_that_cannot_write(tmp_path: Path, site: Site, in_folder
 
 
 def fails(cluster: RaftCluster) -> bool:
-    """Whether it refuses a call that was right before."""
+    """Return whether the leader answers a valid request with status 500."""
     return cluster.leader().request("GET", "sys/mounts", token=cluster.root_token).status == 500

@@ -1,4 +1,4 @@
-"""The whole program with a real server that demands client certificates."""
+"""End-to-end tests with a real server that requires client certificates."""
 
 from __future__ import annotations
 
@@ -24,13 +24,14 @@ def strict(tmp_path_factory: pytest.TempPathFactory, server_binary: Path) -> Ite
 
 @pytest.fixture
 def shown(strict: RaftCluster) -> Certificate:
-    """A certificate that it accepts."""
+    """A client certificate that the server accepts."""
     assert strict.authority is not None
     return strict.authority.issue("backup", ())
 
 
-def test_by_the_document(strict: RaftCluster, shown: Certificate, site: Site, in_folder: FolderPlace) -> None:
-    """A Secret and two files are two ways to name the same; each carries a check and a backup."""
+def test_check_and_backup_succeed_with_a_client_certificate_from_secret_or_files(
+    strict: RaftCluster, shown: Certificate, site: Site, in_folder: FolderPlace
+) -> None:
     keys = {"tls.crt": shown.certificate.read_text("utf-8"), "tls.key": shown.key.read_text("utf-8")}
     by_secret = {"clientCertSecretRef": {"name": site.secret("client-tls", **keys)}}
     by_files = {"clientCertFile": str(shown.certificate), "clientKeyFile": str(shown.key)}
@@ -41,16 +42,22 @@ def test_by_the_document(strict: RaftCluster, shown: Certificate, site: Site, in
         assert site.backup(name).code == 0
 
 
-def test_check_names_what_is_missing(strict: RaftCluster, site: Site, in_folder: FolderPlace) -> None:
-    """Without a certificate the check reports that the listener requires one, and where to configure it."""
+def test_check_without_a_required_client_certificate_exits_3_naming_the_setting(
+    strict: RaftCluster, site: Site, in_folder: FolderPlace
+) -> None:
     site.describe("none", strict, in_folder.target(site))
     checked = site.run("check", "none")
     assert checked.code == 3, checked.out
     assert "requires a client certificate, but none is configured: set clientCertSecretRef" in checked.out
 
 
-def test_by_the_variables(strict: RaftCluster, shown: Certificate, site: Site) -> None:
-    """`BAO_CLIENT_CERT` and `BAO_CLIENT_KEY` are those of OpenBao's own client."""
+def test_backup_uses_bao_client_cert_and_key_and_exits_1_without_the_key(
+    strict: RaftCluster, shown: Certificate, site: Site
+) -> None:
+    """These are the variables of OpenBao's own client.
+
+    Without BAO_CACERT the backup exits 3, unless BAO_SKIP_VERIFY is set, which causes a warning.
+    """
     target = site.folder / "backups"
     target.mkdir()
     variables = {
@@ -66,7 +73,7 @@ def test_by_the_variables(strict: RaftCluster, shown: Certificate, site: Site) -
     ended = site.begin("backup", "--target", f"file://{target}", variables=half).wait()
     assert ended.code == 1
     assert "BAO_CLIENT_KEY is not set" in ended.err
-    # Without its CA, only a person who says so gets a backup.
+    # Without the server's CA, a backup succeeds only if the user turns verification off.
     del variables["BAO_CACERT"]
     assert site.begin("backup", "--target", f"file://{target}", variables=variables).wait().code == 3
     unverified = {**variables, "BAO_SKIP_VERIFY": "true"}

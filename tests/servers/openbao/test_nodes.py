@@ -1,4 +1,4 @@
-"""What a check reports about the nodes of a real cluster."""
+"""The `nodes` line of `check` on a real cluster."""
 
 from __future__ import annotations
 
@@ -10,18 +10,20 @@ from tests.servers.program import Site
 pytestmark = pytest.mark.servers
 
 
-def test_one_address_of_three(openbao_cluster: RaftCluster, site: Site, in_folder: FolderPlace) -> None:
-    """The login may not list the members, but its snapshot does."""
+def test_check_warns_if_the_document_lists_only_one_of_three_nodes(
+    openbao_cluster: RaftCluster, site: Site, in_folder: FolderPlace
+) -> None:
+    """The token may not list the cluster's members, but the snapshot contains them."""
     site.describe("nodes", openbao_cluster, in_folder.target(site), addresses=[openbao_cluster.leader().url])
     ended = site.run("check", "nodes", "--output", "json")
     [line] = [line for line in ended.json["lines"] if line["name"] == "nodes"]
     assert (ended.code, line["state"]) == (0, "Warning")
 
 
-def test_a_sealed_and_a_stopped_node(
+def test_check_notes_a_sealed_standby_and_warns_of_a_stopped_one_but_exits_0(
     openbao_cluster: RaftCluster, site: Site, in_folder: FolderPlace
 ) -> None:
-    """Backups work without them, so the check succeeds. A stopped node may have been replaced."""
+    """Backups work without the standby. A stopped node causes a warning because it may have been replaced."""
     site.describe("nodes", openbao_cluster, in_folder.target(site))
     sealed, *_ = openbao_cluster.standbys()
     openbao_cluster.seal(sealed)

@@ -1,4 +1,4 @@
-"""Refusals of real servers, and the error for each: various tokens, quotas, addresses."""
+"""The errors and hints for refusals by real servers: tokens, logins, addresses and storage types."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ pytestmark = pytest.mark.servers
 
 
 class Client:
-    """The program's client of a cluster, with credentials in files."""
+    """Opens bao-backup's client for a cluster, with credentials in files."""
 
     def __init__(self, cluster: RaftCluster, folder: Path) -> None:
         self.cluster = cluster
@@ -49,7 +49,7 @@ class Client:
         self.ca_file = str(cluster.ca_file or "")
 
     def open(self, method: AuthMethod = AuthMethod.TOKEN, **files: str) -> HttpBao:
-        """The client, with these credentials."""
+        """Write these credentials to files, and return a client that uses them."""
         for name, content in files.items():
             (self.folder / name).write_text(content, encoding="utf-8")
         auth = Auth(method=method, file=str(self.folder / ("token" if method is AuthMethod.TOKEN else "")))
@@ -58,7 +58,7 @@ class Client:
         )
 
     def read(self, bao: HttpBao) -> int:
-        """The size of a whole snapshot, read by this client."""
+        """Log in, read a whole snapshot, and return its size."""
         leader = bao.find_leader()
         bao.login(leader)
         reader = ArchiveReader()
@@ -67,7 +67,7 @@ class Client:
         return reader.finish().size
 
     def refusal(self, bao: HttpBao) -> BaoBackupError:
-        """The error of a snapshot that is refused."""
+        """Request a snapshot that must be refused, and return the error."""
         with pytest.raises(BaoBackupError) as caught:
             self.read(bao)
         return caught.value
@@ -75,31 +75,31 @@ class Client:
 
 @pytest.fixture
 def client(openbao: RaftCluster, tmp_path: Path) -> Client:
-    """Of one node."""
+    """A `Client` for the single-node cluster."""
     return Client(openbao, tmp_path)
 
 
 def make(cluster: RaftCluster, **parameters: Any) -> str:
-    """A token that may read snapshots."""
+    """Create a token that may read snapshots."""
     return create_token(cluster, [allow_snapshots(cluster)], **parameters)
 
 
 def expired(cluster: RaftCluster) -> str:
-    """Its lifetime is over."""
+    """Return a token whose TTL has expired."""
     token = make(cluster, ttl="1s")
     time.sleep(1.5)
     return token
 
 
 def revoked(cluster: RaftCluster) -> str:
-    """Somebody ended it."""
+    """Return a token that has been revoked."""
     token = make(cluster)
     cluster.call_api("POST", "auth/token/revoke", {"token": token})
     return token
 
 
 def used_up(cluster: RaftCluster) -> str:
-    """Its last use was a lookup of itself."""
+    """Return a single-use token that has already been used."""
     token_request = {"policies": [allow_snapshots(cluster)], "num_uses": 1}
     token: str = cluster.call_api("PUT", "auth/token/create", token_request)["auth"]["client_token"]
     cluster.leader().request("GET", "auth/token/lookup-self", token=token)
@@ -107,7 +107,7 @@ def used_up(cluster: RaftCluster) -> str:
 
 
 def of_another_address(cluster: RaftCluster) -> str:
-    """It is only valid for another address."""
+    """Return a token that is bound to another client address."""
     policies = [allow_snapshots(cluster)]
     cluster.call_api(
         "POST", "auth/token/roles/far", {"bound_cidrs": ["10.9.9.9/32"], "allowed_policies": policies}
@@ -119,8 +119,10 @@ def of_another_address(cluster: RaftCluster) -> str:
 
 @every_server
 @pytest.mark.parametrize("token", [expired, revoked, used_up, of_another_address, lambda _: "s.mistyped"])
-def test_unknown_tokens(client: Client, token: Callable[[RaftCluster], str]) -> None:
-    """Each is reported as a token that the server does not know, and not as a missing policy."""
+def test_an_invalid_token_is_reported_as_unknown_and_not_as_a_missing_policy(
+    client: Client, token: Callable[[RaftCluster], str]
+) -> None:
+    """The token is expired, revoked, used up, bound to another address, or mistyped."""
     error = client.refusal(client.open(token=token(client.cluster)))
     assert type(error) is UnknownTokenError, error
     assert error.exit_code == 2
@@ -128,8 +130,7 @@ def test_unknown_tokens(client: Client, token: Callable[[RaftCluster], str]) -> 
 
 
 @every_server
-def test_a_token_without_the_right(client: Client) -> None:
-    """The policy's line is the remedy."""
+def test_a_token_without_snapshot_permission_is_denied_with_the_policy_as_hint(client: Client) -> None:
     error = client.refusal(client.open(token=create_token(client.cluster, ["default"])))
     assert type(error) is SnapshotDeniedError
     assert 'path "sys/storage/raft/snapshot"' in error.hint
@@ -139,15 +140,16 @@ def test_a_token_without_the_right(client: Client) -> None:
 @pytest.mark.parametrize(
     "parameters", [{"num_uses": 1}, {"type": "batch"}, {"period": "1h"}, {"explicit_max_ttl": "1h"}]
 )
-def test_tokens_that_do(client: Client, parameters: dict[str, Any]) -> None:
-    """A token with one use is enough for a backup; so are batch and periodic ones."""
+def test_single_use_batch_periodic_and_max_ttl_tokens_can_read_a_snapshot(
+    client: Client, parameters: dict[str, Any]
+) -> None:
     token_request = {"policies": [allow_snapshots(client.cluster)], "ttl": "1h"} | parameters
     token = client.cluster.call_api("PUT", "auth/token/create", token_request)["auth"]["client_token"]
     assert client.read(client.open(token=token)) > 1000
 
 
-def test_a_periodic_token_is_renewed(client: Client) -> None:
-    """Each run renews it, so that it never expires while backups are made."""
+def test_a_periodic_token_is_renewed_by_a_run_that_reads_a_snapshot(client: Client) -> None:
+    """The token then never expires as long as backups are made."""
     token = make(client.cluster, period="1h")
 
     def end() -> datetime:
@@ -161,8 +163,8 @@ def test_a_periodic_token_is_renewed(client: Client) -> None:
     assert before < end()
 
 
-def test_a_token_of_a_child_namespace(client: Client) -> None:
-    """It cannot take snapshots, whatever its policy says."""
+def test_a_child_namespaces_token_is_denied_with_a_hint_at_the_root_namespace(client: Client) -> None:
+    """Such a token cannot take snapshots, whatever its policy allows."""
     cluster = client.cluster
     leader = cluster.leader()
     if leader.request("GET", "sys/namespaces/child", token=cluster.root_token).status != 200:
@@ -176,8 +178,8 @@ def test_a_token_of_a_child_namespace(client: Client) -> None:
     assert "root namespace" in error.hint
 
 
-def test_secret_ids(client: Client) -> None:
-    """Used up, expired and mistyped ones get the same answer; a wrapped one is recognized by its form."""
+def test_a_used_up_secret_id_and_a_wrapped_one_fail_with_their_own_hints(client: Client) -> None:
+    """The server refuses used-up, expired and mistyped ids alike. A wrapped id is recognised by its form."""
     cluster = client.cluster
     role = enable_approle(cluster, [allow_snapshots(cluster)], role="ids")
     cluster.call_api("POST", "auth/approle/role/ids", {"secret_id_num_uses": 1})
@@ -192,8 +194,8 @@ def test_secret_ids(client: Client) -> None:
     assert "bao unwrap" in client.refusal(wrapped).hint
 
 
-def test_an_approle_that_is_locked_out(client: Client) -> None:
-    """A new secret id would be refused too. The hint's command lets the right one in again."""
+def test_a_locked_out_approle_gets_a_hint_whose_command_unlocks_it(client: Client) -> None:
+    """A new secret id would be refused too."""
     cluster = client.cluster
     role = enable_approle(cluster, [allow_snapshots(cluster)], role="locked")
     for _ in range(6):
@@ -210,8 +212,8 @@ def test_an_approle_that_is_locked_out(client: Client) -> None:
     assert client.read(bao) > 1000
 
 
-def test_a_user_who_is_locked_out(client: Client) -> None:
-    """After wrong passwords the right one is refused too; the cause is not the role or the audience."""
+def test_a_locked_out_user_with_the_right_password_gets_a_lockout_hint(client: Client) -> None:
+    """After repeated wrong passwords the right one is refused too. Role and audience are not to blame."""
     enable_userpass(client.cluster, [allow_snapshots(client.cluster)], name="locked", password="right")
     for _ in range(6):
         error = client.refusal(client.open(AuthMethod.USERPASS, username="locked", password="wrong"))
@@ -220,8 +222,10 @@ def test_a_user_who_is_locked_out(client: Client) -> None:
     assert "locked the user out" in error.hint
 
 
-def test_only_standbys(openbao_cluster: RaftCluster, tmp_path: Path) -> None:
-    """They name the leader, and the error says which address to add."""
+def test_with_only_standby_addresses_the_error_says_to_add_the_leaders_address(
+    openbao_cluster: RaftCluster, tmp_path: Path
+) -> None:
+    """The standbys report the leader's address."""
     client = Client(openbao_cluster, tmp_path)
     client.addresses = tuple(node.url for node in openbao_cluster.standbys())
     with pytest.raises(ServerAddressError) as caught:
@@ -229,8 +233,9 @@ def test_only_standbys(openbao_cluster: RaftCluster, tmp_path: Path) -> None:
     assert f"add the leader's address, {openbao_cluster.leader().url}," in caught.value.hint
 
 
-def test_wrong_protocols(openbao: RaftCluster, client: Client, tmp_path: Path) -> None:
-    """Each is named, and none is waited for."""
+def test_a_wrong_url_scheme_or_a_missing_ca_raises_an_error_naming_the_mistake(
+    openbao: RaftCluster, client: Client, tmp_path: Path
+) -> None:
     client.addresses = (openbao.addresses[0].replace("https", "http"),)
     with pytest.raises(ServerAddressError, match="begin the address with https://"):
         client.open(token="s.any").find_leader()
@@ -246,7 +251,7 @@ def test_wrong_protocols(openbao: RaftCluster, client: Client, tmp_path: Path) -
 
 @pytest.fixture
 def in_memory(tmp_path: Path, authority: Authority) -> Iterator[str]:
-    """The URL of an OpenBao without Raft storage, sealed."""
+    """Start an uninitialised OpenBao with in-memory storage instead of Raft, and yield its URL."""
     del authority
     [port] = free_ports(1)
     (tmp_path / "server.hcl").write_text(
@@ -263,8 +268,10 @@ def in_memory(tmp_path: Path, authority: Authority) -> Iterator[str]:
         process.stop(grace=3)
 
 
-def test_a_storage_without_snapshots(in_memory: str, tmp_path: Path) -> None:
-    """For example PostgreSQL: the error says what to do, and there is no retry."""
+def test_a_server_without_raft_storage_gives_a_permanent_no_snapshots_error(
+    in_memory: str, tmp_path: Path
+) -> None:
+    """The same happens with PostgreSQL, so the hint mentions `pg_dump`. A restore fails likewise."""
     from tests.harness.client import request  # noqa: PLC0415
 
     def put(path: str, body: bytes) -> Any:

@@ -1,4 +1,4 @@
-"""`root-token` on a real server: a token, or no trace of the attempt."""
+"""`root-token` on a real server either generates a token or cancels its own attempt."""
 
 from __future__ import annotations
 
@@ -28,20 +28,20 @@ from bao_backup.core.errors.server import LoginError
 from bao_backup.core.server.auth_methods import AuthMethod
 
 pytestmark = pytest.mark.servers
-#: After so many reads, a question that nothing follows is complete.
+#: If output still arrives after this many reads, something keeps drawing over the prompt.
 LAST_READS = 10
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory, server_binary: Path) -> Iterator[RaftCluster]:
-    """One node that makes root tokens without a login."""
+    """A single node that generates root tokens without a login."""
     folder = tmp_path_factory.mktemp("root-token")
     with RaftCluster(folder, server_binary, without_token=True) as cluster:
         yield cluster
 
 
 def make(cluster: RaftCluster, next_share: Callable[[int, int], bytes], *, cancel_open: bool = False) -> str:
-    """A token from the shares that `ask_share` returns."""
+    """Generate a root token from the key shares that `next_share` returns."""
     connection = ConnectionSpec(addresses=tuple(cluster.addresses), ca_file=str(cluster.ca_file))
     settings = ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN))
     return RootTokenGenerator(HttpBao(settings).find_leader(), settings, cancel_open=cancel_open).generate(
@@ -50,13 +50,12 @@ def make(cluster: RaftCluster, next_share: Callable[[int, int], bytes], *, cance
 
 
 def attempt(cluster: RaftCluster, method: str = "GET") -> dict[str, object]:
-    """The server's attempt to make a root token."""
+    """Send a request to the server's generate-root attempt, and return the response."""
     found: dict[str, object] = cluster.call_api(method, "sys/generate-root/attempt")
     return found
 
 
-def test_the_key_makes_a_token(cluster: RaftCluster) -> None:
-    """The token is a root token, and nothing stays open."""
+def test_the_unseal_key_generates_a_root_token_and_leaves_no_attempt_open(cluster: RaftCluster) -> None:
     key = decode_key_text(cluster.unseal_key)
     assert key is not None
     token = make(cluster, lambda _number, _required: key)
@@ -65,23 +64,24 @@ def test_the_key_makes_a_token(cluster: RaftCluster) -> None:
 
 
 @every_server
-def test_a_refusal_names_the_setting_of_that_product(openbao: RaftCluster) -> None:
-    """With their defaults, all of them want a token."""
+def test_a_server_that_refuses_generate_root_gets_a_hint_for_its_own_product(openbao: RaftCluster) -> None:
+    """By default, every version requires a token.
+
+    OpenBao's setting is in the listener, and Vault's is at the top level of the configuration.
+    """
     with pytest.raises(ConfigurationError) as caught:
         make(openbao, lambda _number, _required: bytes(32))
     assert ("in the listener" in caught.value.hint) == openbao.program.is_openbao
     assert ("at the top level" in caught.value.hint) != openbao.program.is_openbao
 
 
-def test_a_wrong_key_leaves_no_attempt_open(cluster: RaftCluster) -> None:
-    """The server refuses the key, and the attempt is cancelled."""
+def test_a_wrong_unseal_key_fails_and_cancels_the_generate_root_attempt(cluster: RaftCluster) -> None:
     with pytest.raises(LoginError):
         make(cluster, lambda _number, _required: bytes(32))
     assert attempt(cluster)["started"] is False
 
 
-def test_the_attempt_of_somebody_else_goes_on(cluster: RaftCluster) -> None:
-    """Only the own attempt is cancelled, not one that replaced it."""
+def test_a_failure_does_not_cancel_another_users_attempt_that_replaced_ours(cluster: RaftCluster) -> None:
     others: list[object] = []
 
     def replace(_number: int, _required: int) -> bytes:
@@ -95,8 +95,8 @@ def test_the_attempt_of_somebody_else_goes_on(cluster: RaftCluster) -> None:
     attempt(cluster, "DELETE")
 
 
-def test_an_open_attempt_is_cancelled_only_on_demand(cluster: RaftCluster) -> None:
-    """Somebody may be collecting keys for it."""
+def test_another_open_attempt_is_cancelled_only_with_cancel_open(cluster: RaftCluster) -> None:
+    """Somebody may be collecting keys for that attempt."""
     key = decode_key_text(cluster.unseal_key)
     assert key is not None
     others = attempt(cluster, "PUT")["nonce"]
@@ -108,8 +108,8 @@ def test_an_open_attempt_is_cancelled_only_on_demand(cluster: RaftCluster) -> No
     assert attempt(cluster)["started"] is False
 
 
-def test_an_interrupted_command_leaves_no_attempt_open(cluster: RaftCluster) -> None:
-    """Ctrl-C at the question for a key: the question stays the last line, and no backup is mentioned."""
+def test_ctrl_c_at_the_key_prompt_cancels_the_attempt_and_reports_no_token(cluster: RaftCluster) -> None:
+    """While the command waits for the key, no progress line is drawn over the prompt."""
     ours, theirs = pty.openpty()
     command = [sys.executable, "-m", "bao_backup", "root-token", "--to", cluster.addresses[0]]
     with subprocess.Popen(

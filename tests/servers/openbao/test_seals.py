@@ -1,4 +1,4 @@
-"""Automatic seals of real servers: which key opens a backup, and a key service that does not answer."""
+"""Real servers with automatic seals: which key opens a backup, and a key service that is down."""
 
 from __future__ import annotations
 
@@ -23,15 +23,17 @@ SNAPSHOT = "sys/storage/raft/snapshot"
 
 
 def inventory_of(cluster: RaftCluster) -> Inventory:
-    """Of a snapshot of now."""
+    """Take a snapshot, and return its inventory."""
     reader = ArchiveReader()
     reader.feed(cluster.leader().request("GET", SNAPSHOT, token=cluster.root_token).body)
     return reader.finish().inventory
 
 
 @pytest.mark.parametrize("name", [OPENBAO, OPENBAO_BEFORE])
-def test_a_static_key_and_namespaces(tmp_path: Path, name: str) -> None:
-    """Without any key the output shows the key's id, and how many namespaces have their own seal."""
+def test_the_inventory_shows_the_static_key_id_and_counts_sealed_namespaces(
+    tmp_path: Path, name: str
+) -> None:
+    """No key is needed to read either from the snapshot."""
     with RaftCluster(tmp_path, program(name), seal=static_seal(tmp_path / "keys", "staticA")) as cluster:
         shamir = 'seal "shamir" {\n  shares = 3\n  threshold = 2\n}'
         cluster.call_api("PUT", "sys/namespaces/own", {"seal": shamir})
@@ -41,8 +43,7 @@ def test_a_static_key_and_namespaces(tmp_path: Path, name: str) -> None:
     assert inventory.sealed_namespaces == 1
 
 
-def test_a_restore_with_the_same_static_key(tmp_path: Path) -> None:
-    """A new server with that key accepts the backup without force, and works without a restart."""
+def test_a_new_server_with_the_same_static_key_restores_without_force_or_restart(tmp_path: Path) -> None:
     seal = static_seal(tmp_path / "keys", "staticA")
     with RaftCluster(tmp_path / "old", program(OPENBAO), seal=seal) as old:
         old.write_secret("kept", {"value": "old"})
@@ -55,7 +56,7 @@ def test_a_restore_with_the_same_static_key(tmp_path: Path) -> None:
         assert new.read_secret("kept") == {"value": "old"}
 
 
-#: A server that initialises itself keeps neither a root token nor recovery keys: only this login is left.
+#: A server that initialises itself keeps neither a root token nor recovery keys, only this login.
 SELF_INITIALISED = """
 initialize "backups" {
   request "policy" {
@@ -77,8 +78,9 @@ initialize "backups" {
 """
 
 
-def test_a_server_that_initialised_itself(tmp_path: Path, site: Site, in_folder: FolderPlace) -> None:
-    """The login from its configuration is enough for a check and a backup."""
+def test_check_and_backup_succeed_on_a_self_initialised_server_with_its_login(
+    tmp_path: Path, site: Site, in_folder: FolderPlace
+) -> None:
     seal = static_seal(tmp_path / "keys", "staticA") + SELF_INITIALISED
     cluster = RaftCluster(tmp_path / "own", program(OPENBAO), seal=seal)
     (node,) = cluster.nodes
@@ -86,7 +88,7 @@ def test_a_server_that_initialised_itself(tmp_path: Path, site: Site, in_folder:
     auth = {"method": "userpass", "secretRef": {"name": site.secret("login", **login)}}
     try:
         node.start()
-        # It is active before it has made the login.
+        # The node becomes active before it has created the login.
         node.process.wait_ready(lambda: "server started!" in node.process.log.read_text(), seconds=60)
         assert node.health() == ACTIVE
         site.describe("own", cluster, in_folder.target(site), auth=auth)
@@ -99,23 +101,23 @@ def test_a_server_that_initialised_itself(tmp_path: Path, site: Site, in_folder:
 
 
 def knows(cluster: RaftCluster, token: str) -> bool:
-    """Whether its leader knows this token."""
+    """Return whether the cluster's leader accepts this token."""
     leader = cluster.find_leader()
     return leader is not None and leader.request("GET", "auth/token/lookup-self", token=token).status == 200
 
 
 @pytest.fixture
 def keeper(tmp_path: Path) -> Iterator[RaftCluster]:
-    """Its transit engine unseals another server."""
+    """A server whose transit engine unseals another server."""
     with RaftCluster(tmp_path / "keeper", program(OPENBAO)) as cluster:
         yield cluster
 
 
 @pytest.mark.parametrize("name", [OPENBAO, OPENBAO_BEFORE])
-def test_a_key_service_that_does_not_answer(
+def test_a_dead_transit_key_service_fails_backup_and_check_as_seal_unavailable(
     tmp_path: Path, keeper: RaftCluster, site: Site, in_folder: FolderPlace, name: str
 ) -> None:
-    """The server ends its snapshots early, without an error; backup and check name the seal."""
+    """The server itself ends its snapshots early, without reporting an error."""
     with RaftCluster(tmp_path / "sealed", program(name), seal=transit_seal(keeper)) as cluster:
         assert inventory_of(cluster).seal_in_words == "transit, key version v1"
         site.describe("sealed", cluster, in_folder.target(site))

@@ -1,4 +1,4 @@
-"""The whole program with a real server that it reaches by a Unix socket."""
+"""End-to-end tests with a real server that is reached through a Unix socket."""
 
 from __future__ import annotations
 
@@ -20,8 +20,9 @@ def cluster(tmp_path: Path, server_binary: Path, sockets: Path) -> Iterator[Raft
         yield cluster
 
 
-def test_a_secret_comes_back(cluster: RaftCluster, sockets: Path, site: Site, in_folder: FolderPlace) -> None:
-    """Check, backup and restore only get `unix:///PATH`."""
+def test_check_backup_and_restore_over_a_unix_socket_bring_a_secret_back(
+    cluster: RaftCluster, sockets: Path, site: Site, in_folder: FolderPlace
+) -> None:
     address = f"unix://{sockets}/node0"
     connection = {"addresses": [address], "caFile": ""}
     site.describe("socket", cluster, in_folder.target(site), connection=connection)
@@ -38,8 +39,10 @@ def test_a_secret_comes_back(cluster: RaftCluster, sockets: Path, site: Site, in
     assert cluster.read_secret("value") == {"value": "before"}
 
 
-def test_by_the_variable(cluster: RaftCluster, sockets: Path, site: Site) -> None:
-    """`BAO_ADDR` has the form that OpenBao's own client reads."""
+def test_backup_succeeds_with_a_unix_socket_url_in_bao_addr(
+    cluster: RaftCluster, sockets: Path, site: Site
+) -> None:
+    """The URL has the form that OpenBao's own client accepts."""
     variables = {"BAO_ADDR": f"unix://{sockets}/node0", "BAO_TOKEN": cluster.root_token}
     target = site.folder / "backups"
     target.mkdir()
