@@ -38,7 +38,7 @@ def test_every_key_is_judged_in_any_order(data: st.DataObject) -> None:
 
 
 @pytest.mark.parametrize(
-    ("shares", "said"),
+    ("shares", "expected_text"),
     [
         ((A, B, C, D, E), "keys 1, 2, 3, 4 and 5 are right"),
         ((A, B, C), "keys 1, 2 and 3 are right; not checked: 2 of the seal's 5"),
@@ -48,9 +48,9 @@ def test_every_key_is_judged_in_any_order(data: st.DataObject) -> None:
         ),
     ],
 )
-def test_the_result_in_words(shares: tuple[bytes, ...], said: str) -> None:
+def test_the_result_in_words(shares: tuple[bytes, ...], expected_text: str) -> None:
     """A repeated key does not count as one more."""
-    assert check(*shares).describe() == said
+    assert check(*shares).describe() == expected_text
 
 
 def test_a_seal_with_one_key() -> None:

@@ -108,13 +108,13 @@ def through_records(data: bytes, size: int) -> None:
     assert counted == len(data) if inventory.complete else counted <= len(data)
 
 
-DOORS = (through_gzip, through_tar, through_records)
+LAYERS = (through_gzip, through_tar, through_records)
 
 
 def try_one(data: bytes) -> None:
     """One input: which door, into pieces of which size, and what."""
     if len(data) > 2:
-        DOORS[data[0] % len(DOORS)](data[2:], data[1] + 1)
+        LAYERS[data[0] % len(LAYERS)](data[2:], data[1] + 1)
 
 
 def write_corpus(folder: Path) -> None:
@@ -133,8 +133,8 @@ def write_corpus(folder: Path) -> None:
     ]
     seeds = [(0, snapshot), (0, archive_of(parts().items())), (0, pax), (1, tar), (1, small), (2, state)]
     seeds += [(2, state_of(records)), (2, state_of()), (1, tar_of(parts(state_of(records)).items()) + END)]
-    for number, (door, data) in enumerate(seeds):
-        (folder / f"seed-{number}").write_bytes(bytes([door, 255 - number * 20]) + data)
+    for number, (layer, data) in enumerate(seeds):
+        (folder / f"seed-{number}").write_bytes(bytes([layer, 255 - number * 20]) + data)
 
 
 def fuzz(folder: Path, seconds: int, runs: int, seed: int, inputs: list[str]) -> None:

@@ -159,10 +159,10 @@ SITUATIONS: dict[str, tuple[Side, Side, Side | None, DataOrigin]] = {
 }
 
 
-@pytest.mark.parametrize(("server", "backup", "before", "whose"), SITUATIONS.values(), ids=SITUATIONS)
-def test_whose_data_it_is(server: Side, backup: Side, before: Side | None, whose: DataOrigin) -> None:
+@pytest.mark.parametrize(("server", "backup", "before", "origin"), SITUATIONS.values(), ids=SITUATIONS)
+def test_whose_data_it_is(server: Side, backup: Side, before: Side | None, origin: DataOrigin) -> None:
     """Witnesses decide, then the smaller difference; without the data from before, equality alone."""
-    assert compare(server, backup, before).origin is whose
+    assert compare(server, backup, before).origin is origin
 
 
 OWN_IN_MOUNT = [

@@ -108,8 +108,8 @@ def test_a_cut_at_each_byte(value: bytes) -> None:
 
 def test_an_empty_value_is_one() -> None:
     """Whether it is omitted, as servers do, or explicit."""
-    left_out, said = b"\x03\x0a\x01k", b"\x05\x0a\x01k\x12\x00"
-    assert parse(left_out) == parse(said) == parse(said, [1] * 5) == [record(b"k", b"")]
+    left_out, explicit = b"\x03\x0a\x01k", b"\x05\x0a\x01k\x12\x00"
+    assert parse(left_out) == parse(explicit) == parse(explicit, [1] * 5) == [record(b"k", b"")]
 
 
 def test_only_the_barriers_form_is_encrypted() -> None:
@@ -128,8 +128,8 @@ def test_only_the_barriers_form_is_encrypted() -> None:
 
 def test_a_value_longer_than_a_piece() -> None:
     """It is digested in pieces, and the next record begins at its end."""
-    rng = random.Random(1).randbytes(3 * MIB)
-    records = {b"a": rng, b"b": b"next"}
+    long_value = random.Random(1).randbytes(3 * MIB)
+    records = {b"a": long_value, b"b": b"next"}
     expected = [record(key, value) for key, value in records.items()]
     assert list(read_records([archive(records)])) == expected
     assert parse(state_of(records.items()), [1000] * 3000) == expected

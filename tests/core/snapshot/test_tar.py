@@ -183,7 +183,7 @@ def test_accepted(data: bytes) -> None:
     assert prove(data).members == prove(with_tar(TAR + END)).members
 
 
-class Heard:
+class RecordingMembers:
     """Members that only record their input."""
 
     def __init__(self) -> None:
@@ -203,9 +203,9 @@ class Heard:
 @pytest.mark.parametrize("size", [8**11 - 1, 8**11, 9 << 30, 1 << 43])
 def test_large(size: int) -> None:
     """A member of 8 GiB and more is read as Go writes it."""
-    heard = Heard()
-    TarReader(heard).feed(tar_header("state.bin", size))
-    assert heard.begun == [("state.bin", size)]
+    members = RecordingMembers()
+    TarReader(members).feed(tar_header("state.bin", size))
+    assert members.begun == [("state.bin", size)]
 
 
 def test_the_header_of_9_gib_is_what_go_writes() -> None:
