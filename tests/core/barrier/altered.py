@@ -1,4 +1,4 @@
-"""The snapshot of a real server with other records, sealed as its cluster would seal it."""
+"""Builds variants of a real server's snapshot, with changed records and valid sealed checksums."""
 
 from __future__ import annotations
 
@@ -17,45 +17,45 @@ Changes = Mapping[bytes, bytes | None]
 
 
 def field(number: int, content: bytes) -> bytes:
-    """A protobuf field of bytes."""
+    """Encode a length-delimited protobuf field."""
     return bytes([number << 3 | 2]) + varint(len(content)) + content
 
 
 def seal_blob(text: bytes, key: bytes = KEY, key_id: str = "") -> bytes:
-    """A text that a seal encrypted."""
+    """Return a seal blob that holds `text`, encrypted with `key`."""
     named = field(5, field(3, key_id.encode())) if key_id else b""
     return field(1, AES.encrypt(key, os.urandom(12), text)) + named
 
 
 def seal_wrapped(value: bytes, *, encrypted: bool = True) -> bytes:
-    """A value as Vault Enterprise stores it with seal wrap."""
+    """Return the value as Vault Enterprise stores it with seal wrap."""
     return (seal_blob(value) + b"\x20\x01" if encrypted else field(1, value)) + b"s"
 
 
 def encrypted(path: bytes, text: bytes) -> bytes:
-    """A value behind the barrier."""
+    """Encrypt `text` with the barrier's keyring, as the value of the record at `path`."""
     return keyring().encrypt(path, os.urandom(12), text)
 
 
 def flipped(value: bytes) -> bytes:
-    """The value with one wrong bit at its end."""
+    """Return the value with one bit of its last byte flipped."""
     return value[:-1] + bytes([value[-1] ^ 1])
 
 
 def altered(changes: Changes, key: bytes = KEY, key_id: str = "", **options) -> bytes:
-    """The archive with these changes. `key` seals its checksums, and `options` are for `build_archive`."""
+    """Return the archive with these changes. `key` seals its checksums; `options` go to `build_archive`."""
     records = sorted((path, value) for path, value in {**RECORDS, **changes}.items() if value is not None)
     return b"".join(build_archive(records, sealed=lambda sums: seal_blob(sums, key, key_id), **options))
 
 
 def write_keys(file: Path, *keys: bytes | str) -> str:
-    """Write one key a line, and return the file's path."""
+    """Write one key per line, and return the file's path."""
     file.write_text("\n".join(key if isinstance(key, str) else b64encode(key).decode() for key in keys))
     return str(file)
 
 
 def kv_folder() -> bytes:
-    """The folder of the versioned engine `secret/`."""
+    """Return the storage folder of the KV v2 engine at `secret/`."""
     collector = MountCollector()
     for path in filter(collector.wants, RECORDS):
         collector.add(path, keyring().decrypt(path, RECORDS[path]))

@@ -1,4 +1,4 @@
-"""The chain from shares to values, on a snapshot of a real server."""
+"""Decrypting a real server's snapshot, from the unseal key through the keyring to the records."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ KEY = b64decode(FACTS["unseal_key"])
 
 
 def sealed(records: dict[bytes, bytes] = RECORDS) -> SealedBarrier:
-    """The barrier of these records."""
+    """Return the root namespace's sealed barrier, collected from these records."""
     collector = BarrierCollector()
     for path, value in records.items():
         collector.add(path, value)
@@ -31,35 +31,33 @@ def sealed(records: dict[bytes, bytes] = RECORDS) -> SealedBarrier:
 
 
 def keyring() -> Keyring:
-    """The open keyring."""
+    """Return the snapshot's keyring, decrypted with the unseal key."""
     text = LocalSealKey([KEY], AES).decrypt(sealed().blobs)
     assert text is not None
     return open_barrier(sealed(), text, AES)
 
 
-def test_every_record_opens() -> None:
-    """All but the few that are stored in clear."""
+def test_the_keyring_decrypts_every_encrypted_record_of_a_real_snapshot() -> None:
+    """Four of the records are stored in plaintext."""
     opener = RecordOpener(Keyrings([keyring()]))
     opener.feed(list(RECORDS.items()))
     records = opener.finish()
     assert (records.opened, records.plain, records.closed, records.unreadable) == (91, 4, 0, 0)
 
 
-def test_another_key_opens_nothing() -> None:
-    """One bit is enough."""
+def test_an_unseal_key_with_one_wrong_bit_does_not_decrypt_the_seal() -> None:
     other = bytes([KEY[0] ^ 1]) + KEY[1:]
     assert LocalSealKey([other], AES).decrypt(sealed().blobs) is None
 
 
 @pytest.mark.parametrize("text", [b"", b"[]", b'["AAAA"]', b'["' + b"A" * 43 + b'="]', b"{}", b"\xff"])
-def test_a_seal_that_holds_something_else(text: bytes) -> None:
-    """Another root key is damage. Another form is not checked."""
+def test_a_wrong_root_key_counts_as_damage_and_a_malformed_one_as_unsupported(text: bytes) -> None:
     with pytest.raises(RecordsUnreadableError if len(text) > 40 else SealUnsupportedError):
         open_barrier(sealed(), text, AES)
 
 
-def test_each_changed_or_moved_record_is_found() -> None:
-    """A changed bit and a value under another path are damage. An unencrypted value is not checked."""
+def test_a_corrupted_or_moved_record_is_counted_as_unreadable() -> None:
+    """An unencrypted value is counted as not checked, and not as damage."""
     records = dict(RECORDS)
     first, second, third = (path for path in records if path.startswith(b"sys/policy/"))
     records[first] = records[first][:-1] + bytes([records[first][-1] ^ 1])
@@ -72,15 +70,15 @@ def test_each_changed_or_moved_record_is_found() -> None:
     assert [(area.name, area.entries) for area in found.unreadable_areas] == [("sys/policy", 2)]
 
 
-def test_nothing_that_holds_a_key_shows_it() -> None:
-    """Printed by accident, in a log or a traceback."""
+def test_the_repr_of_the_keyring_and_the_seal_key_hides_the_unseal_key() -> None:
+    """A repr can end up in a log or a traceback."""
     shown = repr(keyring()) + repr(LocalSealKey([KEY], AES))
     assert KEY.hex() not in shown
     assert repr(KEY) not in shown
 
 
-def test_mounts_of_other_namespaces_in_the_root_table() -> None:
-    """Vault Enterprise stores them so. They are counted, and are not taken for the root's."""
+def test_another_namespaces_mount_in_the_root_table_is_counted_but_not_collected() -> None:
+    """Vault Enterprise stores the mounts of other namespaces in the root mount table."""
     collector = MountCollector()
     entries = [{"path": "kv/", "type": "kv", "uuid": "1", "namespace_id": name} for name in ("root", "aB3dE")]
     assert collector.add(b"core/mounts", json.dumps({"entries": entries}).encode()) == 1

@@ -1,4 +1,4 @@
-"""Any input from a snapshot or a person is read, skipped, or refused without showing the key."""
+"""Malformed input from a snapshot or a user is parsed, skipped or refused, and no error shows a key."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ JSON = st.recursive(
     lambda inner: st.lists(inner, max_size=4) | st.dictionaries(st.text(max_size=10), inner, max_size=4),
     max_leaves=15,
 )
-#: A real keyring in which anything may stand in place of each field.
+#: A valid keyring in which any field may be replaced by arbitrary JSON.
 FIELDS = st.fixed_dictionaries(
     {
         "MasterKey": st.just(b64encode(ROOT_KEY).decode()) | JSON,
@@ -42,16 +42,15 @@ FIELDS = st.fixed_dictionaries(
 
 
 @given(FIELDS)
-def test_a_keyring_of_any_content(content: object) -> None:
-    """It is a valid keyring, or it is refused."""
+def test_a_keyring_with_arbitrary_fields_is_opened_or_refused_without_raising(content: object) -> None:
     text = AES.encrypt(ROOT_KEY, bytes(12), msgspec.json.encode(content), KEYRING_PATH)
     found = open_keyring(b"\0\0\0\1\2" + text, ROOT_KEY, AES)
     assert found is None or found.decrypt(b"core/x", b"") is None
 
 
 @given(path=st.sampled_from(sorted(RECORDS)), place=st.integers(0, 200), bit=st.integers(0, 7))
-def test_one_changed_bit_closes_a_record(path: bytes, place: int, bit: int) -> None:
-    """Anywhere in the value, but for plain ones, which are closed anyway."""
+def test_a_record_with_one_flipped_bit_does_not_decrypt(path: bytes, place: int, bit: int) -> None:
+    """The bit may be in the header or the ciphertext. Plaintext records do not decrypt in any case."""
     value = bytearray(RECORDS[path])
     value[place % len(value)] ^= 1 << bit
     assert keyring().decrypt(path, bytes(value)) is None
@@ -59,8 +58,7 @@ def test_one_changed_bit_closes_a_record(path: bytes, place: int, bit: int) -> N
 
 @given(text=st.binary(max_size=200) | JSON.map(msgspec.json.encode))
 @example(text=b'{"entries": [{"path": "kv/", "type": "kv", "uuid": "1"}]}')
-def test_records_of_any_content(text: bytes) -> None:
-    """Mounts, namespaces, metadata and versions: malformed ones are skipped."""
+def test_arbitrary_bytes_in_mount_namespace_and_kv_records_raise_no_exception(text: bytes) -> None:
     collector = MountCollector()
     names = (b"core/mounts", b"core/mounts/x", b"core/namespaces/x", b"core/local-mounts")
     for name in names:
@@ -71,8 +69,8 @@ def test_records_of_any_content(text: bytes) -> None:
 
 
 @given(texts=st.lists(st.text(max_size=80) | st.binary(min_size=32, max_size=33).map(bytes.hex), max_size=5))
-def test_keys_that_were_mistyped(texts: list[str]) -> None:
-    """One of our errors, which repeats nothing of the input."""
+def test_the_error_for_mistyped_keys_does_not_repeat_the_input(texts: list[str]) -> None:
+    """Any exception other than a BaoBackupError fails the test."""
     typed = [text for text in texts if len(text) > 20]
     try:
         find_seal_key(read_shares("\n".join(texts).encode(errors="replace")), SEAL, KEY.__eq__)
@@ -82,8 +80,8 @@ def test_keys_that_were_mistyped(texts: list[str]) -> None:
         assert not [text for text in typed if text in shown]
 
 
-def test_an_error_of_the_library_never_leaves() -> None:
-    """A key of another size, and a value that is too short for its nonce."""
+def test_decrypt_returns_none_for_a_key_of_the_wrong_size_or_a_truncated_value() -> None:
+    """The crypto library's own exception must not escape. The values are too short to hold a nonce."""
     assert AES.decrypt(b"short", bytes(60)) is None
     assert AES.decrypt(KEY, b"") is None
     assert keyring().decrypt(b"core/x", b"\0\0\0\1\2") is None

@@ -13,8 +13,7 @@ from bao_backup.core.barrier.shamir import combine, split
 
 @settings(max_examples=50)
 @given(secret=st.binary(min_size=1, max_size=8), data=st.data())
-def test_every_subset_of_the_threshold_gives_the_secret(secret: bytes, data: st.DataObject) -> None:
-    """All subsets, in any order; one share fewer does not."""
+def test_any_threshold_of_shares_in_any_order_recovers_the_secret(secret: bytes, data: st.DataObject) -> None:
     count = data.draw(st.integers(1, 6))
     threshold = data.draw(st.integers(1, count))
     size = (threshold - 1) * len(secret)
@@ -23,14 +22,14 @@ def test_every_subset_of_the_threshold_gives_the_secret(secret: bytes, data: st.
         assert combine(subset) == secret
 
 
-def test_the_field_is_that_of_aes() -> None:
-    """A share worked out by hand: 0x57 * 0x83 = 0xc1 (FIPS 197, 4.2)."""
+def test_split_multiplies_in_the_same_finite_field_as_aes() -> None:
+    """The expected share follows from 0x57 * 0x83 = 0xc1 (FIPS 197, 4.2)."""
     (*_, share) = split(b"\x00", 0x83, 2, b"\x57")
     assert share == b"\xc1\x83"
 
 
-def test_too_few_shares_give_something_else() -> None:
-    """The only sign is that the result decrypts nothing."""
+def test_combining_too_few_shares_returns_a_wrong_secret_without_an_error() -> None:
+    """The only sign of too few shares is that the result decrypts nothing."""
     shares = split(bytes(32), 5, 3, bytes(range(1, 65)))
     assert combine(shares[:2]) != bytes(32)
 
@@ -38,14 +37,17 @@ def test_too_few_shares_give_something_else() -> None:
 @pytest.mark.parametrize(
     "shares", [[], [b""], [b"a\x01", b"ab\x02"], [b"a\x01", b"b\x01"], [b"a\x00", b"b\x01"]]
 )
-def test_what_cannot_be_shares_of_one_secret(shares: list[bytes]) -> None:
-    """No share at all, different sizes, one share twice, and an x that no server uses."""
+def test_combine_refuses_shares_that_cannot_belong_to_one_secret(shares: list[bytes]) -> None:
+    """The cases are no share, an empty share, different sizes, a repeated x, and x = 0.
+
+    No server uses x = 0.
+    """
     with pytest.raises(ValueError, match="share"):
         combine(shares)
 
 
 @pytest.mark.parametrize(("shares", "threshold"), [(0, 0), (2, 3), (256, 2), (3, 0)])
-def test_impossible_numbers_are_refused(shares: int, threshold: int) -> None:
-    """A threshold above the number of shares, or more shares than x has values."""
+def test_split_refuses_an_impossible_share_count_or_threshold(shares: int, threshold: int) -> None:
+    """The threshold must be from 1 to the number of shares, and x has only 255 values."""
     with pytest.raises(ValueError, match="do not go together"):
         split(b"k", shares, threshold, bytes(max(threshold - 1, 0)))

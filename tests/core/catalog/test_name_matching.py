@@ -1,4 +1,4 @@
-"""Which backups a typed name means."""
+"""Resolving a name that the user types (key, ID, time or URL) to backups."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ RESEALED = f"{PREFIX}/break-glass-2026-11-21T02-00-00Z-5c7ad90e.snap"
 
 
 def stored(*keys):
-    """Good backups with these keys."""
+    """Return good backups with these keys."""
     times = {key: parse_key(key, PREFIX).taken for key in keys}
     return [StoredBackup(key=key, taken=at, size=1, modified=at, proven=True) for key, at in times.items()]
 
@@ -64,19 +64,19 @@ BACKUPS = stored(OLD, NEW, SAFETY, RESEALED)
         ("", []),
     ],
 )
-def test_a_backup_is_found_by_what_was_printed(text, expected):
-    """Several if the name is ambiguous, and never one of another cluster."""
+def test_a_backup_is_found_by_key_file_name_id_prefix_time_or_url(text, expected):
+    """An ambiguous name matches several backups. A name in another cluster's folder matches none."""
     assert [backup.key for backup in find_backups(BACKUPS, text)] == expected
 
 
-def test_each_id_names_its_backup_alone():
-    """A break-glass copy has the digits of its original."""
+def test_each_displayed_id_matches_only_its_own_backup():
+    """This includes a break-glass copy, whose ID has the same digits as its original's."""
     for backup in BACKUPS:
         assert find_backups(BACKUPS, display_id(backup.key)) == (backup,)
     assert display_id("nightly/vault.snap") == "nightly/vault.snap"
 
 
-def test_a_break_glass_copy_without_its_original_has_the_plain_id_too():
+def test_the_plain_id_matches_a_break_glass_copy_whose_original_is_gone():
     """Retention may delete the original."""
     assert [backup.key for backup in find_backups(stored(RESEALED), "5c7")] == [RESEALED]
 
@@ -91,13 +91,12 @@ def test_a_break_glass_copy_without_its_original_has_the_plain_id_too():
         ("s3://bucket/nightly/x.snap", "s3://bucket/nightly/x.snap"),
     ],
 )
-def test_a_name_becomes_a_key_without_a_listing(text, key):
-    """Objects of other folders keep their keys."""
+def test_qualify_key_expands_a_short_name_and_reduces_a_url_to_its_key(text, key):
+    """A name or URL outside the cluster's folder is returned unchanged."""
     assert qualify_key(PREFIX, text) == key
 
 
-def test_candidates_can_be_told_apart():
-    """By ID, or by file name where IDs repeat."""
+def test_candidates_are_listed_by_id_or_by_file_name_if_ids_repeat():
     assert describe_candidates(stored(OLD, NEW)) == (
         "5c7ad90e (2026-11-21 02:00:00Z), 5cf0000b (2026-11-22 02:00:00Z)"
     )
@@ -108,6 +107,5 @@ def test_candidates_can_be_told_apart():
 @pytest.mark.parametrize(
     ("text", "expected"), [("a1b2c3d5", [SAFETY]), ("2026-11-22 02:00:07Z", [NEW]), ("ffffffff", [])]
 )
-def test_a_near_miss_has_a_suggestion(text, expected):
-    """One wrong digit, or a time between two slots."""
+def test_a_slightly_wrong_id_or_time_suggests_the_similar_backup(text, expected):
     assert [backup.key for backup in similar_backups(BACKUPS, text)] == expected

@@ -1,4 +1,4 @@
-"""Keys, receipts and run names: created and parsed here, and no foreign name is accepted."""
+"""Building and parsing backup keys, receipt keys and run names, and building a catalog from a listing."""
 
 from __future__ import annotations
 
@@ -41,12 +41,12 @@ ids = st.from_regex(r"[0-9a-f]{8}", fullmatch=True)
 
 
 def stored(key: str) -> Stored:
-    """An object of seven bytes."""
+    """Return a listed object of seven bytes with this key."""
     return Stored(key=key, size=7, modified=SLOT)
 
 
-def test_an_empty_object_is_no_backup_unless_a_receipt_promises_one() -> None:
-    """Stores give "<backup>.snap/", which marks a folder, without its slash and with no bytes."""
+def test_an_empty_object_is_listed_as_a_backup_only_if_it_has_a_receipt() -> None:
+    """Stores list the folder marker "<backup>.snap/" as an empty object without the slash."""
     marker = Stored(key=KEY, size=0, modified=SLOT)
     assert build_catalog([marker], PREFIX) == ()
     assert build_cluster_catalogs([marker], "team") == ()
@@ -64,8 +64,7 @@ def test_an_empty_object_is_no_backup_unless_a_receipt_promises_one() -> None:
         ("backups (old)", "backups (old)/vault/prod"),
     ],
 )
-def test_a_prefix_has_no_slash_at_either_end(path_prefix: str, expected: str) -> None:
-    """Slashes around the path prefix do not count."""
+def test_cluster_prefix_strips_slashes_around_the_path_prefix(path_prefix: str, expected: str) -> None:
     assert cluster_prefix(path_prefix, "vault", "prod") == expected
 
 
@@ -86,21 +85,24 @@ def test_a_prefix_has_no_slash_at_either_end(path_prefix: str, expected: str) ->
         ("", "vault", "a" * 254),
     ],
 )
-def test_a_part_that_may_leave_the_folder_is_refused(parts: tuple[str, str, str]) -> None:
-    """Steps back, empty parts, control characters and other clusters' folders are no prefix."""
+def test_cluster_prefix_refuses_unsafe_or_invalid_parts(parts: tuple[str, str, str]) -> None:
+    """Dot segments, empty parts and a slash in a name could lead outside the cluster's folder.
+
+    Control characters, upper case in a name and overlong parts are refused too.
+    """
     with pytest.raises(ConfigurationError):
         cluster_prefix(*parts)
 
 
 @pytest.mark.parametrize("path_prefix", [" ", " a", "a ", "a /", "\u00a0a"])
-def test_a_prefix_that_would_not_reach_the_executor_is_refused(path_prefix: str) -> None:
-    """White space around a variable is dropped there, and the key would not be the chosen one."""
+def test_a_path_prefix_with_leading_or_trailing_white_space_is_refused(path_prefix: str) -> None:
+    """The executor strips white space from environment variables, so it would write to a different key."""
     with pytest.raises(ConfigurationError, match="white space"):
         cluster_prefix(path_prefix, "vault", "prod")
 
 
-def test_a_key_shows_slot_and_id() -> None:
-    """The specified form, to the letter."""
+def test_a_backup_key_consists_of_prefix_class_slot_and_id() -> None:
+    """The receipt's key is the backup's key plus `.json`."""
     assert backup_key(PREFIX, SLOT, "1a2b3c4d") == KEY
     assert backup_key(PREFIX, SLOT, "1a2b3c4d", "pre-upgrade") == (
         "team/vault/prod/pre-upgrade-2026-11-22T02-00-00Z-1a2b3c4d.snap"
@@ -108,28 +110,26 @@ def test_a_key_shows_slot_and_id() -> None:
     assert receipt_key(KEY) == f"{KEY}.json"
 
 
-def test_a_key_is_in_utc_and_in_whole_seconds() -> None:
-    """The same instant gives the same key in every time zone."""
+def test_a_slot_in_another_time_zone_gives_a_key_in_utc_and_whole_seconds() -> None:
     elsewhere = SLOT.astimezone(timezone(timedelta(hours=5, minutes=30))).replace(microsecond=900_000)
     assert backup_key(PREFIX, elsewhere, "1a2b3c4d") == KEY
 
 
-def test_a_time_without_zone_makes_no_name() -> None:
-    """It would mean another instant on another machine."""
+def test_backup_key_refuses_a_slot_without_a_time_zone() -> None:
+    """A naive time would mean a different instant on another machine."""
     with pytest.raises(InternalError):
         backup_key(PREFIX, SLOT.replace(tzinfo=None), "1a2b3c4d")
 
 
 @pytest.mark.parametrize("kind", ["Pre", "pre upgrade", "pre_upgrade", "-pre", "pre-", "pre--upgrade", "1"])
-def test_a_kind_that_could_not_be_parsed_again_is_refused(kind: str) -> None:
-    """Only lower-case words and single dashes are valid."""
+def test_backup_key_refuses_a_class_that_is_not_dash_separated_lower_case_words(kind: str) -> None:
+    """A key with such a class could not be parsed again."""
     with pytest.raises(ConfigurationError):
         backup_key(PREFIX, SLOT, "1a2b3c4d", kind)
 
 
 @given(slots, ids, kinds)
-def test_what_is_made_is_parsed_as_the_same(slot: datetime, id_: str, kind: str) -> None:
-    """Making and parsing are inverse, for any slot, id and kind."""
+def test_parsing_a_generated_key_returns_its_slot_id_and_class(slot: datetime, id_: str, kind: str) -> None:
     name = parse_key(backup_key(PREFIX, slot, id_, kind), PREFIX)
     assert name == BackupName(prefix=PREFIX, taken=slot.replace(microsecond=0), id=id_, kind=kind)
 
@@ -149,7 +149,7 @@ def test_what_is_made_is_parsed_as_the_same(slot: datetime, id_: str, kind: str)
         KEY.replace("T02-00-00Z", "T02:00:00Z"),
         KEY.replace("2026-11-22", "2026-02-30"),
         KEY.replace("2026-11-22", "0000-11-22"),
-        KEY.replace("2026", "２０２６"),  # noqa: RUF001 - digits, but not ours
+        KEY.replace("2026", "２０２６"),  # noqa: RUF001 - non-ASCII digits
         KEY.replace("2026-11", "Pre-2026-11"),
         f"{PREFIX}/deeper/2026-11-22T02-00-00Z-1a2b3c4d.snap",
         "team/vault/prod2/2026-11-22T02-00-00Z-1a2b3c4d.snap",
@@ -159,14 +159,12 @@ def test_what_is_made_is_parsed_as_the_same(slot: datetime, id_: str, kind: str)
         f"{KEY}\n",
     ],
 )
-def test_a_name_that_is_not_exactly_ours_is_foreign(key: str) -> None:
-    """A name that merely resembles a key is never treated as a backup."""
+def test_parse_key_returns_none_for_a_name_that_only_resembles_a_backup_key(key: str) -> None:
     assert parse_key(key, PREFIX) is None
 
 
 @given(st.text(max_size=80))
-def test_whatever_is_parsed_makes_the_same_key_again(text: str) -> None:
-    """Parsing accepts only what formatting produces."""
+def test_arbitrary_text_is_rejected_as_a_key_or_formats_back_to_the_same_key(text: str) -> None:
     key = f"{PREFIX}/{text}"
     name = parse_key(key, PREFIX)
     assert name is None or backup_key(PREFIX, name.taken, name.id, name.kind) == key
@@ -182,13 +180,11 @@ def test_whatever_is_parsed_makes_the_same_key_again(text: str) -> None:
         (f"{KEY}.json.json", None),
     ],
 )
-def test_a_receipt_leads_to_its_backup(key: str, expected: str | None) -> None:
-    """A receipt's key is its backup's key with .json, and nothing else."""
+def test_only_a_backup_key_plus_json_is_recognized_as_a_receipt_key(key: str, expected: str | None) -> None:
     assert backup_key_of_receipt(key) == expected
 
 
-def test_an_id_tells_clusters_slots_and_attempts_apart() -> None:
-    """Same three, same id; any other, another one."""
+def test_the_short_id_changes_with_cluster_slot_or_attempt_but_not_time_zone() -> None:
     first = short_id("uid", SLOT, 1)
     assert re.fullmatch(r"[0-9a-f]{8}", first)
     assert first == short_id("uid", SLOT.astimezone(timezone(timedelta(hours=-3))), 1)
@@ -208,29 +204,30 @@ def test_an_id_tells_clusters_slots_and_attempts_apart() -> None:
         ("a" * 40, 1, f"backup-{'a' * 40}-20261122-020000"),
     ],
 )
-def test_a_run_is_named_after_its_slot(cluster: str, attempt: int, expected: str) -> None:
-    """The specified form, as long as it fits."""
+def test_a_run_name_consists_of_cluster_slot_and_a_suffix_for_retries(
+    cluster: str, attempt: int, expected: str
+) -> None:
     assert run_name(cluster, SLOT, attempt) == expected
 
 
 @given(st.from_regex(r"[a-z]([-a-z0-9.]{0,150}[a-z0-9])?", fullmatch=True), slots, st.integers(1, 99))
-def test_a_run_name_is_a_dns_label(cluster: str, slot: datetime, attempt: int) -> None:
-    """Kubernetes accepts the name for every cluster name, and the slot stays readable."""
+def test_a_run_name_is_a_dns_label_with_the_slot_even_for_long_cluster_names(
+    cluster: str, slot: datetime, attempt: int
+) -> None:
+    """Kubernetes must accept the run name for every cluster name."""
     name = run_name(cluster, slot, attempt)
     assert re.fullmatch(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?", name)
     assert name == run_name(cluster, slot, attempt)
     assert slot.strftime("-%Y%m%d-%H%M%S") in name
 
 
-def test_a_restores_run_is_named_after_it() -> None:
-    """The specified form as long as it fits, otherwise a unique DNS label."""
+def test_a_restore_run_is_named_restore_plus_the_restores_name_if_that_fits() -> None:
     assert restore_run_name("back-to-monday") == "restore-back-to-monday"
     assert restore_run_name("a" * 55) == f"restore-{'a' * 55}"
 
 
 @given(object_names, object_names)
-def test_restores_never_share_a_runs_name(one: str, other: str) -> None:
-    """Also when their names are shortened, or have dots."""
+def test_different_restores_get_distinct_valid_run_names_even_when_shortened(one: str, other: str) -> None:
     for name in (one, "long-" * 12 + one):
         assert re.fullmatch(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?", restore_run_name(name))
     for before in ("", "long-" * 12):
@@ -239,16 +236,15 @@ def test_restores_never_share_a_runs_name(one: str, other: str) -> None:
 
 
 @given(object_names, object_names, slots, st.integers(1, 3), st.integers(1, 3))
-def test_runs_of_two_clusters_never_share_a_name(
+def test_shortened_run_names_differ_if_the_cluster_or_the_attempt_differs(
     one: str, other: str, slot: datetime, first: int, second: int
 ) -> None:
-    """Names differ when the cluster or the attempt does, also when they are shortened."""
     same = run_name("long-" * 10 + one, slot, first) == run_name("long-" * 10 + other, slot, second)
     assert same == ((one, first) == (other, second))
 
 
-def test_a_catalogue_knows_its_own_and_what_is_proven() -> None:
-    """Newest first, including those known only from a receipt; foreign names are skipped."""
+def test_the_catalog_lists_backups_newest_first_with_class_and_receipt_state() -> None:
+    """A receipt without its snapshot is listed as a lost backup. Foreign objects are skipped."""
     older = backup_key(PREFIX, SLOT - timedelta(days=1), "00000001")
     upgrade = backup_key(PREFIX, SLOT - timedelta(hours=1), "00000002", "pre-upgrade")
     gone = backup_key(PREFIX, SLOT - timedelta(days=2), "00000003")
@@ -266,7 +262,7 @@ def test_a_catalogue_knows_its_own_and_what_is_proven() -> None:
 
 
 @given(st.lists(st.tuples(slots, ids), unique=True, max_size=8))
-def test_a_catalogue_does_not_depend_on_the_order_of_the_list(names: list[tuple[datetime, str]]) -> None:
+def test_the_catalog_does_not_depend_on_the_order_of_the_listing(names: list[tuple[datetime, str]]) -> None:
     """Stores list in different orders."""
     objects = [stored(backup_key(PREFIX, slot, id_)) for slot, id_ in names]
     assert build_catalog(objects, PREFIX) == build_catalog(reversed(objects), PREFIX)
@@ -286,10 +282,10 @@ NAME = KEY.rpartition("/")[2]
         ("", ["", "a"], []),
     ],
 )
-def test_a_catalogue_of_all_clusters(
+def test_a_listing_is_grouped_into_one_catalog_per_cluster_below_the_prefix(
     path_prefix: str, folders: list[str], expected: list[tuple[str, str, str]]
 ) -> None:
-    """By name, including longer path prefixes; names that no cluster can have are skipped."""
+    """Clusters under longer path prefixes are included. Folders with invalid cluster names are skipped."""
     objects = [stored(f"{folder}/{NAME}".lstrip("/")) for folder in folders]
     found = build_cluster_catalogs(
         [*objects, stored(f"{path_prefix}/n/c/notes.txt".lstrip("/"))], path_prefix
@@ -302,10 +298,9 @@ def test_a_catalogue_of_all_clusters(
     st.dictionaries(st.tuples(object_names, object_names), st.lists(st.tuples(slots, ids)), max_size=4),
     st.randoms(),
 )
-def test_all_clusters_have_what_each_has_alone(
+def test_one_listing_of_all_clusters_gives_the_same_catalogs_as_separate_ones(
     path_prefix: str, written: dict[tuple[str, str], list[tuple[datetime, str]]], random: Random
 ) -> None:
-    """One LIST of everything gives the same for each cluster as a separate one, in any order."""
     prefixes = {names: cluster_prefix(path_prefix, *names) for names in written}
     keys = {backup_key(prefixes[names], *each) for names, backups in written.items() for each in backups}
     keys |= {receipt_key(key) for key in sorted(keys)[::2]}
@@ -317,9 +312,7 @@ def test_all_clusters_have_what_each_has_alone(
     }
 
 
-def test_a_catalogue_takes_memory_for_backups_alone() -> None:
-    """Ten thousand backups among twenty thousand objects of one LIST, which is read as a stream."""
-
+def test_cataloging_10000_backups_from_a_streamed_listing_takes_under_16_mib() -> None:
     def listed() -> Iterator[Stored]:
         for number in range(10_000):
             key = backup_key(f"n/c{number % 7}", SLOT + timedelta(hours=number), f"{number:08x}")

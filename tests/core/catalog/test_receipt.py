@@ -1,4 +1,4 @@
-"""Receipts: they are read back as written, and nothing else is accepted as one."""
+"""Encoding and decoding receipts, and refusing anything that is not this backup's receipt."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ texts = st.text(st.characters(codec="utf-8"), max_size=30)
 counts = st.integers(0, 2**53)
 moments = st.datetimes(
     timezones=st.just(UTC),
-    min_value=datetime(1970, 1, 2),  # noqa: DTZ001 - they add it
+    min_value=datetime(1970, 1, 2),  # noqa: DTZ001 - Hypothesis adds the time zone
     max_value=datetime(2200, 12, 30),  # noqa: DTZ001
 )
 receipts = st.builds(
@@ -78,33 +78,32 @@ receipts = st.builds(
 
 
 def genuine() -> Receipt:
-    """A receipt for the genuine snapshot."""
+    """Return a receipt for the real server's snapshot."""
     cluster = build_cluster_identity("default", "prod", Leader(address="https://bao:8200", version="2.4.4"))
     proven = Verification(level=VerifyLevel.FULL, time=NOON)
     return adopted_receipt(KEY, prove(GENUINE.read_bytes()), cluster, proven, "bao-backup 0.1.0")
 
 
 def changed(**changes: Any) -> bytes:
-    """A receipt's bytes with some fields changed."""
+    """Return that receipt as JSON, with these fields replaced."""
     content: dict[str, Any] = {**json.loads(encode_receipt(genuine())), **changes}
     return json.dumps(content).encode()
 
 
 def refusal(body: bytes) -> VerificationError:
-    """How the reader refuses it."""
+    """Return the error that decoding `body` must raise."""
     with pytest.raises(VerificationError) as caught:
         decode_receipt(body, KEY)
     return caught.value
 
 
 @given(receipts)
-def test_what_is_written_is_read_back(receipt: Receipt) -> None:
-    """Every field, whatever it holds."""
+def test_any_receipt_survives_encoding_and_decoding(receipt: Receipt) -> None:
     assert decode_receipt(encode_receipt(receipt), KEY) == receipt
 
 
-def test_a_receipt_is_json_for_people_and_other_tools() -> None:
-    """Indented, in camelCase, with its version first, UTC times, and a line end at the end."""
+def test_a_receipt_is_indented_camel_case_json_that_starts_with_its_version() -> None:
+    """People and other tools read receipts. Times are in UTC, and the file ends with a newline."""
     body = encode_receipt(genuine())
     assert body.startswith(b'{\n  "receipt": 1,\n  "key": "default/prod/')
     assert body.endswith(b"}\n")
@@ -116,8 +115,8 @@ def test_a_receipt_is_json_for_people_and_other_tools() -> None:
     assert content["inventory"]["entries"] > 0
 
 
-def test_a_receipt_of_a_real_snapshot_is_small_and_names_no_key_of_it() -> None:
-    """Counts by area, never single names."""
+def test_a_real_snapshots_receipt_is_under_16_kib_and_contains_no_record_key() -> None:
+    """The inventory holds only counts per area."""
     body = encode_receipt(genuine())
     assert len(body) < 16_384
     keys: list[bytes] = []
@@ -128,8 +127,8 @@ def test_a_receipt_of_a_real_snapshot_is_small_and_names_no_key_of_it() -> None:
     assert not [key for key in keys if key in body]
 
 
-def test_fields_of_a_later_minor_change_are_accepted() -> None:
-    """A reader ignores unknown fields, at any depth."""
+def test_unknown_fields_in_a_receipt_are_ignored() -> None:
+    """A later release may add fields without changing the receipt's version."""
     content = json.loads(encode_receipt(genuine()))
     content["cluster"]["flavour"] = "vanilla"
     content["extra"] = {"deep": [1, 2]}
@@ -137,8 +136,8 @@ def test_fields_of_a_later_minor_change_are_accepted() -> None:
 
 
 @pytest.mark.parametrize("version", [0, 2, 1000])
-def test_another_version_is_refused_by_its_number(version: int) -> None:
-    """Even if nothing else of it could be read."""
+def test_a_receipt_of_an_unsupported_version_is_refused_as_receipt_too_new(version: int) -> None:
+    """The version is checked first, so the error names it even if no other field can be decoded."""
     error = refusal(json.dumps({"receipt": version, "new": True}).encode())
     assert error.why == f"unsupported version {version}, expected 1"
     assert error.reason == "ReceiptTooNew"
@@ -146,14 +145,14 @@ def test_another_version_is_refused_by_its_number(version: int) -> None:
 
 
 def test_a_receipt_of_another_backup_is_refused() -> None:
-    """A copied or renamed receipt proves nothing here."""
+    """A receipt that was copied or renamed proves nothing about this backup."""
     other = KEY.replace("02-00", "03-00")
     assert refusal(changed(key=other)).why == f"the receipt belongs to another backup, {other}"
 
 
 @pytest.mark.parametrize("made_in", ["team/default/prod", "a/b/default/prod"])
-def test_a_moved_receipt_names_its_backup_where_it_is(made_in) -> None:
-    """It is stored again as it was written, so that its signature holds in a copy."""
+def test_a_receipt_moved_to_another_path_prefix_decodes_with_its_new_key(made_in) -> None:
+    """Encoding it gives the original content again, so that its signature stays valid in a copy."""
     name = KEY.rpartition("/")[2]
     body = changed(key=f"{made_in}/{name}", previous=f"{made_in}/earlier.snap")
     receipt = decode_receipt(body, KEY)
@@ -163,7 +162,7 @@ def test_a_moved_receipt_names_its_backup_where_it_is(made_in) -> None:
 
 
 @pytest.mark.parametrize("folder", ["team/default/test", "team/other/prod", "prod"])
-def test_a_move_keeps_namespace_and_cluster(folder) -> None:
+def test_a_receipt_moved_from_another_namespace_or_cluster_is_refused(folder) -> None:
     """Only the path prefix may differ."""
     other = f"{folder}/{KEY.rpartition('/')[2]}"
     assert refusal(changed(key=other)).why == f"the receipt belongs to another backup, {other}"
@@ -190,8 +189,7 @@ JUNK: dict[str, bytes] = {
 
 
 @pytest.mark.parametrize("body", JUNK.values(), ids=JUNK)
-def test_what_is_no_receipt_is_refused_as_such(body: bytes) -> None:
-    """One error, which names the backup and says what to do."""
+def test_a_malformed_receipt_raises_an_error_that_names_the_backup_and_a_remedy(body: bytes) -> None:
     error = refusal(body)
     assert error.exit_code == 6
     assert KEY in error.doing
@@ -200,6 +198,5 @@ def test_what_is_no_receipt_is_refused_as_such(body: bytes) -> None:
 
 
 @given(st.binary(max_size=200))
-def test_arbitrary_bytes_are_no_receipt(body: bytes) -> None:
-    """They cause only that one error."""
+def test_arbitrary_bytes_as_a_receipt_raise_a_verification_error(body: bytes) -> None:
     refusal(body)

@@ -1,4 +1,4 @@
-"""Selecting backups: times as people write them, and what remains of a catalogue."""
+"""Selecting backups: parsing the times and classes that users type, and filtering a catalog."""
 
 from __future__ import annotations
 
@@ -38,13 +38,12 @@ NOW = datetime(2026, 11, 22, 12, tzinfo=UTC)
         ("0", NOW),
     ],
 )
-def test_a_time(text: str, expected: datetime) -> None:
-    """Absolute, a day of UTC, or how long ago."""
+def test_parse_moment_accepts_a_timestamp_a_utc_date_or_an_age(text: str, expected: datetime) -> None:
     assert parse_moment(text, NOW) == expected
 
 
-def test_a_day_has_an_end() -> None:
-    """A day that is given as the end is included."""
+def test_a_date_with_end_of_day_means_the_last_microsecond_of_that_day() -> None:
+    """A range that ends with a date includes that day."""
     assert parse_moment("2026-11-21", NOW, end_of_day=True) == datetime(
         2026, 11, 21, 23, 59, 59, 999_999, tzinfo=UTC
     )
@@ -67,22 +66,20 @@ def test_a_day_has_an_end() -> None:
         "9" * 200 + "h",
     ],
 )
-def test_what_is_no_time(text: str) -> None:
-    """The error lists all accepted forms; a time without a zone is invalid."""
+def test_an_invalid_time_is_refused_with_an_error_about_the_accepted_forms(text: str) -> None:
+    """A time without a zone is invalid too."""
     with pytest.raises(ConfigurationError, match="how long ago"):
         parse_moment(text, NOW)
 
 
 @given(st.datetimes(timezones=st.just(UTC)))
-def test_what_is_shown_can_be_asked_for(moment: datetime) -> None:
-    """The times that `list` prints, and those of its JSON."""
+def test_times_that_list_prints_as_text_or_json_are_parsed_back(moment: datetime) -> None:
     assert parse_moment(format_time(moment), NOW) == moment.replace(microsecond=0)
     assert parse_moment(moment.isoformat(timespec="microseconds").replace("+00:00", "Z"), NOW) == moment
 
 
 @given(st.text(max_size=30))
-def test_any_text_is_a_time_or_refused(text: str) -> None:
-    """Never another error, and never a time without a zone."""
+def test_arbitrary_text_gives_a_time_with_a_zone_or_a_configuration_error(text: str) -> None:
     with suppress(ConfigurationError):
         assert parse_moment(text, NOW).tzinfo is not None
 
@@ -91,19 +88,18 @@ def test_any_text_is_a_time_or_refused(text: str) -> None:
     ("text", "kind"),
     [("ordinary", ""), ("", ""), ("pre-upgrade", "pre-upgrade"), ("pre-restore-", "pre-restore")],
 )
-def test_a_class(text: str, kind: str) -> None:
-    """The one without a name in keys is called ordinary."""
+def test_parse_class_maps_ordinary_to_empty_and_strips_a_trailing_dash(text: str, kind: str) -> None:
+    """The keys of ordinary backups contain no class."""
     assert parse_class(text) == kind
 
 
-def test_what_is_no_class() -> None:
-    """A word that no key can contain is refused."""
+def test_parse_class_refuses_a_name_with_capitals_and_a_space() -> None:
     with pytest.raises(ConfigurationError, match="lower-case words"):
         parse_class("Pre Upgrade")
 
 
 def backup(hour: int, *, proven: bool = True, kind: str = "") -> StoredBackup:
-    """One of that hour."""
+    """Return a backup taken at that hour."""
     taken = NOW.replace(hour=hour)
     return StoredBackup(key=f"n/c/{hour}", taken=taken, size=1, modified=taken, proven=proven, kind=kind)
 
@@ -140,14 +136,18 @@ BACKUPS = [
         (Selection(latest=True, proven=False), []),
     ],
 )
-def test_a_selection(selection: Selection, hours: list[int]) -> None:
-    """All conditions apply, and the limit counts what remains."""
+def test_a_selection_applies_all_its_filters_and_then_the_limit(
+    selection: Selection, hours: list[int]
+) -> None:
     assert [each.taken.hour for each in selection.apply(BACKUPS)] == hours
     assert selection.is_all == (selection == Selection())
 
 
-def test_what_latest_passed_over() -> None:
-    """Only what would have been chosen: neither classes that need their name, nor later than was asked."""
+def test_newer_backups_that_latest_skipped_are_summarized_in_one_line() -> None:
+    """The line omits backups that `latest` would not choose anyway.
+
+    Those are the pre-restore backup and any backup later than `before`.
+    """
     backups = [
         backup(6, proven=False),
         backup(5, proven=False, kind="pre-restore"),

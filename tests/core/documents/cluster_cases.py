@@ -1,4 +1,4 @@
-"""Right and wrong OpenBaoCluster documents: for their reader, and for the API server with our CRD."""
+"""Valid and invalid OpenBaoCluster documents, for testing the parser and our CRD on an API server."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ BAD_PROXIES = [
     "http://proxy?x=1",
 ]
 
-# field, the smallest and the largest value that are right
+# Each field with its smallest and largest valid value.
 NUMBERS: list[tuple[str, int, int]] = [
     (f"{B}.jitterSeconds", 0, 86_400),
     (f"{B}.startingDeadlineSeconds", 1, 31_622_400),
@@ -50,17 +50,17 @@ NUMBERS: list[tuple[str, int, int]] = [
 
 
 def with_service(path: str, value: object) -> dict[str, Any]:
-    """A document with that value; a connection gets the service that it needs."""
+    """Return a document with this value. A field of the connection also gets the service that it requires."""
     service = {f"{C}.service.name": "bao"} if path.startswith(C) else {}
     return document({**service, path: value})
 
 
 def copied_to(**target: object) -> dict[str, Any]:
-    """Changes by which backups below `raft/` are copied into this target."""
+    """Return the changes that copy the backups below `raft/` to this target."""
     return {f"{T}.pathPrefix": "raft", f"{B}.copy": {"schedule": "@daily", "target": target}}
 
 
-# The same prefix may be written again, and a bucket of the same name may be elsewhere.
+# Valid targets for a copy. The path prefix may be repeated, and so may the bucket's name in another store.
 SECOND_TARGETS: list[dict[str, object]] = [
     {"bucket": "elsewhere"},
     {"bucket": "elsewhere", "pathPrefix": "raft"},
@@ -69,7 +69,7 @@ SECOND_TARGETS: list[dict[str, object]] = [
     {"provider": "file", "path": "/elsewhere"},
 ]
 
-# changes, and the problems: path -> a part of what is expected
+# Changes to the document, and the problems that they cause: path -> a part of the message.
 WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({f"{T}.partSize": "10M"}, {f"{T}.partSize": '"10MiB" or "10MB"'}),
     ({f"{T}.partSize": "5MB"}, {f"{T}.partSize": "from 5242880"}),
@@ -80,7 +80,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
         {f"{T}.bucket": "same", **copied_to(provider="S3", bucket="same")},
         {f"{B}.copy": "a different bucket"},
     ),
-    # the second target: another place with the same keys, and the rules of every target
+    # the copy's target: a different location, the same path prefix, and the rules of any target
     (copied_to(bucket="elsewhere", pathPrefix="x"), {f"{B}.copy": (
 "target.pathPrefix to be empty or to match"
 )}),
@@ -103,7 +103,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({"spec": []}, {"spec": "object"}),
     ({"spec.paused": "true"}, {"spec.paused": "true or false"}),
     ({"spec.network.egressRules": {}}, {"spec.network.egressRules": "list"}),
-    # when
+    # schedule
     ({B: "daily"}, {B: "object"}),
     ({f"{B}.schedule": DELETE}, {f"{B}.schedule": "missing"}),
     ({f"{B}.schedule": ""}, {f"{B}.schedule": "non-empty"}),
@@ -118,7 +118,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({f"{B}.verify": "All"}, {f"{B}.verify": "one of Head, Full"}),
     ({f"{B}.suspend": 1}, {f"{B}.suspend": "true or false"}),
     ({f"{B}.checkOnCreate": "yes"}, {f"{B}.checkOnCreate": "true or false"}),
-    # where to
+    # target
     ({T: DELETE}, {T: "missing"}),
     ({f"{T}.bucket": DELETE}, {f"{T}.bucket": "missing"}),
     ({f"{T}.bucket": ""}, {f"{T}.bucket": "missing"}),
@@ -144,7 +144,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({f"{T}.s3": {"sse": "SSE-C"}}, {f"{T}.s3.sse": "SSE-C is not supported"}),
     ({f"{T}.s3": {"storageClass": "DEEP_ARCHIVE"}}, {f"{T}.s3.storageClass": "immediate access"}),
     ({f"{T}.s3": {"checksum": "MD5"}}, {f"{T}.s3.checksum": "SHA256, CRC64NVME"}),
-    # options of any store
+    # options common to all providers
     ({f"{T}.storageClass": "GLACIER"}, {f"{T}.storageClass": "immediate access"}),
     ({f"{T}.storageClass": "a class"}, {f"{T}.storageClass": "STANDARD_IA"}),
     (
@@ -191,14 +191,14 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
             "https://h:99999", "https://h:x", "https://u@h", "https://u:p@h", "https://h?x=1", "https://h#x", "https://[::1",
         )
     ),
-    # how long
+    # retention
     ({f"{B}.retention": {"maxAge": "1y"}}, {f"{B}.retention.maxAge": "3d"}),
     ({f"{B}.retention": {"maxAge": 168}}, {f"{B}.retention.maxAge": "string"}),
     ({f"{B}.retention": {"maxAge": "0s"}}, {f"{B}.retention.maxAge": "greater than 0"}),
     ({f"{B}.retention": {"maxAge": "-1h"}}, {f"{B}.retention.maxAge": "greater than 0"}),
     ({f"{B}.retention": {}, f"{B}.retentionPolicy": {}}, {f"{B}.retentionPolicy": "either"}),
     ({f"{B}.retentionPolicy": {"maxAge": "0d"}}, {f"{B}.retentionPolicy.maxAge": "greater than 0"}),
-    # who
+    # login
     ({f"{B}.auth": {"method": "radius"}}, {f"{B}.auth.method": "approle, userpass, ldap"}),
     ({f"{B}.auth": {}}, {f"{B}.auth.method": "missing"}),
     ({f"{B}.auth": {"method": "jwt"}}, {f"{B}.auth.role": "a role"}),
@@ -250,7 +250,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({f"{B}.jobTemplate.env": [{"value": "x"}]}, {f"{B}.jobTemplate.env[0].name": "non-empty"}),
     ({f"{B}.jobTemplate.tolerations": ["x"]}, {f"{B}.jobTemplate.tolerations[0]": "object"}),
     ({f"{B}.jobTemplate.serviceAccountName": "A"}, {f"{B}.jobTemplate.serviceAccountName": "Kubernetes"}),
-    # the servers
+    # connection to the servers
     ({C: {}}, {C: "either addresses or service"}),
     ({f"{C}.addresses": []}, {C: "either addresses or service"}),
     ({f"{C}.addresses": ADDRESS, f"{C}.service": {"name": "bao"}}, {C: "either addresses or service"}),
@@ -286,7 +286,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ),
 ]  # fmt: skip
 
-#: As people write it, and the same in the plain form.
+#: Pairs of an alternative spelling and its canonical form.
 SPELLED: list[tuple[dict[str, Any], dict[str, Any]]] = [
     ({f"{T}.partSize": "10MB"}, {f"{T}.partSize": 10_000_000}),
     ({f"{T}.partSize": "16MiB"}, {f"{T}.partSize": 16 * 2**20}),

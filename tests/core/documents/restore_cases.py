@@ -1,4 +1,4 @@
-"""Right and wrong OpenBaoRestore documents: for their reader, and for the API server with our CRD."""
+"""Valid and invalid OpenBaoRestore documents, for testing the parser and our CRD on an API server."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ S = "spec.source"
 DIGEST = "sha256:" + "0a" * 32
 KEY = "raft/default/prod/2026-11-22T02-00-00Z-0123abcd.snap"
 
-# field, the smallest and the largest value that are right
+# Each field with its smallest and largest valid value.
 RESTORE_NUMBERS: list[tuple[str, int, int]] = [
     ("spec.activeDeadlineSeconds", 10, 604_800),
     (f"{S}.expectedSize", 1, 5 * 1024**4),
 ]
 
-# changes, and the problems: path -> a part of what is expected
+# Changes to the document, and the problems that they cause: path -> a part of the message.
 WRONG_RESTORES: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({"spec": DELETE}, {"spec": "missing"}),
     ({"spec.cluster": DELETE}, {"spec.cluster": "missing"}),
     ({"spec.cluster": ""}, {"spec.cluster": "non-empty"}),
     ({"spec.cluster": "a/b"}, {"spec.cluster": "Kubernetes name"}),
-    # one source
+    # exactly one source
     ({S: DELETE}, {S: "missing"}),
     ({f"{S}.latest": False}, {S: "one of key, latest and before, but found none"}),
     ({S: {"key": ""}}, {S: "none of them"}),
@@ -36,12 +36,12 @@ WRONG_RESTORES: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({S: {"key": "x" * 1025}}, {f"{S}.key": "at most 1024"}),
     ({f"{S}.target": {}}, {f"{S}.target.bucket": "missing"}),
     ({f"{S}.target": {"bucket": "b", "gcs": {}}}, {f"{S}.target.gcs": "only with provider gcs"}),
-    # what it must be
+    # expectations about the backup
     ({f"{S}.expectedDigest": "0a" * 32}, {f"{S}.expectedDigest": "sha256:"}),
     ({f"{S}.expectedDigest": DIGEST.upper()}, {f"{S}.expectedDigest": "sha256:"}),
     ({f"{S}.expectedClusterID": "x" * 129}, {f"{S}.expectedClusterID": "at most 128"}),
     ({f"{S}.expectedVersion": "x" * 65}, {f"{S}.expectedVersion": "at most 64"}),
-    # who, and how
+    # login and options
     ({"spec.overrideOperationLock": True}, {"spec.overrideOperationLock": "only with force"}),
     *(
         ({"spec.initialize": True, **login}, {"spec.initialize": "an empty server has no logins"})

@@ -1,4 +1,4 @@
-"""Documents for the tests of the reader."""
+"""Sample documents and helpers for the tests of the document parsers."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.restore import parse_restore
 from bao_backup.core.errors.configuration import DocumentError, Problem
 
-#: The least that a document with backups has.
+#: The smallest valid OpenBaoCluster that configures backups.
 LEAST: Mapping[str, Any] = {
     "apiVersion": "openbao.org/v1alpha1",
     "kind": "OpenBaoCluster",
     "metadata": {"name": "prod"},
     "spec": {"backup": {"schedule": "0 2 * * *", "target": {"bucket": "backups"}}},
 }
-#: The least that a restore has.
+#: The smallest valid OpenBaoRestore.
 LEAST_RESTORE: Mapping[str, Any] = {
     "apiVersion": "openbao.org/v1alpha1",
     "kind": "OpenBaoRestore",
@@ -28,7 +28,7 @@ LEAST_RESTORE: Mapping[str, Any] = {
 
 
 class Marker(Enum):
-    """Stands for a missing value; its name is the same in every process."""
+    """Marks a field for removal. As an enum member, it has the same repr in every process."""
 
     DELETE = "DELETE"
 
@@ -37,12 +37,12 @@ DELETE = Marker.DELETE
 
 
 def document(changes: Mapping[str, Any] | None = None) -> dict[str, Any]:
-    """The smallest document with changes, each a path and its value; DELETE removes the field."""
+    """Return the smallest OpenBaoCluster with `changes` (path -> value) applied. DELETE removes a field."""
     return _changed(LEAST, changes or {})
 
 
 def restore_document(changes: Mapping[str, Any] | None = None) -> dict[str, Any]:
-    """The smallest restore with changes, in the same form as for `document`."""
+    """Return the smallest OpenBaoRestore with `changes` applied, in the same way as `document`."""
     return _changed(LEAST_RESTORE, changes or {})
 
 
@@ -61,12 +61,12 @@ def _changed(least: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, 
 
 
 def problems_of(changed: object, *, strict: bool = True) -> dict[str, str]:
-    """The path of each problem and what was expected; empty for a valid document."""
+    """Return an OpenBaoCluster's problems as path -> what was expected. A valid document has none."""
     return _problems(lambda: parse_cluster(changed, strict=strict))  # type: ignore[arg-type] # anything may be in a file
 
 
 def problems_of_restore(changed: object, *, strict: bool = True) -> dict[str, str]:
-    """The same for a restore."""
+    """Return an OpenBaoRestore's problems as path -> what was expected. A valid document has none."""
     return _problems(lambda: parse_restore(changed, strict=strict))  # type: ignore[arg-type] # anything may be in a file
 
 

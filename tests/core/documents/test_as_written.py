@@ -1,4 +1,4 @@
-"""Documents as people write them: other spellings of values, and what is valid but probably a mistake."""
+"""Documents as people write them: alternative spellings, and valid values that are probably mistakes."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -11,18 +11,16 @@ from bao_backup.core.documents.restore import parse_restore
 
 
 def parsed(changes):
-    """The sample with these changes."""
+    """Parse the sample document with these changes."""
     return parse_cluster(document(changes), strict=True)
 
 
 @pytest.mark.parametrize(("spelled", "plain"), SPELLED, ids=str)
-def test_a_spelling_means_the_same(spelled, plain):
-    """Sizes and choices."""
+def test_sizes_with_units_and_enums_in_any_case_parse_like_the_canonical_form(spelled, plain):
     assert parsed(spelled) == parsed(plain)
 
 
-def test_days_and_the_time_of_a_key():
-    """They have their usual meaning."""
+def test_documents_accept_durations_in_days_and_times_written_as_in_a_key():
     cluster = parsed({f"{B}.schedule": "@every 1d", f"{B}.retention": {"maxAge": "30d"}})
     assert (cluster.schedule.every_seconds, cluster.spec.backup.policy.max_age) == (
         86_400,
@@ -56,7 +54,7 @@ COPY = {"schedule": "@weekly", "maxAge": "2d", "target": {"bucket": "second"}}
     ],
     ids=str,
 )
-def test_a_probable_mistake_is_a_warning(changes, path, part):
+def test_a_misspelled_or_misplaced_field_or_a_very_short_max_age_gives_a_warning(changes, path, part):
     """The document stays valid."""
     [warning] = parsed({f"{B}.schedule": "@daily", **changes}).warnings
     assert warning.path == path
@@ -73,8 +71,7 @@ OF_OTHERS = {
 }
 
 
-def test_fields_of_others_give_no_warning():
-    """Nor does an age of one period."""
+def test_other_programs_fields_and_a_max_age_of_one_interval_give_no_warning():
     others = {f"{part}.{name}": "x" for part, names in OF_OTHERS.items() for name in names.split()}
     assert (
         parsed({**others, f"{B}.schedule": "0 2 * * 1-5", f"{B}.retention": {"maxAge": "1d"}}).warnings == ()

@@ -1,4 +1,4 @@
-"""Which target's copy a backup's URL names."""
+"""Matching a backup's URL to the target whose store it names."""
 
 import pytest
 
@@ -40,13 +40,13 @@ AZURE = "azure://container?account=account"
         (f"s3://backups/{KEY}", "file:///backups", False),
     ],
 )
-def test_a_url_fits_only_its_store(text, target, fits):
-    """The other names of a backup mean its copy in any store."""
+def test_a_backup_url_matches_only_a_target_in_the_same_store(text, target, fits):
+    """A name that is not a backup's URL, such as a key, an ID or `latest`, matches any target."""
     assert matches_target(text, PREFIX, parse_target_url(target)) is fits
 
 
-def test_the_error_tells_two_servers_apart():
-    """Their buckets may have one name."""
+def test_the_wrong_store_error_names_both_endpoints():
+    """Buckets on two servers may have the same name."""
     url = f"s3://bucket/{KEY}?endpoint=https://two.example"
     assert other_store_error(url, PREFIX, parse_target_url(MINIO)).why == (
         "its URL names s3://bucket at https://two.example, "
@@ -57,6 +57,6 @@ def test_the_error_tells_two_servers_apart():
 @pytest.mark.parametrize(
     "url", [f"s3://key:hunter2@bucket/{KEY}", f"s3://bucket/{KEY}?endpoint=https://key:hunter2@two.example"]
 )
-def test_the_error_repeats_no_password(url):
-    """Other tools take credentials in a URL."""
+def test_the_wrong_store_error_omits_a_password_in_the_url(url):
+    """Other tools accept credentials in a URL, so users may type them."""
     assert "hunter2" not in other_store_error(url, PREFIX, parse_target_url(MINIO)).message

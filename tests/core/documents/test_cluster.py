@@ -1,4 +1,4 @@
-"""OpenBaoCluster documents: defaults, compatibility, unknown fields, and what is read from them."""
+"""Parsing OpenBaoCluster documents: defaults, compatibility with the OpenBao operator, and unknown fields."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from bao_backup.core.errors.configuration import DocumentError
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.server.auth_methods import AuthMethod
 
-#: As users of the existing operator write it, with fields that only that operator reads.
+#: A document as users of the OpenBao operator write it, including fields that only that operator reads.
 EXISTING = {
     "apiVersion": "openbao.org/v1alpha1",
     "kind": "OpenBaoCluster",
@@ -72,8 +72,8 @@ EXISTING = {
 
 
 @pytest.mark.parametrize("strict", [True, False])
-def test_a_document_of_the_existing_operator_is_read_unchanged(strict: bool) -> None:
-    """All of its fields mean the same; fields for that operator alone are ignored."""
+def test_an_unmodified_openbao_operator_document_is_parsed_with_its_values(strict: bool) -> None:
+    """Fields that only the OpenBao operator uses are ignored."""
     cluster = parse_cluster(EXISTING, strict=strict)
     assert cluster.spec.backup is not None
     target = cluster.spec.backup.target
@@ -205,29 +205,28 @@ PARTS: dict[str, dict[str, Any]] = {
 
 
 def reach(value: Any, path: str) -> Any:
-    """The attribute at a path."""
+    """Return the attribute at this dotted path."""
     for name in path.split("."):
         value = getattr(value, name)
     return value
 
 
 @pytest.mark.parametrize(("path", "expected"), DEFAULTS.items())
-def test_a_field_that_is_not_set_has_its_default(path: str, expected: object) -> None:
-    """The existing operator's default if it has the field."""
+def test_an_unset_cluster_field_has_its_default(path: str, expected: object) -> None:
+    """Fields that the OpenBao operator also has use that operator's default."""
     assert reach(parse_cluster(document(), strict=True), path) == expected
 
 
 @pytest.mark.parametrize(("path", "expected"), PARTS.items())
-def test_an_empty_part_has_its_defaults(path: str, expected: dict[str, object]) -> None:
-    """Each field of it."""
+def test_each_field_of_an_empty_section_has_its_default(path: str, expected: dict[str, object]) -> None:
     cluster = parse_cluster(document({path: {}}), strict=True)
     names = {"jobTemplate": "job_template", "workloadIdentity": "workload_identity"}
     part = reach(cluster, ".".join(names.get(name, name) for name in path.split(".")))
     assert {name: getattr(part, name) for name in part.__struct_fields__} == expected
 
 
-def test_null_is_the_same_as_absent() -> None:
-    """As in Kubernetes; so a field may be left empty in YAML."""
+def test_a_null_field_parses_like_an_absent_one() -> None:
+    """Kubernetes treats null the same way, so a field may be left empty in YAML."""
     emptied = document(
         {"spec.backup.retention": None, "spec.backup.timeZone": None, "spec.connection": None, "status": None}
     )
@@ -244,8 +243,10 @@ def test_null_is_the_same_as_absent() -> None:
         ("spec.connection.adresses", "addresses"),
     ],
 )
-def test_a_field_that_nobody_knows_is_named_with_the_nearest_one(path: str, near: str) -> None:
-    """Without an API server, a slip of the pen would otherwise be lost."""
+def test_strict_parsing_refuses_a_misspelled_field_and_suggests_the_nearest_name(
+    path: str, near: str
+) -> None:
+    """Without an API server to validate the document, a typo would otherwise go unnoticed."""
     changed = document({"spec.connection.addresses": ["https://bao:8200"], path: "x"})
     found = problems_of(changed)
     assert set(found) == {path}
@@ -253,22 +254,21 @@ def test_a_field_that_nobody_knows_is_named_with_the_nearest_one(path: str, near
     assert problems_of(changed, strict=False) == {}
 
 
-def test_a_field_that_is_near_to_none_shows_which_there_are() -> None:
-    """The error lists the valid fields."""
+def test_the_error_for_an_unknown_field_with_no_similar_name_lists_valid_fields() -> None:
     found = problems_of(document({"spec.backup.target.zzz": 1}))
     assert "bucket" in found["spec.backup.target.zzz"]
 
 
-def test_unknown_fields_elsewhere_are_left_alone() -> None:
-    """They are other programs' business."""
+def test_unknown_fields_outside_backup_and_connection_are_not_errors() -> None:
+    """They may belong to other programs."""
     assert (
         problems_of(document({"spec.bakcup": 1, "spec.network.x": 1, "x": 1, "metadata.x": 1, "status.x": 1}))
         == {}
     )
 
 
-def test_fields_within_free_parts_are_not_ours_to_know() -> None:
-    """Kubernetes defines them."""
+def test_arbitrary_fields_in_job_template_resources_and_affinity_are_accepted() -> None:
+    """Kubernetes defines these fields."""
     resources = {"limits": {"memory": "1Gi", "example.com/gpu": 1}}
     changed = document({"spec.backup.jobTemplate": {"resources": resources, "affinity": {"x": {"y": []}}}})
     backup = parse_cluster(changed, strict=True).spec.backup
@@ -278,15 +278,13 @@ def test_fields_within_free_parts_are_not_ours_to_know() -> None:
 
 
 @pytest.mark.parametrize("strict", [True, False])
-def test_a_later_version_of_the_document_is_accepted_and_told(strict: bool) -> None:
-    """Its restoreTest has no effect here, and is not an error."""
+def test_the_openbao_operators_restore_test_is_accepted_and_listed_as_ignored(strict: bool) -> None:
     test = {"everySuccessfulBackups": 10, "namespace": "drills", "clusterTemplate": {"anything": 1}}
     cluster = parse_cluster(document({"spec.backup.restoreTest": test}), strict=strict)
     assert cluster.ignored == ("spec.backup.restoreTest",)
 
 
-def test_several_errors_are_told_at_once() -> None:
-    """From all parts; the message names each field, and no value."""
+def test_one_error_names_all_invalid_fields_without_showing_passwords() -> None:
     changed = document(
         {
             "kind": "OpenBaoRestore",

@@ -1,4 +1,4 @@
-"""Every bound and rule of a document: a wrong value is reported with its path and what is expected."""
+"""Validation of OpenBaoCluster fields: an invalid value is reported with its path and what was expected."""
 
 from __future__ import annotations
 
@@ -16,8 +16,10 @@ from bao_backup.core.errors.configuration import DocumentError
 
 
 @pytest.mark.parametrize(("path", "least", "most"), NUMBERS)
-def test_a_number_has_its_bounds(path: str, least: int, most: int) -> None:
-    """Both ends are valid; a value beyond them, or of another type, is reported with both bounds."""
+def test_a_number_out_of_range_or_of_the_wrong_type_is_reported_with_its_bounds(
+    path: str, least: int, most: int
+) -> None:
+    """The bounds themselves are valid."""
     for value in (least, most):
         assert problems_of(with_service(path, value)) == {}
     others: tuple[object, ...] = (least - 1, most + 1, str(least), least + 0.5, True, [], {})
@@ -27,23 +29,24 @@ def test_a_number_has_its_bounds(path: str, least: int, most: int) -> None:
 
 
 @pytest.mark.parametrize(("changes", "expected"), WRONG, ids=str)
-def test_a_wrong_value_is_told_with_its_path(changes: dict[str, Any], expected: dict[str, str]) -> None:
-    """Exactly these problems, and no others."""
+def test_an_invalid_cluster_reports_exactly_the_invalid_fields_and_the_reason(
+    changes: dict[str, Any], expected: dict[str, str]
+) -> None:
     found = problems_of(document(changes))
     assert set(found) == set(expected)
     assert all(part in found[path] for path, part in expected.items()), found
 
 
 @pytest.mark.parametrize("changes", RIGHT, ids=str)
-def test_a_right_document_survives_being_written_and_read(changes: dict[str, Any]) -> None:
-    """As JSON, with this reader and with msgspec's own, which uses the same types and bounds."""
+def test_a_valid_cluster_document_survives_a_json_round_trip(changes: dict[str, Any]) -> None:
+    """Both `parse_cluster` and msgspec's own decoder, which uses the same types and bounds, read it back."""
     cluster = parse_cluster(document(changes), strict=True)
     written = msgspec.json.encode(cluster)
     assert parse_cluster(msgspec.json.decode(written), strict=True) == cluster
     assert msgspec.json.decode(written, type=OpenBaoCluster) == cluster
 
 
-# --- any document ------------------------------------------------------------------------------
+# --- arbitrary documents -----------------------------------------------------------------------
 
 scalars = st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=8)
 anything = st.recursive(
@@ -61,8 +64,9 @@ values = st.sampled_from(sorted({str(v) for changes, _ in WRONG for v in changes
 
 
 @given(anything, st.booleans())
-def test_no_input_at_all_surprises_the_reader(value: object, strict: bool) -> None:
-    """Whatever YAML or JSON holds, the answer is a document or a DocumentError."""
+def test_arbitrary_input_is_parsed_or_raises_a_document_error_with_problems(
+    value: object, strict: bool
+) -> None:
     try:
         parse_cluster(value, strict=strict)  # type: ignore[arg-type] # anything may be in a file
     except DocumentError as error:
@@ -73,8 +77,9 @@ def test_no_input_at_all_surprises_the_reader(value: object, strict: bool) -> No
 
 
 @given(st.dictionaries(paths, values, max_size=4), st.booleans())
-def test_no_value_in_any_field_surprises_the_reader(changes: dict[str, object], strict: bool) -> None:
-    """A wrong value is reported by path; an accepted document can be written and read again."""
+def test_arbitrary_cluster_field_values_are_refused_or_survive_a_round_trip(
+    changes: dict[str, object], strict: bool
+) -> None:
     changed = document()
     for path, value in changes.items():
         *parents, last = path.split(".")
@@ -87,5 +92,5 @@ def test_no_value_in_any_field_surprises_the_reader(changes: dict[str, object], 
         return
     cluster = parse_cluster(changed, strict=strict)
     again = parse_cluster(msgspec.to_builtins(cluster), strict=True)
-    # Unknown fields are reported, and not written.
+    # Unknown fields are listed in `ignored`, but are not serialized.
     assert msgspec.structs.replace(again, ignored=cluster.ignored) == cluster

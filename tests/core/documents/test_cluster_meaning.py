@@ -1,4 +1,4 @@
-"""What a document means: the login, retention, the schedule, and other controllers' status fields."""
+"""Values derived from an OpenBaoCluster: login, retention, schedule, and other controllers' status fields."""
 
 from __future__ import annotations
 
@@ -34,14 +34,15 @@ LOGINS: list[tuple[dict[str, Any], Auth | None]] = [
 
 
 @pytest.mark.parametrize(("fields", "expected"), LOGINS)
-def test_there_is_one_way_to_log_in(fields: dict[str, Any], expected: Auth | None) -> None:
-    """From auth or either of its short forms."""
+def test_the_login_is_derived_from_auth_jwt_auth_role_or_token_secret_ref(
+    fields: dict[str, Any], expected: Auth | None
+) -> None:
     changes = {f"spec.backup.{name}": value for name, value in fields.items()}
     assert parse_cluster(document(changes), strict=True).login == expected
 
 
-def test_the_existing_operators_own_set_up_is_the_last_resort() -> None:
-    """selfInit.oidc names a role and an audience; a role of the document's own keeps the audience."""
+def test_self_init_oidc_supplies_the_login_role_and_audience_unless_overridden() -> None:
+    """`selfInit.oidc` is the OpenBao operator's own set-up. `jwtAuthRole` overrides only the role."""
     oidc = {"spec.selfInit.oidc": {"enabled": True, "audience": "bao"}}
     own = {"auth": {"method": "jwt", "role": "r", "audience": "mine"}}
     logins = [
@@ -59,8 +60,8 @@ def test_the_existing_operators_own_set_up_is_the_last_resort() -> None:
 
 
 @pytest.mark.parametrize("name", ["retention", "retentionPolicy"])
-def test_both_names_of_retention_mean_the_same(name: str) -> None:
-    """With the class of backups before upgrades under its own rules."""
+def test_retention_and_its_alias_retention_policy_give_the_same_policy(name: str) -> None:
+    """The policy includes separate rules for pre-upgrade backups."""
     rules = {"maxAge": "1h30m", "keepWeekly": 4, "minKeep": 2, "preUpgrade": {"maxCount": 3}}
     backup = parse_cluster(document({f"spec.backup.{name}": rules}), strict=True).spec.backup
     assert backup is not None
@@ -69,8 +70,8 @@ def test_both_names_of_retention_mean_the_same(name: str) -> None:
     )
 
 
-def test_the_schedule_is_that_of_the_cluster() -> None:
-    """Time zone and jitter come from the document; the offset is derived from the cluster."""
+def test_the_schedule_takes_its_settings_and_identity_from_the_document() -> None:
+    """The jitter's offset is derived from the cluster's identity."""
     fields = {
         "schedule": "@daily",
         "timeZone": "Asia/Tokyo",
@@ -84,8 +85,7 @@ def test_the_schedule_is_that_of_the_cluster() -> None:
     assert cluster.spec.backup.starting_deadline == timedelta(seconds=90)
 
 
-def test_a_document_without_backup_has_no_schedule() -> None:
-    """It is valid, and requests nothing."""
+def test_a_document_without_backup_is_valid_but_has_no_schedule_or_login() -> None:
     cluster = parse_cluster(document({"spec.backup": DELETE}), strict=True)
     assert cluster.spec.backup is None
     assert cluster.login is None
@@ -104,10 +104,10 @@ def test_a_document_without_backup_has_no_schedule() -> None:
         ("nonsense", "", False, False, False),
     ],
 )
-def test_status_is_read_leniently_and_on_the_safe_side(
+def test_a_malformed_status_is_accepted_and_a_malformed_lock_counts_as_held(
     status: object, phase: str, upgrade: bool, restore: bool, locked: bool
 ) -> None:
-    """Unexpected values do not stop backups, but a possible lock or upgrade counts as one."""
+    """Unexpected values must not stop backups, but a possible lock or upgrade counts as a real one."""
     found = parse_cluster(document({"status": status}), strict=True).status
     assert found.phase == phase
     assert (found.upgrade is not None, found.restore is not None) == (upgrade, restore)

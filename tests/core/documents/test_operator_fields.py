@@ -1,6 +1,6 @@
-"""Every field of the OpenBao operator's backups and restores has its effect here, or is reported by name.
+"""Each backup and restore field of the OpenBao operator either takes effect or is reported as ignored.
 
-The names are those of its releases 0.6.3 and 0.7.0.
+The field names are those of the operator's releases 0.6.3 and 0.7.0.
 """
 
 from __future__ import annotations
@@ -21,7 +21,8 @@ LOGIN = UID | {f"{B}.jwtAuthRole": "usual"}
 OIDC = {"spec.selfInit.oidc.enabled": True}
 AZURE = {"provider": "azure", "azure.storageAccount": "usual"}
 
-#: Field below a target, its value, what the run's objects have only then, and what else the target needs.
+#: Each row has a field of the target, its value, the text that the value adds to the run's manifests, and the
+#: other fields that the target needs.
 OF_TARGETS = [
     ("provider", "gcs", '"provider":"gcs"', {}),
     ("endpoint", "https://s3.store.example", "https://s3.store.example", {}),
@@ -51,7 +52,7 @@ OF_TARGETS = [
 
 
 def below(path, rows):
-    """The rows with whole paths."""
+    """Return the rows with `path` prepended to their field names."""
     return [
         (f"{path}.{field}", value, effect, {f"{path}.{name}": each for name, each in beside.items()})
         for field, value, effect, beside in rows
@@ -81,7 +82,7 @@ OF_RESTORES = [
     ("spec.force", True, '"force":true', {}),
 ]
 RESTORE = UID | {"spec.source": {"key": "a/b.snap", "target": {"bucket": "backups"}}}
-#: With `server`, the drills are ours. These fields describe that operator's own restore test.
+#: With `server`, bao-backup runs the drills. These fields configure the OpenBao operator's own restore test.
 OF_RESTORE_TESTS = {
     "namespace": "drills",
     "clusterTemplate": {"version": "2.7.2"},
@@ -93,7 +94,7 @@ OF_RESTORE_TESTS = {
     "cleanupAfterSeconds": 60,
 }
 DRILLS = {f"{B}.restoreTest": {"schedule": "@weekly", "server": {"image": "registry.example/bao:2"}}}
-#: Field, its value, and what else the document needs.
+#: Each row has a field, its value, and the other fields that the document needs.
 IGNORED_IN_CLUSTERS = [
     (f"{B}.restoreTest", {"everySuccessfulBackups": 7, **OF_RESTORE_TESTS}, {}),
     *((f"{B}.restoreTest.{name}", value, DRILLS) for name, value in OF_RESTORE_TESTS.items()),
@@ -114,14 +115,14 @@ IGNORED_IN_RESTORES = [
 
 
 def backup_with(changes):
-    """The objects of a backup as text, and the fields that are reported."""
+    """Return a backup run's manifests as JSON text, and the fields that are reported as ignored."""
     cluster = parse_cluster(document(LOGIN | changes), strict=True)
     assert cluster.warnings == ()
     return json.dumps(run_objects(cluster, run_of(cluster), OPTIONS)).replace('\\"', '"'), cluster.ignored
 
 
 def restore_with(changes):
-    """The same for a restore."""
+    """Return a restore run's manifests as JSON text, and the fields that are reported as ignored."""
     restore = parse_restore(restore_document(RESTORE | changes), strict=True)
     cluster = parse_cluster(document(UID | OIDC), strict=True)
     objects = restore_objects(restore, cluster, "restore-back", OPTIONS)
@@ -129,14 +130,15 @@ def restore_with(changes):
 
 
 def cases(of_clusters, of_restores):
-    """The rows of both kinds, each after the function that makes its objects."""
+    """Return the rows of both kinds as parameters, each with the function that builds its manifests."""
     kinds = ((backup_with, of_clusters), (restore_with, of_restores))
     return [pytest.param(make, *row, id=row[0]) for make, rows in kinds for row in rows]
 
 
 @pytest.mark.parametrize(("make", "field", "value", "effect", "beside"), cases(OF_CLUSTERS, OF_RESTORES))
-def test_a_supported_field_reaches_the_run(make, field, value, effect, beside) -> None:
-    """And it is not reported."""
+def test_a_supported_field_appears_in_the_runs_manifests_and_is_not_ignored(
+    make, field, value, effect, beside
+) -> None:
     objects, ignored = make(beside | {field: value})
     assert effect in objects
     assert effect not in make(beside)[0]
@@ -146,13 +148,17 @@ def test_a_supported_field_reaches_the_run(make, field, value, effect, beside) -
 @pytest.mark.parametrize(
     ("make", "field", "value", "beside"), cases(IGNORED_IN_CLUSTERS, IGNORED_IN_RESTORES)
 )
-def test_any_other_field_is_reported_by_name(make, field, value, beside) -> None:
-    """And the run is the same as without it."""
+def test_an_unsupported_field_is_listed_as_ignored_and_changes_no_manifest(
+    make, field, value, beside
+) -> None:
     assert make(beside | {field: value}) == (make(beside)[0], (field,))
 
 
-def test_the_fields_that_the_manager_itself_reads() -> None:
-    """They decide whether and when a run starts. A restore into a new cluster is refused, not ignored."""
+def test_schedule_paused_restore_role_and_lock_override_are_parsed_not_ignored() -> None:
+    """The manager reads such fields to decide whether and when a run starts.
+
+    `clusterTemplate`, which requests a restore into a new cluster, is refused instead of ignored.
+    """
     role = {"spec.restore.jwtAuthRole": "role-7"}
     cluster = parse_cluster(
         document({f"{B}.schedule": "7 7 * * *", "spec.paused": True} | UID | role), strict=True
@@ -171,8 +177,8 @@ def test_the_fields_that_the_manager_itself_reads() -> None:
     ("name", "outer", "inner"),
     [("region", "eu-north-1", ""), ("usePathStyle", True, False), ("roleArn", ROLE, "")],
 )
-def test_an_empty_value_below_s3_wins_too(name, outer, inner) -> None:
-    """It brings back the default, as it does in that operator."""
+def test_an_empty_value_under_s3_resets_the_top_level_option_to_its_default(name, outer, inner) -> None:
+    """The OpenBao operator behaves the same way."""
     inside = {f"{B}.target.s3.{name}": inner}
     assert backup_with({f"{B}.target.{name}": outer} | inside) == backup_with({f"{B}.target.s3": {}})
 
@@ -185,13 +191,13 @@ def test_an_empty_value_below_s3_wins_too(name, outer, inner) -> None:
         {"spec.tls": {"enabled": True, "mode": "External"}},
     ],
 )
-def test_what_is_switched_off_is_not_reported(off) -> None:
-    """Nobody expects an effect of it."""
+def test_a_disabled_unsupported_feature_is_not_listed_as_ignored(off) -> None:
+    """Nobody expects a disabled feature to have an effect."""
     assert backup_with(off)[1] == ()
 
 
-def test_fields_of_later_releases_are_reported() -> None:
-    """That operator's CRD keeps them. However many there are, the message stays short."""
+def test_lenient_parsing_lists_unknown_fields_as_ignored_in_a_short_printable_list() -> None:
+    """Later releases of the OpenBao operator may add fields, and its CRD preserves them."""
     later = {f"{B}.compression": "zstd", f"{B}.target.s3.accelerate": True}
     assert parse_cluster(document(later), strict=False).ignored == (
         f"{B}.target.s3.accelerate",
@@ -205,8 +211,8 @@ def test_fields_of_later_releases_are_reported() -> None:
     assert "".join(many.ignored).isprintable()
 
 
-def test_its_other_fields_are_no_mistakes() -> None:
-    """They describe the servers. None is taken for a misspelt field of ours."""
+def test_the_openbao_operators_server_fields_give_no_warning_and_are_not_reported() -> None:
+    """None of them may be mistaken for a misspelled field of bao-backup."""
     of_spec = """version image serviceAccount podMetadata imagePullSecrets observability resources
         readReplicas maintenance runtime probes tls storage service ingress configuration
         reconcilePolicies controllerJWTMode recoveryKeys gateway initContainer audit auditFileStorage

@@ -1,4 +1,4 @@
-"""Every key in what people type is used, or the input is refused. In a document, it is warned of."""
+"""Lists of encryption recipients: every key is used or the input is refused. A document gets a warning."""
 
 from copy import deepcopy
 
@@ -14,7 +14,7 @@ from bao_backup.core.errors.configuration import ConfigurationError, DocumentErr
 
 @pytest.fixture(scope="module")
 def keys(tmp_path_factory):
-    """Public keys as their programs print them, a private one, and one of a type that age does not take."""
+    """Return public keys as their tools print them, plus a private, a truncated and an unsupported key."""
     folder = tmp_path_factory.mktemp("keys")
     kinds = {"age": "age", "age2": "age", "ssh": "ed25519", "rsa": "rsa", "ecdsa": "ecdsa"}
     found = {name: key_pair(folder / name, kind).recipient for name, kind in kinds.items()}
@@ -22,15 +22,15 @@ def keys(tmp_path_factory):
 
 
 def bare(keys, *names):
-    """These keys without their comments."""
+    """Return the named keys without their comments."""
     return tuple(keys[name].removesuffix(" me@desk") for name in names)
 
 
 @pytest.mark.system
 @pytest.mark.parametrize("separator", [",", ", ", " ", "\t", ";", "\n", "\r\n", ",\n", "\n\n# spare\n"])
 @pytest.mark.parametrize("names", [("age", "age2"), ("ssh", "age"), ("age", "ssh", "rsa", "age2")])
-def test_every_key_of_a_list_is_used(keys, separator, names):
-    """Also behind the comment of an SSH key."""
+def test_every_recipient_of_a_list_is_parsed_whatever_the_separator(keys, separator, names):
+    """This includes a key that follows the comment of an SSH key."""
     assert parse_recipients([separator.join(keys[name] for name in names)], "x") == bare(keys, *names)
 
 
@@ -45,8 +45,8 @@ def test_every_key_of_a_list_is_used(keys, separator, names):
         ("\ufeff# anna\n{age} # her laptop\n# {age2}\n{age}\n", ("age",)),
     ],
 )
-def test_comments_hide_no_key(keys, text, names):
-    """As after `cat` of files without a line end. A key in a line of comment is not named."""
+def test_a_key_joined_to_an_ssh_comment_is_used_but_a_commented_out_key_is_not(keys, text, names):
+    """`cat` joins keys like this when a file has no final newline."""
     assert parse_recipients([text.format(**keys)], "x") == bare(keys, *names)
 
 
@@ -59,16 +59,15 @@ def test_comments_hide_no_key(keys, text, names):
         *("{ssh},{cut}", "{ssh} {ecdsa}", "{ssh} {private}", "{ssh} #2, {age}"),
     ],
 )
-def test_anything_else_is_refused(keys, text):
-    """The error repeats none of it."""
+def test_an_invalid_recipient_list_is_refused_without_showing_a_private_key(keys, text):
     with pytest.raises(ConfigurationError, match="--encrypt-to") as refused:
         parse_recipients([keys["age"], text.format(**keys)], "--encrypt-to")
     assert keys["private"][20:40] not in refused.value.message
 
 
 @pytest.mark.system
-def test_a_list_too_long_for_a_header_is_refused():
-    """Readers would refuse the backup."""
+def test_more_than_256_recipients_are_refused():
+    """The age header would be too long, and readers would refuse the backup."""
     many = [str(pyrage.x25519.Identity.generate().to_public()) for _ in range(257)]
     assert len(parse_recipients(many[:256], "x")) == 256
     with pytest.raises(ConfigurationError, match="more than 256 keys"):
@@ -79,14 +78,14 @@ def test_a_list_too_long_for_a_header_is_refused():
 
 
 def folder(name, *recipients):
-    """A target."""
+    """Return a file target at `/name` that encrypts to these recipients, if there are any."""
     encryption = {"encryption": {"recipients": list(recipients)}} if recipients else {}
     return {"provider": "file", "path": f"/{name}", **encryption}
 
 
 @pytest.fixture
 def document(tmp_path):
-    """A plain one, with every kind of target."""
+    """Return a document without encryption that has a primary, a secondary and a copy target."""
     return World(tmp_path).document(
         secondaryTargets=[{"name": "off", "target": folder("off")}],
         copy={"schedule": "@daily", "target": folder("tape")},
@@ -102,8 +101,8 @@ def put(document, path, value):
 
 
 @pytest.mark.system
-def test_a_key_in_a_comment_is_used_and_inherited(document, keys):
-    """A target that lists only the first key stays valid."""
+def test_a_key_in_an_ssh_keys_comment_is_used_and_inherited_by_a_secondary_target(document, keys):
+    """A copy target that lists only the SSH key stays valid."""
     put(document, "spec.backup.target", folder("first", "{ssh}, {age}".format(**keys)))
     put(document, "spec.backup.copy.target", folder("tape", keys["ssh"]))
     cluster = parse_cluster(document, strict=True)
@@ -114,8 +113,8 @@ def test_a_key_in_a_comment_is_used_and_inherited(document, keys):
 
 @pytest.mark.system
 @pytest.mark.parametrize("other", ["cut", "ecdsa", "private"])
-def test_an_unusable_key_in_a_comment_is_a_warning(document, keys, other):
-    """Backups go on, to the other keys."""
+def test_an_unusable_key_in_an_ssh_keys_comment_gives_a_warning_and_is_skipped(document, keys, other):
+    """Backups continue, encrypted to the other keys. The warning does not show the key."""
     put(document, "spec.backup.target", folder("first", f"{keys['ssh']} {keys[other]}"))
     cluster = parse_cluster(document, strict=True)
     (warning,) = cluster.warnings
@@ -142,8 +141,11 @@ NAMES = (
 
 @pytest.mark.system
 @pytest.mark.parametrize("level", LEVELS)
-def test_encryption_in_a_wrong_place_or_spelling_is_never_silent(document, keys, level):
-    """A warning names the right field. Unknown fields below spec.backup are errors, except on Kubernetes."""
+def test_a_misplaced_or_misspelled_encryption_field_warns_and_names_the_right_one(document, keys, level):
+    """Under `spec.backup` and `spec.connection`, strict parsing refuses the field instead.
+
+    Parsing is strict everywhere except on Kubernetes.
+    """
     for name in set(NAMES) - ({"encryption"} if level.endswith("target.") else set()):
         wrong = parse_cluster(changed := with_field(document, level + name, keys["ssh"]), strict=False)
         (warning,) = wrong.warnings
@@ -156,15 +158,15 @@ def test_encryption_in_a_wrong_place_or_spelling_is_never_silent(document, keys,
 
 
 def with_field(document, path, value):
-    """A copy of the document with this field."""
+    """Return a copy of the document with this field set."""
     changed = deepcopy(document)
     put(changed, path, value)
     return changed
 
 
 @pytest.mark.system
-def test_the_error_names_the_right_field(document, keys):
-    """And not `retention`, which looks similar."""
+def test_encryption_directly_under_backup_is_refused_with_the_right_field_suggested(document, keys):
+    """The suggestion must not be `retention`, although that name looks similar."""
     with pytest.raises(DocumentError, match=r'mean "target\.encryption\.recipients"\?'):
         parse_cluster(
             with_field(document, "spec.backup.encryption", {"recipients": [keys["age"]]}), strict=True
@@ -172,16 +174,16 @@ def test_the_error_names_the_right_field(document, keys):
 
 
 @pytest.mark.parametrize("target", ["target", "copy.target", "secondaryTargets[0].target"])
-def test_empty_encryption_is_a_warning(document, target):
-    """As when its recipients are commented out."""
+def test_an_empty_encryption_section_gives_a_warning(document, target):
+    """The section is empty when its recipients are commented out."""
     path = f"spec.backup.{target}.encryption"
     (warning,) = parse_cluster(with_field(document, path, None), strict=True).warnings
     assert (warning.path, "is empty" in warning.expected) == (path, True)
 
 
 @pytest.mark.system
-def test_recipients_are_found_below_any_name(document, keys):
-    """But the fields of others may speak of encryption, and may repeat ours."""
+def test_a_recipient_in_an_unrelated_field_gives_a_warning(document, keys):
+    """Fields of other programs that merely mention encryption, or repeat our settings, give no warning."""
     ours = {"encryption": {"recipients": [keys["age"]]}}
     variable = {"name": "BAO_BACKUP_ENCRYPT_TO", "value": keys["age"]}
     for path, value, warned in (

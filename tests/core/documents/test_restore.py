@@ -1,4 +1,4 @@
-"""OpenBaoRestore documents: defaults, rules, and whether a restore has ended."""
+"""OpenBaoRestore documents: defaults, validation, and whether a restore has finished."""
 
 from __future__ import annotations
 
@@ -41,8 +41,8 @@ DEFAULTS: dict[str, Any] = {
 
 
 @pytest.mark.parametrize(("path", "expected"), DEFAULTS.items())
-def test_a_field_that_is_not_set_has_its_default(path: str, expected: object) -> None:
-    """The existing operator's default if it has the field."""
+def test_an_unset_restore_field_has_its_default(path: str, expected: object) -> None:
+    """Fields that the OpenBao operator also has use that operator's default."""
     value: Any = parse_restore(restore_document(), strict=True).spec
     for name in path.split("."):
         value = getattr(value, name)
@@ -50,8 +50,9 @@ def test_a_field_that_is_not_set_has_its_default(path: str, expected: object) ->
 
 
 @pytest.mark.parametrize(("path", "least", "most"), RESTORE_NUMBERS)
-def test_a_number_has_its_bounds(path: str, least: int, most: int) -> None:
-    """Both ends are right, one beyond either is not."""
+def test_a_number_is_accepted_at_its_bounds_and_refused_one_beyond_them(
+    path: str, least: int, most: int
+) -> None:
     for value in (least, most):
         assert problems_of_restore(restore_document({path: value})) == {}
     for wrong in (least - 1, most + 1):
@@ -60,44 +61,44 @@ def test_a_number_has_its_bounds(path: str, least: int, most: int) -> None:
 
 
 @pytest.mark.parametrize(("changes", "expected"), WRONG_RESTORES, ids=str)
-def test_a_wrong_value_is_told_with_its_path(changes: dict[str, Any], expected: dict[str, str]) -> None:
-    """Exactly these problems, and no others."""
+def test_an_invalid_restore_reports_exactly_the_invalid_fields_and_the_reason(
+    changes: dict[str, Any], expected: dict[str, str]
+) -> None:
     found = problems_of_restore(restore_document(changes))
     assert set(found) == set(expected)
     assert all(part in found[path] for path, part in expected.items()), found
 
 
 @pytest.mark.parametrize("changes", RIGHT_RESTORES, ids=str)
-def test_a_right_document_survives_being_written_and_read(changes: dict[str, Any]) -> None:
-    """As JSON, with this reader and with msgspec's own, which uses the same types and bounds."""
+def test_a_valid_restore_document_survives_a_json_round_trip(changes: dict[str, Any]) -> None:
+    """Both `parse_restore` and msgspec's own decoder, which uses the same types and bounds, read it back."""
     restore = parse_restore(restore_document(changes), strict=True)
     written = msgspec.json.encode(restore)
     assert parse_restore(msgspec.json.decode(written), strict=True) == restore
     assert msgspec.json.decode(written, type=OpenBaoRestore) == restore
 
 
-def test_the_document_says_what_it_is() -> None:
-    """A cluster's document is refused, and so is another version."""
+def test_a_restore_with_the_wrong_kind_or_api_version_is_refused() -> None:
     assert set(problems_of_restore(restore_document({"kind": "OpenBaoCluster"}))) == {"kind"}
     assert set(problems_of_restore(restore_document({"apiVersion": "openbao.org/v1"}))) == {"apiVersion"}
 
 
-def test_a_field_that_nobody_knows_is_named() -> None:
-    """A misspelt field would restore something else."""
+def test_strict_parsing_refuses_a_misspelled_field_and_suggests_the_right_name() -> None:
+    """Ignoring a misspelled field could restore the wrong backup."""
     changed = restore_document({f"{S}.expectedDigset": "x"})
     assert "expectedDigest" in problems_of_restore(changed)[f"{S}.expectedDigset"]
     assert problems_of_restore(changed, strict=False) == {}
 
 
-def test_fields_of_a_later_version_are_accepted_and_told() -> None:
-    """But for the one that would spare the cluster: to ignore that one would do harm."""
+def test_target_lifecycle_and_cleanup_fields_are_accepted_and_listed_as_ignored() -> None:
+    """`clusterTemplate` is refused instead, because ignoring it would overwrite the existing cluster."""
     later = {"spec.targetLifecycle": "Disposable", "spec.cleanupAfterSeconds": 60}
     restore = parse_restore(restore_document(later), strict=True)
     assert restore.ignored == ("spec.targetLifecycle", "spec.cleanupAfterSeconds")
     assert parse_restore(restore_document(), strict=True).ignored == ()
 
 
-# --- whether it is over ------------------------------------------------------------------------
+# --- whether a restore has finished ------------------------------------------------------------
 
 OVER = {"phase": "Completed"}, {"phase": "Failed"}, {"phase": "Failed", "message": 5}
 NOT_OVER: tuple[Any, ...] = (
@@ -117,16 +118,15 @@ NOT_OVER: tuple[Any, ...] = (
 
 
 @pytest.mark.parametrize("status", OVER, ids=str)
-def test_a_restore_that_completed_or_failed_is_over(status: object) -> None:
-    """It never runs again, and blocks no other run."""
+def test_a_completed_or_failed_restore_is_finished_and_does_not_block_its_cluster(status: object) -> None:
     document = restore_document({"status": status})
     assert not parse_restore(document, strict=True).unfinished
     assert cluster_under_restore(document) == ""
 
 
 @pytest.mark.parametrize("status", NOT_OVER, ids=str)
-def test_any_other_restore_may_still_write(status: object) -> None:
-    """Even in an unknown phase, or with an unreadable status."""
+def test_a_restore_neither_completed_nor_failed_is_unfinished_and_blocks_its_cluster(status: object) -> None:
+    """A restore may still write even if its phase is unknown or its status is unreadable."""
     document = restore_document({"status": status})
     assert parse_restore(document, strict=True).unfinished
     assert cluster_under_restore(document) == "prod"
@@ -144,8 +144,8 @@ def test_any_other_restore_may_still_write(status: object) -> None:
         ({"phase": "Completed"}, ""),
     ],
 )
-def test_what_is_deleted_before_its_run_never_begins(status: object, cluster: str) -> None:
-    """It blocks no other run, even if a finalizer keeps it; one that has a run does."""
+def test_a_deleted_restore_blocks_its_cluster_only_if_it_may_be_running(status: object, cluster: str) -> None:
+    """A restore that is deleted before its run starts never runs, even if a finalizer keeps the object."""
     document = restore_document({"status": status, "metadata.deletionTimestamp": "2026-11-26T02:00:00Z"})
     assert cluster_under_restore(document) == cluster
 
@@ -159,20 +159,21 @@ def test_what_is_deleted_before_its_run_never_begins(status: object, cluster: st
         ("Running", "Resume", "prod"),
     ],
 )
-def test_a_restore_that_an_administrator_released_blocks_nothing(phase, disposition, cluster) -> None:
-    """The OpenBao operator leaves it in the phase Unknown."""
+def test_a_restore_in_phase_unknown_stops_blocking_once_an_administrator_releases_it(
+    phase, disposition, cluster
+) -> None:
+    """The OpenBao operator leaves a released restore in the phase Unknown."""
     status = {"phase": phase, "administratorDisposition": disposition}
     assert cluster_under_restore(restore_document({"status": status})) == cluster
 
 
-def test_a_wrong_document_may_be_under_way_all_the_same() -> None:
+def test_an_invalid_restore_in_phase_running_still_blocks_its_cluster() -> None:
     """Another manager, of a newer version, may be running it."""
     document = restore_document({"spec.clusterTemplate": {}, "status": {"phase": "Running"}})
     assert cluster_under_restore(document) == "prod"
 
 
-def test_the_status_is_read() -> None:
-    """All of its fields; null is the same as absent."""
+def test_the_restore_status_is_parsed_and_null_or_unknown_fields_are_skipped() -> None:
     written: dict[str, Any] = {
         "phase": "Completed",
         "startTime": "2026-11-22T02:00:00Z",
@@ -207,19 +208,18 @@ paths = st.sampled_from(
 
 
 @given(paths, anything)
-def test_no_value_in_any_field_surprises_the_reader(path: str, value: object) -> None:
-    """It is reported by path, or accepted and can be written and read again."""
+def test_arbitrary_restore_field_values_are_refused_or_survive_a_round_trip(path: str, value: object) -> None:
     changed = restore_document({path: value}) if path != "spec" else restore_document() | {"spec": value}
     assert isinstance(cluster_under_restore(changed), str)
     if not problems_of_restore(changed):
         restore = parse_restore(changed, strict=True)
         again = parse_restore(msgspec.to_builtins(restore), strict=True)
-        # Unknown fields are reported, and not written.
+        # Unknown fields are listed in `ignored`, but are not serialized.
         assert msgspec.structs.replace(again, ignored=restore.ignored) == restore
 
 
-def test_accepting_other_keys_has_no_effect_on_empty_servers() -> None:
-    """The manager says so."""
+def test_accept_other_keys_is_listed_as_ignored_when_initialize_is_set() -> None:
+    """The field has no effect on empty servers."""
     document = restore_document()
     document["spec"] = {"cluster": "a", "source": {"latest": True}, "acceptOtherKeys": True}
     assert parse_restore(document, strict=True).ignored == ()

@@ -1,4 +1,4 @@
-"""Secondary targets in a document, and the document as each of them sees it."""
+"""Secondary targets in a document, and the backup settings that apply to each target."""
 
 import pytest
 
@@ -11,7 +11,7 @@ COPY = {"schedule": "@hourly", "target": {"bucket": "copies"}}
 
 
 def parse(*secondaries, **fields):
-    """The backup configuration with these secondary targets."""
+    """Return the parsed `spec.backup` of a document with these secondary targets."""
     backup = {
         "schedule": "@daily",
         "target": {"bucket": "first", "pathPrefix": "raft"},
@@ -22,8 +22,8 @@ def parse(*secondaries, **fields):
     return parse_cluster({**head, "spec": {"backup": backup}}, strict=True).spec.backup
 
 
-def test_each_target_has_its_own_rules():
-    """Without any, it keeps everything, whatever the primary one does."""
+def test_for_target_returns_each_targets_own_bucket_retention_and_prune_credentials():
+    """A target without retention does not inherit the primary's. An unknown target name is refused."""
     own = OFFSITE | {"fallback": True, "retention": {"keepDaily": 30}, "prune": PRUNE}
     backup = parse(own, copy=COPY, retentionPolicy={"keepDaily": 7}, timeZone="Asia/Tokyo")
     assert (backup.target_names, backup.fallback_names) == (("primary", "offsite", "copy"), ("offsite",))
@@ -57,8 +57,7 @@ def test_each_target_has_its_own_rules():
         ({"prune": PRUNE}, "prune"),
     ],
 )
-def test_what_clashes(second, field):
-    """The error names the one field."""
+def test_an_invalid_or_conflicting_secondary_target_is_refused_naming_the_field(second, field):
     with pytest.raises(DocumentError) as caught:
         parse(OFFSITE, {"name": "third", "target": {"bucket": "third"}} | second, copy=COPY)
     assert [each.path for each in caught.value.problems] == [f"spec.backup.secondaryTargets[1].{field}"]

@@ -1,4 +1,4 @@
-"""The history of slots stays small, and bears what other programs write."""
+"""The slot history stays small, and tolerates entries that other programs wrote."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -14,8 +14,8 @@ SLOT = datetime(2026, 11, 22, 2, tzinfo=UTC)
 DONE = PastSlot(SLOT, SlotState.DONE, size=1 << 30, duration=timedelta(seconds=72.5))
 
 
-def test_only_the_last_slots_are_kept() -> None:
-    """In less than 1 KiB, with backups of 100 MiB."""
+def test_the_history_keeps_only_the_newest_slots_and_stays_under_1_kib() -> None:
+    """The size applies to backups of 100 MiB."""
     slots = [DONE._replace(slot=SLOT + timedelta(days=day), size=100 << 20) for day in range(100)]
     history = ""
     for each in slots:
@@ -24,12 +24,11 @@ def test_only_the_last_slots_are_kept() -> None:
     assert len(history) < 1024
 
 
-def test_a_retry_replaces_its_slot() -> None:
-    """A slot that succeeded at the second attempt is done."""
+def test_a_successful_retry_replaces_the_failed_entry_of_its_slot() -> None:
     assert parse_slot_history(with_slot(with_slot("", PastSlot(SLOT, SlotState.FAILED)), DONE)) == [DONE]
 
 
-def test_unknown_entries_are_kept_and_not_read() -> None:
+def test_unknown_history_entries_are_preserved_on_write_and_skipped_on_read() -> None:
     """A later version may have written them."""
     foreign = f"1:skipped:1:0:0 {'9' * 30}:done:1:0:0 nonsense"
     history = with_slot(foreign, DONE)

@@ -1,4 +1,4 @@
-"""A target as runs receive it: each option once, under one name."""
+"""Parsing a target: aliases, defaults, object lock, endpoints and Secret references."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ T = "spec.backup.target"
 
 
 def backup_of(changes: dict[str, Any]) -> BackupSpec:
-    """`spec.backup` of the document with these changes."""
+    """Return the parsed `spec.backup` of the document with these changes."""
     backup = parse_cluster(document(changes), strict=True).spec.backup
     assert backup is not None
     return backup
@@ -40,21 +40,23 @@ def backup_of(changes: dict[str, Any]) -> BackupSpec:
     ],
     ids=str,
 )
-def test_an_option_with_two_names_is_read_as_one(changes: dict[str, Any], field: str, value: object) -> None:
-    """The receiver of a target need not know the other name."""
+def test_a_target_option_and_its_aliases_are_parsed_into_one_canonical_field(
+    changes: dict[str, Any], field: str, value: object
+) -> None:
+    """Code that uses a target then need not know the aliases."""
     target = backup_of(changes).target
     assert getattr(target, field) == value
     assert target == target.canonical()
 
 
-def test_the_defaults_are_those_of_the_struct() -> None:
-    """So that a target that is created elsewhere, from a URL for example, has them too."""
+def test_a_minimal_parsed_target_has_the_same_defaults_as_the_target_struct() -> None:
+    """A target that is created elsewhere, for example from a URL, must have the same defaults."""
     assert backup_of({}).target == Target(bucket="backups")
 
 
 @pytest.mark.parametrize("days", [None, 30])
-def test_retention_knows_how_long_the_target_locks(days: int | None) -> None:
-    """So that its plan keeps locked backups."""
+def test_the_retention_policy_gets_its_lock_period_from_the_targets_object_lock(days: int | None) -> None:
+    """The retention plan needs the period to keep locked backups."""
     lock = {} if days is None else {f"{T}.objectLock": {"mode": "GOVERNANCE", "days": days}}
     policy = backup_of({"spec.backup.retention": {"maxCount": 3}, **lock}).policy
     assert policy is not None
@@ -71,8 +73,8 @@ def test_retention_knows_how_long_the_target_locks(days: int | None) -> None:
         ("https://s3.example/backups-proxy", False),
     ],
 )
-def test_an_endpoint_without_the_bucket(endpoint: str, refused: bool) -> None:
-    """Otherwise backups go to `backups/backups`, and no command finds them."""
+def test_an_endpoint_whose_path_ends_with_the_bucket_name_is_refused(endpoint: str, refused: bool) -> None:
+    """Backups would be stored under `backups/backups`, where no command finds them."""
     changes = {f"{T}.endpoint": endpoint}
     if refused:
         assert problems_of(document(changes)) == {
@@ -89,8 +91,10 @@ def test_an_endpoint_without_the_bucket(endpoint: str, refused: bool) -> None:
         ("spec.connection.addresses", {"spec.connection.addresses": ["https://a:8200", "HTTP://b:8200"]}),
     ],
 )
-def test_plain_http_to_others_is_refused_with_the_remedy(field: str, changes: dict[str, Any]) -> None:
-    """Even in an older document that was valid before: the status says what to write."""
+def test_plain_http_to_a_remote_host_is_refused_unless_allow_insecure_is_set(
+    field: str, changes: dict[str, Any]
+) -> None:
+    """Older releases accepted such documents, so the message says which field to add."""
     problem = problems_of(document(changes))[field]
     assert problem.startswith("expected https")
     assert "allowInsecure: true" in problem
@@ -99,8 +103,11 @@ def test_plain_http_to_others_is_refused_with_the_remedy(field: str, changes: di
 
 
 @pytest.mark.parametrize("field", [f"{T}.credentialsSecretRef", "spec.backup.tokenSecretRef"])
-def test_a_secret_may_repeat_the_documents_namespace(field: str) -> None:
-    """Samples of the OpenBao operator do. Another namespace would silently mean the wrong Secret."""
+def test_a_secret_reference_may_name_only_the_documents_own_namespace(field: str) -> None:
+    """The OpenBao operator's samples repeat the namespace.
+
+    Ignoring a different namespace would silently select the wrong Secret.
+    """
 
     def naming(namespace: object) -> dict[str, Any]:
         secret = {"name": "keys", "namespace": namespace}

@@ -1,4 +1,4 @@
-"""A target as one URL: what it means, what is refused, and that it never shows a secret."""
+"""Target URLs: parsing, formatting, and errors that show no secret from the URL."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from bao_backup.core.storage.providers import Provider
 
 
 def s3(**fields: object) -> Target:
-    """A bucket called b."""
+    """Return an S3 target with the bucket `b`."""
     return url_target(bucket="b", **fields)
 
 
 def url_target(**fields: object) -> Target:
-    """A target without a region: the one beside the credentials counts."""
+    """Return a target with an empty region, so that the region stored with the credentials applies."""
     return Target(**{"region": "", **fields})  # type: ignore[arg-type]
 
 
@@ -49,8 +49,9 @@ def url_target(**fields: object) -> Target:
         ("file:///srv/a%20b?pathPrefix=/x/y/", url_target(provider=Provider.FILE, path="/srv/a b"), "x/y"),
     ],
 )
-def test_what_a_url_means(text: str, target: Target, prefix: str) -> None:
-    """The store, and the folders before the namespace."""
+def test_a_target_url_is_parsed_into_provider_bucket_options_and_path_prefix(
+    text: str, target: Target, prefix: str
+) -> None:
     assert parse_target_url(text) == replace(target, path_prefix=prefix)
 
 
@@ -98,8 +99,7 @@ SECRET = "s3cr3tV4lue"
         ("s3://[b/x", "not a URL"),
     ],
 )
-def test_what_is_refused(text: str, why: str) -> None:
-    """The error says what is expected, and repeats nothing that may be secret."""
+def test_an_invalid_target_url_is_refused_with_the_reason_and_without_secrets(text: str, why: str) -> None:
     with pytest.raises(ConfigurationError) as raised:
         parse_target_url(text)
     assert why in raised.value.message
@@ -115,7 +115,7 @@ def _is_prefix(text: str) -> bool:
 
 PREFIXES = st.one_of(st.just(""), st.text(max_size=40).filter(_is_prefix), st.just("a b/ü/%41/?x=1&y#z/+"))
 BUCKETS = st.from_regex(r"[A-Za-z0-9][A-Za-z0-9._-]{0,20}", fullmatch=True)
-#: The last path is longer than every bucket's name: an endpoint may not end with the bucket.
+#: The last path is longer than any generated bucket name, because an endpoint must not end with the bucket.
 ENDPOINTS = st.sampled_from(
     ["", "https://s3.example.com", "http://127.0.0.1:9000", "https://[::1]:9000/stores-behind-one-proxy"]
 )
@@ -145,15 +145,14 @@ FILE = st.builds(
 
 
 @given(S3 | AZURE | GCS | FILE, PREFIXES)
-def test_what_is_printed_is_read_back(target: Target, prefix: str) -> None:
-    """Whatever the names hold."""
+def test_a_target_survives_formatting_as_a_url_and_parsing(target: Target, prefix: str) -> None:
     target = replace(target, path_prefix=prefix)
     assert parse_target_url(format_target_url(target)) == target
 
 
 @given(st.text(max_size=60), st.sampled_from(["", "s3://", "gs://b/", "azure://c?", "file:///"]))
-def test_any_text_is_read_or_refused(text: str, start: str) -> None:
-    """Only with one of our errors; an accepted target can be printed and read again."""
+def test_arbitrary_text_is_refused_as_a_url_or_survives_a_round_trip(text: str, start: str) -> None:
+    """Any exception other than a ConfigurationError fails the test."""
     try:
         target = parse_target_url(start + text)
     except ConfigurationError:

@@ -1,4 +1,4 @@
-"""A keep rule is a row of one table, and a field of two structs."""
+"""Each keep rule needs an entry in `KEEP_FIELDS`, and a field in the policy and the document structs."""
 
 import pytest
 
@@ -7,6 +7,6 @@ from bao_backup.core.retention.policy import KEEP_FIELDS, ClassPolicy
 
 
 @pytest.mark.parametrize("struct", [ClassPolicy, ClassRetention])
-def test_the_fields_match_the_table(struct):
-    """A field without a row would be accepted, and keep nothing."""
+def test_the_keep_fields_of_both_retention_structs_match_the_table_of_rules(struct):
+    """A field that is missing from the table would be accepted, but would keep no backup."""
     assert [name for name in struct.__struct_fields__ if name.startswith("keep_")] == list(KEEP_FIELDS)

@@ -1,4 +1,4 @@
-"""Retention as a table: the backups, the policy, and what happens to each backup, and why."""
+"""Retention plans: which backups a policy keeps or drops, and the reason for each decision."""
 
 from __future__ import annotations
 
@@ -18,8 +18,9 @@ from bao_backup.core.schedule.duration import parse_duration
 #: A Sunday in ISO week 47.
 NOW = datetime(2026, 11, 22, 12, 0, tzinfo=UTC)
 
-# A case begins with its name and its policy. A line for each backup: + kept or - dropped, when it was
-# taken (or how long before now), its class, "unproven" (and when it was stored), : and why.
+# Each case starts with "## name | policy", followed by one line per backup. A line has + (kept) or -
+# (dropped), the backup's time or age, and optionally its class and state. "unproven" may be followed by the
+# time since the backup was stored. The expected reason follows the colon.
 TABLE = """
 ## An empty policy keeps everything |
 + 1h                   : the policy has no rule
@@ -223,7 +224,7 @@ TABLE = """
 
 
 def cases() -> list[tuple[str, str, list[str]]]:
-    """Name, policy and lines of each case of the table."""
+    """Return the name, the policy and the backup lines of each case in `TABLE`."""
     found = []
     for block in re.split(r"^## ", TABLE, flags=re.MULTILINE)[1:]:
         head, *lines = block.strip().splitlines()
@@ -233,7 +234,7 @@ def cases() -> list[tuple[str, str, list[str]]]:
 
 
 def read_policy(text: str) -> RetentionPolicy:
-    """A policy from name=value words."""
+    """Parse a policy from `name=value` words."""
     ordinary: dict[str, int | timedelta] = {}
     upgrade: dict[str, int | timedelta] = {}
     for word in text.split():
@@ -242,19 +243,19 @@ def read_policy(text: str) -> RetentionPolicy:
         fields[name.removeprefix("pre_upgrade.")] = (
             parse_duration(value) if name.endswith(("age", "for")) else int(value)
         )
-    named = ClassPolicy(**upgrade) if upgrade else None  # type: ignore[arg-type] # the table's own words
-    return RetentionPolicy(pre_upgrade=named, **ordinary)  # type: ignore[arg-type] # the same
+    named = ClassPolicy(**upgrade) if upgrade else None  # type: ignore[arg-type] # names from the table
+    return RetentionPolicy(pre_upgrade=named, **ordinary)  # type: ignore[arg-type] # names from the table
 
 
 def read_time(text: str) -> datetime:
-    """An instant, or how long before now it was."""
+    """Parse a UTC time, or an age relative to `NOW`."""
     if text.startswith(("19", "20")) and "-" in text:
         return datetime.fromisoformat(text).replace(tzinfo=UTC)
     return NOW - parse_duration(text)
 
 
 def read_backup(text: str, number: int) -> StoredBackup:
-    """A backup from the words of a line."""
+    """Parse a backup from its part of a table line."""
     when, *words = text.split()
     taken = read_time(when)
     proven = not {"unproven", "lost"} & set(words)
@@ -273,8 +274,10 @@ def read_backup(text: str, number: int) -> StoredBackup:
 
 
 @pytest.mark.parametrize(("name", "policy", "lines"), cases())
-def test_a_plan_says_what_becomes_of_each_backup_and_why(name: str, policy: str, lines: list[str]) -> None:
-    """Each case of the table above, in any order of the backups."""
+def test_each_policy_keeps_or_drops_each_backup_for_the_reason_in_the_table(
+    name: str, policy: str, lines: list[str]
+) -> None:
+    """The result is the same when the backups are given in reverse order."""
     backups, wanted = [], {}
     for number, line in enumerate(lines):
         sign, what, why = line[0], *line[1:].split(" : ")
@@ -287,8 +290,8 @@ def test_a_plan_says_what_becomes_of_each_backup_and_why(name: str, policy: str,
         assert found == wanted, name
 
 
-def test_a_plan_is_newest_first_and_drops_oldest_first() -> None:
-    """People read the newest first; a prune that is interrupted leaves the newest."""
+def test_a_plan_lists_backups_newest_first_and_drops_them_oldest_first() -> None:
+    """People read the newest first, and an interrupted prune should leave the newest backups."""
     backups = [read_backup(f"{hours}h", hours) for hours in (3, 1, 4, 2)]
     plan = plan_retention(backups, RetentionPolicy(max_count=2), NOW)
     taken = [decision.backup.taken for decision in plan.decisions]
@@ -297,13 +300,13 @@ def test_a_plan_is_newest_first_and_drops_oldest_first() -> None:
     assert [decision.backup.taken for decision in plan.dropped] == [taken[3], taken[2]]
 
 
-def test_nothing_to_plan_is_an_empty_plan() -> None:
+def test_an_empty_list_of_backups_gives_an_empty_plan() -> None:
     """A new bucket has no backups."""
     assert plan_retention([], RetentionPolicy(max_count=1), NOW).decisions == ()
 
 
-def test_a_time_without_zone_is_a_defect() -> None:
-    """Ages would be wrong by hours."""
+def test_planning_with_a_time_without_a_zone_raises_an_internal_error() -> None:
+    """The backups' ages could be wrong by hours."""
     with pytest.raises(InternalError):
         plan_retention([], RetentionPolicy(), NOW.replace(tzinfo=None))
 
@@ -319,23 +322,22 @@ def test_a_time_without_zone_is_a_defect() -> None:
         ("max_count=1 max_age=480h", True),
     ],
 )
-def test_only_a_limit_of_age_needs_the_right_time(policy: str, expected: bool) -> None:
-    """A fast clock makes backups look old, but counts the same ones. Without a deletion, no clock matters."""
+def test_a_plan_depends_on_the_clock_only_if_it_deletes_under_a_max_age(policy: str, expected: bool) -> None:
+    """A fast clock makes backups look older, but does not change which ones a count keeps."""
     rules = read_policy(policy)
     backups = [read_backup(f"{age}h", age) for age in (1, 100, 200)]
     assert depends_on_time(plan_retention(backups, rules, NOW), rules) == expected
 
 
-def test_the_end_of_a_pin_needs_the_right_time() -> None:
-    """A fast clock would end it too early."""
+def test_a_plan_that_drops_a_backup_with_an_expired_pin_depends_on_the_clock() -> None:
+    """A fast clock would expire the pin too early."""
     rules = RetentionPolicy(max_count=1)
     newest, old = (read_backup(f"{age}h", age) for age in (1, 100))
     pinned = replace(old, pinned_until=NOW - timedelta(hours=1))
     assert depends_on_time(plan_retention([newest, pinned], rules, NOW), rules)
 
 
-def test_each_class_has_its_own_limit_of_age() -> None:
-    """An ordinary backup that its count drops does not depend on the age of those before upgrades."""
+def test_a_pre_upgrade_max_age_makes_only_pre_upgrade_deletions_depend_on_the_clock() -> None:
     rules = RetentionPolicy(max_count=1, pre_upgrade=ClassPolicy(max_age=timedelta(hours=48)))
     ordinary = [read_backup(f"{age}h", age) for age in (1, 100)]
     upgrades = [read_backup(f"{age}h pre-upgrade", age) for age in (2, 101)]

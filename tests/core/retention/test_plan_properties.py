@@ -17,7 +17,7 @@ from bao_backup.core.storage.objects import Stored
 
 NOW = datetime(2026, 11, 22, 12, 0, tzinfo=UTC)
 
-# Near to one another, so that buckets, ties and limits meet; some in the future.
+# The ages are close together, so that backups share periods, tie and hit limits. Some are in the future.
 ages = st.one_of(
     st.integers(-48, 100).map(lambda each: timedelta(hours=each)),
     st.integers(-30, 1500).map(lambda each: timedelta(days=each)),
@@ -27,7 +27,7 @@ counts = st.sampled_from([0, 0, 0, 1, 2, 5])
 
 
 def make_backup(age: timedelta, stored: timedelta, proven: bool, kind: str, number: int) -> StoredBackup:
-    """A backup of that age."""
+    """Return a backup of that age, which was stored `stored` after it was taken."""
     taken = NOW - age
     key = backup_key("ns/c", taken, f"{number:08x}", kind)
     return StoredBackup(key=key, taken=taken, size=1, modified=taken + stored, proven=proven, kind=kind)
@@ -55,19 +55,20 @@ policies = st.builds(RetentionPolicy, pre_upgrade=st.none() | st.builds(ClassPol
 
 
 def kept(plan: Plan) -> list[StoredBackup]:
-    """What stays."""
+    """Return the backups that the plan keeps."""
     return [decision.backup for decision in plan.kept]
 
 
 def proven_of(backups: list[StoredBackup], kind: str = "") -> list[StoredBackup]:
-    """The good ones of a class, newest first."""
+    """Return the proven backups of a class, newest first."""
     found = [backup for backup in backups if backup.proven and backup.kind == kind]
     return sorted(found, key=lambda backup: (backup.taken, backup.key), reverse=True)
 
 
 @given(backups_strategy, policies)
-def test_each_backup_has_exactly_one_decision(backups: list[StoredBackup], policy: RetentionPolicy) -> None:
-    """No backup is missing or added, and each has a reason."""
+def test_a_plan_has_exactly_one_decision_with_a_reason_for_each_backup(
+    backups: list[StoredBackup], policy: RetentionPolicy
+) -> None:
     plan = plan_retention(backups, policy, NOW)
     assert sorted(decision.backup.key for decision in plan.decisions) == sorted(each.key for each in backups)
     assert len(plan.kept) + len(plan.dropped) == len(plan.decisions)
@@ -78,7 +79,7 @@ def test_each_backup_has_exactly_one_decision(backups: list[StoredBackup], polic
 def test_the_newest_good_backup_is_never_dropped(
     backups: list[StoredBackup], policy: RetentionPolicy
 ) -> None:
-    """Neither the newest at all, nor the newest that is not dated in the future, of either class."""
+    """For ordinary and for pre-upgrade backups, the newest one that is not in the future is kept too."""
     stays = kept(plan_retention(backups, policy, NOW))
     for kind in ("", "pre-upgrade"):
         good = proven_of(backups, kind)
@@ -87,27 +88,27 @@ def test_the_newest_good_backup_is_never_dropped(
 
 
 @given(backups_strategy, policies)
-def test_min_keep_good_ones_stay(backups: list[StoredBackup], policy: RetentionPolicy) -> None:
-    """The newest of them, or all if there are fewer."""
+def test_a_plan_keeps_at_least_min_keep_good_backups_or_all_if_there_are_fewer(
+    backups: list[StoredBackup], policy: RetentionPolicy
+) -> None:
     stays = kept(plan_retention(backups, policy, NOW))
     assert len(proven_of(stays)) >= min(policy.min_keep, len(proven_of(backups)))
 
 
 @given(backups_strategy, policies)
-def test_a_plan_that_was_carried_out_has_nothing_left_to_drop(
+def test_planning_again_after_a_complete_prune_drops_nothing(
     backups: list[StoredBackup], policy: RetentionPolicy
 ) -> None:
-    """Pruning again at the same time changes nothing, so it may be repeated at any time."""
+    """A prune is therefore safe to repeat."""
     stays = kept(plan_retention(backups, policy, NOW))
     again = plan_retention(stays, policy, NOW)
     assert not again.dropped
 
 
 @given(backups_strategy, policies, st.integers(0, 25))
-def test_a_plan_that_was_half_carried_out_goes_on_to_the_same_end(
+def test_planning_again_after_an_interrupted_prune_keeps_the_same_backups(
     backups: list[StoredBackup], policy: RetentionPolicy, number: int
 ) -> None:
-    """An interrupted prune has the same result after it is repeated."""
     plan = plan_retention(backups, policy, NOW)
     gone = {decision.backup.key for decision in plan.dropped[:number]}
     rest = [backup for backup in backups if backup.key not in gone]
@@ -115,10 +116,9 @@ def test_a_plan_that_was_half_carried_out_goes_on_to_the_same_end(
 
 
 @given(backups_strategy, backups_strategy, policies)
-def test_older_backups_never_cost_a_newer_good_one(
+def test_adding_older_backups_never_causes_a_newer_good_backup_to_be_dropped(
     backups: list[StoredBackup], others: list[StoredBackup], policy: RetentionPolicy
 ) -> None:
-    """Older backups do not change the decisions about newer good ones."""
     oldest = min((backup.taken for backup in backups), default=NOW)
     older = [backup for backup in others if backup.taken < oldest]
     before = {backup.key for backup in proven_of(kept(plan_retention(backups, policy, NOW)))}
@@ -127,8 +127,10 @@ def test_older_backups_never_cost_a_newer_good_one(
 
 
 @given(backups_strategy, policies)
-def test_unproven_ones_are_dropped_by_age_only(backups: list[StoredBackup], policy: RetentionPolicy) -> None:
-    """Older than the limit and than a day by both clocks, and with enough good ones besides."""
+def test_an_unproven_backup_is_dropped_only_when_older_than_max_age_and_a_day(
+    backups: list[StoredBackup], policy: RetentionPolicy
+) -> None:
+    """Both its slot and its modification time must be that old, and enough good backups must exist."""
     for decision in plan_retention(backups, policy, NOW).dropped:
         rules_of = policy.pre_upgrade if decision.backup.kind else policy
         assert rules_of is not None
@@ -141,28 +143,26 @@ def test_unproven_ones_are_dropped_by_age_only(backups: list[StoredBackup], poli
 
 
 @given(backups_strategy, policies)
-def test_what_is_dated_in_the_future_or_of_no_named_class_stays(
+def test_future_backups_and_backups_of_a_class_without_rules_are_never_dropped(
     backups: list[StoredBackup], policy: RetentionPolicy
 ) -> None:
-    """Neither is any policy's business."""
     for decision in plan_retention(backups, policy, NOW).dropped:
         assert decision.backup.taken <= NOW
         assert decision.backup.kind == "" or (decision.backup.kind == "pre-upgrade" and policy.pre_upgrade)
 
 
 @given(backups_strategy, policies)
-def test_other_classes_change_nothing_for_the_ordinary_ones(
+def test_backups_of_other_classes_do_not_change_which_ordinary_backups_are_kept(
     backups: list[StoredBackup], policy: RetentionPolicy
 ) -> None:
-    """Each class is counted by itself."""
     ordinary = [backup for backup in backups if not backup.kind]
     with_all = [backup for backup in kept(plan_retention(backups, policy, NOW)) if not backup.kind]
     assert with_all == kept(plan_retention(ordinary, policy, NOW))
 
 
 @given(st.lists(st.text(max_size=50), max_size=10))
-def test_foreign_names_are_in_no_plan(names: list[str]) -> None:
-    """Retention plans only backups in the catalogue, and the catalogue accepts exact names only."""
+def test_foreign_objects_in_the_clusters_folder_never_appear_in_a_plan(names: list[str]) -> None:
+    """Retention sees only the catalog, which accepts only exact backup keys."""
     key = backup_key("ns/c", NOW, "00000001")
     from_store = [StoredBackup(key=key, taken=NOW, size=1, modified=NOW, proven=True)]
     found = build_catalog(
@@ -177,10 +177,9 @@ def test_foreign_names_are_in_no_plan(names: list[str]) -> None:
 
 
 @given(backups_strategy, policies, st.integers(1, 2000).map(lambda each: timedelta(hours=each)))
-def test_what_is_locked_is_never_dropped(
+def test_an_object_lock_spares_exactly_the_backups_that_are_still_locked(
     backups: list[StoredBackup], policy: RetentionPolicy, locked_for: timedelta
 ) -> None:
-    """A lock only ever keeps more, and exactly those that it holds."""
     without = plan_retention(backups, policy, NOW)
     plan = plan_retention(backups, replace(policy, locked_for=locked_for), NOW)
     expected = [each for each in without.dropped if each.backup.modified + locked_for <= NOW]

@@ -1,4 +1,4 @@
-"""Two backups of the same second: the one that was stored later is the newer one."""
+"""Of two backups taken in the same second, the one that was stored later counts as newer."""
 
 from __future__ import annotations
 
@@ -14,8 +14,9 @@ TAKEN = datetime(2026, 11, 22, 2, tzinfo=UTC)
 
 
 @pytest.mark.parametrize("ids", [("00000001", "ffffffff"), ("ffffffff", "00000001")])
-def test_the_one_stored_later_is_kept(ids: tuple[str, str]) -> None:
-    """Whatever digits their names end with."""
+def test_of_two_backups_in_the_same_second_the_later_stored_is_kept_whatever_its_id(
+    ids: tuple[str, str],
+) -> None:
     earlier, later = (
         StoredBackup(
             key=f"default/prod/2026-11-22T02-00-00Z-{each}.snap",

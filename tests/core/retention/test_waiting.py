@@ -1,4 +1,4 @@
-"""Which deletions a backup run leaves to a later one."""
+"""When a backup run defers its deletions to a later run."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ NOW = datetime(2026, 11, 22, 12, 0, 30, tzinfo=UTC)
 
 
 def series(count, hours, kind=""):
-    """Good backups, one every so many hours until half a minute ago."""
+    """Return `count` good backups that are `hours` apart. The newest is half a minute old."""
     slots = (NOW - timedelta(seconds=30, hours=hours * number) for number in range(count))
     return [
         StoredBackup(
@@ -39,24 +39,27 @@ def series(count, hours, kind=""):
         (733, 1, {"max_count": 720}, 13),
         (734, 1, {"max_count": 720}, 0),
         (721, 1, {"keep_hourly": 720}, 1),
-        # The batch grows with the receipts, so that each backup costs the same.
+        # The batch grows with the number of receipts, so that the cost per backup stays constant.
         (3059, 1, {"max_count": 3000}, 59),
         (3060, 1, {"max_count": 3000}, 0),
-        # One run a day deletes at once.
+        # A daily schedule deletes immediately.
         (721, 24, {"max_count": 720}, 0),
-        # An age is exact.
+        # A backup older than max_age is never deferred.
         (721, 1, {"max_age": timedelta(hours=720)}, 0),
         (722, 1, {"max_count": 720, "max_age": timedelta(hours=721)}, 0),
         (721, 1, {"max_count": 720, "max_age": timedelta(hours=721)}, 1),
     ],
 )
-def test_what_waits(count, hours, rules, waiting):
-    """Only where many receipts are to be read, and runs are frequent."""
+def test_a_few_deletions_are_deferred_when_hourly_runs_keep_over_200_backups(count, hours, rules, waiting):
+    """A prune first reads the receipts of the kept backups, which is costly for only a few deletions.
+
+    Nothing is deferred if a backup is older than `max_age`.
+    """
     assert count_deferred_deletions(series(count, hours), RetentionPolicy(**rules), NOW) == waiting
 
 
-def test_the_age_of_another_class_is_exact_too():
-    """Its deletion takes the others along."""
+def test_a_pre_upgrade_backup_past_its_max_age_stops_deletions_from_being_deferred():
+    """The prune that deletes that backup also deletes the ordinary backups that are due."""
     backups = [*series(721, 1), *series(2, 48, "pre-upgrade")]
     for days, waiting in ((1, 0), (3, 1)):
         policy = RetentionPolicy(max_count=720, pre_upgrade=ClassPolicy(max_age=timedelta(days=days)))

@@ -1,4 +1,4 @@
-"""From when the end of a credential is a warning, and which credentials raise none."""
+"""When the warning about an expiring credential starts, and which credentials cause no warning."""
 
 from __future__ import annotations
 
@@ -40,14 +40,14 @@ HOUR, DAY = timedelta(hours=1), timedelta(days=1)
         ("@yearly", datetime(2026, 1, 1, tzinfo=UTC)),
     ],
 )
-def test_the_notice_is_14_days_or_two_slots(schedule, start):
-    """Whichever is earlier. A slot at the very end does not count."""
+def test_the_warning_starts_14_days_or_two_slots_before_expiry_whichever_is_earlier(schedule, start):
+    """A slot at the moment of expiry does not count."""
     assert warning_start(Expiry(subject="CA", time=END), schedule and Schedule.parse(schedule)) == start
 
 
 @pytest.mark.parametrize(("period", "due"), [(25 * HOUR, False), (23 * HOUR, True)])
-def test_a_periodic_token_must_only_last_until_the_next_slot(period, due):
-    """Each run renews it."""
+def test_a_periodic_token_warns_early_only_if_it_expires_before_the_next_slot(period, due):
+    """Each run renews the token. Once it has expired, the warning is always due."""
     token = Expiry(subject="Token", time=END + period, renewed=END)
     assert is_warning_due(token, Schedule.parse("0 12 * * *"), END) is due
     assert is_warning_due(token, Schedule.parse("0 12 * * *"), END + period)
@@ -64,8 +64,8 @@ def test_a_periodic_token_must_only_last_until_the_next_slot(period, due):
         pytest.param([48, 49, 49], END - 300 * DAY, [True, True, True], id="another node's certificate"),
     ],
 )
-def test_what_hourly_runs_make_of_a_short_credential(ends, issued, expected):
-    """`ends` is what each run finds, in hours after the first one."""
+def test_a_short_lived_credential_warns_unless_hourly_runs_see_it_being_rotated(ends, issued, expected):
+    """`ends` holds the expiry that each run sees, in hours after the first run."""
     known, due = (), []
     for run, hours in enumerate(ends):
         now = END + run * HOUR
@@ -74,7 +74,8 @@ def test_what_hourly_runs_make_of_a_short_credential(ends, issued, expected):
     assert due == expected
 
 
-#: Each run as (its hour, the hour of the token's creation, the hour of its expiry), and which runs warn.
+#: Each run is (its hour, the hour of the token's creation, the hour of its expiry). The string has "!" for
+#: each run that warns.
 TOKENS = {
     "periodic: outlives its period": ([(0, 0, 2), (3, 0, 5), (4, 0, 6)], "!.."),
     "periodic: only runs renew it": ([(0, 0, 2), (1, 0, 3), (2.5, 0, 4.5)], "!!!"),
@@ -96,8 +97,8 @@ TOKENS = {
 
 
 @pytest.mark.parametrize("case", TOKENS)
-def test_who_keeps_a_token_alive(case):
-    """Only evidence of a program ends the warning. The next slot is at hour 24."""
+def test_a_tokens_expiry_warning_stops_only_on_evidence_of_automatic_renewal(case):
+    """Replacement by a script counts as renewal, but not by a person. The next slot is at hour 24."""
     runs, expected = TOKENS[case]
     kind = case.partition(":")[0]
     known, due = (), ""
@@ -116,7 +117,7 @@ def test_who_keeps_a_token_alive(case):
     assert due == expected
 
 
-def test_outliving_its_period_does_not_lift_a_tokens_limit():
+def test_a_periodic_token_that_an_agent_renews_still_warns_of_its_max_ttl():
     """No renewal extends `explicit_max_ttl`."""
     known = ()
     for now in (END, END + DAY, END + 2 * DAY):
@@ -126,14 +127,14 @@ def test_outliving_its_period_does_not_lift_a_tokens_limit():
     assert [is_warning_due(each, Schedule.parse("@daily"), now) for each in known] == [False, True]
 
 
-def test_the_year_9999_is_no_end():
-    """A result with such a time could not be decoded."""
+def test_an_expiry_in_the_year_9999_is_treated_as_no_expiry():
+    """A run's result that contained such a time could not be decoded."""
     assert build_expiry(Credential.CA, datetime(9999, 12, 31, tzinfo=UTC)) == ()
 
 
 @pytest.mark.parametrize("days", [2, 365 * 60], ids=["UTCTime", "GeneralizedTime"])
-def test_the_period_of_a_certificate(tmp_path, days):
-    """Each of a text is found, and damaged bytes raise nothing."""
+def test_the_validity_period_of_each_certificate_in_a_pem_text_is_parsed(tmp_path, days):
+    """A truncated or corrupted certificate raises no exception, and does not hide the next one."""
     pem = Authority(tmp_path, days=days).ca_file.read_text()
     real = x509.load_pem_x509_certificate(pem.encode())
     assert (
@@ -165,7 +166,7 @@ def test_the_period_of_a_certificate(tmp_path, days):
         ({"accountKey": "a2V5"}, None),
     ],
 )
-def test_the_end_of_a_shared_access_signature(credentials, end):
-    """In each form that Azure allows."""
+def test_an_azure_sas_expiry_is_read_from_the_token_or_the_connection_string(credentials, end):
+    """The earlier of `se` and `ske` applies. A stored policy or an account key gives no expiry."""
     target = Target(provider=Provider.AZURE, bucket="backups", azure=AzureOptions(storage_account="a"))
     assert find_credential_expiries(target, credentials) == build_expiry(Credential.SAS, end)

@@ -1,4 +1,4 @@
-"""Slots: cron, time zones, clock changes, jitter, and catching up."""
+"""Schedule slots: cron expressions, time zones, daylight saving changes, jitter, and catching up."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ MINUTE = timedelta(minutes=1)
 
 
 def at(text: str) -> datetime:
-    """An instant, in UTC."""
+    """Parse an ISO time as UTC."""
     return datetime.fromisoformat(text).replace(tzinfo=UTC)
 
 
 def instants(text: str) -> list[datetime]:
-    """Instants of 2026, in UTC; one without a date is on the day of the one before."""
+    """Parse a list of UTC times in 2026. A time without a date takes the date of the previous one."""
     found: list[datetime] = []
     for word in text.split():
         found.append(at(f"2026-{word}" if "T" in word else f"{found[-1]:%Y-%m-%d}T{word}"))
@@ -29,15 +29,15 @@ def instants(text: str) -> list[datetime]:
 
 
 def slots(schedule: Schedule, after: datetime, until: datetime) -> list[datetime]:
-    """All slots in (after, until]."""
+    """Return all slots in (after, until]."""
     found = []
     while (after := schedule.next_after(after)) <= until:
         found.append(after)
     return found
 
 
-# Each case: schedule | zone | from > until | the slots between; all of 2026 and in UTC. A time without
-# a date is on the day of the time before it.
+# Each case is: schedule | zone | from > until | the slots in between. All times are in 2026 and in UTC. A
+# time without a date takes the date of the previous one.
 CHANGES_OF_THE_CLOCKS = """
 # Berlin, spring 2026: at 01:00Z on 29 March, 02:00 becomes 03:00.
 30 2 * * *     | Europe/Berlin       | 03-27T12:00 > 03-30T12:00 | 03-28T01:30 03-29T01:00 03-30T00:30
@@ -78,19 +78,21 @@ CHANGES_OF_THE_CLOCKS = """
 
 
 def cases(table: str) -> list[tuple[str, ...]]:
-    """The rows of a table of text; # begins a remark."""
+    """Return the rows of a text table. Lines that start with # are comments."""
     rows = (line for line in table.splitlines() if line and not line.startswith("#"))
     return [tuple(cell.strip() for cell in row.split("|")) for row in rows]
 
 
 @pytest.mark.parametrize(("expression", "zone", "span", "expected"), cases(CHANGES_OF_THE_CLOCKS))
-def test_slots_over_a_change_of_the_clocks(expression: str, zone: str, span: str, expected: str) -> None:
-    """In time zones with clock changes, no slot is lost or repeated."""
+def test_a_daylight_saving_change_neither_skips_nor_repeats_a_fixed_time_slot(
+    expression: str, zone: str, span: str, expected: str
+) -> None:
+    """A schedule with a wildcard hour or minute runs at each matching time that the clock really shows."""
     after, until = instants(span.replace(">", ""))
     schedule = Schedule.parse(expression, zone)
     wanted = instants(expected)
     assert slots(schedule, after, until) == wanted
-    # Whatever moment one looks from, the next slot is the first of those that follow.
+    # The next and the latest slot must be right from any moment in the span.
     moment = after
     while moment < wanted[-1]:
         assert schedule.next_after(moment) == next(slot for slot in wanted if slot > moment)
@@ -122,8 +124,10 @@ TZ=UTC 0 9 * * *             | 2026-01-01T00:00 | 2026-01-01T09:00
 
 
 @pytest.mark.parametrize(("expression", "moment", "expected"), cases(EXPRESSIONS))
-def test_expressions_mean_what_cron_means(expression: str, moment: str, expected: str) -> None:
-    """Names, Go's own forms, and Debian's rule for the two day fields."""
+def test_each_supported_expression_gives_its_expected_next_slot(
+    expression: str, moment: str, expected: str
+) -> None:
+    """The cases cover names, Go's extensions such as `@every`, and Debian's rule for the two day fields."""
     assert Schedule.parse(expression).next_after(at(moment)) == at(expected)
 
 
@@ -157,8 +161,7 @@ def test_expressions_mean_what_cron_means(expression: str, moment: str, expected
         "CRON_TZ=Nowhere 0 2 * * *",
     ],
 )
-def test_a_wrong_expression_is_refused_at_once(expression: str) -> None:
-    """Including six fields and impossible dates; the error says what is expected."""
+def test_an_invalid_or_impossible_cron_expression_is_refused_when_parsed(expression: str) -> None:
     with pytest.raises(ConfigurationError, match="expected"):
         Schedule.parse(expression)
 
@@ -167,32 +170,31 @@ def test_a_wrong_expression_is_refused_at_once(expression: str) -> None:
     "zone",
     ["", "Mars/Phobos", "localtime", "Local", "../UTC", "/etc/localtime", "Europe", "UTC\0", "x" * 5000],
 )
-def test_an_unknown_zone_is_refused_at_once(zone: str) -> None:
-    """Only names of the IANA database, which mean the same on every machine."""
+def test_a_time_zone_that_is_not_an_iana_name_is_refused(zone: str) -> None:
+    """Only IANA names mean the same on every machine."""
     with pytest.raises(ConfigurationError, match="IANA"):
         check_time_zone(zone)
 
 
-def test_two_zones_are_refused() -> None:
-    """One would silently win."""
+def test_a_cron_tz_that_differs_from_the_time_zone_setting_is_refused() -> None:
+    """Otherwise one of the two zones would silently win."""
     with pytest.raises(ConfigurationError, match="one time zone"):
         Schedule.parse("CRON_TZ=Asia/Tokyo 0 9 * * *", "Europe/Berlin")
 
 
 def test_a_negative_jitter_is_refused() -> None:
-    """A slot never starts before its time."""
+    """A run must not start before its slot."""
     with pytest.raises(ConfigurationError):
         Schedule.parse("@daily", jitter_seconds=-1)
 
 
-def test_a_moment_without_zone_is_a_defect() -> None:
-    """It would mean another instant on another machine."""
+def test_next_after_with_a_time_without_a_zone_raises_an_internal_error() -> None:
+    """A naive time would mean a different instant on another machine."""
     with pytest.raises(InternalError):
         Schedule.parse("@daily").next_after(EPOCH.replace(tzinfo=None))
 
 
-def test_a_year_of_downtime_has_one_slot_to_catch_up() -> None:
-    """Of half a million minutes only the newest; after that, none until the next slot."""
+def test_after_a_year_of_downtime_only_the_newest_missed_slot_is_caught_up() -> None:
     schedule = Schedule.parse("* * * * *")
     now = EPOCH + timedelta(days=365, seconds=30)
     slot = schedule.newest_started(EPOCH, now)
@@ -201,8 +203,8 @@ def test_a_year_of_downtime_has_one_slot_to_catch_up() -> None:
     assert schedule.newest_started(slot, now + MINUTE) == slot + MINUTE
 
 
-def test_jitter_spreads_clusters() -> None:
-    """A thousand clusters with one schedule do not start together: no ten seconds get a tenth of them."""
+def test_jitter_spreads_the_start_times_of_1000_clusters_with_the_same_schedule() -> None:
+    """No ten-second window gets a tenth of the starts."""
     slot = EPOCH
     starts = [
         (Schedule.parse("@daily", "UTC", 600, f"ns/c{number}").starts_at(slot) - slot).total_seconds()
@@ -212,8 +214,8 @@ def test_jitter_spreads_clusters() -> None:
     assert (min(starts), max(starts)) < (60, 540)
 
 
-def test_slots_of_a_busy_schedule_stay_even_over_a_year() -> None:
-    """Every half hour in Berlin is every half hour of real time, both changes included."""
+def test_half_hourly_slots_in_berlin_stay_30_minutes_apart_for_a_whole_year() -> None:
+    """The year includes both daylight saving changes."""
     found = slots(
         Schedule.parse("*/30 * * * *", "Europe/Berlin"), at("2026-01-01T00:00"), at("2026-12-31T00:00")
     )

@@ -1,4 +1,4 @@
-"""Properties of slots: compared with brute force, for any time zone, jitter and downtime."""
+"""Properties of slots for any time zone, jitter and downtime, partly checked against brute force."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ months = st.sampled_from(["*", "*", "*", "3,10", "4"])
 weekdays = st.sampled_from(["*", "*", "0", "1-5"])
 crons = st.tuples(minutes, hours, days, months, weekdays).map(" ".join)
 moments = st.integers(0, 20 * 365 * 86400 * 1000).map(lambda each: EPOCH + timedelta(milliseconds=each))
-# Where clocks are about to change: days around the ends of March and October, and the start of April.
+# Moments near daylight saving changes, which fall in March, early April, October and early November.
 edges = st.builds(
     lambda year, day, minute: datetime(year, day[0], day[1], tzinfo=UTC) + minute * MINUTE,
     st.integers(2020, 2036),
@@ -51,7 +51,6 @@ schedules = st.builds(
 
 @given(schedules, moments | edges)
 def test_the_next_slot_is_strictly_later_and_none_is_skipped(schedule: Schedule, moment: datetime) -> None:
-    """For any moment before the slot, the answer is the same slot."""
     slot = schedule.next_after(moment)
     assert slot > moment
     assert schedule.find_next(slot - timedelta(microseconds=1)) == slot
@@ -59,10 +58,9 @@ def test_the_next_slot_is_strictly_later_and_none_is_skipped(schedule: Schedule,
 
 
 @given(schedules, st.lists(moments | edges, min_size=1, max_size=3), st.data())
-def test_what_was_asked_before_changes_no_answer(
+def test_cached_next_slots_equal_an_uncached_search_in_any_order_of_calls(
     schedule: Schedule, asked: list[datetime], data: st.DataObject
 ) -> None:
-    """In any order of questions, each answer equals that of a new search."""
     for _ in range(8):
         near = data.draw(st.sampled_from(asked)) + timedelta(minutes=data.draw(st.integers(-3000, 3000)))
         slot = schedule.next_after(near)
@@ -71,7 +69,7 @@ def test_what_was_asked_before_changes_no_answer(
 
 
 def slots(schedule: Schedule, after: datetime, until: datetime) -> list[datetime]:
-    """All slots in (after, until]."""
+    """Return all slots in (after, until]."""
     found = []
     while (after := schedule.next_after(after)) <= until:
         found.append(after)
@@ -79,13 +77,13 @@ def slots(schedule: Schedule, after: datetime, until: datetime) -> list[datetime
 
 
 def in_zone(moment: datetime, zone: str) -> datetime:
-    """The local time, to the minute."""
+    """Return the moment as a naive local time in the zone."""
     return moment.astimezone(ZoneInfo(zone)).replace(tzinfo=None, fold=0)
 
 
 @cache
 def values(field: str, least: int, most: int) -> frozenset[int]:
-    """The values of a cron field, by an independent parser."""
+    """Return the values of a cron field, parsed independently of the product."""
     found: set[int] = set()
     for part in field.split(","):
         span, _, step = part.partition("/")
@@ -95,7 +93,7 @@ def values(field: str, least: int, most: int) -> frozenset[int]:
 
 
 def fires(cron: str, moment: datetime) -> bool:
-    """Whether the minute matches, read field by field."""
+    """Return whether the cron expression matches this minute."""
     minute, hour, day, month, weekday = cron.split()
     day_matches = moment.day in values(day, 1, 31), moment.isoweekday() % 7 in values(weekday, 0, 6)
     either = not day.startswith("*") and not weekday.startswith("*")
@@ -109,8 +107,7 @@ def fires(cron: str, moment: datetime) -> bool:
 
 @given(crons, moments)
 @settings(max_examples=50)
-def test_slots_in_utc_are_those_that_stepping_through_the_minutes_finds(cron: str, moment: datetime) -> None:
-    """Compared with brute force over a day: in order, none missing, none added."""
+def test_a_days_slots_in_utc_equal_a_minute_by_minute_brute_force_search(cron: str, moment: datetime) -> None:
     start = moment.replace(second=0, microsecond=0)
     stepped = [start + number * MINUTE for number in range(1, 1441)]
     wanted = [minute for minute in stepped if fires(cron, minute)]
@@ -119,10 +116,10 @@ def test_slots_in_utc_are_those_that_stepping_through_the_minutes_finds(cron: st
 
 @given(schedules, edges)
 @settings(max_examples=50)
-def test_repeating_slots_are_the_matching_minutes_of_the_wall_clock(
+def test_wildcard_slots_are_the_matching_wall_clock_minutes_around_a_clock_change(
     schedule: Schedule, moment: datetime
 ) -> None:
-    """Against brute force in the zone: every matching minute that the clock really shows, each round."""
+    """A minute that the clock shows twice gives two slots, and a skipped minute gives none."""
     minute, hour, *_ = schedule.cron.split()
     assume(minute.startswith("*") or hour.startswith("*"))
     start = moment.replace(second=0)
@@ -133,13 +130,13 @@ def test_repeating_slots_are_the_matching_minutes_of_the_wall_clock(
 
 @given(schedules, edges)
 @settings(max_examples=50)
-def test_set_times_come_when_the_wall_clock_first_reaches_or_passes_them(
+def test_a_fixed_time_slot_is_due_when_the_wall_clock_first_reaches_or_passes_it(
     schedule: Schedule, moment: datetime
 ) -> None:
-    """Compared with brute force in the time zone, for minutes that a clock change repeats or skips."""
+    """The reference is a brute-force search around clock changes, which repeat or skip minutes."""
     minute, hour, *_ = schedule.cron.split()
     assume(not minute.startswith("*") and not hour.startswith("*"))
-    # Begin some hours before, to know what the clock has shown already.
+    # Start some hours earlier, to know which times the clock has already shown.
     start = moment - 4 * HOUR
     seen = in_zone(start, schedule.time_zone)
     wanted = []
@@ -154,8 +151,9 @@ def test_set_times_come_when_the_wall_clock_first_reaches_or_passes_them(
 
 
 @given(schedules, moments | edges, st.integers(0, 400 * 86400))
-def test_the_latest_slot_is_the_last_of_all(schedule: Schedule, until: datetime, seconds: int) -> None:
-    """It is within the span, no later one is, and None means that there is none."""
+def test_latest_between_returns_the_last_slot_in_the_span_or_none_if_it_is_empty(
+    schedule: Schedule, until: datetime, seconds: int
+) -> None:
     after = until - timedelta(seconds=seconds)
     latest = schedule.latest_between(after, until)
     if latest is None:
@@ -165,10 +163,10 @@ def test_the_latest_slot_is_the_last_of_all(schedule: Schedule, until: datetime,
 
 
 @given(schedules, moments | edges)
-def test_jitter_is_bounded_the_same_each_time_and_ends_before_the_next_slot(
+def test_jitter_is_bounded_deterministic_and_never_reaches_the_next_slot(
     schedule: Schedule, moment: datetime
 ) -> None:
-    """Slots never change places, whatever the jitter is."""
+    """Jitter must not reorder slots."""
     slot = schedule.next_after(moment)
     start = schedule.starts_at(slot)
     assert slot <= start <= slot + timedelta(seconds=schedule.jitter_seconds)
@@ -177,10 +175,9 @@ def test_jitter_is_bounded_the_same_each_time_and_ends_before_the_next_slot(
 
 
 @given(schedules, moments | edges, st.integers(1, 10 * 86400))
-def test_the_newest_started_slot_is_the_only_one_to_start(
+def test_newest_started_returns_the_last_unhandled_slot_whose_start_has_passed(
     schedule: Schedule, now: datetime, seconds: int
 ) -> None:
-    """It has started and the next one has not; a handled slot never returns."""
     since = now - timedelta(seconds=seconds)
     slot = schedule.newest_started(since, now)
     if slot is None:
@@ -193,8 +190,9 @@ def test_the_newest_started_slot_is_the_only_one_to_start(
 
 
 @given(schedules, moments | edges)
-def test_the_next_start_is_when_the_newest_started_slot_changes(schedule: Schedule, now: datetime) -> None:
-    """Nothing starts before that moment, and a slot starts exactly then."""
+def test_next_start_is_the_first_moment_at_which_another_slot_starts(
+    schedule: Schedule, now: datetime
+) -> None:
     wake = schedule.next_start(now)
     before = now - 2 * DAY
     assert wake > now
@@ -206,10 +204,10 @@ def test_the_next_start_is_when_the_newest_started_slot_changes(schedule: Schedu
 
 
 @given(schedules, moments, st.none() | st.integers(1, 86400))
-def test_a_slot_is_open_until_its_deadline_or_the_next_start(
+def test_a_slot_is_given_up_at_its_deadline_or_when_the_next_slot_starts(
     schedule: Schedule, moment: datetime, seconds: int | None
 ) -> None:
-    """By default one slot is always open; a longer deadline never keeps two open."""
+    """Without a deadline, one slot is always open. Even a long deadline never keeps two slots open."""
     slot = schedule.next_after(moment)
     next_start = schedule.starts_at(schedule.next_after(slot))
     given_up = schedule.slot_deadline(slot, None if seconds is None else timedelta(seconds=seconds))
@@ -221,8 +219,7 @@ def test_a_slot_is_open_until_its_deadline_or_the_next_start(
 
 
 @given(st.text(max_size=30) | crons.map(lambda text: text + "L"), st.text(max_size=10))
-def test_no_expression_and_no_zone_surprises_the_reader(expression: str, zone: str) -> None:
-    """The result is a schedule or a ConfigurationError, never anything else."""
+def test_any_expression_and_zone_give_a_schedule_or_a_configuration_error(expression: str, zone: str) -> None:
     try:
         schedule = Schedule.parse(expression, zone)
     except ConfigurationError:

@@ -1,4 +1,4 @@
-"""Durations as the documents carry them."""
+"""Parsing and formatting the durations in documents."""
 
 from __future__ import annotations
 
@@ -32,8 +32,10 @@ from bao_backup.core.schedule.duration import format_duration, parse_duration
         ("0s", timedelta()),
     ],
 )
-def test_go_syntax_is_read(text: str, expected: timedelta) -> None:
-    """Text that Go's time.ParseDuration accepts means the same here, and days and weeks may come first."""
+def test_durations_in_go_syntax_are_parsed_with_optional_weeks_and_days(
+    text: str, expected: timedelta
+) -> None:
+    """The reference is Go's `time.ParseDuration`. Weeks and days are an extension, and must come first."""
     assert parse_duration(text) == expected
 
 
@@ -57,8 +59,8 @@ def test_go_syntax_is_read(text: str, expected: timedelta) -> None:
         "1h" * 60,
     ],
 )
-def test_anything_else_is_refused_with_an_example(text: str) -> None:
-    """There is no unit for months or years, and the error lists the valid units."""
+def test_an_invalid_duration_is_refused_with_an_example_or_the_maximum(text: str) -> None:
+    """There is no unit for months or years."""
     with pytest.raises(ConfigurationError, match=r"1h30m|292 years"):
         parse_duration(text)
 
@@ -75,20 +77,19 @@ def test_anything_else_is_refused_with_an_example(text: str) -> None:
         (timedelta(seconds=-5), "-5s"),
     ],
 )
-def test_durations_are_written_for_people(duration: timedelta, expected: str) -> None:
-    """In the shortest form."""
+def test_a_duration_is_formatted_in_hours_minutes_and_seconds_without_zero_parts(
+    duration: timedelta, expected: str
+) -> None:
     assert format_duration(duration) == expected
 
 
 @given(st.timedeltas(timedelta(days=-100_000), timedelta(days=100_000)))
-def test_what_is_written_is_read_as_the_same(duration: timedelta) -> None:
-    """To the microsecond."""
+def test_a_duration_survives_formatting_and_parsing_to_the_microsecond(duration: timedelta) -> None:
     assert parse_duration(format_duration(duration)) == duration
 
 
 @given(st.text(max_size=20))
-def test_no_text_surprises_the_reader(text: str) -> None:
-    """The result is a duration, or a ConfigurationError that says what is expected."""
+def test_arbitrary_text_gives_a_duration_or_an_error_that_says_what_was_expected(text: str) -> None:
     try:
         parse_duration(text)
         why = "expected, and found"

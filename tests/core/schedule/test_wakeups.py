@@ -1,4 +1,4 @@
-"""The time at which each cluster is looked at again."""
+"""The queue of times at which each cluster is next checked."""
 
 from __future__ import annotations
 
@@ -20,8 +20,9 @@ CALLS = st.one_of(
 
 
 @given(st.lists(CALLS, max_size=40))
-def test_like_a_table(calls: list[tuple[str, str, datetime]]) -> None:
-    """Whatever is called, it behaves as a table of one moment for each name."""
+def test_any_sequence_of_wakeup_queue_calls_matches_a_dict_of_one_time_per_name(
+    calls: list[tuple[str, str, datetime]],
+) -> None:
     times, table = WakeupQueue(), dict[str, datetime]()
     for call, name, moment in calls:
         if call == "set":

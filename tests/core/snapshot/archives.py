@@ -1,4 +1,4 @@
-"""Archives to read in tests: a genuine one, and ones put together member by member, right or wrong."""
+"""Snapshot archives for tests: one from a real server, and builders for valid and invalid ones."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ RECORDS: tuple[Record, ...] = ((b"core/lock", b"somebody"), (MOUNT + b"a", b"\0\
 
 
 def prove(data: bytes, *, sizes: Sequence[int] = ()) -> Contents:
-    """Read a complete archive: first in pieces of `sizes`, then the rest at once."""
+    """Read an archive and return its contents. It is fed in pieces of `sizes`, then the rest at once."""
     reader = ArchiveReader()
     for piece in cut(data, sizes):
         reader.feed(piece)
@@ -36,7 +36,7 @@ def prove(data: bytes, *, sizes: Sequence[int] = ()) -> Contents:
 
 
 def refusal(data: bytes) -> ArchiveError:
-    """How the reader refuses `data`."""
+    """Return the error that reading `data` must raise."""
     try:
         contents = prove(data)
     except ArchiveError as error:
@@ -45,7 +45,7 @@ def refusal(data: bytes) -> ArchiveError:
 
 
 def cut(data: bytes, sizes: Iterable[int]) -> list[bytes]:
-    """Cut `data` into pieces of `sizes` and a last one."""
+    """Split `data` into pieces of these sizes, followed by the remainder."""
     pieces = []
     for size in sizes:
         pieces.append(data[:size])
@@ -54,12 +54,12 @@ def cut(data: bytes, sizes: Iterable[int]) -> list[bytes]:
 
 
 def state_of(records: Iterable[Record] = RECORDS) -> bytes:
-    """`state.bin` of some records."""
+    """Return a `state.bin` that holds these records."""
     return b"".join(head + value for head, value in encode_records(list(records)))
 
 
 def records_of(archive: bytes) -> dict[bytes, bytes]:
-    """Keys and values of a valid archive, by tarfile and an independent parser."""
+    """Return a valid archive's keys and values, parsed independently of the product."""
     with tarfile.open(fileobj=io.BytesIO(archive), mode="r:gz") as tar:
         member = tar.extractfile("state.bin")
         assert member is not None
@@ -85,7 +85,7 @@ def records_of(archive: bytes) -> dict[bytes, bytes]:
 
 
 def parts(state: bytes | None = None, **changed: bytes) -> dict[str, bytes]:
-    """The bodies of the four members, right but for `changed` (meta, sums, sealed)."""
+    """Return the four members of a valid archive. `changed` replaces `meta`, `sums` or `sealed`."""
     state = state_of() if state is None else state
     meta = changed.get("meta", build_meta(size=len(state), index=7, term=2))
     digests = {"meta.json": sha256(meta), "state.bin": sha256(state)}
@@ -98,15 +98,15 @@ def parts(state: bytes | None = None, **changed: bytes) -> dict[str, bytes]:
 
 
 def tar_of(members: Iterable[tuple[str, bytes]]) -> bytes:
-    """A tar of members, without its end blocks."""
+    """Return a tar of these members, without its end blocks."""
     return b"".join(b"".join(tar_member(name, body)) for name, body in members)
 
 
 def archive_of(members: Iterable[tuple[str, bytes]], end: bytes = END) -> bytes:
-    """A whole archive."""
+    """Return a gzipped tar of these members."""
     return gzip.compress(tar_of(members) + end, mtime=0)
 
 
 def sha256(data: bytes) -> str:
-    """The digest in the reader's form."""
+    """Return the SHA-256 digest in hex, as the reader reports it."""
     return hashlib.sha256(data).hexdigest()

@@ -1,8 +1,8 @@
 """Fuzzes the archive reader with atheris: `python tests/core/snapshot/fuzz_archive.py --seconds 20`.
 
-Each input goes through one of three doors, since random changes seldom pass a CRC: the gzip
-layer, the tar layer under it, the records inside. Any exception but ArchiveError is a failure, and
-so are a hang (5 s), much memory (512 MiB), or an answer that depends on how the input was cut.
+Random changes seldom pass a CRC, so each input enters at one of three layers: gzip, tar, or the records. An
+input fails if it raises an exception other than ArchiveError, hangs for 60 s, uses more than 512 MiB, or
+gives a result that depends on how it was split into pieces.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from pathlib import Path
 
 import atheris  # type: ignore[import-untyped, import-not-found, unused-ignore] # it has no types
 
-# Run as a script, this file's own folder is all that Python would look into.
+# When this file runs as a script, the repository's root is not on the import path.
 sys.path.insert(0, str(Path(__file__).parents[3]))
 
 with atheris.instrument_imports(include=["bao_backup.core"]):
@@ -53,7 +53,7 @@ WORDS = (
 
 
 def read_gzip(data: bytes, size: int) -> Contents | None:
-    """The complete reader: its result, or None if it refuses."""
+    """Feed the whole reader in pieces of `size`. Return its result, or None if it refuses the data."""
     reader = ArchiveReader()
     try:
         for start in range(0, len(data), size):
@@ -64,7 +64,7 @@ def read_gzip(data: bytes, size: int) -> Contents | None:
 
 
 def read_tar(data: bytes, size: int) -> SnapshotMembers | None:
-    """The tar layer and the members."""
+    """Feed the tar reader in pieces of `size`. Return the members, or None if it refuses the data."""
     members = SnapshotMembers(InventoryReader())
     reader = TarReader(members)
     try:
@@ -77,14 +77,14 @@ def read_tar(data: bytes, size: int) -> SnapshotMembers | None:
 
 
 def through_gzip(data: bytes, size: int) -> None:
-    """An archive is accepted or refused, the same in one piece."""
+    """Check that an archive gives the same result in pieces as in one piece."""
     contents = read_gzip(data, size)
     assert contents == read_gzip(data, MAX_INPUT)
     assert contents is None or contents.sha256 == hashlib.sha256(data).hexdigest()
 
 
 def through_tar(data: bytes, size: int) -> None:
-    """A tar is accepted or refused, the same in one piece, and the same inside gzip."""
+    """Check that a tar gives the same result in pieces, in one piece, and inside gzip."""
     pieces, whole = read_tar(data, size), read_tar(data, MAX_INPUT)
     contents = read_gzip(gzip.compress(data, 1, mtime=0), MAX_INPUT)
     assert (pieces is None) == (whole is None) == (contents is None)
@@ -95,7 +95,7 @@ def through_tar(data: bytes, size: int) -> None:
 
 
 def through_records(data: bytes, size: int) -> None:
-    """Any state.bin with the right digest is accepted, with the same inventory in any pieces."""
+    """Check that any state.bin with a valid digest is accepted, and that splitting changes no inventory."""
     reader = InventoryReader()
     for start in range(0, len(data), size):
         reader.feed(data[start : start + size])
@@ -112,13 +112,13 @@ LAYERS = (through_gzip, through_tar, through_records)
 
 
 def try_one(data: bytes) -> None:
-    """One input: which door, into pieces of which size, and what."""
+    """Run one input. Its first byte selects the layer, and its second byte the size of the pieces."""
     if len(data) > 2:
         LAYERS[data[0] % len(LAYERS)](data[2:], data[1] + 1)
 
 
 def write_corpus(folder: Path) -> None:
-    """Seeds: the genuine snapshot at each door, and small right ones."""
+    """Write the seed inputs: the real server's snapshot at each layer, and small valid inputs."""
     snapshot = GENUINE.read_bytes()
     tar = gzip.decompress(snapshot)
     state = tar[1536 : 1536 + 36_630]
@@ -138,7 +138,7 @@ def write_corpus(folder: Path) -> None:
 
 
 def fuzz(folder: Path, seconds: int, runs: int, seed: int, inputs: list[str]) -> None:
-    """Fuzz with `folder` for the corpus and for an input that failed. Ends the process."""
+    """Fuzz, with the corpus and any failing input in `folder`. This exits the process."""
     corpus = folder / "corpus"
     corpus.mkdir()
     write_corpus(corpus)
@@ -160,7 +160,7 @@ def fuzz(folder: Path, seconds: int, runs: int, seed: int, inputs: list[str]) ->
 
 
 def main() -> int:
-    """Fuzz for some seconds; the exit status is not 0 when an input failed, which is then kept and named."""
+    """Run the fuzzer. If an input fails, it is saved, its path is printed, and the exit status is not 0."""
     options = argparse.ArgumentParser(description=__doc__)
     options.add_argument("--seconds", type=int, default=20)
     options.add_argument("--runs", type=int, default=-1, help="end after so many inputs")
@@ -170,7 +170,7 @@ def main() -> int:
     given = options.parse_args()
     if given.folder:
         fuzz(given.folder, given.seconds, given.runs, given.seed, given.inputs)
-    # atheris ends the process without a chance to clean up, so it gets a process of its own.
+    # atheris exits without allowing any cleanup, so it runs in a child process.
     folder = tempfile.mkdtemp(prefix="fuzz-archive-")
     status = subprocess.run([sys.executable, *sys.argv, "--folder", folder], check=False).returncode
     if status == 0:

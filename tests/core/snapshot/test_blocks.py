@@ -1,4 +1,4 @@
-"""Streams in blocks, each with the sum of all until its end."""
+"""Splitting a stream into blocks, each with the SHA-256 of the stream up to the block's end."""
 
 from __future__ import annotations
 
@@ -13,8 +13,7 @@ SIZE = 5
 
 
 @given(st.lists(st.binary(max_size=13), max_size=12))
-def test_blocks_do_not_depend_on_the_chunks(chunks: list[bytes]) -> None:
-    """Each has its bytes, and the SHA-256 until its end; together they are the stream."""
+def test_any_chunking_of_a_stream_gives_the_same_blocks_and_running_digests(chunks: list[bytes]) -> None:
     fed = BlockSplitter(SIZE)
     found = [block for chunk in chunks for block in fed.feed(chunk)]
     rest, whole = fed.flush(), b"".join(chunks)

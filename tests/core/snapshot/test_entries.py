@@ -1,4 +1,4 @@
-"""Records with their values, read from pieces of any size."""
+"""Reading records with their values from a `state.bin` that arrives in pieces of any size."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from bao_backup.core.snapshot.writer import varint
 
 
 def read(state: bytes, *sizes: int) -> list[Entry]:
-    """All entries of a `state.bin`, fed in pieces of these sizes, and then the rest at once."""
+    """Return the entries of a `state.bin`, fed in pieces of these sizes and then the rest at once."""
     reader = EntryReader()
     entries = [entry for piece in cut(state, sizes) for entry in reader.feed(piece)]
     reader.finish()
@@ -24,14 +24,16 @@ RECORD = st.tuples(st.binary(min_size=1, max_size=200), st.binary(max_size=300))
 
 
 @given(records=st.lists(RECORD, max_size=20), sizes=st.lists(st.integers(0, 400), max_size=30))
-def test_what_was_written_is_read(records: list[Entry], sizes: list[int]) -> None:
-    """Wherever the pieces are cut."""
+def test_written_records_are_read_back_however_the_input_is_split(
+    records: list[Entry], sizes: list[int]
+) -> None:
     assert read(state_of(records), *sizes) == records
 
 
 @given(records=st.lists(RECORD, max_size=20), sizes=st.lists(st.integers(0, 400), max_size=30))
-def test_spans_have_the_same_records(records: list[Entry], sizes: list[int]) -> None:
-    """Each names its first and its last."""
+def test_spans_hold_all_records_and_name_their_first_and_last_key(
+    records: list[Entry], sizes: list[int]
+) -> None:
     reader, records = SpanReader(), [(b"long", bytes(20_000)), *records]
     for piece in cut(state_of(records), sizes):
         reader.feed(piece)
@@ -41,29 +43,25 @@ def test_spans_have_the_same_records(records: list[Entry], sizes: list[int]) -> 
     assert [span[:2] for span in reader.spans] == [(batch[0][0], batch[-1][0]) for batch in batches]
 
 
-def test_the_records_of_a_real_server() -> None:
-    """The same as by another reader."""
+def test_a_real_servers_records_are_read_as_an_independent_parser_reads_them() -> None:
     records = records_of(GENUINE.read_bytes())
     assert dict(read(state_of(records.items()), 1, 2, 3, 1000)) == records
 
 
-def test_long_values() -> None:
-    """A value of one megabyte is complete, even from the smallest pieces."""
+def test_a_value_of_over_1_mib_is_reassembled_from_64_kib_pieces() -> None:
     record = (b"core/long", bytes(range(256)) * 5000)
     assert read(state_of([record]), *[1 << 16] * 30) == [record]
 
 
 @given(st.binary(max_size=100))
-def test_anything_else_is_refused_in_words(state: bytes) -> None:
-    """Never another exception than ArchiveError."""
+def test_arbitrary_bytes_are_parsed_or_raise_an_archive_error_naming_state_bin(state: bytes) -> None:
     for parse in (read, SpanReader().feed):
         try:
             parse(state)
         except ArchiveError as error:
-            assert "state.bin" in error.why  # noqa: PT017 - other bytes are records by chance
+            assert "state.bin" in error.why  # noqa: PT017 - some random bytes are valid records
 
 
-def test_a_record_without_bounds_is_refused_before_it_is_held() -> None:
-    """The length field alone is not trusted."""
+def test_a_record_that_declares_over_64_mib_is_refused_before_it_is_buffered() -> None:
     with pytest.raises(ArchiveError, match="more than 64 MiB"):
         EntryReader().feed(varint(MAX_ENTRY_BYTES + 1) + b"\x0a\x01a")

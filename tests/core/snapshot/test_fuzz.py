@@ -1,4 +1,4 @@
-"""A short run of the archive reader's fuzzer; a long one: `tests/core/snapshot/fuzz_archive.py --help`."""
+"""Short runs of the archive reader's fuzzer. For a long run, see `fuzz_archive.py --help`."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ pytestmark = pytest.mark.skipif(
 
 
 def fuzz(folder: Path, source: Path, runs: int) -> subprocess.CompletedProcess[str]:
-    """Fuzz the package `source` with so many inputs, or until one fails."""
-    # Linux counts what the starting process has in memory as the peak of the one that it starts.
+    """Fuzz the package at `source` with `runs` inputs, or until an input fails."""
+    # Linux counts the parent's memory towards the child's peak, so a small process starts the fuzzer.
     between = "import subprocess, sys; sys.exit(subprocess.run(sys.argv[1:]).returncode)"
     command = [
         sys.executable,
@@ -43,8 +43,8 @@ def fuzz(folder: Path, source: Path, runs: int) -> subprocess.CompletedProcess[s
 
 
 @pytest.mark.thorough
-def test_no_failure(tmp_path: Path) -> None:
-    """A short fuzz run finds no crash, hang, memory growth, or answer that depends on the pieces."""
+def test_a_short_fuzz_run_of_the_archive_reader_finds_no_failure(tmp_path: Path) -> None:
+    """A failure is a crash, a hang, too much memory, or a result that depends on how the input is split."""
     run = fuzz(tmp_path, SOURCE, RUNS)
     assert run.returncode == 0, run.stderr[-4000:]
     tried = re.search(r"number_of_executed_units: (\d+)", run.stderr)
@@ -52,8 +52,7 @@ def test_no_failure(tmp_path: Path) -> None:
     assert int(tried[1]) >= RUNS
 
 
-def test_failure_is_found(tmp_path: Path) -> None:
-    """The fuzzer can fail: it finds a defect that was added to a copy of the package."""
+def test_the_fuzzer_finds_a_bug_planted_in_a_copy_of_the_package(tmp_path: Path) -> None:
     source = tmp_path / "src" / SOURCE.name
     shutil.copytree(SOURCE, source)
     module = source / "core" / "snapshot" / "inventory.py"

@@ -1,4 +1,7 @@
-"""The inventory: counts by area, seal, key term and version, and never a part of a key."""
+"""A snapshot's inventory: record counts by area, the seal, the key term and the server version.
+
+An inventory holds the names of areas, and no other part of a record's key.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ UUID = "c0f7965e-fdd8-6df8-c8fa-9a5380de59ba"
 
 
 def read(state: bytes, *sizes: int) -> Inventory:
-    """The inventory of a `state.bin`, fed in pieces of these sizes, and then the rest at once."""
+    """Return the inventory of a `state.bin`, fed in pieces of these sizes and then the rest at once."""
     reader = InventoryReader()
     for piece in cut(state, sizes):
         reader.feed(piece)
@@ -36,17 +39,16 @@ def read(state: bytes, *sizes: int) -> Inventory:
 
 
 def of(*records: Record) -> Inventory:
-    """The inventory of these records."""
+    """Return the inventory of these records."""
     return read(state_of(records))
 
 
 def encrypted(term: int, version: int = 2, size: int = 28) -> bytes:
-    """A value in the barrier's form."""
+    """Return a value in the barrier's format: term, version, and `size` bytes in place of the ciphertext."""
     return struct.pack(">IB", term, version) + bytes(size)
 
 
-def test_genuine() -> None:
-    """The real snapshot's inventory matches what was written to its server."""
+def test_a_real_snapshots_inventory_matches_the_data_written_to_its_server() -> None:
     inventory = prove(GENUINE.read_bytes()).inventory
     assert inventory == Inventory(
         entries=95,
@@ -84,8 +86,8 @@ def test_genuine() -> None:
     )
 
 
-def test_which_keys_open_it() -> None:
-    """The stored seal blob identifies them, for any pieces; a similar key does not."""
+def test_the_key_generation_is_the_sha256_of_the_seal_blob_however_input_is_split() -> None:
+    """A record with a similar key is ignored. A missing or oversized blob gives no key generation."""
     blob = bytes(range(200))
     state = state_of(
         [(b"core/a", b"v"), (SEAL_BLOB_KEY, blob), (SEAL_BLOB_KEY + b"x", b"another"), (b"core/z", b"")]
@@ -105,14 +107,14 @@ def test_which_keys_open_it() -> None:
 
 
 def seal_blob(key_id: str) -> bytes:
-    """A BlobInfo of `go-kms-wrapping` with a key's name."""
+    """Return a `go-kms-wrapping` BlobInfo with this key ID."""
     name = key_id.encode()
     key_info = b"\x1a" + varint(len(name)) + name
     return b"\x0a\x04text\x2a" + varint(len(key_info)) + key_info
 
 
-def test_which_key_of_an_automatic_seal() -> None:
-    """Its name is unencrypted in the same blob, for any pieces."""
+def test_an_automatic_seals_key_id_is_read_from_the_seal_blob() -> None:
+    """The blob stores the key ID unencrypted."""
     config = b'{"type":"awskms","secret_shares":1,"secret_threshold":1}'
     state = state_of([(SEAL_BLOB_KEY, seal_blob("arn:aws:kms:x:1:key/k")), (SEAL_CONFIG_KEY, config)])
     for at in range(len(state)):
@@ -123,8 +125,7 @@ def test_which_key_of_an_automatic_seal() -> None:
     assert of((SEAL_BLOB_KEY, b"no blob")).seal_keys == ()
 
 
-def test_namespaces_with_a_seal_of_their_own() -> None:
-    """They are counted, among others and in any pieces; all that a namespace has is one area."""
+def test_namespaces_with_their_own_seal_are_counted_and_each_namespace_is_one_area() -> None:
     first, plain, second = (f"namespaces/{UUID[:-1]}{number}/".encode() for number in range(3))
     records = [
         (first + b"core/hsm/barrier-unseal-keys", seal_blob("")),
@@ -169,14 +170,14 @@ def test_namespaces_with_a_seal_of_their_own() -> None:
         ("\0", "other"),
     ],
 )
-def test_area(key: str, area: str) -> None:
-    """An area is of the fixed vocabulary, or a mount by a UUID of exact form; the rest is "other"."""
+def test_each_key_maps_to_a_known_area_a_mounts_uuid_or_other(key: str, area: str) -> None:
+    """Only a well-formed, lower-case UUID names a mount or a namespace."""
     state = state_of([(key.encode(), b"v")])
     assert read(state).areas == (Area(name=area, entries=1, size=len(state)),)
 
 
-def test_bytes_behind_a_key() -> None:
-    """The bytes after a key do not count as its end: here a length that equals a slash."""
+def test_a_slash_byte_right_after_a_key_does_not_change_the_keys_area() -> None:
+    """The next record's length byte happens to equal "/", and must not be read as part of the key."""
     last = (b"k" * 40, b"123")
     state = state_of([(b"sys/policy/a", b"v"), (b"sys/policy", b""), last])
     assert state_of([last])[:1] == b"/"
@@ -189,8 +190,7 @@ def test_bytes_behind_a_key() -> None:
     assert read(state, *[1] * len(state)) == inventory
 
 
-def test_many_mounts() -> None:
-    """Above the limit of areas, mounts are counted as "other", and nothing is lost."""
+def test_mounts_beyond_the_area_limit_are_counted_under_other() -> None:
     count = MAX_AREAS + 500
     mounts = [(b"logical/%08x-0000-0000-0000-000000000000/k" % i, b"") for i in range(count)]
     inventory = of(*mounts, *mounts[:10], (b"sys/policy/x", b""))
@@ -215,8 +215,8 @@ def test_many_mounts() -> None:
         ([b'{"type":"shamir"}' + bytes(40)], 0),
     ],
 )
-def test_barrier_term(values: list[bytes], term: int) -> None:
-    """The barrier's term is the highest of the values that have the barrier's form."""
+def test_the_barrier_term_is_the_highest_term_among_encrypted_values(values: list[bytes], term: int) -> None:
+    """Values that are not in the barrier's format are ignored."""
     assert of(*((MOUNT + b"%d" % i, value) for i, value in enumerate(values))).barrier_term == term
 
 
@@ -243,8 +243,10 @@ def test_barrier_term(values: list[bytes], term: int) -> None:
         (encrypted(1), None),
     ],
 )
-def test_seal(config: bytes, seal: Seal | None) -> None:
-    """The seal is read from its unencrypted record, in any pieces; unknown parts are omitted."""
+def test_a_valid_seal_config_is_parsed_and_an_invalid_one_gives_no_seal(
+    config: bytes, seal: Seal | None
+) -> None:
+    """The record is unencrypted. Unknown fields are ignored, and the inventory is complete in either case."""
     state = state_of([(b"core/seal-config", config), (b"core/x", b"")])
     inventory = read(state)
     assert (inventory.seal, inventory.complete) == (seal, True)
@@ -264,14 +266,15 @@ def test_seal(config: bytes, seal: Seal | None) -> None:
         (["my-password", "1.2", "v1.2.3", "1.2.3/x", "1.2.3\n", "9" * 90], ""),
     ],
 )
-def test_server_version(versions: list[str], newest: str) -> None:
-    """The server's version is the highest by number, and always a valid version."""
+def test_the_server_version_is_the_highest_valid_version_under_core_versions(
+    versions: list[str], newest: str
+) -> None:
     assert of(*((f"core/versions/{v}".encode(), encrypted(1)) for v in versions)).server_version == newest
     assert of(*((f"core/versions/{v}".encode(), b"") for v in reversed(versions))).server_version == newest
 
 
-def test_version_order() -> None:
-    """Versions sort as semver.org lists them."""
+def test_versions_sort_in_semver_order() -> None:
+    """The example list is from semver.org."""
     listed = [
         "1.0.0-alpha",
         "1.0.0-alpha.1",
@@ -318,23 +321,23 @@ GOOD = state_of([(MOUNT + b"a", b"v")])
         "another field first",
     ],
 )
-def test_not_complete(state: bytes, entries: int) -> None:
-    """Unreadable records are not an error: the inventory says that it is incomplete."""
+def test_a_malformed_record_marks_the_inventory_incomplete_without_an_error(
+    state: bytes, entries: int
+) -> None:
     inventory = read(state)
     assert (inventory.complete, inventory.entries, inventory.size) == (False, entries, len(state))
     assert read(state, *[1] * min(len(state), 50_000)) == inventory
 
 
-def test_later_fields() -> None:
-    """A field that a later server adds after the value is ignored."""
+def test_an_unknown_field_after_a_records_value_is_ignored() -> None:
+    """A later server version may add fields."""
     body = b"\x0a\x04core\x12\x01v\x18\x01"
     state = varint(len(body)) + body
     inventory = read(state + GOOD)
     assert (inventory.complete, inventory.entries) == (True, 2)
 
 
-def test_large_value() -> None:
-    """A value in many pieces is skipped, and the next record is found."""
+def test_a_value_spanning_many_pieces_is_skipped_and_the_next_record_is_counted() -> None:
     state = state_of([(MOUNT + b"a", bytes(3_000_000)), (MOUNT + b"b", b"")])
     inventory = read(state, *[65_536] * 40)
     assert (inventory.entries, inventory.size, inventory.complete) == (2, len(state), True)
@@ -351,8 +354,9 @@ def test_large_value() -> None:
     ),
     sizes=st.lists(st.integers(0, 200), max_size=40),
 )
-def test_pieces(state: bytes, sizes: list[int]) -> None:
-    """Any bytes in any pieces give the same inventory, and its areas add up to the total."""
+def test_any_split_of_the_input_gives_the_same_inventory_with_consistent_totals(
+    state: bytes, sizes: list[int]
+) -> None:
     inventory = read(state, *sizes)
     assert inventory == read(state)
     assert sum(area.entries for area in inventory.areas) == inventory.entries
@@ -361,8 +365,8 @@ def test_pieces(state: bytes, sizes: list[int]) -> None:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_records_that_are_alike(seed: int) -> None:
-    """The cache of layouts changes no result, also of damaged records. With `on_key`, it is not used."""
+def test_the_layout_cache_does_not_change_the_inventory_even_of_damaged_records(seed: int) -> None:
+    """A reader with `on_key` does not use the cache, so it serves as the reference."""
     rng = random.Random(seed)
     records = [
         (prefix + b"k" * rng.choice((1, 2, 90)), encrypted(term, rng.choice((2, 2, 3)), size))
@@ -379,8 +383,7 @@ def test_records_that_are_alike(seed: int) -> None:
         assert read(bytes(state), *rng.choices(range(900), k=20)) == parsing.finish()
 
 
-def test_more_layouts_than_are_cached() -> None:
-    """All records are counted."""
+def test_all_records_are_counted_when_their_layouts_overflow_the_cache() -> None:
     records = [(MOUNT + b"k" * (1 + n % 70), bytes(5 + n // 70)) for n in range(MAX_CACHED_LAYOUTS + 100)]
     inventory = of(*records, *records)
     assert (inventory.entries, inventory.complete) == (2 * len(records), True)

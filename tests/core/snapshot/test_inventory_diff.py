@@ -1,4 +1,4 @@
-"""The differences between two inventories, and which of them are a loss."""
+"""The differences between two inventories, and which of them count as data loss."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ SECRETS = "logical/0b3c9a1e-0000-4000-8000-000000000001"
 
 
 def inventory(complete: bool = True, **entries: int) -> Inventory:
-    """An inventory with this many entries of 10 bytes; `secrets` is a mount."""
+    """Return an inventory with this many 10-byte entries in each area. `secrets` stands for a mount."""
     areas = tuple(
         Area(name=SECRETS if name == "secrets" else name.replace("_", "/"), entries=count, size=10 * count)
         for name, count in entries.items()
@@ -19,8 +19,7 @@ def inventory(complete: bool = True, **entries: int) -> Inventory:
     return Inventory(entries=sum(entries.values()), size=0, areas=areas, complete=complete)
 
 
-def test_only_what_differs() -> None:
-    """Including added and removed areas."""
+def test_area_changes_lists_changed_added_and_removed_areas_but_not_equal_ones() -> None:
     changes = area_changes(inventory(secrets=5, core=3, sys=1), inventory(secrets=7, core=3, auth=2))
     assert [(change.name, change.lost) for change in changes] == [("auth", -2), (SECRETS, -2), ("sys", 1)]
     assert (changes[1].size_before, changes[1].size_after) == (50, 70)
@@ -39,7 +38,12 @@ def test_only_what_differs() -> None:
     ],
     ids=["half", "more than half", "a mount that is gone", "a few entries", "policies", "leases", "unknown"],
 )
-def test_a_loss(before: Inventory, after: Inventory, lost: bool) -> None:
-    """More than half of the data that only people delete."""
+def test_losing_over_half_of_a_mount_or_of_the_policies_counts_as_a_loss(
+    before: Inventory, after: Inventory, lost: bool
+) -> None:
+    """Tokens and leases expire by themselves, and do not count.
+
+    Neither do a few entries or an incomplete inventory. A threshold of 100 percent reports no loss.
+    """
     assert bool(lost_areas(before, after, 50)) is lost
     assert not lost_areas(before, after, 100)

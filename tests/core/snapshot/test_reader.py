@@ -1,4 +1,4 @@
-"""The archive reader: accepts a genuine snapshot however it is cut, and refuses it cut off or changed."""
+"""The archive reader accepts a real snapshot in pieces of any size, and refuses it truncated or corrupted."""
 
 from __future__ import annotations
 
@@ -30,10 +30,10 @@ from bao_backup.core.snapshot.writer import Record, build_archive
 
 SNAPSHOT = GENUINE.read_bytes()
 TRAILER_SIZE = 8
-#: MTIME, XFL and OS of RFC 1952: nothing checks them, and nothing depends on them.
+#: The gzip header's MTIME, XFL and OS fields (RFC 1952). No checksum covers them, and nothing uses them.
 UNPROTECTED = range(4, 10)
 FTEXT_OFFSET = 3
-#: All the flips of one bit behind the header, of 244,040, that pass: found by trying each.
+#: The single-bit flips after the header that the reader accepts, found by trying all 244,040.
 SAME_CONTENT = [
     (323, 0x80),
     (30_087, 0x01),
@@ -62,8 +62,7 @@ values = st.one_of(st.binary(max_size=400), st.binary(max_size=60).map(lambda en
 records_of_any_kind = st.lists(st.tuples(keys, values), max_size=30)
 
 
-def test_genuine() -> None:
-    """A genuine snapshot of OpenBao is whole, and its facts are read."""
+def test_a_real_openbao_snapshot_is_accepted_with_its_metadata_and_digests() -> None:
     recorded = json.loads(GENUINE.with_name("snapshot.json").read_bytes())
     contents = prove(SNAPSHOT)
     assert (contents.size, contents.sha256) == (recorded["size"], recorded["sha256"])
@@ -78,8 +77,8 @@ def test_genuine() -> None:
 
 
 @pytest.mark.thorough
-def test_cut_off_at_any_byte_it_is_refused_as_truncated() -> None:
-    """A refused `finish` changes nothing, so one pass covers all 30,515 lengths."""
+def test_a_snapshot_cut_off_at_any_byte_is_refused_as_truncated() -> None:
+    """A failed `finish` leaves the reader unchanged, so one pass covers all 30,515 lengths."""
     reader = ArchiveReader()
     for size in range(len(SNAPSHOT)):
         with pytest.raises(ArchiveTruncatedError) as caught:
@@ -102,8 +101,7 @@ def test_cut_off_at_any_byte_it_is_refused_as_truncated() -> None:
         (30_514, "before the end of its gzip stream"),
     ],
 )
-def test_place_of_truncation(size: int, place: str) -> None:
-    """The refusal of a truncated archive says where it ends."""
+def test_the_truncation_error_says_where_the_archive_ends(size: int, place: str) -> None:
     error = refusal(SNAPSHOT[:size])
     assert error.why == f"the archive ends after {size:,} bytes, {place}"
     assert (error.reason, error.exit_code) == ("ArchiveTruncated", 6)
@@ -111,8 +109,7 @@ def test_place_of_truncation(size: int, place: str) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("part", range(4))
-def test_a_flip_of_any_byte_that_says_something_is_refused(part: int) -> None:
-    """Every byte but the gzip header's MTIME, XFL and OS is refused when all its bits are flipped."""
+def test_a_snapshot_with_any_byte_inverted_is_refused_except_in_gzip_mtime_xfl_os(part: int) -> None:
     for offset in range(part, len(SNAPSHOT), 4):
         error = flipped(offset, 0xFF)
         if offset in UNPROTECTED:
@@ -121,8 +118,7 @@ def test_a_flip_of_any_byte_that_says_something_is_refused(part: int) -> None:
             assert isinstance(error, ArchiveError), offset
 
 
-def test_of_the_gzip_header_only_time_hints_and_the_text_flag_are_protected_by_nothing() -> None:
-    """FTEXT, MTIME, XFL and OS pass, bit by bit; magic, method and the other flags do not."""
+def test_a_bit_flip_in_the_gzip_header_is_accepted_only_in_ftext_mtime_xfl_and_os() -> None:
     passed = {
         (offset, bit)
         for offset in range(10)
@@ -132,28 +128,24 @@ def test_of_the_gzip_header_only_time_hints_and_the_text_flag_are_protected_by_n
     assert passed == {(FTEXT_OFFSET, 0)} | {(offset, bit) for offset in UNPROTECTED for bit in range(8)}
 
 
-def test_gzip_trailer() -> None:
-    """Every bit of the gzip trailer counts."""
+def test_any_bit_flip_in_the_gzip_trailer_is_refused() -> None:
     for offset in range(len(SNAPSHOT) - TRAILER_SIZE, len(SNAPSHOT)):
         for bit in range(8):
             assert isinstance(flipped(offset, 1 << bit), ArchiveError)
 
 
 @pytest.mark.parametrize(("offset", "mask"), SAME_CONTENT)
-def test_a_flip_that_only_spells_the_same_content_differently_changes_nothing_inside(
-    offset: int, mask: int
-) -> None:
-    """A run of zeros may be copied from any earlier zero, and a stored block begins with padding bits.
+def test_a_bit_flip_that_decompresses_to_the_same_content_is_accepted(offset: int, mask: int) -> None:
+    """Deflate may copy a run of zeros from any earlier zero, and a stored block begins with padding bits.
 
-    Checksums protect the content; the digest of the object itself detects even these flips.
+    The archive's checksums cover only the content. The digest of the whole object detects even these flips.
     """
     assert isinstance(flipped(offset, mask), Contents)
 
 
 @given(sizes=st.lists(st.integers(0, 5000), max_size=40))
 @settings(max_examples=60)
-def test_pieces(sizes: list[int]) -> None:
-    """A genuine snapshot reads the same in pieces of any sizes."""
+def test_a_real_snapshot_gives_the_same_contents_in_pieces_of_any_size(sizes: list[int]) -> None:
     assert prove(SNAPSHOT, sizes=sizes) == prove(SNAPSHOT)
 
 
@@ -162,8 +154,9 @@ def test_pieces(sizes: list[int]) -> None:
     level=st.sampled_from([0, 6]),
     sizes=st.lists(st.integers(0, 300), max_size=30),
 )
-def test_built_and_read(records: list[Record], level: int, sizes: list[int]) -> None:
-    """An archive that was built here is read back, in any pieces."""
+def test_a_built_archive_is_read_back_with_its_metadata_and_record_count(
+    records: list[Record], level: int, sizes: list[int]
+) -> None:
     servers = (
         Server(id="a", address="127.0.0.1:8201"),
         Server(id="b", address="[::1]:1", suffrage="Nonvoter"),
@@ -178,8 +171,8 @@ def test_built_and_read(records: list[Record], level: int, sizes: list[int]) -> 
     assert inventory.size == sum(area.size for area in inventory.areas) == contents.meta.size
 
 
-def test_writer() -> None:
-    """The writer accepts any function that returns a new iterator, and Python's tarfile reads the result."""
+def test_an_archive_built_from_a_generator_function_is_readable_by_tarfile() -> None:
+    """The archive is identical to one built from a sequence of the same records."""
 
     def fresh() -> Iterator[Record]:
         yield from RECORDS
@@ -194,8 +187,7 @@ def test_writer() -> None:
     assert data == b"".join(build_archive(RECORDS, sealed=b"s", mtime=12345))
 
 
-def test_refused_for_good() -> None:
-    """A refused archive stays refused, with the same error."""
+def test_after_an_error_further_feed_and_finish_calls_raise_the_same_error() -> None:
     reader = ArchiveReader()
     with pytest.raises(ArchiveError) as first:
         reader.feed(b"<html>502 Bad Gateway</html>")
@@ -207,8 +199,7 @@ def test_refused_for_good() -> None:
     assert first.value.why == "the data is not gzip"
 
 
-def test_on_key() -> None:
-    """The callback receives each key and the size of its value."""
+def test_the_on_key_callback_receives_each_key_and_its_values_size() -> None:
     seen: list[tuple[bytes, int]] = []
     reader = ArchiveReader(on_key=lambda key, size: seen.append((key, size)))
     for piece in cut(archive_of(parts().items()), [7] * 200):
@@ -217,8 +208,8 @@ def test_on_key() -> None:
     assert seen == [(key, len(value)) for key, value in RECORDS]
 
 
-def test_no_keys_in_contents() -> None:
-    """Contents hold no part of a key or a value but the names of areas."""
+def test_the_readers_result_leaks_no_secret_from_record_keys_or_values() -> None:
+    """The names of areas are the only part of a key that the result may hold."""
     secret = b"hunter2"
     records = [
         (area + secret, secret) for area in (b"", b"core/", b"sys/token/id/", MOUNT, b"auth/", b"sys/")
@@ -227,9 +218,9 @@ def test_no_keys_in_contents() -> None:
 
 
 def flipped(offset: int, mask: int) -> Contents | ArchiveError:
-    """Read the real snapshot with flipped bits in one byte, and return the result.
+    """Read the real snapshot with `mask` XORed into one byte, and return the contents or the error.
 
-    If it is accepted, only the digest of the whole object may differ.
+    If the snapshot is accepted, this asserts that only the digest of the whole object differs.
     """
     data = SNAPSHOT[:offset] + bytes([SNAPSHOT[offset] ^ mask]) + SNAPSHOT[offset + 1 :]
     try:

@@ -17,7 +17,10 @@ HEADER = b"\x1f\x8b\x08\0\0\0\0\0\0\xff"
 
 
 def packed(tar, level=0, strategy=zlib.Z_DEFAULT_STRATEGY, last=b"\x03\0"):
-    """A gzip stream with several blocks. OpenBao 2.7 ends it with this empty block of fixed codes."""
+    """Return a gzip stream of several blocks. By default it ends like OpenBao 2.7's, with an empty block.
+
+    That last block uses fixed Huffman codes.
+    """
     pack = zlib.compressobj(level, zlib.DEFLATED, -15, strategy=strategy)
     blocks = [pack.compress(part) + pack.flush(zlib.Z_SYNC_FLUSH) for part in (tar[:700], tar[700:])]
     trailer = zlib.crc32(tar).to_bytes(4, "little") + len(tar).to_bytes(4, "little")
@@ -32,7 +35,7 @@ STREAMS = {
 
 
 def zlib_accepts(data):
-    """Whether `data` is one whole gzip member with the right content, and nothing else."""
+    """Return whether zlib reads `data` as exactly one complete gzip member that contains `TAR`."""
     unpacker = zlib.decompressobj(GZIP_WBITS)
     try:
         return unpacker.decompress(data) == TAR and unpacker.eof and not unpacker.unused_data
@@ -41,7 +44,10 @@ def zlib_accepts(data):
 
 
 def compare(streams):
-    """Read each stream whole, and with small pieces at its beginning and its end. Returns the verdicts."""
+    """Assert that the reader and zlib agree on each stream, and return the set of verdicts.
+
+    Each stream is read in one piece, and again with small pieces at its beginning and its end.
+    """
     rng, verdicts = random.Random(1), set()
     for number, data in enumerate(streams):
         small = [rng.randrange(8) for _ in range(12)]
@@ -55,14 +61,14 @@ def compare(streams):
     return verdicts
 
 
-def test_both_libraries_are_tested():
-    """ISA-L gets the stored streams, and zlib the other."""
+def test_the_stored_sample_streams_select_isa_l_and_the_compressed_one_zlib():
+    """This ensures that the tests in this file cover both inflate libraries."""
     assert [bool(UNCOMPRESSED_GZIP_PATTERN.match(data)) for data in STREAMS.values()] == [True, True, False]
 
 
 @pytest.mark.parametrize("name", STREAMS)
-def test_flipped_bits(name):
-    """Each bit of the header, the first block's codes, the last blocks and the trailer, and some others."""
+def test_the_reader_accepts_a_flipped_bit_exactly_when_zlib_does(name):
+    """The flips cover the header, the first codes, the last blocks, the trailer and 100 random bits."""
     data = STREAMS[name]
     bits = range(8 * len(data))
     chosen = [*bits[: 8 * 60], *bits[-8 * 20 :], *random.Random(1).sample(bits, 100)]
@@ -71,8 +77,8 @@ def test_flipped_bits(name):
 
 
 @pytest.mark.parametrize("name", STREAMS)
-def test_cut_or_continued(name):
-    """A few bytes after the end count, too: ISA-L has read them ahead."""
+def test_a_truncated_gzip_stream_or_one_with_trailing_bytes_is_refused(name):
+    """ISA-L reads ahead, so a few trailing bytes could go unnoticed."""
     data = STREAMS[name]
     cut = [data[:size] for size in (*range(30), *range(len(data) - 30, len(data)))]
     continued = [data + more for more in (*map(bytes, range(1, 20)), gzip.compress(b""), data)]
@@ -80,8 +86,8 @@ def test_cut_or_continued(name):
     assert compare([data]) == {True}
 
 
-def test_header_fields():
-    """Extra field, name, comment and the header's own checksum, in every combination and in pieces."""
+def test_every_combination_of_optional_gzip_header_fields_is_accepted():
+    """The optional fields are the extra field, the name, the comment and the header's checksum."""
     streams = []
     for flags in range(32):
         fields = {4: b"\2\0ab", 8: b"name\0", 16: b"comment\0"}
@@ -94,8 +100,8 @@ def test_header_fields():
 
 @pytest.mark.parametrize("first", [0, 6])
 @pytest.mark.parametrize("size", [STEP_BYTES, 2 * STEP_BYTES, 6 * STEP_BYTES])
-def test_more_output_than_fits(first, size):
-    """Nothing is lost where one input unpacks to several outputs, also after a stored beginning."""
+def test_a_chunk_that_inflates_to_several_output_buffers_is_read_completely(first, size):
+    """This also holds when the stream begins with a stored block."""
     tar = tar_of(parts(state_of([(MOUNT + b"a", bytes(size))])).items()) + END
     tar += bytes(-len(tar) % (2 * STEP_BYTES))
     begun, rest = zlib.compressobj(first, zlib.DEFLATED, -15), zlib.compressobj(6, zlib.DEFLATED, -15)

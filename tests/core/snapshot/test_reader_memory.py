@@ -26,12 +26,12 @@ from bao_backup.core.snapshot.writer import (
 )
 
 MIB = 1 << 20
-#: Two buffers of 512 KiB that zlib fills, its window, a 1 MiB chunk of the tests' own, and room.
+#: Allows for two 512 KiB output buffers, zlib's window, a 1 MiB chunk of test input, and a margin.
 BOUND = 4 * MIB
 
 
 def squeezed(pieces: Iterable[bytes]) -> Iterator[bytes]:
-    """Gzip, as small as it gets."""
+    """Yield the pieces as a gzip stream with maximum compression."""
     pack = zlib.compressobj(9, zlib.DEFLATED, 31)
     for piece in pieces:
         yield pack.compress(piece)
@@ -39,29 +39,29 @@ def squeezed(pieces: Iterable[bytes]) -> Iterator[bytes]:
 
 
 def gzip_header(flags: int) -> bytes:
-    """The ten bytes before what `flags` announce."""
+    """Return the fixed ten bytes of a gzip header with these flags."""
     return b"\x1f\x8b\x08" + bytes([flags]) + bytes(6)
 
 
 def state(size: int, body: Iterable[bytes]) -> Iterator[bytes]:
-    """A tar up to inside its state.bin."""
+    """Yield the start of a tar: meta.json, the header of a state.bin of `size` bytes, and `body`."""
     yield from tar_member("meta.json", build_meta(size=size, index=1, term=1))
     yield tar_header("state.bin", size)
     yield from body
 
 
 def zeros(size: int) -> Iterator[bytes]:
-    """So many zero bytes."""
+    """Return `size` zero bytes in chunks of 1 MiB."""
     return itertools.repeat(bytes(MIB), size // MIB)
 
 
 def records(count: int, record: Callable[[int], Record]) -> Callable[[], Iterator[Record]]:
-    """Many records, without holding them."""
+    """Return a function that generates `count` records lazily."""
     return lambda: map(record, range(count))
 
 
 def endless(head: bytes, piece: bytes, count: int) -> Iterator[bytes]:
-    """A beginning, and then the same again and again."""
+    """Return `head`, followed by `count` repetitions of `piece`."""
     return itertools.chain([head], itertools.repeat(piece, count))
 
 
@@ -124,7 +124,10 @@ LARGE: dict[str, tuple[int, Callable[[int], Record]]] = {
 
 
 def peak_of(chunks: Iterable[bytes], reader: ArchiveReader) -> int:
-    """The peak memory of the reader and its source, in bytes, until the end or an error."""
+    """Feed the chunks to the reader, and return the peak memory of both in bytes.
+
+    This asserts that the peak is below `BOUND`, even if the reader raises an error.
+    """
     tracemalloc.start()
     try:
         for chunk in chunks:
@@ -137,8 +140,7 @@ def peak_of(chunks: Iterable[bytes], reader: ArchiveReader) -> int:
 
 
 @pytest.mark.parametrize("name", HOSTILE)
-def test_hostile(name: str) -> None:
-    """Input that is designed to fill the memory is refused, and the memory stays bounded."""
+def test_a_decompression_bomb_or_endless_field_is_refused_within_4_mib_of_memory(name: str) -> None:
     chunks, why = HOSTILE[name]
     with pytest.raises(ArchiveError) as caught:
         peak_of(chunks(), ArchiveReader())
@@ -146,8 +148,7 @@ def test_hostile(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", LARGE)
-def test_large(name: str) -> None:
-    """Large valid input is read to its end, and the memory stays bounded."""
+def test_a_large_valid_archive_is_read_completely_within_4_mib_of_memory(name: str) -> None:
     count, record = LARGE[name]
     packed = list(build_archive(records(count, record), level=1))
     reader = ArchiveReader()
@@ -159,8 +160,8 @@ def test_large(name: str) -> None:
 
 @pytest.mark.system
 @pytest.mark.thorough
-def test_million() -> None:
-    """A million tiny records leave nothing in memory (measured by the kernel: tracing would take minutes)."""
+def test_reading_a_million_tiny_records_grows_resident_memory_by_under_4_mib() -> None:
+    """The kernel's figure is used, because tracemalloc would take minutes."""
     eight = state_of([(b"sys/policy/%d" % number, b"v") for number in range(8)])
     packed = archive_of(parts(eight * 125_000).items())
     before = resident()
@@ -171,5 +172,5 @@ def test_million() -> None:
 
 
 def resident() -> int:
-    """This process's memory in bytes (proc(5), statm)."""
+    """Return this process's resident memory in bytes (see statm in proc(5))."""
     return int(Path("/proc/self/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")

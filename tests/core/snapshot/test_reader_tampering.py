@@ -1,4 +1,4 @@
-"""Every wrong archive is refused, and the refusal says exactly what is wrong."""
+"""An invalid archive is refused with an error that says exactly what is wrong."""
 
 from __future__ import annotations
 
@@ -21,17 +21,17 @@ WHOLE = archive_of(RIGHT.items())
 
 
 def only(*names: str) -> bytes:
-    """An archive of these members, in this order."""
+    """Return an archive of these members, in this order."""
     return archive_of((name, RIGHT.get(name, b"?")) for name in names)
 
 
 def changed(**bodies: bytes) -> bytes:
-    """An archive with these meta, sums or sealed sums; by default the sums are correct."""
+    """Return an archive with `meta`, `sums` or `sealed` replaced. The sums are correct unless replaced."""
     return archive_of(parts(**bodies).items())
 
 
 def sums(*lines: str, end: str = "\n") -> bytes:
-    """`SHA256SUMS` of these lines."""
+    """Return a `SHA256SUMS` with these lines."""
     return ("\n".join(lines) + end).encode()
 
 
@@ -39,7 +39,7 @@ META_LINE = f"{META_HASH}  meta.json"
 STATE_LINE = f"{STATE_HASH}  state.bin"
 
 WRONG: dict[str, tuple[bytes, str]] = {
-    # the outer layer
+    # the gzip layer
     "nothing like gzip": (b'{"errors":[]}', "the data is not gzip"),
     "only the first byte of gzip": (b"\x1fHTTP", "the data is not gzip"),
     "another method than deflate": (b"\x1f\x8b\x07" + WHOLE[3:], "the gzip stream is corrupt within .*"),
@@ -75,7 +75,7 @@ WRONG: dict[str, tuple[bytes, str]] = {
         only("./meta.json"),
         "the archive contains an unexpected file: './meta.json'",
     ),
-    # what they say
+    # the members' contents
     "a wrong digest of meta.json": (
         changed(sums=sums(f"{OTHER_HASH}  meta.json", STATE_LINE)),
         "SHA-256 of meta.json differs from SHA256SUMS",
@@ -162,8 +162,7 @@ WRONG: dict[str, tuple[bytes, str]] = {
 
 
 @pytest.mark.parametrize("name", WRONG)
-def test_refused(name: str) -> None:
-    """A wrong archive is refused, and the refusal says why."""
+def test_an_archive_with_bad_gzip_members_sums_or_meta_is_refused_with_the_reason(name: str) -> None:
     data, why = WRONG[name]
     error = refusal(data)
     assert re.fullmatch(why, error.why), error.why
@@ -172,8 +171,7 @@ def test_refused(name: str) -> None:
 
 
 @pytest.mark.parametrize("more", [b"x", b"\0", WHOLE])
-def test_late_bytes(more: bytes) -> None:
-    """Bytes after the end are refused even if they arrive later; an empty piece is not."""
+def test_bytes_fed_after_a_complete_archive_are_refused_but_an_empty_piece_is_not(more: bytes) -> None:
     reader = ArchiveReader()
     reader.feed(WHOLE)
     reader.feed(b"")
@@ -208,6 +206,6 @@ def test_late_bytes(more: bytes) -> None:
         "as it is",
     ],
 )
-def test_accepted(data: bytes) -> None:
-    """Everything that a server may send, today or later, is accepted."""
+def test_harmless_variations_such_as_reordered_sums_or_new_fields_are_accepted(data: bytes) -> None:
+    """A current or future server may send any of these."""
     assert prove(data).meta.index == 7

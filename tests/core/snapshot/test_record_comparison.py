@@ -1,4 +1,4 @@
-"""The origin of a server's data, by its records: situations, and the merge compared with dictionaries."""
+"""Comparing records to decide whether a server holds the backup's data or its data from before a restore."""
 
 from __future__ import annotations
 
@@ -18,24 +18,24 @@ from bao_backup.core.snapshot.record_comparison import (
 )
 from bao_backup.core.snapshot.records import Record
 
-#: Key -> the number of the write that it is of; a negative one is a plain value, which no barrier encrypted.
+#: Maps each key to a number that identifies the write. A negative number marks an unencrypted value.
 Side = Mapping[str, int]
 
 
 def stream(side: Side) -> Iterator[Record]:
-    """Records in the order of a snapshot."""
+    """Yield the side's records sorted by key, as in a snapshot."""
     for key, number in sorted(side.items()):
         yield Record(key.encode(), 40, b"%016d" % abs(number), number > 0)
 
 
 def compare(server: Side, backup: Side, before: Side | None = None) -> RecordComparison:
-    """The three of them."""
+    """Compare the server's records with the backup's and, if given, with those from before the restore."""
     return compare_records(stream(server), stream(backup), None if before is None else stream(before))
 
 
 # --- situations ---------------------------------------------------------------------------------
 
-#: "l/b" was overwritten since the backup, "l/c" is gone since, "l/d" is new since.
+#: Since the backup, "l/b" was overwritten, "l/c" was deleted, and "l/d" was added.
 BACKUP = {
     "core/seal": -1,
     "core/leader/1": 1,
@@ -46,16 +46,16 @@ BACKUP = {
     "sys/expire/1": 6,
 }
 BEFORE = {"core/seal": -1, "core/leader/2": 11, "l/a": 2, "l/b": 13, "l/d": 14, "sys/token/id/2": 15}
-#: What a leader writes as soon as it is active.
+#: The records that a leader writes as soon as it becomes active.
 ACTIVE = {"core/leader/3": 21, "core/cluster/feature-flags": -22, "core/raft/tls": 23, "core/versions/2": 24}
-#: Nothing was changed since the backup, but for what a server itself writes.
+#: Only server-managed records have changed since the backup.
 SAME = {"core/seal": -1, "core/leader/2": 11, "l/a": 2, "l/b": 3, "l/c": 4}
-#: Nothing was overwritten or removed since, only written.
+#: A record was added since the backup, and none was overwritten or deleted by a client.
 MORE = {**SAME, "l/d": 14}
 
 
 def without(side: Side, *keys: str) -> dict[str, int]:
-    """A side without some of its records."""
+    """Return the side without the records whose keys start with one of `keys`."""
     return {key: number for key, number in side.items() if not key.startswith(keys)}
 
 
@@ -65,7 +65,7 @@ U = "0f8fad5b-d9cb-469f-a165-70867728950e"
 
 
 def many(folder: str, count: int, first: int) -> dict[str, int]:
-    """So many records, whose writes are numbered from `first`."""
+    """Return `count` records in `folder`, with writes numbered from `first`."""
     return {f"{folder}/{number}": first + number for number in range(count)}
 
 
@@ -160,8 +160,13 @@ SITUATIONS: dict[str, tuple[Side, Side, Side | None, DataOrigin]] = {
 
 
 @pytest.mark.parametrize(("server", "backup", "before", "origin"), SITUATIONS.values(), ids=SITUATIONS)
-def test_whose_data_it_is(server: Side, backup: Side, before: Side | None, origin: DataOrigin) -> None:
-    """Witnesses decide, then the smaller difference; without the data from before, equality alone."""
+def test_a_servers_data_is_attributed_to_the_backup_the_previous_data_or_neither(
+    server: Side, backup: Side, before: Side | None, origin: DataOrigin
+) -> None:
+    """Witnesses decide first: encrypted records that only the backup or only the previous data has.
+
+    Otherwise the smaller difference decides. Without the previous data, the server must equal the backup.
+    """
     assert compare(server, backup, before).origin is origin
 
 
@@ -188,8 +193,10 @@ OWN_IN_MOUNT = [
         *(f"logical/{U}/{each}" for each in OWN_IN_MOUNT),
     ],
 )
-def test_what_a_server_itself_writes_is_no_difference(namespace: str, key: str) -> None:
-    """New, removed or changed; a key that merely has the same end is a difference."""
+def test_adding_removing_or_changing_a_server_managed_record_is_not_a_difference(
+    namespace: str, key: str
+) -> None:
+    """A key that merely ends with a server-managed path does count as a difference."""
     own = namespace + key
     for server, backup in (({own: 9}, {}), ({}, {own: 9}), ({own: 9}, {own: 8})):
         assert compare(SAME | server, SAME | backup).origin is DataOrigin.BACKUP
@@ -197,19 +204,18 @@ def test_what_a_server_itself_writes_is_no_difference(namespace: str, key: str) 
 
 
 @pytest.mark.parametrize("path", ["certs/web", "wal/key", "otp/alice", "build/packer/aws", "sys/token/x"])
-def test_a_secret_in_a_folder_of_such_a_name_is_a_difference(path: str) -> None:
-    """An unversioned KV engine stores the user's paths as they are."""
+def test_a_missing_secret_whose_path_resembles_a_server_managed_one_counts_as_lost(path: str) -> None:
+    """A KV v1 engine stores the user's paths unchanged."""
     assert compare(SAME, SAME | {f"logical/{U}/{path}": 9}).backup_lost == 1
 
 
-def test_a_size_is_a_difference() -> None:
-    """Whatever the digest; whether a value is encrypted does not matter."""
+def test_records_with_equal_digests_differ_by_size_but_not_by_the_encrypted_flag() -> None:
     one, longer = Record(b"l/a", 40, bytes(16), encrypted=True), Record(b"l/a", 41, bytes(16), encrypted=True)
     assert compare_records([one], [longer]).backup_held == 0
     assert compare_records([one], [one._replace(encrypted=False)]).backup_held == 1
 
 
-# --- words --------------------------------------------------------------------------------------
+# --- descriptions -------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -264,8 +270,10 @@ def test_a_size_is_a_difference() -> None:
         ),
     ],
 )
-def test_the_figures_are_told(comparison: RecordComparison, words: str) -> None:
-    """In the form that follows "holds" in a message."""
+def test_the_description_says_how_many_of_the_backups_records_the_server_holds(
+    comparison: RecordComparison, words: str
+) -> None:
+    """Messages put this text after the word "holds"."""
     assert comparison.describe() == words
 
 
@@ -280,9 +288,9 @@ sides = st.dictionaries(
 
 
 @given(sides, sides, st.none() | sides)
-def test_the_merge_counts_as_dictionaries_do(server: Side, backup: Side, before: Side | None) -> None:
-    """The figures equal those from all records in memory."""
-
+def test_the_streaming_merge_gives_the_same_counts_as_in_memory_dictionaries(
+    server: Side, backup: Side, before: Side | None
+) -> None:
     def own(key: str) -> bool:
         return is_server_managed(key.encode())
 
@@ -326,8 +334,13 @@ def test_the_merge_counts_as_dictionaries_do(server: Side, backup: Side, before:
 
 
 @given(sides, sides)
-def test_a_restored_server_is_never_told_as_the_one_of_before(backup: Side, before: Side) -> None:
-    """Nor the reverse, if the two differ by more than the records that servers write."""
+def test_a_server_with_the_backups_records_is_always_attributed_to_the_backup(
+    backup: Side, before: Side
+) -> None:
+    """A server with the previous records is attributed to those, unless they equal the backup's.
+
+    Differences in server-managed records may not be enough to tell the two apart.
+    """
     fresh = {"core/leader/fresh": 99}
     restored, kept = (
         compare({**backup, **fresh}, backup, before),
@@ -338,8 +351,8 @@ def test_a_restored_server_is_never_told_as_the_one_of_before(backup: Side, befo
         assert kept.origin is DataOrigin.BEFORE
 
 
-def test_one_record_of_each_side_is_held() -> None:
-    """Streams are read as they come, and to their ends."""
+def test_the_three_streams_are_read_in_step_and_to_their_ends() -> None:
+    """Reading in step keeps only one record of each stream in memory."""
     read = {"server": 0, "backup": 0, "before": 0}
 
     def counted(name: str, count: int) -> Iterator[Record]:
@@ -353,8 +366,8 @@ def test_one_record_of_each_side_is_held() -> None:
 
 
 @pytest.mark.parametrize("which", ["server", "backup", "before"])
-def test_what_a_stream_raises_is_raised(which: str) -> None:
-    """A snapshot that is broken at its end is not evidence."""
+def test_an_error_at_the_end_of_any_stream_propagates_to_the_caller(which: str) -> None:
+    """A snapshot with a corrupt end is not evidence."""
 
     def broken() -> Iterator[Record]:
         yield from stream(SAME)
@@ -391,8 +404,10 @@ def test_what_a_stream_raises_is_raised(which: str) -> None:
         (f"namespaces/{U}/sys/expire/id/x", False),
     ],
 )
-def test_a_lasting_record_that_is_gone_is_lost(key: str, lasting: bool) -> None:
-    """What expires may be deleted by the server. A record that it wrote again is not lost."""
+def test_a_missing_record_is_a_lasting_loss_only_if_it_is_non_expiring_mount_data(
+    key: str, lasting: bool
+) -> None:
+    """The server may delete expiring records by itself. A record that was overwritten is not lost."""
 
     def lasting_of(server: Side) -> tuple[int, int, int]:
         found = compare(server, {key: 1})

@@ -1,4 +1,4 @@
-"""The records of a snapshot, as its bytes come: the same ones whatever the pieces, in flat memory."""
+"""Streaming a snapshot's records: the result does not depend on the pieces, and memory stays bounded."""
 
 from __future__ import annotations
 
@@ -24,14 +24,14 @@ ENCRYPTED = b"\0\0\0\1\2" + bytes(28)
 
 
 def record(key: bytes, value: bytes) -> Record:
-    """The expected record, computed independently."""
+    """Return the expected record, computed independently of the product."""
     encrypted = len(value) >= 33 and value[0] == 0 and value[4] in (1, 2)
     digest = value if len(value) <= MAX_UNHASHED_BYTES else hashlib.blake2b(value, digest_size=16).digest()
     return Record(key, len(value), digest, encrypted)
 
 
 def parse(state: bytes, sizes: Iterable[int] = ()) -> list[Record]:
-    """The records of a `state.bin` in pieces of these sizes, and then the rest at once."""
+    """Return the records of a `state.bin`, fed in pieces of these sizes and then the rest at once."""
     parser, found = RecordParser(), []
     for piece in cut(state, sizes):
         parser.feed(piece)
@@ -42,16 +42,16 @@ def parse(state: bytes, sizes: Iterable[int] = ()) -> list[Record]:
 
 
 def archive(records: dict[bytes, bytes]) -> bytes:
-    """A whole archive of these, sorted."""
+    """Return a complete archive of these records, sorted by key."""
     return b"".join(build_archive(sorted(records.items())))
 
 
-# --- what is read -------------------------------------------------------------------------------
+# --- valid input --------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("size", [1, 7, 512, 4096, MIB])
-def test_genuine(size: int) -> None:
-    """A server's own snapshot: each record, in pieces of any size, and as many as the inventory counts."""
+def test_all_records_of_a_real_snapshot_are_read_whatever_the_piece_size(size: int) -> None:
+    """The records match both an independent parser and the inventory."""
     data = GENUINE.read_bytes()
     found = list(read_records(data[start : start + size] for start in range(0, len(data), size)))
     assert found == [record(key, value) for key, value in records_of(data).items()]
@@ -76,8 +76,9 @@ states = st.dictionaries(st.binary(min_size=1, max_size=200), values, max_size=1
 
 
 @given(states, st.lists(st.integers(0, 300), max_size=40))
-def test_any_records_in_any_pieces(records: dict[bytes, bytes], sizes: list[int]) -> None:
-    """The result does not depend on where a piece ends."""
+def test_arbitrary_records_are_read_back_however_the_input_is_split(
+    records: dict[bytes, bytes], sizes: list[int]
+) -> None:
     expected = [record(key, value) for key, value in records.items()]
     assert parse(state_of(records.items()), sizes) == expected
     assert list(read_records(cut(archive(records), sizes))) == expected
@@ -96,8 +97,7 @@ def test_any_records_in_any_pieces(records: dict[bytes, bytes], sizes: list[int]
         bytes(200),
     ],
 )
-def test_a_cut_at_each_byte(value: bytes) -> None:
-    """Before and after each byte of a record between two others."""
+def test_a_record_is_parsed_the_same_when_the_input_is_split_at_any_byte(value: bytes) -> None:
     records = {b"a": b"before", b"b" * 130: value, b"c": b"behind"}
     state = state_of(records.items())
     expected = [record(key, each) for key, each in records.items()]
@@ -106,14 +106,14 @@ def test_a_cut_at_each_byte(value: bytes) -> None:
     assert parse(state, [1] * len(state)) == expected
 
 
-def test_an_empty_value_is_one() -> None:
-    """Whether it is omitted, as servers do, or explicit."""
+def test_an_omitted_value_and_an_explicit_empty_value_give_the_same_record() -> None:
+    """Servers omit an empty value."""
     left_out, explicit = b"\x03\x0a\x01k", b"\x05\x0a\x01k\x12\x00"
     assert parse(left_out) == parse(explicit) == parse(explicit, [1] * 5) == [record(b"k", b"")]
 
 
-def test_only_the_barriers_form_is_encrypted() -> None:
-    """An unencrypted value may be the same in two clusters, and is not a witness."""
+def test_only_values_in_the_barriers_format_are_marked_as_encrypted() -> None:
+    """An unencrypted value may be the same in two clusters, so it cannot be a witness of a restore."""
     forms = {
         b"a": ENCRYPTED,
         b"b": b"\0\xff\xff\xff\1" + bytes(28),
@@ -126,8 +126,7 @@ def test_only_the_barriers_form_is_encrypted() -> None:
     assert [each.encrypted for each in found] == [True, True, False, False, False, False]
 
 
-def test_a_value_longer_than_a_piece() -> None:
-    """It is digested in pieces, and the next record begins at its end."""
+def test_a_value_spanning_many_pieces_is_hashed_and_the_next_record_is_found() -> None:
     long_value = random.Random(1).randbytes(3 * MIB)
     records = {b"a": long_value, b"b": b"next"}
     expected = [record(key, value) for key, value in records.items()]
@@ -135,19 +134,18 @@ def test_a_value_longer_than_a_piece() -> None:
     assert parse(state_of(records.items()), [1000] * 3000) == expected
 
 
-# --- what is refused ----------------------------------------------------------------------------
+# --- invalid input ------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("keys", [(b"b", b"a"), (b"a", b"a"), (b"a\0", b"a")])
-def test_records_that_are_not_sorted(keys: tuple[bytes, ...]) -> None:
-    """Two sorted streams are compared; unsorted ones would seem different although equal."""
+def test_records_with_unsorted_or_duplicate_keys_are_refused(keys: tuple[bytes, ...]) -> None:
+    """The comparison merges sorted streams, so equal data in another order would appear to differ."""
     state = state_of([(key, b"v") for key in keys])
     with pytest.raises(ArchiveError, match="not sorted by key"):
         list(read_records([archive_of(parts(state).items())]))
 
 
-def test_state_that_ends_inside_a_record() -> None:
-    """At any place, even if its digest is right."""
+def test_a_state_bin_that_ends_inside_a_record_is_refused_despite_a_valid_digest() -> None:
     whole = state_of([(b"a", b"v"), (b"b", bytes(100))])
     ends = {len(state_of([(b"a", b"v")])), len(whole), 0}
     for at in set(range(len(whole))) - ends:
@@ -176,8 +174,7 @@ def test_state_that_ends_inside_a_record() -> None:
         pytest.param(b"{}" * 30, id="something else"),
     ],
 )
-def test_what_is_no_record(state: bytes) -> None:
-    """At once, or in single bytes."""
+def test_a_malformed_record_is_refused_whether_fed_whole_or_byte_by_byte(state: bytes) -> None:
     for sizes in ([], [1] * min(len(state), 100)):
         with pytest.raises(ArchiveError, match="data that is not a record"):
             parse(state, sizes)
@@ -186,8 +183,8 @@ def test_what_is_no_record(state: bytes) -> None:
 
 
 @pytest.mark.parametrize("where", [0.1, 0.5, 0.99])
-def test_an_archive_that_is_not_whole(where: float) -> None:
-    """Truncated, or with a wrong byte: a partial snapshot is never compared."""
+def test_reading_records_from_a_truncated_corrupt_or_empty_archive_raises_an_error(where: float) -> None:
+    """A partial snapshot must never be compared."""
     data = GENUINE.read_bytes()
     at = int(len(data) * where)
     with pytest.raises(ArchiveTruncatedError):
@@ -199,9 +196,9 @@ def test_an_archive_that_is_not_whole(where: float) -> None:
 
 
 @given(st.binary(max_size=300), st.lists(st.integers(0, 20), max_size=20))
-def test_garbage(data: bytes, sizes: list[int]) -> None:
-    """Any bytes are records, or refused; the pieces make no difference."""
-
+def test_arbitrary_bytes_give_the_same_records_or_error_however_they_are_split(
+    data: bytes, sizes: list[int]
+) -> None:
     def outcome(sizes: Iterable[int]) -> list[Record] | str:
         try:
             return parse(data, sizes)
@@ -224,8 +221,8 @@ LARGE: dict[str, Callable[[], Iterator[tuple[bytes, bytes]]]] = {
 
 
 @pytest.mark.parametrize("name", LARGE)
-def test_memory_does_not_grow(name: str) -> None:
-    """Neither with a value, nor with an archive that becomes a thousand times as long, in one chunk."""
+def test_huge_values_long_keys_or_many_records_are_read_within_16_mib_of_memory(name: str) -> None:
+    """The archive is fed as one chunk, which may inflate to a thousand times its size."""
     packed = b"".join(build_archive(LARGE[name], level=9))
     count = 0
     tracemalloc.start()
@@ -240,8 +237,11 @@ def test_memory_does_not_grow(name: str) -> None:
     assert peak < 16 * MIB, f"{peak:,}"
 
 
-def test_memory_does_not_grow_with_records_that_are_all_the_same() -> None:
-    """A megabyte of them packs into one kilobyte: they are unsorted, which the second one shows."""
+def test_a_flood_of_identical_records_is_refused_as_unsorted_within_16_mib_of_memory() -> None:
+    """A megabyte of such records compresses to a kilobyte.
+
+    The second record already shows the duplicate key.
+    """
     packed = archive_of(parts(b"\x03\x0a\x01k" * (MIB // 8)).items())
     tracemalloc.start()
     try:
@@ -255,8 +255,8 @@ def test_memory_does_not_grow_with_records_that_are_all_the_same() -> None:
 
 
 @pytest.mark.parametrize("size", [MAX_UNHASHED_BYTES - 1, MAX_UNHASHED_BYTES, MAX_UNHASHED_BYTES + 1])
-def test_values_around_the_size_that_is_hashed(size):
-    """The last byte counts, and the pieces do not."""
+def test_near_the_hashing_threshold_a_values_last_byte_changes_the_record(size):
+    """Splitting the input into pieces does not change the record."""
     value = random.Random(size).randbytes(size - 1)
     one, other = (state_of({b"a": value + end}.items()) for end in (b"1", b"2"))
     assert parse(one) == parse(one, [70_000] * 7) != parse(other)

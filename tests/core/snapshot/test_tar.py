@@ -1,4 +1,4 @@
-"""The tar layer: archives written by Go are read, of any size; others are refused with a reason."""
+"""The tar layer reads archives of any size as Go writes them, and refuses invalid ones with a reason."""
 
 from __future__ import annotations
 
@@ -28,18 +28,21 @@ TAR = tar_of(RIGHT.items())
 
 
 def with_tar(tar: bytes) -> bytes:
-    """An archive of this tar."""
+    """Return this tar, gzipped."""
     return gzip.compress(tar, mtime=0)
 
 
 def patched(offset: int, new: bytes, *, checksum: bool = True) -> bytes:
-    """The valid archive with `new` at `offset` of its first tar header, with a right or wrong checksum."""
+    """Return the valid archive with `new` at `offset` of its first tar header.
+
+    The header's checksum is updated unless `checksum` is false.
+    """
     block = TAR[:offset] + new + TAR[offset + len(new) : BLOCK_SIZE]
     return with_tar((with_checksum(block) if checksum else block) + TAR[BLOCK_SIZE:] + END)
 
 
 def pax(*records: bytes, size: int = 0) -> bytes:
-    """A PAX header before the first member, whose own header then has the size `size`."""
+    """Return a PAX header with these records, followed by meta.json with `size` in its own header."""
     body = b"".join(records)
     header = ustar_block("PaxHeaders.0/meta.json", len(body), 0, mode=0, kind=b"x")
     meta = RIGHT["meta.json"]
@@ -48,7 +51,7 @@ def pax(*records: bytes, size: int = 0) -> bytes:
 
 
 def rest_after(member: str) -> bytes:
-    """The rest of the tar after `member`."""
+    """Return the rest of the tar after `member`."""
     names = list(RIGHT)
     return tar_of((name, RIGHT[name]) for name in names[names.index(member) + 1 :]) + END
 
@@ -160,8 +163,7 @@ WRONG: dict[str, tuple[bytes, str]] = {
 
 
 @pytest.mark.parametrize("name", WRONG)
-def test_refused(name: str) -> None:
-    """A wrong tar is refused, and the refusal says why."""
+def test_a_malformed_or_unsupported_tar_is_refused_with_the_reason(name: str) -> None:
     data, why = WRONG[name]
     error = refusal(data)
     assert re.fullmatch(why, error.why), error.why
@@ -178,13 +180,12 @@ def test_refused(name: str) -> None:
     ],
     ids=["a size in a PAX header", "a time in a PAX header", "a binary size", "GNU's magic"],
 )
-def test_accepted(data: bytes) -> None:
-    """Other right ways to write the same are read."""
+def test_pax_headers_binary_sizes_and_gnu_magic_give_the_same_members(data: bytes) -> None:
     assert prove(data).members == prove(with_tar(TAR + END)).members
 
 
 class RecordingMembers:
-    """Members that only record their input."""
+    """A stand-in for `SnapshotMembers` that records the name and size of each member."""
 
     def __init__(self) -> None:
         self.begun: list[tuple[str, int]] = []
@@ -201,15 +202,15 @@ class RecordingMembers:
 
 
 @pytest.mark.parametrize("size", [8**11 - 1, 8**11, 9 << 30, 1 << 43])
-def test_large(size: int) -> None:
-    """A member of 8 GiB and more is read as Go writes it."""
+def test_the_size_of_a_member_of_about_8_gib_or_more_is_read_from_its_header(size: int) -> None:
+    """The header is written as Go writes it, with a PAX size from 8 GiB upwards."""
     members = RecordingMembers()
     TarReader(members).feed(tar_header("state.bin", size))
     assert members.begun == [("state.bin", size)]
 
 
-def test_the_header_of_9_gib_is_what_go_writes() -> None:
-    """Compared with Go 1.26's archive/tar: a PAX header of one record, then a header of size 0."""
+def test_the_header_written_for_a_9_gib_member_matches_gos_archive_tar() -> None:
+    """Go 1.26 writes a PAX header with one record, followed by a header with size 0."""
     header = tar_header("state.bin", 9 << 30, 1795374105)
     assert len(header) == 3 * BLOCK_SIZE
     assert header[:22] == b"PaxHeaders.0/state.bin"
@@ -220,8 +221,7 @@ def test_the_header_of_9_gib_is_what_go_writes() -> None:
     assert header[1024 + 124 : 1024 + 156] == b"00000000000\x0015300636031\x00011031\x00 "
 
 
-def test_what_is_wrong_is_noticed_as_soon_as_it_passes() -> None:
-    """A header that lies about a large state is refused before the state arrives."""
+def test_a_header_size_that_contradicts_meta_json_is_refused_before_the_body() -> None:
     meta = build_meta(size=100, index=1, term=1)
     reader = TarReader(SnapshotMembers(InventoryReader()))
     reader.feed(b"".join(tar_member("meta.json", meta)))
