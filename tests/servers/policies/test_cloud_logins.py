@@ -41,9 +41,9 @@ class Clouds:
     issuer: TokenIssuer
     authority: Authority
 
-    def answer(self, asked: HttpRequest) -> HttpResponse:
+    def answer(self, incoming: HttpRequest) -> HttpResponse:
         """The answer of the host that the server means."""
-        host = asked.headers["host"].partition(":")[0]
+        host = incoming.headers["host"].partition(":")[0]
         answers: dict[tuple[str, str], object] = {
             ("www.googleapis.com", "/oauth2/v1/certs"): {KEY_ID: self.issuer.certificate},
             ("oauth2.googleapis.com", "/token"): {
@@ -62,9 +62,9 @@ class Clouds:
             },
             ("login.microsoftonline.com", "/keys"): {"keys": [self.issuer.public_jwk]},
         }
-        if (host, asked.path) not in answers:
+        if (host, incoming.path) not in answers:
             return HttpResponse(404)
-        body = json.dumps(answers[host, asked.path])
+        body = json.dumps(answers[host, incoming.path])
         return HttpResponse(200, body, {"Content-Type": "application/json"})
 
 
@@ -103,13 +103,13 @@ def aws(tmp_path: Path) -> Iterator[S3Server]:
 def create_user(aws: S3Server) -> dict[str, str]:
     """Create the user, and return the variables with its keys. From now on signatures are checked."""
 
-    def ask(action: str) -> str:
+    def call_iam(action: str) -> str:
         form = {"Authorization": UNSIGNED, "Content-Type": "application/x-www-form-urlencoded"}
         body = f"Action={action}&Version=2010-05-08&UserName=backup".encode()
         return request("POST", f"{aws.url}/", body=body, headers=form).body.decode()
 
-    ask("CreateUser")
-    answer = ask("CreateAccessKey")
+    call_iam("CreateUser")
+    answer = call_iam("CreateAccessKey")
     assert request("POST", f"{aws.url}/moto-api/reset-auth", body=b"0").status == 200
     names = {"AWS_ACCESS_KEY_ID": "AccessKeyId", "AWS_SECRET_ACCESS_KEY": "SecretAccessKey"}
     found = {name: re.search(f"<{tag}>(.+?)<", answer) for name, tag in names.items()}

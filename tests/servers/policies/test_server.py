@@ -175,18 +175,18 @@ def test_the_commands_for_client_certificates(printed: Printed, tmp_path: Path, 
     printed.paste(script, tmp_path / "pasted")
     before = tokens(printed.openbao)
 
-    def show(issued: Certificate) -> None:
+    def use_certificate(issued: Certificate) -> None:
         texts = (issued.certificate.read_text("ascii"), issued.key.read_text("ascii"))
         printed.site.secret("login", **dict(zip(("tls.crt", "tls.key"), texts, strict=True)))
 
     for file in ("first", "renewed"):
-        show(authority.issue(file, (), user="least"))
+        use_certificate(authority.issue(file, (), user="least"))
         ended = printed.back_up()
         assert (ended.code, ended.result.get("warnings", [])) == (0, []), ended.err
     checked = printed.site.run("check", CLUSTER)
     assert checked.code == 0, checked.out
     assert tokens(printed.openbao) == before
-    show(authority.issue("another", ()))
+    use_certificate(authority.issue("another", ()))
     ended = printed.back_up()
     assert (ended.code, ended.result["reason"]) == (2, "LoginFailed")
     assert "check that a role of the auth method trusts the certificate" in ended.err
@@ -288,7 +288,7 @@ def can_read(bao: HttpBao) -> bool:
         return False
 
 
-def can_give_back(bao: HttpBao) -> bool:
+def can_revoke_itself(bao: HttpBao) -> bool:
     """Whether the token can be revoked by itself."""
     try:
         bao.revoke(bao.find_leader())
@@ -297,12 +297,12 @@ def can_give_back(bao: HttpBao) -> bool:
     return True
 
 
-def can_ask(bao: HttpBao) -> bool:
+def can_read_capabilities(bao: HttpBao) -> bool:
     """Whether it may read its capabilities."""
     return bao.capabilities(bao.find_leader(), [SNAPSHOT_PATH]) is not None
 
 
-def is_known(bao: HttpBao) -> bool:
+def can_look_itself_up(bao: HttpBao) -> bool:
     """Whether it may look itself up."""
     return bao.look_up_token(bao.find_leader()).valid is True
 
@@ -332,18 +332,18 @@ def knows_members(bao: HttpBao) -> bool:
 #: What a rule is for: a path and a capability -> what works with it, and does not without.
 BACKUP: dict[tuple[str, str], Callable[[HttpBao], bool]] = {
     (SNAPSHOT_PATH, "read"): can_read,
-    (CAPABILITIES_PATH, "update"): can_ask,
-    (REVOKE_PATH, "update"): can_give_back,
+    (CAPABILITIES_PATH, "update"): can_read_capabilities,
+    (REVOKE_PATH, "update"): can_revoke_itself,
 }
 RESTORE: dict[tuple[str, str], Callable[[HttpBao], bool]] = {
     (SNAPSHOT_PATH, "read"): can_read,
     (SNAPSHOT_PATH, "update"): lambda bao: may_send(bao, force=False),
     (SNAPSHOT_FORCE_PATH, "update"): lambda bao: may_send(bao, force=True),
-    (LOOKUP_PATH, "read"): is_known,
+    (LOOKUP_PATH, "read"): can_look_itself_up,
     (MARKER_PATH, "update"): can_write_a_marker,
     (RAFT_CONFIGURATION_PATH, "read"): knows_members,
-    (CAPABILITIES_PATH, "update"): can_ask,
-    (REVOKE_PATH, "update"): can_give_back,
+    (CAPABILITIES_PATH, "update"): can_read_capabilities,
+    (REVOKE_PATH, "update"): can_revoke_itself,
 }
 EACH = [("backup", *row) for row in BACKUP] + [("restore", *row) for row in RESTORE]
 

@@ -610,13 +610,13 @@ def test_retention_keeps_a_backup_whose_lock_is_unknown(openbao, site, locking):
     assert proven(least) == {first["key"], second["key"]}
 
 
-def locking_by_default(openbao, site, locking, bucket, front=None) -> Least:
+def locking_by_default(openbao, site, locking, bucket, proxy=None) -> Least:
     """A bucket with a default retention, of which the document says nothing."""
     locking.root.make_lockable(bucket)
     locking.root.call_api("PUT", f"/{bucket}", {"object-lock": ""}, LONGER.encode())
     user = locking.add_user(USER, "the-secret-key-of-lesser-rights", ["s3:GetObject"], ["no-such-bucket"])
     least = Least(site, BucketPlace(locking, bucket), openbao, user)
-    least.describe(**({"endpoint": front.url} if front else {}))
+    least.describe(**({"endpoint": proxy.url} if proxy else {}))
     return least
 
 
@@ -651,8 +651,8 @@ def test_check_warns_if_nothing_tells_of_locks(openbao, site, locking):
 
 def test_a_demand_for_checksums_shows_that_the_bucket_locks(openbao, site, locking):
     """As at Amazon. Backups and pins work, and no backup is hidden although no lock can be read."""
-    with StrictS3(locking.url, locks=True, once=False) as front:
-        least = locking_by_default(openbao, site, locking, "demands", front)
+    with StrictS3(locking.url, locks=True, once=False) as proxy:
+        least = locking_by_default(openbao, site, locking, "demands", proxy)
         first = least.as_owner(without(least.printed(), "s3:GetObjectRetention")).result
         second = least.back_up().result
         assert "is kept because its lock status is unknown" in second["retention"]["failed"][0]

@@ -70,7 +70,7 @@ class RestoreSite:
         )
         return build_restore_settings(source, RestoreChoice(key=self.key))
 
-    def befallen(self, where: str, what: str, **retry: float) -> RestoreProcess:
+    def with_fault(self, where: str, what: str, **retry: float) -> RestoreProcess:
         """An interrupted restore."""
         return RestoreProcess(self.site.folder, self.settings(), where, what, RETRY | retry)
 
@@ -187,7 +187,7 @@ def test_into_a_fresh_cluster_without_any_document(
 
 def test_the_leader_is_lost_before_the_submission(restore_site: RestoreSite) -> None:
     """The next one is found and observed first, and gets the snapshot."""
-    with restore_site.befallen("after:put:1", "HOLD") as restore:
+    with restore_site.with_fault("after:put:1", "HOLD") as restore:
         restore.until_held()
         restore_site.cluster.kill(restore_site.cluster.leader())
         restore.go_on()
@@ -198,7 +198,7 @@ def test_the_leader_is_lost_before_the_submission(restore_site: RestoreSite) -> 
 
 def test_the_leader_is_lost_while_it_is_sent(restore_site: RestoreSite) -> None:
     """Cut off: nothing was applied, nothing is sent again, and the message says so."""
-    with restore_site.befallen(IN_MID_STREAM, "HOLD") as restore:
+    with restore_site.with_fault(IN_MID_STREAM, "HOLD") as restore:
         restore.until_held()
         restore_site.cluster.kill(restore_site.cluster.leader())
         restore.go_on()
@@ -215,7 +215,7 @@ def test_the_leader_is_lost_while_it_is_sent(restore_site: RestoreSite) -> None:
 def test_the_leader_is_lost_when_it_has_it(restore_site: RestoreSite) -> None:
     """It is killed with its answer: the exit code matches the next leader's data."""
     leader = restore_site.cluster.leader()  # it says nothing any more once it applies the snapshot
-    with restore_site.befallen("after:restore:1", "HOLD", settle_wait=10.0) as restore:
+    with restore_site.with_fault("after:restore:1", "HOLD", settle_wait=10.0) as restore:
         restore.until_held()
         restore_site.cluster.kill(leader)
         restore.go_on()
@@ -253,12 +253,12 @@ BEFORE = [
 def test_killed_at_each_step_before_it_is_sent(restore_site: RestoreSite) -> None:
     """The three servers' data is unchanged, and the next restore succeeds."""
     for where in BEFORE:
-        with restore_site.befallen(where, "KILL") as restore:
+        with restore_site.with_fault(where, "KILL") as restore:
             code = restore.wait(120)
         assert code == -signal.SIGKILL, f"{where}: {restore.stderr}"
         assert restore.result is None
         assert restore_site.data == "new", where
-    with restore_site.befallen("never", "KILL") as restore:
+    with restore_site.with_fault("never", "KILL") as restore:
         assert restore.wait(120) == 0, restore.stderr
     assert restore_site.settled() == "old"
 
@@ -266,7 +266,7 @@ def test_killed_at_each_step_before_it_is_sent(restore_site: RestoreSite) -> Non
 @pytest.mark.parametrize("what", ["KILL", "TERM"])
 def test_ended_while_it_is_sent(restore_site: RestoreSite, what: str) -> None:
     """The server's data is unchanged, and the interrupted run reports it."""
-    with restore_site.befallen(IN_MID_STREAM, what) as restore:
+    with restore_site.with_fault(IN_MID_STREAM, what) as restore:
         code = restore.wait(120)
     assert code == (-signal.SIGKILL if what == "KILL" else 7), restore.stderr
     result = restore.result
@@ -282,7 +282,7 @@ def test_told_to_end_while_the_store_hangs(own: RaftCluster, site: Site, in_buck
     own.settle()
     with FaultyProxy(in_bucket.minio.url) as proxy:
         restore_site = RestoreSite(site, own, in_bucket, endpoint=proxy.url)
-        with restore_site.befallen("before:restore:1", "HOLD") as restore:
+        with restore_site.with_fault("before:restore:1", "HOLD") as restore:
             restore.until_held()
             proxy.set(CallFault(CallFaultKind.STALL, Call.GET, times=None))
             restore.go_on()
@@ -299,7 +299,7 @@ def test_told_to_end_while_the_store_hangs(own: RaftCluster, site: Site, in_buck
 @pytest.mark.parametrize("what", ["KILL", "TERM"])
 def test_ended_when_the_server_has_it(restore_site: RestoreSite, what: str) -> None:
     """The server still applies it; the interrupted run reports an unknown result, and what to do."""
-    with restore_site.befallen("after:restore:1", what) as restore:
+    with restore_site.with_fault("after:restore:1", what) as restore:
         code = restore.wait(120)
     assert code == (-signal.SIGKILL if what == "KILL" else 9), restore.stderr
     result = restore.result

@@ -118,7 +118,7 @@ def test_key_holders_follow_the_printed_steps(disaster: Disaster) -> None:
     printed = restore_without_keys(user)
     assert "waits for its unseal keys" in printed
     unseal_first, *unseal_others = (step for step in next_steps(printed) if "operator unseal" in step)
-    unseal_as_told(user, unseal_first)
+    unseal_as_advised(user, unseal_first)
 
     wait_until("the error", lambda: str(audit_folder) in first.process.log.read_text(), seconds=60)
     assert user.cluster.find_leader() is None
@@ -127,7 +127,7 @@ def test_key_holders_follow_the_printed_steps(disaster: Disaster) -> None:
     user.cluster.wait_for_leader(60)
 
     for step in unseal_others:
-        unseal_as_told(user, step)
+        unseal_as_advised(user, step)
     finish(user)
 
 
@@ -144,7 +144,7 @@ def test_a_static_seal(disaster: Disaster, tmp_path: Path) -> None:
     user = disaster(OPENBAO, seal=static_seal(tmp_path / "keys", "prod-2026"), fill=add_tenant)
     shown = user.run(blocks_below(CHOOSE)[0].text)
     assert not_printed("own seals 1", shown) == [], shown
-    restart_as_told(user, restore_without_keys(user))
+    restart_as_advised(user, restore_without_keys(user))
     user.console.go_to(user.cluster.wait_for_leader(60))  # any voter may win the election
     make_root_token(user)
     finish(user)
@@ -158,7 +158,7 @@ def test_a_static_seal(disaster: Disaster, tmp_path: Path) -> None:
 def test_a_transit_seal(disaster: Disaster, keeper: RaftCluster) -> None:
     """After the advised restarts, no node is left with the Raft key of the throw-away cluster."""
     user = disaster(VAULT, seal=transit_seal(keeper))
-    restart_as_told(user, restore_without_keys(user))
+    restart_as_advised(user, restore_without_keys(user))
     finish(user)
     restart_a_standby(user)
 
@@ -233,7 +233,7 @@ def restore_without_keys(user: User, failed: str = "") -> str:
     return user.run(command.replace(WITH_KEYS, ""), [CONFIRMATION], failed=failed)
 
 
-def unseal_as_told(user: User, step: str) -> None:
+def unseal_as_advised(user: User, step: str) -> None:
     """Run the printed unseal command with each key, once the node's `retry_join` lets it take keys."""
     [command] = re.findall(r"`(\w+ operator unseal [^`]*)`", step)
     [node] = user.nodes_in(command)
@@ -242,7 +242,7 @@ def unseal_as_told(user: User, step: str) -> None:
         user.run(command, [(KEY_PROMPT, key)])
 
 
-def restart_as_told(user: User, printed: str) -> None:
+def restart_as_advised(user: User, printed: str) -> None:
     """Restart the servers that the advice names, and no others, with the page's block."""
     restart, *others = next_steps(printed)
     assert restart.startswith("restart every unsealed server once"), printed

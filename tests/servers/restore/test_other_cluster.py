@@ -72,10 +72,10 @@ def test_with_an_automatic_seal_every_node_restarts(tmp_path: Path, server: Serv
 
         done = console.terminal.paste(f"bao-backup restore {target} --latest --yes", seconds=240)
         assert done.failed == "", done.printed
-        asked = done.printed.partition("backing up the old data")[0]
-        assert "must be gone, or out of reach" in asked
-        assert "afterwards restart every node" in asked
-        assert "--force" not in asked
+        plan = done.printed.partition("backing up the old data")[0]
+        assert "must be gone, or out of reach" in plan
+        assert "afterwards restart every node" in plan
+        assert "--force" not in plan
         take_over(cluster, console, lost)
 
         cluster.kill(first)

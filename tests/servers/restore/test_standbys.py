@@ -95,11 +95,11 @@ def test_every_node_denies_the_secret_after_what_the_restore_prints(
 
     restore = f"bao-backup restore {target} --latest {' '.join(f'--to {each}' for each in cluster.addresses)}"
     printed = run(console, f"{restore} --yes 2> asked")
-    asked = run(console, "cat asked").partition("backing up the old data")[0]
+    plan = run(console, "cat asked").partition("backing up the old data")[0]
     safety = re.search(r"To undo .* --key (\w+)", printed)[1]
     former = f"bao-backup restore --find-out {target} --latest --former {safety}"
     if openbao:
-        assert "need a restart, and must then be unsealed with the current unseal keys" in asked
+        assert "need a restart, and must then be unsealed with the current unseal keys" in plan
         first = printed.splitlines()[0]
         assert re.match("next: wait until every node .* then restart the standbys", first)
         assert [node for node in cluster.nodes if f"{node.name} ({node.url})" in first] == standbys
@@ -115,7 +115,7 @@ def test_every_node_denies_the_secret_after_what_the_restore_prints(
         alone = find_out(console, former, cluster.leader())
         assert [each["state"] for each in alone] == ["fresh", "not checked", "not checked"]
     else:
-        assert "restart" not in asked + printed
+        assert "restart" not in plan + printed
         assert find_out(console, former, *cluster.nodes) == []
     for node in cluster.nodes:
         wait_until(

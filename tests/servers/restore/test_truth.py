@@ -88,8 +88,8 @@ def test_the_leader_dies(
         restore_site.cluster.kill(leader)
 
     restore_site.accepted = die
-    said = _said(restore_site, auth)
-    assert said == restore_site.data()
+    reported = _reported_data(restore_site, auth)
+    assert reported == restore_site.data()
     assert restore_site.find_out(restore_site.root()) == restore_site.data()
 
 
@@ -131,7 +131,7 @@ def test_the_leader_is_sealed_by_a_person(
 
     restore_site.accepted = seal
     restore_site.retry = RestoreRetryPolicy()  # the usual pauses, which leave time for an election
-    assert _said(restore_site, auth) == restore_site.data()
+    assert _reported_data(restore_site, auth) == restore_site.data()
 
 
 @pytest.mark.parametrize("name", [OPENBAO, VAULT])
@@ -253,7 +253,7 @@ def test_the_disk_is_full(small_disk: Path, tmp_path: Path, authority: Authority
         assert restore_site.find_out(restore_site.root()) == "new"
 
 
-def _said(restore_site: RestoreSite, auth: Auth) -> str:
+def _reported_data(restore_site: RestoreSite, auth: Auth) -> str:
     """Which data the server has, according to the restore."""
     try:
         restore_site.restore(auth)

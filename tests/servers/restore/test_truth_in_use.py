@@ -31,15 +31,15 @@ def namespaces_of(cluster, name):
 
 def issue_what_expires(cluster, namespace):
     """Ten tokens, a cubbyhole, a lease and a wrapped response, which all live for three seconds."""
-    ask, leader = cluster.call_api, cluster.leader()
-    ask("POST", f"{namespace}sys/mounts/ssh", {"type": "ssh", "config": {"default_lease_ttl": "3s"}})
+    call_api, leader = cluster.call_api, cluster.leader()
+    call_api("POST", f"{namespace}sys/mounts/ssh", {"type": "ssh", "config": {"default_lease_ttl": "3s"}})
     role = {"key_type": "otp", "default_user": "u", "cidr_list": "127.0.0.0/8"}
-    ask("POST", f"{namespace}ssh/roles/otp", role)
-    ask("POST", f"{namespace}ssh/creds/otp", {"ip": "127.0.0.1"})
+    call_api("POST", f"{namespace}ssh/roles/otp", role)
+    call_api("POST", f"{namespace}ssh/creds/otp", {"ip": "127.0.0.1"})
     for ttl in ("3s",) * 9 + ("1h",):
-        token = ask("POST", f"{namespace}auth/token/create", {"ttl": ttl, "policies": ["default"]})
+        token = call_api("POST", f"{namespace}auth/token/create", {"ttl": ttl, "policies": ["default"]})
     for path, body in (("cubbyhole/x", {"a": "b"}), ("auth/token/renew-self", {"increment": "3s"})):
-        ask("POST", namespace + path, body, token=token["auth"]["client_token"])
+        call_api("POST", namespace + path, body, token=token["auth"]["client_token"])
     headers = {"X-Vault-Token": cluster.root_token, "X-Vault-Wrap-TTL": "3s"}
     url = f"{leader.url}/v1/{namespace}sys/wrapping/wrap"
     wrapped = client.request("POST", url, body=b'{"a": "b"}', headers=headers, context=leader.context)
@@ -100,10 +100,10 @@ def test_clients_write_and_the_leader_dies(restore_site_of):
         try:
             restore_site.restore(auth)
         except RestoreNotAppliedError:
-            said = "new"
+            reported = "new"
         else:
-            said = "old"
-        assert said == restore_site.data()
+            reported = "old"
+        assert reported == restore_site.data()
         assert restore_site.find_out(auth) == restore_site.data()
 
 
