@@ -1,4 +1,4 @@
-"""What a reader does with a step, by its language. Each action returns what the step printed."""
+"""The reader's action for each language of a step. Each action returns the step's output."""
 
 import re
 import shlex
@@ -12,7 +12,8 @@ from tests.servers.manual.output import commands_in
 from tests.servers.manual.pages import CRONTAB, PYTHON, SHELL, YAML
 
 _BACKUP_ID = re.compile(r"\b[0-9a-f]{8}\b")
-#: True of a test's temporary folder, and of a checkout in /tmp or in a home.
+#: These warnings are expected, because the systemd service cannot see a test's temporary folder, or a
+#: checkout in /tmp or in a home directory.
 _HIDDEN_FROM_SERVICE = """\
 warning: the systemd service could not run this installation, as it cannot read ...
 warning: the systemd service cannot see .../work...: use cron
@@ -31,9 +32,10 @@ def paste_command(reader, text, shown=""):
 
 
 def follow(reader, printed, shown="", earlier=()):
-    """Paste the printed commands, and those that they print.
+    """Paste the commands that the output suggests, and in turn those that their output suggests.
 
-    Each undo prints the next undo, and takes many seconds. So a restore is pasted once in each form.
+    Each undo prints another undo command and takes many seconds, so each form of a restore command is pasted
+    only once.
     """
     if "log in again" in printed:
         reader.log_in()
@@ -65,7 +67,10 @@ def _run(reader, text, shown):
 
 
 def _set_up(reader, command):
-    """Run `init`, and move its slots out of the test. What it prints are the page's next steps."""
+    """Run `init`, and set a schedule that has no slot during the test.
+
+    The commands that `init` prints are not pasted, because they are the page's next steps.
+    """
     site = reader.site
     printed = reader.run(command, _HIDDEN_FROM_SERVICE)
     site.document.write_text(re.sub("schedule: .*", f"schedule: {site.schedule}", site.document.read_text()))
@@ -73,7 +78,7 @@ def _set_up(reader, command):
 
 
 def _start_service(reader, unit):
-    """Run the unit's command with the unit's variables. `deploy/test_deb` has a real systemd."""
+    """Run the unit's command with the unit's environment. `deploy/test_deb` tests a real systemd."""
     settings = dict(re.findall(r"^(\w+)=(.*)$", unit, re.MULTILINE))
     command = f"{_bare_environment(reader)} {settings['Environment']} {settings['ExecStart']}"
     reader.launch("serve", command, ready="receivers of notifications")
@@ -86,13 +91,13 @@ def _bare_environment(reader):
 
 
 def edit_document(reader, text, _shown):
-    """Add the fields to `clusters.yaml`."""
+    """Merge the step's YAML into `clusters.yaml`."""
     grants.install(reader, with_fragment(reader.site.read_document(), yaml.safe_load(text)))
     return ""
 
 
 def run_python(reader, text, shown):
-    """Save a program, and run it."""
+    """Save the step as a Python program, and run it."""
     return reader.run(f"{shlex.quote(sys.executable)} {reader.site.write('example.py', text)}", shown)
 
 

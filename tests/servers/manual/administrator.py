@@ -1,4 +1,4 @@
-"""The administrator, who alone has a root token and the store's own keys, and pastes what `policy` prints."""
+"""The administrator, who holds the root token and the store's root keys, and runs what `policy` prints."""
 
 import secrets
 import tempfile
@@ -10,28 +10,28 @@ _CREDENTIALS = ("token", "role_id", "secret_id")
 
 
 class Administrator:
-    """Grants what a printed script grants, and nothing else."""
+    """Grants exactly the permissions in the scripts that `policy` prints."""
 
     def __init__(self, folder, cluster, minio):
         self._folder, self.cluster, self._minio = folder, cluster, minio
-        #: The store as each of its users sees it.
+        #: An S3 client for each user of the store, by user name.
         self.users = {}
 
     def keys_of(self, user):
-        """The files of a Secret for this user of the store. A new user may do nothing."""
+        """Return this store user's keys as the files of a Secret. A new user gets no useful permission."""
         if user not in self.users:
             self.users[user] = self._minio.add_user(user, secrets.token_hex(), ["s3:GetObject"], ["none"])
         keys = self.users[user].keys
         return {"accessKeyId": keys.access_key, "secretAccessKey": keys.secret_key}
 
     def client(self):
-        """A new folder with `mc`."""
+        """Return a new folder that contains `mc`."""
         folder = Path(tempfile.mkdtemp(prefix="policy-", dir=self._folder))
         self._minio.install_client(folder)
         return folder
 
     def paste(self, script, user=""):
-        """Run a script with this user of the store filled in. Returns the files of the login that it made."""
+        """Run a script with this store user filled in, and return the credential files that it wrote."""
         if "<USER>" in script:
             self.keys_of(user)
         folder = self.client()

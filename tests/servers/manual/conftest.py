@@ -1,4 +1,4 @@
-"""The reader, and the servers of the reader's site."""
+"""Fixtures for the reader of the manual, and for the servers of the reader's site."""
 
 import pytest
 from tests.harness import build, forks
@@ -11,20 +11,20 @@ from tests.servers.manual.site import ManualSite
 
 @pytest.fixture
 def node_count():
-    """A test that needs more nodes parametrises this."""
+    """The number of nodes in the cluster. A test that needs more than one parametrises this fixture."""
     return 1
 
 
 @pytest.fixture
 def programs(request):
-    """Pasted commands and their runs are forked, unless a file overrides this with `forks.INSTALLED`."""
+    """The PATH entry for bao-backup. Commands are forked unless a file returns `forks.INSTALLED` instead."""
     request.getfixturevalue("forked_runs")
     return forks.path_for_shells()
 
 
 @pytest.fixture
 def reader(tmp_path, server_binary, authority, leak_checker, node_count, programs):
-    """A reader in an empty folder, before a new OpenBao and a new MinIO."""
+    """A reader in an empty folder, with a fresh OpenBao cluster and a fresh MinIO."""
     with (
         RaftCluster(
             tmp_path / "server", server_binary, count=node_count, authority=authority, without_token=True

@@ -1,4 +1,4 @@
-"""What befalls the production site after its page: scheduled backups, a lost server, and a recovery."""
+"""Events at the production site after its set-up: scheduled backups, lost servers, and a recovery."""
 
 import shutil
 import time
@@ -10,14 +10,15 @@ from tests.servers.manual import grants
 from tests.servers.manual.actions import paste_command
 from tests.servers.manual.document import with_fragment
 
-#: Seconds for the manager to read a new schedule before its slot, and until a missed slot is replaced.
+#: In seconds: the time that the manager gets to read a new schedule before its slot, and the time after which
+#: a missed slot is replaced with a new one.
 _NOTICE, _TIMEOUT = 4, 60
 
 
 def await_scheduled_backup(reader):
-    """Move the schedule's next slot close, and wait until the manager has filled it in both targets.
+    """Schedule a slot a few seconds from now, and wait until its backup is in both targets.
 
-    The slots stay hours apart, so a busy machine makes no backup overdue.
+    The slots stay hours apart, so that no backup becomes overdue on a busy machine.
     """
     site = reader.site
     before, slot = site.backups(), 0
@@ -37,7 +38,7 @@ def await_scheduled_backup(reader):
 
 
 def lose_the_servers(site):
-    """Kill them, and empty their disks."""
+    """Kill the servers, and wipe their data folders."""
     site.cluster.rest()
     for node in site.cluster.nodes:
         shutil.rmtree(node.folder / "data")
@@ -45,7 +46,7 @@ def lose_the_servers(site):
 
 
 def start_empty_servers(site):
-    """They have the old configuration."""
+    """Start the wiped servers with their old configuration, and wait until they report "not initialised"."""
     nodes = site.cluster.nodes
     for node in nodes:
         node.start()
@@ -58,7 +59,7 @@ def start_empty_servers(site):
 
 
 def lose_the_host(reader):
-    """Only the safe is left, and the reader has a new shell in it."""
+    """Delete the host's configuration, state and token, and open a new shell in the safe, which survives."""
     site = reader.site
     reader.open_new_shell(site.safe)
     for folder in (site.folder, site.home / "state"):
@@ -67,7 +68,7 @@ def lose_the_host(reader):
 
 
 def back_up_an_empty_cluster(reader):
-    """Somebody initialises a new cluster, and backs it up into production's targets. Returns the output."""
+    """Initialise a new, empty cluster and back it up into production's targets. Return the output."""
     site = reader.site
     former_token = site.cluster.root_token
     site.cluster.start()
@@ -79,7 +80,7 @@ def back_up_an_empty_cluster(reader):
 
 
 def recover(reader, key):
-    """Restore this backup into an empty server, with the contents of the safe."""
+    """Restore this backup into empty servers, using the identity from the safe."""
     start_empty_servers(reader.site)
     keys = '--unseal-keys - --identity "$HOME/safe/identity.txt"'
     paste_command(reader, f"bao-backup restore --key {key} --init --yes {keys}")

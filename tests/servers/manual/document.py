@@ -1,13 +1,13 @@
-"""The site's document: how it begins, how a page's YAML changes it, and which Secrets it names."""
+"""The site's document: its first version, how a page's YAML changes it, and which Secrets it names."""
 
 from tests.servers.manual.site import BUCKET, PREFIX
 
-#: A page that shows one of these shows all of it.
+#: These fields are replaced rather than merged, because a page always shows them in full.
 _REPLACED = ("auth",)
 
 
 def first_document(site):
-    """What `init` is going to write, as far as `policy` needs it to print the permissions beforehand."""
+    """Return enough of the future document for `policy` to print the permissions before `init` runs."""
     backup = {
         "schedule": site.schedule,
         "retention": {"keepDaily": 7},
@@ -23,7 +23,7 @@ def first_document(site):
 
 
 def with_fragment(document, fragment):
-    """The document with the fields of a page's YAML: a whole document, or a part of `spec.backup`."""
+    """Return the document merged with a page's YAML, which is a whole document or a part of `spec.backup`."""
     if "spec" not in fragment:
         fragment = {"spec": {"backup": fragment}}
     changed = _merged(document, fragment)
@@ -40,7 +40,7 @@ def _merged(old, new):
 
 
 def store_secrets(document):
-    """The Secrets with keys of the store, by the options with which `policy` prints their permissions."""
+    """Return the names of the Secrets with store keys, keyed by their options for `policy store`."""
     backup = document["spec"]["backup"]
     owners = {"": backup["target"], "--for prune": backup.get("prune")}
     owners |= {f"--target-name {each['name']}": each["target"] for each in backup.get("secondaryTargets", ())}
@@ -48,5 +48,5 @@ def store_secrets(document):
 
 
 def login_secret(document):
-    """The Secret with the backups' login."""
+    """Return the name of the Secret that holds the login for backups."""
     return document["spec"]["backup"]["auth"]["secretRef"]["name"]

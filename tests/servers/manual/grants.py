@@ -1,4 +1,4 @@
-"""Each login and each key of the site gets what `bao-backup policy` prints for it."""
+"""Grants each login and each store key of the site the permissions that `bao-backup policy` prints."""
 
 import re
 
@@ -7,14 +7,17 @@ from tests.servers.manual.document import login_secret, store_secrets
 
 
 def print_policy(reader, options):
-    """The script that `policy` prints with these options."""
+    """Return the script that `policy` prints with these options."""
     script = reader.site.home / "policy.sh"
     reader.run(f"bao-backup policy {options} > {script}")
     return script.read_text()
 
 
 def paste_script(reader, script, document):
-    """Have a printed script pasted for the user that its first line means, and store the backups' login."""
+    """Have the administrator run a printed script for the user that matches the role in its first line.
+
+    If the script creates the login for backups, save that login in its Secret.
+    """
     site = reader.site
     role, secondary = re.match(r"# .*, for (\w+)(?:, target (\w+))?", script).groups()
     options = f"--target-name {secondary}" if secondary else f"--for {role}".removesuffix("--for backup")
@@ -25,7 +28,7 @@ def paste_script(reader, script, document):
 
 
 def follow_policy(reader, command):
-    """Run a `policy` command, and have its script pasted. Returns all that it printed."""
+    """Run a `policy` command, have the administrator run its script, and return all of its output."""
     script = reader.site.home / "policy.sh"
     advice = reader.run(f"{{ {command}\n}} > {script}")
     paste_script(reader, script.read_text(), reader.site.read_document())
@@ -33,11 +36,12 @@ def follow_policy(reader, command):
 
 
 def install(reader, document):
-    """Make this the site's document, after its Secrets have got the permissions that it calls for."""
+    """Grant the Secrets of this document the permissions they need, then make it the site's document."""
     site = reader.site
     draft = site.folder / "draft.yaml"
     draft.write_text(yaml.safe_dump(document))
-    # A new Secret may change the others' permissions: one for `prune` ends the backups' permission to delete.
+    # A new Secret can change the permissions of the others: with one for `prune`, the keys for backups lose
+    # the permission to delete.
     if store_secrets(document) != store_secrets(site.read_document()):
         for options, name in store_secrets(document).items():
             _fill_secret(site, name, site.administrator.keys_of(name))
@@ -53,14 +57,14 @@ def _fill_secret(site, name, files):
 
 
 def restore_token(reader, options=""):
-    """A token of the printed AppRole for restores."""
+    """Create the AppRole for restores from the printed script, and return a token of that role."""
     script = print_policy(reader, f"server --for restore --config {reader.site.document} {options}")
     login = reader.site.administrator.paste(script)
     return reader.site.cluster.call_api("PUT", "auth/approle/login", login)["auth"]["client_token"]
 
 
 def use_keys(reader, user, *policies):
-    """Put keys into the shell that have the permissions of `policy store` with each of these options."""
+    """Export store keys that have the permissions which `policy store` prints for each of these options."""
     administrator = reader.site.administrator
     for options in policies:
         administrator.paste(print_policy(reader, f"store --config {reader.site.document} {options}"), user)

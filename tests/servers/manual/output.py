@@ -1,4 +1,4 @@
-"""Finds in a command's output what would worry a reader, and the commands that it tells them to run."""
+"""Finds the warnings and errors in a command's output, and the commands that the output suggests."""
 
 import re
 
@@ -15,22 +15,22 @@ _ALARM = re.compile(
     re.VERBOSE,
 )
 _WORDS = re.compile(r"'[^']*'|\S+")
-#: A plain word, unless commands take it as an argument; or the beginning of a comment.
+#: Matches a plain word that is not a known command argument, or the start of a comment.
 _PROSE = re.compile(r"(?!(latest|store|server|lifecycle|[a-f]{8})$)[a-z]+|#")
 _PLACEHOLDER = re.compile(r"\s[A-Z]{2,}(?:\s|$)")
 
 
 def alarms(printed, shown=""):
-    """The lines with a warning, a remedy or an error, except those that the page has `shown`."""
+    """Return the lines with a warning, a remedy or an error, except those that the page has `shown`."""
     expected = list(filter(_ALARM.search, shown.splitlines()))
     found = filter(_ALARM.search, printed.splitlines())
     return [line for line in found if all(not_printed(each, line) for each in expected)]
 
 
 def commands_in(printed):
-    """The commands of bao-backup that the text offers, also within sentences.
+    """Return the bao-backup commands that the text suggests, including those inside sentences.
 
-    Left out are forms with a placeholder such as ID, and mentions in the comments of a printed script.
+    Commands with a placeholder such as ID are skipped, and so are comments in a printed script.
     """
     lines = [line for line in printed.splitlines() if not line.startswith("#")]
     rests = [rest for line in lines for rest in re.split(r"(?<![\w/-])bao-backup ", line)[1:]]
@@ -39,7 +39,7 @@ def commands_in(printed):
 
 
 def _command_at_start(text):
-    """The command ends at the first plain word that is not the value of an option."""
+    """Return the command that starts the text. It ends at the first plain word that is no option's value."""
     words, taken, command = _WORDS.findall(text), ["bao-backup"], program
     while words and isinstance(command, click.Group):
         command = command.get_command(click.Context(command), words[0])

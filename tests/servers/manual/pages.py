@@ -1,4 +1,4 @@
-"""Takes a page apart into steps: the commands, YAML and programs that a reader copies from it."""
+"""Splits a page into steps: the commands, YAML and programs that a reader copies from it."""
 
 import re
 from dataclasses import dataclass, replace
@@ -22,26 +22,29 @@ class Step:
     line: int
     language: str
     text: str
-    #: What its whole block prints, as the page shows it.
+    #: The output of the whole block, as the page shows it.
     prints: str = ""
 
     def __str__(self):
         return f"{self.page}:{self.line}: {self.text.splitlines()[0]}"
 
     def matches(self, words):
-        """Whether the words are its page, its heading, or a part of its text. In a tuple, all must match."""
+        """Whether `words` is the step's page, its heading, or part of its text.
+
+        In a tuple, all must match.
+        """
         if isinstance(words, tuple):
             return all(map(self.matches, words))
         return words in (self.page, self.heading) or words in self.text
 
 
 def steps_of(page):
-    """The steps of a page, which is named by its path in the project."""
+    """Return the steps of a page, given its path in the project."""
     return steps_in((ROOT / page).read_text(encoding="utf-8"), page)
 
 
 def steps_in(markdown, page):
-    """The steps of all blocks, fenced or indented, in order. A page's Python is one program."""
+    """Return the steps of all fenced and indented blocks, in order. All Python blocks form one program."""
     steps = [step for block in _blocks(markdown, page) for step in _commands(block)]
     python = [step for step in steps if step.language == PYTHON]
     program = "\n\n".join(step.text for step in python)

@@ -1,4 +1,4 @@
-"""A reader at a terminal, who pastes commands, answers their questions, and notes what is not clean."""
+"""A simulated reader at a terminal, who pastes commands, answers their prompts, and records faults."""
 
 import re
 
@@ -11,7 +11,10 @@ from tests.servers.program import NOWHERE
 
 
 class Reader(Running):
-    """Goes on after a fault, so that one run finds them all. The transcript goes to standard output."""
+    """A reader who continues after a fault, so that one run finds all faults.
+
+    The transcript goes to standard output.
+    """
 
     def __init__(self, site, leak_checker):
         self.site, self._leak_checker = site, leak_checker
@@ -19,7 +22,7 @@ class Reader(Running):
         self._logs = {}
         self._place = "before the first page"
         self._notified = 0
-        #: What the reader types when asked.
+        #: The reader's answer to each prompt.
         self.answers = {f"Unseal key {number} of": key for number, key in enumerate(site.unseal_keys, 1)}
         self.answers |= {"? (yes/no)": "yes", "(backup) $ ": "exit"}
         self.faults = []
@@ -27,11 +30,11 @@ class Reader(Running):
         self.followed = []
 
     def stop(self):
-        """End the shell, and all that it started."""
+        """Kill the shell and every process that it started."""
         self._terminal.stop()
 
     def open_new_shell(self, folder):
-        """Kill the shell and its jobs. The next one knows no server, no login and no CA."""
+        """Kill the shell and its jobs, and open one in `folder` without a server address, login or CA."""
         self.stop()
         self._logs.clear()
         variables = self.site.variables() | trust.OF_TESTS | {"AWS_ENDPOINT_URL": NOWHERE}
@@ -40,25 +43,25 @@ class Reader(Running):
         self.run(f"cd {folder}")
 
     def go_to(self, place):
-        """Leave the present place in the manual, and note the notifications that have come there."""
+        """Record the notifications that arrived at the current place in the manual, then move to `place`."""
         self.read_notifications()
         self._place = place
         print(f"===== {place}")
 
     def read_notifications(self):
-        """Every finding that reaches the webhook is a fault."""
+        """Record each new notification at the webhook as a fault."""
         news = self.site.hook.notifications()[self._notified :]
         self._notified += len(news)
         self.note(*(f"notification: {' '.join(each)}" for each in news))
 
     def note(self, *faults):
-        """Remember what is not as the manual says."""
+        """Record faults, that is, differences from what the manual says."""
         for fault in faults:
             print(f"FAULT: {fault}")
             self.faults.append(f"{self._place}\n    {fault}")
 
     def run(self, command, shown=""):
-        """Run a command, and return its output. It must succeed, with no alarm that is not `shown`."""
+        """Run a command and return its output. A failure, or an alarm that is not `shown`, is a fault."""
         done = self._terminal.paste(command, seconds=60, if_asked=list(self.answers.items()))
         print(f"$ {command}\n{done.printed}")
         self._leak_checker.saw(self._place, done.printed)
@@ -68,11 +71,11 @@ class Reader(Running):
         return done.printed
 
     def export(self, **variables):
-        """Set variables in the shell, off the transcript."""
+        """Set variables in the shell, without adding them to the transcript."""
         self._terminal.paste("\n".join(f"export {name}='{value}'" for name, value in variables.items()))
 
     def log_in(self):
-        """Use the reader's own token, which is older than every backup."""
+        """Export the reader's own token, which is older than every backup and so survives a restore."""
         self.export(BAO_TOKEN=(self.site.folder / "token.txt").read_text())
 
     def launch(self, name, command, ready):
@@ -83,17 +86,17 @@ class Reader(Running):
         wait_until(name, lambda: ready in log.read_text(), seconds=30, log=log)
 
     def interrupt(self, name):
-        """End that command, if it runs, and return its output."""
+        """Stop the command that was launched under this name, if there is one, and return its output."""
         if name not in self._logs:
             return ""
         self._terminal.paste(f"kill ${name}; wait ${name}")
         return self.run(f"cat {self._logs.pop(name)}")
 
     def back_up(self):
-        """Make a backup by the document, and return its key."""
+        """Take a backup with the site's document, and return its key."""
         printed = self.run(f"bao-backup backup --config {self.site.document}")
         return re.search(r"^\S+\.snap(\.age)?$", printed, re.MULTILINE)[0]
 
     def choose(self, key):
-        """Let this backup be the one that the pages name by an ID."""
+        """Substitute this backup's ID for the example IDs on the pages."""
         self.site.examples[r"(?<!-)\b(5c7ad90e|ID)\b"] = re.search(r"(\w{8})\.snap", key)[1]

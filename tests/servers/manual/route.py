@@ -1,6 +1,6 @@
-"""The order in which the manual is followed, and what is left out of it.
+"""The order in which the reader follows the manual, and the parts that are skipped.
 
-A part of a page is named by words, as for `Step.matches`: a heading, a piece of a command, or both.
+A part of a page is selected as in `Step.matches`: by a heading, a piece of a command, or both.
 """
 
 from tests.project.tree import ROOT
@@ -13,14 +13,15 @@ UNATTENDED, SECOND_CLUSTER = "From Ansible or a script", "A second cluster"
 
 
 def how_to(name):
-    """The path of a how-to page."""
+    """Return the path of a how-to page."""
     return f"{HOW_TO}/{name}.md"
 
 
-#: A page and the words for a part of it, or a page alone for all its other parts. The pages that set
-#: something up come first, so that the others are followed with all of it in place.
+#: An entry is either a page with the words that select a part of it, or a page alone, which stands for its
+#: remaining parts. The pages that set something up come first, so that the others run on a fully configured
+#: site.
 ORDER = [
-    (PRODUCTION, UNATTENDED),  # step 1 then finds a finished set-up; `test_production` answers its questions
+    (PRODUCTION, UNATTENDED),  # step 1 then finds the set-up done; `test_production` answers its prompts
     PRODUCTION,
     PLAIN_INIT,
     how_to("document"),
@@ -29,7 +30,8 @@ ORDER = [
     how_to("notifications"),
     how_to("cron"),
     how_to("targets"),
-    # These write backups without the document, so they can be neither signed nor encrypted by it.
+    # These pages write backups without the document, so they must come before it turns on signing and
+    # encryption.
     how_to("without-a-document"),
     (how_to("encryption"), "age-keygen"),
     how_to("python"),
@@ -92,12 +94,12 @@ LEFT_OUT = {
 
 
 def is_left_out(step):
-    """Whether there is a reason not to paste it."""
+    """Whether `LEFT_OUT` gives a reason not to paste this step."""
     return any(map(step.matches, LEFT_OUT))
 
 
 def steps_in_order():
-    """All steps on the route, those that are left out included."""
+    """Yield all steps on the route, including those that are left out."""
     parts = [entry for entry in ORDER if isinstance(entry, tuple)]
     for entry in ORDER:
         if entry in parts:
@@ -107,10 +109,10 @@ def steps_in_order():
 
 
 def production_steps():
-    """The numbered steps of the page for production."""
+    """Return the numbered steps of the production page."""
     return [step for step in steps_of(PRODUCTION) if step.heading[0].isdigit()]
 
 
 def how_to_pages():
-    """Every how-to page that there is."""
+    """Return the paths of all how-to pages."""
     return sorted(str(path.relative_to(ROOT)) for path in (ROOT / HOW_TO).rglob("*.md"))

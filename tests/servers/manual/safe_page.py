@@ -1,4 +1,4 @@
-"""Pastes the sections of the page in a site's safe."""
+"""Pastes the sections of the README.md in a site's safe."""
 
 from tests.harness.page import blocks_of
 from tests.servers.manual.actions import paste_command
@@ -6,7 +6,7 @@ from tests.servers.manual.cues.start import CONFIRMATION
 from tests.servers.manual.site import CLUSTER
 
 STANDBYS = "warning: afterwards the standbys ... need a restart"
-#: Every restore of several nodes has these warnings in its plan, and the safe's page says so.
+#: The plan of every restore on several nodes has these warnings, and the safe's page announces them.
 ANNOUNCED = {
     "Test the safe": STANDBYS,
     "A roll-back": STANDBYS,
@@ -15,7 +15,7 @@ ANNOUNCED = {
 
 
 class SafePage:
-    """The README.md in the site's safe. Nothing in it is filled in."""
+    """The README.md in the site's safe. Its commands are pasted unchanged, with no values filled in."""
 
     def __init__(self, reader):
         self._reader = reader

@@ -1,4 +1,4 @@
-"""The one site on which the manual is followed: its servers, its folder, and its names for the examples."""
+"""The site on which the manual is followed: its servers, its folder, and its values for the examples."""
 
 import os
 import re
@@ -16,7 +16,7 @@ from tests.servers.program import NOWHERE
 CLUSTER = "default/vault"
 BUCKET, PREFIX, SECOND_BUCKET = "backups", "team-a", "elsewhere"
 PASSWORD = "the-right-one"
-#: Keeps the reader's crontab away from the machine's.
+#: A fake `crontab` program, so that the reader never changes the machine's real crontab.
 _CRONTAB = """#!/bin/sh
 case $1 in
   -l) cat ~/crontab ;;
@@ -40,9 +40,9 @@ class ManualSite:
         self.target = f"s3://{BUCKET}/{PREFIX}?endpoint={minio.url}"
         self.administrator = Administrator(home, cluster, minio)
         self.unseal_keys = rekey(cluster, 3, 2)[:2]
-        #: No slot comes during the test.
+        #: The daily slot is about 12 hours away, so no scheduled backup starts during the test.
         self.schedule = f"0 {(datetime.now(UTC).hour + 12) % 24} * * *"
-        #: What stands here for the pages' examples, as a pattern and its replacement.
+        #: Maps a pattern for each example value on the pages to this site's value.
         self.examples = {
             r"https://s3\.example": minio.url,
             r", https://vault-[12]\.example:8200": "",  # the how-to pages are followed on one node
@@ -65,7 +65,10 @@ class ManualSite:
         debian.require("age", "age-keygen")
 
     def bare_variables(self):
-        """What cron and systemd give a job, and what keeps it from the machine's state, ports and cloud."""
+        """Return the minimal environment of a cron or systemd job.
+
+        Further variables keep the job away from the machine's state directory, ports and metadata service.
+        """
         return {
             "PATH": "/usr/bin:/bin",
             "HOME": str(self.home),
@@ -77,7 +80,7 @@ class ManualSite:
         }
 
     def variables(self):
-        """The environment of the reader's shell. It has no login yet, and reaches no cloud."""
+        """Return the environment of the reader's shell, which has no login yet and reaches no cloud."""
         return {
             **trust.OF_TESTS,
             **self.bare_variables(),
@@ -93,17 +96,17 @@ class ManualSite:
         }
 
     def fill_in(self, text):
-        """The text of a page, with this site's values for the examples."""
+        """Return the text of a page with the example values replaced by this site's."""
         for example, value in self.examples.items():
             text = re.sub(example, value, text)
         return text
 
     def read_document(self):
-        """The content of `clusters.yaml`."""
+        """Return the parsed `clusters.yaml`."""
         return yaml.safe_load(self.document.read_text())
 
     def write(self, name, content):
-        """Write a file below the folder, and return its path. Nobody else may read it."""
+        """Write a file with mode 0600 below the site's folder, and return its path."""
         file = (self.folder / name).resolve()
         file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         file.touch(mode=0o600)
@@ -111,7 +114,7 @@ class ManualSite:
         return file
 
     def backups(self, bucket=BUCKET, kind=""):
-        """The keys of a bucket's backups of one class, oldest first."""
+        """Return the keys of a bucket's backups of one class, oldest first."""
         receipt = re.compile(rf".*/{kind}[\d-]+T[\d-]+Z-\w{{8}}\.snap(\.age)?\.json")
         return [
             key.removesuffix(".json") for key in self.minio.root.keys_in(bucket) if receipt.fullmatch(key)

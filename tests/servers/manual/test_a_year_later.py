@@ -1,4 +1,4 @@
-"""A site of 0.6.0 goes through the changes of "Keep it working", and then loses its cluster and its host."""
+"""A site with a safe from 0.6.0 makes the changes in "Keep it working", then loses its cluster and host."""
 
 import re
 import shutil
@@ -26,21 +26,25 @@ LATER = "a-year-later"
 
 @pytest.fixture
 def programs():
-    """The real program."""
+    """Use the installed bao-backup instead of forked runs."""
     return forks.INSTALLED
 
 
 @pytest.fixture
 def server_binary():
-    """The version that the site begins with."""
+    """The older OpenBao version that the site starts with."""
     return program(OPENBAO_BEFORE).binary
 
 
-def test_backups_from_before_and_after_the_changes_are_recovered(reader, tmp_path):
-    """Each needs the identity and the unseal keys of its time."""
+def test_the_safe_restores_backups_from_before_and_after_a_move_and_key_rotation(reader, tmp_path):
+    """Each backup needs the identity and the unseal keys that were current when it was taken.
+
+    Between the two backups, the server is upgraded and gets a new address and CA, and the credentials, the
+    identity and the unseal keys are replaced. Then the cluster and the host are lost.
+    """
     site = reader.site
     walk(reader, production_steps())
-    # The page is the one file of a safe that 0.6.0 wrote otherwise.
+    # The README is the only file in a safe that 0.6.0 wrote differently.
     shutil.copy(SAFE_OF_0_6 / "README.md", site.safe)
     (before,), former_keys = site.backups(), site.unseal_keys
     reader.interrupt("serve")
@@ -76,7 +80,10 @@ def test_backups_from_before_and_after_the_changes_are_recovered(reader, tmp_pat
 
 
 def moved_server(reader, folder):
-    """A newer version gets the data, at another address and with another CA. The host follows the page."""
+    """Return a newer server with the old one's data, at another address and with another CA.
+
+    The host's document and CA file are updated as the page describes.
+    """
     site, old = reader.site, reader.site.cluster
     old.stop()
     new = Moved(
@@ -93,12 +100,12 @@ def moved_server(reader, folder):
 
 
 class Moved(RaftCluster):
-    """One node that has its data already."""
+    """A cluster of one node that already has its data."""
 
     keys = ()
 
     def start(self):
-        """Start and unseal it."""
+        """Start and unseal the node."""
         self.nodes[0].start()
         for key in self.keys:
             self.nodes[0].call_api("PUT", "sys/unseal", {"key": key})
@@ -106,7 +113,7 @@ class Moved(RaftCluster):
 
 
 def replace_credentials(reader):
-    """The store's user and the host's secret ID are replaced, and a tool purges the role for restores."""
+    """Replace the store's user and the host's secret ID, and delete the restore role as a tool might."""
     site = reader.site
     site.minio.remove_user("store")
     del site.administrator.users["store"]
@@ -123,14 +130,14 @@ def replace_credentials(reader):
 
 
 def replace_the_identity(site):
-    """The new key comes first."""
+    """Put a new identity before the old one in the safe, and make it the document's recipient."""
     new, file = key_pair(site.home / "new-identity", "age"), site.safe / "identity.txt"
     file.write_text(new.identity.read_text() + file.read_text())
     site.document.write_text(re.sub(r"age1\w+", new.recipient, site.document.read_text(), count=1))
 
 
 def rekey(reader):
-    """The key holders get new keys."""
+    """Replace the unseal keys, and have the reader type the new ones."""
     site = reader.site
     begun = site.cluster.call_api("PUT", "sys/rekey/init", {"secret_shares": 3, "secret_threshold": 2})
     for key in site.unseal_keys:
@@ -140,5 +147,5 @@ def rekey(reader):
 
 
 def type_keys(reader, keys):
-    """From now on, the reader answers with these."""
+    """Have the reader answer the prompts for unseal keys with these keys from now on."""
     reader.answers |= {f"Unseal key {number} of": key for number, key in enumerate(keys, 1)}

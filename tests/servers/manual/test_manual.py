@@ -1,4 +1,4 @@
-"""Whoever follows the manual gets no warning, no refusal and no dead hint."""
+"""A reader who follows the manual meets no unexpected warning, no failing command and no broken hint."""
 
 import json
 
@@ -15,8 +15,11 @@ pytestmark = pytest.mark.servers
 
 
 @pytest.mark.timeout(1800)  # some 20 restores and drills, on a machine that may be busy
-def test_the_manual_is_quiet(reader, leak_checker):
-    """Every step succeeds and prints what its page shows, and the site ends healthy and still protected."""
+def test_the_manuals_steps_succeed_without_unexpected_warnings_or_notifications(reader, leak_checker):
+    """Each pasted step prints what its page shows, and the site is healthy at the end.
+
+    The newest backup is then good, encrypted and in both targets, and the keys for backups cannot delete it.
+    """
     site = reader.site
     for key in site.unseal_keys:
         leak_checker.secret("an unseal key", key)
@@ -39,8 +42,12 @@ def test_the_manual_is_quiet(reader, leak_checker):
 
 
 @pytest.mark.timeout(900)
-def test_production_recovers_and_keeps_every_wanted_backup(reader):
-    """The main job. For a while the newest backup is of a dead cluster, and all advice is pasted."""
+def test_production_restores_a_lost_cluster_and_prune_keeps_its_good_backups(reader):
+    """This is the product's main job.
+
+    After the loss, somebody backs up an empty replacement cluster, so for a while the newest backup is of the
+    wrong cluster. The reader restores the last real backup and pastes every suggested command.
+    """
     site = reader.site
     walk(reader, production_steps())
     reader.interrupt("serve")
@@ -52,7 +59,7 @@ def test_production_recovers_and_keeps_every_wanted_backup(reader):
     disaster.await_scheduled_backup(reader)
     reader.interrupt("serve")
     assert not reader.faults, "\n".join(reader.faults)
-    wanted = site.backups()  # fewer than `minKeep`, even with the one to come
+    wanted = site.backups()  # fewer than `minKeep`, even with the next backup
     assert (len(wanted), site.backups(SECOND_BUCKET)) == (3, wanted)
 
     reader.go_to("the disaster")
@@ -72,7 +79,8 @@ def test_production_recovers_and_keeps_every_wanted_backup(reader):
     for bucket in (BUCKET, SECOND_BUCKET):
         assert set(wanted) <= set(site.backups(bucket))
     assert {"pin", "discard"} <= {command.split()[1] for command in reader.followed}
-    # A disaster brings warnings, but no command may fail, and the site must end well.
+    # Warnings are expected during a disaster, but no command may fail, and the site must be healthy
+    # afterwards.
     assert [fault for fault in reader.faults if "failed with" in fault] == []
     reader.faults.clear()
     for command in ("verify --all", "health --config clusters.yaml"):
@@ -81,7 +89,7 @@ def test_production_recovers_and_keeps_every_wanted_backup(reader):
 
 
 def look_at_the_end(reader):
-    """Have the manager make a backup, and look as monitoring and an auditor do. Returns the report."""
+    """Trigger a backup, run the checks of monitoring and of an auditor, and return the report."""
     reader.go_to("after the last page")
     reader.run("unset BAO_BACKUP_IDENTITY AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY")
     with reader.site.awaiting_a_copy():

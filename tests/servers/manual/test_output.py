@@ -1,4 +1,4 @@
-"""The walk through the manual sees each kind of alarm, and each printed command."""
+"""The helpers for following the manual detect each kind of alarm, and each command that output suggests."""
 
 import pytest
 from tests.servers.manual.output import alarms, commands_in
@@ -15,8 +15,8 @@ from tests.servers.manual.output import alarms, commands_in
         "2026-11-22T02:00:00.000Z WARNING default/vault BackupFailed",
     ],
 )
-def test_an_alarm_counts_unless_the_page_shows_it(line):
-    """Whatever else the page shows."""
+def test_a_warning_or_error_line_is_an_alarm_unless_the_page_shows_that_line(line):
+    """A "..." wildcard among the page's other lines does not excuse the line."""
     printed = f"16 passed, 0 failed\n{line}\n"
     assert alarms(printed, shown="16 passed, ...\n...") == [line]
     assert alarms(printed, shown=line) == []
@@ -38,6 +38,6 @@ def test_an_alarm_counts_unless_the_page_shows_it(line):
         ("written by  bao-backup 0.4.0\n# runs or bao-backup prune must apply retention", []),
     ],
 )
-def test_printed_commands_are_found(printed, commands):
-    """Each ends where the sentence goes on."""
+def test_suggested_commands_are_extracted_from_output_without_the_prose_around_them(printed, commands):
+    """Commands with a placeholder, comments in scripts, and mere mentions of the name are skipped."""
     assert commands_in(printed) == [f"bao-backup {command}" for command in commands]

@@ -1,4 +1,4 @@
-"""A production site on three nodes: from its six commands to the loss of cluster and host, and back."""
+"""A production site on three nodes: set-up in six commands, loss of the cluster and host, and recovery."""
 
 import re
 
@@ -19,12 +19,11 @@ from tests.servers.manual.walk import walk
 
 @pytest.fixture
 def programs():
-    """The real program."""
+    """Use the installed bao-backup instead of forked runs."""
     return forks.INSTALLED
 
 
-def test_production_takes_six_commands():
-    """None hides a second one."""
+def test_the_production_page_has_six_commands_and_none_chains_another():
     commands = [step.text for step in production_steps()]
     assert len(commands) == 6
     assert [command for command in commands if re.search(r"[;&|\n]", command)] == []
@@ -33,8 +32,12 @@ def test_production_takes_six_commands():
 @pytest.mark.servers
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("node_count", [3])
-def test_the_safe_recovers_cluster_and_host(reader, leak_checker):
-    """The safe serves the new host as it served the first."""
+def test_the_safes_instructions_recover_a_lost_three_node_cluster_and_its_host(reader, leak_checker):
+    """After the recovery, every other section of the safe's README also works on the new host.
+
+    These sections test the safe, roll back, restore a single secret and revoke the generated root token.
+    Finally the host is replaced once more, by the manual, and a prune keeps the restored backup.
+    """
     site = reader.site
     walk(reader, production_steps())
     for key in (*site.unseal_keys, (site.safe / "identity.txt").read_text().split()[-1]):
@@ -72,7 +75,7 @@ def test_the_safe_recovers_cluster_and_host(reader, leak_checker):
     replace_the_host_by_the_manual(reader)
     assert set(wanted) <= set(site.backups())
 
-    # With `minKeep` newer backups, only its pin keeps the restored one.
+    # Once there are `minKeep` newer backups, only its pin protects the restored backup.
     for _ in range(4):
         reader.back_up()
     paste_command(reader, f"bao-backup prune --config {site.document}")
@@ -84,12 +87,12 @@ def test_the_safe_recovers_cluster_and_host(reader, leak_checker):
 
 
 def section(page, heading):
-    """The steps below a heading."""
+    """Return the steps under a heading of the page."""
     return [step for step in steps_of(page) if step.heading == heading]
 
 
 def compare_the_example(site):
-    """The page shows the written document, with its comments and all three nodes."""
+    """Assert that the page's example equals the document that `init` wrote, including its comments."""
     (example,) = section(PRODUCTION, "The document")
     written = re.sub(r"age1\w+", "age1...", (site.safe / "clusters.yaml").read_text())
     written = written.replace(site.minio.url, "https://s3.example")
@@ -99,7 +102,7 @@ def compare_the_example(site):
 
 
 def change_the_leader(cluster):
-    """Move the lead away from the one node that `init` was given."""
+    """Make the node that `init` was given step down, until another node is the leader."""
 
     def another_leads():
         if cluster.leader() is not cluster.nodes[0]:
@@ -111,7 +114,7 @@ def change_the_leader(cluster):
 
 
 def use_cron(reader):
-    """Install the crontab, and run its jobs. They print nothing, or cron would send mail."""
+    """Install the crontab and run its jobs. They must print nothing, or cron would send mail."""
     site = reader.site
     walk(reader, section(PRODUCTION, "Cron instead of the service"))
     crontab = (site.home / "crontab").read_text()
@@ -122,12 +125,16 @@ def use_cron(reader):
 
 
 def is_valid(site, token):
-    """Whether the cluster knows the token."""
+    """Whether the cluster accepts the token."""
     return site.cluster.leader().request("GET", "auth/token/lookup-self", token=token).status == 200
 
 
 def revoke_the_root_token(reader, page):
-    """An application got its token from that one. Meanwhile, somebody else has logged in."""
+    """Paste "Afterwards", and assert that it revokes the generated root token but not the other two tokens.
+
+    One is an application's token, created with the generated token. The other is a different login that has
+    replaced the generated token in the shell.
+    """
     site = reader.site
     reader.run('(umask 077; printf %s "$BAO_TOKEN" > ~/made)')
     made = (site.home / "made").read_text()
@@ -140,7 +147,7 @@ def revoke_the_root_token(reader, page):
 
 
 def undo_a_mistake(reader, page, heading):
-    """Overwrite a secret, and bring it back by this section, in a new shell. Returns the output."""
+    """Overwrite a secret, and restore it with this section in a new shell. Return the output."""
     site = reader.site
     site.set_password("db", MISTAKE)
     reader.open_new_shell(site.safe)
@@ -151,7 +158,7 @@ def undo_a_mistake(reader, page, heading):
 
 
 def restart_the_standbys(site):
-    """As a roll-back demands."""
+    """Restart and unseal each standby, which is required after a roll-back."""
     for node in site.cluster.standbys():
         site.cluster.kill(node)
         node.start()
@@ -162,7 +169,7 @@ def restart_the_standbys(site):
 
 
 def replace_the_host_by_the_manual(reader):
-    """This time the cluster has survived."""
+    """Lose the host while the cluster survives, and follow "A lost host" in the manual."""
     site = reader.site
     disaster.lose_the_host(reader)
     reader.export(BAO_ADDR=site.cluster.addresses[0], BAO_TOKEN=site.cluster.root_token)

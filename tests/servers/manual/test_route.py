@@ -1,4 +1,4 @@
-"""No page and no block escapes the walk through the manual, and nothing in its lists is out of date."""
+"""The route through the manual covers every how-to page and block, and its lists have no stale entries."""
 
 import pytest
 from tests.servers.manual.actions import ACTIONS
@@ -11,37 +11,37 @@ PASTED = [step for step in ON_ROUTE if not is_left_out(step)]
 
 
 @pytest.mark.parametrize("page", how_to_pages())
-def test_a_page_is_followed_or_has_a_reason(page):
-    """A new page goes into `ORDER` or `LEFT_OUT`."""
+def test_each_how_to_page_is_either_on_the_route_or_left_out_with_a_reason(page):
+    """Add a new page to either `ORDER` or `LEFT_OUT`."""
     assert (page in ORDER) != (page in LEFT_OUT)
 
 
-def test_a_block_is_pasted_or_has_a_reason():
-    """A block in a new language needs an action, or a line in `LEFT_OUT`."""
+def test_every_pasted_block_is_in_a_language_that_has_an_action():
+    """A block in a new language needs an entry in `ACTIONS` or in `LEFT_OUT`."""
     assert [str(step) for step in PASTED if step.language not in ACTIONS] == []
 
 
 @pytest.mark.parametrize("words", [entry for entry in ORDER if isinstance(entry, tuple)], ids=str)
-def test_a_part_is_on_its_page(words):
-    """A heading that was renamed or moved would leave the route without a word."""
+def test_each_page_section_named_in_the_route_matches_a_pasted_step(words):
+    """Otherwise a renamed or moved heading would silently drop out of the route."""
     assert any(step.matches(words) for step in PASTED)
 
 
 @pytest.mark.parametrize("words", LEFT_OUT, ids=str)
-def test_what_is_left_out_exists(words):
-    """Its reason goes when the block goes."""
+def test_each_left_out_entry_matches_an_existing_page_or_step(words):
+    """When a block is removed from the manual, remove its entry in `LEFT_OUT` too."""
     steps = [*ON_ROUTE, *(step for page in how_to_pages() for step in steps_of(page))]
     assert words in how_to_pages() or any(step.matches(words) for step in steps)
 
 
 @pytest.mark.parametrize("cue", CUES, ids=lambda cue: cue.around.__name__)
-def test_a_cue_has_its_step(cue):
-    """Otherwise its accident would not happen, and its assertions would not run."""
+def test_each_cue_matches_a_step_that_is_pasted(cue):
+    """A cue prepares the situation for a step. Without a match, its set-up and assertions would never run."""
     assert any(step.matches(cue.words) for step in PASTED)
 
 
-def test_a_page_is_taken_apart():
-    """Each command is a step, however its block is written."""
+def test_markdown_blocks_are_split_into_steps_with_language_and_shown_output():
+    """Each shell command is one step, whatever the style of its block. Python blocks are joined into one."""
     page = (
         "# A\n```console\n$ a \\\n  b\nsaid\n$ c\n```\n"
         "```sh\ncat <<END\nd\nEND\ne |\n  e\n```\n```text\nshown\n```\n"

@@ -1,4 +1,4 @@
-"""Two clusters back up from one host into one bucket, beside somebody else's job, folder and token."""
+"""Two clusters back up from one host into one bucket, next to somebody else's cron job, data and token."""
 
 import re
 
@@ -15,7 +15,7 @@ from tests.servers.manual.walk import walk
 
 pytestmark = pytest.mark.servers
 
-#: The prefix of each cluster's users in the store, by its name.
+#: The name prefix of each cluster's store users, by cluster name.
 USERS = {"vault": "store", "staging": "staging"}
 THEIR_OBJECT = "database/monday.sql"
 
@@ -28,8 +28,12 @@ def staging(tmp_path, server_binary, authority):
         yield cluster
 
 
-def test_two_clusters_and_their_neighbours(reader, staging):
-    """The first has the service, and the second has cron."""
+def test_two_clusters_on_one_host_back_up_and_roll_back_without_harming_others(reader, staging):
+    """The first cluster uses the systemd service and the second uses cron, with the same bucket.
+
+    Each cluster's store keys are denied access to the other's backups. Somebody else's crontab lines, object
+    and token survive.
+    """
     site = reader.site
     their_crontab = f"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:{site.home}/bin\n"
     their_crontab += "0 1 * * * bao version\n"
@@ -63,7 +67,7 @@ def test_two_clusters_and_their_neighbours(reader, staging):
 
 
 def set_up_staging(reader, staging, pings):
-    """Follow the page's section. Its command for cron may be repeated."""
+    """Follow the page's section on a second cluster. Its cron command runs twice, which must be harmless."""
     site = reader.site
     reader.export(BAO_ADDR=staging.addresses[0], BAO_TOKEN=staging.root_token)
     maker, pruner = map(site.administrator.keys_of, ("staging", "staging-prune"))
@@ -84,7 +88,7 @@ def set_up_staging(reader, staging, pings):
 
 
 def check_keys_stay_apart(site):
-    """Each user reads its own cluster's backups, and can do nothing with any other object."""
+    """Assert that each store user can read its own cluster's newest backup, but not touch others' objects."""
     newest = {name: max(key for key in site.backups() if f"/{name}/" in key) for name in USERS}
     for name, user in USERS.items():
         (other,) = (key for key in newest.values() if key != newest[name])
@@ -97,7 +101,7 @@ def check_keys_stay_apart(site):
 
 
 def roll_back(reader, name, safe):
-    """Follow a safe's page to its end, as an administrator who is logged in."""
+    """Roll back by the safe's page, including "Afterwards", as an administrator who is already logged in."""
     site = reader.site
     keys = site.administrator.keys_of(USERS[name])
     reader.answers |= {

@@ -1,4 +1,4 @@
-"""Takes a reader through steps, with their cues."""
+"""Takes a reader through a list of steps, and runs the cues that belong to them."""
 
 from contextlib import ExitStack
 from itertools import groupby
@@ -9,7 +9,7 @@ from tests.servers.manual.cues import CUES
 
 
 def walk(reader, steps):
-    """Do the steps in order. The reader notes what a block did not print, and each notification."""
+    """Run the steps in order. Notifications, and output that a page shows but a block lacks, are faults."""
     waiting = list(CUES)
     for _, block in groupby(steps, lambda step: (step.page, step.line)):
         printed = ""

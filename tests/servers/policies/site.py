@@ -1,4 +1,4 @@
-"""What `bao-backup policy server` prints, pasted into a shell before a real server."""
+"""Runs the script that `bao-backup policy server` prints in a shell, against a real server."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Printed:
         self.site.describe(CLUSTER, self.openbao, self.place.target(self.site), auth=auth)
 
     def script(self, *options: str) -> str:
-        """What a person pastes."""
+        """Return the script that `policy server` prints with these options."""
         ended = self.site.run("policy", CLUSTER, "server", *options)
         assert ended.code == 0, ended.err
         return ended.out
@@ -40,22 +40,22 @@ class Printed:
         return paste(self.openbao, script, folder, **options)
 
     def give(self, folder: Path, *names: str) -> None:
-        """Make the files that the script wrote the run's Secret; nobody else may read them."""
+        """Assert that the files which the script wrote are private, and copy them into the run's Secret."""
         assert all((folder / name).stat().st_mode & 0o077 == 0 for name in names)
         self.site.secret("login", **{name: (folder / name).read_text().strip() for name in names})
 
     def back_up(self) -> Ended:
-        """A run."""
+        """Run one backup, and return its outcome."""
         return self.site.begin_job(self.site.job(CLUSTER)).wait()
 
 
 def by_secret(method: str, mount: str) -> dict[str, Any]:
-    """A login with the content of a Secret."""
+    """Return the `auth` settings for a login whose credentials are in a Secret."""
     return {"method": method, "mountPath": mount, "secretRef": {"name": "login"}}
 
 
 def tokens(cluster: RaftCluster) -> set[str]:
-    """The accessors of the server's tokens."""
+    """Return the accessors of the server's tokens."""
     return set(cluster.call_api("LIST", "auth/token/accessors")["data"]["keys"])
 
 

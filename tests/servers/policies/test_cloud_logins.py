@@ -1,4 +1,4 @@
-"""Logins by the identity of a cloud, with a real Vault and a token service that checks signatures."""
+"""Logins with a cloud identity, against a real Vault and a mock token service that checks signatures."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from tests.servers.program import Site
 pytestmark = pytest.mark.servers
 
 USER = "arn:aws:iam::123456789012:user/backup"
-#: Names the service that a request is for; until `reset-auth`, nobody checks the signature.
+#: This header only tells moto which service a request is for. Signatures are not checked until `reset-auth`.
 UNSIGNED = (
     "AWS4-HMAC-SHA256 Credential=x/20260101/us-east-1/iam/aws4_request, SignedHeaders=host, Signature=0"
 )
@@ -36,13 +36,13 @@ UNSIGNED = (
 
 @dataclass
 class Clouds:
-    """What Google and Microsoft tell a server about the tokens of their identities."""
+    """A mock of the Google and Microsoft endpoints that a server calls to validate identity tokens."""
 
     issuer: TokenIssuer
     authority: Authority
 
     def answer(self, incoming: HttpRequest) -> HttpResponse:
-        """The answer of the host that the server means."""
+        """Return the response for the requested host and path."""
         host = incoming.headers["host"].partition(":")[0]
         answers: dict[tuple[str, str], object] = {
             ("www.googleapis.com", "/oauth2/v1/certs"): {KEY_ID: self.issuer.certificate},
@@ -70,13 +70,13 @@ class Clouds:
 
 @pytest.fixture(scope="module")
 def clouds(authority: Authority) -> Clouds:
-    """Their tokens are signed with one key."""
+    """The mock clouds, whose tokens are all signed with one key."""
     return Clouds(TokenIssuer(), authority)
 
 
 @pytest.fixture(scope="module")
 def vault(tmp_path_factory: pytest.TempPathFactory, clouds: Clouds) -> Iterator[RaftCluster]:
-    """A release of Vault, which has the login methods of clouds, and reaches the clouds through a proxy."""
+    """A Vault release, which includes the cloud auth methods and reaches the mock clouds through a proxy."""
     program = build.binary("vault")
     hosts = ("*.googleapis.com", "login.microsoftonline.com")
     with ExitStack() as stack:
@@ -95,13 +95,13 @@ def vault(tmp_path_factory: pytest.TempPathFactory, clouds: Clouds) -> Iterator[
 
 @pytest.fixture
 def aws(tmp_path: Path) -> Iterator[S3Server]:
-    """AWS's services for identities."""
+    """A moto server that stands in for AWS IAM and STS."""
     with S3Server("moto", tmp_path / "aws", build.binary("moto")) as server:
         yield server
 
 
 def create_user(aws: S3Server) -> dict[str, str]:
-    """Create the user, and return the variables with its keys. From now on signatures are checked."""
+    """Create the IAM user, turn on signature checks, and return the variables with the user's keys."""
 
     def call_iam(action: str) -> str:
         form = {"Authorization": UNSIGNED, "Content-Type": "application/x-www-form-urlencoded"}
@@ -116,15 +116,14 @@ def create_user(aws: S3Server) -> dict[str, str]:
     return {name: match[1] for name, match in found.items() if match}
 
 
-def test_the_identity_of_aws(
+def test_the_printed_aws_role_allows_a_backup_but_not_wrong_keys_or_audience(
     vault: RaftCluster, aws: S3Server, site: Site, in_folder: FolderPlace, tmp_path: Path
 ) -> None:
-    """The printed role accepts it. Wrong keys and a request for another server are refused."""
     printed = Printed(site, in_folder, vault, "aws")
     printed.describe({"method": "aws", "role": "backup", "audience": "bao.example"})
     script = printed.script()
     assert "<ROLE_ARN>" in script
-    # The lookup of unique ids needs credentials of the server's own.
+    # To resolve unique IDs, the server would need AWS credentials of its own.
     script = script.replace("<ROLE_ARN>", USER).replace(
         " auth_type=iam", " auth_type=iam resolve_aws_unique_ids=false"
     )
@@ -146,10 +145,9 @@ def test_the_identity_of_aws(
     assert 'expected "another.example"' in ended.err
 
 
-def test_a_service_account_of_google_cloud(
+def test_the_printed_gcp_role_accepts_its_service_account_and_refuses_another(
     vault: RaftCluster, clouds: Clouds, site: Site, in_folder: FolderPlace, tmp_path: Path
 ) -> None:
-    """The printed role accepts the identity of a pod, and no other."""
     printed = Printed(site, in_folder, vault, "gcp")
     printed.describe({"method": "gcp", "role": "backup"})
     script = printed.script()
@@ -163,10 +161,9 @@ def test_a_service_account_of_google_cloud(
     assert "which service account or instance the role is bound to" in ended.err
 
 
-def test_a_managed_identity_of_azure(
+def test_the_printed_azure_role_accepts_its_managed_identity_and_refuses_another(
     vault: RaftCluster, clouds: Clouds, site: Site, in_folder: FolderPlace, tmp_path: Path
 ) -> None:
-    """The printed role accepts its object id, and no other."""
     printed = Printed(site, in_folder, vault, "azure")
     printed.describe({"method": "azure", "role": "backup", "audience": "api://bao"})
     script = printed.script()
@@ -192,8 +189,10 @@ def test_a_managed_identity_of_azure(
         ({"method": "azure", "role": "r", "audience": "ours"}, "config", "resource"),
     ],
 )
-def test_an_enabled_method_gets_its_configuration(vault, site, in_folder, tmp_path, auth, endpoint, field):
-    """Only once. Without one, ldap reports its defaults."""
+def test_the_script_configures_an_unconfigured_auth_method_but_does_not_overwrite(
+    vault, site, in_folder, tmp_path, auth, endpoint, field
+):
+    """A second script with other values only warns. An unconfigured ldap method reports its defaults."""
     printed = Printed(site, in_folder, vault, f"bare-{auth['method']}")
     vault.call_api("POST", f"sys/auth/{printed.mount}", {"type": auth["method"]})
     printed.describe(auth | {"mountPath": printed.mount})

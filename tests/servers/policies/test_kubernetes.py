@@ -1,4 +1,4 @@
-"""The printed role commands for tokens of ServiceAccounts, with a real API server and a real Vault."""
+"""The printed role commands for ServiceAccount tokens, against a real API server and a real Vault."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def trusting_openbao(
 
 
 @pytest.mark.parametrize("method", ["jwt", "kubernetes"])
-def test_the_commands_for_tokens_of_accounts(
+def test_the_printed_role_allows_a_backup_but_not_a_wrong_account_or_audience(
     plane_of_file: ControlPlane,
     trusting_openbao: RaftCluster,
     site: Site,
@@ -39,23 +39,27 @@ def test_the_commands_for_tokens_of_accounts(
     tmp_path: Path,
     method: str,
 ) -> None:
-    """The run's ServiceAccount logs in and backs up; another, and another audience, are refused."""
+    """The tokens are ServiceAccount tokens from a real Kubernetes API server.
+
+    With the kubernetes method, a reviewer token that may not review tokens gets a hint at
+    `system:auth-delegator`.
+    """
     mount = f"printed-{method}"
     printed = Printed(site, in_folder, trusting_openbao, mount)
     file = site.secrets / "pod" / "token"
     printed.describe({"method": method, "mountPath": mount, "role": "least", "file": str(file)})
-    # With Vault the plugin has to be there, which is no business of the script's.
+    # With Vault, the auth plugin must already be registered, which is not the script's job.
     account_logins.review_tokens(trusting_openbao, [], plane_of_file, account="nobody")
     options = ("--issuer", plane_of_file.issuer, "--issuer-ca", str(plane_of_file.ca_file))
     script = printed.script(*options)
     if method == "kubernetes":
-        # That line is for a server in a pod, which knows its CA and has a token of its own.
+        # Skip the config line: it is meant for a server in a pod, which knows the CA and has its own token.
         write = f"bao write auth/{mount}/config "
         assert script.count(write) == 1
         script = script.replace(write, ": ")
     printed.paste(script, tmp_path / "pasted")
     if method == "kubernetes":
-        # A server elsewhere is told where the API server is, and how to ask it.
+        # A server outside Kubernetes needs the API server's address and a token for its reviews.
         account_logins.review_tokens(trusting_openbao, [], plane_of_file, account="nobody", mount=mount)
     assert ("warning:" in printed.paste(printed.script(*options), tmp_path / "again")) == (method != "jwt")
     plane_of_file.create_service_account(ACCOUNT)

@@ -1,4 +1,4 @@
-"""A lifecycle rule that an administrator adds after the set-up, with the printed permissions on MinIO."""
+"""Warnings about lifecycle rules that are added after the set-up, on MinIO with the printed permissions."""
 
 import json
 import subprocess
@@ -51,12 +51,16 @@ class Bucket:
 
 @pytest.fixture
 def aging(site, in_bucket, openbao):
-    """A bucket without rules."""
+    """A bucket that has no lifecycle rules yet."""
     return Bucket(site, in_bucket, openbao)
 
 
-def test_a_scrub_warns_only_of_a_conflict_that_it_can_read(aging):
-    """How long `maxCount` keeps a backup depends on the schedule."""
+def test_a_scrub_warns_of_a_readable_lifecycle_rule_that_undercuts_the_retention(aging):
+    """How long `maxCount` keeps a backup depends on the schedule.
+
+    There is no warning for rules that miss the backups or expire them late enough, without a retention, or
+    without the permission to read the rules.
+    """
     aging.describe(retention=YEAR, prune=PRUNE, schedule="@daily")
     aging.grant()
     aging.add_rule("--noncurrent-expire-days", "30", "--expire-delete-marker")
@@ -80,8 +84,8 @@ def test_a_scrub_warns_only_of_a_conflict_that_it_can_read(aging):
     assert aging.scrub_warnings() == []
 
 
-def test_a_secondary_target_is_judged_by_its_own_retention(aging, in_folder):
-    """Without one, a rule may be what is meant to delete its backups."""
+def test_a_secondary_targets_lifecycle_rule_warns_only_if_it_has_its_own_retention(aging, in_folder):
+    """If the target has no retention of its own, the rule may be the intended way to delete its backups."""
     primary = in_folder.target(aging.site)
     far = {"name": "far", "target": aging.target}
     aging.describe(primary, retention=YEAR, secondaryTargets=[far])
@@ -93,8 +97,8 @@ def test_a_secondary_target_is_judged_by_its_own_retention(aging, in_folder):
     assert warning.startswith("the target far: ")
 
 
-def test_serve_tells_of_it_although_only_prunes_apply_the_retention(aging, site):
-    """The runs that learn of the retention delete nothing, even if their keys may."""
+def test_serve_notifies_of_a_lifecycle_conflict_when_prunes_have_their_own_schedule(aging, site):
+    """The other runs get the retention only for this check, and delete no backup even if their keys may."""
     aging.describe()
     aging.grant()
     assert [site.backup(NAME).code for _ in range(2)] == [0, 0]

@@ -1,4 +1,4 @@
-"""Two clusters of one name on one MinIO, with its real client, from the state that 0.6.0 leaves."""
+"""Two clusters with the same name on one MinIO, set up with the real `mc`, starting from 0.6.0's policies."""
 
 import os
 import subprocess
@@ -15,13 +15,13 @@ from bao_backup.core.policies.registry import store_bundle
 
 pytestmark = pytest.mark.servers
 
-#: The user of each site, and its folder in the bucket. MinIO escapes an ampersand.
+#: Each site's user, and its folder in the bucket. One has an ampersand, because MinIO escapes it.
 SITES = {"production": "bao/openbao/prod", "staging": "r&d/openbao/prod"}
 APART = {user: {user} for user in SITES}
 
 
 class Store:
-    """Each site has a user, without permissions at first."""
+    """A MinIO with one user for each site. The users have no permissions at first."""
 
     def __init__(self, minio, folder):
         self.minio, self._folder = minio, folder
@@ -44,7 +44,7 @@ class Store:
         return done.stderr
 
     def grant(self, user, case="minio-keys", **changes):
-        """Run today's script of a site."""
+        """Run the current script for a site, and return its warnings."""
         return self.run(to_script((store_bundle(replace(CASES[case], prefix=SITES[user], **changes)),)), user)
 
     def grant_as_before(self, user, case="minio-keys"):
@@ -53,26 +53,29 @@ class Store:
         self.run(script.replace(SITES["production"], SITES[user]), user)
 
     def may(self, method):
-        """The sites in whose folders each user may do this."""
+        """Return, for each user, the sites in whose folders a request with this method succeeds."""
         return {
             user: {site for site in SITES if s3.request(method, f"/backups/{SITES[site]}/a").status < 300}
             for user, s3 in self.users.items()
         }
 
     def policy(self, name):
-        """The text of a policy."""
+        """Return the text of a policy."""
         return self.minio.root.request("GET", f"{ADMIN}/info-canned-policy", {"name": name}).body.decode()
 
 
 @pytest.fixture
 def store(tmp_path):
-    """A MinIO of its own, since policies belong to the whole server."""
+    """A separate MinIO for each test, since policies are global to the server."""
     with Minio(tmp_path / "minio", build.binary("minio")) as minio:
         yield Store(minio, tmp_path)
 
 
-def test_a_new_site_leaves_an_earlier_one_alone(store):
-    """The earlier one's own script then ends its former policy, and with it the permission to delete."""
+def test_a_same_named_sites_script_keeps_the_policy_that_0_6_gave_the_first_site(store):
+    """The first site's own current script then replaces that policy.
+
+    With a separate Secret for prunes, that removes the first site's permission to delete.
+    """
     store.grant_as_before("production")
     assert (store.grant("staging"), store.may("DELETE")) == ("", APART)
     for _ in range(2):
@@ -82,8 +85,11 @@ def test_a_new_site_leaves_an_earlier_one_alone(store):
 
 
 @pytest.mark.parametrize("order", [("production", "staging"), ("staging", "production")])
-def test_crossed_sites_come_apart(store, order):
-    """Only the site that lost its policy gets a warning."""
+def test_rerunning_the_scripts_separates_two_sites_that_shared_a_0_6_policy(store, order):
+    """Only the site whose policy was overwritten gets a warning.
+
+    The warning has a command that removes that site's access to the other's folder.
+    """
     for user in SITES:
         store.grant_as_before(user)
     assert store.may("PUT") == {user: {"staging"} for user in SITES}
@@ -95,8 +101,8 @@ def test_crossed_sites_come_apart(store, order):
     assert store.grant("production") == ""
 
 
-def test_an_openid_role_keeps_the_name_in_its_configuration(store):
-    """A second site does not take that policy, and is told the name of its own."""
+def test_an_openid_role_keeps_its_0_6_policy_name_and_a_second_site_gets_another(store):
+    """MinIO's configuration refers to the policy by name. The second site's script prints its own name."""
     name = CASES["minio-role"].label
     store.grant_as_before("production", "minio-role")
     assert store.grant("production", "minio-role", has_prune_secret=True) == ""
@@ -107,8 +113,8 @@ def test_an_openid_role_keeps_the_name_in_its_configuration(store):
     assert SITES["production"] in store.policy(name)
 
 
-def test_lifecycle_rules_and_settings_of_others_stay(store):
-    """Also a rule on the cluster's own folder, such as the one that the manual recommends."""
+def test_the_lifecycle_script_leaves_existing_rules_and_api_settings_unchanged(store):
+    """This includes a rule on the cluster's own folder, such as the one that the manual recommends."""
     script = to_script((lifecycle_bundle(CASES["minio-role"]),))
     show = "mc ilm rule export store/backups >&2; mc admin config get store api >&2"
     store.run("mc admin config set store api stale_uploads_expiry=168h")

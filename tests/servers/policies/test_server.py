@@ -1,4 +1,4 @@
-"""The printed policy and role commands, with a real OpenBao: complete, and nothing unnecessary."""
+"""The printed policy and role commands are sufficient and minimal, on a real OpenBao."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ Rules = dict[str, tuple[str, ...]]
 
 @pytest.fixture
 def printed(openbao: RaftCluster, site: Site, in_folder: FolderPlace) -> Printed:
-    """Not yet described."""
+    """A site with its own auth mount, and no document yet."""
     return Printed(site, in_folder, openbao, f"least-{next(_number)}")
 
 
@@ -60,14 +60,14 @@ def printed(openbao: RaftCluster, site: Site, in_folder: FolderPlace) -> Printed
     ],
 )
 @pytest.mark.parametrize("shell", SHELLS)
-def test_the_commands_make_a_login_that_backs_up(
+def test_the_printed_script_creates_a_login_that_backs_up_without_warnings(
     printed: Printed, tmp_path: Path, method: str, files: tuple[str, ...], shell: str
 ) -> None:
-    """Pasted unchanged; the run has no warning, and its token only has the printed policy."""
+    """The script is pasted unchanged into each shell, and the backup leaves no token behind."""
     printed.describe(by_secret(method, printed.mount if method != "token" else ""))
     script = printed.script()
     printed.paste(script, tmp_path / "pasted", shell=shell)
-    # Neither a second run, nor one in which every command fails, harms the first login.
+    # Neither a second run nor a run in which every command fails may harm the first login.
     printed.paste(script, tmp_path / "again", shell=shell)
     printed.paste(f"set +e\n{script}", tmp_path / "pasted", token="expired", fails=True)
     printed.give(tmp_path / "pasted", *files)
@@ -77,8 +77,8 @@ def test_the_commands_make_a_login_that_backs_up(
     assert tokens(printed.openbao) == before
 
 
-def test_a_failed_read_of_the_auth_method_is_shown(printed, tmp_path):
-    """The script then tries to enable the method, and that error alone would mislead."""
+def test_the_script_shows_permission_denied_if_it_may_not_read_the_auth_method(printed, tmp_path):
+    """The script then tries to enable the method, and the error from that step alone would mislead."""
     printed.describe(by_secret("approle", printed.mount))
     printed.paste(printed.script(), tmp_path)
     printed.openbao.policy("writer", 'path "*" { capabilities = ["create", "update", "sudo"] }')
@@ -88,8 +88,9 @@ def test_a_failed_read_of_the_auth_method_is_shown(printed, tmp_path):
     assert "permission denied" in printed.paste(printed.script(), tmp_path, token=token, fails=True)
 
 
-def test_each_backup_renews_the_printed_token(printed: Printed, tmp_path: Path) -> None:
-    """It has a period, and no end."""
+def test_the_printed_token_is_periodic_without_max_ttl_and_a_backup_renews_it(
+    printed: Printed, tmp_path: Path
+) -> None:
     printed.describe(by_secret("token", ""))
     printed.paste(printed.script(), tmp_path / "pasted")
     printed.give(tmp_path / "pasted", "token")
@@ -100,12 +101,14 @@ def test_each_backup_renews_the_printed_token(printed: Printed, tmp_path: Path) 
     assert found["last_renewal_time"] >= found["creation_time"]
 
 
-def test_the_whole_script_runs_to_its_end_twice(printed: Printed, tmp_path: Path) -> None:
-    """The store's part needs no service's user, and the second run finds the auth method enabled."""
+def test_the_full_policy_script_can_run_twice_and_its_second_login_backs_up(
+    printed: Printed, tmp_path: Path
+) -> None:
+    """The store's part works without the service's user, and the second run finds the auth method enabled."""
     printed.describe(by_secret("approle", printed.mount))
     script = printed.site.run("policy", CLUSTER).out
     assert "mkdir" in script
-    # Whatever users this machine has, the folder stays the test's.
+    # The test must keep its folder, even if this machine has a user named bao-backup.
     script = script.replace("id bao-backup", "id no-such-user")
     for folder in (tmp_path / "first", tmp_path / "second"):
         printed.paste(script, folder)
@@ -113,10 +116,10 @@ def test_the_whole_script_runs_to_its_end_twice(printed: Printed, tmp_path: Path
     assert printed.back_up().code == 0
 
 
-def test_the_commands_for_tokens_of_pods(
+def test_the_printed_jwt_role_allows_a_backup_but_not_a_wrong_account_or_audience(
     printed: Printed, tmp_path: Path, issuer: OpenIdIssuer, authority: Authority
 ) -> None:
-    """With the issuer's published keys; tokens of another ServiceAccount or audience are refused."""
+    """The server validates the pod's token with the keys that the issuer publishes."""
     file = printed.site.secrets / "pod" / "token"
     printed.describe({"method": "jwt", "mountPath": printed.mount, "role": "least", "file": str(file)})
     options = ("--issuer", issuer.url, "--issuer-ca", str(authority.ca_file))
@@ -136,8 +139,13 @@ def test_the_commands_for_tokens_of_pods(
         assert (ended.code, ended.result["reason"]) == (2, "LoginFailed")
 
 
-def test_a_method_is_configured_once(printed, tmp_path, issuer, authority):
-    """Also after a failure. From then on, only the disaster page's step replaces the configuration."""
+def test_the_script_configures_jwt_auth_after_a_failure_but_does_not_overwrite_it(
+    printed, tmp_path, issuer, authority
+):
+    """If the existing configuration differs or cannot be read, the script only warns.
+
+    The step on the disaster page does replace the configuration.
+    """
     printed.describe({"method": "jwt", "mountPath": printed.mount, "role": "least", "file": "/token"})
     openbao, path, folder = printed.openbao, f"auth/{printed.mount}/config", tmp_path / "pasted"
     without_ca = printed.script("--issuer", issuer.url)
@@ -165,8 +173,10 @@ def test_a_method_is_configured_once(printed, tmp_path, issuer, authority):
     assert "warning:" not in printed.paste(f"export VAULT_FORMAT=json\n{script}", folder)
 
 
-def test_the_commands_for_client_certificates(printed: Printed, tmp_path: Path, authority: Authority) -> None:
-    """A renewed certificate works, too. Another one of the same CA, and none at all, are refused."""
+def test_the_printed_cert_role_accepts_a_renewed_certificate_but_not_another_name(
+    printed: Printed, tmp_path: Path, authority: Authority
+) -> None:
+    """The refused certificate is from the same CA. With the key file missing, the backup exits with 1."""
     printed.describe(by_secret("cert", printed.mount))
     script = printed.script()
     for placeholder, value in (("<CA_FILE>", str(authority.ca_file)), ("<COMMON_NAME>", "least")):
@@ -196,8 +206,8 @@ def test_the_commands_for_client_certificates(printed: Printed, tmp_path: Path, 
     assert "tls.key: no such file" in ended.err
 
 
-def test_a_login_has_no_other_policy(printed: Printed, tmp_path: Path) -> None:
-    """Not even the server's default one, so it may not look itself up."""
+def test_the_printed_approle_login_has_only_the_backup_policy(printed: Printed, tmp_path: Path) -> None:
+    """The token lacks even the server's default policy, so it may not look itself up."""
     printed.describe(by_secret("approle", printed.mount))
     printed.paste(printed.script(), tmp_path / "pasted")
     credentials = {name: (tmp_path / "pasted" / name).read_text() for name in ("role_id", "secret_id")}
@@ -208,19 +218,19 @@ def test_a_login_has_no_other_policy(printed: Printed, tmp_path: Path) -> None:
         assert node.request("GET", path, token=login["client_token"]).status == 403
 
 
-# --- each rule taken away -------------------------------------------------------------------------
+# --- each rule removed in turn ---
 
 
 @dataclass
 class Rights:
-    """Logins by a role whose policy a test chooses."""
+    """Logs in through a role whose policy the test chooses."""
 
     openbao: RaftCluster
     folder: Path
     mount: str
 
     def bao(self, rules: Rules, *, default: bool = False) -> HttpBao:
-        """A client that is logged in with only these rules, or with the server's default policy as well."""
+        """Return a client that is logged in with only these rules, and optionally the default policy."""
         policy = f"{self.mount}-policy"
         self.openbao.policy(policy, to_hcl(rules) or "# nothing")
         role = enable_approle(self.openbao, [policy], mount=self.mount)
@@ -244,13 +254,13 @@ class Rights:
 
 @pytest.fixture
 def rights(openbao: RaftCluster, tmp_path: Path) -> Iterator[Rights]:
-    """At its own mount."""
+    """A `Rights` with its own auth mount. The cluster is healed afterwards."""
     yield Rights(openbao, tmp_path / "rights", f"rights-{next(_number)}")
     openbao.heal()
 
 
 def rules_of(printed: Printed, *options: str) -> Rules:
-    """The printed policy, as rules: read from its text, as the server does."""
+    """Return the rules of the printed policy, parsed from its text, since that is what the server reads."""
     printed.describe(by_secret("approle", printed.mount))
     text = printed.script(*options).partition("<<'END'\n")[2].partition("\nEND\n")[0]
     found: Rules = {}
@@ -262,7 +272,7 @@ def rules_of(printed: Printed, *options: str) -> Rules:
 
 
 def without(rules: Rules, path: str, capability: str) -> Rules:
-    """The rules without this one capability, and without its path if none is left."""
+    """Return the rules without this capability, and without its path if no capability is left."""
     left = tuple(each for each in rules[path] if each != capability)
     assert left != rules[path]
     return {
@@ -272,7 +282,7 @@ def without(rules: Rules, path: str, capability: str) -> Rules:
 
 
 def snapshot(bao: HttpBao) -> bytes:
-    """All of one snapshot."""
+    """Download and return a whole snapshot."""
     stream = bao.snapshot(bao.find_leader())
     try:
         return b"".join(stream)
@@ -281,7 +291,7 @@ def snapshot(bao: HttpBao) -> bytes:
 
 
 def can_read(bao: HttpBao) -> bool:
-    """Whether it gets a snapshot."""
+    """Whether the client may download a snapshot."""
     try:
         return bool(snapshot(bao))
     except SnapshotDeniedError:
@@ -289,7 +299,7 @@ def can_read(bao: HttpBao) -> bool:
 
 
 def can_revoke_itself(bao: HttpBao) -> bool:
-    """Whether the token can be revoked by itself."""
+    """Whether the client may revoke its own token."""
     try:
         bao.revoke(bao.find_leader())
     except LoginError:
@@ -298,22 +308,22 @@ def can_revoke_itself(bao: HttpBao) -> bool:
 
 
 def can_read_capabilities(bao: HttpBao) -> bool:
-    """Whether it may read its capabilities."""
+    """Whether the client may read its own capabilities."""
     return bao.capabilities(bao.find_leader(), [SNAPSHOT_PATH]) is not None
 
 
 def can_look_itself_up(bao: HttpBao) -> bool:
-    """Whether it may look itself up."""
+    """Whether the client may look up its own token."""
     return bao.look_up_token(bao.find_leader()).valid is True
 
 
 def can_write_a_marker(bao: HttpBao) -> bool:
-    """Whether the server keeps a marker for it."""
+    """Whether the client may write a restore marker."""
     return bao.write_marker(bao.find_leader(), 60) > 0
 
 
 def may_send(bao: HttpBao, *, force: bool) -> bool:
-    """Whether a restore gets so far that the server reads the data, which is not a snapshot."""
+    """Whether the client may restore. It sends invalid data, so an allowed restore changes nothing."""
     body = b"no snapshot" * 10_000
     try:
         bao.restore(bao.find_leader(), iter([body]), len(body), force=force)
@@ -325,11 +335,11 @@ def may_send(bao: HttpBao, *, force: bool) -> bool:
 
 
 def knows_members(bao: HttpBao) -> bool:
-    """Whether it may read how many nodes are overwritten."""
+    """Whether the client may read the Raft members, which tell how many nodes a restore overwrites."""
     return bao.members(bao.find_leader()) is not None
 
 
-#: What a rule is for: a path and a capability -> what works with it, and does not without.
+#: Maps each path and capability to a check that passes with it and fails without it.
 BACKUP: dict[tuple[str, str], Callable[[HttpBao], bool]] = {
     (SNAPSHOT_PATH, "read"): can_read,
     (CAPABILITIES_PATH, "update"): can_read_capabilities,
@@ -349,13 +359,12 @@ EACH = [("backup", *row) for row in BACKUP] + [("restore", *row) for row in REST
 
 
 @pytest.mark.parametrize(("purpose", "table"), [("backup", BACKUP), ("restore", RESTORE)])
-def test_the_policy_is_enough(
+def test_the_printed_policy_allows_each_needed_operation_and_has_no_other_rule(
     printed: Printed,
     rights: Rights,
     purpose: str,
     table: dict[tuple[str, str], Callable[[HttpBao], bool]],
 ) -> None:
-    """Everything in the tables works, and the tables cover the whole policy."""
     rules = rules_of(printed, "--for", purpose, "--force")
     assert {(path, word) for path, words in rules.items() for word in words} == table.keys()
     bao = rights.bao(rules)
@@ -363,10 +372,9 @@ def test_the_policy_is_enough(
 
 
 @pytest.mark.parametrize(("purpose", "path", "capability"), EACH)
-def test_nothing_of_the_policy_is_too_much(
+def test_removing_one_capability_from_the_policy_breaks_exactly_its_operation(
     printed: Printed, rights: Rights, purpose: str, path: str, capability: str
 ) -> None:
-    """Without one capability exactly its purpose fails; everything else still works."""
     table = BACKUP if purpose == "backup" else RESTORE
     rules = rules_of(printed, "--for", purpose, "--force")
     bao = rights.bao(without(rules, path, capability))
@@ -374,22 +382,29 @@ def test_nothing_of_the_policy_is_too_much(
     assert failing == [(path, capability)]
 
 
-def test_with_the_default_policy_the_snapshots_paths_are_enough(printed: Printed, rights: Rights) -> None:
-    """It contains the others, except for the members, without which a restore only reports less."""
+def test_snapshot_rules_plus_the_default_policy_allow_all_but_reading_raft_members(
+    printed: Printed, rights: Rights
+) -> None:
+    """The default policy has the other rules for a restore.
+
+    Without the members, a restore just reports less.
+    """
     rules = rules_of(printed, "--for", "restore", "--force")
     bao = rights.bao({path: rules[path] for path in (SNAPSHOT_PATH, SNAPSHOT_FORCE_PATH)}, default=True)
     assert [row for row, works in RESTORE.items() if not works(bao)] == [(RAFT_CONFIGURATION_PATH, "read")]
 
 
-def test_a_backup_cannot_restore(printed: Printed, rights: Rights) -> None:
-    """By no path."""
+def test_the_backup_policy_denies_both_a_normal_and_a_forced_restore(
+    printed: Printed, rights: Rights
+) -> None:
     bao = rights.bao(rules_of(printed))
     assert not may_send(bao, force=False)
     assert not may_send(bao, force=True)
 
 
-def test_a_run_without_the_right_to_give_its_token_back_says_so(printed: Printed, tmp_path: Path) -> None:
-    """The backup exists, with a warning that the token remains valid."""
+def test_a_backup_that_may_not_revoke_its_token_succeeds_with_a_warning(
+    printed: Printed, tmp_path: Path
+) -> None:
     printed.describe(by_secret("approle", printed.mount))
     printed.paste(printed.script(), tmp_path / "pasted")
     printed.give(tmp_path / "pasted", "role_id", "secret_id")
@@ -400,8 +415,9 @@ def test_a_run_without_the_right_to_give_its_token_back_says_so(printed: Printed
 
 
 @pytest.mark.parametrize("force", [False, True])
-def test_who_restores_restores(printed: Printed, rights: Rights, force: bool) -> None:
-    """With the printed policy a real snapshot is restored, and later writes are gone."""
+def test_the_printed_restore_policy_allows_a_real_restore_that_undoes_a_write(
+    printed: Printed, rights: Rights, force: bool
+) -> None:
     openbao = printed.openbao
     bao = rights.bao(rules_of(printed, "--for", "restore", "--force"))
     body = snapshot(bao)

@@ -1,4 +1,4 @@
-"""The printed policy of a bucket, with a real MinIO: enough for a complete run, and nothing unnecessary."""
+"""The printed bucket policies are sufficient and minimal, on a real MinIO."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ from bao_backup.core.retention.holds import PINNED
 pytestmark = pytest.mark.servers
 
 CLUSTER = "least"
-#: The access key: a word that nothing else says.
+#: The user's access key, chosen so that it appears in no other text.
 USER = "owner-of-lesser-rights"
 PREFIX = f"backups/default/{CLUSTER}"
-#: What a run that was killed has left.
+#: The key of an unfinished upload, as a killed run leaves it.
 ABANDONED = f"{PREFIX}/2026-01-01T00-00-00Z-0a1b2c3d.snap"
-#: An object of somebody else in the same bucket.
+#: Another cluster's object in the same bucket.
 FOREIGN = "backups/default/other/2026-01-01T00-00-00Z-0a1b2c3d.snap"
 
 Policy = dict[str, Any]
@@ -42,7 +42,7 @@ Policy = dict[str, Any]
 
 @dataclass
 class Least:
-    """A site whose program has the rights of a policy, besides an owner with all rights."""
+    """A site where bao-backup has only one policy's permissions, while the bucket's owner has them all."""
 
     site: Site
     place: BucketPlace
@@ -50,31 +50,31 @@ class Least:
     user: S3
 
     def describe(self, retention: dict[str, Any] | None = None, **target: Any) -> None:
-        """Write the document; the keys are the user's."""
+        """Write the document, with the restricted user's keys."""
         found = self.place.target(self.site, keys=self.user.keys, pathPrefix="backups", **target)
         self.site.describe(CLUSTER, self.openbao, found, retention=retention or {"maxCount": 1})
 
     def printed(self, purpose: str = "backup", *options: str) -> Policy:
-        """The policy as the program prints it."""
+        """Return the policy that `policy store` prints for this purpose."""
         ended = self.site.run("policy", CLUSTER, "store", "--for", purpose, *options, "--output", "json")
         assert ended.code == 0, ended.err
         policy: Policy = ended.json["store"]["files"]["store-policy.json"]
         return policy
 
     def allow(self, policy: Policy) -> None:
-        """From now on the user has exactly these rights."""
+        """Replace the user's permissions with this policy."""
         name = self.user.keys.access_key
         self.place.minio.root.call_api(
             "PUT", f"{ADMIN}/add-canned-policy", {"name": name}, json.dumps(policy).encode()
         )
 
     def back_up(self) -> Ended:
-        """A run that has an abandoned upload to sweep."""
+        """Leave an abandoned upload for the sweep, then run a backup."""
         self.place.minio.root.begin_upload(self.place.bucket, ABANDONED)
         return self.site.begin_job(self.site.job(CLUSTER, dead_after=0.0)).wait()
 
     def as_owner(self, policy: Policy) -> Ended:
-        """An earlier backup, made with the whole policy; retention will want to drop it."""
+        """Apply this policy and take a backup that must succeed. A later run's retention can delete it."""
         self.allow(policy)
         ended = self.back_up()
         assert ended.code == 0, ended.err
@@ -82,7 +82,7 @@ class Least:
 
 
 def without(policy: Policy, action: str) -> Policy:
-    """The policy without this one action."""
+    """Return the policy without this action."""
     statements = []
     for each in policy["Statement"]:
         actions = [found for found in each["Action"] if found != action]
@@ -93,13 +93,13 @@ def without(policy: Policy, action: str) -> Policy:
 
 
 def actions_of(policy: Policy) -> set[str]:
-    """Every action that it allows."""
+    """Return all actions in the policy."""
     return {action for each in policy["Statement"] for action in each["Action"]}
 
 
 @pytest.fixture
 def least(openbao: RaftCluster, site: Site, in_bucket: BucketPlace) -> Iterator[Least]:
-    """A user of the bucket without any rights yet; a foreign object is beside his."""
+    """A site whose store user has no permissions yet. The bucket also holds another cluster's object."""
     user = in_bucket.minio.add_user(
         USER, "the-secret-key-of-lesser-rights", ["s3:GetObject"], ["no-such-bucket"]
     )
@@ -110,11 +110,11 @@ def least(openbao: RaftCluster, site: Site, in_bucket: BucketPlace) -> Iterator[
     in_bucket.minio.remove_user(USER)
 
 
-# --- a run ----------------------------------------------------------------------------------------
+# --- backups ---
 
 
-def test_the_policy_is_enough(least: Least) -> None:
-    """Back up with a sweep and a retention that drops, list, show, verify, prune: without a warning."""
+def test_the_backup_policy_allows_backup_retention_list_show_verify_and_prune(least: Least) -> None:
+    """The backup also sweeps an abandoned upload and deletes the older backup, without a warning."""
     policy = least.printed()
     first = least.as_owner(policy).result
     second = least.back_up()
@@ -130,8 +130,8 @@ def test_the_policy_is_enough(least: Least) -> None:
         assert ended.code == 0, ended.err
 
 
-def test_the_policy_is_for_its_prefix_alone(least: Least) -> None:
-    """Other objects can be neither read, written, deleted nor listed; nor can the bucket be removed."""
+def test_the_backup_policy_denies_access_outside_the_clusters_prefix(least: Least) -> None:
+    """Other objects cannot be read, written, deleted or listed, and the bucket cannot be removed."""
     least.as_owner(least.printed())
     bucket, user = least.place.bucket, least.user
     assert user.request("GET", f"/{bucket}/{FOREIGN}").status == 403
@@ -145,21 +145,21 @@ def test_the_policy_is_for_its_prefix_alone(least: Least) -> None:
 
 
 def denied(ended: Ended, least: Least) -> None:
-    """The run fails because of a missing right, and there is no backup of it."""
+    """Assert that the run failed for lack of a permission, and left no backup."""
     assert ended.code == 5, ended.err
     assert ended.result["reason"] == "StorageDenied"
     assert not [key for key in least.place.visible() if key == ended.result.get("key")]
 
 
 def not_dropped(ended: Ended, _least: Least) -> None:
-    """The backup exists, and the old one still does, which is reported."""
+    """Assert that the backup succeeded, and reported that retention failed."""
     assert ended.code == 0, ended.err
     retention = ended.result["retention"]
     assert retention.get("failed") or retention.get("error"), retention
 
 
 def not_listed(ended: Ended, least: Least) -> None:
-    """Retention fails, which is reported; and so does list."""
+    """Assert that the backup succeeded but deleted nothing, and that `list` is denied."""
     assert ended.code == 0, ended.err
     assert not ended.result["retention"].get("dropped")
     listed = least.site.run("list", CLUSTER)
@@ -167,13 +167,13 @@ def not_listed(ended: Ended, least: Least) -> None:
 
 
 def not_swept(ended: Ended, least: Least) -> None:
-    """The backup exists with a warning, and so do the leftovers of a killed run."""
+    """Assert that the backup succeeded with a warning, and that the abandoned upload is still there."""
     assert ended.code == 0, ended.err
     assert any("unfinished uploads" in warning for warning in ended.result["warnings"])
     assert least.place.leftovers() != []
 
 
-#: Each action of the policy, and what fails without it.
+#: Each action of the policy, and a check for the failure that its absence causes.
 NEEDED: dict[str, Callable[[Ended, Least], None]] = {
     "s3:PutObject": denied,
     "s3:GetObject": denied,
@@ -184,9 +184,9 @@ NEEDED: dict[str, Callable[[Ended, Least], None]] = {
     "s3:ListBucketMultipartUploads": not_swept,
 }
 
-#: Needed only where the bucket locks. The tests of locks show that.
+#: These actions are needed only in a bucket with Object Lock. The tests of locks below cover them.
 READ_LOCKS = {"s3:GetObjectRetention", "s3:GetObjectLegalHold"}
-#: What only `check` and `pin` need, with the lines of `check` that need it.
+#: The actions that only `check` and `pin` use, each with the lines of `check` that need it.
 READ_SETTINGS = {
     "s3:GetBucketVersioning": {"versioning"},
     "s3:GetBucketObjectLockConfiguration": {"lock"},
@@ -196,14 +196,14 @@ READ_SETTINGS = {
 
 
 def check_lines(site: Site, *options: str) -> dict[str, dict[str, str]]:
-    """The lines of a check that passes, by name."""
+    """Run `check`, assert that it passes, and return its lines by name."""
     ended = site.run("check", CLUSTER, *options, "--output", "json")
     assert ended.code == 0, ended.out
     return {line["name"]: line for line in ended.json["lines"]}
 
 
-def test_only_check_misses_the_settings_of_the_bucket(least):
-    """The policies of earlier releases could not read them."""
+def test_check_reports_unreadable_bucket_settings_as_not_permitted_but_passes(least):
+    """The policies that earlier releases printed cannot read these settings. `pin` and `unpin` still work."""
     policy, expected = least.printed(), set()
     least.as_owner(policy)
     assert "NotPermitted" not in {line["state"] for line in check_lines(least.site).values()}
@@ -218,14 +218,15 @@ def test_only_check_misses_the_settings_of_the_bucket(least):
         assert (ended.code, "warning" in ended.err) == (0, False), ended.err
 
 
-def test_every_action_has_its_row(least: Least) -> None:
-    """The table below is of the whole policy."""
+def test_the_backup_policy_has_exactly_the_actions_that_this_file_tests(least: Least) -> None:
     assert actions_of(least.printed()) == NEEDED.keys() | READ_LOCKS | READ_SETTINGS.keys()
 
 
 @pytest.mark.parametrize("action", NEEDED)
-def test_nothing_of_the_policy_is_too_much(least: Least, action: str) -> None:
-    """Without one action, a run does not do everything that it should."""
+def test_removing_a_needed_action_from_the_backup_policy_breaks_part_of_a_run(
+    least: Least, action: str
+) -> None:
+    """Depending on the action, the backup is denied, or its retention or its sweep of uploads fails."""
     policy = least.printed()
     least.as_owner(policy)
     least.allow(without(policy, action))
@@ -235,7 +236,7 @@ def test_nothing_of_the_policy_is_too_much(least: Least, action: str) -> None:
 # --- the table of docs/how-to/policies.md ---------------------------------------------------------
 
 _STATEMENTS = {*AttestationKind, PINNED}
-#: A key of each kind of object in a cluster's folder.
+#: One key for each kind of object in a cluster's folder.
 OBJECTS = {
     "backup": ABANDONED,
     "receipt": f"{ABANDONED}.json",
@@ -243,7 +244,7 @@ OBJECTS = {
     **{str(kind): f"{ABANDONED}.{kind}-2026-01-02T00-00-00Z.json" for kind in _STATEMENTS},
 }
 ALL = set(OBJECTS)
-#: The purpose and the retention -> what it may write, and what it may delete.
+#: Each row has a purpose, a retention, the kinds of object that it may write, and those that it may delete.
 ROWS = [
     ("backup", {"maxCount": 1}, ALL, ALL),
     ("backup", {"minKeep": 1}, ALL, set()),
@@ -254,8 +255,11 @@ ROWS = [
 ]
 
 
-def test_each_row_of_the_table(least):
-    """Each kind of object, and each method: what is not allowed is denied, and so is another cluster's."""
+def test_each_purposes_policy_may_write_and_delete_only_its_own_kinds_of_object(least):
+    """The expected kinds are those in the table of docs/how-to/policies.md.
+
+    Each policy may read all of its cluster's objects, and has no access to another cluster's object.
+    """
     assert {row[0] for row in ROWS} == set(Purpose)
     bucket, root = least.place.bucket, least.place.minio.root
     target = least.place.target(least.site, keys=least.user.keys, pathPrefix="backups")
@@ -275,18 +279,18 @@ def test_each_row_of_the_table(least):
         assert allowed == {"GET": ALL, "PUT": writes, "DELETE": deletes}, (purpose, retention)
 
 
-# --- who reads ------------------------------------------------------------------------------------
+# --- the policy for verify ---
 
 
 def adopted(least: Least) -> Ended:
-    """Verify a backup whose receipt is missing: it gets a new one."""
+    """Delete a backup's receipt, and return the outcome of the `verify` that should adopt the backup."""
     receipt = next(key for key in least.place.visible() if key.startswith(PREFIX) and key.endswith(".json"))
     least.place.minio.root.call_api("DELETE", f"/{least.place.bucket}/{receipt}")
     return least.site.run("verify", CLUSTER, "--all")
 
 
 def counts_again(least: Least) -> bool:
-    """Verify a backup while its receipt is wrong, and again with the right one: whether it counts."""
+    """Get a backup marked as damaged, repair its receipt, and return whether `verify` removes the mark."""
     body = next(key for key in least.place.visible() if key.startswith(PREFIX) and key.endswith(".snap"))
     place, receipt = least.place, f"{body}.json"
     right = least.place.minio.root.get(place.bucket, receipt)
@@ -298,8 +302,7 @@ def counts_again(least: Least) -> bool:
     return not any(".damaged-" in key for key in place.visible())
 
 
-def test_the_policy_of_who_verifies_is_enough(least: Least) -> None:
-    """It may read, adopt and mark backups, but not write or delete them."""
+def test_the_verify_policy_may_adopt_and_mark_backups_but_not_write_or_delete_them(least: Least) -> None:
     least.as_owner(least.printed())
     least.allow(least.printed("verify"))
     assert adopted(least).code == 0
@@ -310,8 +313,10 @@ def test_the_policy_of_who_verifies_is_enough(least: Least) -> None:
 
 
 @pytest.mark.parametrize("action", ["s3:GetObject", "s3:ListBucket", "s3:PutObject", "s3:DeleteObject"])
-def test_nothing_of_who_verifies_is_too_much(least: Least, action: str) -> None:
-    """Without reading, listing or writing nothing is adopted; without deletion no mark is removed."""
+def test_removing_an_action_from_the_verify_policy_breaks_adoption_or_unmarking(
+    least: Least, action: str
+) -> None:
+    """Adopting a backup needs read, list and write. Removing a "damaged" mark needs delete."""
     least.as_owner(least.printed())
     policy = least.printed("verify")
     assert actions_of(policy) == {"s3:GetObject", "s3:ListBucket", "s3:PutObject", "s3:DeleteObject"}
@@ -321,8 +326,10 @@ def test_nothing_of_who_verifies_is_too_much(least: Least, action: str) -> None:
         assert not counts_again(least)
 
 
-def test_the_policies_are_enough_for_encrypted_backups(least: Least, tmp_path) -> None:
-    """No right depends on the key's suffix. The document's drill gets its identity from a Secret."""
+def test_the_printed_policies_allow_prune_verify_and_drill_of_encrypted_backups(
+    least: Least, tmp_path
+) -> None:
+    """No permission may depend on the key's suffix. A drill needs the identity in the document's Secret."""
     owner = key_pair(tmp_path / "identity")
     encryption = {"recipients": [owner.recipient]}
     least.describe(retention={"maxCount": 2}, encryption=encryption)
@@ -350,11 +357,11 @@ def test_the_policies_are_enough_for_encrypted_backups(least: Least, tmp_path) -
     ]
 
 
-# --- who prunes -----------------------------------------------------------------------------------
+# --- the policy for prune ---
 
 
 def old_and_new(least: Least) -> tuple[str, str]:
-    """The keys of two backups. The document says now to drop the older one by its age."""
+    """Take two backups and return their keys. The document's `maxAge` then makes the older one expire."""
     least.describe(retention={"maxCount": 2})
     old, new = (least.as_owner(least.printed()).result["key"] for _ in range(2))
     least.describe(retention={"maxAge": "1s"})
@@ -362,7 +369,7 @@ def old_and_new(least: Least) -> tuple[str, str]:
 
 
 def keeping(policy: Policy, least: Least, key: str) -> Policy:
-    """The policy, but the store refuses to delete this object."""
+    """Return the policy with a statement that denies deleting this object."""
     kept = {
         "Effect": "Deny",
         "Action": ["s3:DeleteObject"],
@@ -372,14 +379,14 @@ def keeping(policy: Policy, least: Least, key: str) -> Policy:
 
 
 def proven(least: Least) -> set[str]:
-    """The backups that have their receipts."""
+    """Return the keys of the backups that have a receipt."""
     visible = set(least.place.visible())
     return {key for key in visible if key.startswith(PREFIX) and f"{key}.json" in visible}
 
 
 @pytest.fixture
 def pruner(least: Least) -> Iterator[Least]:
-    """A second user of the bucket, without any rights yet."""
+    """A second store user, who has no permissions yet."""
     minio = least.place.minio
     user = minio.add_user("who-prunes", "the-secret-key-of-who-prunes", ["s3:GetObject"], ["no-such-bucket"])
     yield Least(least.site, least.place, least.openbao, user)
@@ -387,8 +394,11 @@ def pruner(least: Least) -> Iterator[Least]:
 
 
 @pytest.mark.parametrize("name", ["primary", "far"])
-def test_commands_delete_with_the_secret_of_prune(least, pruner, tmp_path, name):
-    """Both users have the printed policies. Nothing advises letting the runs' own keys delete."""
+def test_check_accept_unpin_verify_and_discard_delete_with_the_prune_secret(least, pruner, tmp_path, name):
+    """Both users have their printed policies, so the keys for backups may not delete.
+
+    Neither `check` nor a refused `discard` advises granting those keys the permission to delete.
+    """
     site, place, chosen = least.site, least.place, ("--target-name", name)
     target = place.target(site, keys=least.user.keys)
     prune = {"schedule": "@daily", "credentialsSecretRef": {"name": "pruner"}}
@@ -442,8 +452,12 @@ def test_commands_delete_with_the_secret_of_prune(least, pruner, tmp_path, name)
     assert (discarded.code, {unneeded, newest} & set(place.visible())) == (0, {newest}), discarded.err
 
 
-def test_the_policy_of_who_prunes_is_enough(least: Least) -> None:
-    """It sees the store's clock, and writes back the receipt of a backup that stays, but writes no backup."""
+def test_the_prune_policy_may_delete_an_expired_backup_but_not_write_a_snapshot(least: Least) -> None:
+    """The policy allows the writes that a prune needs.
+
+    A prune writes to read the store's clock, and to put back the receipt of a backup whose deletion is
+    denied.
+    """
     old, new = old_and_new(least)
     policy = least.printed("prune")
     least.allow(keeping(policy, least, old))
@@ -461,8 +475,9 @@ def test_the_policy_of_who_prunes_is_enough(least: Least) -> None:
 
 
 @pytest.mark.parametrize("action", ["s3:GetObject", "s3:DeleteObject", "s3:PutObject", "s3:ListBucket"])
-def test_nothing_of_who_prunes_is_too_much(least: Least, action: str) -> None:
-    """Without one action, nothing is deleted by age, and each backup keeps its receipt."""
+def test_a_prune_lacking_a_needed_action_is_denied_and_keeps_backups_and_receipts(
+    least: Least, action: str
+) -> None:
     both = set(old_and_new(least))
     policy = least.printed("prune")
     assert actions_of(policy) == {
@@ -478,11 +493,11 @@ def test_nothing_of_who_prunes_is_too_much(least: Least, action: str) -> None:
     assert proven(least) == both
 
 
-# --- a restore ------------------------------------------------------------------------------------
+# --- the policy for restore ---
 
 
-def test_who_restores_reads_and_takes_a_safety_backup(least: Least) -> None:
-    """The policy is that of a run without retention: nothing may be deleted."""
+def test_the_restore_policy_allows_download_and_backup_but_not_deletion(least: Least) -> None:
+    """A restore takes a safety backup, so its policy is the backup policy minus what retention needs."""
     policy = least.printed()
     first = least.as_owner(policy).result["key"]
     restoring = least.printed("restore")
@@ -495,13 +510,13 @@ def test_who_restores_reads_and_takes_a_safety_backup(least: Least) -> None:
     assert least.user.request("DELETE", f"/{least.place.bucket}/{first}").status == 403
 
 
-# --- a role, tags, and rules ----------------------------------------------------------------------
+# --- roles, tags, locks and lifecycle rules ---
 
 
-def test_a_role_is_for_this_account_alone(
+def test_a_minio_roles_policy_allows_its_service_account_and_denies_another(
     openbao: RaftCluster, site: Site, minio_roles: Minio, issuer: OpenIdIssuer
 ) -> None:
-    """Tokens of another ServiceAccount with the same issuer and audience get the role, but no rights."""
+    """Another account with the same issuer and audience can assume the role, but gets no permission."""
     assert minio_roles.openid is not None
     minio_roles.root.make_bucket("least-by-role")
     place = BucketPlace(minio_roles, "least-by-role")
@@ -536,8 +551,8 @@ def test_a_role_is_for_this_account_alone(
         minio_roles.root.remove_bucket(place.bucket)
 
 
-def test_a_pin_changes_the_expiry_tag(least: Least) -> None:
-    """With the printed policy. Without one of its actions for tags, `pin` names that action."""
+def test_pin_changes_the_expiry_tag_or_names_the_missing_tagging_permission(least: Least) -> None:
+    """The printed policy is enough for this, and the backup keeps its other tags."""
     least.describe(tags={"team": "blue", "bao-backup-expires": "true"})
     policy = least.printed()
     key = least.as_owner(policy).result["key"]
@@ -555,12 +570,12 @@ def test_a_pin_changes_the_expiry_tag(least: Least) -> None:
 
 @pytest.fixture(scope="module")
 def locking(servers_folder: Path) -> Iterator[Minio]:
-    """A separate MinIO: its locked objects cannot be removed."""
+    """A separate MinIO, because locked objects cannot be removed afterwards."""
     with Minio(servers_folder / "minio-least-locks", build.binary("minio")) as server:
         yield server
 
 
-#: A default retention of the bucket that is longer than the target's own.
+#: A default retention for the bucket that is longer than the target's own lock.
 LONGER = (
     "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"
     "<Mode>COMPLIANCE</Mode><Days>10</Days></DefaultRetention></Rule></ObjectLockConfiguration>"
@@ -577,10 +592,10 @@ LONGER = (
         ("s3:GetObjectRetention", LONGER, False),
     ],
 )
-def test_who_locks_sets_locks_and_reads_longer_ones(
+def test_a_locked_backup_needs_permission_to_set_locks_and_to_read_a_longer_one(
     openbao: RaftCluster, site: Site, locking: Minio, taken: str, default: str, works: bool
 ) -> None:
-    """It needs the right to set locks, and to read a bucket's longer default."""
+    """s3:GetObjectRetention is needed only if the bucket's default retention is longer than the target's."""
     bucket = f"locks-{taken[3:6].lower()}-{len(default)}"
     locking.root.make_lockable(bucket)
     if default:
@@ -594,8 +609,11 @@ def test_who_locks_sets_locks_and_reads_longer_ones(
     assert (ended.code == 0) == works, ended.err
 
 
-def test_retention_keeps_a_backup_whose_lock_is_unknown(openbao, site, locking):
-    """No delete marker hides it: without the right to read locks, and with it, whatever the receipt says."""
+def test_retention_keeps_a_backup_whose_lock_it_may_not_read(openbao, site, locking):
+    """Deleting a locked backup would hide it behind a delete marker.
+
+    A later prune that may read locks keeps the backup too, although its receipt does not record the lock.
+    """
     locking.root.make_lockable("by-default")
     locking.root.call_api("PUT", "/by-default", {"object-lock": ""}, LONGER.encode())
     user = locking.add_user(USER, "the-secret-key-of-lesser-rights", ["s3:GetObject"], ["no-such-bucket"])
@@ -611,7 +629,7 @@ def test_retention_keeps_a_backup_whose_lock_is_unknown(openbao, site, locking):
 
 
 def locking_by_default(openbao, site, locking, bucket, proxy=None) -> Least:
-    """A bucket with a default retention, of which the document says nothing."""
+    """Return a site whose bucket has a default retention that the document does not mention."""
     locking.root.make_lockable(bucket)
     locking.root.call_api("PUT", f"/{bucket}", {"object-lock": ""}, LONGER.encode())
     user = locking.add_user(USER, "the-secret-key-of-lesser-rights", ["s3:GetObject"], ["no-such-bucket"])
@@ -621,12 +639,12 @@ def locking_by_default(openbao, site, locking, bucket, proxy=None) -> Least:
 
 
 def lock_line(least: Least) -> dict[str, str]:
-    """What `check` says of locks."""
+    """Return the "lock" line of `check`."""
     return check_lines(least.site)["lock"]
 
 
-def test_a_bucket_that_locks_by_default_needs_no_option(openbao, site, locking):
-    """With the printed policy nothing is hidden, and a lock is no failure, whatever the receipt knows."""
+def test_backups_locked_by_a_bucket_default_are_kept_without_an_option_or_failure(openbao, site, locking):
+    """With the printed policy, no delete marker hides a locked backup, even if its receipt has no lock."""
     least = locking_by_default(openbao, site, locking, "no-option")
     policy = least.printed()
     first = least.as_owner(without(policy, "s3:GetObjectRetention")).result
@@ -639,8 +657,8 @@ def test_a_bucket_that_locks_by_default_needs_no_option(openbao, site, locking):
     assert proven(least) == {first["key"], second["key"], third["key"]}
 
 
-def test_check_warns_if_nothing_tells_of_locks(openbao, site, locking):
-    """A policy without the right to read locks keeps working: retention deletes."""
+def test_if_locks_cannot_be_read_at_all_retention_deletes_and_check_warns(openbao, site, locking):
+    """The bucket locks by default, but the policy may read neither locks nor the bucket's lock settings."""
     least = locking_by_default(openbao, site, locking, "blind")
     blind = without(without(least.printed(), "s3:GetObjectRetention"), "s3:GetBucketObjectLockConfiguration")
     first = least.as_owner(blind).result
@@ -649,8 +667,11 @@ def test_check_warns_if_nothing_tells_of_locks(openbao, site, locking):
     assert (line["state"], "s3:GetObjectRetention" in line["remedy"]) == ("Warning", True)
 
 
-def test_a_demand_for_checksums_shows_that_the_bucket_locks(openbao, site, locking):
-    """As at Amazon. Backups and pins work, and no backup is hidden although no lock can be read."""
+def test_a_store_that_demands_checksums_is_treated_as_locking_and_keeps_backups(openbao, site, locking):
+    """Amazon S3 demands checksums in a bucket that locks.
+
+    Backups and pins work, and retention hides no backup although it may not read the locks.
+    """
     with StrictS3(locking.url, locks=True, once=False) as proxy:
         least = locking_by_default(openbao, site, locking, "demands", proxy)
         first = least.as_owner(without(least.printed(), "s3:GetObjectRetention")).result
@@ -661,8 +682,8 @@ def test_a_demand_for_checksums_shows_that_the_bucket_locks(openbao, site, locki
     assert proven(least) == {first["key"], second["key"]}
 
 
-def test_a_legal_hold_keeps_a_backup(openbao, site, locking):
-    """The printed policy reads it, in a bucket that locks nothing by default."""
+def test_retention_keeps_a_backup_under_legal_hold_and_deletes_the_next_one(openbao, site, locking):
+    """The printed policy may read legal holds. The bucket has no default retention."""
     locking.root.make_lockable("held")
     user = locking.add_user(USER, "the-secret-key-of-lesser-rights", ["s3:GetObject"], ["no-such-bucket"])
     least = Least(site, BucketPlace(locking, "held"), openbao, user)
@@ -676,8 +697,8 @@ def test_a_legal_hold_keeps_a_backup(openbao, site, locking):
     assert proven(least) == {held, third["key"]}
 
 
-def test_who_prunes_may_discard_what_no_legal_hold_keeps(openbao, site, locking):
-    """A deletion would only hide the held backup."""
+def test_discard_with_the_prune_policy_is_refused_until_a_legal_hold_is_lifted(openbao, site, locking):
+    """Deleting a backup under legal hold would only hide it behind a delete marker."""
     locking.root.make_lockable("bad")
     user = locking.add_user(USER, "the-secret-key-of-lesser-rights", ["s3:GetObject"], ["no-such-bucket"])
     least = Least(site, BucketPlace(locking, "bad"), openbao, user)
@@ -694,8 +715,7 @@ def test_who_prunes_may_discard_what_no_legal_hold_keeps(openbao, site, locking)
 
 
 @pytest.mark.parametrize("tags", [{}, {"bao-backup-expires": "true"}], ids=["all", "tagged"])
-def test_the_rules_are_taken(least: Least, tags) -> None:
-    """MinIO accepts the XML, and returns the same rules."""
+def test_minio_accepts_the_printed_lifecycle_xml_and_returns_the_same_rules(least: Least, tags) -> None:
     target = least.place.target(least.site, keys=least.user.keys, pathPrefix="backups & more", tags=tags)
     retention = {"maxAge": "720h", "preUpgrade": {"maxAge": "2160h"}}
     least.site.describe(CLUSTER, least.openbao, target, retention=retention)
@@ -711,8 +731,8 @@ def test_the_rules_are_taken(least: Least, tags) -> None:
     assert ("<Key>bao-backup-expires</Key>" in kept) == bool(tags)
 
 
-def test_a_copy_may_end_a_pin_and_delete_no_backup(least, tmp_path):
-    """With the printed policy, `unpin` reaches the copy. With one from before, the run warns."""
+def test_the_copy_policy_may_remove_a_pin_from_a_copy_but_not_delete_a_backup(least, tmp_path):
+    """With an older policy that may not delete at all, `copy` warns and suggests `unpin`."""
     site, first = least.site, tmp_path / "first"
     first.mkdir()
     second = least.place.target(site, keys=least.user.keys)
@@ -732,8 +752,8 @@ def test_a_copy_may_end_a_pin_and_delete_no_backup(least, tmp_path):
 
 
 @pytest.mark.parametrize("retention", [None, {"maxCount": 1}], ids=["keeps all", "with retention"])
-def test_a_secondary_target_works_with_its_printed_policy(least, tmp_path, retention):
-    """For the check, copies and backups as a fallback. Without retention it cannot delete a backup."""
+def test_a_secondary_targets_policy_allows_check_copy_scrub_and_fallback_backups(least, tmp_path, retention):
+    """If the target has no retention, its policy denies deleting a backup."""
     site, first = least.site, tmp_path / "first"
     first.mkdir()
     target = least.place.target(site, keys=least.user.keys)
@@ -754,8 +774,8 @@ def test_a_secondary_target_works_with_its_printed_policy(least, tmp_path, reten
         assert least.user.request("DELETE", f"/{least.place.bucket}/{result['key']}").status == 403
 
 
-def test_a_denied_read_is_not_cured_with_the_right_to_delete(least):
-    """The receiver's remedy knows only the reason, not the request that was denied."""
+def test_the_remedy_for_a_denied_read_does_not_advise_permission_to_delete(least):
+    """A notification's remedy is chosen by the reason alone, without knowing which request was denied."""
     least.as_owner(policy := least.printed())
     least.allow(without(policy, "s3:GetObject"))
     with Hook() as hook:

@@ -10,7 +10,7 @@ from tests.servers.restore.desk import quietly
 
 @contextmanager
 def clients(cluster, namespaces):
-    """In each namespace they update three versioned secrets, create one, and delete an older one."""
+    """Keep writing in each namespace: update three versioned secrets, create one, and delete an older one."""
     ended, rounds = threading.Event(), itertools.count()
 
     def write():

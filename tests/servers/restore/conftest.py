@@ -1,4 +1,4 @@
-"""Clusters that only the tests of a restore's outcome restore into."""
+"""Separate clusters for the tests that check the outcome of a restore."""
 
 from contextlib import ExitStack
 
@@ -10,7 +10,7 @@ from tests.servers.restore.desk import RestoreSite
 
 @pytest.fixture
 def restore_site_of(tmp_path, _restorable):
-    """A desk at a cluster of that program with this many healthy nodes."""
+    """A function that returns a `RestoreSite` for a server program and a number of healthy nodes."""
     return lambda name, count: RestoreSite(tmp_path, _restorable(name, count))
 
 

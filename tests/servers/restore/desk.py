@@ -1,4 +1,4 @@
-"""A real cluster, a bucket in memory, and restores between them."""
+"""Runs the restore flow against a real cluster, with the backups in an in-memory store."""
 
 from __future__ import annotations
 
@@ -38,12 +38,12 @@ path "sys/storage/raft/configuration" { capabilities = ["read"] }
 """
 PREFIX = "default/prod"
 PLACE = BackupLocation(target=Target(bucket="bucket"), prefix=PREFIX)
-#: Every case here is known sooner. On a busy machine, each of up to 30 samples of a standby takes 5 s.
+#: No test should reach this timeout. On a busy machine, each of up to 30 samples of a standby takes 5 s.
 RETRY = RestoreRetryPolicy(pause=0.4, settle_wait=400)
 
 
 class RestoreSite:
-    """A cluster, its backup of the value "old", and restores of it while the value is "new"."""
+    """A cluster with a backup in which a value is "old". It is restored when the value is "new"."""
 
     def __init__(self, folder: Path, cluster: RaftCluster) -> None:
         self.folder = folder
@@ -54,26 +54,26 @@ class RestoreSite:
         self.safety_key = ""
         self.retry = RETRY
         self._slots = 0
-        #: What the newest restore was going to do.
+        #: The proposal of the latest restore.
         self.proposal: Proposal | None = None
-        #: Done when the server has answered that it takes the snapshot.
+        #: Called when the server has accepted the snapshot.
         self.accepted: Callable[[], None] = lambda: None
-        #: Whether the tokens of the AppRole end right after that.
+        #: Whether the AppRole's tokens are revoked right after that.
         self.ends_tokens = False
 
     # --- logins --------------------------------------------------------------------------------
 
     def root(self) -> Auth:
-        """The root token, which is configured, and older than any backup."""
+        """Return a login with the root token, which is older than any backup."""
         return self._token_file(self.cluster.root_token)
 
     def token(self, **parameters: Any) -> Auth:
-        """A configured token of the policy."""
+        """Return a login with a fixed token that has the restore policy."""
         self.cluster.policy("restore", RULES)
         return self._token_file(create_token(self.cluster, ["restore"], **parameters))
 
     def approle(self, **parameters: Any) -> Auth:
-        """A login that each restore obtains again; `parameters` are the role's."""
+        """Return an AppRole login, so each restore gets a new token. `parameters` configure the role."""
         self.cluster.policy("restore", RULES)
         role = enable_approle(self.cluster, ["restore"], role="restore")
         usual = {"token_ttl": 0, "token_num_uses": 0, "token_type": "default"}
@@ -81,9 +81,9 @@ class RestoreSite:
         return self._role_files(role)
 
     def short_approle(self) -> Auth:
-        """A login whose token ends once the server has the snapshot.
+        """Return an AppRole login whose token is revoked once the server has the snapshot.
 
-        It is revoked then: on a busy machine, a short TTL would run out before the snapshot is sent.
+        This simulates expiry. On a busy machine, a short TTL would run out before the snapshot is sent.
         """
         self.ends_tokens = True
         return self.approle()
@@ -108,10 +108,10 @@ class RestoreSite:
         (folder / "secret_id").write_text(role.secret_id)
         return Auth(method=AuthMethod.APPROLE, file=str(folder))
 
-    # --- what is done --------------------------------------------------------------------------
+    # --- actions ---
 
     def prepare(self, login: Callable[[RestoreSite], Auth], *, login_first: bool = True) -> Auth:
-        """A backup of "old"; then the value is "new"."""
+        """Back up the value "old", then write "new". Return the login, created before or after the backup."""
         auth = login(self) if login_first else self.root()
         self.cluster.write_secret("value", {"value": "old"})
         self.cluster.call_api("DELETE", "secret/since")
@@ -131,14 +131,14 @@ class RestoreSite:
         ).take()
 
     def back_up_next(self) -> str:
-        """Make a backup for a later slot; its key is `key` from now on."""
+        """Take a backup for a later slot, make it the current `key`, and return that key."""
         self._slots += 1
         self.key = f"{PREFIX}/2020-11-22T03-{self._slots:02}-00Z-00000001.snap"
         self.back_up(self.root())
         return self.key
 
     def restore(self, auth: Auth, **changes: Any) -> CompletedRestore:
-        """The backup into the cluster."""
+        """Restore the current backup into the cluster."""
         with self._flow(auth, **changes) as flow:
             try:
                 self.proposal = flow.prepare()
@@ -147,7 +147,7 @@ class RestoreSite:
                 self.safety_key = flow.safety_key
 
     def propose(self, auth: Auth) -> Proposal:
-        """What a restore would ask a person to confirm."""
+        """Return the proposal that a restore would ask the user to confirm."""
         with self._flow(auth) as flow:
             return flow.prepare()
 
@@ -174,7 +174,7 @@ class RestoreSite:
         )
 
     def find_out(self, auth: Auth) -> str:
-        """Which data the cluster has, as the command reports afterwards."""
+        """Return "old" or "new": the data that `find_out` concludes the cluster has after a restore."""
         settings = RestoreSettings(
             namespace="default",
             name="prod",
@@ -197,7 +197,7 @@ class RestoreSite:
         return "old"
 
     def data(self) -> str:
-        """The stored value, as soon as an unsealed leader returns it."""
+        """Return the stored value, as soon as an unsealed leader serves it."""
         found: list[str] = []
 
         def read() -> bool:
@@ -225,7 +225,7 @@ class RestoreSite:
 
 
 class _Watched(HttpBao):
-    """A client that notifies the desk when the server has accepted the snapshot."""
+    """A client that notifies the `RestoreSite` when the server has accepted the snapshot."""
 
     def __init__(self, restore_site: RestoreSite, settings: ServerAccess) -> None:
         super().__init__(settings)
@@ -239,7 +239,7 @@ class _Watched(HttpBao):
 
 
 def quietly(act: Callable[[], object]) -> bool:
-    """Do it, and return whether it worked: a server that does not answer now is no failure of the test."""
+    """Call `act`, and return whether it succeeded. An unavailable server does not fail the test."""
     try:
         act()
     except (HarnessError, BaoBackupError, OSError):

@@ -1,4 +1,4 @@
-"""The pages on disasters: their blocks of commands, and the questions that these ask."""
+"""The command blocks of the disaster recovery pages, and the prompts that their commands show."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _SURVIVOR_BLOCKS = [block for block in blocks_of(SURVIVOR_PAGE) if block.heading
 BLOCKS = [*blocks_of(FOR_MACHINES), *blocks_of(ROLL_BACK_PAGE), *_SURVIVOR_BLOCKS]
 #: `test_redo_page` pastes this section, with all its subsections.
 REDO_BLOCKS = blocks_of(ROLL_BACK_PAGE.split("\n## Redo revocations and rotations\n")[1].split("\n## ")[0])
-#: It also pastes this section of the other cases.
+#: `test_redo_page` also pastes this section of the page on other cases.
 AUDIT_SEARCH = "Revoked logins without a newer backup"
 FILL_IN = "1. Fill this in"
 PIN_LAST_BACKUP = "Pin the last backup"
@@ -29,7 +29,7 @@ KEY_PROMPT = "Key (will be hidden): "
 
 
 def blocks_below(heading: str) -> list[Block]:
-    """The blocks of commands below a heading, in order."""
+    """Return the command blocks under a heading, in order."""
     found = [block for block in BLOCKS if block.heading == heading]
     assert found, f"no page has commands below {heading!r}"
     return found

@@ -1,4 +1,4 @@
-"""A person who pastes the blocks of the pages on disasters, and follows what the commands print."""
+"""A simulated user who pastes the blocks of the disaster pages, and follows the commands' advice."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ Answer = tuple[str, str]
 
 
 class User:
-    """Has a shell in which only the old cluster's product is installed, and knows its keys."""
+    """A user who has the old cluster's keys, and a shell with the command line of its server product."""
 
     def __init__(self, folder: Path, old: OldCluster, cluster: RaftCluster) -> None:
         self.old, self.cluster = old, cluster
@@ -36,7 +36,7 @@ class User:
 
     @property
     def keys(self) -> list[Answer]:
-        """The answers when bao-backup asks for the keys."""
+        """The prompts for the unseal keys, each with its answer."""
         return [(f"Unseal key {number}", key) for number, key in enumerate(self.old.keys, 1)]
 
     def run(self, text: str, answers: Sequence[Answer] = (), *, failed: str = "") -> str:
@@ -54,7 +54,7 @@ class User:
         return printed
 
     def fill_in(self, **values: str) -> None:
-        """Step 1, by default for the three servers."""
+        """Paste step 1 with these values, which default to those of the three servers."""
         old, (first, second, third) = self.old, self.cluster.addresses
         defaults = {
             "TARGET": f"s3://{old.place.bucket}?endpoint={old.place.minio.url}&pathStyle=true",
@@ -72,11 +72,11 @@ class User:
         self.paste(FILL_IN, **defaults | values)
 
     def nodes_in(self, text: str) -> list[RaftNode]:
-        """The nodes whose addresses the text names, in its order."""
+        """Return the nodes whose addresses appear in the text, in order of appearance."""
         by_address = {node.url: node for node in self.cluster.nodes}
         return [by_address[address] for address in dict.fromkeys(re.findall(r"https://[\d.]+:\d+", text))]
 
 
 def next_steps(printed: str) -> list[str]:
-    """The advice that a command printed."""
+    """Return the "next:" lines of a command's output."""
     return re.findall(r"^next: (.*)$", printed, re.MULTILINE)

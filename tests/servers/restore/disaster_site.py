@@ -33,7 +33,7 @@ def configure(cluster: RaftCluster, blocks: str) -> None:
 
 @contextmanager
 def audited(cluster: RaftCluster, folder: Path) -> Iterator[str]:
-    """Run the cluster with an audit log in this folder. Yields what its configuration has for that."""
+    """Run the cluster with an audit log in this folder, and yield the audit block of its configuration."""
     folder.mkdir()
     log = folder / "audit.log"
     block = f'audit "file" "main" {{\n  options {{\n    file_path = "{log}"\n  }}\n}}'
@@ -46,10 +46,11 @@ def audited(cluster: RaftCluster, folder: Path) -> Iterator[str]:
 
 
 class OldCluster:
-    """The original: a server with several unseal keys, an audit device, a document, and a good backup.
+    """The destroyed cluster. It had several unseal keys, an audit device, a document and a good backup.
 
-    `seal`: the stanza of an automatic seal; the one key is a recovery key then. `fill` writes more data.
-    `off_site`: the bucket is a secondary target that encrypts, and the primary one is destroyed, too.
+    `seal` is the stanza of an automatic seal, in which case the single key is a recovery key. `fill` writes
+    more data before the backup. With `off_site`, the bucket is an encrypted secondary target, and the primary
+    target is destroyed too.
     """
 
     def __init__(
@@ -88,7 +89,7 @@ class OldCluster:
         shutil.rmtree(folder / "old")
 
     def correct_document(self, cluster: RaftCluster) -> None:
-        """The changes that a person makes for servers with other addresses and another CA."""
+        """Edit the document as a user would for servers with other addresses and another CA."""
         document = yaml.safe_load(self.document.read_text(encoding="utf-8"))
         document["spec"]["connection"] = {"addresses": cluster.addresses, "caFile": str(cluster.ca_file)}
         for left in document["spec"]["backup"].pop("secondaryTargets", ()):
@@ -96,19 +97,19 @@ class OldCluster:
         self.document.write_text(yaml.safe_dump(document), encoding="utf-8")
 
     def backups(self) -> list[str]:
-        """The keys of all backups but those of before a restore."""
+        """Return the keys of all backups except safety backups."""
         keys = [key for key in self.place.visible() if key.endswith(".snap.age" if self.owner else ".snap")]
         return [key for key in keys if "/pre-restore-" not in key]
 
     def add_unproven(self) -> str:
-        """A backup as another tool leaves it, with the same bytes and no receipt; returns its key."""
+        """Add a copy of the backup without a receipt, as another tool would leave it, and return its key."""
         key = f"{self.key.rpartition('/')[0]}/2026-01-01T00-00-00Z-0a1b2c3d.snap{'.age' * bool(self.owner)}"
         self.place.minio.root.put(self.place.bucket, key, self.place.read(self.key))
         return key
 
 
 def _rekey(cluster: RaftCluster) -> list[str]:
-    """Give the cluster several keys, like a real one; return them."""
+    """Rekey the cluster to several key shares, as in production, and return them."""
     shares = {"secret_shares": SHARES, "secret_threshold": THRESHOLD}
     path = "sys/rotate/root" if cluster.program.is_openbao else "sys/rekey"
     begun = cluster.call_api("PUT", f"{path}/init", shares)
@@ -133,9 +134,9 @@ def empty_servers(folder: Path, old: OldCluster, seal: str = "") -> Iterator[Raf
 
 
 def wait_for_old_data(cluster: RaftCluster) -> None:
-    """Wait until each node has applied a new write, and returns the old secret to the old token.
+    """Wait until each node has applied a new write, and serves the old secret to the old token.
 
-    A node that is cut off from the leader looks healthy and may still have the secret, but gets no write.
+    A node that is cut off from the leader looks healthy and may still have the secret, but misses the write.
     """
     cluster.wait_for_leader(60)
     cluster.write_secret("since", {"written": "after the recovery"})
@@ -151,7 +152,7 @@ def wait_for_old_data(cluster: RaftCluster) -> None:
 
 
 def a_second_later() -> str:
-    """A time after everything that has been done, as a person writes it."""
+    """Return a timestamp, in whole seconds, that is after all earlier events and before all later ones."""
     time.sleep(1.1)
     now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     time.sleep(1.1)

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 @contextmanager
 def without_room_for_snapshots(node):
-    """A file takes the place of the node's snapshot folder. Its Raft log keeps working."""
+    """Replace the node's snapshot folder with a file, so that snapshots fail but its Raft log works."""
     folder = node.folder / "data/raft/snapshots"
     shutil.rmtree(folder)
     folder.touch()

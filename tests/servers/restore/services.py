@@ -19,7 +19,7 @@ echo "$1 $BAO_ADDR" > "{folder}/orders" && read -r answer < "{folder}/answers" &
 
 
 class Console:
-    """An administrator's shell, logged in as root. It is on the machine of the node at `BAO_ADDR`."""
+    """An administrator's shell with the root token. It acts as if on the host of the node at `BAO_ADDR`."""
 
     def __init__(self, folder: Path, cluster: RaftCluster) -> None:
         self._folder, self._cluster = folder, cluster
@@ -38,11 +38,11 @@ class Console:
         self.terminal = Terminal(folder / "pasted", variables | cluster.program.variables(login))
 
     def go_to(self, node: RaftNode) -> None:
-        """Work on this node's machine."""
+        """Switch to this node's host."""
         self.terminal.paste(f"export BAO_ADDR={node.url} VAULT_ADDR={node.url}")
 
     def follow(self, printed: str) -> list[str]:
-        """Paste the commands that were printed for each node, on its machine. Returns the nodes' names."""
+        """Paste the commands printed for each node on that node's host, and return the nodes' names."""
         steps = re.findall(r"^next: (node\d): on \S+ run:\n((?:    .*\n)+)", printed, re.MULTILINE)
         for name, commands in steps:
             node = next(node for node in self._cluster.nodes if node.name == name)
@@ -54,7 +54,7 @@ class Console:
         return [name for name, _ in steps]
 
     def stop(self) -> None:
-        """End the shell, and the service manager."""
+        """Stop the shell and the fake service manager."""
         self.terminal.stop()
         orders = os.open(self._folder / "orders", os.O_RDWR)
         os.close(orders)

@@ -1,4 +1,4 @@
-"""`bao-backup restore` with real servers: as a person types it, with faults of the command or the leader."""
+"""`bao-backup restore` against real servers: normal use, a killed command, and a lost leader."""
 
 from __future__ import annotations
 
@@ -32,14 +32,14 @@ path "sys/storage/raft/snapshot" { capabilities = ["read", "update"] }
 path "sys/storage/raft/snapshot-force" { capabilities = ["update"] }
 """
 OLD, NEW = {"data": "old"}, {"data": "new"}
-#: Some MiB of a snapshot are out by then, and some not.
+#: At this point a few MiB of the snapshot have been sent, and a few have not.
 IN_MID_STREAM = "after:restore-chunk:1000"
 FILLED = 7 << 20
 RETRY = {"pause": 0.2, "leader_wait": 60.0, "settle_wait": 200.0}
 
 
 class RestoreSite:
-    """A cluster with new data, a place with the backup of its old data, and the login to restore."""
+    """A cluster with new data, a target with a backup of its old data, and a login that may restore."""
 
     def __init__(self, site: Site, cluster: RaftCluster, place: Place, **target: Any) -> None:
         self.site, self.cluster, self.place = site, cluster, place
@@ -60,28 +60,28 @@ class RestoreSite:
         cluster.write_secret("y", NEW)
 
     def restore(self, *arguments: str) -> Ended:
-        """As a person types it, with a yes."""
+        """Run `bao-backup restore` with these arguments and `--yes`."""
         return self.site.run("restore", "prod", *arguments, "--yes", seconds=120)
 
     def settings(self) -> RestoreSettings:
-        """The command's settings."""
+        """Return the settings that the command would build."""
         source = ClusterSelection(
             config=self.site.documents, cluster="prod", secrets=self.site.secrets, config_is_explicit=True
         )
         return build_restore_settings(source, RestoreChoice(key=self.key))
 
     def with_fault(self, where: str, what: str, **retry: float) -> RestoreProcess:
-        """An interrupted restore."""
+        """Return a restore process that is held, killed or terminated (`what`) at the step `where`."""
         return RestoreProcess(self.site.folder, self.settings(), where, what, RETRY | retry)
 
     @property
     def data(self) -> str:
-        """Which data the server has; an error if it is a mixture."""
+        """The data that the server has: "old" or "new". A mixture raises KeyError."""
         found = (self.cluster.read_secret("x"), self.cluster.read_secret("y"))
         return {str((OLD, None)): "old", str((NEW, NEW)): "new"}[str(found)]
 
     def settled(self) -> str:
-        """Which data the server has after everything has finished."""
+        """Heal the cluster, wait until it responds, and return which data it has."""
         self.cluster.heal()
         wait_until("the server to answer", self._answers, seconds=60, every=0.2)
         return self.data
@@ -97,7 +97,7 @@ class RestoreSite:
 def own(
     tmp_path_factory: pytest.TempPathFactory, server_binary: Path, authority: Authority
 ) -> Iterator[RaftCluster]:
-    """Three nodes that only these tests restore into, with snapshots of some MiB."""
+    """A three-node cluster for this file alone, with snapshots of several MiB."""
     with RaftCluster(tmp_path_factory.mktemp("own"), server_binary, count=3, authority=authority) as cluster:
         cluster.fill(FILLED)
         yield cluster
@@ -105,16 +105,15 @@ def own(
 
 @pytest.fixture
 def restore_site(own: RaftCluster, site: Site, in_folder: FolderPlace) -> RestoreSite:
-    """Old data in a folder, new data in the cluster, which is whole."""
+    """A healthy cluster with new data, and a backup of its old data in a folder."""
     own.settle()
     return RestoreSite(site, own, in_folder)
 
 
 @pytest.mark.smoke
-def test_the_old_data_is_back_and_by_the_way_back_the_new(
+def test_restore_brings_back_the_old_data_and_the_printed_undo_command_the_new(
     own: RaftCluster, site: Site, in_bucket: BucketPlace
 ) -> None:
-    """Through a bucket; the command that is printed at the end is used unchanged."""
     own.settle()
     restore_site = RestoreSite(site, own, in_bucket)
     ended = restore_site.restore("--latest")
@@ -130,10 +129,9 @@ def test_the_old_data_is_back_and_by_the_way_back_the_new(
 
 @pytest.mark.smoke
 @pytest.mark.parametrize("how", ["corrupt", "truncated", "foreign"])
-def test_a_bad_object_is_refused_before_the_server_hears_of_it(
+def test_a_corrupt_snapshot_exits_6_without_any_request_to_the_server(
     openbao: RaftCluster, site: Site, in_folder: FolderPlace, how: str
 ) -> None:
-    """Exit 6, without a single request."""
     restore_site = RestoreSite(site, openbao, in_folder)
     file = in_folder.path / restore_site.key
     body = bytearray(file.read_bytes())
@@ -148,7 +146,7 @@ def test_a_bad_object_is_refused_before_the_server_hears_of_it(
     assert restore_site.data == "new"
 
 
-def test_into_a_fresh_cluster_without_any_document(
+def test_a_restore_into_a_fresh_cluster_needs_force_and_then_the_old_unseal_key(
     openbao: RaftCluster,
     site: Site,
     in_folder: FolderPlace,
@@ -157,7 +155,11 @@ def test_into_a_fresh_cluster_without_any_document(
     authority: Authority,
     leak_checker: LeakChecker,
 ) -> None:
-    """Refused without force, in the server's words; done with it, sealed, and unsealed with the old keys."""
+    """There is no document, only options.
+
+    Without --force, the server's refusal is shown. With it, the server seals itself and the command exits
+    with 4.
+    """
     restore_site = RestoreSite(site, openbao, in_folder)
     (site.documents / "prod.yaml").unlink()
     with RaftCluster(tmp_path / "fresh", server_binary, authority=authority) as fresh:
@@ -182,11 +184,12 @@ def test_into_a_fresh_cluster_without_any_document(
     assert restore_site.data == "new", "the cluster of the backup is as it was"
 
 
-# --- the leader is lost --------------------------------------------------------------------------
+# --- the leader is lost ---
 
 
-def test_the_leader_is_lost_before_the_submission(restore_site: RestoreSite) -> None:
-    """The next one is found and observed first, and gets the snapshot."""
+def test_a_restore_succeeds_on_the_next_leader_if_the_first_dies_before_the_upload(
+    restore_site: RestoreSite,
+) -> None:
     with restore_site.with_fault("after:put:1", "HOLD") as restore:
         restore.until_held()
         restore_site.cluster.kill(restore_site.cluster.leader())
@@ -196,8 +199,10 @@ def test_the_leader_is_lost_before_the_submission(restore_site: RestoreSite) -> 
     assert restore_site.settled() == "old"
 
 
-def test_the_leader_is_lost_while_it_is_sent(restore_site: RestoreSite) -> None:
-    """Cut off: nothing was applied, nothing is sent again, and the message says so."""
+def test_a_leader_that_dies_mid_upload_fails_the_restore_as_cut_off_without_a_retry(
+    restore_site: RestoreSite,
+) -> None:
+    """The cluster keeps its current data, and the result names the safety backup."""
     with restore_site.with_fault(IN_MID_STREAM, "HOLD") as restore:
         restore.until_held()
         restore_site.cluster.kill(restore_site.cluster.leader())
@@ -212,9 +217,11 @@ def test_the_leader_is_lost_while_it_is_sent(restore_site: RestoreSite) -> None:
     assert restore_site.settled() == "new"
 
 
-def test_the_leader_is_lost_when_it_has_it(restore_site: RestoreSite) -> None:
-    """It is killed with its answer: the exit code matches the next leader's data."""
-    leader = restore_site.cluster.leader()  # it says nothing any more once it applies the snapshot
+def test_if_the_leader_dies_after_the_upload_the_exit_code_matches_the_data(
+    restore_site: RestoreSite,
+) -> None:
+    """Exit code 0 means restored and 4 not applied. With 9 (unknown), the message suggests --find-out."""
+    leader = restore_site.cluster.leader()  # it stops responding while it applies the snapshot
     with restore_site.with_fault("after:restore:1", "HOLD", settle_wait=10.0) as restore:
         restore.until_held()
         restore_site.cluster.kill(leader)
@@ -233,10 +240,10 @@ def test_the_leader_is_lost_when_it_has_it(restore_site: RestoreSite) -> None:
     assert data == {0: "old", 4: "new"}.get(code, data)
 
 
-# --- the executor is ended -----------------------------------------------------------------------
+# --- the executor is killed or terminated ---
 
 
-#: Each step that comes before the submission.
+#: The steps before the snapshot is sent.
 BEFORE = [
     "before:head:1",
     "before:find_leader:1",
@@ -250,8 +257,9 @@ BEFORE = [
 ]
 
 
-def test_killed_at_each_step_before_it_is_sent(restore_site: RestoreSite) -> None:
-    """The three servers' data is unchanged, and the next restore succeeds."""
+def test_a_restore_killed_before_the_upload_changes_no_data_and_the_next_succeeds(
+    restore_site: RestoreSite,
+) -> None:
     for where in BEFORE:
         with restore_site.with_fault(where, "KILL") as restore:
             code = restore.wait(120)
@@ -264,8 +272,10 @@ def test_killed_at_each_step_before_it_is_sent(restore_site: RestoreSite) -> Non
 
 
 @pytest.mark.parametrize("what", ["KILL", "TERM"])
-def test_ended_while_it_is_sent(restore_site: RestoreSite, what: str) -> None:
-    """The server's data is unchanged, and the interrupted run reports it."""
+def test_a_restore_killed_or_terminated_mid_upload_leaves_the_data_unchanged(
+    restore_site: RestoreSite, what: str
+) -> None:
+    """After SIGTERM the run exits with 7, and reports the interruption and the safety backup."""
     with restore_site.with_fault(IN_MID_STREAM, what) as restore:
         code = restore.wait(120)
     assert code == (-signal.SIGKILL if what == "KILL" else 7), restore.stderr
@@ -277,8 +287,9 @@ def test_ended_while_it_is_sent(restore_site: RestoreSite, what: str) -> None:
     assert restore_site.settled() == "new"
 
 
-def test_told_to_end_while_the_store_hangs(own: RaftCluster, site: Site, in_bucket: BucketPlace) -> None:
-    """Within seconds, although the object stalls in the middle; the server's data is unchanged."""
+def test_sigterm_ends_a_restore_promptly_with_data_unchanged_while_the_store_hangs(
+    own: RaftCluster, site: Site, in_bucket: BucketPlace
+) -> None:
     own.settle()
     with FaultyProxy(in_bucket.minio.url) as proxy:
         restore_site = RestoreSite(site, own, in_bucket, endpoint=proxy.url)
@@ -297,8 +308,10 @@ def test_told_to_end_while_the_store_hangs(own: RaftCluster, site: Site, in_buck
 
 
 @pytest.mark.parametrize("what", ["KILL", "TERM"])
-def test_ended_when_the_server_has_it(restore_site: RestoreSite, what: str) -> None:
-    """The server still applies it; the interrupted run reports an unknown result, and what to do."""
+def test_the_server_applies_the_backup_even_if_the_restore_is_killed_after_upload(
+    restore_site: RestoreSite, what: str
+) -> None:
+    """After SIGTERM the run exits with 9, and reports that the outcome is unknown."""
     with restore_site.with_fault("after:restore:1", what) as restore:
         code = restore.wait(120)
     assert code == (-signal.SIGKILL if what == "KILL" else 9), restore.stderr

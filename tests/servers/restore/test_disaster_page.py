@@ -1,7 +1,7 @@
-"""The disaster page for machines, pasted on three empty nodes with TLS by a person without other knowledge.
+"""The disaster page for machines, pasted on three empty TLS nodes by a user who knows only the page.
 
-The page about rolling back is pasted into the cluster that results. `test_standbys` pastes the page about
-a lost quorum, and `cluster/node/test_disaster` the part about Kubernetes.
+The roll-back page is then pasted against the recovered cluster. `test_standbys` pastes the page on a lost
+quorum, and `cluster/node/test_disaster` the page for Kubernetes.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ Disaster = Callable[..., User]
 
 @pytest.fixture
 def disaster(tmp_path: Path, site: Site, in_bucket: BucketPlace) -> Iterator[Disaster]:
-    """Destroys a cluster, starts three empty servers, and returns a person who has filled in step 1."""
+    """A function that destroys a cluster, starts three empty servers, and returns a user after step 1."""
     with ExitStack() as stack:
 
         def strike(server: str, *, seal: str = "", new_seal: str = "", **options) -> User:
@@ -87,15 +87,20 @@ def disaster(tmp_path: Path, site: Site, in_bucket: BucketPlace) -> Iterator[Dis
 
 @pytest.fixture
 def keeper(tmp_path: Path) -> Iterator[RaftCluster]:
-    """The server that has the key of a transit seal."""
+    """The server that holds the key of a transit seal."""
     with RaftCluster(tmp_path / "keeper", program(OPENBAO)) as cluster:
         yield cluster
 
 
 @pytest.mark.servers
 @pytest.mark.parametrize("server", [OPENBAO, VAULT])
-def test_one_command_with_unseal_keys(disaster: Disaster, server: str) -> None:
-    """Nothing is left to do after step 3. With OpenBao, only an encrypted off-site target has survived."""
+def test_the_pages_restore_command_with_unseal_keys_recovers_all_three_nodes(
+    disaster: Disaster, server: str
+) -> None:
+    """The command leaves no manual steps. With OpenBao, only an encrypted off-site target has survived.
+
+    The user then also makes a root token, rolls back, adopts an unproven backup and replaces the unseal keys.
+    """
     user = disaster(server, off_site=server == OPENBAO)
     assert user.old.key in user.paste(CHOOSE)
     printed = user.paste(RESTORE, 1, [*user.keys, CONFIRMATION])
@@ -109,8 +114,8 @@ def test_one_command_with_unseal_keys(disaster: Disaster, server: str) -> None:
 
 
 @pytest.mark.servers
-def test_key_holders_follow_the_printed_steps(disaster: Disaster) -> None:
-    """The audit log's folder is missing, too. The page's table says what to do about that."""
+def test_a_restore_without_keys_is_completed_by_the_printed_unseal_commands(disaster: Disaster) -> None:
+    """The audit log's folder is missing too, so there is no leader until it is created, as the page says."""
     user = disaster(VAULT)
     first, audit_folder = user.cluster.nodes[0], user.old.audit_folder
     shutil.rmtree(audit_folder)
@@ -132,8 +137,10 @@ def test_key_holders_follow_the_printed_steps(disaster: Disaster) -> None:
 
 
 @pytest.mark.servers
-def test_a_static_seal(disaster: Disaster, tmp_path: Path) -> None:
-    """The recovery key makes a root token, and a namespace with keys of its own waits for them."""
+def test_the_page_recovers_a_cluster_with_a_static_seal_and_a_sealed_namespace(
+    disaster: Disaster, tmp_path: Path
+) -> None:
+    """The recovery key generates a root token, and the namespace is unsealed with its own key shares."""
     shares: list[str] = []
 
     def add_tenant(cluster: RaftCluster) -> None:
@@ -155,8 +162,10 @@ def test_a_static_seal(disaster: Disaster, tmp_path: Path) -> None:
 
 
 @pytest.mark.servers
-def test_a_transit_seal(disaster: Disaster, keeper: RaftCluster) -> None:
-    """After the advised restarts, no node is left with the Raft key of the throw-away cluster."""
+def test_the_page_recovers_a_cluster_with_a_transit_seal_after_the_advised_restarts(
+    disaster: Disaster, keeper: RaftCluster
+) -> None:
+    """Without these restarts, a node would keep the Raft key of the throwaway cluster."""
     user = disaster(VAULT, seal=transit_seal(keeper))
     restart_as_advised(user, restore_without_keys(user))
     finish(user)
@@ -164,8 +173,10 @@ def test_a_transit_seal(disaster: Disaster, keeper: RaftCluster) -> None:
 
 
 @pytest.mark.servers
-def test_a_transit_seal_with_the_wrong_key(disaster: Disaster, keeper: RaftCluster) -> None:
-    """The key is corrected and the servers are restarted, without another restore."""
+def test_a_wrong_transit_key_leaves_servers_sealed_until_corrected_and_restarted(
+    disaster: Disaster, keeper: RaftCluster
+) -> None:
+    """The restore fails as RestoreSealed, but does not have to be repeated."""
     seal = transit_seal(keeper)
     keeper.call_api("PUT", "transit/keys/wrong")
     wrong = seal.replace(f'"{TRANSIT_KEY}"', '"wrong"')
@@ -183,14 +194,16 @@ def test_a_transit_seal_with_the_wrong_key(disaster: Disaster, keeper: RaftClust
 
 @pytest.mark.servers
 @pytest.mark.parametrize("server", [OPENBAO, VAULT])
-def test_a_file_into_a_server_of_the_pages_configuration(disaster: Disaster, server: str) -> None:
-    """The configuration, the certificate and every login are lost, and the bucket is out of reach."""
+def test_the_page_restores_a_downloaded_file_into_a_newly_configured_server(
+    disaster: Disaster, server: str
+) -> None:
+    """The old configuration, certificate and logins are all lost, and the server cannot reach the bucket."""
     user = disaster(server)
     user.cluster.rest()
     port, cluster_port = map(str, free_ports(2))
     place = {"HOST": "127.0.0.1", "LISTEN": "127.0.0.1", "PORT": port, "CLUSTER_PORT": cluster_port}
     user.paste(NO_CONFIGURATION, 1, NAMES="IP:127.0.0.1", DATA=str(user.folder / "data"), **place)
-    # One server needs no autopilot, and the harness cannot watch this one for the deadlock.
+    # A single server needs no autopilot, and the harness cannot watch this server for autopilot's deadlock.
     user.run("export VAULT_RAFT_AUTOPILOT_DISABLE=true")
     for number in (2, 3, 4):
         user.paste(NO_CONFIGURATION, number)
@@ -204,8 +217,7 @@ def test_a_file_into_a_server_of_the_pages_configuration(disaster: Disaster, ser
 
 
 @pytest.mark.servers
-def test_without_bao_backup(disaster: Disaster) -> None:
-    """An encrypted backup, with age and the server's own program."""
+def test_the_page_restores_an_encrypted_backup_with_only_age_and_the_bao_cli(disaster: Disaster) -> None:
     user = disaster(OPENBAO, off_site=True)
     old, nodes = user.old, user.cluster.nodes
     decrypt = 'age --decrypt --identity "$BAO_BACKUP_IDENTITY" --output vault.snap FILE'
@@ -227,14 +239,14 @@ def test_without_bao_backup(disaster: Disaster) -> None:
 
 
 def restore_without_keys(user: User, failed: str = "") -> str:
-    """Step 3, changed as the page says."""
+    """Run step 3 without its option for unseal keys, as the page allows, and return the output."""
     command = blocks_below(RESTORE)[0].text
     assert WITH_KEYS in command
     return user.run(command.replace(WITH_KEYS, ""), [CONFIRMATION], failed=failed)
 
 
 def unseal_as_advised(user: User, step: str) -> None:
-    """Run the printed unseal command with each key, once the node's `retry_join` lets it take keys."""
+    """Run the printed unseal command with each key, once `retry_join` has made the node accept keys."""
     [command] = re.findall(r"`(\w+ operator unseal [^`]*)`", step)
     [node] = user.nodes_in(command)
     wait_until("a node that takes keys", node.health, equals=SEALED, seconds=60)
@@ -259,7 +271,7 @@ def restart_as_advised(user: User, printed: str) -> None:
 
 
 def make_root_token(user: User) -> None:
-    """The keys make a token that reads the old secret."""
+    """Generate a root token from the keys, read the old secret with it, and revoke it but not its child."""
     user.run("until bao status | grep 'HA Mode *active'; do sleep 0.2; done")
     user.paste(NO_LOGIN, 1, user.keys)
     user.paste(NO_LOGIN, 2)
@@ -269,7 +281,7 @@ def make_root_token(user: User) -> None:
 
 
 def finish(user: User) -> None:
-    """Every node serves the old data. Steps 4 and 5 show that it is audited, and make a new backup."""
+    """Assert that every node serves the old data, then paste steps 4 (audit) and 5 (a new backup)."""
     old, cluster = user.old, user.cluster
     wait_for_old_data(cluster)
     user.fill_in()
@@ -290,7 +302,7 @@ def finish(user: User) -> None:
 
 
 def restart_a_standby(user: User) -> None:
-    """It is cut off if the leader still uses the Raft key from before the restore."""
+    """Restart a standby and check that it rejoins. It cannot if the leader still uses the former Raft key."""
     cluster = user.cluster
     standby = cluster.standbys()[0]
     cluster.kill(standby)
@@ -302,7 +314,7 @@ def restart_a_standby(user: User) -> None:
 
 
 def roll_back(user: User) -> None:
-    """One bad change is undone. `test_standbys` follows the advice about standbys."""
+    """Undo a bad change with the roll-back page. The advice on standbys is left to `test_standbys`."""
     cluster = user.cluster
     values = {"DOCUMENT": str(user.old.document), "CLUSTER": CLUSTER, "BEFORE": a_second_later()}
     cluster.call_api("PUT", KNOWN, BAD)
@@ -317,14 +329,14 @@ def roll_back(user: User) -> None:
 
 
 def adopt_unproven(user: User) -> None:
-    """Its receipt is written."""
+    """Add a backup without a receipt, and assert that the page's command writes one."""
     key = user.old.add_unproven()
     assert key in user.paste(UNPROVEN, KEY=key)
     assert f"{key}.json" in user.old.place.visible()
 
 
 def change_keys(user: User, command: str) -> None:
-    """As the page tells those whose keys were seen."""
+    """Replace the unseal keys, as the page advises if they were exposed."""
     rotate = f"bao operator {command}"
     assert "`bao operator rotate-keys -init -key-shares=3" in FOR_MACHINES
     assert f"`{rotate}`" in FOR_MACHINES
@@ -334,8 +346,8 @@ def change_keys(user: User, command: str) -> None:
     assert "\nKey 3: " in printed, "no new keys"
 
 
-def test_no_block_is_left_out() -> None:
-    """These are the blocks that the tests paste. A new block needs a place in one of them."""
+def test_the_disaster_pages_have_exactly_the_command_blocks_that_tests_paste() -> None:
+    """If you add a block to a page, paste it in a test and count it here."""
     pasted = {FILL_IN: 1, CHOOSE: 1, RESTORE: 1, LOOK: 2, BACK_UP: 1, AUTOMATIC: 1, NO_CONFIGURATION: 4}
     pasted |= {NO_LOGIN: 3, NO_BUCKET: 2, BY_HAND: 5, UNPROVEN: 1, ROLL_BACK_CHOOSE: 1, ROLL_BACK: 3}
     pasted |= {PIN_LAST_BACKUP: 1, COMPARE_SURVIVOR: 1}  # by `test_standbys`
@@ -346,8 +358,8 @@ def test_no_block_is_left_out() -> None:
     assert Counter(block.heading for block in BLOCKS if block.heading != SURVIVOR) == pasted
 
 
-def test_the_pages_server_accepts_a_big_backup() -> None:
-    """A server reads a request for 30 s unless its listener is configured."""
+def test_the_pages_server_config_raises_the_read_timeout_for_large_backups() -> None:
+    """By default, a server stops reading a request after 30 s."""
     listener = re.search(r'listener "tcp" \{.*?\n\}', blocks_below(NO_CONFIGURATION)[2].text, re.DOTALL)
     assert re.search(r'http_read_timeout = "\dh"', listener[0])
 
@@ -355,16 +367,15 @@ def test_the_pages_server_accepts_a_big_backup() -> None:
 @pytest.mark.parametrize(
     "page", [FOR_MACHINES, ROLL_BACK_PAGE, SURVIVOR_PAGE], ids=["init", "back", "quorum"]
 )
-def test_commands_stand_in_blocks_that_are_run(page: str) -> None:
-    """No other kind of fence, and none of the indented blocks that this would not see."""
+def test_the_disaster_pages_have_only_sh_and_text_fences_and_no_indented_blocks(page: str) -> None:
+    """The tests would not see, and so not run, commands in any other kind of block."""
     kinds = {line for line in page.splitlines() if line.startswith("```")}
     assert kinds == {"```", "```sh", "```text"}
     outside = "".join(page.split("```")[::2])
     assert [line for line in outside.splitlines() if line.startswith("    ")] == []
 
 
-def test_a_page_is_taken_apart() -> None:
-    """Commands with their output; text below another heading does not belong to them."""
+def test_blocks_of_pairs_each_command_block_with_its_output_under_the_same_heading() -> None:
     first = "# A\n```sh\na\n```\nwords\n```text\nb\n```\n```sh\nc\n```\n"
     page = f"{first}## B\n```text\nd\n```\n```yaml\ne: 1\n```\n"
     assert blocks_of(page) == [Block("A", 1, "a", "b"), Block("A", 2, "c")]
@@ -382,6 +393,8 @@ def test_a_page_is_taken_apart() -> None:
         ("opened 12s ago", "opened never", ["opened 12s ago"]),
     ],
 )
-def test_what_a_page_says_is_compared(says: str, printed: str, missing: list[str]) -> None:
-    """Words with a digit match any word; all others must be equal."""
+def test_page_output_matches_real_output_with_wildcards_for_numbers_and_ages(
+    says: str, printed: str, missing: list[str]
+) -> None:
+    """A word with a digit matches any word, and "..." matches any text. Other words must be equal."""
     assert not_printed(says, printed) == missing

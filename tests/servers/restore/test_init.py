@@ -34,7 +34,10 @@ KEPT = {"password": "kept"}
 
 
 def lose_cluster(folder, name, authority, seal=""):
-    """Back up a cluster, and stop it. Without a seal, it has five unseal keys of which three open it."""
+    """Back up a new cluster and stop it.
+
+    Without an automatic seal, it needs three of its five unseal keys.
+    """
     with empty_servers(folder / "old", name, authority, seal=seal) as old:
         (node,) = old.nodes
         of = "recovery" if seal else "secret"
@@ -78,7 +81,7 @@ def _lost(tmp_path_factory, authority):
 
 @pytest.fixture
 def lost(_lost, server_name, leak_checker):
-    """The backup and the keys of a cluster that is gone."""
+    """The backup and the keys of a lost cluster."""
     lost = _lost(server_name)
     for key in lost.keys:
         leak_checker.secret("an unseal key", key)
@@ -87,7 +90,7 @@ def lost(_lost, server_name, leak_checker):
 
 @pytest.fixture
 def new(tmp_path_factory, server_name, authority):
-    """Starts empty servers of the test's program."""
+    """A function that starts empty servers of the program under test."""
     with ExitStack() as stack:
         yield lambda **options: stack.enter_context(
             empty_servers(tmp_path_factory.mktemp("new"), server_name, authority, **options)
@@ -105,7 +108,7 @@ def begin(site, lost, cluster, *more, variables=None):
 
 
 def assert_serves(cluster, lost):
-    """Every node has the old secret, and follows a new write."""
+    """Assert that the cluster serves the old secret, and that every node applies a new write."""
     cluster.root_token = lost.token
     leader = cluster.wait_for_leader(60)
     assert cluster.read_secret("app") == KEPT
@@ -121,8 +124,8 @@ def assert_serves(cluster, lost):
     [pytest.param(OPENBAO, True, marks=pytest.mark.smoke), (OPENBAO_BEFORE, False), (VAULT, True)],
     indirect=["server_name"],
 )
-def test_three_new_nodes_become_the_lost_cluster(site, lost, new, retry_join):
-    """With `retry_join`, the others first get a challenge for the throwaway keys."""
+def test_restore_init_turns_three_empty_nodes_into_the_lost_cluster(site, lost, new, retry_join):
+    """With `retry_join`, the other nodes first get a join challenge for the throwaway keys."""
     cluster = new(count=3, retry_join=retry_join)
     ended = begin(site, lost, cluster, "--unseal-keys", lost.keys_file).wait(120)
     assert ended.code == 0, ended.err
@@ -142,8 +145,11 @@ def test_three_new_nodes_become_the_lost_cluster(site, lost, new, retry_join):
 
 
 @pytest.mark.parametrize("server_name", [OPENBAO, VAULT], indirect=True)
-def test_new_nodes_that_advertise_production_join_each_other(site, new, openbao):
-    """A rehearsal reuses production's configuration and keys. Only a repeated probe finds production."""
+def test_new_nodes_that_advertise_productions_address_join_only_each_other(site, new, openbao):
+    """A rehearsal reuses production's configuration and keys, so its nodes could join production.
+
+    The advertised address is a load balancer, and only a repeated probe finds production behind it.
+    """
     folder = site.folder / "backups"
     folder.mkdir()
     site.describe("openbao", openbao, {"provider": "file", "path": str(folder)})
@@ -163,8 +169,8 @@ def test_new_nodes_that_advertise_production_join_each_other(site, new, openbao)
         }
 
 
-def test_an_advertised_address_must_answer_with_the_cluster_id(openbao):
-    """The other nodes fall back to it if they cannot reach the given address."""
+def test_find_other_node_returns_none_only_if_the_address_has_the_same_cluster_id(openbao):
+    """This vets the leader's advertised address, which nodes use if they cannot reach the given one."""
     (address,) = openbao.addresses
     connection = ConnectionSpec(addresses=(address,), ca_file=str(openbao.ca_file))
     servers = HttpNewServers(ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN)))
@@ -175,8 +181,10 @@ def test_an_advertised_address_must_answer_with_the_cluster_id(openbao):
     assert not servers.find_other_node("", status.cluster_id).is_unsealed
 
 
-def test_the_printed_commands_work_with_client_certificates(site, lost, new, authority, tmp_path):
-    """The joining node needs a certificate for the leader, too."""
+def test_the_printed_join_and_unseal_commands_work_with_client_certificates(
+    site, lost, new, authority, tmp_path
+):
+    """The joining node also needs a client certificate to reach the leader."""
     cluster = new(count=2, retry_join=False, demands_certificates=True)
     client = authority.issue("operator", ())
     variables = {"BAO_CLIENT_CERT": str(client.certificate), "BAO_CLIENT_KEY": str(client.key)}
@@ -191,10 +199,10 @@ def test_the_printed_commands_work_with_client_certificates(site, lost, new, aut
 
 
 @pytest.mark.parametrize("primary_is_lost", [False, True])
-def test_the_printed_pins_name_the_restored_backup_and_the_newest(
+def test_the_printed_pin_commands_pin_the_restored_and_the_newest_backup(
     site, new, openbao, tmp_path, primary_is_lost
 ):
-    """They work in the target that the restore has read."""
+    """They pin in the target that the restore read, which is the secondary one if the primary is lost."""
     near, far = tmp_path / "near by", tmp_path / "far"
     near.mkdir()
     far.mkdir()
@@ -202,7 +210,7 @@ def test_the_printed_pins_name_the_restored_backup_and_the_newest(
     secondaries = [{"name": "far", "target": {"provider": "file", "path": str(far)}}]
     site.describe("openbao", openbao, target, secondaryTargets=secondaries)
     restored = site.backup("openbao").json["key"]
-    time.sleep(1)  # a key has whole seconds
+    time.sleep(1)  # the time in a key has whole seconds
     newest = site.backup("openbao").json["key"]
     if primary_is_lost:
         shutil.rmtree(near)
@@ -217,8 +225,8 @@ def test_the_printed_pins_name_the_restored_backup_and_the_newest(
     assert [pin.partition(".pinned-")[0] for pin in pins] == [restored, newest]
 
 
-def test_without_keys_the_server_waits_for_them_and_needs_no_restart(site, lost, new):
-    """A second run is refused, and any three of the old keys open the server."""
+def test_restore_init_without_keys_leaves_a_sealed_server_that_the_old_keys_unseal(site, lost, new):
+    """The server needs no restart, and a second run is refused as AlreadyInitialized."""
     cluster = new()
     (node,) = cluster.nodes
     ended = begin(site, lost, cluster, "--from", lost.file, "--to", f"{node.url}/", "-o", "json").wait(120)
@@ -236,8 +244,14 @@ def test_without_keys_the_server_waits_for_them_and_needs_no_restart(site, lost,
     assert_serves(cluster, lost)
 
 
-def test_refusals_leave_the_server_new_and_then_the_api_restores(site, lost, new, openbao, tmp_path):
-    """The document names a living cluster, whose address --to replaces."""
+def test_refused_restores_leave_the_server_uninitialised_and_the_api_then_restores(
+    site, lost, new, openbao, tmp_path
+):
+    """The refusals are for too few keys, wrong keys, a wrong TLS name, a wrong address, and a live cluster.
+
+    In the last case, --to names the empty server, but the document's address, which it replaces, is still
+    live.
+    """
     cluster = new()
     (node,) = cluster.nodes
     few, foreign = tmp_path / "few", tmp_path / "foreign"
@@ -266,8 +280,8 @@ def test_refusals_leave_the_server_new_and_then_the_api_restores(site, lost, new
     assert_serves(cluster, lost)
 
 
-def test_a_key_that_is_typed_twice_is_asked_for_again(lost, new, tmp_path):
-    """The other key holders need not start over."""
+def test_an_unseal_key_typed_twice_is_rejected_and_the_prompt_repeats(lost, new, tmp_path):
+    """The other key holders do not have to start over."""
     cluster = new()
     words = ["restore", "--target", lost.target, "--latest", "--init", "--unseal-keys", "-"]
     words += ["--to", cluster.nodes[0].url, "--ca-file", str(cluster.ca_file)]
@@ -280,15 +294,15 @@ def test_a_key_that_is_typed_twice_is_asked_for_again(lost, new, tmp_path):
     assert "That key was already entered" in user.screen
 
 
-def test_without_a_login_a_plain_restore_points_to_init(site, lost):
-    """Nobody can log in to a new server."""
+def test_a_restore_without_a_login_exits_1_and_suggests_init(site, lost):
+    """Nobody can log in to a server that is not initialised."""
     words = ("--target", lost.target, "--latest", "--to", "https://127.0.0.1:9", "--yes")
     ended = site.begin("restore", *words).wait()
     assert (ended.code, "add --init, which needs no login" in ended.err) == (1, True), ended.err
 
 
-def test_a_signal_during_the_initialisation_says_how_to_start_over(site, lost, new):
-    """The signal may also arrive just before the request."""
+def test_sigterm_during_initialisation_exits_7_and_says_how_to_start_over(site, lost, new):
+    """The signal may arrive just before the request. The server is then still empty, and needs no advice."""
     cluster = new()
     running = begin(site, lost, cluster, "--unseal-keys", lost.keys_file)
     wait_until("the initialisation", lambda: "with throwaway keys" in running.stderr, seconds=60, every=0.01)
@@ -302,10 +316,10 @@ def test_a_signal_during_the_initialisation_says_how_to_start_over(site, lost, n
 @pytest.mark.parametrize(
     ("server_name", "retry_join"), [(OPENBAO, True), (VAULT, False)], indirect=["server_name"]
 )
-def test_an_automatic_seal_needs_the_printed_restarts(
+def test_with_a_transit_seal_the_cluster_works_after_the_printed_restarts(
     site, new, openbao, server_name, authority, tmp_path_factory, retry_join
 ):
-    """Both clusters are young, so their Raft TLS keyrings have the same term."""
+    """Both clusters are new, so their Raft TLS keyrings have the same term."""
     seal = transit_seal(openbao)
     lost = lose_cluster(tmp_path_factory.mktemp("lost"), server_name, authority, seal)
     cluster = new(count=3, seal=seal, retry_join=retry_join)
@@ -320,8 +334,10 @@ def test_an_automatic_seal_needs_the_printed_restarts(
     assert_serves(cluster, lost)
 
 
-def test_a_static_seal_is_checked_as_far_as_it_can_be(site, authority, tmp_path_factory):
-    """The kind of seal is refused before the restore. Only the restore shows a wrong key."""
+def test_a_static_seal_backup_restores_only_into_a_server_with_the_same_key(
+    site, authority, tmp_path_factory
+):
+    """Another kind of seal is refused up front. A wrong key shows only afterwards, as RestoreSealed."""
     keys, name = tmp_path_factory.mktemp("keys"), OPENBAO
     lost = lose_cluster(tmp_path_factory.mktemp("lost"), name, authority, static_seal(keys, "a"))
     reasons = {
@@ -340,11 +356,14 @@ def test_a_static_seal_is_checked_as_far_as_it_can_be(site, authority, tmp_path_
                 assert_serves(cluster, lost)
 
 
-def test_a_server_that_cannot_store_the_backup_is_not_said_to_have_it(authority, tmp_path_factory):
-    """It seals itself as with a wrong key, but is empty after a restart. The printed check shows that."""
+def test_a_server_without_disk_space_fails_as_sealed_with_a_hint_to_check_its_id(authority, tmp_path_factory):
+    """The server seals itself as it would with a wrong key, but after a restart it lacks the backup.
+
+    So the hint must not claim that it has the backup, and gives the cluster id to compare.
+    """
 
     def delay_the_upload(progress):
-        # A new server tries its stored keys every 5 s, and its last try would undo the sealing.
+        # A new server tries its stored keys every 5 s. Wait, or its last attempt would unseal it again.
         if progress.message.startswith("sending the backup"):
             time.sleep(10)
 

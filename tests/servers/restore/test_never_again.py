@@ -1,4 +1,4 @@
-"""Backups that a server takes by force, and could never start with: of another seal, of a newer series."""
+"""Backups that a server accepts by force but cannot start with: from another seal or a newer series."""
 
 from __future__ import annotations
 
@@ -24,8 +24,10 @@ OLD, NEW = {"data": "old"}, {"data": "new"}
     [("staticA", ""), ("", "staticA"), ("staticB", "staticA")],
     ids=["static into shamir", "shamir into static", "another static key"],
 )
-def test_another_seal(tmp_path: Path, site: Site, in_folder: FolderPlace, backup: str, server: str) -> None:
-    """Force is not enough. With an explicit word the server takes it, and the named step opens it."""
+def test_a_backup_of_another_seal_needs_accept_other_keys_and_then_the_old_seal(
+    tmp_path: Path, site: Site, in_folder: FolderPlace, backup: str, server: str
+) -> None:
+    """--force alone is refused. After the restore the server is sealed, and the printed step unseals it."""
 
     def seal_of(key: str) -> str:
         return static_seal(tmp_path / "keys", key) if key else ""
@@ -55,8 +57,10 @@ def test_another_seal(tmp_path: Path, site: Site, in_folder: FolderPlace, backup
         wait_until("the old data", lambda: new.read_secret("x"), equals=OLD, seconds=30)
 
 
-def test_a_backup_of_a_newer_series(tmp_path: Path, site: Site, in_folder: FolderPlace) -> None:
-    """No option restores it: the older server could never be active again."""
+def test_a_backup_from_a_newer_release_series_is_refused_even_with_force(
+    tmp_path: Path, site: Site, in_folder: FolderPlace
+) -> None:
+    """With that data, the older server could never become active again."""
     with RaftCluster(tmp_path / "old", program(OPENBAO)) as old:
         site.describe("old", old, in_folder.target(site))
         assert site.backup("old").code == 0
@@ -68,7 +72,7 @@ def test_a_backup_of_a_newer_series(tmp_path: Path, site: Site, in_folder: Folde
 
 
 def restore(site: Site, place: FolderPlace, cluster: RaftCluster, *options: str) -> Ended:
-    """The newest backup into that cluster, without a document."""
+    """Restore the newest backup into this cluster, without a document."""
     token = site.folder / "root-token"
     token.write_text(site.leak_checker.secret("the root token", cluster.root_token))
     words = ["--target", f"file://{place.path}", "--cluster", "default/old", "--latest", "--yes"]
@@ -79,7 +83,7 @@ def restore(site: Site, place: FolderPlace, cluster: RaftCluster, *options: str)
 
 
 def start_with(cluster: RaftCluster, seal: str) -> None:
-    """Start its one node again with another seal in its configuration."""
+    """Restart the cluster's single node with another seal in its configuration."""
     [node] = cluster.nodes
     cluster.kill(node)
     node.place = replace(node.place, seal=seal)

@@ -8,8 +8,10 @@ from tests.servers.restore.test_command import NEW, OLD, RestoreSite
 pytestmark = [pytest.mark.servers, pytest.mark.repeat]
 
 
-def test_a_backup_restores_one_secret_and_then_the_cluster(tmp_path, authority, site, in_folder):
-    """The secret that is newer than the backup survives the first restore, but not the second."""
+def test_the_oldest_supported_vault_restores_one_secret_and_then_the_whole_backup(
+    tmp_path, authority, site, in_folder
+):
+    """A secret that is newer than the backup survives the first restore, but not the second."""
     server = program(OLDEST_VAULT)
     assert of_binary(server.binary).name == OLDEST_VAULT
     with RaftCluster(tmp_path / "vault", server, authority=authority) as vault:

@@ -1,6 +1,6 @@
-"""What a real cluster of three nodes does with a submitted snapshot, and what its nodes report.
+"""How a real three-node cluster treats a submitted snapshot, and what its nodes report.
 
-The facts behind docs/decisions/0011-how-a-restore-ends.md.
+These are the facts behind docs/decisions/0011-how-a-restore-ends.md.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ PIECE = 64 << 10
 
 
 class Site:
-    """Three nodes to restore into, one of other keys, and a client for the three."""
+    """A three-node cluster to restore into, a client for it, and a second cluster with other keys."""
 
     def __init__(self, folder: Path, target: RaftCluster, source: RaftCluster) -> None:
         self.target, self.source = target, source
@@ -46,22 +46,22 @@ class Site:
         self.bao = HttpBao(settings)
 
     def log_in(self) -> Leader:
-        """With a token that no earlier snapshot contains."""
+        """Log in with a new token, which no earlier snapshot contains, and return the leader."""
         self._token.write_text(create_token(self.target, ["root"]), encoding="utf-8")
         leader = self.bao.find_leader()
         self.bao.login(leader)
         return leader
 
     def snapshot(self) -> bytes:
-        """What is there now."""
+        """Return a snapshot of the current data."""
         return b"".join(self.bao.snapshot(self.log_in()))
 
     def write(self, value: str) -> None:
-        """Have this value."""
+        """Store this value in the test's secret."""
         self.target.write_secret("value", {"value": value})
 
     def read(self) -> str:
-        """The stored value, as soon as a leader returns it."""
+        """Return the stored value, as soon as a leader serves it."""
         found: dict[str, str] = {}
 
         def answers() -> bool:
@@ -72,7 +72,7 @@ class Site:
         return found["value"]
 
     def knows_login(self) -> bool:
-        """The leader's answer, as soon as there is one."""
+        """Whether the client's token is still valid. Waits for a leader to respond."""
         end = time.monotonic() + 60
         while True:
             try:
@@ -86,7 +86,7 @@ class Site:
 def clusters(
     servers_folder: Path, server_binary: Path, authority: Authority
 ) -> Iterator[tuple[RaftCluster, RaftCluster]]:
-    """The three, and the one with other keys; 4 MiB are in each, which do not compress."""
+    """The three-node cluster, filled with 4 MiB of incompressible data, and the cluster with other keys."""
     folder = servers_folder / f"{server_binary.name}-restores"
     with (
         RaftCluster(folder / "target", server_binary, count=3, authority=authority) as target,
@@ -98,20 +98,19 @@ def clusters(
 
 @pytest.fixture
 def site(tmp_path: Path, clusters: tuple[RaftCluster, RaftCluster]) -> Site:
-    """All nodes serve."""
+    """A site whose nodes are all healthy."""
     target, source = clusters
     target.settle()
     return Site(tmp_path, target, source)
 
 
 def pieces(archive: bytes) -> Iterator[bytes]:
-    """In chunks."""
+    """Yield the archive in chunks."""
     for start in range(0, len(archive), PIECE):
         yield archive[start : start + PIECE]
 
 
-def test_three_nodes(site: Site) -> None:
-    """All have the restored data; the leader stays, and no longer knows the login."""
+def test_a_restore_reaches_all_three_nodes_keeps_the_leader_and_erases_the_login(site: Site) -> None:
     site.write("old")
     archive = site.snapshot()
     site.write("new")
@@ -130,8 +129,7 @@ def test_three_nodes(site: Site) -> None:
     assert time.monotonic() - begun > 4, "it waits 5 s for its followers: less would need another limit"
 
 
-def test_the_leader_dies_in_mid_body(site: Site) -> None:
-    """An incomplete snapshot is not applied, neither by this leader nor by the next."""
+def test_a_snapshot_is_not_applied_if_the_leader_dies_halfway_through_the_upload(site: Site) -> None:
     site.write("old")
     archive = site.snapshot()
     site.write("new")
@@ -149,8 +147,8 @@ def test_the_leader_dies_in_mid_body(site: Site) -> None:
     assert site.read() == "new"
 
 
-def test_a_standby_restores_nothing(site: Site) -> None:
-    """It is refused before anything is sent: some versions would take the snapshot, and seal themselves."""
+def test_a_restore_addressed_to_a_standby_is_refused_and_changes_no_data(site: Site) -> None:
+    """The client refuses before it sends, since some server versions would accept and seal themselves."""
     site.write("old")
     archive = site.snapshot()
     site.write("new")
@@ -163,8 +161,8 @@ def test_a_standby_restores_nothing(site: Site) -> None:
     assert standby.health() != 503
 
 
-def test_a_snapshot_without_its_last_bytes_is_applied(site: Site) -> None:
-    """This is why the end is held back: a server does not read what follows the last member."""
+def test_a_server_applies_a_snapshot_that_lacks_its_last_eight_bytes(site: Site) -> None:
+    """A server does not read past the archive's last member. That is why a restore holds back the end."""
     site.write("old")
     archive = site.snapshot()
     site.write("new")
@@ -184,11 +182,10 @@ def test_a_snapshot_without_its_last_bytes_is_applied(site: Site) -> None:
     assert not site.knows_login()
 
 
-def test_other_keys_seal_three_nodes(site: Site) -> None:
-    """With force it is accepted, and all nodes seal; the snapshot's key unseals them.
+def test_forcing_a_snapshot_with_other_keys_seals_all_nodes_until_its_key_is_given(site: Site) -> None:
+    """The snapshot's own cluster is stopped first.
 
-    The cluster of the snapshot must be stopped by then: a standby would contact it, and get the answer that
-    it is not a member.
+    Otherwise a standby would contact it, and be rejected as not a member.
     """
     site.write("mine")
     site.source.write_secret("value", {"value": "theirs"})

@@ -1,4 +1,4 @@
-"""Another cluster's backup goes into three real nodes of each product, and the printed advice heals them."""
+"""Another cluster's backup is restored into real nodes of each product, and the printed advice heals them."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ pytestmark = pytest.mark.servers
 
 @pytest.fixture(params=[OPENBAO, VAULT])
 def server(request: pytest.FixtureRequest) -> ServerProgram:
-    """The program of each product."""
+    """The server program of each product."""
     return program(request.param)
 
 
 @contextmanager
 def console_of(cluster: RaftCluster) -> Iterator[Console]:
-    """A shell at the leader."""
+    """Yield a shell on the leader's host."""
     console = Console(cluster.folder / "console", cluster)
     try:
         console.go_to(cluster.leader())
@@ -36,7 +36,7 @@ def console_of(cluster: RaftCluster) -> Iterator[Console]:
 
 
 def lost_cluster(folder: Path, server: ServerProgram, seal: str) -> tuple[RaftCluster, str]:
-    """A cluster that was backed up and stopped, and the option that names its backups."""
+    """Return a cluster that was backed up and stopped, and the --target option for its backups."""
     target = f"--target file://{folder}/backups"
     with RaftCluster(folder / "lost", server, seal=seal) as lost, console_of(lost) as console:
         lost.write_secret("app", {"value": "old"})
@@ -46,13 +46,13 @@ def lost_cluster(folder: Path, server: ServerProgram, seal: str) -> tuple[RaftCl
 
 
 def take_over(cluster: RaftCluster, console: Console, lost: RaftCluster) -> None:
-    """From now on, the keys and the token are those of the backup."""
+    """Switch the cluster and the shell to the unseal key and root token of the backup."""
     cluster.root_token, cluster.unseal_key = lost.root_token, lost.unseal_key
     console.terminal.paste(f"export BAO_TOKEN={lost.root_token} VAULT_TOKEN={lost.root_token}")
 
 
 def assert_healed(cluster: RaftCluster) -> None:
-    """A write reaches every node. Vault's standbys forward reads, so their Raft index must show it, too."""
+    """Assert that the cluster has the backup's data, and that a new write reaches every node."""
     cluster.settle()
     assert cluster.read_secret("app") == {"value": "old"}
     cluster.write_secret("app", {"value": "new"})
@@ -61,8 +61,13 @@ def assert_healed(cluster: RaftCluster) -> None:
         wait_until(f"{node.name} to have the write", reads_it, seconds=20, log=node.process.log)
 
 
-def test_with_an_automatic_seal_every_node_restarts(tmp_path: Path, server: ServerProgram) -> None:
-    """The leader last. Before that, `--find-out` sees the node that a single restart has cut off."""
+def test_the_printed_restarts_heal_a_transit_cluster_after_another_clusters_backup(
+    tmp_path: Path, server: ServerProgram
+) -> None:
+    """Every node is restarted, the leader last.
+
+    Before that, restarting a single standby cuts it off, and `--find-out` reports it as stale.
+    """
     with ExitStack() as stack:
         seal = transit_seal(stack.enter_context(RaftCluster(tmp_path / "keeper", server)))
         lost, target = lost_cluster(tmp_path, server, seal)
@@ -100,8 +105,13 @@ def test_with_an_automatic_seal_every_node_restarts(tmp_path: Path, server: Serv
         assert "another cluster" not in checked.printed
 
 
-def test_with_unseal_keys_every_node_restarts(tmp_path: Path, server: ServerProgram) -> None:
-    """The restore ends sealed. One address is given, and the warning about the source comes all the same."""
+def test_restarting_with_the_old_key_heals_a_cluster_after_a_forced_foreign_backup(
+    tmp_path: Path, server: ServerProgram
+) -> None:
+    """The restore leaves the nodes sealed, and advises these restarts.
+
+    It warns that the backup's cluster must be gone, even though only one address is given.
+    """
     lost, target = lost_cluster(tmp_path, server, "")
     three = RaftCluster(tmp_path / "new", server, count=3)
     with three as cluster, console_of(cluster) as console:
@@ -115,8 +125,10 @@ def test_with_unseal_keys_every_node_restarts(tmp_path: Path, server: ServerProg
         assert_healed(cluster)
 
 
-def test_a_wrong_transit_key_is_no_case_for_force(tmp_path: Path, server: ServerProgram) -> None:
-    """By force the server would take the backup, and stay sealed."""
+def test_a_restore_with_a_wrong_transit_key_is_refused_and_advises_against_force(
+    tmp_path: Path, server: ServerProgram
+) -> None:
+    """If forced, the server would accept the backup and stay sealed."""
     with RaftCluster(tmp_path / "keeper", server) as keeper:
         seal = transit_seal(keeper)
         _, target = lost_cluster(tmp_path, server, seal)

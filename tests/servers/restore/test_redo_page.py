@@ -30,7 +30,7 @@ UNWANTED = {
 
 @dataclass
 class Administrator:
-    """Has a shell, a login and the unseal key of a cluster."""
+    """An administrator with a shell, a login and the unseal key of a cluster."""
 
     cluster: RaftCluster
     console: Console
@@ -42,7 +42,7 @@ class Administrator:
         return (*APPROLES, "team/auth/approle/role/web") if self.cluster.program.is_openbao else APPROLES
 
     def run(self, text, failed=""):
-        """Run commands, answer their questions, and return their output."""
+        """Run commands, answer their prompts, and return their output."""
         answers = [
             *[("Unseal key 1", self.cluster.unseal_key)] * 2,
             (TOKEN_PROMPT, self.cluster.root_token),
@@ -100,8 +100,14 @@ def admin(request, tmp_path):
 
 
 @pytest.mark.timeout(600)
-def test_the_section_redoes_all_but_the_bad_change(admin, postgres, site, in_folder, tmp_path):
-    """The backups are encrypted, and the audit log has only hashes."""
+def test_the_redo_section_repeats_lost_revocations_and_rotations_after_a_roll_back(
+    admin, postgres, site, in_folder, tmp_path
+):
+    """Tokens, secret IDs, a certificate, a transit key and database passwords are repaired.
+
+    The unwanted roles that caused the roll-back stay deleted. The backups are encrypted, and the audit log
+    has only hashes.
+    """
     enable_engines(admin, postgres)
     tokens = [admin.write("auth/token/create", policies=["default"]) for _ in range(4)]
     secret_ids = {role: [admin.write(f"{role}/secret-id") for _ in range(3)] for role in admin.approles}
@@ -157,7 +163,7 @@ def test_the_section_redoes_all_but_the_bad_change(admin, postgres, site, in_fol
 
 
 def enable_engines(admin, postgres):
-    """Give the cluster what the page's examples name."""
+    """Create the engines, auth methods and roles that the page's examples use."""
     for engine in ("transit", "pki", "database"):
         admin.write(f"sys/mounts/{engine}", type=engine)
     admin.write("sys/auth/approle", type="approle")
@@ -185,7 +191,7 @@ def write_document(site, cluster, place):
 
 
 def revoke_all_but_the_last(admin, tokens, secret_ids):
-    """Use each way to revoke, because each leaves another entry in the audit log."""
+    """Revoke credentials in each possible way, because each leaves a different entry in the audit log."""
     # Vault logs the hash of a token's public form only when the token is used.
     admin.cluster.call_api("GET", "auth/token/lookup-self", token=tokens[0]["client_token"])
     admin.write("auth/token/revoke", token=tokens[0]["client_token"])
@@ -200,12 +206,15 @@ def revoke_all_but_the_last(admin, tokens, secret_ids):
 
 
 def listed(admin):
-    """The action, path, field and accessor of each line that the loop would read."""
+    """Return the action, path, field and accessor of each line that the page's loop reads."""
     return sorted(line.split("\t")[:4] for line in admin.run("cat revoked.tsv").splitlines())
 
 
 def search_audit_log(admin, log):
-    """Return the lines for all namespaces, from a log that begins with a cut line and a server's own."""
+    """Paste the audit log search for each namespace, and return all lines that it lists.
+
+    The log starts with a truncated line and a line of the server's own log, which the search must skip.
+    """
     joined, entries = log.with_name("joined.log"), log.read_text()
     joined.write_text(f"{entries[:50]}\n[INFO] core: vault is unsealed\n{entries}")
     admin.paste(AUDIT_SEARCH, AUDIT_LOG=str(joined))
@@ -217,7 +226,10 @@ def search_audit_log(admin, log):
 
 
 def run_the_loop(admin, rows, listed_token):
-    """Paste it with a login that it revokes. The first secret ID is already gone, as if it had expired."""
+    """Paste the revocation loop with a login that it revokes.
+
+    One secret ID is already gone, as if expired.
+    """
     _, path, field, accessor = next(row for row in rows if row[2] == "secret_id_accessor")
     admin.write(path, **{field: accessor})
     admin.run(f"export BAO_TOKEN={listed_token} VAULT_TOKEN={listed_token}")
@@ -228,7 +240,7 @@ def run_the_loop(admin, rows, listed_token):
 
 
 def rotate(admin):
-    """Rotate every password and the transit key, and return data that needs the key's new version."""
+    """Rotate every password and the transit key, and return a ciphertext that needs the new key version."""
     for connection, role in STATIC_ROLES.items():
         admin.write(f"database/rotate-root/{connection}")
         admin.write(f"database/rotate-role/{role}")
@@ -237,7 +249,7 @@ def rotate(admin):
 
 
 def repair_passwords(admin, postgres):
-    """Restore one connection. The other one's plan shows an unwanted role, so reset its password."""
+    """Restore one connection. Reset the other's password instead, since its plan has an unwanted role."""
     for number in (1, 2, 3):
         admin.paste(DATABASE, number)
     assert "database/roles/unwanted" in admin.paste(DATABASE, CONNECTION="billing")
@@ -247,13 +259,13 @@ def repair_passwords(admin, postgres):
 
 
 def accessors(admin):
-    """The accessors of all valid tokens and secret IDs."""
+    """Return the accessors of all valid tokens and secret IDs."""
     lists = ("auth/token/accessors", *(f"{role}/secret-id" for role in admin.approles))
     return {accessor for path in lists for accessor in admin.read(path, "LIST")["keys"]}
 
 
 def working_static_roles(admin, postgres):
-    """The static roles whose passwords the database accepts."""
+    """Return the static roles whose passwords the database accepts."""
     logins = {role: admin.read(f"database/static-creds/{role}") for role in STATIC_ROLES.values()}
     return [role for role, login in logins.items() if postgres.admits(role, login["password"])]
 

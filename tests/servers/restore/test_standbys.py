@@ -1,4 +1,4 @@
-"""Three real nodes of each product: a bad change is undone on all of them, and one outlives the others."""
+"""Three real nodes of each product: rolling back on all of them, and recovering from a single survivor."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory) -> Iterator[RaftCl
 
 @pytest.fixture
 def console(tmp_path, cluster: RaftCluster) -> Iterator[Console]:
-    """At the leader."""
+    """A shell on the leader's host."""
     cluster.settle()
     made = Console(tmp_path, cluster)
     made.go_to(cluster.leader())
@@ -58,22 +58,26 @@ def console(tmp_path, cluster: RaftCluster) -> Iterator[Console]:
 
 
 def run(console: Console, command: str, *answers: tuple[str, str]) -> str:
-    """The output of a command that must succeed."""
+    """Run a command that must succeed, and return its output."""
     done = console.terminal.paste(command, answers, seconds=240)
     assert done.failed == "", done.printed
     return done.printed
 
 
 def answers_of(node: RaftNode, cluster: RaftCluster, app: str) -> tuple[int, int]:
-    """The statuses for the forbidden secret, and for the removed engine."""
+    """Return the node's HTTP statuses for reading the forbidden secret and the removed engine."""
     forbidden = node.request("GET", "secret/payroll", token=app)
     return forbidden.status, node.request("GET", "team/db", token=cluster.root_token).status
 
 
-def test_every_node_denies_the_secret_after_what_the_restore_prints(
+def test_after_a_restore_and_its_printed_steps_every_node_enforces_the_old_policy(
     cluster: RaftCluster, console: Console, tmp_path
 ) -> None:
-    """OpenBao's standbys are named, found stale, and cured by the printed commands. Vault's need nothing."""
+    """OpenBao's standbys keep stale data in memory, while Vault's need no restart.
+
+    With OpenBao the restore names the standbys, `--find-out` reports them as stale, and the printed restarts
+    fix them.
+    """
     openbao, standbys = cluster.program.is_openbao, cluster.standbys()
     cluster.write_secret("payroll", {"p": "x"})
     cluster.call_api("PUT", "sys/mounts/team", {"type": "kv"})
@@ -124,7 +128,7 @@ def test_every_node_denies_the_secret_after_what_the_restore_prints(
 
 
 def fill_memory(cluster: RaftCluster) -> None:
-    """Other things that a standby keeps in memory."""
+    """Create more items that a standby caches: an entity, a transit key and a namespace's policy."""
     cluster.call_api("PUT", "identity/entity/name/bob", {"policies": ["few"]})
     cluster.call_api("PUT", "sys/mounts/transit", {"type": "transit"})
     cluster.call_api("PUT", "transit/keys/k")
@@ -133,7 +137,7 @@ def fill_memory(cluster: RaftCluster) -> None:
 
 
 def change_memory(cluster: RaftCluster) -> None:
-    """Change each of them, and let the standbys load it."""
+    """Change each cached item, add a policy, and wait until the standbys have loaded the changes."""
     cluster.policy("later", WIDE)
     cluster.call_api("PUT", "identity/entity/name/bob", {"policies": ["many"]})
     cluster.call_api("PUT", "transit/keys/k/rotate")
@@ -146,7 +150,7 @@ def change_memory(cluster: RaftCluster) -> None:
 
 
 def find_out(console: Console, command: str, *nodes: RaftNode) -> list[dict]:
-    """The verdicts, with the addresses of these nodes."""
+    """Run `--find-out` with these nodes' addresses, and return its verdict on each node."""
     addresses = " ".join(f"--to {node.url}" for node in nodes)
     found = json.loads(run(console, f"{command} {addresses} --output json 2> log || cat log"))
     assert "not checked" not in str(found.get("warnings"))
@@ -154,7 +158,10 @@ def find_out(console: Console, command: str, *nodes: RaftNode) -> list[dict]:
 
 
 def find_each_difference(cluster: RaftCluster, console: Console, command: str) -> None:
-    """A write to one item refreshes that item alone: the standby stays stale, and the next one shows it."""
+    """Assert that `--find-out` detects each kind of stale item on a standby.
+
+    A write refreshes only the item written, so the standby stays stale and the next item is reported.
+    """
     cures = {
         "sys/policies/acl/app": lambda: cluster.policy("app", NARROW),
         "sys/policies/acl/later": lambda: cluster.policy("later", NARROW),
@@ -174,8 +181,14 @@ def find_each_difference(cluster: RaftCluster, console: Console, command: str) -
         cure()
 
 
-def test_an_administrator_rolls_back(cluster: RaftCluster, console: Console, tmp_path) -> None:
-    """The backups have the printed login. The restore erases the administrator's, and still compares."""
+def test_a_roll_back_needs_confirmation_to_use_the_administrators_own_token(
+    cluster: RaftCluster, console: Console, tmp_path
+) -> None:
+    """The document's login may only back up, and with --yes the restore is refused.
+
+    The restore erases the administrator's token, which is newer than the backup, but still ends without a
+    warning.
+    """
     method = "approle" if cluster.program.is_openbao else "token"
     config = set_up_backups(tmp_path, cluster, console, method)
     cluster.write_secret("rolled", {"p": "good"})
@@ -221,8 +234,10 @@ def write_document(folder: Path, cluster: RaftCluster, method: str) -> str:
     return f"--config {folder}/clusters.json"
 
 
-def test_a_standby_leads_to_the_same_command(cluster: RaftCluster, console: Console, tmp_path) -> None:
-    """Whether BAO_ADDR or an option names it, the printed command has the leader's address, and works."""
+def test_a_command_sent_to_a_standby_exits_3_and_prints_a_working_one_for_the_leader(
+    cluster: RaftCluster, console: Console, tmp_path
+) -> None:
+    """The standby's address may come from BAO_ADDR or from an option."""
     leader, standby = cluster.leader(), cluster.standbys()[0]
     target = f"--target file://{tmp_path}/backups"
     run(console, f"mkdir {tmp_path}/backups")
@@ -239,8 +254,11 @@ def test_a_standby_leads_to_the_same_command(cluster: RaftCluster, console: Cons
         run(console, again)
 
 
-def test_only_a_follower_that_lacks_the_backup_is_named(cluster, console, tmp_path):
-    """A client keeps writing. No step says to restart a node before that follower has caught up."""
+def test_a_restore_reports_only_the_follower_that_failed_to_store_the_snapshot(cluster, console, tmp_path):
+    """A client keeps writing, which must not make a healthy follower look behind.
+
+    The advice is to wait for the stuck follower before restarting any node.
+    """
     target = f"--target file://{tmp_path}/backups"
     everywhere = " ".join(f"--to {each}" for each in cluster.addresses)
     restore = f"bao-backup restore {target} --latest --yes {everywhere}"
@@ -272,8 +290,10 @@ def test_only_a_follower_that_lacks_the_backup_is_named(cluster, console, tmp_pa
         assert behind.findall(run(console, check)) == []
 
 
-def test_the_page_revives_a_survivor(cluster: RaftCluster, console: Console, tmp_path) -> None:
-    """The restore that somebody tries first names the remedy. No write is lost, and the others rejoin."""
+def test_the_lost_quorum_page_recovers_a_cluster_from_one_survivor_without_loss(
+    cluster: RaftCluster, console: Console, tmp_path
+) -> None:
+    """A restore that is tried first fails, and names the remedy. Afterwards the other nodes rejoin."""
     config = set_up_backups(tmp_path, cluster, console)
     run(console, f"bao-backup backup {config}")
     cluster.write_secret("since", {"written": "after the backup"})
@@ -293,8 +313,13 @@ def test_the_page_revives_a_survivor(cluster: RaftCluster, console: Console, tmp
 
 
 @pytest.mark.parametrize("missed_writes", [1, 200])
-def test_the_page_loses_no_write_that_a_stale_survivor_missed(cluster, console, tmp_path, missed_writes):
-    """A survivor that missed one write usually overtakes the backup's Raft index, and gets no mark."""
+def test_the_lost_quorum_page_finds_and_restores_a_secret_that_the_survivor_missed(
+    cluster, console, tmp_path, missed_writes
+):
+    """A survivor that missed only one write usually overtakes the backup's Raft index.
+
+    In that case no backup is marked as forked.
+    """
     config = set_up_backups(tmp_path, cluster, console)
     cluster.settle()
     survivor = cluster.standbys()[0]

@@ -1,8 +1,8 @@
-"""A restore's report, compared with the data that real servers have afterwards.
+"""A restore's reported outcome, compared with the data that real servers have afterwards.
 
-The simulation has the complete matrix (tests/flows/restore/test_truth.py); here real servers run, OpenBao
-2.7.2 and Vault: a leader that dies at any moment after it accepted the snapshot, and logins of all kinds.
-Servers in use are in test_truth_in_use.py.
+The simulation in tests/flows/restore/test_truth.py covers the full matrix. These tests use real OpenBao and
+Vault servers, with each kind of login, and with a leader that dies at various times after it has accepted the
+snapshot. Servers under load are in test_truth_in_use.py.
 """
 
 from __future__ import annotations
@@ -50,10 +50,10 @@ LOGINS: dict[str, Callable[[RestoreSite], Auth]] = {
         (VAULT, 1, "few uses"),
     ],
 )
-def test_restored(
+def test_a_restore_without_faults_is_confirmed_by_records_with_each_kind_of_login(
     restore_site_of: Callable[[str, int], RestoreSite], name: str, count: int, login: str
 ) -> None:
-    """Without faults: known with every login, by the records, and without a doubt."""
+    """The only warnings are for a token without the default policy, which cannot look up or revoke itself."""
     restore_site = restore_site_of(name, count)
     auth = restore_site.prepare(LOGINS[login])
     restored = restore_site.restore(auth)
@@ -75,10 +75,10 @@ def test_restored(
         (VAULT, "approle", 2.5),
     ],
 )
-def test_the_leader_dies(
+def test_if_the_leader_dies_after_the_upload_the_outcome_matches_the_next_leader(
     restore_site_of: Callable[[str, int], RestoreSite], name: str, login: str, seconds: float
 ) -> None:
-    """The report matches the next leader's data, even if it is requested later."""
+    """A later `find_out` also reports the data that the cluster really has."""
     restore_site = restore_site_of(name, 3)
     auth = restore_site.prepare(LOGINS[login])
     leader = restore_site.cluster.leader()
@@ -94,10 +94,10 @@ def test_the_leader_dies(
 
 
 @pytest.mark.parametrize(("name", "seconds"), [(OPENBAO, 0), (OPENBAO, 2), (VAULT, 0.3)])
-def test_a_single_node_dies_and_is_started_again(
+def test_a_single_node_that_restarts_sealed_makes_the_outcome_unknown_until_unsealed(
     restore_site_of: Callable[[str, int], RestoreSite], name: str, seconds: float
 ) -> None:
-    """Sealed after the start, with the same keys: its data is unknown at first, and is found out."""
+    """After the node is unsealed, `find_out` reports the data that it really has."""
     restore_site = restore_site_of(name, 1)
     auth = restore_site.prepare(LOGINS["approle"])
     node = restore_site.cluster.nodes[0]
@@ -116,10 +116,9 @@ def test_a_single_node_dies_and_is_started_again(
 
 
 @pytest.mark.parametrize("name", [OPENBAO, VAULT])
-def test_the_leader_is_sealed_by_a_person(
+def test_if_the_leader_is_sealed_after_the_upload_the_outcome_matches_the_data(
     restore_site_of: Callable[[str, int], RestoreSite], name: str
 ) -> None:
-    """Another one leads then."""
     restore_site = restore_site_of(name, 3)
     auth = restore_site.prepare(LOGINS["approle"])
     leader = restore_site.cluster.leader()
@@ -130,13 +129,15 @@ def test_the_leader_is_sealed_by_a_person(
         ).start()
 
     restore_site.accepted = seal
-    restore_site.retry = RestoreRetryPolicy()  # the usual pauses, which leave time for an election
+    restore_site.retry = RestoreRetryPolicy()  # the default pauses leave time for an election
     assert _reported_data(restore_site, auth) == restore_site.data()
 
 
 @pytest.mark.parametrize("name", [OPENBAO, VAULT])
-def test_no_login_survives(restore_site_of: Callable[[str, int], RestoreSite], name: str) -> None:
-    """A role created after the backup: the missing login shows the restore, with a doubt."""
+def test_a_restore_that_erases_its_own_login_succeeds_with_a_not_compared_warning(
+    restore_site_of: Callable[[str, int], RestoreSite], name: str
+) -> None:
+    """The token is newer than the backup, so its loss shows the restore, but no records can be compared."""
     restore_site = restore_site_of(name, 1)
 
     def later(restore_site: RestoreSite) -> Auth:
@@ -152,8 +153,10 @@ def test_no_login_survives(restore_site_of: Callable[[str, int], RestoreSite], n
 
 
 @pytest.mark.parametrize("name", [OPENBAO, VAULT])
-def test_a_backup_of_before_a_rekey(restore_site_of: Callable[[str, int], RestoreSite], name: str) -> None:
-    """It needs an explicit option; then the old key shares are valid, and the message says so."""
+def test_a_backup_from_before_a_rekey_needs_accept_other_keys_and_the_old_key(
+    restore_site_of: Callable[[str, int], RestoreSite], name: str
+) -> None:
+    """The result says that only the old unseal keys work after the next restart."""
     restore_site = restore_site_of(name, 1)
     cluster = restore_site.cluster
     auth = restore_site.prepare(LOGINS["root"])
@@ -172,7 +175,7 @@ def test_a_backup_of_before_a_rekey(restore_site_of: Callable[[str, int], Restor
 
 
 def rekey(cluster: RaftCluster) -> str:
-    """Create a new unseal key; return it."""
+    """Rekey the cluster, and return the new unseal key."""
     shares = {"secret_shares": 1, "secret_threshold": 1}
     kind = "rotate/root" if cluster.program.is_openbao else "rekey"
     begun = cluster.call_api("POST", f"sys/{kind}/init", shares)
@@ -182,10 +185,10 @@ def rekey(cluster: RaftCluster) -> str:
     return key
 
 
-def test_one_address_of_three_whose_node_steps_down(
+def test_a_restore_via_one_openbao_address_succeeds_after_that_leader_steps_down(
     restore_site_of: Callable[[str, int], RestoreSite],
 ) -> None:
-    """The new leader's address is not given: a standby of OpenBao forwards the requests."""
+    """The new leader's address is not given, but an OpenBao standby forwards the requests."""
     restore_site = restore_site_of(OPENBAO, 3)
     auth = restore_site.prepare(LOGINS["approle"])
     address = restore_site.cluster.leader().url
@@ -197,10 +200,10 @@ def test_one_address_of_three_whose_node_steps_down(
     assert restore_site.proposal.nodes_in_words == "3 nodes, of which 1 given"
 
 
-def test_a_standby_of_vault_redirects_to_an_address_that_was_not_given(
+def test_the_outcome_is_unknown_if_a_vault_standby_redirects_to_an_unlisted_address(
     restore_site_of: Callable[[str, int], RestoreSite],
 ) -> None:
-    """No token is sent there, so the outcome is unknown. With all addresses it is found out."""
+    """No token is sent to an address that was not given. With all addresses, `find_out` succeeds."""
     restore_site = restore_site_of(VAULT, 3)
     auth = restore_site.prepare(LOGINS["approle"])
     given = (restore_site.cluster.leader().url,)
@@ -213,7 +216,10 @@ def test_a_standby_of_vault_redirects_to_an_address_that_was_not_given(
 
 
 def _step_down_when_restored(restore_site: RestoreSite, address: str) -> None:
-    """The leader steps down as soon as it has the backup's data. The restore waits, or it might end first."""
+    """Make the leader step down once it has the backup's data.
+
+    This blocks the restore, which might otherwise finish first.
+    """
     wait_until("the old value", restore_site.data, equals="old", seconds=60, every=0.1)
     old = restore_site.cluster.leader()
     if old.url == address:  # on a busy machine, the restore itself may have caused an election
@@ -236,8 +242,10 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
 
 
 @pytest.mark.parametrize("name", [OPENBAO])
-def test_the_disk_is_full(small_disk: Path, tmp_path: Path, authority: Authority, name: str) -> None:
-    """The server seals itself while it applies the snapshot: that does not count as a restore."""
+def test_a_server_that_seals_itself_on_a_full_disk_gives_an_unknown_outcome(
+    small_disk: Path, tmp_path: Path, authority: Authority, name: str
+) -> None:
+    """After a restart the server has its former data, and `find_out` reports that."""
     with RaftCluster(small_disk, program(name), authority=authority) as cluster:
         restore_site = RestoreSite(tmp_path, cluster)
         cluster.fill(12 << 20)
@@ -254,7 +262,7 @@ def test_the_disk_is_full(small_disk: Path, tmp_path: Path, authority: Authority
 
 
 def _reported_data(restore_site: RestoreSite, auth: Auth) -> str:
-    """Which data the server has, according to the restore."""
+    """Run a restore, and return the data that it reports the server to have: "old" or "new"."""
     try:
         restore_site.restore(auth)
     except RestoreNotAppliedError:

@@ -1,12 +1,10 @@
-"""The truth table of a restore on real servers that are in use: old backups, clients, and neighbours.
+"""The outcome of a restore on real servers in use: with old backups, clients, and similar backups.
 
-| the server | the answer |
-|---|---|
-| lets tokens, leases and wrapped responses of the backup expire | restored |
-| has clients that update, create and delete | restored |
-| has such clients, and loses its leader | what the next leader has |
-| has the data of a neighbouring backup | unknown: that backup fits better |
-| was changed in many records since the restore | unknown: another backup would look the same |
+- Tokens, leases and wrapped responses in the backup expire: restored.
+- Clients update, create and delete secrets: restored.
+- Clients write, and the leader dies: the outcome matches the next leader's data.
+- The server has the data of a neighbouring backup: unknown, because that backup fits better.
+- Many records have changed since the restore: unknown, because another backup would look the same.
 """
 
 import pytest
@@ -22,7 +20,7 @@ each_product = pytest.mark.parametrize("name", [OPENBAO, VAULT])
 
 
 def namespaces_of(cluster, name):
-    """The root namespace, and a new one where the product has them; each as the prefix of a path."""
+    """Return the path prefixes of the root namespace and, on OpenBao, of a new namespace."""
     if not cluster.program.is_openbao:
         return [""]
     cluster.call_api("POST", f"sys/namespaces/{name}", {})
@@ -30,7 +28,7 @@ def namespaces_of(cluster, name):
 
 
 def issue_what_expires(cluster, namespace):
-    """Ten tokens, a cubbyhole, a lease and a wrapped response, which all live for three seconds."""
+    """Create ten tokens, a cubbyhole, a lease and a wrapped response, which all expire in three seconds."""
     call_api, leader = cluster.call_api, cluster.leader()
     call_api("POST", f"{namespace}sys/mounts/ssh", {"type": "ssh", "config": {"default_lease_ttl": "3s"}})
     role = {"key_type": "otp", "default_user": "u", "cidr_list": "127.0.0.0/8"}
@@ -47,8 +45,8 @@ def issue_what_expires(cluster, namespace):
 
 
 @each_product
-def test_an_old_backup(restore_site_of, name):
-    """Most of what only the backup has expires while it is restored. That leaves no doubt."""
+def test_a_backup_with_expired_tokens_and_leases_is_restored_without_warnings(restore_site_of, name):
+    """Most records that only the backup has expire during the restore, which must not put it in doubt."""
     restore_site = restore_site_of(name, 1)
     cluster, auth = restore_site.cluster, restore_site.root()
     cluster.write_secret("value", {"value": "old"})
@@ -74,8 +72,8 @@ def test_an_old_backup(restore_site_of, name):
 
 
 @each_product
-def test_clients_write_all_the_time(restore_site_of, name):
-    """Between backups, during the restore and after it; a backup that was taken since is no neighbour."""
+def test_a_restore_is_confirmed_while_clients_keep_writing(restore_site_of, name):
+    """A backup taken after the restore must not count as a better match for the server's data."""
     restore_site = restore_site_of(name, 1)
     with clients(restore_site.cluster, namespaces_of(restore_site.cluster, "team")) as write:
         auth = restore_site.prepare(lambda restore_site: restore_site.root())
@@ -90,8 +88,8 @@ def test_clients_write_all_the_time(restore_site_of, name):
         assert restore_site.find_out(auth) == "old"
 
 
-def test_clients_write_and_the_leader_dies(restore_site_of):
-    """Their writes make neither the old data look restored, nor the backup's look old."""
+def test_the_outcome_matches_the_data_if_clients_write_and_the_leader_dies(restore_site_of):
+    """The writes must not make a failed restore look applied, or an applied one look failed."""
     restore_site = restore_site_of(OPENBAO, 3)
     leader = restore_site.cluster.leader()
     with clients(restore_site.cluster, [""]):
@@ -108,8 +106,11 @@ def test_clients_write_and_the_leader_dies(restore_site_of):
 
 
 @each_product
-def test_neighbouring_backups(restore_site_of, name):
-    """They differ by one secret that was deleted, created or updated, and the server has lost them all."""
+def test_find_out_confirms_the_restored_backup_but_not_its_near_identical_neighbours(restore_site_of, name):
+    """Successive backups differ by one deleted, created or updated secret, all lost before the restore.
+
+    Once many records have changed, the outcome is unknown for the restored backup too.
+    """
     restore_site = restore_site_of(name, 1)
     cluster, auth = restore_site.cluster, restore_site.root()
     cluster.call_api("POST", "sys/mounts/near", {"type": "kv"})
@@ -137,8 +138,8 @@ def test_neighbouring_backups(restore_site_of, name):
         restore_site.find_out(auth)
 
 
-def test_another_product_is_named_before_anything_is_sent(restore_site_of):
-    """Both have versions 2.x."""
+def test_a_vault_backup_warns_on_openbao_and_an_openbao_backup_is_refused_on_vault(restore_site_of):
+    """Both products have 2.x versions, so the version number alone does not identify the product."""
     openbao, vault = restore_site_of(OPENBAO, 1), restore_site_of(VAULT, 1)
     for restore_site in (openbao, vault):
         restore_site.back_up(restore_site.root())

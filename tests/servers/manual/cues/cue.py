@@ -1,4 +1,4 @@
-"""A cue supplies what a page leaves to the reader, or says in prose: a value, a file or an accident."""
+"""A cue supplies what a page leaves to the reader or describes in prose: a value, a file or an incident."""
 
 from collections.abc import Callable
 from contextlib import contextmanager
@@ -6,12 +6,12 @@ from typing import NamedTuple
 
 
 class Cue(NamedTuple):
-    """Runs around the first step that matches its words, so it follows that step to another page."""
+    """Code that runs around the first step matching its words, even if that step moves to another page."""
 
     words: tuple[str, ...]
     around: Callable
 
 
 def cue(*words):
-    """Make a cue of a generator that takes the reader. The step runs at its `yield`."""
+    """Turn a generator that takes the reader into a cue. The step runs at its `yield`."""
     return lambda function: Cue(words, contextmanager(function))

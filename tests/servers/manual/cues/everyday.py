@@ -1,4 +1,7 @@
-"""Cues for the commands that manage backups: each gets the situation that its comment describes."""
+"""Cues for the commands that manage backups.
+
+Each sets up the situation that the command's comment describes.
+"""
 
 import shutil
 from contextlib import contextmanager
@@ -9,13 +12,13 @@ from tests.servers.manual.cues.cue import cue
 from tests.servers.manual.document import login_secret
 from tests.servers.manual.route import how_to
 
-#: What a backup must say after most of a mount was deleted.
+#: The warning that a backup must print after a mount with most of the secrets was deleted.
 SHRUNK = "warning: ... shrunk"
 
 
 @contextmanager
 def in_folder(reader, name):
-    """For a command that would write a file that the site has already."""
+    """Run the step in a new folder, because its command would write a file that the site already has."""
     folder = reader.site.home / name
     shutil.copytree(reader.site.folder / "secrets/bao-backup-notify", folder / "secrets/bao-backup-notify")
     reader.run(f"cd {folder}")
@@ -25,7 +28,7 @@ def in_folder(reader, name):
 
 @cue("bao-backup convert", "snapshots.yaml")
 def a_snapshot_agent(reader):
-    """It used the same server and login, and a folder."""
+    """Write the configuration of a snapshot agent that uses the same server and login, and a local folder."""
     site = reader.site
     login = site.folder / "secrets" / login_secret(site.read_document())
     approle = {"role": (login / "role_id").read_text(), "secret": (login / "secret_id").read_text()}
@@ -39,20 +42,20 @@ def a_snapshot_agent(reader):
 
 @cue(how_to("everyday"), "bao-backup key generate")
 def a_second_signing_key(reader):
-    """The site keeps its first one."""
+    """Generate the key in another folder, so that the site keeps its first signing key."""
     with in_folder(reader, "second-key"):
         yield
 
 
 @cue(how_to("everyday"), "bao-backup trigger")
 def the_triggered_backup(reader):
-    """The command does not wait, so the reader does: until the backup has its copy."""
+    """Wait until the triggered backup has been copied, since the command itself does not wait."""
     with reader.site.awaiting_a_copy():
         yield
 
 
 def shrink(reader):
-    """Delete a mount with many secrets on purpose, between two backups."""
+    """Delete a mount with many secrets between two backups, so that the second is marked as shrunk."""
     cluster = reader.site.cluster
     cluster.call_api("PUT", "sys/mounts/old", {"type": "kv"})
     for number in range(20):
@@ -61,41 +64,41 @@ def shrink(reader):
     cluster.call_api("DELETE", "sys/mounts/old")
     printed = reader.run("bao-backup backup --config clusters.yaml", SHRUNK)
     assert "bao-backup accept" in printed
-    follow(reader, printed.replace("bao-backup accept", ""))  # the page's command does that
+    follow(reader, printed.replace("bao-backup accept", ""))  # the page's own step accepts it
     reader.choose(reader.site.backups()[-1])
 
 
 @cue(how_to("everyday"), "bao-backup accept")
 def data_has_shrunk(reader):
-    """The newest backup is marked."""
+    """Get the newest backup marked as shrunk."""
     shrink(reader)
     yield
 
 
 @cue("When the cluster forks")
 def a_backup_is_marked(reader):
-    """A fork needs a second cluster. These commands treat the mark of a loss in the same way."""
+    """Use a "shrunk" mark in place of a fork, which needs a second cluster. The commands treat both alike."""
     shrink(reader)
     yield
 
 
 @cue("bao-backup discard")
 def a_safety_backup_is_not_needed(reader):
-    """It is the one kind that can be discarded without an alarm before."""
+    """Choose a safety backup, the only kind that can be discarded without an earlier alarm."""
     reader.choose(reader.site.backups(kind="pre-restore-")[-1])
     yield
 
 
 @cue(how_to("everyday"), "bao-backup download")
 def no_downloaded_file(reader):
-    """An earlier page has left one of this name."""
+    """Delete the `vault.snap` that an earlier page downloaded."""
     (reader.site.folder / "vault.snap").unlink()
     yield
 
 
 @cue(how_to("drills"), "restoreTest:")
 def secrets_for_scheduled_drills(reader):
-    """The unseal keys, and the identities, which the page on encryption adds to drills."""
+    """Write the Secrets for drills: the unseal keys, and the identities that the encryption page adds."""
     site = reader.site
     site.write("secrets/vault-unseal/unseal-keys", "\n".join(site.unseal_keys))
     site.write("secrets/backup-identity/identity.txt", (site.folder / "identities.txt").read_text())

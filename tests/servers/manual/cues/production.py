@@ -8,7 +8,7 @@ from tests.servers.manual.site import BUCKET
 
 @cue(PRODUCTION, UNATTENDED)
 def files_with_the_answers(reader):
-    """They are as the page's table describes them."""
+    """Write the input files for an unattended `init`, as the page's table describes them."""
     site = reader.site
     site.write("admin.token", site.cluster.root_token)
     site.write("receivers.txt", f"ping={site.pings.address}\nops={site.hook.address}\n")
@@ -22,7 +22,10 @@ def files_with_the_answers(reader):
 
 @cue(PRODUCTION, "1. Answer the questions")
 def an_administrator(reader):
-    """The store's users may do nothing yet, and its CA is private. Afterwards the administrator logs out."""
+    """Log in as the administrator and answer the prompts of `init`, then log out.
+
+    The store's users have no permissions yet, and the store's CA is private.
+    """
     site = reader.site
     reader.export(BAO_TOKEN=site.cluster.root_token, **trust.OF_TESTS)
     maker, pruner = map(site.administrator.keys_of, ("store", "store-prune"))
@@ -30,7 +33,7 @@ def an_administrator(reader):
         "makes backups: ": maker["accessKeyId"],
         "Its secret key: ": maker["secretAccessKey"],
         "deletes old backups: ": pruner["accessKeyId"],
-        "secret key: ": pruner["secretAccessKey"],  # the same question again: each answer is typed once
+        "secret key: ": pruner["secretAccessKey"],  # the prompt repeats, and each answer is typed only once
         "Continue? [y/N]: ": "y",
     }
     known_after_a_disaster = dict(reader.answers)
@@ -48,7 +51,7 @@ def an_administrator(reader):
 
 @cue(PLAIN_INIT, "bao-backup init")
 def a_new_folder(reader):
-    """The site starts over. From here on, the system trusts the store's CA."""
+    """Delete the site's backups, configuration and state. From here on, the system trusts the store's CA."""
     site = reader.site
     reader.interrupt("serve")
     for key in site.minio.root.keys_in(BUCKET):

@@ -1,4 +1,4 @@
-"""Cues for the keys of encryption and signing."""
+"""Cues for the pages on encryption keys and signing keys."""
 
 import re
 
@@ -10,14 +10,14 @@ from tests.servers.manual.site import BUCKET
 
 @cue("--identity key.txt")
 def an_identity(reader):
-    """Nothing is encrypted yet, so any identity will do."""
+    """Create an identity file. No backup is encrypted yet, so any identity will do."""
     key_pair(reader.site.folder / "key.txt")
     yield
 
 
 @cue(how_to("encryption"), "age-keygen")
 def two_recipients(reader):
-    """The page's new key, and an SSH key from the safe. The site's primary target gets them."""
+    """Make the page's new key and an SSH key from the safe the recipients of the primary target."""
     yield
     site = reader.site
     identity = (site.folder / "identity.txt").read_text()
@@ -34,7 +34,7 @@ def two_recipients(reader):
 
 @cue(how_to("python"))
 def files_of_the_program(reader):
-    """The program downloads to the same name as the commands did, and later decrypts a backup."""
+    """Delete the earlier download of the same name, and afterwards check the program's decrypted snapshot."""
     (reader.site.folder / "vault.snap").unlink()
     yield
     assert (reader.site.folder / "decrypted.snap").read_bytes().startswith(b"\x1f\x8b")
@@ -42,7 +42,7 @@ def files_of_the_program(reader):
 
 @cue("age --decrypt")
 def an_encrypted_file(reader):
-    """It is taken from the bucket without bao-backup."""
+    """Fetch an encrypted snapshot from the bucket without bao-backup."""
     store = reader.site.minio.root
     key = next(key for key in store.keys_in(BUCKET) if key.endswith(".snap.age"))
     (reader.site.folder / "2026-11-22T02-00-00Z-5c7ad90e.snap.age").write_bytes(store.get(BUCKET, key))
@@ -51,7 +51,7 @@ def an_encrypted_file(reader):
 
 @cue("Prove that each identity fits")
 def identities_for_the_other_pages(reader):
-    """Those pages show no --identity, so the reader sets its variable. Those for emergencies name a file."""
+    """Set BAO_BACKUP_IDENTITY, since later pages show no --identity. Pages for emergencies name a file."""
     yield
     identities = reader.site.folder / "identities.txt"
     reader.export(BAO_BACKUP_IDENTITY=identities)
@@ -60,7 +60,7 @@ def identities_for_the_other_pages(reader):
 
 @cue(how_to("signing"), "bao-backup key generate")
 def the_signing_secret(reader):
-    """Without Kubernetes, the Secret is a folder."""
+    """Save the new signing key as a Secret, which outside Kubernetes is a folder."""
     yield
     site = reader.site
     site.write("secrets/backup-signing/signing.key", (site.folder / "signing.key").read_text())
@@ -69,7 +69,7 @@ def the_signing_secret(reader):
 
 @cue("trustedKeys:")
 def a_few_days_later(reader):
-    """There are signed backups by now."""
+    """Take two backups, so that signed backups exist."""
     reader.choose(reader.back_up())
     reader.back_up()
     yield

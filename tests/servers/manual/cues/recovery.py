@@ -1,4 +1,4 @@
-"""Cues that have the accidents which the pages undo, and check that they are undone."""
+"""Cues that cause the incidents which the recovery pages undo, and check that they are undone."""
 
 from tests.harness.postgres import ADMIN, ADMIN_PASSWORD, Postgres
 from tests.servers.manual import grants
@@ -12,7 +12,7 @@ A_TIME = r"2026-11-2\dT\d\d:00:00Z"
 
 
 def lose_secrets(site):
-    """One is overwritten, one is deleted, and a third is new."""
+    """Overwrite one secret, delete another, and create a third."""
     site.set_password("db", MISTAKE)
     site.cluster.call_api("DELETE", "secret/metadata/app/smtp")
     site.set_password("webhook", "newer")
@@ -20,7 +20,7 @@ def lose_secrets(site):
 
 @cue(PLAIN_INIT, "bao-backup secrets restore")
 def a_secret_is_overwritten(reader):
-    """It comes back from the newest backup."""
+    """Overwrite a secret, and check that the step restores it from the newest backup."""
     reader.choose(reader.site.backups()[-1])
     reader.site.set_password("db", MISTAKE)
     yield
@@ -29,7 +29,7 @@ def a_secret_is_overwritten(reader):
 
 @cue(how_to("restore-secrets"))
 def secrets_and_an_engine_are_lost(reader):
-    """From here on, the shell has the keys of people who read backups."""
+    """Lose secrets and a PKI engine between two backups. From here on, the shell has an auditor's keys."""
     cluster = reader.site.cluster
     grants.use_keys(reader, "auditor", "--for verify")
     cluster.call_api("PUT", "sys/mounts/pki", {"type": "pki"})
@@ -42,7 +42,7 @@ def secrets_and_an_engine_are_lost(reader):
 
 
 def without_an_identity(reader):
-    """In an emergency the reader has a new shell, so the page must name the identity."""
+    """Unset the identity. In an emergency the reader has a new shell, so the page must name the identity."""
     reader.run("unset BAO_BACKUP_IDENTITY")
     yield
 
@@ -55,7 +55,7 @@ to_roll_back = cue(how_to("roll-back"))(without_an_identity)
 
 @cue("Bring one secret back")
 def secrets_are_lost_again(reader):
-    """The page's overview has restored them."""
+    """Lose the secrets again, because the page's overview has already restored them."""
     lose_secrets(reader.site)
     yield
     assert reader.site.password("db") == PASSWORD
@@ -63,14 +63,14 @@ def secrets_are_lost_again(reader):
 
 @cue("Bring a folder back")
 def the_folder_is_whole_again(reader):
-    """The newer secret is left alone."""
+    """Check that the step restores the deleted secret and leaves the newer one alone."""
     yield
     assert [reader.site.password(name) for name in ("smtp", "webhook")] == [PASSWORD, "newer"]
 
 
 @cue("database/config/app")
 def a_database_password_is_overwritten(reader):
-    """The server tries the restored password on a real database."""
+    """Overwrite the password of a real database, since the server tests the restored password against it."""
     cluster = reader.site.cluster
     with Postgres() as database:
         connection = {"plugin_name": "postgresql-database-plugin", "connection_url": database.url()}
@@ -85,7 +85,7 @@ def a_database_password_is_overwritten(reader):
 
 @cue("bao-backup browse", "auth/approle/role/web")
 def a_role_to_look_at(reader):
-    """The unseal keys are in a file this time."""
+    """Create a role to browse, write the unseal keys to a file, and download a new backup."""
     reader.site.cluster.call_api("PUT", "auth/approle/role/web", {"token_policies": "web"})
     reader.site.write("keys.txt", "\n".join(reader.site.unseal_keys))
     download_new_backup(reader)
@@ -93,14 +93,17 @@ def a_role_to_look_at(reader):
 
 
 def download_new_backup(reader):
-    """Make `vault.snap` a backup of the present data."""
+    """Take a backup of the current data, and download it as `vault.snap`."""
     reader.back_up()
     reader.run("rm vault.snap && bao-backup download --config clusters.yaml latest vault.snap")
 
 
 @cue(how_to("roll-back"))
 def a_bad_change(reader):
-    """The reader's login is newer than the backup, as on most days, so the restore erases it."""
+    """Overwrite a secret after a backup, and give the reader a token for the roll-back.
+
+    As is usual, that token is newer than the backup, so the restore erases it.
+    """
     site = reader.site
     reader.back_up()
     site.examples[A_TIME] = a_second_later()

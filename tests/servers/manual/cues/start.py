@@ -8,7 +8,7 @@ from tests.servers.manual.route import PLAIN_INIT
 from tests.servers.manual.site import CLUSTER
 
 CONFIRMATION = "anything else cancels):"
-#: What `secrets restore --help` lists for the engines of the pages.
+#: The permissions that `secrets restore --help` lists for the engines that the pages use.
 SECRETS_POLICY = """
 path "secret/*" { capabilities = ["create", "read", "update", "list"] }
 path "pki/*" { capabilities = ["create", "read", "update", "list"] }
@@ -20,7 +20,7 @@ path "sys/mounts/pki" { capabilities = ["update"] }
 
 @cue(PLAIN_INIT, "bao-backup init")
 def a_login_and_answers(reader):
-    """The reader's login has the printed policies for restores, and may restore secrets."""
+    """Log in with the printed restore policy plus permission to restore secrets, and answer `init`."""
     site = reader.site
     draft = site.write("../first.yaml", yaml.safe_dump(first_document(site)))
     for options in ("store", "server --for restore"):
@@ -44,9 +44,9 @@ def a_login_and_answers(reader):
 
 @cue("The document", "kind: OpenBaoCluster")
 def a_name_of_its_own(reader):
-    """From here on the cluster has not the default name, and commands must say which document they mean.
+    """Prepare for a cluster name other than the default. Commands must now name their document.
 
-    A manager that knew `default/openbao` would rightly report that it is gone, so the next one starts afresh.
+    A manager that knew `default/openbao` would rightly report that cluster as gone, so its state is deleted.
     """
     reader.interrupt("serve")
     reader.run('unset BAO_BACKUP_CONFIG; rm -r "$STATE_DIRECTORY"')
@@ -57,7 +57,7 @@ def a_name_of_its_own(reader):
 
 @cue("export AWS_ACCESS_KEY_ID=...")
 def keys_for_commands_without_a_document(reader):
-    """No document names a `prune` Secret for them, so these keys may delete."""
+    """Export store keys that may also delete, since without a document there is no `prune` Secret."""
     grants.use_keys(reader, "operator", "", "--for prune", "--target-name offsite")
     reader.site.examples[r"\b(AWS_\w+)=\.\.\."] = r"\1=$\1"
     yield
@@ -65,7 +65,7 @@ def keys_for_commands_without_a_document(reader):
 
 @cue("--force", "--token-file token")
 def a_token_that_may_force(reader):
-    """It is in the backup, so it still works when the restore is undone."""
+    """Create a token that may force a restore, and back it up so that it still works for the undo."""
     reader.site.write("token", grants.restore_token(reader, "--force"))
     reader.back_up()
     yield
@@ -73,10 +73,10 @@ def a_token_that_may_force(reader):
 
 @cue("bao-backup check --target")
 def a_token_for_backups(reader):
-    """The reader's own login may restore, which `check` rightly advises against."""
+    """Use a token that may only back up, because `check` rightly warns that the reader's own may restore."""
     site = reader.site
     script = grants.print_policy(reader, f"server --config {site.home}/first.yaml")
-    # The policy of the site's AppRole has the printed name already.
+    # Rename the policy, since the site's AppRole already uses a policy with the printed name.
     login = site.administrator.paste(script.replace("bao-backup", "by-hand"))
     reader.export(BAO_TOKEN=login["token"], BAO_BACKUP_NOTIFY_FILE=site.folder / "receivers")
     yield
@@ -86,6 +86,6 @@ def a_token_for_backups(reader):
 
 @cue("--notify-file", "/receivers")
 def receivers_for_cron(reader):
-    """The webhook gets what cron's jobs report, too."""
+    """Send the notifications of the cron jobs to the site's webhook too."""
     reader.site.write("receivers", f"ops={reader.site.hook.address}\n")
     yield
