@@ -307,7 +307,7 @@ def copy_database(state, folder):
     shutil.copy(state / "state.db", folder)
 
 
-def live_in(server):
+def populate(server):
     """Secrets with versions and without, a policy and a login."""
     server.call_api("PUT", "sys/mounts/kv", {"type": "kv-v2"})
     server.call_api("PUT", "sys/auth/approle", {"type": "approle"})
@@ -330,7 +330,7 @@ def record(commit):
             recording.package_chart()
         else:
             with RaftCluster(Path(name, "server"), program(OPENBAO_BEFORE), tls=False) as server:
-                live_in(server)
+                populate(server)
                 recording.record(server)
 
 

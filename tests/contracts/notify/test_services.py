@@ -48,8 +48,8 @@ def service(monkeypatch):
     """Gets every request, whatever its host. `refuses` tells by a body whether to answer 429."""
     request = Client.request
 
-    def answer(asked):
-        return json_response(429 if server.refuses(asked.text) else 200, {"requestId": "r"})
+    def answer(incoming):
+        return json_response(429 if server.refuses(incoming.text) else 200, {"requestId": "r"})
 
     def to_loopback(client, method, url, *others, **options):
         local = urlsplit(url)._replace(scheme="http", netloc=urlsplit(server.url).netloc)

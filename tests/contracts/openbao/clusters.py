@@ -343,8 +343,8 @@ class InOpenBao(OverHttp):
             policies = [allow_restores(self.cluster)]
         match method:
             case AuthMethod.TOKEN if rights is Rights.BARE:
-                asked = {"policies": ["none"], "no_default_policy": True}
-                answer = self.cluster.call_api("PUT", "auth/token/create", asked)
+                body = {"policies": ["none"], "no_default_policy": True}
+                answer = self.cluster.call_api("PUT", "auth/token/create", body)
                 return {"token": answer["auth"]["client_token"]}
             case AuthMethod.TOKEN:
                 return {"token": create_token(self.cluster, policies) if good else "hvs.wrong"}

@@ -67,9 +67,9 @@ class BaoContract:
     def test_tells_its_time(self, cluster: Cluster) -> None:
         """The leader reports its time, in UTC, without a login."""
         bao = cluster.open()
-        told = bao.server_time(bao.find_leader())
-        assert told is not None
-        assert abs(datetime.now(UTC) - told) < timedelta(seconds=30)
+        server_time = bao.server_time(bao.find_leader())
+        assert server_time is not None
+        assert abs(datetime.now(UTC) - server_time) < timedelta(seconds=30)
 
     def test_no_leader_when_sealed(self, cluster: Cluster) -> None:
         """If all nodes are sealed, the error names each address and the reason."""

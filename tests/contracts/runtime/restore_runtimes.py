@@ -84,7 +84,7 @@ class InMemory:
 
     def __init__(self) -> None:
         clock = SystemClock()
-        self._asked = 0
+        self._restore_count = 0
         self.clusters = MemoryRuntime(clock)
         self.runtime = MemoryRestores(self.clusters, clock)
         self.clusters.put_document(parse_cluster(document({"metadata.name": CLUSTER}), strict=True))
@@ -94,8 +94,8 @@ class InMemory:
         return asyncio.run(call)
 
     def request_restore(self, name: str = NAME, **spec: object) -> str:
-        self._asked += 1
-        changes = {"metadata.name": name, "metadata.uid": f"u-{self._asked}", "spec.cluster": CLUSTER}
+        self._restore_count += 1
+        changes = {"metadata.name": name, "metadata.uid": f"u-{self._restore_count}", "spec.cluster": CLUSTER}
         given = {f"spec.{field}": value for field, value in spec.items()}
         return self.runtime.put_document(restore_document({**changes, **given}))
 

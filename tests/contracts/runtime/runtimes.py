@@ -135,7 +135,7 @@ class OnThisMachine:
 
     def __init__(self, site: Site) -> None:
         self._site = site
-        self._describe: list[RecordEvent] = []
+        self._events: list[RecordEvent] = []
         site.server.rate = 1
         self.runtime = self._open()
 
@@ -146,7 +146,7 @@ class OnThisMachine:
             check=lambda _: None,
             environment=self._environment,
             health=lambda _: HEALTHY,
-            report=lambda _, event: self._describe.append(event),
+            report=lambda _, event: self._events.append(event),
         )
         runtime.apply_documents([self._site.document()], [])
         return runtime
@@ -186,7 +186,7 @@ class OnThisMachine:
         wait_until("the check's end", lambda: UID in self.runtime.poll(), seconds=20)
 
     def recorded_events(self) -> list[RecordEvent]:
-        return self._describe
+        return self._events
 
     def again(self) -> None:
         self.runtime.close()

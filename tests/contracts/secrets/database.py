@@ -29,10 +29,10 @@ def fill(site, services):
     site.put_data(f"{ENGINE}static-roles/fixed", db_name="pg", username=fixed, rotation_period="24h")
 
     def creates_users(site):
-        asked = time.monotonic()
+        requested_at = time.monotonic()
         lease = site.call_api("GET", f"{ENGINE}creds/app")
         # The server reports what is left of the lease once it has stored it, rounded to seconds.
-        assert round(3600 - (time.monotonic() - asked)) <= lease["lease_duration"] <= 3600
+        assert round(3600 - (time.monotonic() - requested_at)) <= lease["lease_duration"] <= 3600
         assert postgres.admits(lease["data"]["username"], lease["data"]["password"])
         site.put_data("sys/leases/revoke", lease_id=lease["lease_id"], sync=True)
         assert site.status("GET", f"{ENGINE}creds/forbidden") >= 400

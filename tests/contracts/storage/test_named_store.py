@@ -38,17 +38,17 @@ def test_the_folder_has_the_whole_port():
 @pytest.mark.servers
 def test_the_bucket_is_as_before(minio, bucket, tmp_path):
     """Even objects and uploads with the names that the tests use stay."""
-    there = sorted([KEY, "a/b", f"mine/{KEY}", "mine/a/b"])
-    for key in there:
+    existing_keys = sorted([KEY, "a/b", f"mine/{KEY}", "mine/a/b"])
+    for key in existing_keys:
         minio.root.put(bucket, key, b"the user's")
     minio.root.begin_upload(bucket, f"mine/{KEY}")
-    ended = run_suite(
+    result = run_suite(
         minio, bucket, minio.root.keys, "test_prefix or test_delete_if or test_create_twice", tmp_path
     )
-    assert ended.returncode == 0, ended.stdout + ended.stderr
-    assert "3 passed" in ended.stdout
-    assert f"s3://{bucket}/mine/bao-backup-test-" in ended.stdout
-    assert sorted(minio.root.keys_in(bucket)) == there
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert "3 passed" in result.stdout
+    assert f"s3://{bucket}/mine/bao-backup-test-" in result.stdout
+    assert sorted(minio.root.keys_in(bucket)) == existing_keys
     assert len(minio.root.uploads(bucket)) == 1
 
 
@@ -56,16 +56,16 @@ def test_the_bucket_is_as_before(minio, bucket, tmp_path):
 def test_the_machines_authorities_count(minio_tls, tmp_path):
     """All other tests trust none of them."""
     minio_tls.root.make_bucket("named")
-    ended = run_suite(minio_tls, "named", minio_tls.root.keys, "test_create_twice", tmp_path)
+    result = run_suite(minio_tls, "named", minio_tls.root.keys, "test_create_twice", tmp_path)
     minio_tls.root.remove_bucket("named")
-    assert ended.returncode == 0, ended.stdout + ended.stderr
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
 @pytest.mark.servers
 def test_no_test_runs_without_the_right_to_delete(minio, bucket, tmp_path):
     """Only the empty probe stays, and the error names it."""
     user = minio.add_user("hoarder", "secret-of-hoarder", ["s3:PutObject", "s3:ListBucket"], [bucket])
-    ended = run_suite(minio, bucket, user.keys, "test_prefix", tmp_path)
+    result = run_suite(minio, bucket, user.keys, "test_prefix", tmp_path)
     (probe,) = minio.root.keys_in(bucket)
-    assert ended.returncode == pytest.ExitCode.USAGE_ERROR
-    assert f"delete s3://{bucket}/{probe}" in ended.stderr
+    assert result.returncode == pytest.ExitCode.USAGE_ERROR
+    assert f"delete s3://{bucket}/{probe}" in result.stderr
