@@ -37,10 +37,11 @@ from tests.upgrades.releases import (
 
 from bao_backup.cli.main import main as todays_program
 
-#: Lacks modules that were committed later. They are taken from there, and no file is replaced. Its
-#: commands cannot read documents then, so they get their settings as a Job does.
+#: Commits that lack modules which were committed later, each with the commit that supplies the missing files.
+#: No existing file is replaced. The commands of such a commit cannot read documents, so they get their
+#: settings from the environment, as a Job does.
 INCOMPLETE = {"4d400a66": "a037b2ee"}
-#: For formats that are older than the commands that write them.
+#: Scripts that write the formats which existed before any command wrote them.
 WRITE_RESULT = """
 import datetime, sys, msgspec
 from bao_backup.core.model import Outcome, Result, RetentionOutcome
@@ -75,7 +76,7 @@ print(json.dumps(written_now(), indent=2))
 
 
 class Recording:
-    """A commit, and the folder that it works in."""
+    """An exported commit, and the temporary folder in which it runs."""
 
     def __init__(self, commit, folder):
         self.commit = commit
@@ -104,7 +105,7 @@ class Recording:
         return self.python("-m", "bao_backup", *arguments, code=code)
 
     def has(self, command):
-        """Whether the commit has this command."""
+        """Return whether the commit has this command."""
         return f"\n  {command} " in self.run("--help")
 
     def back_up(self):
@@ -113,7 +114,7 @@ class Recording:
         return json.loads((self.out / "result.json").read_text())["key"]
 
     def record(self, server):
-        """Use every command of the commit that stores something."""
+        """Run each of the commit's commands that stores something, and keep the results."""
         world, keys, signing = self.world, self.out / "unseal-keys.txt", self.world.folder / "secrets/signing"
         keys.write_text(f"{server.unseal_key}\n")
         (self.out / "root-token.txt").write_text(f"{server.root_token}\n")
@@ -174,7 +175,7 @@ class Recording:
         copy_database(state, self.out)
 
     def leave_findings_open(self):
-        """Let a manager tell of a suspended cluster and of a broken file, and keep its state."""
+        """Let a manager report a suspended cluster and a broken file, and keep its state."""
         config, state = self.world.folder / "troubled", self.world.folder / "troubled-state"
         config.mkdir()
         (config / "prod.json").write_text(json.dumps(self.world.document(suspend=True)))
@@ -200,7 +201,7 @@ class Recording:
         copy_database(state, self.out / "troubled")
 
     def fail_under_cron(self):
-        """Keep the ledger of a job that fails, and cannot reach its receiver."""
+        """Keep the notification ledger of a cron job that fails and cannot reach its receiver."""
         state = self.world.folder / "cron-state"
         self.environment["STATE_DIRECTORY"] = str(state)
         self.run("backup", "--config", "missing.yaml", "--notify", f"ops={NOWHERE}", code=1)
@@ -208,7 +209,7 @@ class Recording:
         shutil.copy(ledger, self.out / "cron-ledger.json")
 
     def use_several_targets(self, server):
-        """Encrypted copies, a fallback's backup, a hold in each target, an `unpin`, and a history."""
+        """Record encrypted copies, a fallback's backup, a hold in each target, an `unpin`, and a history."""
         folder = self.world.folder / "targets"
         primary, spare, offsite = (folder / name for name in ("primary", "spare", "offsite"))
         for target in (primary, spare, offsite):
@@ -217,7 +218,7 @@ class Recording:
         self.world.configure(several_targets(self.world, folder, encryption))
 
         def back_up():
-            time.sleep(1)  # keys have whole seconds
+            time.sleep(1)  # the timestamps in keys have whole seconds
             return json.loads(self.run("backup", *self.config, "--output", "json"))["key"]
 
         for number in range(12):
@@ -262,7 +263,7 @@ class Recording:
             shutil.copytree(site / kept, self.out / "production" / kept)
 
     def sign_and_update_safe(self, document, safe):
-        """Let the host trust only its own signatures. The update keeps the safe's earlier files."""
+        """Make the host trust only its own signatures, and update the safe, which keeps its earlier files."""
         secret = document.parent / "secrets/signing"
         secret.mkdir()
         public_key = self.run("key", "generate", secret / "signing").strip()
@@ -284,7 +285,7 @@ class Recording:
         shutil.copy(next(self.tree.glob("*.tgz")), self.out / "chart.tgz")
 
     def find_trouble(self, server, key, keys):
-        """A drill, a resealed copy, a damaged backup, and one that has shrunk."""
+        """Record a drill, a resealed copy, a damaged backup, and a backup that has shrunk."""
         self.run("drill", key, "--unseal-keys", keys, "--server-binary", server.binary, *self.config)
         into = ("--shares", "1", "--threshold", "1", "--into", self.world.target.as_uri())
         resealed = self.run("reseal", key, "--unseal-keys", keys, *into, *self.config)
@@ -300,7 +301,7 @@ class Recording:
 
 
 def copy_database(state, folder):
-    """Copy state.db as one file: closing the last connection folds its WAL in."""
+    """Copy state.db as a single file, after checkpointing its WAL into it."""
     with closing(sqlite3.connect(state / "state.db")) as connection:
         connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
     assert not list(state.glob("*-wal"))
@@ -308,7 +309,7 @@ def copy_database(state, folder):
 
 
 def populate(server):
-    """Secrets with versions and without, a policy and a login."""
+    """Fill the server with versioned and unversioned secrets, a policy and an AppRole."""
     server.call_api("PUT", "sys/mounts/kv", {"type": "kv-v2"})
     server.call_api("PUT", "sys/auth/approle", {"type": "approle"})
     server.policy("app", 'path "kv/data/app/*" { capabilities = ["read"] }')
@@ -320,7 +321,7 @@ def populate(server):
 
 
 def record(commit):
-    """Record one commit anew."""
+    """Record one commit, replacing any earlier recording of it."""
     shutil.rmtree(RELEASES / commit, ignore_errors=True)
     with tempfile.TemporaryDirectory() as name:
         recording = Recording(commit, Path(name))

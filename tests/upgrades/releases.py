@@ -1,4 +1,4 @@
-"""What earlier commits wrote: one folder for each in tests/data/releases."""
+"""Access to the files that earlier commits wrote. tests/data/releases has one folder for each commit."""
 
 import json
 import os
@@ -8,27 +8,28 @@ from datetime import datetime
 from tests.project.tree import ROOT
 
 RELEASES = ROOT / "tests" / "data" / "releases"
-#: A secret in every recorded backup, and its versions.
+#: A secret that every recorded backup contains, and its versions.
 SECRET = "kv/app/database"
 SECRET_VERSIONS = ({"password": "first"}, {"password": "zweites-Paßwort", "user": "app"})
-#: What a recorded safe names in place of the recording's folder and server.
+#: The placeholders in a recorded safe for the folder and the server that were used to record it.
 SITE_FOLDER, SITE_SERVER = "/srv/site", "http://vault-0.example:8200"
 
 
 def having(name):
-    """The commits that wrote this file."""
+    """Return the commits whose recording contains this file or folder."""
     return sorted(file.parent.name for file in RELEASES.glob(f"*/{name}"))
 
 
 def listed(commit):
-    """The backups of a commit, newest first, as its own `list` printed them."""
+    """Return a commit's backups, newest first, as its own `list` printed them."""
     return json.loads((RELEASES / commit / "list.json").read_text())["backups"]
 
 
 def unpack(commit, world):
-    """Give the world the target and the state that a commit left."""
+    """Copy a commit's recorded target and state into the world."""
     shutil.copytree(RELEASES / commit / "bucket", world.target, dirs_exist_ok=True)
-    # Git keeps no times, and a record of damage counts only for an object that was not written since.
+    # Git does not keep modification times, and a "damaged" mark applies only if the object has not been
+    # written since.
     for backup in listed(commit):
         written = datetime.fromisoformat(backup["modified"]).timestamp()
         os.utime(world.target / backup["key"], (written, written))
@@ -45,7 +46,10 @@ def replace_in_files(folder, replacements):
 
 
 def several_targets(world, folder, encryption):
-    """A document with the folders `primary`, `spare` (a fallback) and `offsite` (encrypted) in `folder`."""
+    """Return a document with the targets `primary`, `spare` (a fallback) and `offsite` (encrypted).
+
+    Each target is a subfolder of `folder`.
+    """
 
     def place(name):
         return {"provider": "file", "path": str(folder / name)}
@@ -58,7 +62,7 @@ def several_targets(world, folder, encryption):
 
 
 def lost(written, read, path="$"):
-    """The paths of all values that were written, and are missing or different in what is read today."""
+    """Return the JSON paths of the values in `written` that are missing or different in `read`."""
     if isinstance(written, dict) and isinstance(read, dict):
         return [each for name in written for each in lost(written[name], read.get(name), f"{path}.{name}")]
     if isinstance(written, list) and isinstance(read, list) and len(written) == len(read):

@@ -1,4 +1,4 @@
-"""What an earlier manager found and told: today's reads it, and ends what that one began."""
+"""The current version reads an earlier release's findings and ledgers, and resolves its open findings."""
 
 import json
 import shutil
@@ -17,8 +17,8 @@ every_release = pytest.mark.parametrize("commit", having("troubled"))
 
 
 @every_release
-def test_findings_are_read_whole(commit):
-    """`health` of today may ask a manager that is older."""
+def test_findings_written_by_an_earlier_release_are_decoded_without_loss(commit):
+    """The current `health` command may query an older manager."""
     text = (RELEASES / commit / "troubled/findings.jsonl").read_text()
     written = [json.loads(line) for line in text.splitlines()]
     assert [each["code"] for each in written] == ["DocumentsUnreadable"]
@@ -26,8 +26,8 @@ def test_findings_are_read_whole(commit):
 
 
 @pytest.mark.parametrize("commit", having("cron-ledger.json"))
-def test_a_cron_jobs_ledger_is_read_whole(commit):
-    """Including the finding that the job could not deliver, which fails the backup's ping."""
+def test_a_cron_jobs_ledger_from_an_earlier_release_is_decoded_without_loss(commit):
+    """This includes the finding that the job could not deliver, which makes the backup's ping fail."""
     written = (RELEASES / commit / "cron-ledger.json").read_bytes()
     notes = decode_notes(written)
     assert [key.code for key in notes.job.undelivered] == ["BackupFailing"]
@@ -36,8 +36,8 @@ def test_a_cron_jobs_ledger_is_read_whole(commit):
 
 @every_release
 @pytest.mark.usefixtures("server")
-def test_an_open_finding_is_resolved_after_the_upgrade(world, commit):
-    """The receiver that heard of it hears of its end."""
+def test_findings_left_open_by_an_earlier_manager_are_notified_as_resolved(world, commit):
+    """The current `serve` starts on the old state, with documents that no longer cause these findings."""
     state = shutil.copytree(RELEASES / commit / "troubled", world.folder / "state")
     expected = {("resolved", "Suspended", "default/prod"), ("resolved", "DocumentsUnreadable", "")}
     options = ("--config", str(world.config), "--state", str(state), "--listen", "127.0.0.1:0")

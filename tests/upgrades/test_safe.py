@@ -1,4 +1,4 @@
-"""A safe lies in a drawer for years. The commands on its page must work with today's program."""
+"""A safe may go unused for years, so the commands in its README must work with the current version."""
 
 import os
 import shutil
@@ -26,7 +26,7 @@ pytestmark = pytest.mark.servers
 
 @pytest.fixture
 def empty_server(server_binary, tmp_path):
-    """A server that is not initialised."""
+    """Yield a running server that is not initialised."""
     cluster = RaftCluster(tmp_path / "server", server_binary, tls=False)
     cluster.nodes[0].start()
     yield cluster
@@ -34,8 +34,13 @@ def empty_server(server_binary, tmp_path):
 
 
 @pytest.mark.parametrize("commit", having("production"))
-def test_a_safe_recovers_cluster_and_host(commit, empty_server, tmp_path):
-    """Its identity decrypts, its login may restore, and the new host gets its settings."""
+def test_the_readme_commands_of_an_old_safe_recover_a_lost_cluster_and_a_lost_host(
+    commit, empty_server, tmp_path
+):
+    """The safe's identity decrypts the backup, its login restores it, and the new host gets the settings.
+
+    Afterwards, `init --update-safe` updates the safe and keeps the content of all its earlier files.
+    """
     recorded = RELEASES / commit
     site = shutil.copytree(recorded / "production", tmp_path / "site")
     safe, host = site / "safe", site / "host"
@@ -74,7 +79,7 @@ def test_a_safe_recovers_cluster_and_host(commit, empty_server, tmp_path):
     update = "bao-backup init --production --update-safe --non-interactive --safe safe --file host/*.yaml"
     with Terminal(site, variables | {"BAO_TOKEN": empty_server.root_token}) as terminal:
         pasted = terminal.paste(update)
-    # A site that signs gets one warning: no safe holds the private signing key.
+    # A site that signs its backups gets one warning, because a safe never holds the private signing key.
     assert (pasted.failed, pasted.printed.count("warning")) == ("", int("signing" in old)), pasted.printed
     for_restores = yaml.safe_load((safe / "restore.yaml").read_text())["spec"]["backup"]
     assert for_restores.get("trustedKeys") == old.get("trustedKeys")

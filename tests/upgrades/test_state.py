@@ -1,4 +1,4 @@
-"""The state that an earlier `serve` left: commands use it as it is, and only `serve` migrates it."""
+"""The state.db of an earlier `serve`: other commands use it as it is, and only `serve` migrates it."""
 
 import json
 import sqlite3
@@ -19,30 +19,30 @@ from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 
 every_state = pytest.mark.parametrize("commit", having("state.db"))
-#: The two layouts of version 1.
+#: The commits that wrote the two layouts of schema version 1.
 FIRST, LATER = "0d356362", "7cf52847"
 
 
 def query(file, statement):
-    """The rows of a query, read without our code and without a trace beside the file."""
+    """Return the rows of a query, read with plain SQLite and without creating files beside the database."""
     options = "mode=ro" if file.with_name(f"{file.name}-wal").exists() else "immutable=1"
     with closing(sqlite3.connect(f"{file.as_uri()}?{options}", uri=True)) as connection:
         return connection.execute(statement).fetchall()
 
 
 def version_of(file):
-    """The version of the schema."""
+    """Return the database's schema version."""
     return query(file, "PRAGMA user_version")[0][0]
 
 
 def rows_of(file):
-    """Column -> its values."""
+    """Return the values of every column, by "table.column"."""
     columns = (each for each in layout_of(file) if each[1])
     return {f"{table}.{name}": query(file, f"SELECT {name} FROM {table}") for table, name in columns}
 
 
 def layout_of(file):
-    """The columns of all tables, and the indexes."""
+    """Return the columns of all tables, and the indexes."""
     return set(
         query(file, "SELECT s.name, c.name FROM sqlite_schema s LEFT JOIN pragma_table_info(s.name) c")
     )
@@ -50,24 +50,24 @@ def layout_of(file):
 
 @pytest.fixture
 def file(world, commit):
-    """The commit's state.db, where commands look for it."""
+    """Unpack the commit's state.db where commands look for it, and return its path."""
     unpack(commit, world)
     return world.folder / "state" / "state.db"
 
 
-def test_every_earlier_version_is_recorded():
-    """Before a new migration: python -m tests.upgrades.record COMMIT."""
+def test_every_earlier_schema_version_has_a_recorded_state_db():
+    """Before adding a migration, run `python -m tests.upgrades.record COMMIT`."""
     recorded = {version_of(RELEASES / commit / "state.db") for commit in having("state.db")}
     assert recorded >= set(range(1, SCHEMA_VERSION))
 
 
 @every_state
-def test_status_shows_all_and_writes_nothing(command, commit, file):
-    """The older manager may be running, and must be able to start again."""
+def test_status_on_an_old_state_db_shows_all_recorded_fields_and_does_not_modify_it(command, commit, file):
+    """The older manager may still be running, and must be able to start again."""
     before = file.read_bytes()
     shown = command("status", "--output", "json", config=None).json
     written = json.loads((RELEASES / commit / "status.json").read_text())
-    # Findings depend on the moment of asking: the recorded backups are overdue by now.
+    # Findings depend on the current time, and the recorded backups are overdue by now.
     for then, now in [(written, shown), *zip(written["clusters"], shown["clusters"], strict=True)]:
         assert {finding["code"] for finding in then.pop("findings", ())} <= {
             finding["code"] for finding in now["findings"]
@@ -79,8 +79,8 @@ def test_status_shows_all_and_writes_nothing(command, commit, file):
 
 
 @pytest.mark.parametrize("commit", [LATER])
-def test_requests_and_locks_leave_the_schema_and_the_status(command, file, request):
-    """They are for the manager that runs, which is the older one."""
+def test_a_trigger_and_a_restore_lock_are_written_to_an_old_db_without_migrating_it(command, file, request):
+    """The older manager is still running and must read them, so the schema and the status stay the same."""
     held = open(lock_state_directory(file.parent), "rb")  # noqa: SIM115 - closed after the test
     request.addfinalizer(held.close)
     status = query(file, "SELECT status FROM cluster")
@@ -95,24 +95,24 @@ def test_requests_and_locks_leave_the_schema_and_the_status(command, file, reque
 
 
 @pytest.mark.parametrize("commit", [FIRST])
-def test_the_first_layout_takes_no_request(command, file):
-    """It has no place for the result."""
+def test_trigger_on_the_oldest_db_layout_is_refused_with_a_hint_to_upgrade_serve(command, file):
+    """That layout has no place to store the result of a request."""
     before = file.read_bytes()
     assert "start serve from this version" in command("trigger", "prod", config=None).error_line
     assert file.read_bytes() == before
 
 
 @pytest.mark.parametrize("commit", [FIRST])
-def test_the_first_layout_under_the_second_version_is_completed(file):
-    """Version 0.1.0 left it so, and could not use it."""
+def test_an_oldest_layout_db_stamped_as_version_2_is_repaired_when_opened(file):
+    """Version 0.1.0 left such a half-migrated database, and could not use it."""
     with closing(sqlite3.connect(file)) as connection:
         connection.executescript("CREATE TABLE secret (value TEXT NOT NULL); PRAGMA user_version = 2")
     with closing(Database(file)) as database:
         assert [row.name for row in ClusterTable(database).list_present()] == ["prod"]
 
 
-def test_a_command_leaves_an_emptied_file_to_the_manager(command, world):
-    """The manager reports the loss, so it must still find it."""
+def test_status_on_an_emptied_state_db_shows_no_clusters_and_leaves_it_empty(command, world):
+    """The manager reports the loss of the state, so it must still find the empty file."""
     file = world.folder / "state" / "state.db"
     file.parent.mkdir()
     file.touch()
@@ -121,8 +121,8 @@ def test_a_command_leaves_an_emptied_file_to_the_manager(command, world):
 
 
 @every_state
-def test_a_migration_keeps_every_row_and_a_copy(file):
-    """The copy has what is only in the WAL yet, too. A current file needs none."""
+def test_a_migration_keeps_every_row_and_saves_a_copy_of_the_old_database(file):
+    """The copy includes changes that were still only in the WAL. An up-to-date database is not copied."""
     with closing(sqlite3.connect(file, isolation_level=None)) as other:
         other.execute("UPDATE event SET message = 'not checkpointed'")
         version, before = version_of(file), rows_of(file)
@@ -137,8 +137,8 @@ def test_a_migration_keeps_every_row_and_a_copy(file):
 
 
 @pytest.mark.parametrize("commit", [FIRST])
-def test_no_migration_without_a_copy(file):
-    """The next start tries again."""
+def test_a_migration_is_refused_while_the_copy_of_the_old_db_cannot_be_written(file):
+    """The next start migrates the database once the obstacle is gone."""
     obstacle = file.with_name("state.db.v1")
     obstacle.mkdir()
     with pytest.raises(ConfigurationError, match="before migrating it"):
@@ -153,8 +153,8 @@ def test_no_migration_without_a_copy(file):
 @pytest.mark.thorough
 @pytest.mark.usefixtures("server")
 @pytest.mark.parametrize("commit", [FIRST])
-def test_serve_goes_on_where_the_first_one_stopped(command, world, commit, file):
-    """It says where the copy is, counts on, and keeps the earlier backups."""
+def test_serve_migrates_the_oldest_state_db_and_continues_taking_backups(command, world, commit, file):
+    """It logs the path of the old database's copy, keeps counting backups, and keeps the earlier ones."""
     log = world.folder / "log"
     options = ("--config", str(world.config), "--state", str(file.parent), "--listen", "127.0.0.1:0")
     with log.open("w") as out, start("serve", *options, stdout=out, stderr=out) as manager:

@@ -1,4 +1,4 @@
-"""What an earlier commit stored in a target, today's program lists, verifies, opens and restores."""
+"""The current version lists, verifies, opens and restores the backups that earlier commits stored."""
 
 import json
 import re
@@ -13,7 +13,7 @@ from tests.upgrades.releases import RELEASES, SECRET, SECRET_VERSIONS, having, l
 
 from bao_backup.core.run.result import decode_result
 
-#: The commit that first wrote each version of a format, and a file of it.
+#: For each version of a format: the commit that first wrote it, and a pattern for such a file.
 FORMATS = {
     "receipt 1": ("4d400a66", "bucket/*/*/*.snap.json"),
     "result 1": ("510102f8", "result.json"),
@@ -36,30 +36,30 @@ every_target = pytest.mark.parametrize("commit", having("bucket"))
 
 @pytest.fixture(autouse=True)
 def _soon_after(request, time_machine):
-    """The backups are a week old, whenever the test runs."""
+    """Set the clock to a week after the commit's newest backup, whenever the test runs."""
     if "commit" in request.fixturenames and request.getfixturevalue("commit") in having("bucket"):
         newest = listed(request.getfixturevalue("commit"))[0]
         time_machine.move_to(datetime.fromisoformat(newest["taken"]) + timedelta(days=7))
 
 
 def oldest(commit):
-    """The key of the backup that the commit verified, opened and pinned, as far as it could."""
+    """Return the key of the oldest backup, which the commit verified, opened and pinned if it could."""
     return listed(commit)[-1]["key"]
 
 
 def keys_of(commit):
-    """Options with the unseal keys."""
+    """Return the command-line options that pass the commit's unseal keys."""
     return "--unseal-keys", str(RELEASES / commit / "unseal-keys.txt")
 
 
-def test_every_format_is_recorded():
-    """The other tests take what they find."""
+def test_every_listed_format_version_has_a_recorded_file():
+    """The other tests run on whichever recordings exist, so they would not notice a missing one."""
     assert [name for name, (commit, file) in FORMATS.items() if not any((RELEASES / commit).glob(file))] == []
 
 
 @every_target
-def test_backups_and_receipts_are_listed_as_before(command, world, commit):
-    """With their damage, pins and attestations."""
+def test_list_and_show_keep_every_field_of_an_earlier_releases_backups_and_receipts(command, world, commit):
+    """This includes damage marks, pins and attestations."""
     unpack(commit, world)
     assert lost(listed(commit), command("list", "--output", "json").json["backups"]) == []
     for backup in listed(commit):
@@ -69,8 +69,8 @@ def test_backups_and_receipts_are_listed_as_before(command, world, commit):
 
 
 @every_target
-def test_backups_are_verified_and_opened(command, world, commit):
-    """Nothing that was stored is changed by that."""
+def test_verify_prove_and_secrets_get_work_on_old_backups_without_changing_them(command, world, commit):
+    """A backup that the earlier release marked as damaged still fails verification."""
     unpack(commit, world)
     before = {name: (world.target / name).read_bytes() for name in world.files()}
     verdicts = {each["key"]: each["verdict"] for each in command("verify", "--all", "-o", "json").json}
@@ -85,8 +85,8 @@ def test_backups_are_verified_and_opened(command, world, commit):
 
 
 @every_target
-def test_the_report_reads_every_attestation(command, world, commit):
-    """Also the first form of `opened`, which has no envelope."""
+def test_report_includes_the_attestations_of_earlier_releases_and_rejects_none(command, world, commit):
+    """This includes the first format of `opened`, which has no envelope."""
     unpack(commit, world)
     report = command("report", "--output", "json").json
     found = {(each["key"], finding["kind"]) for each in report["backups"] for finding in each["findings"]}
@@ -98,8 +98,7 @@ def test_the_report_reads_every_attestation(command, world, commit):
 
 
 @pytest.mark.parametrize("commit", having("signing.pub"))
-def test_signatures_count(command, world, commit):
-    """For the key that made them, and for no other."""
+def test_an_earlier_releases_signed_backup_verifies_with_its_key_but_not_another(command, world, commit):
     unpack(commit, world)
     other = next(each for each in having("signing.pub") if each != commit)
     for owner, code in ((commit, 0), (other, 5)):
@@ -108,8 +107,7 @@ def test_signatures_count(command, world, commit):
 
 
 @pytest.mark.parametrize("commit", [each for each in having("bucket") if "pinnedUntil" in listed(each)[-1]])
-def test_pins_hold(command, world, commit):
-    """Retention would delete the backup only after the pin is gone."""
+def test_a_pin_from_an_earlier_release_protects_its_backup_from_prune_until_unpinned(command, world, commit):
     unpack(commit, world)
     for mark in world.target.rglob("*.shrunk-*"):
         assert command("accept", mark.name.partition(".shrunk")[0]).code == 0
@@ -124,8 +122,7 @@ def test_pins_hold(command, world, commit):
     assert not is_kept()
 
 
-def test_a_resealed_copy_opens_with_its_printed_keys(command, world):
-    """As `reseal` printed them."""
+def test_an_earlier_releases_resealed_copy_opens_with_the_keys_that_reseal_printed(command, world):
     unpack("071aebba", world)
     (copy,) = (each["key"] for each in listed("071aebba") if each.get("kind") == "break-glass")
     keys = RELEASES / "071aebba" / "resealed-keys.txt"
@@ -133,15 +130,15 @@ def test_a_resealed_copy_opens_with_its_printed_keys(command, world):
 
 
 @pytest.mark.parametrize("commit", having("result.json"))
-def test_results_are_read(commit):
-    """A run that began before an upgrade ends after it."""
+def test_a_run_result_written_by_an_earlier_release_is_decoded_without_loss(commit):
+    """A run that started before an upgrade may finish after it."""
     written = (RELEASES / commit / "result.json").read_bytes()
     assert lost(json.loads(written), json.loads(msgspec.json.encode(decode_result(written)))) == []
 
 
 @pytest.mark.servers
-def test_backups_are_restored(command, tmp_path):
-    """The first receipt, and a signed backup of the last 0.1.0, in turn into a real server."""
+def test_backups_of_earlier_releases_restore_their_secret_into_a_real_server(command, tmp_path):
+    """One backup has the first receipt format, and the other is a signed one from the last 0.1.0 commit."""
     with RaftCluster(tmp_path / "server", program(OPENBAO), tls=False) as server:
         for commit in ("4d400a66", "071aebba"):
             world, recorded = World(tmp_path / commit), RELEASES / commit

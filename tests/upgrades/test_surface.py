@@ -14,7 +14,7 @@ PARTS = sorted(file.stem for file in FOLDER.glob("*.txt"))
 
 @pytest.fixture(scope="module")
 def surface():
-    """Today's surface, from a process of its own, which has the real clock and no test's types."""
+    """Return the current surface, collected in a new process with the real clock and no test classes."""
     command = [sys.executable, "-m", "tests.upgrades.surface", "--print"]
     done = subprocess.run(
         command, cwd=ROOT, env=plain_environment(), capture_output=True, text=True, check=False
@@ -24,16 +24,19 @@ def surface():
 
 
 @pytest.mark.thorough
-def test_nothing_is_removed_or_changed(surface):
-    """Keep the old name beside the new one. Only a wrong result may be corrected: see stability.md."""
+def test_no_recorded_part_of_the_public_surface_is_removed_or_changed(surface):
+    """If this fails after a rename, keep the old name beside the new one.
+
+    Only a wrong result may be corrected: see docs/reference/stability.md.
+    """
     assert sorted(surface) == PARTS
     found = [each for part in PARTS for each in breaks(recorded(part), surface[part])]
     assert not found, "\n".join(found)
 
 
 @pytest.mark.thorough
-def test_additions_are_recorded(surface):
-    """Only what is on the list is protected."""
+def test_every_addition_to_the_public_surface_is_recorded(surface):
+    """Only recorded entries are protected against removal."""
     assert [line for part in PARTS for line in sorted(surface[part] - recorded(part))] == [], f"run `{ADD}`"
 
 
@@ -50,6 +53,6 @@ BEFORE = {"pin: command", "pin: needs argument 1", "pin --until: value"}
     ],
     ids=["additions", "a demand less", "a change", "a demand more"],
 )
-def test_what_counts_as_a_break(added, removed, expected):
-    """Whatever makes a call that worked fail."""
+def test_a_changed_option_or_a_new_requirement_is_a_break_but_an_addition_is_not(added, removed, expected):
+    """A break is any change that makes a working call fail, so dropping a requirement is not one."""
     assert breaks(BEFORE, BEFORE - removed | added) == expected

@@ -1,4 +1,7 @@
-"""What each release stored in several targets: encrypted copies, a fallback's backup, holds and a history."""
+"""The current version reads the multi-target setups of earlier releases.
+
+They contain encrypted copies, a fallback's backup, holds and a history.
+"""
 
 import json
 import os
@@ -14,19 +17,19 @@ TARGETS = ("primary", "spare", "offsite")
 
 
 def listed(recorded, target):
-    """The target's backups, newest first, as that release listed them."""
+    """Return the target's backups, newest first, as the recorded release listed them."""
     return json.loads((recorded / "targets" / f"{target}.json").read_text())["backups"]
 
 
 @pytest.fixture(params=having("targets"))
 def recorded(request):
-    """The folder of each release in turn."""
+    """Return the recording of each release in turn."""
     return RELEASES / request.param
 
 
 @pytest.fixture(autouse=True)
 def targets(recorded, world, time_machine):
-    """The folder with the recorded targets, a week later."""
+    """Copy and configure the recorded targets, set the clock to a week later, and return their folder."""
     folder = shutil.copytree(recorded / "targets", world.folder / "targets")
     for target in TARGETS:
         for backup in listed(recorded, target):
@@ -40,8 +43,7 @@ def targets(recorded, world, time_machine):
 
 
 @pytest.mark.parametrize("target", TARGETS)
-def test_each_target_is_listed_verified_and_opened(recorded, command, target):
-    """By itself."""
+def test_each_target_of_an_earlier_release_can_be_listed_verified_and_read_alone(recorded, command, target):
     alone = ("--target-name", target, "--output", "json")
     assert lost(listed(recorded, target), command("list", *alone).json["backups"]) == []
     verdicts = command("verify", "--all", "--identity", str(recorded / "identity.txt"), *alone).json
@@ -52,15 +54,13 @@ def test_each_target_is_listed_verified_and_opened(recorded, command, target):
 
 
 @pytest.mark.system
-def test_age_opens_the_encrypted_copy(recorded, targets):
-    """It holds the primary target's bytes."""
+def test_the_age_tool_decrypts_an_old_offsite_copy_to_the_primary_targets_bytes(recorded, targets):
     key = listed(recorded, "primary")[0]["key"]
     opened = age("--decrypt", "--identity", recorded / "identity.txt", targets / "offsite" / f"{key}.age")
     assert opened == (targets / "primary" / key).read_bytes()
 
 
-def test_the_history_names_what_was_pruned_and_discarded(recorded, command):
-    """The report has them beside the stored backups."""
+def test_report_lists_backups_that_an_earlier_release_pruned_or_discarded_as_deleted(recorded, command):
     report = command("report", "--target-name", "primary", "--output", "json").json
     deleted = {backup["key"].removesuffix(".age") for backup in listed(recorded, "offsite")[-2:]}
     assert deleted <= {backup["key"] for backup in report["deleted"]}

@@ -1,4 +1,4 @@
-"""What a drill expects of its own server: one lifetime, on a real server and in memory."""
+"""The contract of a drill's isolated server, tested on a real server and on the in-memory fake."""
 
 from __future__ import annotations
 
@@ -25,20 +25,20 @@ from bao_backup.wiring import open_drill_server
 
 
 class Server(NamedTuple):
-    """Both ports of one server."""
+    """The two ports of a drill server: its process and its setup API."""
 
     process: IsolatedServer
     setup: ServerSetup
 
 
 def in_memory() -> Server:
-    """The fake of the flow's tests."""
+    """Return the in-memory fake that the drill flow's tests use."""
     server = MemoryDrillServer()
     return Server(server, server)
 
 
 def openbao() -> Server:
-    """A real server in its own namespace."""
+    """Return a real OpenBao server in its own network namespace."""
     return Server(*open_drill_server(build.binary("bao-2.7.2"), PEER))
 
 
@@ -46,15 +46,19 @@ def openbao() -> Server:
     params=[in_memory, pytest.param(openbao, marks=pytest.mark.servers)], ids=["memory", "OpenBao"]
 )
 def server(request: pytest.FixtureRequest) -> Iterator[Server]:
-    """A server that was not started yet."""
+    """Yield a drill server that has not been started yet."""
     make: Callable[[], Server] = request.param
     made = make()
     with closing(made.process):
         yield made
 
 
-def test_the_life_of_a_server(server: Server) -> None:
-    """New, active, sealed with other data, unsealed with that data's key alone; then it has that data."""
+def test_a_drill_server_loads_a_snapshot_unseals_with_its_key_and_serves_its_data(server: Server) -> None:
+    """The server is started and initialised, and seals when it loads the snapshot.
+
+    It rejects its original unseal key and a wrong key. Once unsealed with the snapshot's key, it serves the
+    snapshot's secret and mounts, and still has every record that the server does not manage itself.
+    """
     source = stored_backup()
     keys = drill_keys(source)
     prepared = prepare_copy(source, keys)
@@ -86,12 +90,12 @@ def test_the_life_of_a_server(server: Server) -> None:
     stream = setup.snapshot()
     with closing(stream):
         held = {record.key for record in read_records(stream)}
-    # An active server removes what names the former leader, and tokens whose time is over.
+    # An active server deletes the former leader's records and expired tokens.
     assert all(is_server_managed(record.key) or record.key in held for record in read_records(copy.chunks()))
     process.stop()
     until(setup, NodeState.UNREACHABLE)
 
 
 def until(setup: ServerSetup, state: NodeState) -> None:
-    """Wait for that state."""
+    """Wait up to 60 seconds for the server to reach `state`."""
     wait_until(f"a server that is {state}", lambda: setup.state() is state, seconds=60, every=0.1)

@@ -1,4 +1,4 @@
-"""The contract of `Notifier` for each kind of receiver, and what the built-in ones add."""
+"""The `Notifier` contract for each kind of receiver, the built-in notifiers, and parsing of receivers."""
 
 from __future__ import annotations
 
@@ -41,11 +41,11 @@ MESSAGE = Message(
 
 
 def of_json(*fields):
-    """Reads these fields of a request."""
+    """Return a function that joins these fields of a request's JSON body."""
     return lambda request: " ".join(json.loads(request.body)[field] for field in fields)
 
 
-#: The server, the receiver's name, the scheme, and the text that people see.
+#: Per kind: the mock server, the receiver's name, the URL scheme, and a function that extracts the text.
 KINDS = {
     "webhook": (Hook, "ops", "http", of_json("title", "text")),
     "ping": (Hook, "ping", "http", lambda request: request.text),
@@ -56,15 +56,18 @@ KINDS = {
 
 @pytest.fixture(params=KINDS)
 def kind(request):
-    """A server, a function that opens its notifier, and the reader of its texts."""
+    """Yield a mock server, a function that opens its notifier, and one that extracts a message's text."""
     make, name, scheme, text_of = KINDS[request.param]
     with make() as server:
         url = server.address.replace("http", scheme, 1) if scheme else server.address
         yield server, lambda seconds=30.0: open_notifier(Receiver(name, url), seconds), text_of
 
 
-def test_a_message_arrives_once_and_stays_text(kind):
-    """Neither a cluster's name nor a server's error becomes a mention, markup or a header."""
+def test_a_message_with_hostile_text_arrives_once_with_its_mentions_defused(kind):
+    """A cluster name or a server's error must not become a mention or a mail header.
+
+    Markup is escaped in a webhook's Markdown, and left alone in the plain text of the other receivers.
+    """
     server, notifier, text_of = kind
     opened = notifier()
     opened.send(MESSAGE)
@@ -80,11 +83,14 @@ def test_a_message_arrives_once_and_stays_text(kind):
 
 
 @pytest.mark.parametrize("fault", [500, 307, "hangs", "gone"])
-def test_a_failure_is_an_error_without_the_url(kind, fault, caplog, capfd):
-    """Also where the answer repeats the URL, and with the log at its most detailed."""
+def test_a_failed_delivery_raises_notification_error_without_leaking_the_url(kind, fault, caplog, capfd):
+    """The URL's secret stays out of the traceback, the output and the most verbose log.
+
+    This holds even though the mock's error response echoes the URL.
+    """
     server, notifier, _ = kind
     caplog.set_level(1)
-    caplog.set_level(logging.ERROR, "mail.log")  # the test's own server
+    caplog.set_level(logging.ERROR, "mail.log")  # the logger of the mock mail server
     caplog.handler.setLevel(1)
     server.status = None if fault == "hangs" else fault
     opened = notifier(0.2 if fault == "hangs" else 30.0)
@@ -98,8 +104,8 @@ def test_a_failure_is_an_error_without_the_url(kind, fault, caplog, capfd):
     assert len(getattr(server, "requests", ())) <= 1
 
 
-def test_a_webhook_is_signed_as_standard_webhooks():
-    """The key itself is never sent, and the data are exact."""
+def test_a_webhook_with_a_whsec_key_gets_a_standard_webhooks_signature():
+    """The key is not sent as part of the URL, and the JSON data has the cluster name unescaped."""
     key = bytes(range(32))
     with Hook() as hook:
         open_notifier(Receiver("ops", f"{hook.address}?a=1#whsec_{b64encode(key).decode()}")).send(MESSAGE)
@@ -117,8 +123,8 @@ def test_a_webhook_is_signed_as_standard_webhooks():
 @pytest.mark.parametrize(
     ("body", "why"), [("OK (not found)", "the check was not found"), ("OK (rate limited)", "rate limited")]
 )
-def test_a_ping_that_healthchecks_ignores_has_failed(body, why):
-    """Its status is 200. An ending that was copied with the URL is dropped."""
+def test_a_ping_that_healthchecks_ignores_with_status_200_raises_an_error(body, why):
+    """The reason is in the response body. A `/fail` suffix that was pasted with the URL is dropped."""
     with HttpServer(lambda _: HttpResponse(200, body)) as server, pytest.raises(NotificationError, match=why):
         open_notifier(Receiver("hc", f"{server.url}/ping/{UUID}/fail")).send(
             replace(MESSAGE, kind=MessageKind.SUCCESS)
@@ -126,8 +132,8 @@ def test_a_ping_that_healthchecks_ignores_has_failed(body, why):
     assert [each.path for each in server.requests] == [f"/ping/{UUID}"]
 
 
-def test_uptime_kuma_gets_up_and_down_only():
-    """It would take a start or a trial for a success."""
+def test_uptime_kuma_gets_down_for_failure_up_for_success_and_no_start_or_test():
+    """Uptime Kuma would count a start or a test message as a success."""
     with Hook() as hook:
         kuma = open_notifier(Receiver("kuma", f"{hook.url}/api/push/a1?status=up&msg=OK&ping="))
         assert "no test message" in send_test(kuma)
@@ -137,8 +143,8 @@ def test_uptime_kuma_gets_up_and_down_only():
     assert sent == [("GET", "/api/push/a1", "down"), ("GET", "/api/push/a1", "up")]
 
 
-def test_an_optional_folder_that_vanishes_keeps_its_receivers(tmp_path):
-    """They must hear that the disk is gone."""
+def test_receivers_are_kept_when_their_optional_folder_disappears(tmp_path):
+    """The receivers must still be notified that the disk is gone."""
     receivers = Receivers((), tmp_path / "secret", optional=True)
     assert receivers.read() == {}
     (tmp_path / "secret").mkdir()
@@ -148,8 +154,7 @@ def test_an_optional_folder_that_vanishes_keeps_its_receivers(tmp_path):
     assert list(receivers.read()) == ["ops", RECEIVERS_FILE_NAME]
 
 
-def test_lines_are_read_as_a_shell_would():
-    """But a bare URL is taken as it is."""
+def test_receiver_lines_accept_shell_syntax_but_keep_a_semicolon_inside_a_url():
     lines = ["export a='http://h/#x'; b=http://h/ # the team", "c=http://h/;p=$1", "d = http://h/"]
     found = {each.name: each.url for each in parse_receivers(lines)}
     assert found == {"a": "http://h/#x", "b": "http://h/", "c": "http://h/;p=$1", "d": "http://h/"}
@@ -157,19 +162,19 @@ def test_lines_are_read_as_a_shell_would():
 
 @pytest.mark.parametrize("line", ["{} # the team", '"{}"  # the "team"', "default={} # the team"])
 @pytest.mark.parametrize("url", ["http://h/#secret", "http://h/x;a=b", "mailto://h?from=Bot <a@b>&to=c@d"])
-def test_a_comment_is_no_part_of_a_url(line, url):
-    """It would become the secret that signs a webhook."""
+def test_a_trailing_comment_is_stripped_from_a_receiver_url(line, url):
+    """The comment would otherwise become the secret that signs a webhook."""
     assert parse_receivers([line.format(url)]) == (Receiver("default", url),)
 
 
-def test_a_numbered_name_takes_no_other_receivers():
-    """A line that is repeated counts once."""
+def test_duplicate_receiver_names_are_numbered_skipping_names_already_taken():
+    """A line that is repeated exactly counts as one receiver."""
     receivers = with_unique_names(parse_receivers(["a=1", "a=2", "a=1", "a-2=3", "a=4"]))
     assert {each.name: each.url for each in receivers} == {"a": "1", "a-3": "2", "a-2": "3", "a-4": "4"}
 
 
-def test_a_ping_has_the_paths_of_healthchecks():
-    """A trial is no success."""
+def test_each_message_kind_pings_its_healthchecks_path():
+    """A test message goes to `/log`, because it must not count as a success."""
     with Hook() as hook:
         for each in (MessageKind.START, MessageKind.SUCCESS, MessageKind.FAILURE, MessageKind.TEST):
             open_notifier(Receiver("ping", f"{hook.address}?create=1")).send(replace(MESSAGE, kind=each))
@@ -201,13 +206,13 @@ UUID = "5f1b2c3d-1111-4222-8333-444455556666"
         ("Ping", f"https://hooks.example/#whsec_{'A' * 32}", ""),
     ],
 )
-def test_a_ping_is_known_by_its_url_or_its_name(name, url, watches):
-    """A failure that is posted to a check's bare URL would count as a success. Nothing is sent here."""
+def test_a_receiver_is_recognised_as_a_ping_by_its_url_or_its_name(name, url, watches):
+    """Treated as a webhook, a check's bare URL would get failures too, and count them as successes."""
     assert open_notifier(Receiver(name, url)).role.watches == watches
 
 
-def test_a_ping_in_a_shared_file_is_that_of_the_backups(tmp_path):
-    """A scrub that passes must not hide missing backups."""
+def test_in_a_scrub_a_ping_from_the_shared_receivers_file_still_watches_backups(tmp_path):
+    """A successful scrub must not hide missing backups. A ping that is given directly watches the scrub."""
     (tmp_path / "file").write_text(f"shared=http://127.0.0.1:1/ping/{UUID}")
     found = Receivers([f"own=http://127.0.0.1:2/ping/{UUID}"], tmp_path / "file", command="scrub").read()
     assert {name: each.role.watches for name, each in found.items()} == {"own": "scrub", "shared": "backup"}
@@ -226,15 +231,14 @@ def test_a_ping_in_a_shared_file_is_that_of_the_backups(tmp_path):
         "a://b {}",
     ],
 )
-def test_a_wrong_url_is_refused_and_not_repeated(url):
-    """Nothing is sent."""
+def test_an_invalid_receiver_url_is_refused_without_leaking_its_secret(url):
     with pytest.raises(ConfigurationError) as raised:
         open_notifier(Receiver("ops", url.format(SECRET)))
     assert SECRET not in "".join(traceback.format_exception(raised.value))
 
 
-def test_receivers_of_a_file_and_of_a_mounted_secret(tmp_path):
-    """One wrong line leaves the others, and so does a file that disappears."""
+def test_receivers_load_from_a_file_or_secret_and_survive_a_bad_line_or_lost_file(tmp_path):
+    """The invalid line and the deleted file are each returned as an error beside the valid receivers."""
     file, folder = tmp_path / "file", tmp_path / "secret"
     file.write_text(
         "# who\r\nhttp://127.0.0.1:1/?a=b\r\nops = 'http://127.0.0.1:1/'\r\nbad=x\r\n", "utf-8-sig"

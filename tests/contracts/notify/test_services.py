@@ -1,4 +1,4 @@
-"""Services through apprise, each as a stand-in on loopback with the rules that its vendor documents."""
+"""Notification services that go through apprise, tested on loopback mocks against their vendors' rules."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ DISCORD = f"https://discord.com/api/webhooks/{'1' * 20}/{'t' * 40}"
 
 
 def message(firing="", resolved=""):
-    """A message about a cluster for each letter."""
+    """Return a message with one firing or resolved finding per letter. The letter names the cluster."""
     notices = [build_notice(f"ns/{each}", FAILING) for each in firing]
     notices += [build_notice(f"ns/{each}", FAILING, NoticeState.RESOLVED) for each in resolved]
     return Message(
@@ -45,7 +45,10 @@ def message(firing="", resolved=""):
 
 @pytest.fixture
 def service(monkeypatch):
-    """Gets every request, whatever its host. `refuses` tells by a body whether to answer 429."""
+    """Yield a mock that receives all requests, whatever their host.
+
+    It responds with 429 if its `refuses` function returns true for the request body.
+    """
     request = Client.request
 
     def answer(incoming):
@@ -62,12 +65,15 @@ def service(monkeypatch):
 
 
 def of_field(key, closing):
-    """Reads the key of an event, and whether it closes the incident."""
+    """Return a function that extracts an event's incident key, and whether the event closes the incident."""
     return lambda request: (json.loads(request.body)[key], f'"{closing}"' in request.text)
 
 
 def of_alias(request):
-    """Opsgenie and Jira have the key of a closed alert in the path."""
+    """Return the alert key of an Opsgenie or Jira request, and whether the request closes the alert.
+
+    A closing request has the key in its path.
+    """
     if request.path.endswith("/close"):
         assert request.query == {"identifierType": "alias"}
         return request.path.split("/")[-2], True
@@ -87,8 +93,8 @@ PAGERS = {
 
 
 @pytest.mark.parametrize("url", PAGERS)
-def test_each_finding_is_an_incident_that_its_end_closes(service, url):
-    """Each message is sent by a new notifier, as from cron. A trial leaves no incident."""
+def test_each_finding_opens_a_pager_incident_that_closes_when_it_is_resolved(service, url):
+    """Each message is sent by a new notifier, as under cron. A test message leaves no incident open."""
 
     def incidents():
         closed = dict(map(PAGERS[url], service.requests))
@@ -106,16 +112,14 @@ def test_each_finding_is_an_incident_that_its_end_closes(service, url):
     assert incidents() == set()
 
 
-def test_a_key_in_the_url_stays_one_incident(service):
-    """Only the end of the last finding closes it."""
+def test_a_dedup_key_in_the_url_gives_one_incident_that_closes_with_the_last_finding(service):
     pager = open_notifier(Receiver("pager", "pagerduty://key@api?action=map&dedup=mine"))
     pager.send(message("a", resolved="b"))
     pager.send(message(resolved="a"))
     assert list(map(of_field("dedup_key", "resolve"), service.requests)) == [("mine", False), ("mine", True)]
 
 
-def test_a_refused_event_is_repeated_alone(service):
-    """The others have arrived."""
+def test_after_a_429_for_one_pager_event_only_that_event_is_sent_again(service):
     pager = open_notifier(Receiver("pager", "pagerduty://key@api"))
     service.refuses = lambda body: "ns/a" in body
     with pytest.raises(NotificationError, match="returned 429"):
@@ -136,8 +140,10 @@ def test_a_refused_event_is_repeated_alone(service):
         ("pagerduty://key@api?dedup=mine", 1024, lambda body: body["payload"]["summary"]),
     ],
 )
-def test_a_long_message_fits_and_keeps_its_remedy(service, url, limit, text_of):
-    """Where the service renders markup, it is escaped."""
+def test_a_long_message_is_cut_to_the_service_limit_and_keeps_its_remedy_and_link(
+    service, url, limit, text_of
+):
+    """Markup is escaped for the services that would render it."""
     open_notifier(Receiver("chat", url), page="https://page/").send(message("abcdefghijkl"))
     (request,) = service.requests
     text = text_of(json.loads(request.body))
@@ -162,8 +168,8 @@ def test_a_long_message_fits_and_keeps_its_remedy(service, url, limit, text_of):
         (f"https://hooks.example/#whsec_{'A' * 32}#summary=daily", "webhook with a daily summary"),
     ],
 )
-def test_apprise_is_asked_before_a_url_is_a_webhook(url, kind):
-    """Nothing is sent."""
+def test_an_https_url_uses_its_apprise_service_if_any_and_otherwise_a_plain_webhook(url, kind):
+    """`#json`, a signing key or ntfy's template option forces a webhook. `#summary=` adds a summary."""
     assert str(open_notifier(Receiver("ops", url)).role) == kind
 
 
@@ -175,14 +181,13 @@ def test_apprise_is_asked_before_a_url_is_a_webhook(url, kind):
         "https://hc-ping.com/a#summary=daily",
     ],
 )
-def test_a_summary_that_cannot_be_sent_is_refused(url):
-    """It would page somebody, or count as a sign of life."""
+def test_a_summary_is_refused_for_an_unknown_period_a_pager_or_a_ping(url):
+    """A summary would page somebody, or count as a sign of life."""
     with pytest.raises(ConfigurationError, match=r"#summary=|do not support summaries"):
         open_notifier(Receiver("ops", url))
 
 
-def test_the_failures_of_mail_are_told_apart(tmp_path, monkeypatch):
-    """A certificate, a password and a port."""
+def test_mail_errors_distinguish_a_bad_certificate_a_wrong_password_and_a_closed_port(tmp_path, monkeypatch):
     authority = Authority(tmp_path)
 
     def send(password):

@@ -1,4 +1,4 @@
-"""The clusters that the Bao contract is held against."""
+"""The clusters against which the `Bao` contract is tested."""
 
 from __future__ import annotations
 
@@ -36,9 +36,9 @@ from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.snapshot.writer import build_archive
 from bao_backup.ports import Bao, SnapshotStream
 
-#: The methods whose credential is one file.
+#: The auth methods whose credential is a single file, and that file's name.
 FILES = {AuthMethod.TOKEN: "token", AuthMethod.JWT: "jwt", AuthMethod.KUBERNETES: "jwt"}
-#: Longer than what TLS and HTTP say before the archive begins, shorter than any snapshot.
+#: A byte offset beyond the TLS handshake and HTTP headers, but before the end of any snapshot.
 INTO_THE_ARCHIVE = 10_000
 
 
@@ -47,77 +47,77 @@ class Rights(StrEnum):
 
     GOOD = "good"
     WRONG = "wrong"
-    #: Right, but they do not allow to read snapshots.
+    #: Valid, but without permission to read snapshots.
     WEAK = "weak"
-    #: Right, and they allow to restore, too.
+    #: Valid, with permission to restore as well.
     RESTORE = "restore"
-    #: Right, and they allow nothing at all, not even to look at themselves.
+    #: Valid, but without any permission, not even to look up their own token.
     BARE = "bare"
 
 
 class Cluster(ABC):
-    """A cluster with a leader, and what a test does to it besides using the port."""
+    """A cluster with a leader, and the controls that a test needs besides the `Bao` port."""
 
     addresses: tuple[str, ...]
 
     @abstractmethod
     def open(self, method: AuthMethod = AuthMethod.USERPASS, rights: Rights = Rights.GOOD) -> Bao:
-        """The port, with this login."""
+        """Return a `Bao` that logs in with this auth method and these permissions."""
 
     def open_batch(self) -> Bao | None:
-        """The port, with a login that obtains a batch token; None if the server offers none."""
+        """Return a `Bao` whose login obtains a batch token, or None if the server has no batch tokens."""
         return None
 
     @abstractmethod
     def open_stalling(self, stall_seconds: float) -> Bao:
-        """The port, with a valid login; its snapshots stop sending data after the start."""
+        """Return a `Bao` with a valid login, whose snapshots stall after the first bytes."""
 
     @abstractmethod
     def wait_until_stalled(self, stream: SnapshotStream) -> None:
-        """Return when that snapshot has fallen silent."""
+        """Wait until the snapshot stream has stalled."""
 
     @abstractmethod
     def tokens(self) -> int:
-        """The number of tokens."""
+        """Return the number of tokens in the cluster."""
 
     @abstractmethod
     def write(self, value: str) -> None:
-        """Have this one value, which is in every snapshot from now on."""
+        """Store the test value, so that every later snapshot contains it."""
 
     @abstractmethod
     def read(self) -> str | None:
-        """The stored value; None if it cannot be read at the moment."""
+        """Return the stored test value, or None if it cannot be read at the moment."""
 
     @abstractmethod
     def foreign(self, value: str) -> bytes:
-        """A snapshot with this value of a cluster with other keys."""
+        """Return a snapshot that contains `value`, from a cluster with different unseal keys."""
 
     @abstractmethod
     def unseal_foreign(self) -> None:
-        """Unseal all nodes with the key of that other cluster; they lead when this returns."""
+        """Unseal all nodes with the foreign cluster's key, and wait for a leader."""
 
     @abstractmethod
     def step_down(self) -> None:
-        """Another node leads when this returns."""
+        """Make the leader step down, and wait until another node leads."""
 
     @abstractmethod
     def seal(self) -> None:
-        """All nodes are sealed when this returns."""
+        """Seal all nodes."""
 
     @abstractmethod
     def stop(self) -> None:
-        """No node answers when this returns."""
+        """Stop all nodes, so that none responds."""
 
 
 class InMemory(Cluster):
-    """The shipped cluster in memory."""
+    """The in-memory fake of a cluster."""
 
     def __init__(self) -> None:
         self.addresses = ("https://bao-0.test:8200", "https://bao-1.test:8200")
         records = [(b"logical/1/%d" % number, bytes(1000)) for number in range(5000)]
         self.cluster = MemoryCluster(lambda: build_archive(records, level=0), self.addresses)
         self.cluster.forgets_tokens = True
-        #: SHA-256 of an archive -> the value in it.
+        #: Maps an archive's SHA-256 to the test value in it.
         self._values: dict[str, str] = {}
 
     def open(self, method: AuthMethod = AuthMethod.USERPASS, rights: Rights = Rights.GOOD) -> Bao:
@@ -187,7 +187,7 @@ class OverHttp(Cluster):
 
     @abstractmethod
     def credentials(self, method: AuthMethod, rights: Rights) -> dict[str, str]:
-        """File name -> content, as the method needs it."""
+        """Return the credential files that the auth method needs, as a mapping of name to content."""
 
     def open(self, method: AuthMethod = AuthMethod.USERPASS, rights: Rights = Rights.GOOD) -> Bao:
         return HttpBao(self._settings(method, rights, self.addresses))
@@ -207,7 +207,7 @@ class OverHttp(Cluster):
         wait_until("the stall", lambda: any(proxy.reached.is_set() for proxy in proxies), seconds=10)
 
     def end(self) -> None:
-        """End what tests started."""
+        """Stop the proxies that the test started."""
         for proxy in self._proxies:
             proxy.stop()
 
@@ -228,7 +228,7 @@ class InDevelopment(OverHttp):
     """Three development servers."""
 
     def __init__(self, folder: Path, authority: Authority | None) -> None:
-        """Without an authority they speak plain HTTP."""
+        """Start the servers. Without an `authority`, they use plain HTTP."""
         self.cluster = DevelopmentCluster(3, padding=3 << 20)
         self.cluster.apply_seconds = 0.3
         self._other = DevelopmentCluster(padding=1 << 20)
@@ -321,15 +321,15 @@ class OnSockets(InDevelopment):
             proxy.go_away()
 
 
-#: A key takes longer to make than most of these tests take.
+#: Shared, because generating a key takes longer than most of these tests.
 _shared_issuer = cache(TokenIssuer)
 
 
 class InOpenBao(OverHttp):
-    """Three nodes of a real OpenBao."""
+    """A real OpenBao or Vault cluster."""
 
     def __init__(self, folder: Path, cluster: RaftCluster, other: RaftCluster | None = None) -> None:
-        """`other` is one with other keys."""
+        """Wrap `cluster`. `other` is a second cluster with different unseal keys."""
         assert cluster.ca_file is not None
         super().__init__(folder, cluster.ca_file, tuple(cluster.addresses))
         self.cluster = cluster

@@ -1,4 +1,4 @@
-"""The contract of every Bao: in memory, over HTTP to the development server, and with a real server."""
+"""The `Bao` contract for backups, tested in memory, on the development server and on a real server."""
 
 from __future__ import annotations
 
@@ -28,13 +28,13 @@ from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.ports import Bao
 
 MIB = 1 << 20
-#: Far above what it takes, and far below every limit that would end a read by itself.
+#: Seconds. Far longer than closing a stream takes, and far shorter than any timeout that would end the read.
 AT_ONCE = 15.0
 TRADED = [AuthMethod.JWT, AuthMethod.KUBERNETES, AuthMethod.APPROLE, AuthMethod.USERPASS]
 
 
 def read(bao: Bao) -> Contents:
-    """One whole snapshot, proven only after all of its chunks were there."""
+    """Download a snapshot from the leader, and verify it only after all chunks have arrived."""
     leader = bao.find_leader()
     chunks = list(bao.snapshot(leader))
     assert {type(chunk) for chunk in chunks} == {bytes}
@@ -46,17 +46,19 @@ def read(bao: Bao) -> Contents:
 
 
 class BaoContract:
-    """The suite; each kind of cluster joins with a class and a fixture."""
+    """The contract's tests. Each kind of cluster has a subclass that provides the `cluster` fixture."""
 
-    def test_finds_the_leader(self, cluster: Cluster) -> None:
-        """The leader is one of the configured addresses, and reports its version."""
+    def test_find_leader_returns_a_configured_address_with_version_and_cluster_id(
+        self, cluster: Cluster
+    ) -> None:
         leader = cluster.open().find_leader()
         assert leader.address in cluster.addresses
         assert leader.version
         assert leader.cluster_id
 
-    def test_finds_the_next_leader(self, cluster: Cluster) -> None:
-        """After an election another address leads, and the login of before serves there, too."""
+    def test_after_an_election_the_new_leader_is_found_and_accepts_the_earlier_login(
+        self, cluster: Cluster
+    ) -> None:
         bao = cluster.open()
         before = bao.find_leader()
         bao.login(before)
@@ -64,15 +66,15 @@ class BaoContract:
         assert bao.find_leader().address != before.address
         assert read(bao).inventory.entries > 0
 
-    def test_tells_its_time(self, cluster: Cluster) -> None:
-        """The leader reports its time, in UTC, without a login."""
+    def test_server_time_returns_the_leaders_current_time_without_a_login(self, cluster: Cluster) -> None:
         bao = cluster.open()
         server_time = bao.server_time(bao.find_leader())
         assert server_time is not None
         assert abs(datetime.now(UTC) - server_time) < timedelta(seconds=30)
 
-    def test_no_leader_when_sealed(self, cluster: Cluster) -> None:
-        """If all nodes are sealed, the error names each address and the reason."""
+    def test_find_leader_on_a_sealed_cluster_fails_and_lists_each_address_as_sealed(
+        self, cluster: Cluster
+    ) -> None:
         bao = cluster.open()
         cluster.seal()
         with pytest.raises(LeaderError) as caught:
@@ -80,8 +82,9 @@ class BaoContract:
         for address in cluster.addresses:
             assert f"{address}: sealed" in caught.value.why
 
-    def test_no_leader_when_stopped(self, cluster: Cluster) -> None:
-        """If no node answers, the error names each address and the reason."""
+    def test_find_leader_on_a_stopped_cluster_lists_connection_refused_for_each_address(
+        self, cluster: Cluster
+    ) -> None:
         bao = cluster.open()
         cluster.stop()
         with pytest.raises(LeaderError) as caught:
@@ -89,11 +92,13 @@ class BaoContract:
         for address in cluster.addresses:
             assert f"{address}: connection refused" in caught.value.why
 
-    # LDAP needs a directory. Its requests are those of userpass at another path: tests/adapters/openbao.
-    # Certificates need a listener that asks for them: tests/servers/policies/test_server.py.
+    # LDAP would need a directory server. Its requests are those of userpass at another path, and are tested
+    # in tests/adapters/openbao. Certificate logins need a listener that requests client certificates, and are
+    # tested in tests/servers/policies/test_server.py.
     @pytest.mark.parametrize("method", [AuthMethod.TOKEN, *TRADED])
-    def test_login(self, cluster: Cluster, method: AuthMethod) -> None:
-        """Every login method leads to a complete snapshot."""
+    def test_a_valid_login_by_each_auth_method_can_take_a_complete_snapshot(
+        self, cluster: Cluster, method: AuthMethod
+    ) -> None:
         bao = cluster.open(method)
         bao.login(bao.find_leader())
         contents = read(bao)
@@ -101,16 +106,18 @@ class BaoContract:
         assert contents.meta.index > 0
 
     @pytest.mark.parametrize("method", TRADED)
-    def test_login_refused(self, cluster: Cluster, method: AuthMethod) -> None:
-        """Wrong credentials are a LoginError that does not repeat them."""
+    def test_wrong_credentials_raise_a_login_error_that_does_not_contain_them(
+        self, cluster: Cluster, method: AuthMethod
+    ) -> None:
         bao = cluster.open(method, Rights.WRONG)
         with pytest.raises(LoginError) as caught:
             bao.login(bao.find_leader())
         assert caught.value.why.startswith("the server returned 4")
         assert "wrong" not in caught.value.message
 
-    def test_denied(self, cluster: Cluster) -> None:
-        """A token without the right gets SnapshotDeniedError, which shows the policy that is needed."""
+    def test_a_snapshot_without_permission_is_denied_and_the_error_shows_the_policy(
+        self, cluster: Cluster
+    ) -> None:
         bao = cluster.open(AuthMethod.TOKEN, Rights.WEAK)
         leader = bao.find_leader()
         bao.login(leader)
@@ -118,14 +125,12 @@ class BaoContract:
             bao.snapshot(leader)
         assert 'path "sys/storage/raft/snapshot"' in caught.value.message
 
-    def test_no_login(self, cluster: Cluster) -> None:
-        """A snapshot without a login is a defect of the caller."""
+    def test_a_snapshot_without_a_login_raises_internal_error(self, cluster: Cluster) -> None:
         bao = cluster.open()
         with pytest.raises(InternalError):
             bao.snapshot(bao.find_leader())
 
-    def test_revoke(self, cluster: Cluster) -> None:
-        """A revoked token is no longer valid; revoking it twice is not an error."""
+    def test_revoke_deletes_the_login_token_on_the_server_and_is_idempotent(self, cluster: Cluster) -> None:
         bao = cluster.open()
         leader = bao.find_leader()
         before = cluster.tokens()
@@ -137,8 +142,8 @@ class BaoContract:
         with pytest.raises(InternalError):
             bao.snapshot(leader)
 
-    def test_a_former_leader(self, cluster: Cluster) -> None:
-        """A former leader gives no snapshot, although OpenBao's standbys would send their own."""
+    def test_a_snapshot_from_a_former_leader_raises_leader_lost(self, cluster: Cluster) -> None:
+        """An OpenBao standby would otherwise send a snapshot of its own data."""
         bao = cluster.open()
         leader = bao.find_leader()
         bao.login(leader)
@@ -146,8 +151,8 @@ class BaoContract:
         with pytest.raises(LeaderLostError):
             bao.snapshot(leader)
 
-    def test_a_snapshot_is_not_behind_the_leader(self, cluster: Cluster) -> None:
-        """Its check names an index that the leader has applied, and the leader's address is one node."""
+    def test_a_snapshot_is_checked_against_at_least_the_leaders_applied_index(self, cluster: Cluster) -> None:
+        """No snapshot is dropped on the way, and the leader's address is detected as a single node."""
         bao = cluster.open()
         leader = bao.find_leader()
         bao.login(leader)
@@ -158,16 +163,18 @@ class BaoContract:
         assert stream.dropped == 0
         assert bao.route(leader).describe() == "one node"
 
-    def test_a_stall(self, cluster: Cluster) -> None:
-        """A stream that sends no data for the stall limit ends with SnapshotStalledError."""
+    def test_a_snapshot_stream_that_stalls_past_the_limit_raises_snapshot_stalled(
+        self, cluster: Cluster
+    ) -> None:
         bao = cluster.open_stalling(0.3)
         leader = bao.find_leader()
         bao.login(leader)
         with pytest.raises(SnapshotStalledError, match="no data for 0\\.3 s"):
             list(bao.snapshot(leader))
 
-    def test_close_from_another_thread(self, cluster: Cluster) -> None:
-        """Closing a stream ends a running read at once, with SnapshotCutOffError."""
+    def test_closing_a_stream_from_another_thread_aborts_a_blocked_read_promptly(
+        self, cluster: Cluster
+    ) -> None:
         bao = cluster.open_stalling(60)
         leader = bao.find_leader()
         bao.login(leader)
@@ -191,8 +198,7 @@ class BaoContract:
         assert "bao-backup closed" in str(caught[0])
         stream.close()
 
-    def test_close_before_reading(self, cluster: Cluster) -> None:
-        """A stream may be closed before it is read, and then yields nothing."""
+    def test_reading_a_snapshot_stream_that_was_already_closed_raises_cut_off(self, cluster: Cluster) -> None:
         bao = cluster.open()
         leader = bao.find_leader()
         bao.login(leader)
@@ -201,8 +207,10 @@ class BaoContract:
         with pytest.raises(SnapshotCutOffError):
             list(stream)
 
-    def test_what_is_said_of_a_login(self, cluster: Cluster) -> None:
-        """The server knows the login, for any number of uses, until it is revoked."""
+    def test_token_lookup_after_login_reports_a_valid_token_with_unlimited_uses(
+        self, cluster: Cluster
+    ) -> None:
+        """A lookup before the login or after the revocation raises InternalError."""
         bao = cluster.open()
         leader = bao.find_leader()
         with pytest.raises(InternalError):
@@ -214,24 +222,26 @@ class BaoContract:
         with pytest.raises(InternalError):
             bao.look_up_token(leader)
 
-    def test_a_token_that_the_server_does_not_know(self, cluster: Cluster) -> None:
-        """The server reports an unknown token, which differs from a refusal."""
+    def test_token_lookup_reports_a_token_unknown_to_the_server_as_invalid(self, cluster: Cluster) -> None:
+        """This differs from a denied lookup, which leaves the validity unknown."""
         bao = cluster.open(AuthMethod.TOKEN, Rights.WRONG)
         leader = bao.find_leader()
         bao.login(leader)
         assert bao.look_up_token(leader) == TokenInfo(valid=False)
         assert bao.members(leader) is None
 
-    def test_a_token_that_may_not_look_at_itself(self, cluster: Cluster) -> None:
-        """Then it is unknown whether the server knows the token."""
+    def test_token_validity_is_unknown_if_the_token_may_not_look_itself_up(self, cluster: Cluster) -> None:
         bao = cluster.open(AuthMethod.TOKEN, Rights.BARE)
         leader = bao.find_leader()
         bao.login(leader)
         assert bao.look_up_token(leader) == TokenInfo()
         assert bao.members(leader) is None
 
-    def test_a_marker_is_there_whatever_happens_to_the_login(self, cluster: Cluster) -> None:
-        """It is written by a batch token as well, and found without any login."""
+    def test_a_marker_survives_token_revocation_and_a_leader_change(self, cluster: Cluster) -> None:
+        """A marker is written into the server's data so that a restore can be detected by its absence.
+
+        A batch token can write one too, and checking for it needs no login.
+        """
         for bao in (cluster.open(), cluster.open_batch()):
             if bao is None:
                 continue
@@ -247,8 +257,7 @@ class BaoContract:
             cluster.step_down()
             assert bao.has_marker(bao.find_leader()) is True
 
-    def test_who_may_not_write_a_marker(self, cluster: Cluster) -> None:
-        """Without the right to write it, there is no marker."""
+    def test_write_marker_without_permission_returns_0_and_records_no_marker(self, cluster: Cluster) -> None:
         bao = cluster.open(AuthMethod.TOKEN, Rights.BARE)
         leader = bao.find_leader()
         bao.login(leader)
@@ -256,8 +265,9 @@ class BaoContract:
         with pytest.raises(InternalError):
             bao.has_marker(leader)
 
-    def test_who_cannot_say_what_it_knows(self, cluster: Cluster) -> None:
-        """A stopped server reports nothing about a login: LeaderLostError."""
+    def test_token_lookup_members_and_write_marker_raise_leader_lost_on_a_stopped_server(
+        self, cluster: Cluster
+    ) -> None:
         bao = cluster.open()
         leader = bao.find_leader()
         bao.login(leader)
@@ -269,18 +279,18 @@ class BaoContract:
         with pytest.raises(LeaderLostError):
             bao.write_marker(leader, 7200)
 
-    def test_a_failed_login_leaves_the_earlier_one(self, cluster: Cluster) -> None:
-        """The earlier login may be the only evidence of what the server did."""
+    def test_a_failed_login_keeps_the_token_of_the_earlier_login(self, cluster: Cluster) -> None:
+        """The earlier token may be the only evidence of what the server did."""
         bao = cluster.open()
         leader = bao.find_leader()
         bao.login(leader)
-        cluster.open(rights=Rights.WRONG)  # the credentials are others now
+        cluster.open(rights=Rights.WRONG)  # replaces the credentials with wrong ones
         with pytest.raises(LoginError):
             bao.login(leader)
         assert bao.look_up_token(leader).valid is True
 
-    def test_a_configured_token_stays(self, cluster: Cluster) -> None:
-        """A token that was configured is not ours to revoke: it opens the next login as well."""
+    def test_revoke_leaves_a_configured_token_valid_for_the_next_login(self, cluster: Cluster) -> None:
+        """bao-backup did not create a configured token, so it must not revoke it."""
         bao = cluster.open(AuthMethod.TOKEN)
         leader = bao.find_leader()
         bao.login(leader)
@@ -292,31 +302,31 @@ class BaoContract:
 
 
 class TestInMemory(BaoContract):
-    """The shipped cluster in memory."""
+    """Runs the contract on the in-memory fake."""
 
     @pytest.fixture
     def cluster(self) -> Cluster:
-        """Two nodes."""
+        """Return a fake cluster of two nodes."""
         return InMemory()
 
 
 class TestInDevelopment(BaoContract):
-    """Development servers, through HttpBao."""
+    """Runs the contract on development servers, through HttpBao."""
 
     @pytest.fixture
     def cluster(self, tmp_path: Path, authority: Authority) -> Iterator[Cluster]:
-        """Three nodes."""
+        """Yield a cluster of three development servers."""
         cluster = InDevelopment(tmp_path, authority)
         yield cluster
         cluster.end()
 
 
 class TestOnSockets(BaoContract):
-    """Development servers behind Unix sockets, through HttpBao."""
+    """Runs the contract on development servers behind Unix sockets, through HttpBao."""
 
     @pytest.fixture
     def cluster(self, tmp_path: Path, sockets: Path) -> Iterator[Cluster]:
-        """Three nodes."""
+        """Yield a cluster of three development servers behind Unix sockets."""
         cluster = OnSockets(tmp_path, sockets)
         yield cluster
         cluster.end()
@@ -324,11 +334,11 @@ class TestOnSockets(BaoContract):
 
 @pytest.mark.servers
 class TestInOpenBao(BaoContract):
-    """A real Vault or OpenBao, through HttpBao."""
+    """Runs the contract on a real Vault or OpenBao, through HttpBao."""
 
     @pytest.fixture
     def cluster(self, tmp_path: Path, openbao_cluster: RaftCluster) -> Iterator[Cluster]:
-        """Three nodes."""
+        """Yield a real cluster of three nodes."""
         cluster = InOpenBao(tmp_path, openbao_cluster)
         yield cluster
         cluster.end()

@@ -1,4 +1,4 @@
-"""The contract of every Bao for restores: in memory, over HTTP, and with a real server."""
+"""The `Bao` contract for restores, tested in memory, on the development server and on a real server."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ from bao_backup.core.snapshot.contents import Seal
 from bao_backup.ports import Bao
 
 PATHS = ["sys/storage/raft/snapshot", "sys/storage/raft/snapshot-force"]
-#: As a store gives them.
+#: The size of the chunks that a store yields.
 CHUNK = 1 << 20
 
 
 class SourceError(Exception):
-    """Raised by a source."""
+    """The error that a test's snapshot source raises."""
 
 
 def open_and_log_in(cluster: Cluster, rights: Rights = Rights.RESTORE) -> tuple[Bao, Leader]:
-    """The port with a login."""
+    """Return a logged-in `Bao` and the cluster's leader."""
     bao = cluster.open(rights=rights)
     leader = bao.find_leader()
     bao.login(leader)
@@ -37,7 +37,10 @@ def open_and_log_in(cluster: Cluster, rights: Rights = Rights.RESTORE) -> tuple[
 
 
 def chunks(archive: bytes, *, then: Exception | None = None) -> Iterator[bytes]:
-    """An archive followed by an error. The last chunk is small: a server may accept what precedes it."""
+    """Yield the archive in chunks, and then raise `then` if it is given.
+
+    The last chunk is small, because a server may accept the archive without it.
+    """
     for start in range(0, len(archive) - 8, CHUNK):
         yield archive[start : min(start + CHUNK, len(archive) - 8)]
     yield archive[-8:]
@@ -46,22 +49,22 @@ def chunks(archive: bytes, *, then: Exception | None = None) -> Iterator[bytes]:
 
 
 def restore(bao: Bao, leader: Leader, archive: bytes, *, force: bool = False) -> None:
-    """Send a whole archive."""
+    """Restore the whole archive."""
     bao.restore(leader, chunks(archive), len(archive), force=force)
 
 
 def look(bao: Bao, what: str, wanted: Callable[[tuple[Node, ...]], bool]) -> None:
-    """Ask the nodes until they are in the expected state."""
+    """Poll the nodes until `wanted` returns true for them."""
     wait_until(what, lambda: wanted(bao.nodes()), seconds=60, every=0.05)
 
 
 def leads(nodes: tuple[Node, ...]) -> bool:
-    """Whether somebody does."""
+    """Return whether any node is active."""
     return any(node.state is NodeState.ACTIVE for node in nodes)
 
 
 def unchanged(bao: Bao, leader: Leader, cluster: Cluster, value: str) -> None:
-    """Nothing was applied: the same leader still has the same value, and knows the login."""
+    """Assert that no restore was applied: the leader and the value are the same, and the token is valid."""
     for _ in range(5):
         nodes = bao.nodes()
         assert [node.address for node in nodes if node.state is NodeState.ACTIVE] == [leader.address]
@@ -70,10 +73,12 @@ def unchanged(bao: Bao, leader: Leader, cluster: Cluster, value: str) -> None:
 
 
 class RestoreContract:
-    """The suite; each kind of cluster joins with a class and a fixture."""
+    """The contract's tests. Each kind of cluster has a subclass that provides the `cluster` fixture."""
 
-    def test_what_was_there_comes_back(self, cluster: Cluster) -> None:
-        """The value of the backup's time is back, the index has moved on, and the login is forgotten."""
+    def test_a_restore_brings_back_the_old_value_and_drops_the_later_token_and_marker(
+        self, cluster: Cluster
+    ) -> None:
+        """The Raft index advances, and a new login can take snapshots again."""
         cluster.write("old")
         bao, leader = open_and_log_in(cluster)
         archive = b"".join(bao.snapshot(leader))
@@ -93,11 +98,13 @@ class RestoreContract:
         assert bao.look_up_token(leader).valid is True
         assert b"".join(bao.snapshot(leader))
 
-    def test_other_keys(self, cluster: Cluster) -> None:
-        """A snapshot with other keys is refused in the server's words; with force it is accepted, and seals.
+    def test_a_snapshot_with_other_unseal_keys_is_refused_unless_forced_and_then_seals(
+        self, cluster: Cluster
+    ) -> None:
+        """The refusal quotes the server's message.
 
-        Then all nodes are sealed, still report their seal, and have the other cluster's value after they are
-        unsealed with its key.
+        After the forced restore, all nodes are sealed and still report their seal. Unsealed with the other
+        cluster's key, they have that cluster's value.
         """
         cluster.write("mine")
         archive = cluster.foreign("theirs")
@@ -117,8 +124,9 @@ class RestoreContract:
         assert found.cluster_id != leader.cluster_id
 
     @pytest.mark.parametrize("force", [False, True])
-    def test_corrupt(self, cluster: Cluster, *, force: bool) -> None:
-        """A snapshot with a wrong byte is refused, even with force, and nothing changes."""
+    def test_a_corrupt_snapshot_is_refused_even_with_force_and_changes_nothing(
+        self, cluster: Cluster, *, force: bool
+    ) -> None:
         cluster.write("there")
         bao, leader = open_and_log_in(cluster)
         archive = bytearray(b"".join(bao.snapshot(leader)))
@@ -129,8 +137,10 @@ class RestoreContract:
 
     @pytest.mark.parametrize("part", [0.5, 1.0])
     @pytest.mark.parametrize("force", [False, True])
-    def test_a_source_that_turns_out_bad(self, cluster: Cluster, *, force: bool, part: float) -> None:
-        """The source's error is raised, and nothing is applied, even if the whole body was read before."""
+    def test_an_error_in_the_snapshot_source_is_raised_and_nothing_is_restored(
+        self, cluster: Cluster, *, force: bool, part: float
+    ) -> None:
+        """This holds even if the source fails after it has yielded the whole snapshot."""
         cluster.write("old")
         bao, leader = open_and_log_in(cluster)
         archive = b"".join(bao.snapshot(leader))
@@ -143,8 +153,9 @@ class RestoreContract:
         unchanged(bao, leader, cluster, "new")
 
     @pytest.mark.parametrize("off", [-1, 1])
-    def test_a_source_of_another_size(self, cluster: Cluster, off: int) -> None:
-        """A source that is one byte too short or too long is cut off, and nothing is applied."""
+    def test_a_source_one_byte_off_the_declared_size_is_cut_off_and_not_restored(
+        self, cluster: Cluster, off: int
+    ) -> None:
         cluster.write("old")
         bao, leader = open_and_log_in(cluster)
         archive = b"".join(bao.snapshot(leader))
@@ -154,8 +165,9 @@ class RestoreContract:
         unchanged(bao, leader, cluster, "new")
 
     @pytest.mark.parametrize("force", [False, True])
-    def test_denied(self, cluster: Cluster, *, force: bool) -> None:
-        """A login that may only take backups may not restore; the hint names another login."""
+    def test_a_restore_with_a_backup_only_login_is_denied_with_a_hint_at_another_login(
+        self, cluster: Cluster, *, force: bool
+    ) -> None:
         cluster.write("there")
         bao, leader = open_and_log_in(cluster, Rights.GOOD)
         archive = b"".join(bao.snapshot(leader))
@@ -164,8 +176,10 @@ class RestoreContract:
         assert ("--token-file" in caught.value.hint, "--force" in caught.value.hint) == (True, force)
         unchanged(bao, leader, cluster, "there")
 
-    def test_capabilities(self, cluster: Cluster) -> None:
-        """The login's capabilities are reported for each path, so that a denial is known in advance."""
+    def test_capabilities_reports_the_permissions_of_the_login_on_each_restore_path(
+        self, cluster: Cluster
+    ) -> None:
+        """This lets a restore detect a denial in advance."""
         bao, leader = open_and_log_in(cluster)
         given = bao.capabilities(leader, PATHS)
         assert given is not None
@@ -177,31 +191,32 @@ class RestoreContract:
             PATHS[1]: frozenset({"deny"}),
         }
 
-    def test_members(self, cluster: Cluster) -> None:
-        """All nodes are counted, even if only one address is given and if the login may ask."""
+    def test_members_lists_every_raft_node_for_a_login_with_restore_permissions(
+        self, cluster: Cluster
+    ) -> None:
         bao, leader = open_and_log_in(cluster)
         members = bao.members(leader)
         assert members is not None
         assert len(set(members)) == len(cluster.addresses)
         assert all(members)
 
-    def test_a_refused_read_is_an_answer(self, cluster: Cluster) -> None:
-        """It has no data."""
+    def test_a_denied_read_without_forwarding_returns_its_status_and_no_data(self, cluster: Cluster) -> None:
         bao, leader = open_and_log_in(cluster)
         for login in (True, False):
             answer = bao.read_without_forwarding(leader, "sys/policies/acl/default", login=login)
             assert answer.status in (403, 404)
             assert answer.data == {}
 
-    def test_a_login_that_may_not_even_ask(self, cluster: Cluster) -> None:
-        """If the login may not read its own capabilities, they are unknown."""
+    def test_capabilities_returns_none_if_the_token_may_not_look_them_up(self, cluster: Cluster) -> None:
         bao = cluster.open(AuthMethod.TOKEN, Rights.BARE)
         leader = bao.find_leader()
         bao.login(leader)
         assert bao.capabilities(leader, PATHS) is None
 
-    def test_sealed(self, cluster: Cluster) -> None:
-        """A server that was sealed since is no longer the leader; it still reports its seal."""
+    def test_a_restore_on_a_leader_that_was_sealed_meanwhile_raises_leader_lost(
+        self, cluster: Cluster
+    ) -> None:
+        """The sealed server still reports its seal."""
         bao, leader = open_and_log_in(cluster)
         archive = b"".join(bao.snapshot(leader))
         assert leads(bao.nodes())
@@ -213,8 +228,9 @@ class RestoreContract:
         assert bao.seal(leader).threshold == 1
         assert {node.state for node in bao.nodes()} == {NodeState.SEALED}
 
-    def test_stopped(self, cluster: Cluster) -> None:
-        """A stopped server is a lost leader, and unreachable."""
+    def test_a_restore_on_a_stopped_cluster_raises_leader_lost_and_nodes_are_unreachable(
+        self, cluster: Cluster
+    ) -> None:
         bao, leader = open_and_log_in(cluster)
         archive = b"".join(bao.snapshot(leader))
         cluster.stop()
@@ -225,14 +241,14 @@ class RestoreContract:
         assert {node.state for node in bao.nodes()} == {NodeState.UNREACHABLE}
         assert [node.address for node in bao.nodes()] == list(cluster.addresses)
 
-    def test_no_login(self, cluster: Cluster) -> None:
-        """A restore without a login is a defect of the caller."""
+    def test_a_restore_without_a_login_raises_internal_error(self, cluster: Cluster) -> None:
         bao = cluster.open()
         with pytest.raises(InternalError):
             restore(bao, bao.find_leader(), b"x")
 
-    def test_nodes(self, cluster: Cluster) -> None:
-        """Each address is reported with its role: the leader is active, the others are standbys."""
+    def test_nodes_reports_the_leader_as_active_and_the_other_addresses_as_standby(
+        self, cluster: Cluster
+    ) -> None:
         bao = cluster.open()
         leader = bao.find_leader()
         nodes = bao.nodes()
@@ -244,31 +260,31 @@ class RestoreContract:
 
 
 class TestInMemory(RestoreContract):
-    """The shipped cluster in memory."""
+    """Runs the contract on the in-memory fake."""
 
     @pytest.fixture
     def cluster(self) -> Cluster:
-        """Two nodes."""
+        """Return a fake cluster of two nodes."""
         return InMemory()
 
 
 class TestInDevelopment(RestoreContract):
-    """Development servers, through HttpBao."""
+    """Runs the contract on development servers, through HttpBao."""
 
     @pytest.fixture
     def cluster(self, tmp_path: Path, authority: Authority) -> Iterator[Cluster]:
-        """Three nodes."""
+        """Yield a cluster of three development servers."""
         cluster = InDevelopment(tmp_path, authority)
         yield cluster
         cluster.end()
 
 
 class TestOnSockets(RestoreContract):
-    """Development servers behind Unix sockets, through HttpBao."""
+    """Runs the contract on development servers behind Unix sockets, through HttpBao."""
 
     @pytest.fixture
     def cluster(self, tmp_path: Path, sockets: Path) -> Iterator[Cluster]:
-        """Three nodes."""
+        """Yield a cluster of three development servers behind Unix sockets."""
         cluster = OnSockets(tmp_path, sockets)
         yield cluster
         cluster.end()
@@ -278,7 +294,10 @@ class TestOnSockets(RestoreContract):
 def clusters(
     servers_folder: Path, server_binary: Path, authority: Authority
 ) -> Iterator[tuple[RaftCluster, RaftCluster]]:
-    """Two single-node clusters with different keys: the first may get the other's keys."""
+    """Yield two single-node clusters with different unseal keys.
+
+    A test may give the first the second's keys.
+    """
     folder = servers_folder / f"{server_binary.name}-restore"
     with (
         RaftCluster(folder / "target", server_binary, authority=authority) as target,
@@ -290,11 +309,11 @@ def clusters(
 
 @pytest.mark.servers
 class TestInOpenBao(RestoreContract):
-    """A real Vault or OpenBao, through HttpBao."""
+    """Runs the contract on a real Vault or OpenBao, through HttpBao."""
 
     @pytest.fixture
     def cluster(self, tmp_path: Path, clusters: tuple[RaftCluster, RaftCluster]) -> Iterator[Cluster]:
-        """One node, unsealed."""
+        """Yield a real, unsealed cluster of one node."""
         target, source = clusters
         target.heal()
         cluster = InOpenBao(tmp_path, target, source)

@@ -1,4 +1,4 @@
-"""The runtime of restores on Kubernetes, for its contract: on an API in memory, and on a real API server."""
+"""Stages for the contract of the Kubernetes restore runtime: an in-memory API and a real API server."""
 
 from __future__ import annotations
 
@@ -40,18 +40,18 @@ RESTORES_PATH = "/apis/openbao.org/v1alpha1/namespaces/{}/openbaorestores"
 
 
 class _Stage(ABC):
-    """A namespace with one cluster and one restore; changes are delivered as a watch would."""
+    """A namespace with one cluster and one restore. Changes reach the runtime as if through a watch."""
 
     namespace: str
 
     def __init__(self) -> None:
-        # One loop for all calls: a connection belongs to the loop that opened it.
+        # All calls share one event loop, because a connection belongs to the loop that opened it.
         self._loop = asyncio.Runner()
         self._open_things = AsyncExitStack()
         self._api = self.do(self._connect(self._open_things))
         self.cluster_uid = self._create(CLUSTERS_PATH, document(self.namespace))
         self._begun: set[str] = set()
-        #: uids of restores that there was news of, and that went
+        #: The uids of the restores that the runtime reported as changed, and as deleted.
         self.changed: list[str] = []
         self.gone: list[str] = []
         self.again()
@@ -62,11 +62,11 @@ class _Stage(ABC):
 
     @abstractmethod
     def _create(self, path: str, body: Json) -> str:
-        """Create it, and return its uid."""
+        """Create the object, and return its uid."""
 
     @abstractmethod
     def _delete(self, path: str, name: str) -> None:
-        """And what it owns."""
+        """Delete the object and the objects that it owns."""
 
     @abstractmethod
     def _items(self, path: str) -> list[Json]: ...
@@ -78,7 +78,7 @@ class _Stage(ABC):
         return self._loop.run(call)
 
     def close(self) -> None:
-        """End the connections."""
+        """Close the connections and the event loop."""
         self.do(self._open_things.aclose())
         self._loop.close()
 
@@ -151,7 +151,7 @@ class _Stage(ABC):
 
 
 class OnApiInMemory(_Stage):
-    """Whatever a controller or a kubelet would write is written by the test."""
+    """A stage on an in-memory API. It writes the status that a controller or a kubelet would write."""
 
     namespace = "vault"
     _kinds: ClassVar = {
@@ -210,7 +210,7 @@ class OnApiInMemory(_Stage):
 
 
 class OnKubernetes(_Stage):
-    """A real API server with its controllers, and pods that end when a test ends them."""
+    """A stage on a real API server with its controllers. Pods run until the test finishes them."""
 
     def __init__(self, plane: ControlPlane, node: StandInNode, namespace: str) -> None:
         self._plane, self._node = plane, node
@@ -257,7 +257,7 @@ class OnKubernetes(_Stage):
         return any(each["type"] in ("Complete", "Failed") for each in conditions)
 
     def close(self) -> None:
-        """End the connections, and remove the cluster and its Jobs."""
+        """Close the connections, and delete the restores, the cluster and its Jobs."""
         super().close()
         for path in (RESTORES_PATH, CLUSTERS_PATH):
             self._plane.request("DELETE", path.format(self.namespace))
@@ -265,7 +265,7 @@ class OnKubernetes(_Stage):
 
 @contextmanager
 def on_api_in_memory(_: pytest.FixtureRequest, _folder: Path) -> Iterator[OnApiInMemory]:
-    """The manager's on Kubernetes, with an API server that only keeps objects."""
+    """Yield the operator's restore runtime on an in-memory API server that only stores objects."""
     stage = OnApiInMemory()
     try:
         yield stage
@@ -275,7 +275,7 @@ def on_api_in_memory(_: pytest.FixtureRequest, _folder: Path) -> Iterator[OnApiI
 
 @contextmanager
 def on_kubernetes(request: pytest.FixtureRequest, _: Path) -> Iterator[OnKubernetes]:
-    """The manager's on Kubernetes."""
+    """Yield the operator's restore runtime on a real API server."""
     plane: ControlPlane = request.getfixturevalue("plane_of_file")
     node: StandInNode = request.getfixturevalue("node_of_runs")
     with_our_crds(plane)

@@ -1,4 +1,4 @@
-"""The runtime on Kubernetes, for the contract: a real API server, and pods that a test ends."""
+"""The contract's stage for the Kubernetes runtime: a real API server, and pods that the test finishes."""
 
 from __future__ import annotations
 
@@ -32,13 +32,13 @@ CLUSTER = "bao"
 CLUSTERS = "/apis/openbao.org/v1alpha1/namespaces/{}/openbaoclusters"
 JOBS = "/apis/batch/v1/namespaces/{}/jobs"
 EVENTS = "/api/v1/namespaces/{}/events"
-#: No node has it: a scheduler leaves the pods to the stand-in.
+#: No node has this label, so a scheduler leaves the pods to the stand-in node.
 NOWHERE = {"example.com/node": "none"}
 OPTIONS = JobOptions(image="registry.example/bao-backup:test")
 
 
 def document(namespace: str) -> Json:
-    """A cluster that no other operator manages."""
+    """Return the document of a cluster that no other operator manages."""
     return {
         "apiVersion": "openbao.org/v1alpha1",
         "kind": "OpenBaoCluster",
@@ -56,7 +56,7 @@ def document(namespace: str) -> Json:
 
 
 class OnKubernetes:
-    """A namespace with one cluster; changes are delivered to the runtime as a watch would."""
+    """A namespace with one cluster. Changes reach the runtime as if through a watch."""
 
     probes_health = False
 
@@ -65,7 +65,7 @@ class OnKubernetes:
         self.namespace = plane.create_namespace(namespace)
         stored = plane.create(CLUSTERS.format(namespace), document(namespace))
         self.uid: str = stored["metadata"]["uid"]
-        # One loop for all calls: a connection belongs to the loop that opened it.
+        # All calls share one event loop, because a connection belongs to the loop that opened it.
         self._loop = asyncio.Runner()
         self._client = self.do(self._connect())
         self._api = KubernetesApi(self._client)
@@ -91,7 +91,7 @@ class OnKubernetes:
         return self._loop.run(call)
 
     def close(self) -> None:
-        """End the connections, and remove the cluster and its Jobs."""
+        """Close the connections, and delete the cluster and its Jobs."""
         self.do(self._client.close())
         self._loop.close()
         self._plane.request("DELETE", CLUSTERS.format(self.namespace))
@@ -147,14 +147,14 @@ class OnKubernetes:
 
 @pytest.fixture(scope="module")
 def node_of_runs(plane_of_file: ControlPlane) -> Iterator[StandInNode]:
-    """Ends pods when a test requests it; until then they run."""
+    """Yield a stand-in node whose pods run until a test finishes them."""
     with StandInNode(plane_of_file, default=Hangs(), quick=True) as node:
         yield node
 
 
 @contextmanager
 def on_kubernetes(request: pytest.FixtureRequest, _: Path) -> Iterator[OnKubernetes]:
-    """The manager's on Kubernetes."""
+    """Yield the operator's runtime on a real API server."""
     plane: ControlPlane = request.getfixturevalue("plane_of_file")
     node: StandInNode = request.getfixturevalue("node_of_runs")
     with_our_crds(plane)

@@ -1,4 +1,4 @@
-"""The runtimes of restores that the contract is held against; a new one joins with a line in `RUNTIMES`."""
+"""The restore runtimes against which the contract is tested. To add one, list it in `RUNTIMES`."""
 
 from __future__ import annotations
 
@@ -21,25 +21,25 @@ from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.ports.runtime import RestoreRuntime, Runtime
 
 T = TypeVar("T")
-#: The document's name, its cluster's, and the run's.
+#: The names of the restore document, its cluster and its run.
 NAME, CLUSTER, RUN = "back", "bao", "restore-back"
 KEY = "default/bao/2026-11-22T02-00-00Z-0123abcd.snap"
 SAFETY = "default/bao/pre-restore-2026-11-23T02-00-00Z-0123abcd.snap"
 
 
 class RestoreStage(Protocol):
-    """A runtime with one cluster, `bao`, and one restore of it, `back`, and the world around them."""
+    """A runtime with the cluster `bao` and its restore `back`, and the controls that a test needs."""
 
     @property
     def runtime(self) -> RestoreRuntime: ...
 
     @property
     def clusters(self) -> Runtime:
-        """The runtime that it goes with."""
+        """The cluster runtime that the restore runtime is paired with."""
 
     @property
     def namespace(self) -> str:
-        """Where both are."""
+        """The namespace of the cluster and the restore."""
 
     @property
     def uid(self) -> str:
@@ -50,35 +50,35 @@ class RestoreStage(Protocol):
         """The cluster's uid."""
 
     def do(self, call: Coroutine[Any, Any, T]) -> T:
-        """Call a method of a port."""
+        """Run a port's coroutine, and return its result."""
 
     def request_restore(self, name: str = NAME, **spec: object) -> str:
-        """Request a restore, or another one, with these fields in `spec`; return its uid."""
+        """Create a restore document with these fields in `spec`, and return its uid."""
 
     def remove_document(self, uid: str) -> None:
-        """Delete the restore."""
+        """Delete the restore's document."""
 
     def remove_cluster(self) -> None:
         """Delete the cluster's document, with everything that belongs to it."""
 
     def begun(self) -> int:
-        """The number of runs that were really created so far."""
+        """Return the number of runs that have actually been created so far."""
 
     def end(self, *, well: bool) -> None:
-        """The run `restore-back` ends: successfully, with KEY and SAFETY, or without a result."""
+        """Finish the run `restore-back`: with success, KEY and SAFETY if `well`, or else with no result."""
 
     def remove_run(self) -> None:
         """Remove the run `restore-back`, in any state."""
 
     def recorded_events(self, uid: str) -> list[RecordEvent]:
-        """The events at the restore."""
+        """Return the events recorded for the restore."""
 
     def again(self) -> None:
-        """Restart the manager; this one keeps nothing in memory, so it continues as it is."""
+        """Simulate a restart of the manager, which loses its in-memory state."""
 
 
 class InMemory:
-    """The shipped runtime in memory."""
+    """A stage for the in-memory fake runtime."""
 
     namespace, cluster_uid = "default", "default/bao"
 
@@ -130,22 +130,22 @@ class InMemory:
         return self.runtime.events(uid)
 
     def again(self) -> None:
-        """Nobody's memory outlives it: it goes on as it is."""
+        """Do nothing, because the fake has no state that a restart would lose."""
 
 
 @contextmanager
 def in_memory(_: pytest.FixtureRequest, _folder: Path) -> Iterator[RestoreStage]:
-    """The runtime in memory."""
+    """Yield a stage for the in-memory fake runtime."""
     yield InMemory()
 
 
-#: Each gives a stage, from the test's request and a folder of its own.
+#: Each entry opens a stage, given the test's `request` and its temporary folder.
 RUNTIMES = [in_memory, on_api_in_memory, pytest.param(on_kubernetes, marks=pytest.mark.servers)]
 
 
 @pytest.fixture(params=RUNTIMES, ids=lambda runtime: runtime.__name__)
 def stage(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[RestoreStage]:
-    """Each runtime in turn, with one cluster and one restore."""
+    """Yield a stage for each runtime in turn, with one cluster and one restore."""
     opened: AbstractContextManager[RestoreStage] = request.param(request, tmp_path)
     with opened as there:
         yield there

@@ -1,4 +1,4 @@
-"""The runtimes that the contract is held against; a new one joins with a line in `RUNTIMES`."""
+"""The runtimes against which the contract is tested. To add one, list it in `RUNTIMES`."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ HEALTHY = Health(ready=True)
 
 
 class Stage(Protocol):
-    """A runtime with one configured cluster, `bao`, and the world around it."""
+    """A runtime with one configured cluster, `bao`, and the controls that a test needs."""
 
     @property
     def runtime(self) -> Runtime: ...
@@ -52,35 +52,35 @@ class Stage(Protocol):
 
     @property
     def probes_health(self) -> bool:
-        """Whether the manager asks the server itself."""
+        """Whether the manager probes the server's health itself."""
 
     def do(self, call: Coroutine[Any, Any, T]) -> T:
-        """Call a method of the port."""
+        """Run a port's coroutine, and return its result."""
 
     def change_document(self) -> None:
         """Edit the document."""
 
     def trigger_backup(self) -> str:
-        """Request a manual run; return the request's value."""
+        """Request a manual run, and return the trigger's value."""
 
     def begun(self) -> int:
-        """How many runs were really started so far."""
+        """Return the number of runs that have actually been started so far."""
 
     def end(self, run: StartRun, *, well: bool) -> None:
-        """The run ends: successfully, or without a result."""
+        """Finish the run: successfully if `well`, or else with no result."""
 
     def end_task(self, name: str) -> None:
-        """The task of this name ends, with its executor's own result."""
+        """Let the named task finish with its executor's result."""
 
     def recorded_events(self) -> list[RecordEvent]:
-        """What people were told."""
+        """Return the events recorded for the cluster."""
 
     def again(self) -> None:
-        """Restart the manager; this one keeps nothing in memory, so it continues as it is."""
+        """Simulate a restart of the manager, which loses its in-memory state."""
 
 
 class InMemory:
-    """The shipped runtime in memory."""
+    """A stage for the in-memory fake runtime."""
 
     namespace, uid, probes_health = "default", UID, True
 
@@ -125,11 +125,11 @@ class InMemory:
         return self.runtime.events(UID)
 
     def again(self) -> None:
-        """Nobody's memory outlives it: it goes on as it is."""
+        """Do nothing, because the fake has no state that a restart would lose."""
 
 
 class OnThisMachine:
-    """The embedded manager's runtime: runs are processes, which their server holds until a test ends them."""
+    """A stage for the local runtime. Runs are processes, which a throttled server keeps from finishing."""
 
     namespace, uid, probes_health = "default", UID, True
 
@@ -182,7 +182,7 @@ class OnThisMachine:
         wait_until("the run's end", lambda: UID in self.runtime.poll(), seconds=10)
 
     def end_task(self, name: str) -> None:  # noqa: ARG002 - the same for every stage
-        self._site.server.rate = 0  # a check reads the beginning of a snapshot
+        self._site.server.rate = 0  # a check reads the start of a snapshot
         wait_until("the check's end", lambda: UID in self.runtime.poll(), seconds=20)
 
     def recorded_events(self) -> list[RecordEvent]:
@@ -195,14 +195,14 @@ class OnThisMachine:
 
 @contextmanager
 def in_memory(_: pytest.FixtureRequest, folder: Path) -> Iterator[Stage]:
-    """The runtime in memory; the server is named in the document, but never asked."""
+    """Yield a stage for the in-memory fake runtime. The document names a server, which is never contacted."""
     with DevelopmentServer(DevelopmentCluster()) as server:
         yield InMemory(Site(folder, server))
 
 
 @contextmanager
 def on_this_machine(_: pytest.FixtureRequest, folder: Path) -> Iterator[Stage]:
-    """The embedded manager's."""
+    """Yield a stage for the local runtime of `bao-backup serve`."""
     with DevelopmentServer(DevelopmentCluster(padding=1 << 20, level=1)) as server:
         site = Site(folder, server)
         stage = OnThisMachine(site)
@@ -213,23 +213,23 @@ def on_this_machine(_: pytest.FixtureRequest, folder: Path) -> Iterator[Stage]:
             stage.runtime.close()
 
 
-#: Each gives a stage, from the test's request and a folder of its own.
+#: Each entry opens a stage, given the test's `request` and its temporary folder.
 RUNTIMES = [in_memory, on_this_machine, pytest.param(on_kubernetes, marks=pytest.mark.servers)]
 
 
 @pytest.fixture(params=RUNTIMES, ids=lambda runtime: runtime.__name__)
 def stage(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Stage]:
-    """Each runtime in turn, with one cluster."""
+    """Yield a stage for each runtime in turn, with one cluster."""
     with request.param(request, tmp_path) as opened:
         yield opened
 
 
 def proven(now: datetime) -> Result:
-    """The result of a check that found no fault."""
+    """Return the result of a check that found no problem."""
     return report_to_result(CheckReport(namespace="default", name="bao", lines=()), started=now, finished=now)
 
 
 def a_run(name: str = "backup-bao-20261122-020000", digits: str = "0123abcd") -> StartRun:
-    """The run that a decision starts."""
+    """Return the request to start a scheduled backup run."""
     key = f"default/bao/2026-11-22T02-00-00Z-{digits}.snap"
     return StartRun(name=name, key=key, slot=SLOT, trigger=Trigger.SCHEDULED, number=1)

@@ -1,4 +1,4 @@
-"""The contract of every runtime of restores: the port `RestoreRuntime`."""
+"""The contract of the `RestoreRuntime` port, tested on every implementation."""
 
 from __future__ import annotations
 
@@ -53,34 +53,34 @@ BACKUPS = OperationLock(operation="Backup", holder="openbaocluster/backup", mess
 
 
 def look(stage: RestoreStage, uid: str = "") -> tuple[ObservedRestore, RestoreVersions]:
-    """What is observed now, with its versions."""
+    """Return the observed state of the restore, and its versions."""
     return stage.do(stage.runtime.observe(uid or stage.uid))
 
 
 def see(stage: RestoreStage, uid: str = "") -> ObservedRestore:
-    """The observed state of the restore."""
+    """Return the observed state of the restore."""
     return look(stage, uid)[0]
 
 
 def cluster(stage: RestoreStage) -> Observed:
-    """The observed state of the cluster."""
+    """Return the observed state of the cluster."""
     return stage.do(stage.clusters.observe(stage.cluster_uid))[0]
 
 
 def save(stage: RestoreStage, status: RestoreStatus, uid: str = "") -> bool:
-    """Save, based on the newest version."""
+    """Save the status on top of the newest version, and return whether it was accepted."""
     return stage.do(stage.runtime.save(uid or stage.uid, look(stage, uid)[1], status))
 
 
 def own_run(stage: RestoreStage) -> Run:
-    """The restore's own run."""
+    """Return the restore's own run, which must exist."""
     run = see(stage).run
     assert run is not None
     return run
 
 
 def begin(stage: RestoreStage, uid: str = "") -> None:
-    """Make the restore's run, and let it begin."""
+    """Create the restore's run, and release it."""
     restore = uid or stage.uid
     stage.do(stage.runtime.start(restore, START))
     run = see(stage, restore).run
@@ -91,8 +91,9 @@ def begin(stage: RestoreStage, uid: str = "") -> None:
 # --- observe and save --------------------------------------------------------------------------
 
 
-def test_fresh(stage: RestoreStage) -> None:
-    """A new restore has its document and its cluster, and nothing else."""
+def test_a_new_restore_is_observed_with_its_document_and_cluster_but_no_status_or_run(
+    stage: RestoreStage,
+) -> None:
     observed = see(stage)
     assert (observed.namespace, observed.name, observed.uid) == (stage.namespace, NAME, stage.uid)
     assert observed.document is not None
@@ -110,9 +111,10 @@ def test_fresh(stage: RestoreStage) -> None:
     assert known == [(NAME, observed.created)]
 
 
-def test_a_wrong_document(stage: RestoreStage) -> None:
-    """It is observed with its faults, and still counts as an unfinished restore of its cluster."""
-    # An API server refuses most of them, but knows no port from another number.
+def test_an_invalid_restore_is_observed_with_its_problems_and_counts_as_unfinished(
+    stage: RestoreStage,
+) -> None:
+    # An API server rejects most invalid documents, but does not check the range of a port in a URL.
     source = {"latest": True, "target": {"bucket": "backups", "endpoint": "https://s3.example:99999"}}
     uid = stage.request_restore("wrong", source=source)
     observed = see(stage, uid)
@@ -122,15 +124,15 @@ def test_a_wrong_document(stage: RestoreStage) -> None:
     assert {restore.name for restore in observed.cluster.restores or ()} == {NAME, "wrong"}
 
 
-def test_unknown(stage: RestoreStage) -> None:
-    """Asking for a restore that does not exist is a defect of the caller."""
+def test_observing_a_deleted_restore_raises_internal_error(stage: RestoreStage) -> None:
     stage.remove_document(stage.uid)
     with pytest.raises(InternalError):
         look(stage)
 
 
-def test_save(stage: RestoreStage) -> None:
-    """Every saved field is observed, even after a restart of the manager."""
+def test_a_saved_restore_status_survives_a_restart_and_is_replaced_by_the_next_save(
+    stage: RestoreStage,
+) -> None:
     assert save(stage, STATUS)
     assert see(stage).status == STATUS
     stage.again()
@@ -142,23 +144,22 @@ def test_save(stage: RestoreStage) -> None:
     assert see(stage).status == RestoreStatus(message="less")
 
 
-def test_save_over_an_older_version(stage: RestoreStage) -> None:
-    """A status that is based on an older version is refused, and changes nothing."""
+def test_saving_a_restore_status_with_a_stale_version_is_refused(stage: RestoreStage) -> None:
     _, versions = look(stage)
     assert stage.do(stage.runtime.save(stage.uid, versions, STATUS))
     assert not stage.do(stage.runtime.save(stage.uid, versions, RestoreStatus(message="older")))
     assert see(stage).status == STATUS
 
 
-def test_save_what_is_gone(stage: RestoreStage) -> None:
-    """A document that was deleted in the meantime is not created again."""
+def test_saving_the_status_of_a_deleted_restore_is_refused(stage: RestoreStage) -> None:
     _, versions = look(stage)
     stage.remove_document(stage.uid)
     assert not stage.do(stage.runtime.save(stage.uid, versions, STATUS))
 
 
-def test_an_end_unblocks_the_cluster(stage: RestoreStage) -> None:
-    """From the moment that the end is in the status the cluster has one unfinished restore less."""
+def test_saving_a_final_phase_removes_the_restore_from_the_clusters_unfinished_list(
+    stage: RestoreStage,
+) -> None:
     assert save(stage, OVER)
     assert cluster(stage).restores == ()
     stage.again()
@@ -168,8 +169,8 @@ def test_an_end_unblocks_the_cluster(stage: RestoreStage) -> None:
 # --- the lock ----------------------------------------------------------------------------------
 
 
-def test_lock(stage: RestoreStage) -> None:
-    """The lock belongs to the cluster: both see it taken and released; the status stays the same."""
+def test_save_lock_sets_and_clears_the_clusters_lock_and_keeps_its_backup_status(stage: RestoreStage) -> None:
+    """The restore and the cluster observe the same lock, and it survives a restart of the manager."""
     status = BackupStatus(last_attempt_time=NOW, consecutive_failures=3)
     _, version = stage.do(stage.clusters.observe(stage.cluster_uid))
     assert stage.do(stage.clusters.save(stage.cluster_uid, version, status, None))
@@ -183,8 +184,9 @@ def test_lock(stage: RestoreStage) -> None:
     assert cluster(stage).lock == LOCK
 
 
-def test_lock_over_an_older_version(stage: RestoreStage) -> None:
-    """The last one to take the lock is refused: another run's lock is never overwritten."""
+def test_when_a_backup_and_a_restore_race_for_the_lock_the_later_write_is_refused(
+    stage: RestoreStage,
+) -> None:
     _, versions = look(stage)
     _, version = stage.do(stage.clusters.observe(stage.cluster_uid))
     assert stage.do(stage.clusters.save(stage.cluster_uid, version, BackupStatus(), BACKUPS))
@@ -196,15 +198,14 @@ def test_lock_over_an_older_version(stage: RestoreStage) -> None:
     assert cluster(stage).lock == LOCK
 
 
-def test_the_restores_own_status_does_not_hinder_the_lock(stage: RestoreStage) -> None:
-    """The versions of one observation serve both: first the status, then the lock."""
+def test_saving_the_restore_status_does_not_make_the_version_for_the_lock_stale(stage: RestoreStage) -> None:
+    """The versions of one observation must be valid for both writes: first the status, then the lock."""
     _, versions = look(stage)
     assert stage.do(stage.runtime.save(stage.uid, versions, STATUS))
     assert stage.do(stage.runtime.save_lock(stage.uid, versions, LOCK))
 
 
-def test_without_a_cluster(stage: RestoreStage) -> None:
-    """A restore without its cluster is observed as such, its status can be written, and nothing starts."""
+def test_a_restore_whose_cluster_is_deleted_can_save_its_status_but_not_the_lock(stage: RestoreStage) -> None:
     stage.remove_cluster()
     observed, versions = look(stage)
     assert (observed.cluster, observed.run) == (None, None)
@@ -216,8 +217,8 @@ def test_without_a_cluster(stage: RestoreStage) -> None:
 # --- runs --------------------------------------------------------------------------------------
 
 
-def test_start_twice(stage: RestoreStage) -> None:
-    """A repeated start finds the run, also after a crash of the manager; the cluster sees it, too."""
+def test_starting_a_restore_run_again_creates_no_second_run_even_after_a_restart(stage: RestoreStage) -> None:
+    """The cluster observes the run among its restore runs, and not among its backups."""
     stage.do(stage.runtime.start(stage.uid, START))
     stage.do(stage.runtime.start(stage.uid, START))
     assert stage.begun() == 1
@@ -230,8 +231,7 @@ def test_start_twice(stage: RestoreStage) -> None:
     assert cluster(stage).runs == (), "it is no backup"
 
 
-def test_ends_well(stage: RestoreStage) -> None:
-    """A run that ended has its executor's own result, and is not started again."""
+def test_a_successful_restore_run_reports_its_result_and_is_not_started_again(stage: RestoreStage) -> None:
     begin(stage)
     stage.end(well=True)
     run = own_run(stage)
@@ -245,8 +245,8 @@ def test_ends_well(stage: RestoreStage) -> None:
     assert own_run(stage) == run
 
 
-def test_ends_without_a_word(stage: RestoreStage) -> None:
-    """If a run began and ended without a result, what the server applied is unknown: exit code 9."""
+def test_a_restore_run_that_finishes_without_a_result_fails_with_exit_code_9(stage: RestoreStage) -> None:
+    """Exit code 9 means that it is unknown whether the server applied the snapshot."""
     begin(stage)
     stage.end(well=False)
     run = own_run(stage)
@@ -256,16 +256,17 @@ def test_ends_without_a_word(stage: RestoreStage) -> None:
     assert run.result.exit_code == 9
 
 
-def test_is_removed(stage: RestoreStage) -> None:
-    """A removed run is no longer observed."""
+def test_a_restore_run_removed_from_outside_is_no_longer_observed(stage: RestoreStage) -> None:
     stage.do(stage.runtime.start(stage.uid, START))
     stage.remove_run()
     assert see(stage).run is None
     assert cluster(stage).restore_runs == ()
 
 
-def test_forget(stage: RestoreStage) -> None:
-    """A forgotten run is no longer observed, and its name cannot be used again; twice is not an error."""
+def test_delete_run_hides_a_restore_run_once_finished_and_its_name_cannot_be_reused(
+    stage: RestoreStage,
+) -> None:
+    """The call has no effect while the run is in progress, and repeating it is not an error."""
     begin(stage)
     stage.do(stage.runtime.delete_run(stage.uid, DeleteRun(name=RUN)))
     assert own_run(stage).state is RunState.UNFINISHED, "not while it is under way"
@@ -282,18 +283,17 @@ def test_forget(stage: RestoreStage) -> None:
     assert cluster(stage).restore_runs == ()
 
 
-def test_forget_what_never_was(stage: RestoreStage) -> None:
-    """Forgetting or discarding a run that does not exist is not an error."""
+def test_deleting_or_discarding_a_nonexistent_restore_run_is_not_an_error(stage: RestoreStage) -> None:
     stage.do(stage.runtime.delete_run(stage.uid, DeleteRun(name=RUN)))
     stage.do(stage.runtime.discard(stage.uid, DiscardRun(name=RUN)))
     assert see(stage).run is None
 
 
-# --- a run that is held ------------------------------------------------------------------------
+# --- held (suspended) runs ---------------------------------------------------------------------
 
 
-def test_a_run_is_held_until_it_is_released(stage: RestoreStage) -> None:
-    """Only the run with that uid is released, once; a later run is told apart from it."""
+def test_a_restore_run_starts_suspended_and_is_released_only_by_its_own_uid(stage: RestoreStage) -> None:
+    """Releasing is idempotent. A later run of the same name has a new uid, so the old uid leaves it held."""
     stage.do(stage.runtime.start(stage.uid, START))
     run = own_run(stage)
     assert (run.state, run.held, bool(run.uid)) == (RunState.UNFINISHED, True, True)
@@ -315,7 +315,10 @@ def test_a_run_is_held_until_it_is_released(stage: RestoreStage) -> None:
 
 
 def until_gone(stage: RestoreStage, remove: Callable[[], Coroutine[Any, Any, None]]) -> None:
-    """Any change of the run in the meantime keeps it, and it is observed again."""
+    """Call `remove` until the cluster has no restore run.
+
+    A concurrent change of the run makes a removal fail, so it is retried.
+    """
     for _ in range(20):
         stage.do(remove())
         if cluster(stage).restore_runs == ():
@@ -323,8 +326,8 @@ def until_gone(stage: RestoreStage, remove: Callable[[], Coroutine[Any, Any, Non
     raise AssertionError("it is there still")
 
 
-def test_a_held_run_is_removed(stage: RestoreStage) -> None:
-    """By its own document, by a new one of its name, and by its cluster; one that was released by none."""
+def test_a_suspended_restore_run_can_be_discarded_but_a_released_one_is_kept(stage: RestoreStage) -> None:
+    """Its own restore, its cluster and a new restore of the same name can each remove a suspended run."""
     for _ in range(2):
         stage.do(stage.runtime.start(stage.uid, START))
         until_gone(stage, lambda: stage.runtime.discard(stage.uid, DiscardRun(name=RUN)))
@@ -346,11 +349,13 @@ def test_a_held_run_is_removed(stage: RestoreStage) -> None:
     assert not run.held
 
 
-# --- a document that goes, and comes again -----------------------------------------------------
+# --- deleted and recreated documents -----------------------------------------------------------
 
 
-def test_the_run_outlives_its_document(stage: RestoreStage) -> None:
-    """The run belongs to the cluster, which observes it until its end, and forgets it."""
+def test_a_run_continues_after_its_restore_is_deleted_and_the_cluster_cleans_it_up(
+    stage: RestoreStage,
+) -> None:
+    """The run belongs to the cluster, which observes its result and can delete it once it has finished."""
     begin(stage)
     stage.remove_document(stage.uid)
     observed = cluster(stage)
@@ -369,8 +374,13 @@ def test_the_run_outlives_its_document(stage: RestoreStage) -> None:
 
 
 @pytest.mark.parametrize("forgotten", [False, True])
-def test_the_same_name_again(stage: RestoreStage, *, forgotten: bool) -> None:
-    """An earlier document's run is not the new one's; after its end it is removed for the new one."""
+def test_a_recreated_restore_starts_its_run_only_after_the_old_run_is_discarded(
+    stage: RestoreStage, *, forgotten: bool
+) -> None:
+    """The run of the deleted document with the same name is observed as a conflicting run.
+
+    It can be discarded only after it has finished. The new restore's own released run is not discarded.
+    """
     begin(stage)
     stage.remove_document(stage.uid)
     uid = stage.request_restore()
@@ -414,8 +424,7 @@ def test_the_same_name_again(stage: RestoreStage, *, forgotten: bool) -> None:
 # --- events ------------------------------------------------------------------------------------
 
 
-def test_emit(stage: RestoreStage) -> None:
-    """Events appear at the restore."""
+def test_recorded_events_appear_on_the_restore_in_order(stage: RestoreStage) -> None:
     first = RecordEvent(reason="RestoreStarted", message="restore-back")
     second = RecordEvent(reason="RestoreFailed", message="it is over", warning=True)
     for event in (first, second):

@@ -1,4 +1,4 @@
-"""The contract of every runtime: the port `Runtime`."""
+"""The contract of the `Runtime` port, tested on every implementation."""
 
 from __future__ import annotations
 
@@ -27,12 +27,12 @@ LOCK = OperationLock(operation="Backup", holder="openbaocluster/backup", message
 
 
 def see(stage: Stage) -> Observed:
-    """What is observed now."""
+    """Return the observed state of the cluster."""
     return stage.do(stage.runtime.observe(stage.uid))[0]
 
 
 def the_run(stage: Stage) -> Run:
-    """The only run that is observed."""
+    """Return the cluster's only backup run."""
     (run,) = see(stage).runs
     return run
 
@@ -40,8 +40,7 @@ def the_run(stage: Stage) -> Run:
 # --- observe and save --------------------------------------------------------------------------
 
 
-def test_fresh(stage: Stage) -> None:
-    """A cluster that was just configured has its document, and nothing else."""
+def test_a_new_cluster_is_observed_with_its_document_but_no_status_lock_or_runs(stage: Stage) -> None:
     observed = see(stage)
     assert (observed.namespace, observed.name, observed.uid) == (stage.namespace, "bao", stage.uid)
     assert observed.document is not None
@@ -50,8 +49,7 @@ def test_fresh(stage: Stage) -> None:
     assert observed.has_capacity
 
 
-def test_save(stage: Stage) -> None:
-    """A saved status is observed, together with the lock."""
+def test_a_saved_status_and_lock_are_observed_and_the_lock_can_be_cleared(stage: Stage) -> None:
     _, version = stage.do(stage.runtime.observe(stage.uid))
     assert stage.do(stage.runtime.save(stage.uid, version, STATUS, LOCK))
     observed, newer = stage.do(stage.runtime.observe(stage.uid))
@@ -60,8 +58,7 @@ def test_save(stage: Stage) -> None:
     assert see(stage).lock is None
 
 
-def test_save_over_an_older_version(stage: Stage) -> None:
-    """A status that is based on an older version is refused, and changes nothing."""
+def test_saving_status_and_lock_with_a_stale_version_is_refused(stage: Stage) -> None:
     _, version = stage.do(stage.runtime.observe(stage.uid))
     assert stage.do(stage.runtime.save(stage.uid, version, STATUS, LOCK))
     assert not stage.do(stage.runtime.save(stage.uid, version, BackupStatus(), None))
@@ -69,8 +66,7 @@ def test_save_over_an_older_version(stage: Stage) -> None:
     assert (observed.status, observed.lock) == (STATUS, LOCK)
 
 
-def test_generation(stage: Stage) -> None:
-    """A changed document has a higher generation, and the same status."""
+def test_editing_the_document_raises_its_generation_and_keeps_the_status(stage: Stage) -> None:
     before, version = stage.do(stage.runtime.observe(stage.uid))
     assert stage.do(stage.runtime.save(stage.uid, version, STATUS, None))
     stage.change_document()
@@ -80,14 +76,13 @@ def test_generation(stage: Stage) -> None:
     assert after.status == STATUS
 
 
-def test_unknown(stage: Stage) -> None:
-    """Asking for a cluster that never existed is a defect of the caller."""
+def test_observing_an_unknown_cluster_raises_internal_error(stage: Stage) -> None:
     with pytest.raises(InternalError):
         stage.do(stage.runtime.observe("default/other"))
 
 
-def test_health(stage: Stage) -> None:
-    """If the manager can reach the server, it gets the answer; otherwise asking is a defect."""
+def test_probe_health_reports_ready_or_raises_internal_error_if_it_is_unsupported(stage: Stage) -> None:
+    """Each runtime declares in `can_probe_health` whether the manager can reach the server itself."""
     assert see(stage).health is None
     assert see(stage).can_probe_health is stage.probes_health
     if stage.probes_health:
@@ -100,8 +95,7 @@ def test_health(stage: Stage) -> None:
 # --- runs --------------------------------------------------------------------------------------
 
 
-def test_start_twice(stage: Stage) -> None:
-    """A repeated start finds the run, also after a crash of the manager."""
+def test_starting_a_backup_run_again_creates_no_second_run_even_after_a_restart(stage: Stage) -> None:
     stage.do(stage.runtime.start(stage.uid, a_run()))
     stage.do(stage.runtime.start(stage.uid, a_run()))
     assert stage.begun() == 1
@@ -112,8 +106,7 @@ def test_start_twice(stage: Stage) -> None:
     assert (run.name, run.state, run.is_managed) == (a_run().name, RunState.UNFINISHED, True)
 
 
-def test_ends_well(stage: Stage) -> None:
-    """A run that ended has its executor's own result, and is not started again."""
+def test_a_successful_backup_run_reports_its_result_and_is_not_started_again(stage: Stage) -> None:
     stage.do(stage.runtime.start(stage.uid, a_run()))
     stage.end(a_run(), well=True)
     run = the_run(stage)
@@ -127,8 +120,7 @@ def test_ends_well(stage: Stage) -> None:
     assert the_run(stage) == run
 
 
-def test_ends_without_a_word(stage: Stage) -> None:
-    """A run that ended without a result is a failure of that name, not a success, and not lost."""
+def test_a_backup_run_that_dies_without_a_result_fails_as_no_result_with_exit_code_8(stage: Stage) -> None:
     stage.do(stage.runtime.start(stage.uid, a_run()))
     stage.end(a_run(), well=False)
     run = the_run(stage)
@@ -139,8 +131,8 @@ def test_ends_without_a_word(stage: Stage) -> None:
     assert run.result.exit_code == 8
 
 
-def test_forget(stage: Stage) -> None:
-    """A forgotten run is no longer observed, and its name cannot be used again; twice is not an error."""
+def test_delete_run_hides_a_finished_run_and_its_name_cannot_be_reused(stage: Stage) -> None:
+    """Repeating the call is not an error, even after a restart of the manager."""
     stage.do(stage.runtime.start(stage.uid, a_run()))
     stage.end(a_run(), well=True)
     for _ in range(2):
@@ -154,8 +146,7 @@ def test_forget(stage: Stage) -> None:
     assert see(stage).runs == ()
 
 
-def test_forget_what_is_under_way(stage: Stage) -> None:
-    """A run that has not ended is not forgotten, and its end is observed."""
+def test_delete_run_keeps_a_run_in_progress_and_its_result_is_still_observed(stage: Stage) -> None:
     stage.do(stage.runtime.start(stage.uid, a_run()))
     stage.do(stage.runtime.delete_run(stage.uid, DeleteRun(name=a_run().name)))
     assert the_run(stage).state is RunState.UNFINISHED
@@ -165,8 +156,7 @@ def test_forget_what_is_under_way(stage: Stage) -> None:
     assert result.succeeded
 
 
-def test_forget_what_never_was(stage: Stage) -> None:
-    """Forgetting an unknown run is not an error."""
+def test_deleting_an_unknown_run_is_not_an_error(stage: Stage) -> None:
     stage.do(stage.runtime.delete_run(stage.uid, DeleteRun(name="backup-bao-20000101-000000")))
     assert see(stage).runs == ()
 
@@ -178,8 +168,10 @@ SCRUB = StartTask(name="scrub-bao-20261122-020000")
 
 
 @pytest.mark.parametrize("task", [CHECK, SCRUB], ids=["check", "scrub"])
-def test_a_task(stage: Stage, task: StartTask) -> None:
-    """A task is not a backup: observed separately, started once, ended with its own result, and forgotten."""
+def test_a_check_or_scrub_is_observed_as_a_task_runs_once_and_can_then_be_deleted(
+    stage: Stage, task: StartTask
+) -> None:
+    """A task is not listed among the backup runs, and its result survives a restart of the manager."""
     stage.do(stage.runtime.start_task(stage.uid, task))
     stage.do(stage.runtime.start_task(stage.uid, task))
     observed = see(stage)
@@ -198,8 +190,7 @@ def test_a_task(stage: Stage, task: StartTask) -> None:
     assert see(stage).task_runs == ()
 
 
-def test_a_check_beside_a_backup(stage: Stage) -> None:
-    """Both run at the same time, and neither is mistaken for the other."""
+def test_a_concurrent_backup_and_check_are_observed_in_separate_lists(stage: Stage) -> None:
     stage.do(stage.runtime.start(stage.uid, a_run()))
     stage.do(stage.runtime.start_task(stage.uid, CHECK))
     observed = see(stage)
@@ -207,11 +198,11 @@ def test_a_check_beside_a_backup(stage: Stage) -> None:
     assert [run.name for run in observed.task_runs] == [CHECK.name]
 
 
-# --- requests and events -----------------------------------------------------------------------
+# --- triggers and events -----------------------------------------------------------------------
 
 
-def test_clear(stage: Stage) -> None:
-    """A request is observed until it is cleared; twice is not an error, and another value clears nothing."""
+def test_a_manual_trigger_is_observed_until_it_is_cleared_with_its_own_value(stage: Stage) -> None:
+    """Clearing it twice is not an error, and it stays cleared after a restart of the manager."""
     value = stage.trigger_backup()
     assert see(stage).trigger == value
     stage.do(stage.runtime.clear_trigger(stage.uid, ClearTrigger(value="another")))
@@ -223,8 +214,7 @@ def test_clear(stage: Stage) -> None:
     assert see(stage).trigger == ""
 
 
-def test_emit(stage: Stage) -> None:
-    """People are told."""
+def test_a_recorded_event_appears_among_the_clusters_events(stage: Stage) -> None:
     event = RecordEvent(reason="BackupStarted", message="it began")
     stage.do(stage.runtime.record_event(stage.uid, event))
     assert stage.recorded_events() == [event]

@@ -1,4 +1,4 @@
-"""One server of each program. It is filled with all scenarios, backed up once, and emptied."""
+"""Starts one server of each program, fills it with the scenarios, backs it up once, and empties it."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from bao_backup.executor.secrets import branches
 
 
 class Services(NamedTuple):
-    """What the mounts of all servers talk to."""
+    """The external services that the mounts of all servers use."""
 
     postgres: Postgres
     issuer: TokenIssuer
@@ -33,21 +33,24 @@ class Services(NamedTuple):
 
 @dataclass
 class Filled:
-    """An empty server, and the backup of what it had."""
+    """An emptied server, and the backup that was taken while it was filled."""
 
     site: Site
-    #: Its Unix socket: TLS handshakes would take most of a restore's time.
+    #: The server's Unix socket, because TLS handshakes would take most of a restore's time.
     server: Server
     backup: OpenBackup
-    #: By their kinds.
+    #: The mounts in the backup, by kind.
     mounts: dict[str, list[Mount]]
 
 
 @pytest.fixture(scope="module")
 def servers(request, tmp_path_factory, authority):
-    """By the names of their programs. All restores from a backup read its roles from one throwaway server."""
+    """Yield the emptied servers with their backups, by program name.
+
+    All restores from one backup share a single throwaway server to read its roles from.
+    """
     filled, throwaways = {}, {}
-    # Only the kinds and the older servers of the selected tests are filled.
+    # Only the kinds and the older server versions that the selected tests need are set up.
     cases = [item.callspec.params for item in request.session.items if item.path == request.path]
     kinds = {case["kind"] for case in cases}
     names = {OPENBAO, VAULT, *(case["source"] for case in cases if "source" in case)}
@@ -56,7 +59,7 @@ def servers(request, tmp_path_factory, authority):
         services = Services(postgres, TokenIssuer(), review)
         for name in sorted(names):
             folder = tmp_path_factory.mktemp("contract")
-            # A short path: that of a socket has at most 107 bytes.
+            # The folder's path must be short, because a socket path is limited to 107 bytes.
             sockets = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="s-", dir="/tmp")))
             cluster = stack.enter_context(
                 RaftCluster(folder, program(name), authority=authority, sockets=sockets)
@@ -71,7 +74,8 @@ def servers(request, tmp_path_factory, authority):
             filled[name] = Filled(
                 site, Server((f"unix://{cluster.nodes[0].place.socket}",), site.token), backup, mounts
             )
-        # No socket is a load balancer: `servers/balancers` tests the probes for one.
+        # A Unix socket is never a load balancer, so one probe is enough. `servers/balancers` tests the
+        # probes.
         patch.setattr(route, "ROUTE_SAMPLES", 1)
         patch.setattr(
             branches, "serve_backup", lambda _source, _keys, binary: nullcontext(throwaways[binary])

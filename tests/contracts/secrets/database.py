@@ -1,4 +1,4 @@
-"""Databases: a connection to PostgreSQL whose password only the server knows, and both kinds of roles."""
+"""The database scenario: a PostgreSQL connection with a rotated password, and dynamic and static roles."""
 
 import time
 import uuid
@@ -9,7 +9,10 @@ ENGINE = "database/"
 
 
 def fill(site, services):
-    """Each server has its own users, because it rotates their passwords."""
+    """Yield the database mount.
+
+    Each server gets its own PostgreSQL users, because it rotates their passwords.
+    """
     postgres = services.postgres
     owner, fixed = (f"user_{uuid.uuid4().hex}" for _ in range(2))
     postgres.execute(f"CREATE ROLE {owner} SUPERUSER LOGIN PASSWORD 'first'; CREATE ROLE {fixed} LOGIN")
@@ -31,7 +34,7 @@ def fill(site, services):
     def creates_users(site):
         requested_at = time.monotonic()
         lease = site.call_api("GET", f"{ENGINE}creds/app")
-        # The server reports what is left of the lease once it has stored it, rounded to seconds.
+        # The server reports the lease's remaining time after storing it, rounded to seconds.
         assert round(3600 - (time.monotonic() - requested_at)) <= lease["lease_duration"] <= 3600
         assert postgres.admits(lease["data"]["username"], lease["data"]["password"])
         site.put_data("sys/leases/revoke", lease_id=lease["lease_id"], sync=True)

@@ -1,4 +1,4 @@
-"""KV engines of both versions. `tests/servers/secrets` has their metadata, versions and races."""
+"""The KV scenario, for both engine versions. `tests/servers/secrets` covers metadata, versions and races."""
 
 from tests.contracts.secrets.scenario import Mount, Part
 
@@ -6,7 +6,7 @@ VALUE = {"password": "hunter2", "port": 5432, "replicas": ["a", "b"]}
 
 
 def fill(site, _services):
-    """One secret in each."""
+    """Yield a KV v1 and a KV v2 mount with one secret each."""
     site.enable("kv-1", 1)
     site.call_api("PUT", "kv-1/app/db", VALUE)
     site.enable("kv-2", 2)

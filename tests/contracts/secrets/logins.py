@@ -1,4 +1,4 @@
-"""Auth methods: the right client logs in and gets its policies, and a wrong one is refused."""
+"""The scenarios of auth methods: the right client logs in and gets its policies, and others are refused."""
 
 import json
 import ssl
@@ -13,7 +13,10 @@ REVIEWER = "e30.e30.cmV2aWV3ZXI"
 
 
 def _logs_in(site, path, context=None, **body):
-    """Whether the login succeeds. Its token must then be as the role says."""
+    """Return whether the login succeeds.
+
+    If it does, assert that the token has the role's policies and TTL.
+    """
     node = site.cluster.leader()
     url, content = f"{node.url}/v1/{path}", json.dumps(body).encode()
     reply = client.request("POST", url, body=content, context=context or node.context)
@@ -24,7 +27,7 @@ def _logs_in(site, path, context=None, **body):
 
 
 def fill_approle(site, _services):
-    """The role id comes back, and secret ids do not."""
+    """Yield an AppRole mount. A restore brings back the role ID, but not the secret IDs."""
     method = "auth/approle/"
     enable(site, method, "approle")
     site.put_data(f"{method}role/web", **TOKEN, secret_id_num_uses=1)
@@ -39,7 +42,7 @@ def fill_approle(site, _services):
 
 
 def fill_jwt(site, services):
-    """Under both names of its type."""
+    """Yield a JWT mount under each of the type's two names, `jwt` and `oidc`."""
     for kind in ("jwt", "oidc"):
         yield _jwt(site, services.issuer, kind)
 
@@ -79,7 +82,7 @@ def _jwt(site, issuer, kind):
 
 
 def review_token(request):
-    """Kubernetes' TokenReview, for callers with the reviewer's token. It takes each token at its word."""
+    """Mock the Kubernetes TokenReview API. It requires the reviewer's token, and verifies no signature."""
     if request.headers.get("authorization") != f"Bearer {REVIEWER}":
         return json_response(401, {})
     claims = json.loads(urlsafe_b64decode(json.loads(request.body)["spec"]["token"].split(".")[1] + "=="))
@@ -88,7 +91,7 @@ def review_token(request):
 
 
 def fill_kubernetes(site, services):
-    """No login works without the reviewer's token, which no API returns."""
+    """Yield a Kubernetes auth mount. Logins depend on the reviewer's token, which no API returns."""
     method, issuer = "auth/kubernetes/", services.issuer
     enable(site, method, "kubernetes")
     config = {"kubernetes_host": services.token_review.url, "kubernetes_ca_cert": issuer.certificate}
@@ -112,7 +115,7 @@ def fill_kubernetes(site, services):
 
 
 def fill_cert(site, _services):
-    """A CA with a good client, a revoked one, and one of another name."""
+    """Yield a cert auth mount. Its CA has a valid client, a revoked one, and one with a disallowed name."""
     method, contexts = "auth/cert/", {}
     enable(site, "clients/", "pki")
     root = site.put_data("clients/root/generate/internal", common_name="ca", key_type="ec", ttl="240h")

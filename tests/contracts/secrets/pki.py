@@ -1,4 +1,4 @@
-"""PKI: an engine for each type and size of key, one with each signature algorithm, and one with settings."""
+"""The PKI scenario: one engine per key type and size, one for signature algorithms, and one for settings."""
 
 import re
 from datetime import timedelta
@@ -12,12 +12,12 @@ from tests.servers.secrets.authority import WEB, ocsp_status
 
 NAME = {"common_name": "a.web.test"}
 URL = "http://ca.test/v1/ca"
-#: The size of an RSA key -> how far two primes of half that size lie above 0b1100... and 0b1110...
+#: For each RSA key size: the offsets of two primes of half that size from 0b1100... and 0b1110...
 PRIMES = {3072: (1837, 3069), 4096: (439, 263), 8192: (3389, 135)}
 
 
 def fill(site, _services):
-    """The server's help names the types, their sizes, and the digests."""
+    """Yield the PKI mounts. The key types, key sizes and digests are read from the server's API help."""
     enable(site, "pki-settings/", "pki")
     generate = "pki-settings/root/generate/internal"
     sizes = site.offered(generate, "key_bits")["description"]
@@ -32,7 +32,7 @@ def fill(site, _services):
 
 
 def _authority(site, kind, bits):
-    """A root with its key, a role, a revocation and the CRL."""
+    """Create an engine with a root CA and its key, a role, a revoked certificate and the CRL."""
     engine = f"pki-{kind}-{bits}/"
     enable(site, engine, "pki")
     if kind == "rsa" and bits in PRIMES:
@@ -43,7 +43,7 @@ def _authority(site, kind, bits):
         key = key["private_key"]
     pem = _root(site, engine, "main", key_ref="key")
     root = _certificate(pem)
-    # A large RSA key for each certificate would take seconds.
+    # Generating a large RSA key for each certificate would take seconds.
     leaves = {} if kind == "rsa" and bits in PRIMES else {"key_type": kind, "key_bits": bits}
     site.put_data(f"{engine}roles/web", **WEB | leaves)
     first, revoked = (site.put_data(f"{engine}issue/web", **NAME) for _ in range(2))
@@ -59,7 +59,7 @@ def _authority(site, kind, bits):
     def stays_revoked(site):
         certificate, crl = _certificate(revoked["certificate"]), _crl(site, engine, "default", root)
         assert [entry.serial_number for entry in crl] == [certificate.serial_number]
-        if kind in ("rsa", "ec"):  # servers sign OCSP responses with no other type
+        if kind in ("rsa", "ec"):  # servers sign OCSP responses only with these key types
             assert ocsp_status(site, certificate, root, engine) == "REVOKED"
 
     def everything(site):
@@ -67,13 +67,16 @@ def _authority(site, kind, bits):
         stays_revoked(site)
 
     def lose_key(site):
-        """A server deletes no key that an issuer has."""
+        """Delete the key and keep its issuer's certificate. A server refuses to delete a key in use."""
         for path in ("issuer/main", "key/key"):
             site.call_api("DELETE", engine + path)
         site.put_data(f"{engine}issuers/import/cert", pem_bundle=pem)
 
     def set_up_by_hand(site):
-        """No API deletes a revocation. With `auto_rebuild`, a new one does not reach the CRL by itself."""
+        """Recreate the engine without the revocation, because no API deletes one.
+
+        With `auto_rebuild`, a new revocation does not immediately appear in the CRL.
+        """
         site.call_api("DELETE", f"sys/mounts/{engine}")
         enable(site, engine, "pki")
         site.put_data(f"{engine}issuers/import/bundle", pem_bundle=f"{key}\n{pem}")
@@ -89,13 +92,13 @@ def _authority(site, kind, bits):
         Part("key/key", everything, lose_key),
         Part(f"cert/{revoked['serial_number']}", stays_revoked, set_up_by_hand, name="cert/revoked"),
     ]
-    if (kind, bits) == ("ec", 256):  # each of the other parts has rebuilt the CRL of its own type
+    if (kind, bits) == ("ec", 256):  # one type is enough: the other parts rebuild the CRL of every type
         parts.append(Part("crl", stays_revoked, leave_crl_behind))
     return Mount(engine, parts, family=f"pki-{kind}/")
 
 
 def _algorithms(site, digests):
-    """An issuer and a role for each digest and padding of RSA. The curve decides the digest of ECDSA."""
+    """Create an issuer and a role for each RSA digest and padding. With ECDSA, the curve sets the digest."""
     engine = "pki-algorithms/"
     enable(site, engine, "pki")
     site.put_data(f"{engine}keys/generate/internal", key_type="rsa", key_bits=2048, key_name="key")
@@ -121,7 +124,7 @@ def _algorithms(site, digests):
 
 
 def _settings(site, engine):
-    """Two roots, of which the second is the default, and each path of the configuration."""
+    """Create two roots, with the second as the default, and write each configuration path."""
     _root(site, engine, "first", key_type="ec", key_name="first-key")
     second = _certificate(_root(site, engine, "second", key_type="ec", key_name="second-key"))
     site.put_data(f"{engine}roles/web", **WEB)
@@ -214,7 +217,7 @@ def _algorithm(signed):
 
 @cache
 def _large_rsa_key(bits):
-    """From two known primes, since a server may search a minute for random ones."""
+    """Return an RSA key in PEM, built from known primes. A server can take a minute to find random ones."""
     p, q, e = (3 << bits // 2 - 2) + PRIMES[bits][0], (7 << bits // 2 - 3) + PRIMES[bits][1], 65537
     d = pow(e, -1, (p - 1) * (q - 1))
     numbers = rsa.RSAPrivateNumbers(

@@ -1,4 +1,4 @@
-"""What the scenario of a kind consists of, and the server that it runs on."""
+"""The building blocks of a scenario, and the server that a scenario runs on."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ class Site(SecretsSite):
     """A server that scenarios fill, or that their backup is restored into."""
 
     def put_data(self, path: str, **body: Any) -> Any:
-        """Write as root. Returns the response's data."""
+        """Write to `path` as root, and return the response's data."""
         return (self.call_api("PUT", path, body) or {}).get("data")
 
     def refuses(self, path: str, **body: Any) -> bool:
-        """Whether a write as root fails."""
+        """Return whether a write to `path` as root fails."""
         return self.status("PUT", path, body) >= 400
 
     def offered(self, path: str, field: str) -> dict[str, Any]:
-        """The server's own help for a field of a write: its `description`, and perhaps an `enum`."""
+        """Return the server's API help for a request field: its `description`, and possibly an `enum`."""
         reply = self.cluster.leader().call_api("GET", f"{path}?help=1", token=self.cluster.root_token)
         schemas = reply["openapi"]["components"]["schemas"]
         requests = (schema for name, schema in schemas.items() if name.endswith("Request"))
@@ -30,17 +30,17 @@ class Site(SecretsSite):
 
 @dataclass(frozen=True)
 class Part:
-    """Something that can be lost and restored alone."""
+    """An item of a mount, such as a role or a key, that can be lost and restored on its own."""
 
-    #: Below its mount, as `secrets restore` takes it.
+    #: The path relative to the mount, as `secrets restore` takes it.
     path: str
-    #: Asserts that clients get what they got before the backup, and are refused what they were refused.
+    #: Asserts that clients are served, and refused, exactly as they were before the backup.
     use: Callable[[Site], None]
-    #: The accident. By default, the path is deleted.
+    #: Destroys the part. By default, its path is deleted.
     lose: Callable[[Site], object] | None = None
-    #: What the scenario calls it on every server, if the path has a random part.
+    #: A name that is the same on every server, for a path that has a random component.
     name: str = ""
-    #: Whether the server hides what is lost, so that the restore needs --overwrite.
+    #: Whether the server's API hides the lost value, so that the restore needs --overwrite.
     overwrite: bool = False
 
 
@@ -48,20 +48,20 @@ class Part:
 class Mount:
     """An engine or auth method with its parts, in the order in which they are lost and restored."""
 
-    #: With a slash at its end.
+    #: Ends with a slash.
     path: str
     parts: Sequence[Part]
-    #: A server that has made one mount of a family can hold them all. By default, its path.
+    #: A server that can create one mount of a family can hold all of them. Defaults to the mount's path.
     family: str = ""
 
     @property
     def call(self) -> str:
-        """The path that enables and disables it."""
+        """The API path that enables and disables the mount."""
         return call_of(self.path)
 
 
 def call_of(path: str) -> str:
-    """The path that enables and disables the mount at `path`."""
+    """Return the API path that enables and disables the mount at `path`."""
     return f"sys/{'' if path.startswith('auth/') else 'mounts/'}{path[:-1]}"
 
 
@@ -73,7 +73,10 @@ def enable(site: Site, path: str, kind: str) -> None:
 def setting(
     site: Site, mount: str, path: str, fields: dict[str, Any], other: dict[str, Any], use=None
 ) -> Part:
-    """Write a configuration. It is lost by writing `other`. Without a `use`, it can only be read back."""
+    """Write a setting, and return it as a part that is lost by overwriting it with `other`.
+
+    Without a `use` function, the part is checked by reading it back.
+    """
     site.call_api("PUT", mount + path, fields)
     before = {name: value for name, value in site.read(mount + path).items() if name in other}
     assert before

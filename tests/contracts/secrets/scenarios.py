@@ -1,6 +1,6 @@
-"""The scenario of each kind, by the type of its mount.
+"""The scenario for each kind of engine and auth method, by mount type.
 
-A scenario gets a `Site` and the `Services`, fills mounts there, and yields each `Mount`.
+A scenario receives a `Site` and the `Services`, fills mounts on that site, and yields each `Mount`.
 """
 
 from tests.contracts.secrets import database, kv, logins, pki, ssh, transit

@@ -1,4 +1,4 @@
-"""SSH: an engine for each type of CA, a role for each signature algorithm, and OpenBao's issuers."""
+"""The SSH scenario: one engine per CA key type, one role per signature algorithm, and OpenBao's issuers."""
 
 import re
 from base64 import b64decode
@@ -13,7 +13,7 @@ ROLE = {"key_type": "ca", "allow_user_certificates": True, "allowed_users": "ada
 
 
 def fill(site, _services):
-    """The server's help names the types by their identifiers in OpenSSH."""
+    """Yield the SSH mounts. The key types are read from the server's API help, which uses OpenSSH's names."""
     enable(site, "ssh-otp/", "ssh")
     described = site.offered("ssh-otp/config/ca", "key_type")["description"]
     algorithms = filter(None, site.offered("ssh-otp/roles/name", "algorithm_signer")["enum"])
@@ -34,7 +34,7 @@ def _role(site, engine, name, authority, **fields):
     site.put_data(f"{engine}roles/{name}", **ROLE, **fields)
 
     def sign(site):
-        """Returns the name of the signature's algorithm."""
+        """Sign the user's key, verify the certificate, and return the name of the signature algorithm."""
         signed = site.put_data(f"{engine}sign/{name}", public_key=USER, valid_principals="ada")["signed_key"]
         certificate = serialization.load_ssh_public_identity(signed.strip().encode())
         certificate.verify_cert_signature()
@@ -53,7 +53,7 @@ def _role(site, engine, name, authority, **fields):
 
 
 def _passwords(site, engine):
-    """One role for a network, and one for any address."""
+    """Create two one-time password roles: one for a network, and one for any address."""
     site.put_data(f"{engine}roles/office", key_type="otp", default_user="ada", cidr_list="10.0.0.0/8")
     site.put_data(f"{engine}roles/anywhere", key_type="otp", default_user="ada")
 
@@ -73,7 +73,7 @@ def _passwords(site, engine):
 
 
 def _issuers(site, engine):
-    """Vault has only the default one."""
+    """Create an engine with a default issuer and, on OpenBao, a second one. Vault supports only one."""
     enable(site, engine, "ssh")
     first = site.put_data(f"{engine}config/ca", key_type="ed25519")["public_key"]
     parts = [_role(site, engine, "default", first)]

@@ -1,6 +1,7 @@
-"""What `secrets restore` promises for every kind, within each product and across them. Use is the judge.
+"""The contract of `secrets restore` for every kind of mount, within each product and across products.
 
-A server can hold a part if the same scenario has made that part there. Any other part must be refused.
+A restored part is checked by using it. The target server is taken to support a part if the same scenario
+created that part there. Restoring any other part must be refused.
 """
 
 from contextlib import contextmanager
@@ -19,12 +20,16 @@ from bao_backup.core.secrets.roles import ROLE_FOLDERS
 pytestmark = pytest.mark.servers
 
 ALL_KINDS = ("kv", *KINDS, *ROLE_FOLDERS)
-#: From the backup's server to the restored one.
+#: Pairs of the server that made the backup and the server that it is restored into.
 ROUTES = [*((name, name) for name in PROGRAMS), (VAULT, OPENBAO), (OPENBAO, VAULT)]
 
 
 def cases():
-    """Each kind on each route. PKI takes longer than all others together, so it is a repeat from Vault."""
+    """Yield each kind on each route.
+
+    Routes from the older OpenBao are marked as repeats. So is PKI from Vault, because PKI takes longer than
+    all other kinds together.
+    """
     for kind in ALL_KINDS:
         for source, target in ROUTES:
             is_repeat = source == OPENBAO_BEFORE or (kind == "pki" and source == VAULT)
@@ -32,8 +37,8 @@ def cases():
 
 
 @pytest.mark.parametrize("kind", [*KINDS, *ROLE_FOLDERS])
-def test_each_part_of_a_kind_has_a_scenario(servers, kind):
-    """A new kind, or a new part of one, fails here first."""
+def test_every_restorable_part_of_each_mount_kind_is_covered_by_a_scenario(servers, kind):
+    """This test fails when a kind or a part is added to the product without a scenario."""
     assert kind in SCENARIOS
     if kind in KINDS:
         prefixes = [part.prefix for part in KINDS[kind].parts(None, "engine/")]
@@ -46,10 +51,11 @@ def test_each_part_of_a_kind_has_a_scenario(servers, kind):
 
 
 @pytest.mark.parametrize(("kind", "source", "target"), list(cases()))
-def test_mounts_come_back_whole_and_part_by_part(servers, kind, source, target):
-    """Each mount is restored into an empty server. Then each of its parts is lost, and restored alone.
+def test_each_kind_of_mount_works_after_being_restored_whole_and_part_by_part(servers, kind, source, target):
+    """Each mount is restored into an empty server. Then each of its parts is destroyed and restored alone.
 
-    Mounts of one family differ only in their key size, so a part is restored alone once per family.
+    A part that the target server does not support must be refused. Mounts of one family differ only in their
+    key size, so a part is restored alone once per family.
     """
     route = Route(servers[source], servers[target])
     possible = {name_of(mount, part) for mount in servers[target].mounts[kind] for part in mount.parts}
@@ -79,7 +85,10 @@ class Route:
         self._server = target.server
 
     def whole(self, mount, parts, foreign):
-        """The restore fails if and only if the server cannot hold a part. The others work either way."""
+        """Restore the whole mount, and assert that each supported part works.
+
+        The restore must fail if and only if the mount has an unsupported part.
+        """
         if foreign:
             with naming(f"all of {mount.path}"), pytest.raises(SecretNotWrittenError):
                 self._restore(mount.path, recursive=True, enable=True)
@@ -92,13 +101,13 @@ class Route:
                 part.use(self.site)
 
     def refused(self, mount, part):
-        """Nothing of it is written in another form."""
+        """Assert that restoring an unsupported part fails, and leaves nothing at its path."""
         with pytest.raises(SecretNotWrittenError):
             self._restore(mount.path + part.path)
         assert self.site.status("GET", mount.path + part.path) >= 400
 
     def alone(self, mount, part):
-        """Its use fails after the loss, so it is the restore that makes it work."""
+        """Destroy the part, assert that it is unusable, restore it, and assert that it works again."""
         if part.lose:
             part.lose(self.site)
         else:
@@ -115,13 +124,13 @@ class Route:
 
 
 def name_of(mount, part):
-    """The same on each server."""
+    """Return a name for the part that is the same on every server."""
     return (mount.family or mount.path) + (part.name or part.path)
 
 
 @contextmanager
 def naming(what):
-    """Say in a failure which of the many parts it is about."""
+    """Add a note to any exception, so that a failure names the part that it concerns."""
     try:
         yield
     except BaseException as error:

@@ -1,4 +1,4 @@
-"""Transit: a key of each type that the server creates, also derived and convergent."""
+"""The Transit scenario: a key of each type that the server supports, plus derived and convergent variants."""
 
 import re
 from base64 import b64encode
@@ -9,21 +9,21 @@ from bao_backup.core.secrets.transit import KEY_TYPES
 
 ENGINE = "transit/"
 TEXT, OTHER_TEXT, CONTEXT = (b64encode(text).decode() for text in (b"card number", b"forged", b"tenant"))
-#: Their key material is in a KMS or HSM, so no backup has it.
+#: These types keep their key material in a KMS or HSM, so no backup contains it.
 EXTERNAL = {"external-key", "managed_key"}
-#: What a type needs besides its name.
+#: The extra parameters that creating a key of each type requires.
 PARAMETERS = {
     "hmac": {"key_size": 32},
     "ml-dsa": {"parameter_set": "44"},
     "slh-dsa": {"parameter_set": "slh-dsa-sha2-128f"},
     "hybrid": {"parameter_set": "44", "hybrid_key_type_pqc": "ml-dsa", "hybrid_key_type_ec": "ecdsa-p256"},
 }
-#: How a server says that it lacks a type. Any other refusal means that this scenario lacks something.
+#: The server's error for an unsupported key type. Any other error means that this scenario is incomplete.
 LACKS_TYPE = re.compile("unknown key type|only available in enterprise", re.IGNORECASE)
 
 
 def fill(site, _services):
-    """The server's help omits some types, so those of the other products are tried, too."""
+    """Yield the Transit mount. The server's help omits some key types, so all known types are tried too."""
     enable(site, ENGINE, "transit")
     in_help = re.findall(r'"([\w-]+)"', site.offered(f"{ENGINE}keys/name", "type")["description"])
     known = [name for names in KEY_TYPES.values() for name in names.values()]
@@ -54,10 +54,10 @@ def _create(site, name, **body):
 
 
 def _key(site, name, **context):
-    """What each version has made must stay valid."""
+    """Return a part that checks that the ciphertexts, signatures and HMACs of each key version stay valid."""
     path = f"{ENGINE}keys/{name}"
     made = [_make(site, name, context)]
-    if name not in ("rsa-3072", "rsa-4096"):  # each of their versions takes seconds
+    if name not in ("rsa-3072", "rsa-4096"):  # generating a version of these takes seconds
         site.put_data(f"{path}/rotate")
         made.append(_make(site, name, context))
     before = site.read(path)

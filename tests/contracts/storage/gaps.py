@@ -1,4 +1,4 @@
-"""What S3 servers do not support, by the name of the test that shows it, with the reason."""
+"""The known gaps of S3 servers: the name of each test that is expected to fail, with the reason."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ _NO_EMPTY_PART = "it refuses an upload in parts without any bytes, and no backup
 _BY_AGE = "it lists objects by their age"
 _FOLDERS = "a folder with objects reads as an empty object"
 
-#: These store a part that was on its way when its upload was aborted, and list the upload again. It takes a
-#: race, so no test can expect it. Amazon allows it: S3 API Reference, "AbortMultipartUpload".
+#: These servers store a part that was in flight when its upload was aborted, and then list the upload again.
+#: That takes a race, so no test can expect it. Amazon allows it: S3 API Reference, "AbortMultipartUpload".
 KEEP_LATE_PARTS = {"versitygw"}
-#: These check the condition of a write and store it without a lock, so two writers can both pass.
+#: These servers check a write's condition and store the object without a lock, so two writers can both pass.
 CHECK_WITHOUT_LOCK = {"moto"}
 
 MINIO_GAPS = {"test_replace_what_was_deleted": "it ignores If-Match of a write where there is no object"}

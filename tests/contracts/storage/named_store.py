@@ -1,4 +1,4 @@
-"""The contract's place in a bucket that its user names: a new folder for each test, emptied afterwards."""
+"""Runs the contract in the user's own bucket. Each test gets a new folder, which is emptied afterwards."""
 
 from __future__ import annotations
 
@@ -19,12 +19,13 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import MIB, check_key, check_prefix
 from bao_backup.ports import Store
 
-#: The age of an upload that counts as abandoned here: any, even if the store's clock is ahead.
+#: The age at which an upload counts as abandoned. It is negative so that every upload counts, even if the
+#: store's clock is ahead.
 ANY_AGE = -900.0
 
 
 class InFolder:
-    """One folder of a store, as a store. It has no way to anything outside."""
+    """Presents one folder of a store as a `Store`, with no access to anything outside the folder."""
 
     def __init__(self, store: Store, folder: str) -> None:
         self._store = store
@@ -92,26 +93,26 @@ class InFolder:
 
 
 class NamedStore:
-    """The user's bucket, with the credentials of the environment."""
+    """The user's bucket, opened with the credentials in the environment."""
 
     def __init__(self, target: Target) -> None:
-        """Raises BaoBackupError if the tests could not remove their objects again."""
+        """Open the store. Raises BaoBackupError if the tests would be unable to delete their objects."""
         self._target = replace(target, part_size=5 * MIB)
         self._store = open_store(self._target, os.environ)
         self._folder = f"{target.path_prefix}/bao-backup-test-{secrets.token_hex(4)}".lstrip("/")
         self.location = f"{self._store.location}/{self._folder}"
         facts = self._store.describe()
-        #: Whether deleted objects stay as old versions.
+        #: Whether the bucket keeps deleted objects as old versions.
         self.keeps_versions = facts.versioning is True
         if facts.lock_default or target.object_lock:
             why = "new objects would be locked, and could not be removed"
             raise ConfigurationError(f"test {self._store.location}", why, hint="use a bucket without locks")
-        with self.place() as place:  # for locks that cannot be seen, and credentials that may not delete
+        with self.place() as place:  # detects hidden locks, and credentials that may not delete
             place.store.create("probe", b"")
 
     @contextmanager
     def place(self) -> Iterator[Place]:
-        """An empty folder. Raises StorageError if it cannot be emptied afterwards."""
+        """Yield an empty folder. Raises StorageError if it cannot be emptied afterwards."""
         store = InFolder(self._store, f"{self._folder}/{secrets.token_hex(4)}")
 
         def unfinished() -> list[str]:
@@ -124,5 +125,5 @@ class NamedStore:
         finally:
             for error in store.delete_many(keys(store)).values():
                 raise error
-            with suppress(StorageDeniedError):  # the tests of sweeps have said so
+            with suppress(StorageDeniedError):  # the sweep tests already report this denial
                 unfinished()

@@ -1,4 +1,4 @@
-"""Operations that the tests of stores share."""
+"""Helpers that the storage tests share."""
 
 from __future__ import annotations
 
@@ -15,25 +15,26 @@ KEY = "backups/production/bao/2026-11-22T02-00-00Z-0123abcd.snap"
 
 
 def blocks(count: int, size: int = MIB, seed: int = 7) -> Iterator[bytes]:
-    """Fresh blocks that differ from one another and are the same each time."""
+    """Yield `count` new blocks that differ from each other, and are the same for the same seed."""
     source = random.Random(seed)
     for _ in range(count):
-        # A prime length, so that no part of an upload is like another. All random bytes would take longer.
+        # Repeating a pattern of prime length makes all upload parts differ, and is faster than fully random
+        # bytes.
         yield (source.randbytes(min(size, 40_009)) * (size // 40_009 + 1))[:size]
 
 
 def read(store: Store, key: str = KEY) -> bytes:
-    """A whole object."""
+    """Return the whole content of an object."""
     return b"".join(store.get(key))
 
 
 def keys(store: Store, prefix: str = "") -> list[str]:
-    """The keys that `list` gives."""
+    """Return the keys that the store lists under `prefix`."""
     return [stored.key for stored in store.list(prefix)]
 
 
 def beside(look: Callable[[], T]) -> T:
-    """What another thread sees now: a source must not use the store that is reading it."""
+    """Call `look` in another thread: an upload's source must not call the store that is reading it."""
     with ThreadPoolExecutor(1) as pool:
         return pool.submit(look).result()
 

@@ -1,4 +1,4 @@
-"""The stores that the contract is held against; a new one joins with a line in `STORES`."""
+"""The stores against which the contract is tested. To add one, list it in `STORES`."""
 
 from __future__ import annotations
 
@@ -27,41 +27,41 @@ from bao_backup.ports import Store
 
 @dataclass
 class Place:
-    """An empty store, and what a test asks of it besides using the port."""
+    """An empty store, and the facts and controls that a test needs besides the `Store` port."""
 
     store: Store
     traits: StoreTraits
-    #: What is there although `list` does not show it.
+    #: Returns the leftovers that `list` does not show, such as unfinished uploads.
     hidden: Callable[[], Iterable[str]]
-    #: How another program opens it; None where none can.
+    #: The target with which another process can open the store, or None if none can.
     settings: Target | None = None
     credentials: Mapping[str, str] = field(default_factory=dict)
-    #: How many objects make a long list here.
+    #: The number of objects for the test of a long listing.
     many: int = 10_050
-    #: How many leftovers of a killed upload `hidden` can see.
+    #: The number of leftovers of a killed upload that `hidden` can see.
     leaves: int = 1
-    #: How one of them is made where that is quicker than by the port.
+    #: Creates an empty object, for stores where this is faster than going through the port.
     make: Callable[[str], object] | None = None
-    #: What this server cannot do: tests, by their names with or without parameters, each with the reason.
+    #: The tests that this server is expected to fail, by name with or without parameters, and the reasons.
     gaps: Mapping[str, str] = field(default_factory=dict)
-    #: Whether a part that arrives after the abort of its upload stays, until a sweep.
+    #: Whether a part that arrives after its upload was aborted remains until a sweep.
     keeps_late_parts: bool = False
     #: Whether simultaneous conditional writes can both succeed.
     checks_without_lock: bool = False
 
 
 def in_memory(_request: pytest.FixtureRequest) -> Place:
-    """The shipped store in memory."""
+    """Return the in-memory fake store."""
     return Place(MemoryStore(), StoreTraits(), list)
 
 
 def without_faults(_request: pytest.FixtureRequest) -> Place:
-    """The wrapper that makes a store fail, without any faults."""
+    """Return the fault-injecting wrapper around the fake store, with no faults configured."""
     return Place(FaultyStore(MemoryStore()), StoreTraits(), list)
 
 
 def in_folder(request: pytest.FixtureRequest) -> Place:
-    """A folder."""
+    """Return a store in a temporary folder."""
     folder: Path = request.getfixturevalue("tmp_path")
     settings = Target(provider=Provider.FILE, path=str(folder))
     store = open_store(settings, {})
@@ -78,7 +78,7 @@ def in_folder(request: pytest.FixtureRequest) -> Place:
 
 
 def in_minio(request: pytest.FixtureRequest) -> Place:
-    """A bucket of a real MinIO."""
+    """Return a store in a bucket of a real MinIO."""
     minio: Minio = request.getfixturevalue("minio")
     bucket: str = request.getfixturevalue("bucket")
     settings = Target(bucket=bucket, endpoint=minio.url, part_size=5 * 1024 * 1024)
@@ -96,7 +96,7 @@ def in_minio(request: pytest.FixtureRequest) -> Place:
 
 
 def in_s3_server(name: str) -> Callable[[pytest.FixtureRequest], Place]:
-    """A bucket of another S3 server, by its name."""
+    """Return a function that opens a store in a new bucket of the named S3 server."""
 
     def opened(request: pytest.FixtureRequest) -> Place:
         server: S3Server = request.getfixturevalue("s3_server")(name)
@@ -121,7 +121,7 @@ def in_s3_server(name: str) -> Callable[[pytest.FixtureRequest], Place]:
 
 
 def in_azurite(request: pytest.FixtureRequest) -> Place:
-    """A container of a real Azurite."""
+    """Return a store in a container of a real Azurite."""
     azurite: Azurite = request.getfixturevalue("azurite")
     container: str = request.getfixturevalue("container")
     settings = Target(
@@ -138,7 +138,7 @@ def in_azurite(request: pytest.FixtureRequest) -> Place:
         lambda: azurite.root.unfinished(container),
         settings,
         credentials,
-        many=1_050,  # two pages of the adapter; more take half a minute
+        many=1_050,  # two of the adapter's pages; more would take half a minute
     )
 
 
@@ -148,7 +148,7 @@ def _google_key() -> str:
 
 
 def in_fake_gcs(request: pytest.FixtureRequest) -> Place:
-    """A bucket of a real fake-gcs-server. Unfinished uploads cannot be listed, as with Google."""
+    """Return a store in a bucket of fake-gcs-server. As with Google, unfinished uploads cannot be listed."""
     server: FakeGcs = request.getfixturevalue("fake_gcs")
     bucket: str = request.getfixturevalue("gcs_bucket")
     settings = Target(provider=Provider.GCS, bucket=bucket, endpoint=server.url, part_size=5 * 1024 * 1024)
@@ -166,7 +166,7 @@ def in_fake_gcs(request: pytest.FixtureRequest) -> Place:
 
 
 def s3_credentials(minio: Minio) -> dict[str, str]:
-    """The root's, as a Secret holds them."""
+    """Return MinIO's root credentials, under the keys that a Secret uses."""
     keys = minio.root.keys
     return {"accessKeyId": keys.access_key, "secretAccessKey": keys.secret_key}
 
@@ -178,7 +178,7 @@ STORES = [
     pytest.param(without_faults, id="faulty"),
     pytest.param(in_folder, id="file"),
     pytest.param(in_minio, id="s3", marks=pytest.mark.servers),
-    # `servers/backup/test_s3_servers.py` has a round trip on each of these, which is no repeat.
+    # These are marked as repeats. `servers/backup/test_s3_servers.py` has an unmarked round trip on each.
     *(
         pytest.param(in_s3_server(name), id=f"s3-{name}", marks=(pytest.mark.servers, pytest.mark.repeat))
         for name in S3_GAPS

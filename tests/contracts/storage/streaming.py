@@ -1,7 +1,7 @@
-"""A separate program that streams into a store, so that its memory can be measured, or that it can be killed.
+"""A program that streams into a store in its own process, so that tests can measure its memory or kill it.
 
-Reads one JSON object from its standard input: settings, credentials, key, blocks (of 1 MiB), hold. Writes by
-how many KiB its memory grew; with `hold`, "held" after the last block, and then waits.
+It reads one JSON object from stdin, with settings, credentials, key, blocks (of 1 MiB each) and hold. It
+prints by how many KiB its memory grew. With `hold`, it prints "held" after the last block, and then waits.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ ROOT = Path(__file__).parents[3]
 
 
 def start(place: Place, key: str, blocks: int, *, hold: bool = False) -> subprocess.Popen[bytes]:
-    """Run this module on a store that is not in memory."""
+    """Start this program on the place's store, which must not be an in-memory one."""
     order = {
         "settings": msgspec.to_builtins(place.settings),
         "credentials": dict(place.credentials),
@@ -43,12 +43,12 @@ def start(place: Place, key: str, blocks: int, *, hold: bool = False) -> subproc
     assert program.stdin is not None
     program.stdin.write(json.dumps(order).encode())
     program.stdin.close()
-    program.stdin = None  # so that `communicate` leaves it alone
+    program.stdin = None  # so that `communicate` does not use the closed pipe
     return program
 
 
 def _memory(name: str) -> int:
-    """KiB; `VmRSS` is now, `VmHWM` the most so far (proc(5))."""
+    """Return a memory figure in KiB: `VmRSS` is the current size, and `VmHWM` the peak (see proc(5))."""
     for line in Path("/proc/self/status").read_text().splitlines():
         if line.startswith(f"{name}:"):
             return int(line.split()[1])
@@ -64,7 +64,7 @@ def _blocks(count: int, *, hold: bool) -> Iterator[bytes]:
 
 
 def main(order: dict[str, Any]) -> None:
-    """Stream as ordered."""
+    """Upload the blocks, read them back, and print the memory growth after each step."""
     store = open_store(msgspec.convert(order["settings"], Target), order["credentials"])
     before = _memory("VmRSS")
     store.put(order["key"], _blocks(order["blocks"], hold=order["hold"]))

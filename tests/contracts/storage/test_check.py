@@ -1,4 +1,4 @@
-"""The store's part of a check, with every store: nothing fails, and nothing is left over."""
+"""The storage probes of `check` pass on every store, and leave nothing behind."""
 
 from __future__ import annotations
 
@@ -23,20 +23,20 @@ FOLDERS = ["default/prod", "team a/ünï/default/prod"]
 
 
 class Silent:
-    """Nobody listens."""
+    """A progress reporter that discards everything."""
 
     def report(self, message: str) -> None:
-        """Say nothing."""
+        """Discard the message."""
 
     def progress(self, size: int, total: int | None = None) -> None:
-        """Say nothing."""
+        """Discard the progress."""
 
     def waiting(self, peer: str) -> None:
-        """Say nothing."""
+        """Discard the notice."""
 
 
 def flow(store: Store, prefix: str) -> CheckFlow:
-    """A check of the store alone."""
+    """Return a check that probes only the store, and no server."""
     wanted = StoreExpectations(prefix=prefix, retention=RetentionPolicy(max_age=timedelta(days=7)))
     return CheckFlow(
         CheckRequest(namespace="default", name="prod", expected=wanted, probe_id=0xFFFFFFFF),
@@ -47,8 +47,10 @@ def flow(store: Store, prefix: str) -> CheckFlow:
 
 
 @pytest.mark.parametrize("prefix", FOLDERS)
-def test_nothing_is_wrong(place: Place, prefix: str) -> None:
-    """Each line about probes passes, also in a folder with spaces and foreign letters."""
+def test_a_check_of_a_healthy_store_passes_all_probes_and_leaves_no_objects(
+    place: Place, prefix: str
+) -> None:
+    """This includes a prefix with spaces and non-ASCII letters."""
     report = flow(place.store, prefix).run()
     assert report.failed == ()
     states = {line.name: line.state for line in report.lines}
@@ -58,8 +60,8 @@ def test_nothing_is_wrong(place: Place, prefix: str) -> None:
     assert list(place.hidden()) == []
 
 
-def test_other_probes_stay(place: Place) -> None:
-    """A probe may belong to another check that is still running."""
+def test_a_check_does_not_delete_the_probe_object_of_another_check(place: Place) -> None:
+    """The other check may still be running."""
     other, _ = probe_keys("default/prod", 1)
     place.store.create(other, PROBE_CONTENT)
     assert flow(place.store, "default/prod").run().failed == ()

@@ -1,4 +1,4 @@
-"""What stores report about themselves: `describe`, with each store and with stubs."""
+"""The bucket settings that `Store.describe` reports, tested on each store and on stub servers."""
 
 from __future__ import annotations
 
@@ -32,8 +32,7 @@ SECRET = "secret-of-the-tests"
 _number = count()
 
 
-def test_asking_changes_nothing(store: Store) -> None:
-    """Every store reports something, twice the same, and its content does not change."""
+def test_describe_on_a_fresh_store_reports_no_versioning_and_adds_or_deletes_no_key(store: Store) -> None:
     store.create(KEY, b"body")
     facts = store.describe()
     assert isinstance(facts, StoreFacts)
@@ -42,8 +41,11 @@ def test_asking_changes_nothing(store: Store) -> None:
     assert keys(store) == [KEY]
 
 
-def test_the_time_is_not_before_the_last_write(store):
-    """Folders and S3 can be full, and so tell it. Nothing is written for it."""
+def test_the_stores_clock_is_not_behind_its_last_write_and_is_read_without_writing(store):
+    """Folders and S3 must report their time, and without a write, because they can be full.
+
+    Other stores may return None.
+    """
     store.create(KEY, b"body")
     written, now = store.head(KEY).modified, store.now(KEY.rpartition("/")[0])
     assert keys(store) == [KEY]
@@ -53,8 +55,7 @@ def test_the_time_is_not_before_the_last_write(store):
         assert timedelta(seconds=-2) < now - written < timedelta(hours=1)
 
 
-def test_a_folder(tmp_path: Path) -> None:
-    """A folder reports its free space, and who may use it."""
+def test_describe_on_a_folder_reports_free_space_permissions_and_no_lock_support(tmp_path: Path) -> None:
     tmp_path.chmod(0o750)
     facts = open_store(Target(provider=Provider.FILE, path=str(tmp_path)), {}).describe()
     assert facts.free
@@ -62,8 +63,7 @@ def test_a_folder(tmp_path: Path) -> None:
     assert facts.lock is UnknownFact.NOT_OFFERED
 
 
-def test_no_folder(tmp_path: Path) -> None:
-    """A folder that is not there does not describe itself."""
+def test_describe_on_a_missing_folder_raises_bucket_not_found(tmp_path: Path) -> None:
     store = open_store(Target(provider=Provider.FILE, path=str(tmp_path / "gone")), {})
     with pytest.raises(BucketNotFoundError):
         store.describe()
@@ -74,13 +74,13 @@ def test_no_folder(tmp_path: Path) -> None:
 
 @pytest.fixture(scope="module")
 def locking(servers_folder: Path) -> Iterator[Minio]:
-    """A separate MinIO: its locked objects cannot be removed; it also encrypts."""
+    """Yield a MinIO with encryption. It is a separate server, because locked objects cannot be removed."""
     with Minio(servers_folder / "minio-facts", build.binary("minio"), kms_key="key-of-facts") as server:
         yield server
 
 
 def opened(minio: Minio, bucket: str, credentials: dict[str, str] | None = None) -> Store:
-    """The bucket, with little patience."""
+    """Open the bucket as a store that retries at most twice."""
     settings = Target(bucket=bucket, endpoint=minio.url, max_retries=2)
     return open_store(settings, credentials or s3_credentials(minio))
 
@@ -103,8 +103,8 @@ ENCRYPTION = """<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncrypt
 
 
 @pytest.mark.servers
-def test_all_of_s3(locking: Minio) -> None:
-    """A real MinIO reports versioning, the lock and its default, the active rules, and encryption."""
+def test_describe_on_minio_reports_versioning_lock_lifecycle_rules_and_encryption(locking: Minio) -> None:
+    """The disabled lifecycle rule is left out."""
     bucket = f"facts-{next(_number)}"
     locking.root.make_lockable(bucket)
     for what, body in (("object-lock", LOCK), ("lifecycle", RULES), ("encryption", ENCRYPTION)):
@@ -125,15 +125,15 @@ def test_all_of_s3(locking: Minio) -> None:
 
 
 @pytest.mark.servers
-def test_nothing_of_s3(minio: Minio, bucket: str) -> None:
-    """A new bucket has none of these, and reports that."""
+def test_describe_on_a_new_s3_bucket_reports_all_features_as_off(minio: Minio, bucket: str) -> None:
     expected = StoreFacts(versioning=False, lock=False, lifecycle=(), abandoned=(), encryption="")
     assert opened(minio, bucket).describe() == expected
 
 
 @pytest.mark.servers
-def test_s3_without_rights(minio: Minio, bucket: str) -> None:
-    """A login for objects alone sees no bucket settings, and that is not an error."""
+def test_describe_with_object_only_s3_permissions_reports_facts_as_not_permitted(
+    minio: Minio, bucket: str
+) -> None:
     user = minio.add_user("facts-of-nobody", SECRET, ["s3:PutObject", "s3:GetObject"], [bucket])
     credentials = {"accessKeyId": "facts-of-nobody", "secretAccessKey": user.keys.secret_key}
     facts = opened(minio, bucket, credentials).describe()
@@ -145,16 +145,17 @@ def test_s3_without_rights(minio: Minio, bucket: str) -> None:
 
 
 @pytest.mark.servers
-def test_s3_refused(minio: Minio, bucket: str) -> None:
-    """Wrong keys and a missing bucket are errors."""
+def test_describe_on_s3_raises_for_wrong_credentials_and_for_a_missing_bucket(
+    minio: Minio, bucket: str
+) -> None:
     with pytest.raises(StorageLoginError):
         opened(minio, bucket, {"accessKeyId": "nobody", "secretAccessKey": SECRET}).describe()
     with pytest.raises(BucketNotFoundError):
         opened(minio, "no-such-bucket").describe()
 
 
-def test_s3_of_aws() -> None:
-    """Abandoned uploads have rules on AWS, keys have names, and years count; as its documents show it."""
+def test_describe_parses_aws_abort_rules_kms_key_ids_and_a_lock_period_in_years() -> None:
+    """The stub's responses follow the AWS documentation. Suspended versioning counts as off."""
     space = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
     bodies = {
         "versioning": f"<VersioningConfiguration {space}><Status>Suspended</Status>"
@@ -187,16 +188,15 @@ def test_s3_of_aws() -> None:
 
 
 @pytest.mark.parametrize("status", [405, 501])
-def test_s3_of_others(status: int) -> None:
-    """An S3 server that does not support these questions reports none of the features."""
+def test_describe_reports_no_features_if_the_s3_server_does_not_implement_the_calls(status: int) -> None:
     with Answering() as server:
         server.reply = HttpResponse(status, "<Error><Code>NotImplemented</Code></Error>")
         assert open_vendor("s3", server.url).describe() == StoreFacts()
 
 
 @pytest.mark.parametrize("vendor", ["s3", "gs", "azure"])
-def test_a_store_that_cannot_now(vendor: str) -> None:
-    """A question that the store cannot answer at the moment is an error, not a fact."""
+def test_describe_raises_a_transient_error_when_the_store_responds_503(vendor: str) -> None:
+    """A temporary failure must not be reported as a fact about the bucket."""
     with Answering() as server:
         server.reply = HttpResponse(503)
         with pytest.raises(StorageError) as caught:
@@ -224,8 +224,8 @@ BUCKET: dict[str, Any] = {
 }
 
 
-def test_google() -> None:
-    """One request returns all facts, in the documented form."""
+def test_describe_on_gcs_reads_versioning_lock_lifecycle_and_kms_key_in_one_request() -> None:
+    """The stub's response has the form that Google documents."""
     with Answering() as server:
         server.reply = HttpResponse(200, json.dumps(BUCKET))
         facts = open_vendor("gs", server.url).describe()
@@ -246,8 +246,8 @@ def test_google() -> None:
     )
 
 
-def test_google_without_rights() -> None:
-    """Without storage.buckets.get nothing is visible, and that is not an error."""
+def test_describe_on_gcs_reports_facts_as_not_permitted_after_a_403() -> None:
+    """This happens to a login without the permission storage.buckets.get."""
     with Answering() as server:
         server.reply = HttpResponse(403, '{"error": {"errors": [{"reason": "forbidden"}]}}')
         facts = open_vendor("gs", server.url).describe()
@@ -257,8 +257,7 @@ def test_google_without_rights() -> None:
 # --- Azure -------------------------------------------------------------------------------------
 
 
-def test_azure() -> None:
-    """The container's headers report locks and the encryption scope."""
+def test_describe_on_azure_reads_lock_and_encryption_scope_from_container_headers() -> None:
     with Answering() as server:
         server.reply = HttpResponse(
             200,
@@ -275,8 +274,8 @@ def test_azure() -> None:
     )
 
 
-def test_azure_without_rights() -> None:
-    """A signature for blobs alone may not ask about the container."""
+def test_describe_on_azure_reports_facts_as_not_permitted_after_a_403() -> None:
+    """A SAS token that covers only blobs may not read the container's properties."""
     body = "<Error><Code>AuthorizationPermissionMismatch</Code></Error>"
     with Answering() as server:
         server.reply = HttpResponse(403, body, {"x-ms-error-code": "AuthorizationPermissionMismatch"})
@@ -285,8 +284,8 @@ def test_azure_without_rights() -> None:
 
 
 @pytest.mark.servers
-def test_azurite(azurite: Azurite) -> None:
-    """Azurite accepts the signed request, and reports a missing container."""
+def test_describe_with_a_sas_token_raises_not_found_for_a_missing_azurite_container(azurite: Azurite) -> None:
+    """Getting this error, and not a denial, shows that Azurite accepts the signed request."""
     settings = Target(
         provider=Provider.AZURE,
         bucket="no-such",

@@ -1,4 +1,4 @@
-"""Which keys every store accepts, and which ones none does."""
+"""The object keys that every store accepts, and those that every store refuses."""
 
 from __future__ import annotations
 
@@ -28,8 +28,10 @@ from bao_backup.ports import Store
         ),
     ],
 )
-def test_keys(place: Place, key: str) -> None:
-    """A key is kept unchanged, with any characters, or refused if the store would change it."""
+def test_a_key_with_special_characters_round_trips_or_is_refused_if_it_would_change(
+    place: Place, key: str
+) -> None:
+    """A provider declares which keys its service would alter. Only those keys are refused."""
     store = place.store
     if place.traits.altered_key_pattern and re.search(place.traits.altered_key_pattern, key):
         with pytest.raises(ConfigurationError, match="would alter"):
@@ -47,8 +49,9 @@ def test_keys(place: Place, key: str) -> None:
 
 
 @pytest.mark.parametrize("prefix", ["with space", "ümläut/日本語 🗝", "plus+and&and=", "percent%20"])
-def test_prefixes(place: Place, prefix: str) -> None:
-    """Everything below a folder is listed and swept, whatever characters its name has."""
+def test_a_prefix_with_special_characters_lists_exactly_the_objects_below_it(
+    place: Place, prefix: str
+) -> None:
     store = place.store
     for key in (f"{prefix}/b c", f"{prefix}/a/ä", f"{prefix} more/x", f"{prefix}x"):
         store.create(key, b"x")
@@ -63,8 +66,10 @@ BAD_KEYS = ["", "/a", "a/", "a//b", ".", "..", "../a", "a/../../b", "a/./b", "a\
 
 
 @pytest.mark.parametrize("method", ["put", "create", "get", "head", "delete"])
-def test_bad_keys(place: Place, method: str) -> None:
-    """A key that leaves the folder, or that not every store can hold, is refused."""
+def test_an_empty_traversing_or_malformed_key_is_refused_and_nothing_is_written(
+    place: Place, method: str
+) -> None:
+    """Such a key would escape the folder, or could not be stored by every store."""
     store = place.store
     calls: dict[str, Callable[[str], object]] = {
         "put": lambda key: store.put(key, iter([b"x"])),
@@ -80,8 +85,7 @@ def test_bad_keys(place: Place, method: str) -> None:
     assert list(place.hidden()) == []
 
 
-def test_bad_prefixes(store: Store) -> None:
-    """A prefix that leaves the folder is refused."""
+def test_list_and_sweep_refuse_a_prefix_with_dot_dot_or_an_empty_segment(store: Store) -> None:
     for prefix in ("..", "a/../..", "a//b"):
         with pytest.raises(ConfigurationError):
             list(store.list(prefix))
@@ -89,8 +93,7 @@ def test_bad_prefixes(store: Store) -> None:
             store.sweep(prefix)
 
 
-def test_error(store: Store) -> None:
-    """An error names the operation, its object, and what to do next."""
+def test_the_error_for_a_missing_object_names_the_store_and_key_and_has_a_hint(store: Store) -> None:
     with pytest.raises(BaoBackupError) as raised:
         store.head(KEY)
     assert store.location in raised.value.message

@@ -1,4 +1,4 @@
-"""The suite against a bucket that its user names: it touches nothing else, and leaves nothing."""
+"""Running the storage tests with `--store` must not touch the user's objects, or leave any behind."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from bao_backup.ports import Store
 
 
 def run_suite(minio, bucket, keys, tests, cache):
-    """Some of the tests, as `make test-store` runs them."""
+    """Run the tests that the `-k` expression `tests` selects, in the way that `make test-store` does."""
     url = f"s3://{bucket}/mine?endpoint={minio.url}"
     given = {"AWS_ACCESS_KEY_ID": keys.access_key, "AWS_SECRET_ACCESS_KEY": keys.secret_key}
     given |= {"SSL_CERT_FILE": str(minio.ca_file)} if minio.ca_file else {}
@@ -30,14 +30,14 @@ def run_suite(minio, bucket, keys, tests, cache):
     )
 
 
-def test_the_folder_has_the_whole_port():
-    """A new method of the port must get its keys moved into the folder, too."""
+def test_the_in_folder_wrapper_implements_every_method_of_the_store_port():
+    """A new method of the port must also confine its keys to the test's folder."""
     assert {name for name in vars(Store) if name[0] != "_"} <= {*vars(InFolder), "location", "describe"}
 
 
 @pytest.mark.servers
-def test_the_bucket_is_as_before(minio, bucket, tmp_path):
-    """Even objects and uploads with the names that the tests use stay."""
+def test_running_the_suite_in_a_users_bucket_leaves_its_objects_and_uploads_in_place(minio, bucket, tmp_path):
+    """This holds even for objects and uploads that have the same keys as those of the tests."""
     existing_keys = sorted([KEY, "a/b", f"mine/{KEY}", "mine/a/b"])
     for key in existing_keys:
         minio.root.put(bucket, key, b"the user's")
@@ -53,8 +53,8 @@ def test_the_bucket_is_as_before(minio, bucket, tmp_path):
 
 
 @pytest.mark.servers
-def test_the_machines_authorities_count(minio_tls, tmp_path):
-    """All other tests trust none of them."""
+def test_the_suite_trusts_the_ca_in_ssl_cert_file_for_a_users_tls_store(minio_tls, tmp_path):
+    """Without `--store`, the tests trust none of the machine's certificate authorities."""
     minio_tls.root.make_bucket("named")
     result = run_suite(minio_tls, "named", minio_tls.root.keys, "test_create_twice", tmp_path)
     minio_tls.root.remove_bucket("named")
@@ -62,8 +62,8 @@ def test_the_machines_authorities_count(minio_tls, tmp_path):
 
 
 @pytest.mark.servers
-def test_no_test_runs_without_the_right_to_delete(minio, bucket, tmp_path):
-    """Only the empty probe stays, and the error names it."""
+def test_the_suite_refuses_to_run_in_a_users_bucket_without_delete_permission(minio, bucket, tmp_path):
+    """Only the probe object is left in the bucket, and the error names it."""
     user = minio.add_user("hoarder", "secret-of-hoarder", ["s3:PutObject", "s3:ListBucket"], [bucket])
     result = run_suite(minio, bucket, user.keys, "test_prefix", tmp_path)
     (probe,) = minio.root.keys_in(bucket)

@@ -1,4 +1,4 @@
-"""What stores guarantee to programs: memory that does not grow, and nothing left by a killed one."""
+"""Uploads from a separate process: memory stays bounded, and a killed upload leaves nothing visible."""
 
 from __future__ import annotations
 
@@ -20,20 +20,19 @@ pytestmark = pytest.mark.parametrize("place", OUTSIDE, indirect=True)
 
 @pytest.fixture
 def killed(place: Place) -> Place:
-    """A store into which a program was writing 12 MiB when it was killed."""
+    """Return a store whose writer was killed in the middle of a 12 MiB upload."""
     with start(place, KEY, 12, hold=True) as program:
         assert program.stdout is not None
         assert program.stdout.readline() == b"held\n"
-        # What is on its way then is not yet there.
+        # Parts may still be in flight when the program prints "held".
         wait_until("what it leaves", lambda: len(list(place.hidden())), equals=place.leaves, seconds=20)
         program.kill()
     return place
 
 
 @pytest.mark.thorough
-def test_memory(place: Place) -> None:
-    """An object is written and read without being held in memory."""
-    # fake-gcs-server hashes the whole object again after each part.
+def test_writing_and_reading_a_large_object_grows_memory_by_less_than_80_mib(place: Place) -> None:
+    # The object is smaller on GCS, because fake-gcs-server hashes all of it again after each part.
     mebibytes = 128 if place.settings.provider is Provider.GCS else 256
     with start(place, KEY, mebibytes) as program:
         output, _ = program.communicate(timeout=120 * SLOWER)
@@ -43,16 +42,15 @@ def test_memory(place: Place) -> None:
     assert grown["get"] < 80 * 1024
 
 
-def test_killed(killed: Place) -> None:
-    """Nothing of a killed upload is visible, and its key can be written again."""
+def test_a_killed_upload_is_not_listed_and_its_key_can_be_written_again(killed: Place) -> None:
     assert len(list(killed.hidden())) == killed.leaves
     assert keys(killed.store) == []
     killed.store.put(KEY, blocks(6))
     assert read(killed.store) == b"".join(blocks(6))
 
 
-def test_sweep(killed: Place) -> None:
-    """Abandoned uploads are swept, only below the prefix, and once; or the store itself removes them."""
+def test_sweep_removes_a_killed_upload_once_and_only_below_its_own_prefix(killed: Place) -> None:
+    """A store that removes abandoned uploads by itself sweeps nothing."""
     assert killed.settings is not None
     time.sleep(1.1)
     store = open_store(killed.settings, killed.credentials)
@@ -64,8 +62,7 @@ def test_sweep(killed: Place) -> None:
     assert store.sweep("", 1.0) == 0
 
 
-def test_sweep_beside(place: Place) -> None:
-    """What another program is writing is not swept."""
+def test_sweep_keeps_an_upload_that_another_process_is_still_writing(place: Place) -> None:
     with start(place, KEY, 12, hold=True) as program:
         try:
             assert program.stdout is not None

@@ -1,4 +1,4 @@
-"""The contract of every store: the port `Store`."""
+"""The contract of the `Store` port, tested on every implementation."""
 
 from __future__ import annotations
 
@@ -28,8 +28,7 @@ from bao_backup.ports import Store
     ("count", "size"),
     [(0, 0), (1, 0), (1, 1), (3, 0), (1, 5 * MIB), (13, MIB), (40, 300_001), (1, 12 * MIB)],
 )
-def test_put_and_get(store: Store, count: int, size: int) -> None:
-    """An object is read back byte for byte."""
+def test_an_uploaded_object_is_read_back_byte_for_byte(store: Store, count: int, size: int) -> None:
     body = b"".join(blocks(count, size))
     sent = store.put(KEY, blocks(count, size))
     assert (sent.key, sent.size) == (KEY, len(body))
@@ -37,22 +36,19 @@ def test_put_and_get(store: Store, count: int, size: int) -> None:
     assert read(store) == body
 
 
-def test_empty_chunk(store: Store) -> None:
-    """An empty chunk between others does not end the upload."""
+def test_an_empty_chunk_in_the_middle_does_not_end_the_upload(store: Store) -> None:
     store.put(KEY, iter([b"one", b"", b"two"]))
     assert read(store) == b"onetwo"
 
 
-def test_put_again(store: Store) -> None:
-    """The last put wins."""
+def test_put_on_an_existing_key_overwrites_the_object(store: Store) -> None:
     store.put(KEY, blocks(2, seed=1))
     store.put(KEY, iter([b"short"]))
     assert read(store) == b"short"
     assert keys(store) == [KEY]
 
 
-def test_etag(store: Store) -> None:
-    """`put` returns the same etag as head and list."""
+def test_put_returns_the_same_etag_as_head_and_list(store: Store) -> None:
     sent = store.put(KEY, blocks(6))
     assert sent.etag
     assert [sent.etag] * 2 == [store.head(KEY).etag, next(store.list("")).etag]
@@ -62,7 +58,7 @@ def test_etag(store: Store) -> None:
     ("count", "error"),
     [
         *((count, StopError("here")) for count in (0, 1, 8, 19)),
-        # Before the first part, and behind it.
+        # Before the first part is uploaded, and after it.
         *(
             (count, error)
             for count in (0, 8)
@@ -70,8 +66,10 @@ def test_etag(store: Store) -> None:
         ),
     ],
 )
-def test_source_raises(place: Place, count: int, error: BaseException) -> None:
-    """An exception of the source is raised unchanged; nothing is visible or left over."""
+def test_an_exception_in_the_upload_source_is_raised_and_no_object_is_stored(
+    place: Place, count: int, error: BaseException
+) -> None:
+    """If the store can abort uploads, no hidden parts remain either, at the latest after a sweep."""
 
     def source() -> Iterator[bytes]:
         yield from blocks(count)
@@ -88,13 +86,12 @@ def test_source_raises(place: Place, count: int, error: BaseException) -> None:
 
 
 def is_clean_after_sweep(place: Place) -> bool:
-    """Sweep uploads of any age, and tell whether nothing is left."""
+    """Sweep uploads of any age, and return whether no leftovers remain."""
     place.store.sweep(KEY.rpartition("/")[0], 0)
     return not list(place.hidden())
 
 
-def test_aborted_put_again(store: Store) -> None:
-    """An aborted put leaves the object of before."""
+def test_an_aborted_overwrite_keeps_the_previous_object(store: Store) -> None:
     store.put(KEY, iter([b"before"]))
 
     def source() -> Iterator[bytes]:
@@ -106,8 +103,7 @@ def test_aborted_put_again(store: Store) -> None:
     assert read(store) == b"before"
 
 
-def test_put_under_way(place: Place) -> None:
-    """Nothing is visible before the end of the upload."""
+def test_an_object_is_invisible_to_head_and_list_until_its_upload_completes(place: Place) -> None:
     seen: list[object] = []
 
     def look() -> list[str]:
@@ -125,8 +121,7 @@ def test_put_under_way(place: Place) -> None:
     assert keys(place.store) == [KEY]
 
 
-def test_sweep_meanwhile(place: Place) -> None:
-    """A sweep does not touch a running upload."""
+def test_a_sweep_during_an_upload_removes_nothing_and_the_upload_completes(place: Place) -> None:
     swept: list[int] = []
 
     def source() -> Iterator[bytes]:
@@ -139,9 +134,7 @@ def test_sweep_meanwhile(place: Place) -> None:
     assert len(read(place.store)) == 12 * MIB
 
 
-def test_puts_at_once(store: Store) -> None:
-    """Uploads run in parallel."""
-
+def test_four_concurrent_uploads_to_different_keys_each_store_their_own_data(store: Store) -> None:
     def put(number: int) -> None:
         store.put(f"many/{number}", blocks(7, seed=number))
 
@@ -154,8 +147,7 @@ def test_puts_at_once(store: Store) -> None:
 # --- create ------------------------------------------------------------------------------------
 
 
-def test_create_twice(place: Place) -> None:
-    """`create` writes only if there is no object, and leaves nothing over if refused."""
+def test_create_on_an_existing_key_is_refused_and_keeps_the_first_object(place: Place) -> None:
     place.store.create(KEY, b"first")
     with pytest.raises(ObjectExistsError):
         place.store.create(KEY, b"second")
@@ -164,7 +156,7 @@ def test_create_twice(place: Place) -> None:
 
 
 def winners(attempt: Callable[[bytes], object], refusal: type[StorageError]) -> list[bytes]:
-    """Eight threads write at the same time, each its own body; returns the bodies that were accepted."""
+    """Call `attempt` from eight threads at once, each with its own body. Return the accepted bodies."""
     start = threading.Barrier(8)
 
     def write(number: int) -> bytes | None:
@@ -180,16 +172,15 @@ def winners(attempt: Callable[[bytes], object], refusal: type[StorageError]) -> 
         return [body for body in pool.map(write, range(8)) if body is not None]
 
 
-def test_creates_at_once(place: Place) -> None:
-    """Of simultaneous creates exactly one succeeds."""
+def test_exactly_one_of_several_concurrent_creates_of_a_key_succeeds(place: Place) -> None:
+    """A server that is known to check the condition without a lock may accept more than one."""
     assert place.traits.exclusive_create
     written = winners(lambda body: place.store.create(KEY, body), ObjectExistsError)
     assert read(place.store) in written
     assert len(written) == 1 or place.checks_without_lock
 
 
-def test_create_empty(store: Store) -> None:
-    """An empty object can be created."""
+def test_create_with_an_empty_body_stores_an_empty_object(store: Store) -> None:
     store.create(KEY, b"")
     assert (store.head(KEY).size, read(store)) == (0, b"")
 
@@ -197,8 +188,7 @@ def test_create_empty(store: Store) -> None:
 # --- replace -----------------------------------------------------------------------------------
 
 
-def test_replace(place: Place) -> None:
-    """`replace` writes over the object that was seen, and describes the new one."""
+def test_replace_overwrites_an_unchanged_object_and_returns_the_new_size_and_etag(place: Place) -> None:
     place.store.create(KEY, b"first")
     sent = place.store.replace(place.store.head(KEY), b"second one")
     assert read(place.store) == b"second one"
@@ -206,8 +196,7 @@ def test_replace(place: Place) -> None:
     assert list(place.hidden()) == []
 
 
-def test_replace_what_was_replaced(place: Place) -> None:
-    """An object other than the one that was seen stays unchanged."""
+def test_replace_is_refused_if_the_object_was_overwritten_meanwhile(place: Place) -> None:
     place.store.create(KEY, b"first")
     seen = place.store.head(KEY)
     place.store.put(KEY, iter([b"other"]))
@@ -218,8 +207,7 @@ def test_replace_what_was_replaced(place: Place) -> None:
 
 
 @pytest.mark.parametrize("key", [KEY, "gone/with its folder"])
-def test_replace_what_was_deleted(place: Place, key: str) -> None:
-    """`replace` creates no object where there is none."""
+def test_replace_of_a_deleted_object_is_refused_and_creates_nothing(place: Place, key: str) -> None:
     place.store.create(KEY, b"first")
     seen = place.store.head(KEY)
     place.store.delete(KEY)
@@ -229,8 +217,8 @@ def test_replace_what_was_deleted(place: Place, key: str) -> None:
     assert list(place.hidden()) == []
 
 
-def test_replaces_at_once(place: Place) -> None:
-    """Of simultaneous replacements of one object exactly one succeeds."""
+def test_exactly_one_of_several_concurrent_replacements_of_an_object_succeeds(place: Place) -> None:
+    """A server that is known to check the condition without a lock may accept more than one."""
     place.store.create(KEY, b"first")
     seen = place.store.head(KEY)
     written = winners(lambda body: place.store.replace(seen, body), ObjectChangedError)
@@ -241,8 +229,7 @@ def test_replaces_at_once(place: Place) -> None:
 # --- get and head ------------------------------------------------------------------------------
 
 
-def test_chunks(store: Store) -> None:
-    """`get` yields chunks that are small and do not change later."""
+def test_get_yields_non_empty_immutable_chunks_of_at_most_2_mib(store: Store) -> None:
     store.put(KEY, blocks(20))
     chunks = list(store.get(KEY))
     assert max(map(len, chunks)) <= 2 * MIB
@@ -250,17 +237,15 @@ def test_chunks(store: Store) -> None:
     assert b"".join(chunks) == b"".join(blocks(20))
 
 
-def test_get_given_up(store: Store) -> None:
-    """A get that is given up does no harm."""
+def test_an_object_can_be_read_in_full_after_an_abandoned_download(store: Store) -> None:
     store.put(KEY, blocks(20))
     chunks = store.get(KEY)
     next(chunks)
-    chunks.close()  # type: ignore[attr-defined]  # all of them are generators
+    chunks.close()  # type: ignore[attr-defined]  # every store returns a generator
     assert len(read(store)) == 20 * MIB
 
 
-def test_get_by_etag(store: Store) -> None:
-    """`get` with an etag returns that object, or reports that it is another one."""
+def test_get_with_an_etag_returns_the_object_until_it_is_overwritten_and_then_fails(store: Store) -> None:
     etag = store.put(KEY, iter([b"first"])).etag
     assert b"".join(store.get(KEY, etag=etag)) == b"first"
     store.put(KEY, iter([b"other"]))
@@ -269,8 +254,9 @@ def test_get_by_etag(store: Store) -> None:
 
 
 @pytest.mark.parametrize("key", [KEY, "backups", "backups/production/bao", f"{KEY}/below"])
-def test_missing(store: Store, key: str) -> None:
-    """Deleted objects, folders, and keys below a file are not found."""
+def test_head_and_get_raise_not_found_for_a_deleted_key_its_folders_or_a_key_below(
+    store: Store, key: str
+) -> None:
     store.put(KEY, iter([b"x"]))
     store.delete(KEY)
     with pytest.raises(ObjectNotFoundError):
@@ -279,8 +265,7 @@ def test_missing(store: Store, key: str) -> None:
         next(store.get(key))
 
 
-def test_head(store: Store) -> None:
-    """`head` describes the object, its time in UTC."""
+def test_head_returns_the_key_size_and_modification_time_in_utc(store: Store) -> None:
     store.put(KEY, iter([b"x" * 1000]))
     stored = store.head(KEY)
     assert (stored.key, stored.size) == (KEY, 1000)
@@ -291,8 +276,7 @@ def test_head(store: Store) -> None:
 # --- list, delete, sweep -----------------------------------------------------------------------
 
 
-def test_prefix(store: Store) -> None:
-    """`list` treats a prefix as a folder, and returns keys in order."""
+def test_list_treats_a_prefix_as_a_folder_and_returns_keys_in_order(store: Store) -> None:
     for key in ("a/b/1", "a/b/2/3", "a/bc/1", "a/b-1", "a/b.snap", "ab"):
         store.create(key, b"x")
     assert keys(store, "a/b") == keys(store, "a/b/") == ["a/b/1", "a/b/2/3"]
@@ -301,15 +285,15 @@ def test_prefix(store: Store) -> None:
 
 
 @pytest.mark.parametrize("prefix", ["missing", "missing/deeper", "a/b/1", "a/b/1/x"])
-def test_list_nothing(store: Store, prefix: str) -> None:
-    """Listing and sweeping an empty store returns nothing."""
+def test_list_and_sweep_find_nothing_below_a_missing_folder_or_an_objects_key(
+    store: Store, prefix: str
+) -> None:
     store.create("a/b/1", b"x")
     assert keys(store, prefix) == []
     assert store.sweep(prefix) == 0
 
 
-def test_list_pages(place: Place) -> None:
-    """More objects than fit on one page are listed, each once and in order."""
+def test_a_listing_of_several_pages_returns_each_key_once_and_in_order(place: Place) -> None:
     names = [f"many/{number % 3}/{number:05}" for number in range(place.many)]
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(place.make or (lambda name: place.store.create(name, b"")), names))
@@ -317,16 +301,14 @@ def test_list_pages(place: Place) -> None:
 
 
 @pytest.mark.parametrize("after", ["a/b", "a/b/1", "a/b/2", "a/b/9", "b"])
-def test_list_after(store: Store, after: str) -> None:
-    """Only the objects with greater keys, wherever the given one is."""
+def test_list_with_after_returns_only_the_keys_that_sort_after_it(store: Store, after: str) -> None:
     names = ["a/b/1", "a/b/2/3", "a/b/4", "a/b/4.json"]
     for key in names:
         store.create(key, b"x")
     assert [stored.key for stored in store.list("a/b", after=after)] == [key for key in names if key > after]
 
 
-def test_list_tiers(store):
-    """The objects of `list`, whatever their names. No new one is archived."""
+def test_list_tiers_returns_the_same_objects_as_list_with_new_ones_not_archived(store):
     for key in ("a/b/1 ü+%41.snap", "a/b/2/3", "a/bc/4"):
         store.create(key, b"x")
     for prefix in ("", "a/b", "none"):
@@ -336,8 +318,7 @@ def test_list_tiers(store):
         ] == listed
 
 
-def test_delete(store: Store) -> None:
-    """`delete` removes one object; a missing object is not an error."""
+def test_delete_removes_only_its_object_and_ignores_a_missing_key(store: Store) -> None:
     store.create("a/b", b"x")
     store.create("a/c", b"x")
     store.delete("a/b")
@@ -346,8 +327,7 @@ def test_delete(store: Store) -> None:
     assert keys(store) == ["a/c"]
 
 
-def test_delete_if_unchanged(store: Store) -> None:
-    """The object that was seen is deleted; if it is already gone, that is not an error."""
+def test_delete_if_unchanged_deletes_a_matching_object_and_ignores_a_missing_one(store: Store) -> None:
     sent = store.put(KEY, iter([b"first"]))
     store.delete_if_unchanged(store.head(KEY))
     assert keys(store) == []
@@ -355,8 +335,7 @@ def test_delete_if_unchanged(store: Store) -> None:
     store.delete_if_unchanged(replace(sent, key="never/was/there"))
 
 
-def test_delete_what_was_replaced(store: Store) -> None:
-    """An object other than the one that was seen stays."""
+def test_delete_if_unchanged_refuses_an_object_that_was_overwritten_meanwhile(store: Store) -> None:
     seen = store.put(KEY, iter([b"first"]))
     store.put(KEY, iter([b"other"]))
     with pytest.raises(ObjectChangedError):
@@ -365,8 +344,8 @@ def test_delete_what_was_replaced(store: Store) -> None:
 
 
 @pytest.mark.parametrize("count", [0, 1, 2, 1_003])
-def test_delete_many(place: Place, count: int) -> None:
-    """Many objects are removed at once, whatever their names; missing ones are not an error."""
+def test_delete_many_removes_only_the_given_keys_and_ignores_missing_ones(place: Place, count: int) -> None:
+    """The keys contain spaces, non-ASCII letters, and characters that need escaping in URLs and XML."""
     names = [f"a b/{number % 2}/{number:04} ü&<+%.snap" for number in range(count)]
     make = place.make or (lambda name: place.store.create(name, b"x"))
     with ThreadPoolExecutor(8) as pool:

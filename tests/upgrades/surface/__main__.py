@@ -1,7 +1,7 @@
-"""Adds what is new to the list of the public surface in tests/data/surface. It never removes a promise.
+"""Records additions to the public surface in tests/data/surface. It refuses to record a breaking change.
 
-python -m tests.upgrades.surface           add
-python -m tests.upgrades.surface --print   only print today's surface, as JSON
+python -m tests.upgrades.surface           record the additions
+python -m tests.upgrades.surface --print   only print the current surface, as JSON
 """
 
 import json
@@ -22,7 +22,7 @@ PARTS = {
 
 
 def main():
-    """Returns the breaks as text, or None."""
+    """Record or print the surface. Return an error message if there are breaking changes, or else None."""
     surface = {part: sorted(set(facts())) for part, facts in PARTS.items()}
     if sys.argv[1:] == ["--print"]:
         print(json.dumps(surface))

@@ -1,4 +1,4 @@
-"""The surface in JSON: the fields that commands print, for recorded backups and a development server."""
+"""The JSON surface: the fields that commands print, for recorded backups and for a development server."""
 
 import io
 import json
@@ -15,9 +15,9 @@ from tests.upgrades.releases import RELEASES, SECRET, listed, unpack
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 from bao_backup.cli.main import main
 
-#: The recording with every kind of attestation.
+#: The recording that has every kind of attestation.
 RELEASE = "071aebba"
-#: Words in capitals are filled in. Commands that change the target come last.
+#: Words in capitals are placeholders. Commands that change the target come last.
 OF_BACKUPS = (
     "status --events 5",
     "list CONFIG",
@@ -58,7 +58,7 @@ OF_SERVERS = (
 
 
 def json_fields():
-    """The path and the type of each field in each command's answer."""
+    """Yield the path and the type of each field in each command's JSON output."""
     with tempfile.TemporaryDirectory() as folder:
         kept = plain_environment(STATE_DIRECTORY=f"{folder}/stored/state")
         os.environ.clear()

@@ -1,4 +1,4 @@
-"""The surface in YAML: the fields of the CRDs, and the values of the chart."""
+"""The YAML surface: the fields of the CRDs, and the values of the chart."""
 
 import json
 from pathlib import Path
@@ -7,17 +7,17 @@ import yaml
 
 import bao_backup
 
-#: The tree of the program that is imported, which may be an exported commit.
+#: The source tree of the imported program, which may be an exported commit.
 TREE = Path(bao_backup.__file__).parents[2]
 
 
 def load(path):
-    """A YAML or JSON file of the tree."""
+    """Load a YAML or JSON file from the source tree."""
     return yaml.load((TREE / path).read_text(encoding="utf-8"), Loader=yaml.CSafeLoader)
 
 
 def crds():
-    """Names and fields of each kind."""
+    """Yield the names and fields of each CRD."""
     for file in sorted((TREE / "deploy/crds").glob("*.yaml")):
         spec = load(file)["spec"]
         kind = spec["names"]["kind"]
@@ -28,7 +28,7 @@ def crds():
 
 
 def chart():
-    """Types and defaults of the values."""
+    """Yield the types and defaults of the chart's values."""
     yield from schema_facts("values", json.loads((TREE / "deploy/chart/values.schema.json").read_text()))
     yield from _defaults("values", load("deploy/chart/values.yaml"))
 
@@ -45,7 +45,7 @@ def _defaults(path, value):
 
 
 def schema_facts(path, schema):
-    """Types, choices, defaults and required fields of a JSON Schema."""
+    """Yield the types, choices, defaults and required fields of a JSON Schema."""
     either = [each["type"] for each in schema.get("anyOf", ()) if "type" in each]
     types = schema.get("type", either or "any")
     yield from (f"{path}: {each}" for each in ([types] if isinstance(types, str) else types))

@@ -1,7 +1,7 @@
-"""The public surface as lines of "OWNER: FACT", and what counts as a break.
+"""The public surface as lines of "OWNER: FACT", and the definition of a breaking change.
 
-A recorded fact must stay. A fact that begins with "needs" is a demand on users, so the reverse holds: it may
-go, and an owner that is recorded gets no new one.
+A recorded fact must not disappear. A fact that begins with "needs" is a requirement on users, so the reverse
+applies: it may be dropped, but an owner that is already recorded must not gain a new one.
 """
 
 from tests.project.tree import ROOT
@@ -11,13 +11,13 @@ ADD = "python -m tests.upgrades.surface"
 
 
 def recorded(part):
-    """The committed lines of one part."""
+    """Return the committed lines of one part of the surface."""
     file = FOLDER / f"{part}.txt"
     return set(file.read_text(encoding="utf-8").splitlines()) if file.exists() else set()
 
 
 def breaks(before, now):
-    """What would break a program that was written against `before`."""
+    """Return the changes in `now` that would break a program written against `before`."""
     owners = {line.partition(": ")[0] for line in before}
     gone = [f"gone or changed: {line}" for line in before - now if not _is_demand(line)]
     new = [

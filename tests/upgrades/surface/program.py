@@ -1,4 +1,4 @@
-"""The surface in code: commands, the Python API, reasons with their exit codes, metrics and routes."""
+"""The code's surface: commands, the Python API, reasons with their exit codes, metrics and routes."""
 
 import ast
 import enum
@@ -34,7 +34,7 @@ NAME = re.compile(r"`((?:[A-Z][a-z0-9]+)+)`")
 
 
 def commands(command=program, path="bao-backup"):
-    """Each command with its arguments, options, choices, defaults and variables."""
+    """Yield each command with its arguments, options, choices, defaults and environment variables."""
     context = click.Context(command)
     yield f"{path}: command"
     arguments = [each for each in command.params if isinstance(each, click.Argument)]
@@ -69,7 +69,7 @@ def _option(path, option):
 
 
 def api():
-    """The public names, and the attributes of every type that they lead to."""
+    """Yield the API's public names, and the attributes of every type that is reachable from them."""
     seen = set()
     for name in public.__all__:
         yield f"api: exports {name}"
@@ -99,7 +99,7 @@ def _class(kind, seen):
     if issubclass(kind, enum.Enum):
         yield from (f"{path}: {each.name} = {each.value}" for each in kind)
         return
-    # Users make only these; they get all others from the API.
+    # Users construct a `Server` themselves, so its constructor is part of the surface.
     if kind is public.Server:
         yield from _function(path, kind, seen)
     if issubclass(kind, msgspec.Struct):
@@ -119,7 +119,7 @@ def _class(kind, seen):
 
 
 def _typed(path, verb, hint, seen):
-    """The type without its modules, which are private."""
+    """Yield the type without its module names, which are private, and the facts of the classes in it."""
     text = hint.__name__ if inspect.isclass(hint) else str(hint)
     yield f"{path}: {verb} " + re.sub(r"(?:\w+\.)+(?=\w)", "", text)
     pending = [hint]
@@ -131,7 +131,7 @@ def _typed(path, verb, hint, seen):
 
 
 def reasons():
-    """Errors with their exit codes, and the other reasons, events and conditions of the errors' page."""
+    """Yield each error's exit code, and the other reasons, events and conditions in errors.md."""
     for module in pkgutil.iter_modules(errors.__path__):
         importlib.import_module(f"{errors.__name__}.{module.name}")
     pending = public.BaoBackupError.__subclasses__()
@@ -146,14 +146,14 @@ def reasons():
         if isinstance(node, ast.Constant)
     }
     rows = re.findall(r"^\|.*", (TREE / "docs/reference/errors.md").read_text(encoding="utf-8"), re.MULTILINE)
-    # A name stays promised if the page loses it.
+    # A recorded name stays part of the surface even if errors.md drops it.
     promised = (line.partition(":")[0] for line in recorded("reasons") if line.endswith("in the source"))
     names = {*NAME.findall("".join(rows)), *promised}
     yield from (f"{name}: in the source" for name in names & texts)
 
 
 def monitoring():
-    """Metrics with their labels, alerts, and the routes of a manager."""
+    """Yield the metrics with their labels, the alerts, and a manager's HTTP routes."""
     for kind, names in (("gauge", GAUGES | HEALTH_GAUGES), ("counter", COUNTERS)):
         yield from (f"{name}: {kind} by {', '.join(LABELS)}" for name in names)
     yield from (f"{name}: gauge by {', '.join(LABELS + TARGET_LABELS)}" for name in TARGET_GAUGES)
