@@ -18,11 +18,11 @@ MODULES = source_files("core")
 #: What the core may load beside the standard library; msgspec itself loads typing_extensions.
 ALLOWED = {"bao_backup", "cronsim", "isal", "msgspec", "typing_extensions"}
 #: Modules of the standard library that reach the world, and functions that ask it.
-WORLD = {
+IMPURE_MODULES = {
     "asyncio", "http", "io", "logging", "multiprocessing", "os", "pathlib", "random", "secrets", "shutil",
     "signal", "socket", "sqlite3", "ssl", "subprocess", "tempfile", "threading", "time", "uuid",
 }  # fmt: skip
-ASKING = {"open", "print", "input", "now", "utcnow", "today", "uuid4"}
+IMPURE_FUNCTIONS = {"open", "print", "input", "now", "utcnow", "today", "uuid4"}
 
 LOAD = """
 import importlib, json, sys
@@ -46,11 +46,15 @@ def impurities(source: str) -> list[str]:
         match node:
             case ast.Await() | ast.AsyncFunctionDef() | ast.AsyncFor() | ast.AsyncWith():
                 found.append(f"{node.lineno}: {type(node).__name__}")
-            case ast.Call(func=ast.Name(id=name) | ast.Attribute(attr=name)) if name in ASKING:
+            case ast.Call(func=ast.Name(id=name) | ast.Attribute(attr=name)) if name in IMPURE_FUNCTIONS:
                 found.append(f"{node.lineno}: {name}()")
             case ast.Import(names=names):
-                found += [f"{node.lineno}: {each.name}" for each in names if each.name.split(".")[0] in WORLD]
-            case ast.ImportFrom(module=str(module)) if module.split(".")[0] in WORLD:
+                found += [
+                    f"{node.lineno}: {each.name}"
+                    for each in names
+                    if each.name.split(".")[0] in IMPURE_MODULES
+                ]
+            case ast.ImportFrom(module=str(module)) if module.split(".")[0] in IMPURE_MODULES:
                 found.append(f"{node.lineno}: {module}")
     return found
 

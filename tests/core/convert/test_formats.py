@@ -216,11 +216,11 @@ def test_several_storages_of_the_agent() -> None:
     assert all(each["fallback"] for each in found.values())
     assert backup["target"]["endpoint"] == "https://e.blob.core.chinacloudapi.cn"
     assert found["s3"]["target"]["insecureSkipVerify"] is True
-    told = "\n".join(conversion.notes)
-    assert "storages.aws.region" in told
-    assert "storages.aws.keyPrefix" in told
+    notes = "\n".join(conversion.notes)
+    assert "storages.aws.region" in notes
+    assert "storages.aws.keyPrefix" in notes
     for setting in ("storages.swift", "nameSuffix", "vault.insecure", "skipSSLVerify"):
-        assert setting in told
+        assert setting in notes
 
 
 @pytest.mark.parametrize(
@@ -253,9 +253,9 @@ def test_the_older_agent(login: dict[str, str], auth: dict[str, Any]) -> None:
     assert backup["schedule"] == "@every 1h"
     assert backup["retention"] == {"maxCount": 72}
     assert backup["target"]["credentialsSecretRef"] == {"name": "vault-store"}
-    told = "\n".join(conversion.notes)
-    assert "did not verify" in told
-    assert "s3_static_snapshot_name: not carried over" in told
+    notes = "\n".join(conversion.notes)
+    assert "did not verify" in notes
+    assert "s3_static_snapshot_name: not carried over" in notes
 
 
 @pytest.mark.parametrize(
@@ -323,9 +323,9 @@ def test_wrong_values_are_named_and_delete_nothing() -> None:
 
 def test_what_the_agent_read_from_its_environment_is_named() -> None:
     """Without these settings, its variables said where the backups went."""
-    told = "\n".join(converted(agent_with(aws={"bucket": "b"})).notes)
+    notes = "\n".join(converted(agent_with(aws={"bucket": "b"})).notes)
     for variable in ("AWS_ENDPOINT_URL", "AWS_DEFAULT_REGION", "AWS_ACCESS_KEY_ID"):
-        assert variable in told
+        assert variable in notes
 
 
 SHELL, GIVEN = "https://shell.example:8200", "https://given.example:8200"

@@ -19,7 +19,7 @@ def run_of(command, **seen):
 
 
 @pytest.mark.parametrize(
-    ("code", "recorded", "seen", "ends"),
+    ("code", "recorded", "seen", "resolves"),
     [
         ("DrillFailed", None, {"last_drilled": BY_HAND}, True),
         ("DrillFailed", None, {"last_drilled": BEFORE}, False),
@@ -35,14 +35,14 @@ def run_of(command, **seen):
         ("PruneFailed", None, {}, False),
     ],
 )
-def test_in_the_target_that_took_the_backup(code, recorded, seen, ends):
+def test_in_the_target_that_took_the_backup(code, recorded, seen, resolves):
     """`recorded` is None for a failure that was no damage."""
     notes = JobNotes(damage={} if recorded is None else {"": recorded})
-    assert backup_resolves_failure(run_of("backup", **seen), code, "", FAILED, notes) == ends
+    assert backup_resolves_failure(run_of("backup", **seen), code, "", FAILED, notes) == resolves
 
 
 @pytest.mark.parametrize(
-    ("reason", "level", "ends"),
+    ("reason", "level", "resolves"),
     [
         ("DrillServerMissing", "Loaded", True),
         ("KeysRefused", "Loaded", False),
@@ -52,10 +52,10 @@ def test_in_the_target_that_took_the_backup(code, recorded, seen, ends):
         ("CanaryDiffers", "Answered", True),
     ],
 )
-def test_a_drill_by_hand_must_come_as_far_as_the_failure(reason, level, ends):
+def test_a_drill_by_hand_must_come_as_far_as_the_failure(reason, level, resolves):
     """Without keys it says nothing of the keys, and without canaries nothing of a canary."""
     notes = update_job_notes(
         JobNotes(), run_of("drill", outcome=Outcome.FAILED, reason=reason, exit_code=1), ()
     )
     backup = run_of("backup", last_drilled=BY_HAND, last_drill_level=level)
-    assert backup_resolves_failure(backup, "DrillFailed", "", FAILED, notes) == ends
+    assert backup_resolves_failure(backup, "DrillFailed", "", FAILED, notes) == resolves

@@ -508,7 +508,7 @@ def test_who_reads_needs_nothing_of_the_server() -> None:
 
 
 @pytest.mark.parametrize(
-    ("retention", "rules", "unsaid"),
+    ("retention", "rules", "expected_notes"),
     [
         (None, {}, ["no retention"]),
         ({}, {}, []),
@@ -526,14 +526,14 @@ def test_who_reads_needs_nothing_of_the_server() -> None:
     ],
 )
 def test_what_a_rule_can_say_of_the_retention(
-    retention: dict[str, Any] | None, rules: dict[str, int], unsaid: list[str]
+    retention: dict[str, Any] | None, rules: dict[str, int], expected_notes: list[str]
 ) -> None:
     """Age, never below the retention, and only for its own class; the rest is explained."""
     backup = {} if retention is None else {"retention": retention}
     expiries, words = lifecycle.plan_expiries(policy_request(cluster({"bucket": "b"}, **backup)))
     assert {each.prefix.removeprefix("openbao/prod/"): each.days for each in expiries} == rules
-    assert len(words) == len(unsaid)
-    assert all(part in whole for part, whole in zip(unsaid, words, strict=True))
+    assert len(words) == len(expected_notes)
+    assert all(part in whole for part, whole in zip(expected_notes, words, strict=True))
 
 
 @pytest.mark.parametrize("name", CASES)

@@ -279,5 +279,5 @@ def test_no_secret_is_in_settings_or_in_their_errors() -> None:
     }
     settings = from_environment({**OPERATORS, **secrets})
     error = refusal({**OPERATORS, **secrets, "BACKUP_BUCKET": "", "BACKUP_CONCURRENCY": "x"})
-    said = msgspec.json.encode(settings).decode() + repr(to_environment(settings)) + error.message
-    assert not [value for value in secrets.values() if value in said]
+    output = msgspec.json.encode(settings).decode() + repr(to_environment(settings)) + error.message
+    assert not [value for value in secrets.values() if value in output]

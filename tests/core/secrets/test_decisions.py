@@ -96,7 +96,7 @@ def test_a_plan_is_certain_of_a_lost_version_only_if_all_servers_agree(own, engi
 
 
 @pytest.mark.parametrize(
-    ("own", "engine", "ends", "said"),
+    ("own", "engine", "ends", "expected_text"),
     [
         (0, "0s", "", ""),
         (0, "1h0m0s", "", "is deleted 3600 s after the write; deletion time in the backup: none"),
@@ -104,11 +104,11 @@ def test_a_plan_is_certain_of_a_lost_version_only_if_all_servers_agree(own, engi
         (60, "-1s", LAST, "has no deletion time"),
     ],
 )
-def test_another_lifetime_is_named(own: int, engine: str, ends: str, said: str) -> None:
+def test_another_lifetime_is_named(own: int, engine: str, ends: str, expected_text: str) -> None:
     """A new version's lifetime begins with the write."""
     item = Item("db", {}, {"delete_version_after": own} if own else {}, deletion_time=ends)
     found = compare_secret(item, None, ValueMatch.ABSENT, EngineConfig(0, engine), overwrite=False)
-    assert (said in found.warning, bool(found.warning)) == (True, bool(said))
+    assert (expected_text in found.warning, bool(found.warning)) == (True, bool(expected_text))
 
 
 @pytest.mark.parametrize(

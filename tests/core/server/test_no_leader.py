@@ -19,7 +19,7 @@ DEAD = "https://a:8200"
 
 
 @pytest.mark.parametrize(
-    ("named", "asked", "hint"),
+    ("named", "queried", "hint"),
     [
         ([], 3, None),
         ([""], 2, LOST_QUORUM_HINT),
@@ -29,15 +29,15 @@ DEAD = "https://a:8200"
         ([DEAD] * 3, 3, UNKNOWN_CAUSE_HINT),
     ],
 )
-def test_one_round_of_answers(named, asked, hint):
+def test_one_round_of_answers(named, queried, hint):
     """Without a leader to name, only the count shows a lost quorum."""
-    assert no_leader_hint(named, asked) == hint
+    assert no_leader_hint(named, queried) == hint
 
 
-@pytest.mark.parametrize(("named", "asked"), [([DEAD], 3), (["", DEAD], 5)])
-def test_a_minoritys_leader_comes_before_the_lost_quorum(named, asked):
+@pytest.mark.parametrize(("named", "queried"), [([DEAD], 3), (["", DEAD], 5)])
+def test_a_minoritys_leader_comes_before_the_lost_quorum(named, queried):
     """A survivor still names its dead leader, but the silent nodes may also have been replaced."""
-    hint = no_leader_hint(named, asked)
+    hint = no_leader_hint(named, queried)
     assert DEAD in hint.removesuffix(LOST_QUORUM_HINT)
     assert hint.endswith(LOST_QUORUM_HINT)
 
