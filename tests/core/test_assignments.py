@@ -1,4 +1,4 @@
-"""Lines of variables: as sh reads them, as other shells and tools write them, or refused."""
+"""Parsing of variable assignments in the syntax of sh and of other shells and tools."""
 
 import random
 import shlex
@@ -13,12 +13,12 @@ CONNECTION = "DefaultEndpointsProtocol=https;AccountName=a;AccountKey=b==;Endpoi
 
 
 def values(line, **options):
-    """Name -> value."""
+    """Parse the line, and return a mapping of variable names to values."""
     return {each.name: each.value for each in parse_assignments(line, **options)}
 
 
 def a_line(rng):
-    """Two variables, as somebody may write them for sh."""
+    """Return a random sh line that assigns A and B, with varied quoting, separators and comments."""
 
     def word():
         text = "".join(rng.choices("ab1/+=#;&'\" \\", k=rng.randint(1, 6))) + "z"
@@ -31,8 +31,7 @@ def a_line(rng):
     return f"{rng.choice(['', 'export '])}A={word()}{between}B={word()}{end}"
 
 
-def test_as_sh_reads_them():
-    """The real sh is the judge."""
+def test_random_assignment_lines_parse_to_the_same_values_as_in_real_sh():
     rng = random.Random(1)
     lines = [a_line(rng) for _ in range(500)]
     script = "".join(f'{line}\nprintf "%s\\n" "$A" "$B"\n' for line in lines)
@@ -73,23 +72,21 @@ def test_as_sh_reads_them():
         ("$env:B='c'; $env:A='it''s'", "it's"),
     ],
 )
-def test_other_forms(line, expected):
-    """Docker, systemd, dotenv, cmd and PowerShell."""
+def test_docker_systemd_dotenv_cmd_and_powershell_lines_yield_the_literal_value(line, expected):
     assert values(line)["A"] == expected
     assert not any(each.has_substitution for each in parse_assignments(line))
 
 
 @pytest.mark.parametrize("line", ["a = b;", "a=b ; of prod", "a = b # c", 'a = "b" ; c'])
-def test_a_profile(line):
-    """INI files have comments of their own."""
+def test_ini_comments_and_semicolons_are_stripped_from_a_value_in_a_profile(line):
     assert values(line, in_profile=True) == {"a": "b"}
 
 
 @pytest.mark.parametrize(
     "line", ["A=$B", 'A="x${B}"', "A=$(pass show b)", "A=`b`", "set A=%B%", '$env:A="$b"', "A=x''$(b)"]
 )
-def test_nothing_is_expanded(line):
-    """The caller refuses these."""
+def test_a_variable_or_command_substitution_in_a_value_is_flagged(line):
+    """The parser does not expand substitutions. The flag lets the caller refuse them."""
     assert parse_assignments(line)[0].has_substitution
 
 
@@ -108,7 +105,7 @@ def test_nothing_is_expanded(line):
         "$env:A='b' + 'c'",
     ],
 )
-def test_what_is_unclear_is_refused(line):
-    """A guess would send a wrong key."""
+def test_an_ambiguous_assignment_line_raises_unclear_line_error(line):
+    """Guessing the value could send a wrong key to the store."""
     with pytest.raises(UnclearLineError):
         parse_assignments(line)

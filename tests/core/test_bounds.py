@@ -1,4 +1,4 @@
-"""Numbers and times from outside are within safe limits, or are refused."""
+"""Untrusted numbers and times are refused if they are outside safe limits."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ KEY = "n/c/2026-11-22T02-00-00Z-00000001.snap"
 
 
 def receipt_with(**changed: object) -> bytes:
-    """A valid receipt, but for these fields."""
+    """Return an encoded valid receipt in which these fields are replaced."""
     checked = Verification(level=VerifyLevel.FULL, time=datetime(2026, 11, 22, tzinfo=UTC))
     receipt = adopted_receipt(
         KEY, prove(GENUINE.read_bytes()), ClusterIdentity(namespace="n", name="c"), checked, "test"
@@ -40,23 +40,23 @@ def receipt_with(**changed: object) -> bytes:
 @pytest.mark.parametrize(
     "changed", [{"size": HUGE}, {"started": LATE}, {"members": {"a": "0001-01-01T00:00:00Z"}}]
 )
-def test_a_receipt_with_a_number_or_a_time_out_of_range_is_none(changed: dict[str, object]) -> None:
-    """Its size would be shown, and its age computed."""
+def test_a_receipt_with_an_out_of_range_number_or_time_is_rejected(changed: dict[str, object]) -> None:
+    """Displaying such a size, or computing such an age, could overflow."""
     assert decode_receipt(receipt_with(), KEY).size == len(GENUINE.read_bytes())
     with pytest.raises(VerificationError, match="not a receipt: a number or a time is out of range"):
         decode_receipt(receipt_with(**changed), KEY)
 
 
-def test_a_lock_until_the_year_9999_is_none() -> None:
-    """The same in the part of a receipt that is read by itself."""
+def test_a_receipts_lock_expiry_in_the_year_9999_is_ignored() -> None:
+    """The lock expiry is parsed separately from the rest of the receipt, so it needs its own check."""
     assert parse_lock_expiry(receipt_with(lockedUntil="2027-01-01T00:00:00Z")) == datetime(
         2027, 1, 1, tzinfo=UTC
     )
     assert parse_lock_expiry(receipt_with(lockedUntil=LATE)) is None
 
 
-def test_a_result_out_of_range_is_no_result() -> None:
-    """A pod's termination message reaches the manager, so it is not trusted."""
+def test_a_run_result_with_an_out_of_range_size_or_time_decodes_to_none() -> None:
+    """The manager reads the result from a pod's termination message, which is untrusted."""
     given = {
         "outcome": "Succeeded",
         "reason": "BackupSucceeded",
@@ -70,8 +70,8 @@ def test_a_result_out_of_range_is_no_result() -> None:
     assert decode_result(msgspec.json.encode(given | {"finished": LATE})) is None
 
 
-def test_a_result_that_plays_with_the_terminal() -> None:
-    """Terminals show its texts, so escape sequences and direction marks are removed."""
+def test_control_characters_are_removed_from_the_texts_of_a_decoded_result() -> None:
+    """The texts are shown in terminals, where escape sequences and direction marks could mislead."""
     evil = "\x1b[2J\u202eall is well\n"
     retention = {"kept": 1, "dropped": [evil]}
     given = {
@@ -90,8 +90,11 @@ def test_a_result_that_plays_with_the_terminal() -> None:
     assert "\\" not in repr(result), "something in it has to be escaped"
 
 
-def test_a_status_out_of_range_is_ignored_field_by_field() -> None:
-    """Other programs write it too. A lock with an impossible time is still a lock."""
+def test_an_out_of_range_time_does_not_discard_a_restore_status_or_a_lock() -> None:
+    """Other programs write the status too.
+
+    The remaining fields of the status are kept, and the lock counts as held by an unknown holder.
+    """
     status = parse_restore_status({"phase": "Running", "startTime": LATE, "message": "as it was"})
     assert (status.phase, status.message) == (RestorePhase.RUNNING, "as it was")
     lock = parse_operation_lock({"operation": "Upgrade", "holder": "somebody", "acquiredAt": LATE})
@@ -99,14 +102,14 @@ def test_a_status_out_of_range_is_ignored_field_by_field() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "-1", "9" * 19, "9" * 5000, "1.5"])
-def test_a_size_in_a_listing_is_a_number_of_63_bits(text: str) -> None:
-    """Also one that Python itself would refuse, or take long for."""
+def test_a_size_that_is_not_an_unsigned_63_bit_integer_is_rejected(text: str) -> None:
+    """One case has so many digits that Python would refuse it, or be slow to convert it."""
     assert parse_bounded_size("9223372036854775807") == 2**63 - 1
     with pytest.raises(ValueError, match=r".+"):
         parse_bounded_size(text)
 
 
-def test_a_time_in_a_listing_is_of_today() -> None:
+def test_bounded_time_converts_to_utc_and_rejects_the_year_9999() -> None:
     """A time in the year 9999 overflows when it is converted to UTC."""
     moment = datetime.fromisoformat("2026-11-22T03:00:00+01:00")
     assert bounded_time(moment) == datetime(2026, 11, 22, 2, tzinfo=UTC)
@@ -114,8 +117,7 @@ def test_a_time_in_a_listing_is_of_today() -> None:
         bounded_time(datetime.fromisoformat(LATE))
 
 
-def test_nested_values_are_bounded() -> None:
-    """In lists and maps as well."""
+def test_decode_json_rejects_a_huge_number_nested_in_lists_and_maps() -> None:
     assert decode_json(b'{"a":[1,{"b":2}]}', dict[str, object]) == {"a": [1, {"b": 2}]}
     with pytest.raises(msgspec.ValidationError):
         decode_json(b'{"a":[1,{"b":%d}]}' % HUGE, dict[str, object])

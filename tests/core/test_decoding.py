@@ -1,4 +1,4 @@
-"""Text as editors, shells and terminals save it."""
+"""Decoding of text files as editors, shells and terminals save them."""
 
 import subprocess
 
@@ -15,27 +15,24 @@ TEXT = "first: Zürich\n\nthird: 🔑\n"
 @pytest.mark.parametrize("mark", ["", "\ufeff"])
 @pytest.mark.parametrize("encoding", ["UTF-8", "UTF-16LE", "UTF-16BE"])
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r\r\n", "\r"])
-def test_encodings_and_line_ends(mark, encoding, end):
-    """What iconv writes."""
+def test_utf8_and_utf16_with_or_without_bom_and_any_line_ending_decode_alike(mark, encoding, end):
     given = (mark + TEXT.replace("\n", end)).encode()
     raw = subprocess.check_output(["iconv", "-f", "UTF-8", "-t", encoding], input=given)
     assert decode_text(raw) == TEXT
 
 
 @pytest.mark.system
-def test_a_recorded_terminal(tmp_path):
-    """Colours, the window's title, and the lines of script itself."""
+def test_a_terminal_recording_decodes_to_its_plain_text(tmp_path):
+    """Colours, the window title and the header and footer that `script` adds are removed."""
     command = r"printf '\033]0;title\007\033[1;32mfirst\033(B\033[m\nsecond\n'"
     subprocess.check_output(["script", "-qec", command, tmp_path / "saved"], stdin=subprocess.DEVNULL)
     assert decode_text((tmp_path / "saved").read_bytes()).split() == ["first", "second"]
 
 
-def test_joined_files():
-    """Each has its mark."""
+def test_the_byte_order_mark_of_each_concatenated_file_is_removed():
     assert decode_text(TEXT.encode("utf-8-sig") * 2) == TEXT * 2
 
 
 @given(st.text(st.characters(exclude_categories=["C"]) | st.sampled_from("\n\t")))
-def test_clean_text_is_unchanged(text):
-    """So files keep their meaning."""
+def test_decoding_leaves_utf8_text_without_control_characters_unchanged(text):
     assert decode_text(text.encode()) == text

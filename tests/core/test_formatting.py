@@ -25,8 +25,7 @@ moments = st.datetimes(timezones=st.timezones())
 @pytest.mark.parametrize(
     ("count", "words"), [(0, "0 backups"), (1, "1 backup"), (2, "2 backups"), (10_000, "10000 backups")]
 )
-def test_one_has_no_s(count: int, words: str) -> None:
-    """Everything but one is many."""
+def test_format_count_uses_the_plural_unless_the_count_is_one(count: int, words: str) -> None:
     assert format_count(count, "backup") == words
 
 
@@ -48,8 +47,8 @@ def test_one_has_no_s(count: int, words: str) -> None:
         (2000 * PIB, "2000 PiB"),
     ],
 )
-def test_sizes_have_two_or_three_digits(size: int, words: str) -> None:
-    """Never 1024 of a unit that has a next one."""
+def test_sizes_are_rounded_and_shown_in_the_largest_fitting_binary_unit(size: int, words: str) -> None:
+    """A size that would round to 1024 of a unit is shown in the next unit."""
     assert format_size(size) == words
 
 
@@ -76,8 +75,7 @@ def test_sizes_have_two_or_three_digits(size: int, words: str) -> None:
         (-72, "-1m 12s"),
     ],
 )
-def test_durations_have_the_two_largest_units(seconds: float, words: str) -> None:
-    """A unit with the value zero is omitted."""
+def test_durations_show_the_two_largest_units_and_omit_a_zero_unit(seconds: float, words: str) -> None:
     assert humanize_duration(timedelta(seconds=seconds)) == words
 
 
@@ -92,8 +90,7 @@ def test_durations_have_the_two_largest_units(seconds: float, words: str) -> Non
         (datetime(2026, 11, 22, 4, tzinfo=timezone(timedelta(hours=3))), "1h ago"),
     ],
 )
-def test_ages_look_both_ways(moment: datetime | None, words: str) -> None:
-    """The past has its "ago", the future its "in", whatever zone a time was written in."""
+def test_ages_read_ago_for_past_times_and_in_for_future_times(moment: datetime | None, words: str) -> None:
     assert format_age(moment, NOW) == words
 
 
@@ -107,28 +104,27 @@ def test_ages_look_both_ways(moment: datetime | None, words: str) -> None:
         (datetime(1, 1, 1, tzinfo=timezone(timedelta(hours=2))), "0001-01-01 00:00:00+02:00"),
     ],
 )
-def test_times_are_utc(moment: datetime | None, words: str) -> None:
-    """Also those that were written down in another zone."""
+def test_times_are_shown_in_utc_with_whole_seconds(moment: datetime | None, words: str) -> None:
+    """A time that cannot be converted to UTC keeps its offset, and a missing time is shown as a dash."""
     assert format_time(moment) == words
 
 
 @given(st.integers(min_value=0, max_value=2**80))
-def test_any_size_has_words_that_are_near_it(size: int) -> None:
-    """A number and a unit, not further from the size than the digits that are left out."""
+def test_a_formatted_size_is_within_six_percent_of_the_real_size(size: int) -> None:
     amount, unit = format_size(size).split()
     assert float(amount) * 1024 ** SIZE_UNITS.index(unit) == pytest.approx(size, rel=0.06)
 
 
 @given(st.timedeltas())
-def test_any_duration_has_words(duration: timedelta) -> None:
-    """At most two units, and never an empty text."""
+def test_any_duration_is_formatted_with_one_or_two_units(duration: timedelta) -> None:
     words = humanize_duration(duration)
     assert 1 <= len(words.split()) <= 2
     assert words[-1] in "dhms"
 
 
 @given(moments, moments)
-def test_any_time_has_words(moment: datetime, now: datetime) -> None:
-    """An age and a time, both on one line."""
+def test_any_time_formats_as_a_non_empty_age_and_a_single_line_timestamp(
+    moment: datetime, now: datetime
+) -> None:
     assert format_age(moment, now).split()[0]
     assert len(format_time(moment).splitlines()) == 1

@@ -1,4 +1,4 @@
-"""The core is pure: what it imports, and what its modules never contain."""
+"""The core is pure: it imports few packages, and its modules do no I/O."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from tests.project.tree import PACKAGE, source_files
 CORE = PACKAGE / "core"
 MODULES = source_files("core")
 
-#: What the core may load beside the standard library; msgspec itself loads typing_extensions.
+#: The packages that the core may load besides the standard library. msgspec loads typing_extensions.
 ALLOWED = {"bao_backup", "cronsim", "isal", "msgspec", "typing_extensions"}
-#: Modules of the standard library that reach the world, and functions that ask it.
+#: The standard library's modules for I/O, time and randomness, followed by the functions that use them.
 IMPURE_MODULES = {
     "asyncio", "http", "io", "logging", "multiprocessing", "os", "pathlib", "random", "secrets", "shutil",
     "signal", "socket", "sqlite3", "ssl", "subprocess", "tempfile", "threading", "time", "uuid",
@@ -34,13 +34,13 @@ print(json.dumps(sorted({name.partition(".")[0] for name in set(sys.modules) - b
 
 
 def module_name(path: Path) -> str:
-    """The name to import it by."""
+    """Return the dotted module name of a file in the core."""
     parts = path.relative_to(CORE).with_suffix("").parts
     return ".".join(("bao_backup.core", *(part for part in parts if part != "__init__")))
 
 
 def impurities(source: str) -> list[str]:
-    """Forbidden parts of a pure module, with their lines."""
+    """Return each construct in the source that a pure module must not contain, with its line number."""
     found = []
     for node in ast.walk(ast.parse(source)):
         match node:
@@ -60,7 +60,7 @@ def impurities(source: str) -> list[str]:
 
 
 def test_importing_the_core_loads_the_standard_library_msgspec_cronsim_and_isal_only() -> None:
-    """In a separate interpreter, for every module of the core."""
+    """Every module of the core is imported in a fresh interpreter."""
     answer = subprocess.run(
         [sys.executable, "-c", LOAD, *(module_name(path) for path in MODULES)],
         check=True,
@@ -70,7 +70,7 @@ def test_importing_the_core_loads_the_standard_library_msgspec_cronsim_and_isal_
     )
     loaded = set(json.loads(answer.stdout))
     assert "msgspec" in loaded
-    # The standard library's own file of build settings has a name that differs by platform.
+    # The name of the standard library's module of build settings differs by platform.
     foreign = {name for name in loaded if not name.startswith("_sysconfigdata")} - set(
         sys.stdlib_module_names
     )
@@ -78,8 +78,8 @@ def test_importing_the_core_loads_the_standard_library_msgspec_cronsim_and_isal_
 
 
 @pytest.mark.parametrize("path", MODULES, ids=module_name)
-def test_no_module_of_the_core_asks_the_world(path: Path) -> None:
-    """No clock, no random number, no file, no socket, no await: all that is an argument."""
+def test_no_core_module_uses_the_clock_randomness_io_or_async(path: Path) -> None:
+    """The core receives times, random numbers and data as arguments."""
     assert impurities(path.read_text(encoding="utf-8")) == []
 
 
@@ -95,6 +95,5 @@ def test_no_module_of_the_core_asks_the_world(path: Path) -> None:
         "import random as r",
     ],
 )
-def test_each_way_to_ask_the_world_is_noticed(source: str) -> None:
-    """The check above can fail."""
+def test_the_purity_check_detects_async_code_and_impure_calls_and_imports(source: str) -> None:
     assert impurities(source)

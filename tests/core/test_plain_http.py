@@ -1,4 +1,4 @@
-"""Plain HTTP is allowed to this machine; to others it must be permitted explicitly."""
+"""Plain HTTP is allowed to loopback addresses. For other hosts it must be permitted explicitly."""
 
 from __future__ import annotations
 
@@ -28,6 +28,6 @@ from bao_backup.core.plain_http import is_remote_plain_http
         ("unix:///run/openbao.sock", False),
     ],
 )
-def test_who_can_read_along(url: str, exposed: bool) -> None:
-    """Names that merely resemble this machine's are other machines."""
+def test_an_http_url_counts_as_remote_plain_http_unless_its_host_is_loopback(url: str, exposed: bool) -> None:
+    """A name that merely resembles a loopback name, such as localhost.example, is remote."""
     assert is_remote_plain_http(url) is exposed

@@ -1,4 +1,4 @@
-"""Which product a server is, and which one made a backup."""
+"""Detecting whether a server is OpenBao or Vault, and which of them made a backup."""
 
 import pytest
 from tests.core.snapshot.archives import state_of
@@ -18,8 +18,8 @@ from bao_backup.core.snapshot.inventory import InventoryReader
         ("", set(), ""),
     ],
 )
-def test_the_product_of_a_server(version, fields, product):
-    """Vault 2 and OpenBao 2 differ in the fields of their answer."""
+def test_a_server_is_identified_as_vault_or_openbao_by_version_and_response_fields(version, fields, product):
+    """Both products have a version 2, so only the fields of the response distinguish them there."""
     assert detect_server_product(version, {"version", *fields}) == product
 
 
@@ -35,8 +35,9 @@ def test_the_product_of_a_server(version, fields, product):
         ([], "", ""),
     ],
 )
-def test_the_product_of_a_backup(keys, version, product):
-    """The records decide, then a version that only Vault has."""
+def test_a_backups_product_is_detected_from_its_records_then_from_a_vault_only_version(
+    keys, version, product
+):
     reader = InventoryReader()
     reader.feed(state_of([(f"core/{key}".encode(), b"value") for key in keys]))
     assert backup_product(reader.finish(), version) == product

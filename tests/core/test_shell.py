@@ -1,4 +1,4 @@
-"""Values in printed commands: a shell reads each as one word, whatever happens to the message."""
+"""Quoting in printed commands: a shell reads each value as one word, even if the message is altered."""
 
 import subprocess
 
@@ -41,16 +41,16 @@ def paste(lines, folder):
     return done.stdout.decode(errors="replace").split("\0")[:-1]
 
 
-def test_a_shell_reads_each_value_back_from_a_message(tmp_path):
-    """Each value arrives as one unchanged argument, although errors reduce their text to one line."""
+def test_a_quoted_value_in_an_error_message_reaches_bash_as_one_unchanged_argument(tmp_path):
+    """Errors fold their text into one line, and the quoting must survive that."""
     values = ATTACKS + AWKWARD
 
     assert paste([one_line(f"show {shell.quote(value)}") for value in values], tmp_path) == values
     assert not any(tmp_path.iterdir())
 
 
-def test_a_shortened_command_runs_nothing(tmp_path):
-    """A cut may remove either quote, and later text may add one."""
+def test_a_truncated_quoted_value_pasted_into_bash_runs_no_injected_command(tmp_path):
+    """Truncation may remove either quote, and the text that follows may add one."""
     words = [shell.quote(value) for value in ATTACKS]
     ends = [end for word in words for cut in range(0, len(word), 2) for end in (word[:cut], word[cut:])]
 
@@ -69,6 +69,6 @@ def test_a_shortened_command_runs_nothing(tmp_path):
         (["latest", "-x/app"], "-- latest -x/app"),
     ],
 )
-def test_ordinary_values_stay_readable_and_none_becomes_an_option(values, printed):
-    """Ordinary values get single quotes at most."""
+def test_operands_are_quoted_only_if_needed_and_protected_from_option_parsing(values, printed):
+    """Ordinary values get single quotes at most. If a value starts with a dash, `--` is put first."""
     assert shell.operands(*values) == printed

@@ -1,6 +1,7 @@
-"""Documents that ask for more than the installer allows, for the manager and for the admission policies.
+"""Documents that request more than the installer allows, for testing the manager and admission policies.
 
-Each was a way to get something else: a foreign image, other people's Secrets, a token for the API server.
+Each refused case is a way to gain something: a foreign image, other people's Secrets, or a token for the API
+server.
 """
 
 from __future__ import annotations
@@ -16,33 +17,33 @@ SECONDARY = "spec.backup.secondaryTargets[1]"
 
 
 def volume(**source: Any) -> list[dict[str, Any]]:
-    """One volume of a template, from this source."""
+    """Return a Job template's volume list with one volume from this source."""
     return [{"name": "data", **source}]
 
 
 def token(**fields: Any) -> list[dict[str, Any]]:
-    """A volume with a token of the pod's ServiceAccount."""
+    """Return a volume list that projects a token of the pod's ServiceAccount."""
     return volume(projected={"sources": [{"serviceAccountToken": {"path": "token", **fields}}]})
 
 
 def second(**target: Any) -> dict[str, Any]:
-    """Copies into a second target."""
+    """Return the changes that configure a daily copy to a second target with these fields."""
     return {f"{B}.copy": {"schedule": "@daily", "target": {"bucket": "elsewhere", **target}}}
 
 
 def secondary(**own: Any) -> dict[str, Any]:
-    """Two secondary targets, of which the last has these fields."""
+    """Return the changes that add two secondary targets, the second with these fields."""
     targets = [{"name": name, "target": {"bucket": name}} for name in ("one", "two")]
     return {f"{B}.secondaryTargets": [targets[0], targets[1] | own]}
 
 
 def mounted_at(path: str) -> dict[str, Any]:
-    """A template that mounts a ConfigMap there."""
+    """Return the changes that make the Job template mount a ConfigMap at `path`."""
     mounts = [{"name": "data", "mountPath": path}]
     return {f"{J}.volumes": volume(configMap={"name": "files"}), f"{J}.volumeMounts": mounts}
 
 
-#: Changes to a cluster's document that nobody allowed, and the field that is reported.
+#: Changes to a cluster's document that the default allowlist refuses, each with the reported field.
 REFUSED: list[tuple[dict[str, Any], str]] = [
     ({f"{B}.image": "registry.example/attacker:1"}, f"{B}.image"),
     (
@@ -59,7 +60,7 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
         ({f"{J}.volumes": volume(**{kind: {}})}, f"{J}.volumes[0].{kind}")
         for kind in ("nfs", "iscsi", "csi", "flexVolume", "ephemeral", "cephfs")
     ),
-    # other code in the allowed image
+    # mounts that replace code in the allowed image
     *(
         (mounted_at(path), f"{J}.volumeMounts[0].mountPath")
         for path in (
@@ -149,7 +150,7 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
         ),
         f"{SECONDARY}.prune.credentialsSecretRef.name",
     ),
-    # the network inside
+    # addresses in the internal network
     *(
         ({f"{T}.endpoint": f"https://{host}"}, f"{T}.endpoint")
         for host in (
@@ -182,7 +183,7 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
     ({f"{C}.service": {"name": "bao", "namespace": "another"}}, f"{C}.service.namespace"),
 ]  # fmt: skip
 
-#: The same for restores.
+#: Refused changes to a restore's document, each with the reported field.
 REFUSED_RESTORES: list[tuple[dict[str, Any], str]] = [
     ({"spec.image": "registry.example/attacker:1"}, "spec.image"),
     ({"spec.jobTemplate.serviceAccountName": "cluster-admin"}, "spec.jobTemplate.serviceAccountName"),
@@ -197,7 +198,7 @@ REFUSED_RESTORES: list[tuple[dict[str, Any], str]] = [
     ),
 ]
 
-#: What needs no permission. The document is in the namespace `default`.
+#: Changes that need no permission. The document is in the namespace `default`.
 ADMITTED: list[dict[str, Any]] = [
     {},
     {f"{T}.endpoint": "https://s3.eu-central-1.amazonaws.com", f"{T}.proxy": "http://proxy.corp.example:3128"},

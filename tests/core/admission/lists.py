@@ -6,7 +6,7 @@ import msgspec
 
 from bao_backup.core.admission.allowlist import Allowlist
 
-#: For tests about something else.
+#: Allows everything, for tests that are not about admission.
 EVERYTHING = Allowlist(
     images=("*",),
     service_accounts=("*",),
@@ -17,7 +17,7 @@ EVERYTHING = Allowlist(
     endpoints=("*",),
     egress_rules=True,
 )
-#: The chart's value `allowed` for it.
+#: `EVERYTHING` as the chart's value `allowed`.
 ALLOWED_VALUES = msgspec.to_builtins(EVERYTHING)
-#: The option of a manager for it.
+#: `EVERYTHING` as a manager's command-line option.
 ALLOW_EVERYTHING = f"--allowed={msgspec.json.encode(EVERYTHING).decode()}"

@@ -1,4 +1,4 @@
-"""What documents may name without the installer's permission, and with it."""
+"""Which images, Secrets, volumes and addresses a document may use, depending on the installer's allowlist."""
 
 from __future__ import annotations
 
@@ -20,39 +20,39 @@ from bao_backup.core.documents.restore import parse_restore
 from bao_backup.core.documents.target import SecretName
 from bao_backup.core.errors.configuration import ConfigurationError
 
-#: As a manager is started without further options.
+#: The allowlist of a manager that is started without further options.
 DEFAULT = Allowlist().with_manager_defaults(
     image="registry.example/bao-backup:1", audience="openbao-internal"
 )
 
 
 def violations_of(changes: dict[str, Any], allowlist: Allowlist = DEFAULT) -> list[str]:
-    """The fields of a changed document that are refused."""
+    """Return the paths of the fields that the allowlist refuses in a document with these changes."""
     read = parse_cluster(document(changes), strict=False)
     return [problem.path for problem in cluster_violations(read, allowlist)]
 
 
 @pytest.mark.parametrize(("changes", "field"), REFUSED, ids=str)
-def test_a_cluster_that_asks_for_more_is_refused_by_field(changes: dict[str, Any], field: str) -> None:
-    """Unless the installer allows it."""
+def test_a_cluster_document_beyond_the_default_allowlist_is_refused_with_its_field(
+    changes: dict[str, Any], field: str
+) -> None:
     assert violations_of(changes) == [field]
 
 
 @pytest.mark.parametrize(("changes", "field"), REFUSED_RESTORES, ids=str)
-def test_a_restore_that_asks_for_more_is_refused_by_field(changes: dict[str, Any], field: str) -> None:
-    """The same for restores."""
+def test_a_restore_document_beyond_the_default_allowlist_is_refused_with_its_field(
+    changes: dict[str, Any], field: str
+) -> None:
     read = parse_restore(restore_document(changes), strict=False)
     assert [problem.path for problem in restore_violations(read, DEFAULT)] == [field]
 
 
 @pytest.mark.parametrize("changes", ADMITTED, ids=str)
-def test_an_ordinary_document_needs_no_permission(changes: dict[str, Any]) -> None:
-    """Also with an empty list of images and audiences."""
+def test_an_ordinary_cluster_document_passes_the_default_allowlist(changes: dict[str, Any]) -> None:
     assert violations_of(changes) == []
 
 
-def test_no_list_opens_the_keys_of_clusters_or_the_api_server() -> None:
-    """Whatever else the installer allows."""
+def test_allowing_everything_still_refuses_cluster_secrets_api_tokens_and_code_mounts() -> None:
     refused = [field for changes, _ in REFUSED for field in violations_of(changes, EVERYTHING)]
     assert {field.rpartition(".")[2] for field in refused} == {"name", "secretName", "audience", "mountPath"}
     api = replace(EVERYTHING, api_audiences=("https://issuer.example",))
@@ -60,8 +60,7 @@ def test_no_list_opens_the_keys_of_clusters_or_the_api_server() -> None:
     assert violations_of({"spec.backup.auth": login}, api) == ["spec.backup.auth.audience"]
 
 
-def test_the_installer_can_refuse_further_secrets() -> None:
-    """By their names."""
+def test_a_secret_that_matches_a_refused_secrets_pattern_is_refused() -> None:
     changes = {"spec.backup.tokenSecretRef.name": "payments-db"}
     assert violations_of(changes, Allowlist(refused_secrets=("payments-*",)))
     assert not violations_of(changes)
@@ -77,27 +76,27 @@ def test_the_installer_can_refuse_further_secrets() -> None:
         ("a\nb", "a", False),
     ],
 )
-def test_only_the_star_is_special(text: str, pattern: str, expected: bool) -> None:
-    """And a pattern is about the whole text."""
+def test_an_allowlist_pattern_matches_the_whole_text_with_star_as_its_only_wildcard(
+    text: str, pattern: str, expected: bool
+) -> None:
     assert matches_any(text, [pattern]) is expected
 
 
 @pytest.mark.parametrize(
     "text", ["", "[]", '{"image": []}', '{"images": "x"}', '{"images": ["a\'b"]}', '{"images": ["a\\\\"]}']
 )
-def test_a_wrong_allowlist_ends_the_manager(text: str) -> None:
+def test_a_malformed_allowlist_raises_a_configuration_error(text: str) -> None:
     """A misspelt permission must not silently become a default."""
     with pytest.raises(ConfigurationError):
         parse_allowlist(text)
 
 
-def test_an_empty_allowlist_has_the_defaults() -> None:
-    """As the option without a value."""
+def test_an_empty_json_object_parses_to_the_default_allowlist() -> None:
     assert parse_allowlist("{}") == Allowlist()
 
 
 def references(kind: inspect.Type, path: str) -> Iterator[str]:
-    """The paths of all fields that name a Secret."""
+    """Yield the path of every field within this type that names a Secret."""
     if isinstance(kind, inspect.UnionType):
         for each in kind.types:
             yield from references(each, path)
@@ -110,8 +109,8 @@ def references(kind: inspect.Type, path: str) -> Iterator[str]:
             yield from references(field.type, f"{path}.{field.encode_name}")
 
 
-def test_no_reference_to_a_secret_is_forgotten() -> None:
-    """Each field that names one has a case above, which the chart's policy has to pass as well."""
+def test_every_secret_reference_in_the_cluster_spec_has_a_refused_test_case() -> None:
+    """The chart's admission policy is tested with the same cases, so it cannot miss a field either."""
     named = set(references(inspect.type_info(ClusterSpec), "spec"))
     assert len(named) > 5
     assert named - {field for _, field in REFUSED} == set()

@@ -1,4 +1,4 @@
-"""What `check --kubernetes` says of a document."""
+"""The lines that `check --kubernetes` reports for a document."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ UNSEEN, SEEN = BackupStatus(), BackupStatus(observed_generation=2)
 
 
 def lines(cluster, status=UNSEEN, groups=("openbao.org",), problems=()):
-    """The lines as texts."""
+    """Evaluate the document, and return each check line as "NAME STATE TEXT"."""
     observed = Observed(
         namespace="default",
         name="prod",
@@ -59,14 +59,14 @@ def lines(cluster, status=UNSEEN, groups=("openbao.org",), problems=()):
             ["cluster Warning default/prod in openbao.org is not being backed up: no Open"],
         ),
         (IMAGE, UNSEEN, ["cluster Passed", "allowed Warning default/prod: spec.backup.image"]),
-        # The manager knows what its installation allows.
+        # Once the manager has seen the document, its verdict counts: it knows the real allowlist.
         (IMAGE, SEEN, ["cluster Passed"]),
         (
             IMAGE,
             BackupStatus(observed_generation=2, conditions=(REFUSED,)),
             ["cluster Failed cannot back up default/prod"],
         ),
-        # Its verdict is about the document before the last change.
+        # The manager's refusal is about an earlier generation of the document.
         ({}, BackupStatus(observed_generation=1, conditions=(REFUSED,)), ["cluster Passed"]),
         ({f"{B}.suspnd": True}, SEEN, ["cluster Passed", "mistake Warning default/prod: spec.backup.suspnd"]),
         (
@@ -82,14 +82,20 @@ def lines(cluster, status=UNSEEN, groups=("openbao.org",), problems=()):
         ),
     ],
 )
-def test_the_lines_of_a_valid_document(changes, status, expected) -> None:
-    """Each line begins as expected, and there is no other."""
+def test_a_document_and_its_status_map_to_passed_skipped_warning_or_failed_lines(
+    changes, status, expected
+) -> None:
+    """A missing spec.backup is skipped, and a document that the manager refused fails.
+
+    A cluster that is not being backed up, an image that may not be allowed, a misspelt field and an ignored
+    field each give a warning.
+    """
     found = lines(parse_cluster(document(READY | changes), strict=False), status)
     assert [line[: len(start)] for line, start in zip(found, expected, strict=True)] == expected
 
 
-def test_drills_of_encrypted_backups_need_an_identity(tmp_path) -> None:
-    """The manager reads no Secret, so naming one is all that can be checked."""
+def test_drills_of_encrypted_backups_fail_the_check_without_an_identity_secret(tmp_path) -> None:
+    """The manager reads no Secrets, so the check can only verify that the document names one."""
     encrypted = READY | {f"{B}.target.encryption": {"recipients": [key_pair(tmp_path / "key").recipient]}}
     drills = {"schedule": "@daily", "server": {"image": "openbao/openbao:2.7.2"}}
     for more, failures in (({}, 1), ({"identitySecretRef": {"name": "identity"}}, 0)):
@@ -97,14 +103,12 @@ def test_drills_of_encrypted_backups_need_an_identity(tmp_path) -> None:
         assert sum(line.startswith("drill identity Failed") for line in lines(cluster, SEEN)) == failures
 
 
-def test_an_invalid_document_fails() -> None:
-    """With all its problems."""
+def test_an_unreadable_document_fails_the_check_with_all_its_problems_in_one_line() -> None:
     assert lines(None, problems=(Problem("spec.a", "expected b"), Problem("spec.c", "expected d"))) == [
         "cluster Failed cannot read the document default/prod: spec.a: expected b; spec.c: expected d"
     ]
 
 
-def test_a_cluster_in_both_groups() -> None:
-    """The line says which document counts."""
+def test_for_a_cluster_in_both_api_groups_the_check_names_the_ignored_document() -> None:
     (line,) = lines(parse_cluster(document(READY), strict=False), SEEN, ("kubebao.org", "openbao.org"))
     assert line == "cluster Passed default/prod in kubebao.org (the one in openbao.org is ignored) is valid"

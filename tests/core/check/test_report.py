@@ -1,4 +1,4 @@
-"""What a check concludes: tables of capabilities, clocks, slots, facts and results."""
+"""How `check` evaluates clocks, schedules and store settings, and turns its lines into a result."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ P, F, N, S = LineState.PASSED, LineState.FAILED, LineState.NOT_PERMITTED, LineSt
 
 
 def seconds(count: float) -> timedelta:
-    """So many."""
+    """Return a timedelta of `count` seconds."""
     return timedelta(seconds=count)
 
 
@@ -58,8 +58,10 @@ def seconds(count: float) -> timedelta:
     ("theirs", "offset"),
     [(-5, -4), (-1, 0), (-0.5, 0), (0, 0), (3, 0), (4, 0), (5, 1), (100, 96)],
 )
-def test_offset(theirs: float, offset: float) -> None:
-    """The duration of the request is not a difference, and a clock with whole seconds may lag."""
+def test_clock_offset_discounts_the_request_duration_and_one_second_of_truncation(
+    theirs: float, offset: float
+) -> None:
+    """A remote clock that reports whole seconds may seem to lag by up to one second."""
     assert clock_offset(NOW, NOW + seconds(theirs), NOW + seconds(4)) == seconds(offset)
 
 
@@ -77,8 +79,10 @@ def test_offset(theirs: float, offset: float) -> None:
         (-900, F, "15m behind", True),
     ],
 )
-def test_clocks(offset: float | None, state: LineState, words: str, remedy: bool) -> None:
-    """Up to half a minute is fine, up to one is a warning, and more breaks logins."""
+def test_clock_skew_gets_a_remedy_above_30_seconds_and_fails_above_a_minute(
+    offset: float | None, state: LineState, words: str, remedy: bool
+) -> None:
+    """A skew of more than a minute breaks logins. The server's and the store's clocks are judged alike."""
     apart = None if offset is None else seconds(offset)
     line = evaluate_server_clock(apart)
     assert (line.name, line.state, bool(line.remedy)) == ("serverClock", state, remedy)
@@ -92,8 +96,8 @@ def test_clocks(offset: float | None, state: LineState, words: str, remedy: bool
         assert (of_store.reason, of_store.exit_code) == ("StorageClockSkewed", 5)
 
 
-def test_slots() -> None:
-    """Shows the next five slots, or that none will count; no schedule is not a failure."""
+def test_the_schedule_line_shows_five_slots_or_that_backups_are_suspended() -> None:
+    """Without a schedule the line is skipped."""
     hourly = Schedule.parse("0 * * * *")
     line = evaluate_schedule(hourly, NOW)
     assert line.words == (
@@ -118,8 +122,8 @@ def test_slots() -> None:
         ("0 */6 * * *", False),
     ],
 )
-def test_more_than_a_backup_an_hour(expression: str, many: bool) -> None:
-    """A star for the minutes is explained to anyone who wrote it."""
+def test_a_schedule_with_more_than_24_backups_a_day_gets_a_remedy(expression: str, many: bool) -> None:
+    """The usual cause is a star in the minute field, which the remedy explains."""
     assert ("more than 24 backups a day" in evaluate_schedule(Schedule.parse(expression), NOW).remedy) == many
 
 
@@ -127,8 +131,7 @@ def test_more_than_a_backup_an_hour(expression: str, many: bool) -> None:
 
 
 @given(number=st.integers(0, 2**32 - 1), prefix=st.sampled_from(["default/prod", "a b/ü/default/prod"]))
-def test_a_probe_is_never_a_backup(number: int, prefix: str) -> None:
-    """No listing of backups or receipts includes it, and every store accepts its key."""
+def test_probe_keys_are_valid_keys_that_do_not_parse_as_backups_or_receipts(number: int, prefix: str) -> None:
     keys = probe_keys(prefix, number)
     assert len(set(keys)) == 2
     for key in keys:
@@ -150,8 +153,8 @@ def test_a_probe_is_never_a_backup(number: int, prefix: str) -> None:
         "2026-11-22T02-00-00Z-00000002.snap",
     ],
 )
-def test_what_is_no_probe(name: str) -> None:
-    """Only such a name, directly in the folder, may be removed."""
+def test_a_near_miss_name_or_a_key_in_a_subfolder_is_not_a_probe(name: str) -> None:
+    """Leftover probes are deleted, so only the exact name, directly in the folder, may match."""
     assert not is_probe(f"default/prod/{name}", "default/prod")
 
 
@@ -159,7 +162,7 @@ def test_what_is_no_probe(name: str) -> None:
 
 
 def line_of(name: str, facts: StoreFacts, **wanted: Any) -> CheckLine:
-    """The line of that name."""
+    """Evaluate the store's facts, and return the check line with this name."""
     lines = evaluate_store_facts(facts, StoreExpectations(prefix=PREFIX, **wanted))
     assert [line.name for line in lines] == list(FACT_LINE_NAMES)
     return lines[FACT_LINE_NAMES.index(name)]
@@ -169,8 +172,7 @@ DROPS = RetentionPolicy(max_count=3)
 
 
 @pytest.mark.parametrize("name", FACT_LINE_NAMES)
-def test_nothing_is_told(name: str) -> None:
-    """A missing or unreported feature is skipped; missing permission is not a failure."""
+def test_an_unknown_store_setting_is_skipped_or_not_permitted_but_does_not_fail(name: str) -> None:
     assert line_of(name, StoreFacts()).state is S
     unseen = UnknownFact.NOT_PERMITTED
     facts = StoreFacts(versioning=unseen, lock=unseen, lifecycle=unseen, abandoned=unseen, encryption=unseen)
@@ -187,15 +189,16 @@ def test_nothing_is_told(name: str) -> None:
         (False, DROPS, "cannot be recovered", False),
     ],
 )
-def test_versioning(versioning: bool, retention: RetentionPolicy | None, words: str, remedy: bool) -> None:
-    """Old versions cost money only if backups are dropped."""
+def test_the_versioning_line_has_a_remedy_only_if_deleted_backups_stay_as_versions(
+    versioning: bool, retention: RetentionPolicy | None, words: str, remedy: bool
+) -> None:
+    """Old versions cost money only if retention deletes backups."""
     line = line_of("versioning", StoreFacts(versioning=versioning), retention=retention)
     assert (line.state, bool(line.remedy)) == (P, remedy)
     assert words in line.words
 
 
-def test_no_versioning_with_soft_delete():
-    """Deleted objects may be recoverable, so the line does not deny it."""
+def test_with_soft_delete_the_versioning_line_does_not_call_deletions_unrecoverable():
     line = line_of("versioning", StoreFacts(versioning=False, soft_deletes_by_default=True))
     assert (line.state, line.words) == (P, "off")
 
@@ -212,16 +215,17 @@ def test_no_versioning_with_soft_delete():
         (UnknownFact.NOT_OFFERED, 0, S, "does not report"),
     ],
 )
-def test_locks(lock: bool | UnknownFact, days: int, state: LineState, words: str) -> None:
-    """A requested lock that is impossible is a failure; one that cannot be seen is reported."""
+def test_the_lock_line_fails_only_if_a_lock_is_requested_and_the_store_has_it_off(
+    lock: bool | UnknownFact, days: int, state: LineState, words: str
+) -> None:
+    """If the store's lock setting cannot be read, the line reports that instead."""
     line = line_of("lock", StoreFacts(lock=lock), lock_days=days)
     assert line.state is state
     assert words in line.words
     assert bool(line.remedy) or state in (P, S)
 
 
-def test_a_lock_of_the_store() -> None:
-    """The store's own default lock is reported."""
+def test_the_lock_line_reports_the_stores_default_lock() -> None:
     facts = StoreFacts(lock=True, lock_default="GOVERNANCE for 3 days")
     assert (
         "the store also locks each object by default: GOVERNANCE for 3 days" in line_of("lock", facts).words
@@ -236,8 +240,11 @@ def test_a_lock_of_the_store() -> None:
         ({"retention": DROPS, "locked_by_default": True, "lock_seen": True}, ""),
     ],
 )
-def test_a_lock_that_runs_do_not_know(expected, remedy):
-    """Runs find it without an option. An option without a lock is a mistake."""
+def test_a_default_lock_passes_unless_it_is_declared_but_not_seen_on_the_probe(expected, remedy):
+    """Runs detect a bucket's default lock without any option.
+
+    Setting the option without a lock is a mistake.
+    """
     line = line_of("lock", StoreFacts(lock=True, lock_default="GOVERNANCE for 3 days"), **expected)
     assert (line.state is P, remedy in line.remedy) == (not remedy, True)
 
@@ -266,8 +273,8 @@ WEEK = RetentionPolicy(max_age=7 * DAY)
         (RetentionPolicy(keep_yearly=2), 1, 366),
     ],
 )
-def test_how_long_a_policy_keeps(policy, interval_days, days):
-    """By its longest rule. A count says nothing without a schedule."""
+def test_max_retention_days_is_how_long_the_policys_rules_keep_a_backup(policy, interval_days, days):
+    """The longest keep rule decides. A count gives no duration unless the backup interval is known."""
     assert max_retention_days(policy, interval_days * DAY) == days
 
 
@@ -292,7 +299,7 @@ def test_how_long_a_policy_keeps(policy, interval_days, days):
         (ExpiryRule(days=30), RetentionPolicy(max_count=90), True),
         (ExpiryRule(days=30), RetentionPolicy(max_count=30), False),
         (ExpiryRule(days=400, conditional=True), None, False),
-        # As `policy lifecycle` prints them.
+        # The rules that `policy lifecycle` prints.
         (ExpiryRule(prefix=f"{PREFIX}/20", days=7), replace(WEEK, max_count=90, min_keep=30), False),
         (
             ExpiryRule(prefix=f"{PREFIX}/20", days=2),
@@ -301,8 +308,7 @@ def test_how_long_a_policy_keeps(policy, interval_days, days):
         ),
     ],
 )
-def test_lifecycle(rule, retention, warns):
-    """A rule of the store that deletes what the policy keeps is a warning, with what to do."""
+def test_a_lifecycle_rule_that_deletes_backups_before_retention_does_is_a_warning(rule, retention, warns):
     line = line_of("lifecycle", StoreFacts(lifecycle=(rule,)), retention=retention, backup_interval=DAY)
     assert (line.state, line.exit_code) == (LineState.WARNING if warns else P, 0)
     assert line.remedy or not warns
@@ -317,23 +323,24 @@ def test_lifecycle(rule, retention, warns):
         ((ExpiryRule(days=1),), "after 1 day", True),
     ],
 )
-def test_abandoned_uploads(rules: tuple[ExpiryRule, ...], words: str, remedy: bool) -> None:
-    """The earliest rule for the folder counts, and must not apply before a run's deadline."""
+def test_the_uploads_line_reports_the_earliest_cleanup_rule_for_the_folder(
+    rules: tuple[ExpiryRule, ...], words: str, remedy: bool
+) -> None:
+    """The line has a remedy if that rule could abort an upload before the run's deadline."""
     line = line_of("uploads", StoreFacts(abandoned=rules), deadline_seconds=100_000)
     assert (line.state, bool(line.remedy)) == (P, remedy)
     assert words in line.words
 
 
-def test_encryption() -> None:
-    """The encryption that the upload requests takes precedence over the store's default."""
+def test_the_encryption_line_prefers_the_requested_encryption_to_the_bucket_default() -> None:
     facts = StoreFacts(encryption="AES256")
     assert line_of("encryption", facts).words == "the bucket's own encryption: AES256"
     assert line_of("encryption", facts, encryption="aws:kms").words.endswith("each upload: aws:kms")
     assert line_of("encryption", StoreFacts(encryption="")).words == "the bucket's own encryption: none"
 
 
-def test_space() -> None:
-    """Less space than the largest backup is a warning; the folder's owner is reported."""
+def test_the_space_line_has_a_remedy_if_the_largest_backup_would_not_fit() -> None:
+    """The line also shows the free space and the folder's owner."""
     facts = StoreFacts(free=2 << 30, access="owner 0")
     assert line_of("space", facts).words == "2.0 GiB free; owner 0"
     assert not line_of("space", facts, largest_size=2 << 30).remedy
@@ -351,8 +358,8 @@ LINES = (
 )
 
 
-def test_a_report_fails_with_its_first_line_that_did() -> None:
-    """Its exit code and reason; every line that failed is in the message, with its remedy."""
+def test_a_failed_report_takes_its_exit_code_and_reason_from_the_first_failed_line() -> None:
+    """The message lists every failed line with its remedy."""
     report = CheckReport(namespace="default", name="prod", lines=LINES)
     assert report.exit_code == 2
     result = report_to_result(report, started=NOW, finished=NOW)
@@ -363,16 +370,15 @@ def test_a_report_fails_with_its_first_line_that_did() -> None:
     )
 
 
-def test_a_report_without_a_failure_proves_the_configuration() -> None:
-    """Skipped or forbidden checks are not failures. The message names the skipped ones."""
+def test_a_report_with_skipped_and_not_permitted_lines_but_no_failure_succeeds() -> None:
+    """The message counts the lines, and names the skipped checks."""
     report = CheckReport(namespace="default", name="prod", lines=(LINES[0], LINES[2], LINES[3]))
     result = report_to_result(report, started=NOW, finished=NOW)
     assert (report.exit_code, result.outcome, result.reason) == (0, "Succeeded", "ConfigurationProven")
     assert result.message.endswith("passed the check: 1 passed, 1 not permitted; not checked: snapshot")
 
 
-def test_the_result_fits_a_termination_message() -> None:
-    """For any number of failed lines, of any length."""
+def test_a_result_with_many_long_failures_is_truncated_to_fit_a_termination_message() -> None:
     long = tuple(
         failed_line("write", StorageDeniedError("ü" * 800, "denied", hint="x" * 800)) for _ in range(9)
     )
@@ -388,7 +394,6 @@ def test_the_result_fits_a_termination_message() -> None:
 @pytest.mark.parametrize(
     ("prefixes", "advises"), [(("",), False), (("logs/",), True), (("logs/", ""), False)]
 )
-def test_an_existing_rule_for_old_versions_is_not_advised(prefixes, advises) -> None:
-    """A rule for another folder does not count."""
+def test_a_rule_to_expire_old_versions_is_advised_only_if_none_covers_the_folder(prefixes, advises) -> None:
     facts = StoreFacts(versioning=True, version_expiry_prefixes=prefixes)
     assert bool(line_of("versioning", facts, retention=DROPS).remedy) == advises

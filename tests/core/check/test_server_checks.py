@@ -1,4 +1,4 @@
-"""The meaning of rights, seals and nodes for backups: tables."""
+"""How `check` evaluates the token's capabilities, the seal and the nodes of a cluster."""
 
 from __future__ import annotations
 
@@ -34,8 +34,13 @@ STATIC = Seal(type="static", shares=3, threshold=2)
         ({SNAPSHOT_PATH: frozenset({"read", "update"})}, "more permissions than a backup needs: update"),
     ],
 )
-def test_rights(found: Capabilities, more: str) -> None:
-    """A snapshot has begun, so the rights suffice; more rights are a warning."""
+def test_the_capabilities_line_passes_with_a_remedy_for_excess_permissions(
+    found: Capabilities, more: str
+) -> None:
+    """A snapshot has already started, so the permissions are known to suffice.
+
+    A Raft index that could not be read also gives a remedy.
+    """
     line = evaluate_capabilities(found, LeaderCheck(index=1))
     assert line.state is LineState.PASSED
     assert more in line.words
@@ -55,8 +60,10 @@ def test_rights(found: Capabilities, more: str) -> None:
         (replace(STATIC, type="transit"), ("v3",), True, "transit, key version v3 will open", ""),
     ],
 )
-def test_seals(seal: Seal, keys: tuple[str, ...], whole: bool, words: str, remedy: str) -> None:
-    """The key is named; recovery shares are not, since they open no backup."""
+def test_the_seal_line_names_the_shares_or_the_key_that_will_open_the_backup(
+    seal: Seal, keys: tuple[str, ...], whole: bool, words: str, remedy: str
+) -> None:
+    """Recovery shares are not named, because they cannot open a backup."""
     line = evaluate_seal(seal, keys, is_complete=whole)
     assert (line.state, words in line.words) == (LineState.PASSED, True)
     assert (remedy in line.remedy) if remedy else not line.remedy
@@ -80,8 +87,8 @@ def test_seals(seal: Seal, keys: tuple[str, ...], whole: bool, words: str, remed
         ),
     ],
 )
-def test_nodes(other: Node, remedy: str) -> None:
-    """A faulty node is not a failure of backups; it is reported with what to do."""
+def test_a_lagging_sealed_unjoined_or_unreachable_node_passes_with_a_remedy(other: Node, remedy: str) -> None:
+    """One faulty standby does not stop backups."""
     line = evaluate_nodes((ACTIVE, other), ("a", "b"), LEADER, Route())
     assert line.state is LineState.PASSED
     assert line.words == "2 nodes queried, the leader is https://bao-0:8200; that address is one node"
@@ -115,16 +122,21 @@ ADDRESSES = {
 
 
 @pytest.mark.parametrize(("address", "ip", "route", "voters", "warns"), ADDRESSES.values(), ids=ADDRESSES)
-def test_one_address(address, ip, route, voters, warns) -> None:
-    """Backups stop at the next election only if the address stays with its node."""
+def test_a_single_address_warns_if_it_is_tied_to_one_of_several_voters(
+    address, ip, route, voters, warns
+) -> None:
+    """Backups then stop at the next election.
+
+    A Service, a virtual IP or a balancer can reach the new leader.
+    """
     leader = Leader(address=address, ip=ip)
     line = evaluate_nodes((replace(ACTIVE, address=address, ip=ip),), None, leader, route, voters)
     assert (line.state is LineState.WARNING, bool(line.remedy)) == (warns, warns)
 
 
 @pytest.mark.parametrize(("count", "state"), [(2, LineState.WARNING), (3, LineState.PASSED)])
-def test_a_node_with_two_ip_addresses_counts_once(count, state) -> None:
-    """Two of three names give four responses."""
+def test_a_node_with_two_ip_addresses_counts_as_one_voter(count, state) -> None:
+    """Addresses for two of three voters give four responses, and must still cause a warning."""
     nodes = [replace(STANDBY, ip=f"{net}{n}") for n in range(count) for net in ("10.0.0.", "fd00::")]
     assert evaluate_nodes(nodes, None, LEADER, SAME, BY_NAME).state is state
 
@@ -139,8 +151,8 @@ def test_a_node_with_two_ip_addresses_counts_once(count, state) -> None:
         ((NodeState.STANDBY, NodeState.STANDBY, NodeState.UNREACHABLE), LineState.PASSED),
     ],
 )
-def test_a_dead_address_stands_for_no_voter(others, state, route) -> None:
-    """It may be that of a replaced node. Beside the addresses of all voters, it does no harm."""
+def test_a_dead_address_does_not_count_as_a_voter_so_the_nodes_line_warns(others, state, route) -> None:
+    """The address may belong to a replaced node. It causes no warning if the others cover all voters."""
     nodes = [ACTIVE, *(replace(STANDBY, state=other) for other in others)]
     assert evaluate_nodes(nodes, None, LEADER, route, BY_NAME).state is state
 
@@ -148,8 +160,8 @@ def test_a_dead_address_stands_for_no_voter(others, state, route) -> None:
 @pytest.mark.parametrize(
     ("follows", "state"), [(LEADER.address, LineState.PASSED), ("https://gone", LineState.WARNING)]
 )
-def test_a_standby_of_a_former_leader_stands_for_no_voter(follows, state) -> None:
-    """It was removed from the cluster, and still runs."""
+def test_a_standby_that_follows_a_former_leader_does_not_count_as_a_voter(follows, state) -> None:
+    """Such a node was removed from the cluster but is still running, so the nodes line warns."""
     nodes = [
         replace(ACTIVE, leader_address=LEADER.address),
         STANDBY,

@@ -26,15 +26,16 @@ DAY = 24 * 3600
         (TokenInfo(valid=False), "the next line shows", ""),
     ],
 )
-def test_what_is_left_of_a_token(facts: TokenInfo, words: str, remedy: str) -> None:
-    """A token that ends is named with its end, and with a login that does not."""
+def test_the_token_line_shows_remaining_time_or_uses_with_a_remedy_if_limited(
+    facts: TokenInfo, words: str, remedy: str
+) -> None:
     line = evaluate_token(facts, Lifetimes())
     assert words in line.words
     assert remedy in line.remedy
     assert bool(remedy) == bool(line.remedy)
 
 
-def test_a_renewed_token_lasts_as_long_as_the_renewal_says() -> None:
+def test_a_renewed_token_is_reported_with_the_expiry_from_its_renewal() -> None:
     """The lookup came before the renewal, so its TTL is outdated."""
     now = datetime(2026, 11, 22, tzinfo=UTC)
     renewed = Expiry(subject=Credential.TOKEN, time=now + timedelta(days=3), renewed=now)

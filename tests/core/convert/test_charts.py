@@ -1,4 +1,4 @@
-"""The Helm values of snapshot agents become documents, with the charts' defaults."""
+"""Converting the Helm values of snapshot agents into documents, using the charts' defaults."""
 
 import pytest
 from tests.core.convert.test_formats import SERVER, SHELL, backup_of, converted
@@ -8,12 +8,12 @@ from bao_backup.core.convert.formats import convert
 
 
 def openbao(config, **agent):
-    """Values of the OpenBao chart."""
+    """Return values for the OpenBao chart with its snapshot agent enabled."""
     return {"snapshotAgent": {"enabled": True, "config": {"s3Uri": "s3://vaults", **config}, **agent}}
 
 
-def test_the_openbao_chart():
-    """Its settings, the Service of its servers, and the Secret that is there already."""
+def test_openbao_chart_values_convert_to_a_document_with_their_service_and_secret():
+    """The result is the same if the values are nested in a parent chart or in a HelmRelease."""
     config = {"s3Host": "store.example", "s3Uri": "s3://vaults/eu/", "s3ExpireDays": 9, "baoAuthPath": "k8s"}
     values = openbao(config, schedule="7 1 * * *", s3CredentialsSecret="access") | {
         "global": {"tlsDisable": False, "namespace": "security"},
@@ -56,13 +56,12 @@ def test_the_openbao_chart():
         ),
     ],
 )
-def test_where_s3cmd_uploads(config, fields):
-    """By its host, the form of the bucket's host, and its options."""
+def test_s3cmd_host_bucket_and_flags_map_to_the_targets_endpoint_and_region(config, fields):
     assert backup_of(converted(openbao(config)))["target"] == {"provider": "s3", "bucket": "vaults", **fields}
 
 
-def test_the_defaults_of_the_openbao_chart():
-    """A default that says where backups go has a note. An empty age deletes nothing."""
+def test_unset_openbao_chart_values_convert_to_the_charts_schedule_and_retention():
+    """An unset s3Host gets a note, since it decides where backups go. An empty age means no retention."""
     conversion = converted(openbao({}))
     assert (backup_of(conversion)["schedule"], backup_of(conversion)["retention"]) == (
         "*/15 * * * *",
@@ -72,8 +71,8 @@ def test_the_defaults_of_the_openbao_chart():
     assert "retention" not in backup_of(converted(openbao({"s3ExpireDays": ""})))
 
 
-def test_variables_of_the_openbao_chart():
-    """They replace `config`. Those from Secrets are named."""
+def test_environment_variables_in_the_openbao_chart_override_its_config():
+    """A value from a Secret is not known, so it is marked to be filled in, or its source is named."""
     names = ("S3_HOST", "AWS_ACCESS_KEY_ID")
     values = openbao(
         {"s3Host": "unused.example"},
@@ -89,15 +88,14 @@ def test_variables_of_the_openbao_chart():
 
 
 def agent(storages, *variables):
-    """Values of the chart of vault-raft-snapshot-agent."""
+    """Return values for the chart of vault-raft-snapshot-agent."""
     return {
         "config": {"vault": {"nodes": {"urls": [SERVER]}}, "snapshots": {"storages": storages}},
         "deployment": {"spec": {"extraEnv": list(variables)}},
     }
 
 
-def test_the_chart_of_the_agent():
-    """Its defaults, and the variables of its pod: none is read from this machine."""
+def test_agent_chart_values_convert_with_the_charts_defaults_and_the_pods_variables():
     conversion = converted(
         agent(
             {"aws": {"bucket": "vaults"}},
@@ -133,8 +131,7 @@ def test_the_chart_of_the_agent():
         ({"volume": {"persistentVolumeClaim": {"create": True}}}, ["local"]),
     ],
 )
-def test_the_volume_of_the_agent(local, names):
-    """A lasting one becomes a target, with a note."""
+def test_the_agent_charts_persistent_volume_becomes_a_secondary_target_with_a_note(local, names):
     conversion = converted(agent({"gcp": {"bucket": "vaults"}, "local": local}))
     (document,) = conversion.documents
     assert [each["name"] for each in document["spec"]["backup"].get("secondaryTargets", ())] == names

@@ -1,4 +1,4 @@
-"""Configurations of other tools become documents, and nothing is silently omitted."""
+"""Converting other tools' configurations into documents, without silently omitting a setting."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ SERVER = "https://vault-0.example:8200"
 
 
 def converted(content: dict[str, Any], *addresses: str) -> Conversion:
-    """The conversion. Every document is one that a run accepts, and holds no secret."""
+    """Convert `content`, and assert that the documents are valid and that no secret leaks into the output."""
     conversion = convert(content, "vault", addresses)
     for document in conversion.documents:
         settings_from_document(parse_cluster(document, strict=True), "/secrets")
@@ -26,7 +26,7 @@ def converted(content: dict[str, Any], *addresses: str) -> Conversion:
 
 
 def backup_of(conversion: Conversion) -> dict[str, Any]:
-    """`spec.backup` of the only document."""
+    """Return `spec.backup` of the conversion's only document."""
     (document,) = conversion.documents
     backup: dict[str, Any] = document["spec"]["backup"]
     return backup
@@ -98,10 +98,10 @@ VAULT = {"interval": 86400, "retain": 7, "path_prefix": "snapshots/", "file_pref
     ],
     ids=["local", "aws-s3", "google-gcs", "azure-blob"],
 )
-def test_automated_snapshots_of_vault(
+def test_vault_automated_snapshot_configs_convert_to_target_schedule_and_retention(
     settings: dict[str, Any], target: dict[str, Any], secrets: dict[str, SecretValue]
 ) -> None:
-    """Each storage, as Vault's API answers or as it was sent there."""
+    """The configuration is accepted both as the API's response and as the request body that created it."""
     conversion = converted({"data": {**VAULT, **settings}}, SERVER)
     backup = backup_of(conversion)
     assert backup["target"] == target
@@ -174,10 +174,10 @@ AGENT = {"vault": {"url": SERVER}, "snapshots": {"storages": {"local": {"path": 
     ],
     ids=["token", "approle", "userpass", "ldap", "kubernetes", "aws", "aws-ec2", "azure", "gcp"],
 )
-def test_logins_of_the_agent(
+def test_each_auth_method_of_the_agent_converts_to_auth_fields_and_a_login_secret(
     auth: dict[str, Any], fields: dict[str, Any], secrets: dict[str, SecretValue]
 ) -> None:
-    """Names of variables and files stay names: the person who writes the files reads them."""
+    """References to variables and files are not resolved here, but later, when the Secrets are written."""
     conversion = converted({**AGENT, "vault": {"url": SERVER, "auth": auth}})
     backup = backup_of(conversion)
     assert {name: backup[name] for name in fields} == fields
@@ -185,8 +185,8 @@ def test_logins_of_the_agent(
     assert "retention" not in backup
 
 
-def test_several_storages_of_the_agent() -> None:
-    """The most frequent storage is the primary target, and each reaches as far back as before."""
+def test_the_agents_most_frequent_storage_becomes_primary_and_the_others_fallbacks() -> None:
+    """Each target keeps its backups as long as the agent did. Settings that cannot be converted get notes."""
     storages = {
         "local": {"path": "/snapshots"},
         "aws": {
@@ -237,8 +237,10 @@ def test_several_storages_of_the_agent() -> None:
     ],
     ids=["approle", "kubernetes"],
 )
-def test_the_older_agent(login: dict[str, str], auth: dict[str, Any]) -> None:
-    """It never verified the server's certificate, and people must know that this program does."""
+def test_the_older_agents_config_converts_with_a_note_about_tls_verification(
+    login: dict[str, str], auth: dict[str, Any]
+) -> None:
+    """That agent never verified the server's certificate, and users must know that bao-backup does."""
     storage = {
         "s3_bucket": "b",
         "s3_region": "r",
@@ -267,8 +269,8 @@ def test_the_older_agent(login: dict[str, str], auth: dict[str, Any]) -> None:
     ],
     ids=["vault", "agent", "older agent"],
 )
-def test_an_unknown_setting_is_named(content: dict[str, Any]) -> None:
-    """But not its value, which may be a secret."""
+def test_an_unknown_setting_is_named_in_a_note_without_its_value(content: dict[str, Any]) -> None:
+    """The value may be a secret."""
     notes = converted(content, SERVER).notes
     assert any(
         "not carried over: bao-backup has no such setting" in note
@@ -281,7 +283,7 @@ LOCAL = {**VAULT, "storage_type": "local", "path_prefix": "/a"}
 
 
 def agent_with(**storages: Any) -> dict[str, Any]:
-    """The agent's configuration with these storages."""
+    """Return the agent's configuration with these storages."""
     return {"vault": {"url": SERVER}, "snapshots": {"storages": storages}}
 
 
@@ -302,8 +304,10 @@ def agent_with(**storages: Any) -> dict[str, Any]:
         (agent_with(azure={"container": "b", "cloudDomain": "example"}), "endpoint", "ACCOUNT.example"),
     ],
 )
-def test_an_unknown_place_is_never_guessed(content: dict[str, Any], field: str, expected: str) -> None:
-    """The conversion goes on, and the document is refused until the marked line is filled in."""
+def test_an_undeterminable_bucket_path_or_endpoint_is_marked_to_be_filled_in(
+    content: dict[str, Any], field: str, expected: str
+) -> None:
+    """The conversion completes, but the document is refused until the marked field is filled in."""
     conversion = convert(content, "vault", (SERVER,))
     path = f"spec.backup.target.{field}"
     (mark,) = (each for each in conversion.field_notes if each.field == path)
@@ -314,15 +318,15 @@ def test_an_unknown_place_is_never_guessed(content: dict[str, Any], field: str, 
         parse_cluster(conversion.documents[0], strict=True)
 
 
-def test_wrong_values_are_named_and_delete_nothing() -> None:
-    """Vault's own default would keep one backup."""
+def test_invalid_interval_and_retain_values_get_notes_and_no_retention_is_set() -> None:
+    """Falling back to Vault's own default would keep only one backup."""
     conversion = converted({**LOCAL, "interval": "1y", "retain": "${KEEP}"}, SERVER)
     assert "retention" not in backup_of(conversion)
     assert {"interval", "retain"} <= {note.partition(":")[0] for note in conversion.notes}
 
 
-def test_what_the_agent_read_from_its_environment_is_named() -> None:
-    """Without these settings, its variables said where the backups went."""
+def test_notes_name_the_aws_variables_that_the_agent_read_for_unset_settings() -> None:
+    """Without these settings, the agent's environment decided where the backups went."""
     notes = "\n".join(converted(agent_with(aws={"bucket": "b"})).notes)
     for variable in ("AWS_ENDPOINT_URL", "AWS_DEFAULT_REGION", "AWS_ACCESS_KEY_ID"):
         assert variable in notes
@@ -344,22 +348,23 @@ SHELL, GIVEN = "https://shell.example:8200", "https://given.example:8200"
         (LOCAL, (), (), FILL_IN, "names no server"),
     ],
 )
-def test_which_server_counts(content, given, shell, expected, note) -> None:
-    """The file wins over the shell. Any other source has a note."""
+def test_the_server_address_comes_from_the_option_then_the_file_then_the_shell(
+    content, given, shell, expected, note
+) -> None:
+    """Any source other than the file gets a note."""
     conversion = convert(content, "vault", given, shell)
     assert conversion.documents[0]["spec"]["connection"]["addresses"] == [expected]
     marks = [each.message for each in conversion.field_notes if each.field == "spec.connection.addresses"]
     assert [note in each for each in marks] == ([True] if note else [])
 
 
-def test_an_unknown_format() -> None:
-    """The error names the known ones."""
+def test_an_unknown_configuration_format_raises_a_configuration_error() -> None:
     with pytest.raises(ConfigurationError, match="expected a configuration of"):
         convert({"kind": "Deployment"}, "vault")
 
 
-def test_several_storages_of_the_older_agent():
-    """A copy cannot have a prefix of its own."""
+def test_the_older_agents_second_storage_becomes_a_secondary_target_with_a_note():
+    """The note explains that copies keep their keys, since a copy cannot have a prefix of its own."""
     stores = {"aws_storage": {"s3_bucket": "b", "s3_key_prefix": "vault"}, "local_storage": {"path": "/a"}}
     conversion = converted({"addr": SERVER, "retain": 3, **stores})
     (local,) = backup_of(conversion)["secondaryTargets"]

@@ -1,4 +1,4 @@
-"""What the child of `browse` inherits, and how its shell is started."""
+"""The environment that the child process of `browse` inherits, and how its shell is started."""
 
 import pytest
 
@@ -14,13 +14,13 @@ from bao_backup.core.drill.browse_client import client_environment, shell_comman
         *("BASH_ENV", "ENV", "PROMPT_COMMAND", "ZDOTDIR"),
     ],
 )
-def test_no_setting_of_the_user_arrives(name):
-    """Nor start-up code, which could set one again."""
+def test_the_users_client_settings_and_shell_startup_variables_are_not_inherited(name):
+    """A shell's startup code could set a client setting again."""
     assert "production" not in client_environment({name: "production"}, "unix:///s", "t", "/f/c").values()
 
 
-def test_all_else_stays():
-    """The audit trail of a nested command, too. Both programs get the server."""
+def test_other_variables_are_inherited_and_both_clients_point_to_the_browse_server():
+    """The audit file is inherited too, so that a nested command is audited."""
     own = dict.fromkeys(("HOME", "PATH", "VAULT_FORMAT", "BAO_BACKUP_AUDIT_FILE", "MY_VAULT_X"), "mine")
     found = client_environment(own, "unix:///s", "t", "/f/c")
     assert found.items() >= own.items()
@@ -41,6 +41,6 @@ def test_all_else_stays():
         (["bao"], "/bin/zsh", None),
     ],
 )
-def test_a_shell_reads_no_start_up_file(command, login_shell, expected):
-    """A shell whose options are unknown is not used."""
+def test_the_shell_is_started_with_options_that_skip_its_startup_files(command, login_shell, expected):
+    """If the options of the login shell are unknown, /bin/sh is used instead."""
     assert shell_command(command, login_shell) == expected

@@ -22,21 +22,22 @@ DIGEST = "ab" * 32
         (f"secret/app/db= {DIGEST.upper()}", Canary(path="secret/app/db", sha256=DIGEST)),
     ],
 )
-def test_what_is_a_canary(text: str, canary: Canary) -> None:
-    """Slashes around the path and the case of the digest do not matter."""
+def test_a_canary_is_parsed_with_outer_slashes_stripped_and_its_digest_lowercased(
+    text: str, canary: Canary
+) -> None:
     assert parse_canary(text) == canary
 
 
 @pytest.mark.parametrize(
     "text", ["", "/", f"={DIGEST}", "secret/app=", "secret/app=abc", f"secret/app={DIGEST}0"]
 )
-def test_what_is_none(text: str) -> None:
-    """A truncated digest must not be accepted as a missing one."""
+def test_a_canary_with_an_empty_path_or_a_malformed_digest_is_rejected(text: str) -> None:
+    """A truncated digest must not be treated as if no digest had been given."""
     with pytest.raises(ConfigurationError, match="parse a canary"):
         parse_canary(text)
 
 
-def test_the_digest_is_that_of_sorted_json() -> None:
-    """As `jq -cjS` prints it, so that a shell can make it."""
+def test_a_secrets_digest_is_the_sha256_of_its_compact_sorted_json() -> None:
+    """That is the form that `jq -cjS` prints, so users can compute the digest in a shell."""
     expected = hashlib.sha256('{"a":{"b":[1,null],"é":true},"z":"\\"x"}'.encode()).hexdigest()
     assert secret_digest({"z": '"x', "a": {"é": True, "b": [1, None]}}) == expected

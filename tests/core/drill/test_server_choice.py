@@ -1,4 +1,4 @@
-"""Which server programs may drill which backups, and whose failure speaks against a backup."""
+"""Which server releases may drill which backups, and when a failed drill counts against the backup."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from bao_backup.core.snapshot.contents import Inventory
 
 
 def release(text: str) -> Release:
-    """From "PRODUCT VERSION"."""
+    """Parse "PRODUCT VERSION" into a release."""
     product, _, version = text.partition(" ")
     return Release(product=product, version=version)
 
@@ -32,8 +32,13 @@ def release(text: str) -> Release:
         ("OpenBao 2.7.2", "OpenBao ", True, True, False),
     ],
 )
-def test_a_server_for_a_backup(server: str, backup: str, *, found: bool, named: bool, peer: bool) -> None:
-    """Whether it is taken from the PATH, whether it may be named, and whether it must accept the backup."""
+def test_an_older_series_cannot_drill_a_backup_and_another_product_only_if_named(
+    server: str, backup: str, *, found: bool, named: bool, peer: bool
+) -> None:
+    """The columns say whether the server is picked from the PATH, may be named, and is of the same series.
+
+    A server of the same series must be able to restore the backup.
+    """
     pair = release(server), release(backup)
     assert (can_drill(*pair, explicit=False), can_drill(*pair, explicit=True), is_same_series(*pair)) == (
         found,
@@ -46,8 +51,9 @@ def test_a_server_for_a_backup(server: str, backup: str, *, found: bool, named: 
     ("in_data", "in_receipt", "expected"),
     [("2.0.0", "2.4.4", "2.4.4"), ("2.7.2", "", "2.7.2"), ("1.21.2", "1.21.2+ent", "1.21.2+ent")],
 )
-def test_the_release_of_a_backup(in_data: str, in_receipt: str, expected: str) -> None:
-    """The receipt may know more than the data."""
+def test_a_backups_release_prefers_the_receipts_version_to_that_in_the_data(
+    in_data: str, in_receipt: str, expected: str
+) -> None:
     assert (
         detect_release(Inventory(entries=0, size=0, server_version=in_data), in_receipt).version == expected
     )

@@ -1,4 +1,4 @@
-"""What a drill leaves out of a backup is counted or named."""
+"""The survey counts or names the parts of a backup that a drill does not check."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ UUID = "792486b6-a704-6e93-3e8b-f90cbc3edc8a"
 
 
 def survey_of(records: dict[str, object]) -> Survey:
-    """The survey of these records, which are encrypted as JSON."""
+    """Return the survey of these records, each stored as encrypted JSON."""
     keyring = Keyring({1: bytes(32)}, load_aes_gcm())
     survey = Survey(Keyrings([keyring]))
     for path, value in records.items():
@@ -24,12 +24,12 @@ def survey_of(records: dict[str, object]) -> Survey:
 
 
 def mount(name: str, **more: str) -> dict[str, str]:
-    """An entry of a mount table, at the path of its type."""
+    """Return a mount table entry whose path and type are both `name`."""
     return {"path": f"{name}/", "type": name, "uuid": name, **more}
 
 
-def test_what_is_left_out() -> None:
-    """An empty audit table stays. A locked namespace is opened, and so not left out."""
+def test_the_survey_omits_audit_devices_and_quotas_and_lists_the_unchecked_parts() -> None:
+    """An empty audit table is not omitted. A locked namespace is checked, because the drill unlocks it."""
     survey = survey_of(
         {
             "core/audit": {"entries": [mount("file"), mount("syslog")]},
@@ -54,8 +54,8 @@ def test_what_is_left_out() -> None:
     ]
 
 
-def test_mounts_that_do_not_answer() -> None:
-    """No drill runs an external plugin, and only Vault has its own engine. Any other mount must answer."""
+def test_an_unserved_mount_fails_the_drill_unless_it_is_a_plugin_or_vault_only() -> None:
+    """Drills run no external plugins, and OpenBao lacks Vault's own engines, so such mounts get a note."""
     entries = [mount("acme", running_sha256="00"), mount("agent_registry"), mount("aws"), mount("old")]
     survey = survey_of({"core/mounts": {"entries": entries}, "core/plugin-catalog/secret/old/v1.0.0": {}})
     refusals = dict.fromkeys(survey.mounts, "404")

@@ -19,13 +19,13 @@ from bao_backup.core.errors.configuration import DocumentError, Problem
 
 ROOT = Path(__file__).parents[3]
 PAGE = (ROOT / "docs/reference/errors.md").read_text()
-#: All modules of the package: each has a branch of the tree.
+#: All modules of the package. Each defines a branch of the error tree.
 MODULES = {module.name for module in pkgutil.iter_modules(errors.__path__, f"{errors.__name__}.")}
 for _module in sorted(MODULES):
     importlib.import_module(_module)
-#: What design and README promise.
+#: The exit codes that the design and the README promise.
 EXIT_CODES = range(1, 10)
-#: Modules in which the manager decides, and gives its reasons.
+#: The modules that contain the manager's decisions and their reasons.
 DECIDING = (
     "reconcile/backup/config_check",
     "reconcile/backup/run_tracking",
@@ -36,13 +36,13 @@ DECIDING = (
     "reconcile/backup/decide",
     "reconcile/backup/due_run",
 )
-#: Words in them that are values of fields, and no reasons.
+#: Strings in those modules that look like reasons, but are field values.
 VALUES = {"Backup", "False", "Running", "True", "Unknown"}
 TREE_LINE = re.compile(r"^    ([│ ├└─]*)(\w+Error)(?: (\d))?(?: {2,}(\w+)(?::.*)?)?$", re.MULTILINE)
 
 
 def all_types(root: type[BaoBackupError] = BaoBackupError) -> Iterator[type[BaoBackupError]]:
-    """Every type of error below the root, in the order of their definition."""
+    """Yield every error type below `root`, in order of definition."""
     for kind in root.__subclasses__():
         if kind.__module__ in MODULES:
             yield kind
@@ -53,12 +53,12 @@ TYPES = list(all_types())
 
 
 def make(kind: type[BaoBackupError], doing: str = "do it", why: str = "it failed") -> BaoBackupError:
-    """An error of that type."""
+    """Return an error of this type."""
     return DocumentError(doing, [Problem("spec", why)]) if kind is DocumentError else kind(doing, why)
 
 
 def drawn() -> list[tuple[str, str, str | None]]:
-    """Each line of the drawn tree: type, its parent in the drawing, its reason."""
+    """Return the type, parent and reason of each line of the tree in the package's docstring."""
     found, above = [], dict[int, str]()
     for line in TREE_LINE.finditer(errors.__doc__ or ""):
         depth = len(line[1]) // 4
@@ -68,34 +68,31 @@ def drawn() -> list[tuple[str, str, str | None]]:
     return found
 
 
-def test_every_type_is_drawn_where_it_belongs() -> None:
-    """Name, parent and reason, in the order of the file."""
+def test_the_tree_in_the_package_docstring_lists_each_type_with_parent_and_reason() -> None:
     defined = [(kind.__name__, kind.__bases__[0].__name__, kind.reason) for kind in TYPES]
     assert sorted(drawn()) == sorted(defined)
 
 
-def test_the_drawn_exit_codes_are_the_types_own() -> None:
-    """The page shows them at the types directly below the root."""
+def test_the_exit_codes_in_the_docstring_tree_match_the_top_level_error_types() -> None:
     codes = {line[2]: int(line[3]) for line in TREE_LINE.finditer(errors.__doc__ or "") if line[3]}
     assert codes == {kind.__name__: kind.exit_code for kind in BaoBackupError.__subclasses__()}
 
 
-def test_reasons_are_unique() -> None:
-    """A program can tell the type from the reason."""
+def test_each_error_type_has_a_unique_reason() -> None:
+    """Programs identify the type of an error by its reason."""
     assert len({kind.reason for kind in TYPES}) == len(TYPES)
 
 
 @pytest.mark.parametrize("kind", TYPES)
-def test_a_type_has_the_exit_code_of_its_branch(kind: type[BaoBackupError]) -> None:
-    """A script can tell the branch from the exit code."""
+def test_each_error_type_has_the_exit_code_of_its_top_level_type(kind: type[BaoBackupError]) -> None:
+    """Scripts identify the kind of failure by the exit code."""
     (branch,) = (top for top in BaoBackupError.__subclasses__() if issubclass(kind, top))
     assert kind.exit_code == branch.exit_code
     assert kind.exit_code in EXIT_CODES
 
 
 @pytest.mark.parametrize("kind", TYPES)
-def test_an_error_is_one_line_with_its_hint(kind: type[BaoBackupError]) -> None:
-    """The operation, the cause, and what to do next, whatever line breaks it contains."""
+def test_an_error_message_is_one_line_with_operation_cause_and_hint(kind: type[BaoBackupError]) -> None:
     message = make(kind, "do\nit\ton\x1b[2J this", "it\r\nfailed").message
     assert message.startswith("cannot do it on [2J this: ")
     assert "it failed; " in message
@@ -104,8 +101,9 @@ def test_an_error_is_one_line_with_its_hint(kind: type[BaoBackupError]) -> None:
 
 
 @pytest.mark.parametrize("kind", TYPES)
-def test_a_type_is_explained(kind: type[BaoBackupError]) -> None:
-    """In the part of its exit code."""
+def test_each_error_reason_has_a_meaning_and_advice_under_its_exit_code_in_the_docs(
+    kind: type[BaoBackupError],
+) -> None:
     part = PAGE.partition(f"### Exit code {kind.exit_code}: ")[2].partition("\n##")[0]
     (row,) = (line for line in part.splitlines() if line.startswith(f"| `{kind.reason}` | "))
     _, _, meaning, advice, _ = (cell.strip() for cell in row.split("|"))
@@ -113,20 +111,18 @@ def test_a_type_is_explained(kind: type[BaoBackupError]) -> None:
     assert len(advice) > 10
 
 
-def test_the_page_has_no_reason_that_is_gone() -> None:
-    """Rows describe existing types only, in the order of the tree."""
+def test_the_errors_page_lists_exactly_the_existing_reasons_in_tree_order() -> None:
     part = PAGE.partition("### Exit code 1")[2].partition("\n## ")[0]
     assert re.findall(r"^\| `(\w+)` \|", part, re.MULTILINE) == [reason for _, _, reason in drawn()]
 
 
-def test_every_exit_code_is_explained_to_scripts() -> None:
-    """All of them, in order."""
+def test_the_errors_page_lists_every_exit_code_in_order_for_scripts() -> None:
     table = PAGE.partition("## For scripts")[2].partition("\n- ")[0]
     assert [int(code) for code in re.findall(r"^\| (\d) \|", table, re.MULTILINE)] == [0, *EXIT_CODES]
 
 
 def reasons_of_the_manager() -> list[str]:
-    """Every reason, event and condition that the deciding modules name."""
+    """Return every reason, event and condition that the modules in `DECIDING` name."""
     found = set[str]()
     for module in DECIDING:
         tree = ast.parse((ROOT / "src/bao_backup/core" / f"{module}.py").read_text())
@@ -136,29 +132,26 @@ def reasons_of_the_manager() -> list[str]:
 
 
 @pytest.mark.parametrize("reason", reasons_of_the_manager())
-def test_a_reason_of_the_manager_is_explained(reason: str) -> None:
-    """Why nothing starts, how a slot ends, events and conditions."""
+def test_each_reason_event_and_condition_of_the_manager_is_on_the_errors_page(reason: str) -> None:
     assert f"`{reason}`" in PAGE.partition("## Why no run starts")[2]
 
 
-def test_the_managers_reasons_were_found() -> None:
-    """The search above finds the known ones."""
+def test_the_source_scan_for_manager_reasons_finds_the_known_ones() -> None:
     assert {"SlotMissed", "NoResult", "RunLost", "TooManyRuns", "BackupReady"} <= set(
         reasons_of_the_manager()
     )
 
 
 @given(st.text())
-def test_one_line_is_one_line(text: str) -> None:
-    """For any input: no line breaks, no control characters, and no change if applied again."""
+def test_one_line_turns_any_text_into_a_single_printable_line_and_is_idempotent(text: str) -> None:
     folded = one_line(text)
     assert len(folded.splitlines()) <= 1
     assert folded.isprintable()
     assert one_line(folded) == folded
 
 
-def test_of_what_nobody_foresaw_the_text_stays_out() -> None:
-    """An unexpected error's text may contain anything; the system's text about a file or socket is safe."""
+def test_an_internal_error_omits_the_exception_text_except_an_os_error_description() -> None:
+    """An unexpected exception's text may contain a secret. The system's description of an errno is safe."""
     assert InternalError.from_exception("run", LookupError("hvs.SECRET")).why == "unexpected LookupError"
     full = OSError(28, "No space left on device", "/some/file")
     assert InternalError.from_exception("run", full).why == "unexpected OSError: no space left on device"

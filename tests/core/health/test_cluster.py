@@ -1,4 +1,4 @@
-"""The findings of a cluster whose status the real decisions wrote."""
+"""The health findings of a cluster whose status was written by the manager's real decision logic."""
 
 from __future__ import annotations
 
@@ -19,17 +19,17 @@ COPY = {"schedule": "@daily", "target": {"bucket": "second"}}
 
 
 def assessed(world, now=None):
-    """The assessment now, or at a later time if the manager does nothing until then."""
+    """Return the assessment now, or at a later time if the manager does nothing until then."""
     return assess(world.document, world.status, now or world.now, problems=world.problems)
 
 
 def codes(world, now=None):
-    """The codes of the findings. A critical one ends with "!"."""
+    """Return the codes of the findings, with "!" appended to the critical ones."""
     return [each.code + "!" * each.critical for each in assessed(world, now).findings]
 
 
 def first_finding(world):
-    """When one appears, for somebody who only looks when the assessment says so."""
+    """Return when the first finding appears, reassessing only at each `changes_at`."""
     now = world.now
     while not (result := assessed(world, now)).findings:
         now = result.changes_at
@@ -37,7 +37,7 @@ def first_finding(world):
 
 
 def back_up(world, **result):
-    """Let the next slot come, and its run end."""
+    """Advance to the next slot, finish its run with this result, and return the world."""
     world.settle()
     world.until(world.document.schedule.next_start(world.now))
     world.finish(**result)
@@ -58,8 +58,8 @@ def back_up(world, **result):
     ],
     ids=str,
 )
-def test_a_healthy_cluster_has_none(changes):
-    """Not even just before a run ends, over weekends and a change of the clocks."""
+def test_a_cluster_that_backs_up_on_schedule_has_no_findings(changes):
+    """The findings are checked just before each run is recorded, across weekends and a DST change."""
     world = World(start=MIDNIGHT - 33 * DAY - SECOND, **changes)
     world.settle()
     for _ in range(12):
@@ -81,8 +81,8 @@ def test_a_healthy_cluster_has_none(changes):
     ],
     ids=str,
 )
-def test_overdue_without_a_manager(changes, age):
-    """It follows the schedule or the objective, and begins exactly when the assessment said."""
+def test_without_a_manager_a_backup_becomes_overdue_by_its_schedule_or_max_age(changes, age):
+    """The finding appears exactly at the time that the assessment predicted."""
     world = back_up(World(**changes))
     due = assessed(world).changes_at
     assert abs(due - world.status.last_backup_time - age) < MINUTE
@@ -104,8 +104,8 @@ def test_overdue_without_a_manager(changes, age):
 @pytest.mark.parametrize(
     "before", [back_up, lambda world: world.until(at("00:30"))], ids=["after one", "never"]
 )
-def test_a_stopped_hourly_cluster(change, found, before):
-    """It is overdue within three hours, whatever stopped it, and stays so."""
+def test_a_stopped_hourly_cluster_is_overdue_within_three_hours_and_stays_overdue(change, found, before):
+    """The causes are a suspension, an invalid document, a missing login and a failed cluster."""
     world = World()
     before(world)
     world.edit(**change)
@@ -116,8 +116,8 @@ def test_a_stopped_hourly_cluster(change, found, before):
         assert "BackupOverdue!" in codes(world)
 
 
-def test_a_new_schedule_has_missed_nothing():
-    """Its slot of yesterday never counted. But resuming does not make an old backup recent."""
+def test_a_schedule_change_is_not_overdue_but_resuming_with_an_old_backup_is():
+    """Slots of the new schedule that lie before the change do not count as missed."""
     world = back_up(World(schedule="0 2 * * MON"))
     world.until(world.now + 2 * DAY)
     world.edit(schedule="0 2 * * TUE")
@@ -131,8 +131,8 @@ def test_a_new_schedule_has_missed_nothing():
     assert codes(back_up(world)) == []
 
 
-def test_failures():
-    """A blocked slot is told at once, three failed ones are critical, and a success clears all."""
+def test_a_blocked_slot_warns_at_once_turns_critical_and_is_cleared_by_a_backup():
+    """BackupFailing becomes critical after three failed slots, and keeps its start time."""
     world = back_up(World(objectives={"maxAge": "1d"}))
     world.health = Health(ready=False, reason="ServerSealed", message="it is\nsealed")
     world.until(at("02:00"))
@@ -148,8 +148,8 @@ def test_failures():
     assert codes(world) == []
 
 
-def test_waiting_for_room_is_none():
-    """With many clusters, that is the rule."""
+def test_waiting_because_of_too_many_runs_causes_no_finding_or_warning_event():
+    """With many clusters, waiting for the limit on concurrent runs is normal."""
     world = World()
     world.room = False
     world.until(at("01:10"))
@@ -166,8 +166,8 @@ def test_waiting_for_room_is_none():
     ],
     ids=["no room", "suspended", "it starts"],
 )
-def test_only_a_backup_ends_an_obstacle(meanwhile):
-    """The finding keeps its reason and its beginning."""
+def test_backup_failing_keeps_its_reason_and_start_while_no_backup_has_succeeded(meanwhile):
+    """Waiting for capacity, suspending the cluster and starting a run do not clear the finding."""
     world = back_up(World())
     world.health = Health(ready=False, reason="NoLeader", message="it is sealed")
     world.until(at("02:00"))
@@ -190,8 +190,8 @@ def test_only_a_backup_ends_an_obstacle(meanwhile):
     ],
     ids=str,
 )
-def test_documents(changes, found):
-    """They are judged before a manager has written the status, and the same afterwards."""
+def test_a_faulty_document_has_the_same_findings_before_and_after_reconciliation(changes, found):
+    """The cases are a missing spec.backup, a misspelt field and an invalid value."""
     world = World()
     world.edit(**changes)
     assert codes(world) == found
@@ -202,8 +202,7 @@ def test_documents(changes, found):
     ]
 
 
-def test_retention():
-    """Its failure is a finding, until it succeeds or is removed."""
+def test_a_failed_retention_is_a_finding_until_retention_is_removed():
     world = back_up(World(retention={"maxCount": 1}), retention=retention(failed=("a.snap: denied",)))
     assert codes(world) == ["RetentionFailed"]
     world.edit(retention=None)
@@ -222,15 +221,14 @@ def test_retention():
     ],
     ids=str,
 )
-def test_work_that_never_ran(changes, code, days):
-    """It is overdue after its first slot, or by its objective."""
+def test_a_scrub_copy_or_drill_that_never_ran_is_overdue_by_schedule_or_objective(changes, code, days):
     world = World(schedule="@yearly", **changes)
     world.settle()
     assert (codes(world, MIDNIGHT + days * DAY), codes(world, MIDNIGHT + (days + 1) * DAY)) == ([], [code])
 
 
-def test_a_copy_after_every_backup_is_due_by_the_backups():
-    """Not by their schedule: a backup that was never taken needs no copy, and a manual one does."""
+def test_a_copy_after_every_backup_is_overdue_only_when_a_backup_is_uncopied():
+    """The backup schedule is irrelevant: a missed backup needs no copy, and a manual backup needs one."""
     backup = {"schedule": "@yearly", "secondaryTargets": [{"name": "second", "target": {"bucket": "second"}}]}
     world = World(**backup)
     world.settle()
@@ -250,8 +248,11 @@ def test_a_copy_after_every_backup_is_due_by_the_backups():
     assert (found(1, 400), found(2, 1), found(2, 2)) == (["BackupOverdue"], [], ["CopyOverdue"])
 
 
-def test_scrubs():
-    """A monthly one is never late in a long month. Damage is critical until a scrub passes."""
+def test_a_scrub_that_finds_damage_is_critical_until_a_later_scrub_passes():
+    """A scrub that cannot reach the store is only a warning.
+
+    A monthly scrub is not overdue in a long month.
+    """
     world = World(schedule="@every 175200h", scrub={"schedule": "@monthly"})
     for reason, found in (("", []), ("", []), ("StoredDiffers", ["ScrubFailed!"])):
         world.settle()
@@ -271,8 +272,7 @@ def test_scrubs():
         assert codes(world)[:1] == found
 
 
-def test_credentials():
-    """Each is a warning from 14 days before its end, and critical from the last slot before it."""
+def test_a_credential_warns_14_days_before_expiry_and_is_critical_from_its_last_slot():
     ends = MIDNIGHT + 20 * DAY + HOUR
     expiries = (Expiry(subject="CA", time=ends), Expiry(subject="Token", time=ends + 99 * DAY))
     world = back_up(World(schedule="@daily", objectives={"maxAge": "999d"}), expiries=expiries)
@@ -282,24 +282,23 @@ def test_credentials():
     assert [each.subject for each in assessed(world, ends + 90 * DAY).findings] == ["CA", "Token"]
 
 
-def test_the_earlier_of_a_tokens_two_ends_decides():
-    """The end of the granted TTL is critical, although the token's limit is only a warning yet."""
+def test_a_tokens_finding_is_critical_when_its_ttl_ends_before_its_maximum_lifetime():
+    """The maximum lifetime alone would still be only a warning at that time."""
     world = back_up(World(schedule="@daily", objectives={"maxAge": "999d"}))
     granted = Expiry(subject="Token", time=world.now + 2 * DAY, renewed=world.now)
     limit = Expiry(subject="Token", time=world.now + 6 * DAY)
     assert codes(back_up(world, expiries=(granted, limit)), granted.time) == ["CredentialExpiring!"]
 
 
-def test_a_new_short_token_began_to_expire_when_it_was_seen():
-    """Not 14 days before its end, and not anew with each run."""
+def test_the_expiry_finding_of_a_short_lived_token_dates_from_the_first_run_with_it():
+    """The finding is not backdated to 14 days before the expiry, and later runs do not reset its start."""
     world = back_up(World(schedule="@daily"))
     expiries = (Expiry(subject="Token", time=world.now + 6 * DAY),)
     seen = back_up(world, expiries=expiries).status.last_backup_time
     assert [each.since for each in assessed(back_up(world, expiries=expiries)).findings] == [seen]
 
 
-def test_credentials_of_a_seldom_schedule():
-    """The warning comes two slots before the end."""
+def test_with_a_monthly_schedule_the_expiry_warning_comes_two_slots_ahead():
     expiries = (Expiry(subject="SAS", time=datetime(2027, 6, 15, tzinfo=UTC)),)
     world = back_up(World(schedule="@monthly", objectives={"maxAge": "999d"}), expiries=expiries)
     assert first_finding(world) == datetime(2027, 5, 1, tzinfo=UTC)

@@ -1,8 +1,8 @@
-"""docs/reference/findings.md lists every code, as the program has it."""
+"""docs/reference/findings.md lists every finding code that the program defines."""
 
 from tools.pages.findings import PAGE, page
 
 
-def test_every_code_has_its_row():
-    """In their order, with severities and remedy. Add a row with the meaning, then run `make manifests`."""
+def test_the_findings_page_matches_the_page_generated_from_the_codes():
+    """For a new code, add a row with its meaning, then run `make manifests` for its severities and remedy."""
     assert PAGE.read_text() == page()

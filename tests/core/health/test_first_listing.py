@@ -1,4 +1,4 @@
-"""What `serve` concludes from the targets of a cluster that it has no state of."""
+"""The findings that `serve` derives from listing the targets of a cluster for which it has no state."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -22,7 +22,7 @@ EMPTY = ObservedTarget((), None, ())
 
 
 def holding(hours, *, good=True, **marks):
-    """A target with one backup of this age."""
+    """Return a target with one backup that is `hours` old."""
     taken = NOW - timedelta(hours=hours)
     key = backup_key("default/prod", taken, "0a1b2c3d")
     objects = [Stored(key=name, size=1, modified=taken) for name in (key, f"{key}.json")]
@@ -59,8 +59,10 @@ def holding(hours, *, good=True, **marks):
         ),
     ],
 )
-def test_the_findings_after_the_listing(tmp_path, listings, backup, codes):
-    """Only a listing that failed is repeated, until the document changes."""
+def test_the_first_listing_reports_overdue_backups_holds_and_unlistable_targets(
+    tmp_path, listings, backup, codes
+):
+    """The listing is repeated only if it failed, or if the document has changed."""
     targets = [
         {"name": name, "fallback": name == "near", "target": {"provider": "file", "path": f"/{name}"}}
         for name in ("near", "far")

@@ -1,4 +1,4 @@
-"""What commands conclude about a manager on Kubernetes from the traces that their user may read."""
+"""How commands judge a manager on Kubernetes from the Leases and Deployments that their user may read."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ CASES = {
 
 
 def judge(installation, *, has_status=True, options=()):
-    """The verdict about one cluster in the namespace "a"."""
+    """Return the assessment of the installation for one cluster in the namespace "a"."""
     world = World()
     if has_status:
         world.settle()
@@ -66,23 +66,23 @@ def judge(installation, *, has_status=True, options=()):
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_verdicts(case):
-    """An alarm and an all-clear both need evidence."""
+def test_leases_and_deployments_map_to_good_manager_down_unreadable_or_not_checked(case):
+    """Both an alarm and an all-clear need evidence. Without it, the manager is reported as not checked."""
     installation, expected = CASES[case]
     fleet = judge(installation)
     verdicts = [finding.code for finding in fleet.findings] + ["not checked"] * len(fleet.unchecked)
     assert (verdicts or ["good"]) == [expected]
 
 
-def test_a_lease_says_nothing_of_the_role():
-    """Until the manager has written a status."""
+def test_with_only_a_lease_and_no_status_the_managers_role_is_reported_unchecked():
+    """A held Lease does not show that the manager may read documents. A status or a permission check does."""
     ((_, doubt),) = judge(Installation(HELD, [], ["deployments"]), has_status=False).unchecked
     assert "helm upgrade --reuse-values" in doubt
     assert not judge(Installation(HELD, [READY]), has_status=False).unchecked
 
 
-def test_the_remedy_fits_the_install():
-    """Helm's command reaches the same cluster. Without a release, there is none."""
+def test_the_remedy_for_a_missing_role_is_helm_upgrade_or_reapplying_the_manifests():
+    """The Helm command gets the user's kube context. Without a Helm release, the manifests are named."""
     (finding,) = judge(Installation(HELD, [DENIED]), options=("--kube-context", "a b")).findings
     assert finding.remedy.endswith(
         ": helm upgrade m deploy/chart --namespace system --reuse-values --kube-context 'a b'"

@@ -1,4 +1,4 @@
-"""A dead manager, as seen from outside."""
+"""Detecting a dead manager from outside, by its Lease or by a stale status."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from bao_backup.core.health.manager import ObservedLease, lease_findings, stale_
 
 
 def seen(world):
-    """The world's cluster, in the namespace "a"."""
+    """Return a list with the health of the world's cluster, placed in the namespace "a"."""
     result = assess(world.document, world.status, world.now)
     return [ClusterHealth("a", "prod", "uid", world.status, (), result.deadline, lambda: world.document)]
 
 
 def lease(age, *namespaces):
-    """A Lease that was renewed so long before midnight."""
+    """Return a Lease for these namespaces that was last renewed `age` before midnight."""
     return ObservedLease("system/bao-backup", namespaces, MIDNIGHT - age, timedelta(seconds=15))
 
 
@@ -34,20 +34,20 @@ def lease(age, *namespaces):
         ([lease(DAY, "b")], False),
     ],
 )
-def test_leases(leases, down):
-    """A cluster needs one living Lease among those of its namespace, if there are any."""
+def test_the_manager_is_down_if_all_leases_that_cover_the_namespace_are_abandoned(leases, down):
+    """If no Lease covers the cluster's namespace, there is no finding."""
     assert [each.code for each in lease_findings(leases, seen(World()), MIDNIGHT)] == ["ManagerDown"] * down
 
 
-def test_a_manager_without_a_lease_has_taken_over():
-    """The Lease that an earlier one left says nothing about it."""
+def test_an_abandoned_lease_is_ignored_if_a_run_started_long_after_it():
+    """A manager that runs without a Lease has taken over from the one that left the Lease."""
     world = World()
     world.until(at("01:00"))
     assert lease_findings([lease(DAY)], seen(world), world.now) == ()
 
 
-def test_a_status_that_nobody_wrote():
-    """That of a new document, and that of a slot, which may start late by its jitter."""
+def test_a_status_not_written_for_a_new_document_or_a_due_slot_is_a_finding():
+    """Both have a grace period. A slot's period begins at its start time including jitter."""
     world = World(schedule="@daily", jitterSeconds=20 * 3600)
     created = {"uid": MIDNIGHT}
     assert stale_status_findings(seen(world), MIDNIGHT + MINUTE, created) == ()

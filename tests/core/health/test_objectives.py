@@ -1,4 +1,4 @@
-"""`maxVerifyAge` and `maxDrillAge` count what was really done, and a scrub reads what they need."""
+"""`maxVerifyAge` and `maxDrillAge` count only real checks, and a scrub reads enough to meet the first."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ OBJECTIVES = {"maxAge": "900d", "maxVerifyAge": "8d"}
 
 
 def scrub_daily(world, days, reason="BackupsVerified", **result):
-    """Let a scrub pass on each of these days."""
+    """Finish a successful scrub with this result on each of these days."""
     for day in days:
         world.until(MIDNIGHT + day * DAY)
         (name,) = (run.name for run in world.checks.values() if run.state is RunState.UNFINISHED)
@@ -28,8 +28,8 @@ def scrub_daily(world, days, reason="BackupsVerified", **result):
 
 
 @pytest.mark.parametrize("result", [{"last_verified": MIDNIGHT}, {"reason": NOTHING_READ}], ids=str)
-def test_scrubs_that_read_nothing_meet_no_objective(result):
-    """Whether a backup was read long ago, or there is none to read."""
+def test_passing_scrubs_that_read_no_backup_do_not_satisfy_max_verify_age(result):
+    """Either the last verification is old, or there is no backup to read."""
     world = World(schedule="@yearly", scrub={"schedule": "@daily"}, objectives=OBJECTIVES)
     world.settle()
     scrub_daily(world, range(1, 8), **result)
@@ -40,8 +40,8 @@ def test_scrubs_that_read_nothing_meet_no_objective(result):
     assert codes(world) == []
 
 
-def test_the_status_of_an_earlier_release_raises_no_alarm():
-    """It has only the end of the last scrub."""
+def test_with_an_older_releases_status_max_verify_age_counts_from_the_last_scrub():
+    """Such a status has only the end time of the last scrub, and must not raise a false alarm."""
     world = World(schedule="@yearly", scrub={"schedule": "@yearly"}, objectives=OBJECTIVES)
     world.status = replace(
         world.status, first_seen=MIDNIGHT - 99 * DAY, scrub=MaintenanceStatus(last_success_time=MIDNIGHT)
@@ -50,8 +50,8 @@ def test_the_status_of_an_earlier_release_raises_no_alarm():
 
 
 @pytest.mark.parametrize("ahead", [0, 99])
-def test_a_backup_reports_the_checks_of_others(ahead):
-    """Such as `verify: Full`, or a drill from cron. A time in the future counts as now."""
+def test_verifications_and_drills_reported_by_a_backup_count_for_the_objectives(ahead):
+    """They may come from `verify: Full`, or from a drill run by cron. A time in the future counts as now."""
     world = World(schedule="0 0 * * 0", objectives=OBJECTIVES | {"maxDrillAge": "8d"})
     world.until(MIDNIGHT + 7 * DAY)
     world.finish()
@@ -68,8 +68,11 @@ def test_a_backup_reports_the_checks_of_others(ahead):
     ("age", "after_next", "needed"),
     [(None, 2, True), (1, None, True), (1, 2, False), (4, 0.1, True), (1, 7, True), (0, 14, True)],
 )
-def test_when_a_scrub_must_read(age, after_next, needed):
-    """In days: the age of the last reading, and the time until the second scrub from now."""
+def test_a_scrub_must_verify_if_half_the_max_age_passed_or_a_failure_would_miss_it(age, after_next, needed):
+    """The objective must hold even if the next scrub fails. An unknown time also requires a verification.
+
+    `age` is the days since the last verification, and `after_next` the days until the second scrub from now.
+    """
     last = None if age is None else NOW - age * DAY
     slot = None if after_next is None else NOW + after_next * DAY
     assert VerifyObjective(max_age=8 * DAY).needs_verification(last, NOW, slot) == needed
@@ -87,7 +90,7 @@ def test_when_a_scrub_must_read(age, after_next, needed):
         ([], []),
     ],
 )
-def test_which_backup_it_reads(stored, read):
-    """One that is due; else the newest unread one; else the one that is longest unread. By age in days."""
+def test_a_scrub_that_must_read_picks_a_due_then_newest_unread_then_stalest_backup(stored, read):
+    """The stalest backup is the one that was read longest ago. `read` lists backups by age in days."""
     plan = plan_scrub(stored, ScrubPolicy(), NOW + HOUR, at_least_one=True)
     assert [(NOW - each.taken).days for each in plan.chosen] == read

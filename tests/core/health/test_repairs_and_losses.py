@@ -23,8 +23,8 @@ ENCRYPTION = {"encryption": {"recipients": [str(x25519.Identity.generate().to_pu
         (f"{NAME}.age", ["far"], "02:00:00Z; if"),
     ],
 )
-def test_a_repair_that_decrypts_names_the_identity(name, others, expected):
-    """Only the target "far" encrypts."""
+def test_a_damage_remedy_includes_identity_only_if_the_repair_must_decrypt(name, others, expected):
+    """Only the target "far" encrypts. Repairing an encrypted backup from it needs no decryption."""
     targets = [
         {"name": "near", "target": {"bucket": "near"}},
         {"name": "far", "target": {"bucket": "far", **ENCRYPTION}},
@@ -34,8 +34,8 @@ def test_a_repair_that_decrypts_names_the_identity(name, others, expected):
 
 
 @pytest.mark.parametrize("reports_holds", [True, False])
-def test_a_loss_is_told_once(reports_holds):
-    """As `InventoryDropped`, or else as a warning."""
+def test_data_loss_warnings_are_not_notified_if_holds_are_reported_as_findings(reports_holds):
+    """The loss is reported once: as `InventoryDropped`, or else as a warning."""
     now = datetime(2026, 11, 22, tzinfo=UTC)
     of_loss = (f"{SHRUNK_PREFIX}a mount lost 37 of 40 entries", f"in s3://far, {NAME} has shrunk; run accept")
     result = Result(

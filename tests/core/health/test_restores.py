@@ -1,4 +1,4 @@
-"""A restore that needs a person is a finding, from the status that the manager's decisions wrote."""
+"""A restore that needs manual action is a finding, based on the status that the manager wrote."""
 
 import msgspec
 import pytest
@@ -10,7 +10,7 @@ from bao_backup.core.health.one_time_findings import RESTORE_FINDING_MARKERS, re
 
 
 def finding_of(world):
-    """The only finding of the world's restore. The operator would not skip its status."""
+    """Return the restore's only finding, and assert that the operator's prefilter would not skip it."""
     (finding,) = restore_findings("default", "back", world.status())
     assert any(sign.encode() in msgspec.json.encode(world.status()) for sign in RESTORE_FINDING_MARKERS)
     assert (finding.subject, finding.code in ONE_TIME_CODES) == ("back", True)
@@ -27,8 +27,7 @@ def finding_of(world):
         ("NoResult", "critical"),
     ],
 )
-def test_a_failed_restore(reason, severity):
-    """It is critical unless the server is known to be unchanged."""
+def test_a_failed_restore_is_critical_unless_the_server_is_known_to_be_unchanged(reason, severity):
     finding = finding_of(ended(reason=reason))
     assert (finding.code, finding.reason, finding.severity) == ("RestoreFailed", reason, severity)
 
@@ -40,8 +39,7 @@ def test_a_failed_restore(reason, severity):
         ({"restart_required": True}, "restart every unsealed pod"),
     ],
 )
-def test_a_restore_that_waits_for_a_person(result, step):
-    """The message has the next step."""
+def test_a_restore_awaiting_unseal_or_restart_is_critical_and_names_the_next_step(result, step):
     finding = finding_of(completed(**result))
     assert (finding.code, finding.severity, step in finding.message) == (
         "RestoreUnfinished",

@@ -1,4 +1,4 @@
-"""The words of a message: its first sentence, its remedy, its escapes and its length."""
+"""The text of a notification: its first sentence, its remedy, its escaping and its length."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ SEALED = failure_finding(
 
 
 def message(*findings, **more):
-    """A message about a cluster for each finding."""
+    """Return a message with one notice for each finding, each about a different cluster."""
     notices = tuple(build_notice(f"ns/c{number}", each) for number, each in enumerate(findings))
     return Message(id="1", kind=MessageKind.FINDINGS, time=NOW, source="a test", notices=notices, **more)
 
 
-def test_a_sealed_server_is_to_be_unsealed():
-    """The page is linked only if its address is known."""
+def test_a_message_about_a_sealed_server_states_the_cause_and_advises_unsealing():
+    """The status page is linked only if its address is known."""
     first, second, *_ = message(SEALED).text.splitlines()
     assert first == "Backups of ns/c0 are failing: the server is sealed, is down or has no leader."
     assert second.startswith("What to do: unseal")
@@ -42,8 +42,8 @@ def test_a_sealed_server_is_to_be_unsealed():
     assert "https://backups.example/" in linked["text"]
 
 
-def test_damage_names_the_repair_and_then_the_removal():
-    """A corrupt snapshot during a backup was never stored."""
+def test_the_remedy_for_a_damaged_backup_suggests_repair_first_and_discard_last():
+    """A failed backup's remedy does not suggest `discard`, because its corrupt snapshot was never stored."""
     why = f"ns/c0/{NAME}: prove file:///b/ns/c0/{NAME}: its gzip stream is corrupt"
     damage = failure_finding(Code.SCRUB_FAILED, NOW, "scrub", "ArchiveCorrupt", why)
     assert damage.critical
@@ -52,8 +52,8 @@ def test_damage_names_the_repair_and_then_the_removal():
     assert "discard" not in failure_finding(Code.BACKUP_FAILING, NOW, "backup", "ArchiveCorrupt", why).remedy
 
 
-def test_every_reason_of_a_failure_has_a_remedy():
-    """Those of the page of errors, without the reasons to wait that are no failure."""
+def test_every_failure_reason_on_the_errors_page_has_a_remedy():
+    """The exceptions are reasons to wait, which are not failures. An unknown reason gets a remedy too."""
     page = (Path(__file__).parents[3] / "docs/reference/errors.md").read_text()
     tables = page[page.index("### Exit code 1") : page.index("\n## How a restore ends")]
     reasons = set(re.findall(r"^\| `(\w+)` \|", tables, re.MULTILINE))
@@ -70,8 +70,8 @@ def test_every_reason_of_a_failure_has_a_remedy():
 
 
 @pytest.mark.parametrize("limit", [10, 160, 400, 1000, 2000])
-def test_a_text_fits_and_keeps_what_matters(limit):
-    """The remedy outlasts the details, and all clusters are named where there is room."""
+def test_a_message_shortened_to_a_limit_drops_details_rather_than_the_remedy(limit):
+    """All clusters are named if there is room."""
     _, text = message(*[SEALED] * 6).render(fits=lambda _, text: len(text) <= limit)
     assert 0 < len(text) <= limit
     assert (SEALED.remedy in text) == (limit >= 400)
@@ -80,8 +80,8 @@ def test_a_text_fits_and_keeps_what_matters(limit):
 
 @settings(max_examples=300, derandomize=True, deadline=None)
 @given(st.lists(st.sampled_from([*"*_~`[]()<>\\!|# a/", "**", "http://a", "@x"]), max_size=12).map("".join))
-def test_rendered_markdown_is_the_text(words):
-    """So it can be copied, and nothing in it is markup."""
+def test_escaped_markdown_renders_as_the_original_text_without_markup(words):
+    """Users must be able to copy text from a chat message."""
     line = f"a {words}"
     rendered = MarkdownIt().enable("strikethrough").renderInline(escape_markdown(line))
     assert rendered == escape(escape_text(line))

@@ -12,8 +12,11 @@ from bao_backup.core.schedule.cron import Schedule
 @pytest.mark.parametrize(
     ("schedule", "codes"), [("0 2 * * *", ["CredentialExpiring"]), ("0 * * * *", []), (None, [])]
 )
-def test_a_renewed_token_must_last_until_the_next_slot(schedule, codes):
-    """The server granted ten hours, after the backup finished. Without a document, no slot is known."""
+def test_a_renewed_token_that_expires_before_the_next_slot_is_a_finding(schedule, codes):
+    """The server granted ten hours after the backup finished.
+
+    Without a document, the next slot is unknown.
+    """
     now = at("02:01")
     result = Result(
         outcome=Outcome.SUCCEEDED,

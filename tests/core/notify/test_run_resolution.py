@@ -1,4 +1,4 @@
-"""What a backup from cron shows of the failures of other jobs."""
+"""When a backup run from cron resolves the failure of another cron job."""
 
 import pytest
 from tests.core.reconcile.backup.world import at
@@ -12,7 +12,7 @@ BEFORE, FAILED, BY_HAND, STARTED, OWN = map(at, ("00:30", "01:00", "01:30", "02:
 
 
 def run_of(command, **seen):
-    """A run in the primary target."""
+    """Return the report of a run in the primary target, successful unless `seen` overrides that."""
     fields = {"reason": "", "message": "", "exit_code": 0, "started": STARTED, "finished": OWN, "damaged": 0}
     result = Result(**{"outcome": Outcome.SUCCEEDED} | fields | seen)
     return RunReport(command, result, {"": result})
@@ -35,8 +35,14 @@ def run_of(command, **seen):
         ("PruneFailed", None, {}, False),
     ],
 )
-def test_in_the_target_that_took_the_backup(code, recorded, seen, resolves):
-    """`recorded` is None for a failure that was no damage."""
+def test_a_backup_resolves_a_drill_or_scrub_failure_only_with_evidence_of_recovery(
+    code, recorded, seen, resolves
+):
+    """Evidence is a later drill or verification, or that recorded damage is gone.
+
+    The backup's own verification does not count, and copy and prune failures remain. `recorded` is None for a
+    failure that was not damage.
+    """
     notes = JobNotes(damage={} if recorded is None else {"": recorded})
     assert backup_resolves_failure(run_of("backup", **seen), code, "", FAILED, notes) == resolves
 
@@ -52,8 +58,8 @@ def test_in_the_target_that_took_the_backup(code, recorded, seen, resolves):
         ("CanaryDiffers", "Answered", True),
     ],
 )
-def test_a_drill_by_hand_must_come_as_far_as_the_failure(reason, level, resolves):
-    """Without keys it says nothing of the keys, and without canaries nothing of a canary."""
+def test_a_manual_drill_resolves_a_drill_failure_only_if_it_reached_the_failed_step(reason, level, resolves):
+    """A drill without keys does not retest the keys, and one without canaries does not retest a canary."""
     notes = update_job_notes(
         JobNotes(), run_of("drill", outcome=Outcome.FAILED, reason=reason, exit_code=1), ()
     )

@@ -21,7 +21,7 @@ KEY = FindingKey("ns/a", "RunWarning", "scrub")
 
 
 def step(ledger, hour, warnings):
-    """Observe the warnings of the run at this hour. Returns the stored ledger, and whether it notified."""
+    """Record the warnings of a run at this hour. Return the stored ledger, and whether a notice was sent."""
     now = START + timedelta(hours=hour)
     current = {KEY: OpenFinding(run_warning_finding("scrub", now, warnings))}
     ledger = update_ledger(ledger, current, ["ops"])
@@ -30,8 +30,8 @@ def step(ledger, hour, warnings):
 
 
 @pytest.mark.parametrize("wording", ['"wording":1', '"outdatedAt":"2026-11-22T00:00:00Z"'])
-def test_a_ledger_with_a_wording_version_opens_and_hides_no_new_warning(wording):
-    """Release 0.4.0 wrote these entries after it had sent the warning "old"."""
+def test_a_ledger_from_release_0_4_0_suppresses_its_old_warning_but_not_a_new_one(wording):
+    """Release 0.4.0 wrote these entries, with `wording` or `outdatedAt`, after sending the warning "old"."""
     stored = (
         '{"notifications":1,"entries":[[["ns/a","RunWarning","scrub"],"ops",{"severity":"warning",'
         f'"since":"2026-11-22T00:00:00Z","told":"2026-11-22T00:00:00Z","causes":[1729938274],{wording}}}]]}}'
@@ -60,7 +60,9 @@ def test_a_ledger_with_a_wording_version_opens_and_hides_no_new_warning(wording)
         ("no response from {}", "10.0.0.7:8200", "10.0.0.8:8200", False),
     ],
 )
-def test_only_another_name_makes_a_warning_new(template, first, second, is_new):
-    """Counts, sizes, times and IDs vary from run to run."""
+def test_a_warning_is_sent_again_for_another_target_name_but_not_for_other_numbers(
+    template, first, second, is_new
+):
+    """Counts, sizes, times, IDs and IP addresses vary from run to run."""
     ledger, _ = step({}, 0, [template.format(first)])
     assert step(ledger, 1, [template.format(second)])[1] == is_new

@@ -1,6 +1,6 @@
-"""Clusters whose policies are kept in `tests/data/policies` for review.
+"""Example clusters whose policies are stored in `tests/data/policies` for review.
 
-python -m tests.core.policies.cases      writes them again
+To regenerate the files, run: python -m tests.core.policies.cases
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ KEYS = {"credentialsSecretRef": {"name": "keys"}}
 
 
 def cluster(target: dict[str, Any], **backup: Any) -> dict[str, Any]:
-    """The document of openbao/prod with this target."""
+    """Return the document of the cluster openbao/prod with this target."""
     login = {} if {"auth", "tokenSecretRef"} & backup.keys() else {"jwtAuthRole": "bao-backup"}
     return {
         "apiVersion": "openbao.org/v1alpha1",
@@ -39,7 +39,7 @@ def cluster(target: dict[str, Any], **backup: Any) -> dict[str, Any]:
 
 
 def policy_request(document: dict[str, Any], purpose: Purpose = Purpose.BACKUP, **more: Any) -> PolicyRequest:
-    """The rights that the document requires. For copies, its target is the second one."""
+    """Return the policy request for the document. For copies, its target becomes the second target."""
     if purpose is Purpose.COPY:
         document = _as_second(document)
     accounts = Accounts("prod-backup-serviceaccount", "prod-restore-serviceaccount")
@@ -55,7 +55,7 @@ def _as_second(document: dict[str, Any]) -> dict[str, Any]:
 
 
 def secret(method: str) -> dict[str, Any]:
-    """A login with the content of a Secret."""
+    """Return the `auth` section of a login whose credentials are in a Secret."""
     return {"method": method, "secretRef": {"name": "login"}}
 
 
@@ -143,14 +143,14 @@ CASES: dict[str, PolicyRequest] = {
 
 
 def script(case: PolicyRequest) -> str:
-    """All sheets of a case."""
+    """Return one script with the policies of all subjects for this case."""
     return to_script(tuple(make(case) for make in SUBJECTS.values())) + "\n"
 
 
 def sheets() -> dict[str, str]:
-    """The kept files, by name: a sheet in full, or how it differs from one that is much like it.
+    """Return the expected files by name: each is a full script, or a diff against a similar one.
 
-    A sheet that is the same as an earlier one has no file.
+    A script that is identical to an earlier one has no file.
     """
     files: dict[str, str] = {}
     for subject, make in SUBJECTS.items():

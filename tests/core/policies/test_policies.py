@@ -1,4 +1,4 @@
-"""The printed policies: what each of them contains, and that it contains nothing of others."""
+"""The printed policies grant the permissions that each purpose needs, and no others."""
 
 from __future__ import annotations
 
@@ -49,26 +49,26 @@ PARTS = ["s3:AbortMultipartUpload", "s3:ListMultipartUploadParts"]
 
 
 def statements(policy: dict[str, Any]) -> dict[str, dict[str, Any]]:
-    """Its statements by their names."""
+    """Return the policy's statements by `Sid`."""
     return {each["Sid"]: each for each in policy["Statement"]}
 
 
-def test_a_sheet_is_as_it_was_looked_at() -> None:
-    """Word for word; after a change: python -m tests.core.policies.cases, and review the difference."""
+def test_the_generated_policy_scripts_match_the_reviewed_files() -> None:
+    """After a change, run `python -m tests.core.policies.cases`, and review the diff."""
     kept = {str(file.relative_to(FOLDER)): file.read_text("utf-8") for file in FOLDER.rglob("*.*")}
     assert sheets() == kept
 
 
-def test_users_of_a_directory_get_the_policy() -> None:
-    """The directory has their passwords, so none is made."""
+def test_for_ldap_the_script_gives_the_user_the_policy_and_creates_no_password() -> None:
+    """The directory holds the passwords."""
     printed = script(policy_request(cluster(MINIO | KEYS, auth=secret("ldap"))))
     assert "bao write auth/ldap/config 'url=<LDAP_URL>' 'userdn=<USER_DN>'" in printed
     assert "bao write auth/ldap/users/bao-backup policies=bao-backup" in printed
     assert "urandom" not in printed
 
 
-def test_a_restore_has_another_role_for_its_certificate() -> None:
-    """Else the commands for restores would give the role of backups the right to restore."""
+def test_with_cert_auth_restores_get_a_different_role_than_backups() -> None:
+    """Otherwise the commands for restores would give the backup role permission to restore."""
     auth = {**secret("cert"), "role": "backups"}
     for purpose, granted in ((Purpose.BACKUP, "backups"), (Purpose.RESTORE, "bao-restore")):
         printed = script(policy_request(cluster(MINIO | KEYS, auth=auth), purpose))
@@ -84,8 +84,7 @@ LOGINS = [
 
 
 @pytest.mark.parametrize("login", LOGINS)
-def test_the_role_for_restores_is_the_one_that_their_jobs_use(login) -> None:
-    """Whichever login the backups use."""
+def test_restore_jwt_auth_role_is_bound_to_the_restore_account_for_any_backup_login(login) -> None:
     document = cluster(MINIO | KEYS, **login)
     document["spec"]["restore"] = {"jwtAuthRole": "restores"}
     printed = to_script([openbao.server_bundle(policy_request(document, Purpose.RESTORE))])
@@ -95,8 +94,7 @@ def test_the_role_for_restores_is_the_one_that_their_jobs_use(login) -> None:
 
 
 @pytest.mark.parametrize("login", [*LOGINS, {"auth": {"method": "jwt", "role": "backups", "file": "/jwt"}}])
-def test_the_role_for_restores_with_the_method_kubernetes(login) -> None:
-    """On its own mount, whichever login the backups use."""
+def test_restore_kubernetes_auth_gets_its_own_mount_and_role_for_any_backup_login(login) -> None:
     document = cluster(MINIO | KEYS, **login)
     document["spec"]["restore"] = {"kubernetesAuth": {"role": "restores", "mountPath": "ours"}}
     printed = to_script([openbao.server_bundle(policy_request(document, Purpose.RESTORE))])
@@ -106,8 +104,8 @@ def test_the_role_for_restores_with_the_method_kubernetes(login) -> None:
 
 
 @pytest.mark.parametrize("login", LOGINS[:5])
-def test_the_credentials_of_a_restore_stay_out_of_the_secret_of_backups(login) -> None:
-    """They can overwrite the cluster."""
+def test_the_script_advises_a_separate_secret_for_restore_credentials(login) -> None:
+    """They can overwrite the cluster, so they must stay out of the Secret that backups use."""
     bundle = openbao.server_bundle(policy_request(cluster(MINIO | KEYS, **login), Purpose.RESTORE))
     advice = " ".join(step.why for step in bundle.steps)
     assert re.search("a separate Secret", advice)
@@ -116,16 +114,16 @@ def test_the_credentials_of_a_restore_stay_out_of_the_secret_of_backups(login) -
     assert any("spec.restore.jwtAuthRole" in note for note in bundle.notes)
 
 
-def test_the_iam_role_of_backups_may_not_restore() -> None:
-    """The role for restores is left to be bound to another one."""
+def test_with_aws_auth_the_backups_iam_role_is_not_bound_to_the_restore_role() -> None:
+    """The user must bind the restore role to a different IAM role."""
     request = replace(CASES["aws-role"], auth=Auth(method=AuthMethod.AWS))
     for purpose, bound in ((Purpose.BACKUP, True), (Purpose.RESTORE, False)):
         (command,) = openbao.server_bundle(replace(request, purpose=purpose)).steps[-1].commands
         assert (request.target.role_arn in command) == bound
 
 
-def test_copies_may_write_in_the_second_target_and_delete_nothing() -> None:
-    """Below the same prefix. Without a second target, there are no such rights."""
+def test_the_copy_policy_allows_writing_to_the_second_target_but_not_deleting_backups() -> None:
+    """Copies use the same prefix. Requesting the policy without a second target is an error."""
     backups = statements(s3_policy.aws_policy(CASES["aws-copy"]))["Backups"]
     assert backups["Action"] == [*WRITES, *PARTS]
     assert backups["Resource"] == "arn:aws:s3:::elsewhere/raft/openbao/prod/*"
@@ -150,8 +148,10 @@ def test_copies_may_write_in_the_second_target_and_delete_nothing() -> None:
         (Purpose.PRUNE, {**DROPS, "prune": PRUNE}, ["s3:GetObject", "s3:DeleteObject", *LOCKS]),
     ],
 )
-def test_what_is_done_with_objects(purpose: Purpose, backup: dict[str, Any], expected: list[str]) -> None:
-    """Only pruning deletes; a restore writes its safety backup; verification reads."""
+def test_the_s3_policy_allows_deleting_backups_only_to_whoever_applies_retention(
+    purpose: Purpose, backup: dict[str, Any], expected: list[str]
+) -> None:
+    """A restore may write, for its safety backup. Verification may only read backups."""
     found = s3_policy.aws_policy(policy_request(cluster({"bucket": "b", **KEYS}, **backup), purpose))
     backups = statements(found)["Backups"]
     assert backups["Action"] == expected
@@ -167,8 +167,8 @@ def test_what_is_done_with_objects(purpose: Purpose, backup: dict[str, Any], exp
         {"provider": "azure", "bucket": "backups", "azure": {"storageAccount": "acme"}},
     ],
 )
-def test_beside_a_prune_secret_backups_cannot_delete(target) -> None:
-    """The retention is still known, to the notes and to the lifecycle rules."""
+def test_with_a_prune_secret_the_backup_policy_has_no_delete_permission(target) -> None:
+    """The notes and the lifecycle rules still take the retention into account."""
     request = policy_request(cluster(target, retention={"maxAge": "720h"}, prune=PRUNE))
     printed = script(request)
     assert not re.search(r"DeleteObject|objects\.delete|blobs/delete|racwdl|Contributor", printed)
@@ -176,8 +176,8 @@ def test_beside_a_prune_secret_backups_cannot_delete(target) -> None:
     assert [expiry.days for expiry in lifecycle.plan_expiries(request)[0]] == [30]
 
 
-def test_beside_a_prune_secret_copies_at_google_delete_only_marks() -> None:
-    """Replacing an object would need the permission to delete any."""
+def test_with_a_prune_secret_copies_on_gcs_get_a_delete_grant_limited_to_marks() -> None:
+    """Replacing a copy would need permission to delete any object, so that is left out."""
     target = {"provider": "gcs", "bucket": "backups"}
     request = replace(policy_request(cluster(target, **DROPS, prune=PRUNE)), purpose=Purpose.COPY)
     deleting = [grant for grant in gcs.build_grants(request) if "storage.objects.delete" in grant.permissions]
@@ -185,25 +185,28 @@ def test_beside_a_prune_secret_copies_at_google_delete_only_marks() -> None:
 
 
 def with_secondary(target, **more):
-    """A document with the secondary target "offsite". The primary's retention and Secret must not count."""
+    """Return a document with the secondary target "offsite".
+
+    The primary target has a retention and a prune Secret, which must not affect the secondary's policy.
+    """
     offsite = {"name": "offsite", "target": target | KEYS, **more}
     document = cluster({"bucket": "first"}, **DROPS, prune=PRUNE, secondaryTargets=[offsite])
     return parse_cluster(document, strict=True)
 
 
 def secondary(target, **more):
-    """The rights of copies in that target."""
+    """Return the policy request for copies to this secondary target."""
     document = with_secondary(target, **more)
     return policy_request_for_target(document, "offsite", Purpose.COPY, Accounts("", ""))
 
 
-#: What a secondary target says of its retention, and whether the copies apply it.
+#: A secondary target's retention settings, and whether the copy run applies the retention.
 SECONDARY_RETENTION = [({}, False), (DROPS, True), (DROPS | {"prune": PRUNE}, False)]
 
 
 @pytest.mark.parametrize(("more", "deletes"), SECONDARY_RETENTION)
-def test_the_settings_of_a_copy_run_give_the_same_rights(more, deletes):
-    """As in the environment of its Job, where there is no document."""
+def test_a_policy_from_a_copy_jobs_settings_deletes_only_if_the_copy_applies_retention(more, deletes):
+    """In the Job's environment there is no document to derive the policy from."""
     document = with_secondary({"bucket": "b"}, **more)
     settings = with_copies(run_settings(document, POD_SECRET_FILES), document, POD_SECRET_FILES)
     assert policy_request_for_run(settings, Purpose.COPY, Accounts("", "")).deletes_backups == deletes
@@ -211,8 +214,11 @@ def test_the_settings_of_a_copy_run_give_the_same_rights(more, deletes):
 
 @pytest.mark.parametrize("fallback", [False, True])
 @pytest.mark.parametrize(("more", "deletes"), SECONDARY_RETENTION)
-def test_copies_delete_backups_only_if_they_apply_the_retention(more, deletes, fallback):
-    """On every store. Google also asks for that permission to replace a damaged copy."""
+def test_copies_may_delete_backups_only_if_they_apply_the_retention(more, deletes, fallback):
+    """This is checked for AWS, MinIO and Azure.
+
+    On GCS, replacing a damaged copy needs the same permission, so only a prune Secret removes it.
+    """
     more = more | {"fallback": fallback}
     for policy in (s3_policy.aws_policy, s3_policy.minio_policy):
         found = statements(policy(secondary({"bucket": "b"}, **more)))
@@ -225,8 +231,8 @@ def test_copies_delete_backups_only_if_they_apply_the_retention(more, deletes, f
     assert patterns == ([] if deletes else ["*.pinned-*.json", "*.shrunk-*.json", "*.forked-*.json"])
 
 
-def test_who_verifies_writes_receipts_and_results_alone() -> None:
-    """Never a body, a pin or a mark. It deletes only records of damage."""
+def test_the_s3_verify_policy_writes_only_receipts_and_check_results() -> None:
+    """The policy cannot write a snapshot, a pin or a hold, and can delete only records of damage."""
     found = statements(s3_policy.aws_policy(policy_request(AWS, Purpose.VERIFY)))
     assert list(found) == ["Backups", "Receipts", "Holds", "List"]
     snap = "arn:aws:s3:::backups/openbao/prod/*"
@@ -236,8 +242,8 @@ def test_who_verifies_writes_receipts_and_results_alone() -> None:
     assert (found["Holds"]["Action"], found["Holds"]["Resource"]) == (["s3:DeleteObject"], results[1])
 
 
-def test_who_prunes_writes_no_backup() -> None:
-    """Only receipts and the probe for the store's clock. The credentials are keys, whatever the role is."""
+def test_the_s3_prune_policy_writes_only_receipts_and_the_clock_probe() -> None:
+    """A prune uses static keys even if the target has a role, and needs no policy on the server."""
     request = policy_request(AWS, Purpose.PRUNE)
     found = statements(s3_policy.aws_policy(request))
     assert list(found) == ["Backups", "Receipts", "List"]
@@ -252,8 +258,8 @@ def test_who_prunes_writes_no_backup() -> None:
 
 
 @pytest.mark.parametrize("purpose", Purpose)
-def test_tags_need_a_right_wherever_something_is_written(purpose: Purpose) -> None:
-    """`pin` reads them, too."""
+def test_a_target_with_tags_gets_tag_read_and_write_permissions_for_every_purpose(purpose: Purpose) -> None:
+    """`pin` reads the tags."""
     tagged = policy_request(cluster({"bucket": "b", "s3": {"tags": {"a": "b"}}}), purpose)
     actions = [
         action for each in statements(s3_policy.aws_policy(tagged)).values() for action in each["Action"]
@@ -272,8 +278,10 @@ def test_tags_need_a_right_wherever_something_is_written(purpose: Purpose) -> No
         ("arn:aws:kms:eu-west-1:1:alias/bao", "arn:aws:kms:eu-west-1:*:key/*", "alias/bao"),
     ],
 )
-def test_a_key_of_ones_own(key: str, resource: str, aliases: str | None) -> None:
-    """To make data keys and to read parts, through S3 alone; an alias is a condition, as KMS has it."""
+def test_a_customer_kms_key_gets_data_key_and_decrypt_permissions_via_s3_only(
+    key: str, resource: str, aliases: str | None
+) -> None:
+    """Decrypt is needed to complete multipart uploads. KMS requires an alias to be given as a condition."""
     document = cluster({"bucket": "b", "region": "eu-west-1", "s3": {"sse": "aws:kms", "kmsKeyId": key}})
     found = statements(s3_policy.aws_policy(policy_request(document)))["Encryption"]
     assert found["Action"] == ["kms:GenerateDataKey", "kms:Decrypt"]
@@ -284,8 +292,11 @@ def test_a_key_of_ones_own(key: str, resource: str, aliases: str | None) -> None
 
 
 @pytest.mark.parametrize(("region", "named"), [("cn-north-1", "cn-north-1"), ("us-east-1", "*")])
-def test_the_service_of_a_key(region, named):
-    """Its name ends alike in China. The default region may give way to that of the credentials."""
+def test_the_kms_via_service_condition_has_the_region_or_a_wildcard_for_the_default(region, named):
+    """The service name ends in amazonaws.com in China too.
+
+    The credentials may override the default region.
+    """
     document = cluster({"bucket": "b", "region": region, "s3": {"sse": "aws:kms", "kmsKeyId": "1"}})
     found = statements(s3_policy.aws_policy(policy_request(document)))["Encryption"]
     assert found["Condition"]["StringLike"] == {"kms:ViaService": f"s3.{named}.amazonaws.com"}
@@ -296,8 +307,9 @@ LOCK = {"objectLock": {"mode": "GOVERNANCE", "days": 3}}
 
 @pytest.mark.parametrize("endpoint", ["", "https://minio.example"])
 @pytest.mark.parametrize("purpose", Purpose)
-def test_locks_need_rights_wherever_something_is_written(endpoint: str, purpose: Purpose) -> None:
-    """To set locks, and to read the bucket's default; never to bypass them."""
+def test_object_lock_adds_put_and_get_retention_permissions_but_no_bypass(
+    endpoint: str, purpose: Purpose
+) -> None:
     locked = policy_request(cluster({"bucket": "b", "endpoint": endpoint, **LOCK}), purpose)
     found = s3_policy.aws_policy(locked) if not endpoint else s3_policy.minio_policy(locked)
     actions = [each for statement in found["Statement"] for each in statement["Action"]]
@@ -308,16 +320,18 @@ def test_locks_need_rights_wherever_something_is_written(endpoint: str, purpose:
     assert "Bypass" not in json.dumps(found)
 
 
-def test_a_lock_on_azure_needs_an_action() -> None:
-    """That of immutable storage."""
+def test_object_lock_on_azure_adds_the_immutable_storage_action() -> None:
     target = {"provider": "azure", "bucket": "b", "azure": {"storageAccount": "acme"}}
     assert role_definition(policy_request(cluster(target | LOCK)))["DataActions"][-1].endswith(
         "/immutableStorage/runAsSuperUser/action"
     )
 
 
-def test_a_lock_on_google_cloud_needs_a_permission() -> None:
-    """Also for restores, because of the safety backup; a prune has it for receipts alone."""
+def test_object_lock_on_gcs_adds_set_retention_for_every_purpose() -> None:
+    """Restores need it for the safety backup.
+
+    Prune and verify get it only in their restricted write grant.
+    """
     document = cluster({"provider": "gcs", "bucket": "b", **LOCK})
     for purpose in Purpose:
         request = policy_request(document, purpose)
@@ -328,8 +342,8 @@ def test_a_lock_on_google_cloud_needs_a_permission() -> None:
         assert allowed[-1] == "storage.objects.setRetention"
 
 
-def test_who_prunes_on_google_cloud_writes_no_backup() -> None:
-    """A role of its own allows to create receipts and the probe for the store's clock, by their names."""
+def test_the_gcs_prune_policy_can_create_only_receipts_and_the_clock_probe() -> None:
+    """A separate role grants this, with a condition on the object names."""
     request = policy_request(cluster({"provider": "gcs", "bucket": "b"}, **DROPS), Purpose.PRUNE)
     _, written = gcs.build_grants(request)
     assert written.permissions == ["storage.objects.create"]
@@ -343,8 +357,8 @@ def test_who_prunes_on_google_cloud_writes_no_backup() -> None:
     assert len(gcs.build_grants(policy_request(cluster({"provider": "gcs", "bucket": "b"})))) == 1
 
 
-def test_who_prunes_on_azure_writes_no_backup() -> None:
-    """A condition of the assignment limits what is written by its name, however the prefix is written."""
+def test_the_azure_prune_policy_can_write_only_receipts_and_the_clock_probe() -> None:
+    """A condition of the role assignment limits the blob names. A quote in the prefix becomes a wildcard."""
     target = {"provider": "azure", "bucket": "b", "pathPrefix": "it's", "azure": {"storageAccount": "acme"}}
     request = policy_request(cluster(target, **DROPS), Purpose.PRUNE)
     blobs = "Microsoft.Storage/storageAccounts/blobServices/containers/blobs"
@@ -362,8 +376,8 @@ def test_who_prunes_on_azure_writes_no_backup() -> None:
     )
 
 
-def test_amazons_own_key_needs_no_right() -> None:
-    """With sse aws:kms and no kmsKeyId."""
+def test_sse_kms_without_a_key_id_adds_no_kms_permission() -> None:
+    """S3 then uses Amazon's own managed key."""
     found = s3_policy.aws_policy(policy_request(cluster({"bucket": "b", "s3": {"sse": "aws:kms"}})))
     assert "kms" not in json.dumps(found)
 
@@ -385,14 +399,15 @@ def test_amazons_own_key_needs_no_right() -> None:
         ({"endpoint": "https://amazonaws.com.example"}, False, "aws"),
     ],
 )
-def test_whose_store_it_is(target: dict[str, str], amazon: bool, partition: str) -> None:
-    """Amazon's in each of its partitions, or another that speaks S3."""
+def test_endpoint_region_and_role_decide_whether_a_store_is_aws_and_its_partition(
+    target: dict[str, str], amazon: bool, partition: str
+) -> None:
     found = policy_request(cluster({"bucket": "b", **target}))
     assert (s3_policy.is_amazon(found), s3_policy.arn_partition(found)) == (amazon, partition)
 
 
-def test_who_may_take_on_the_role() -> None:
-    """The tokens of one ServiceAccount, one issuer and one audience; a restore's comes in addition."""
+def test_the_iam_trust_policy_admits_one_issuer_audience_and_service_account() -> None:
+    """The policy for restores admits the restore's ServiceAccount as well."""
     issuer = "https://issuer.example/id/1"
     (trusted,) = s3.web_identity_trust(policy_request(AWS, issuer=issuer))["Statement"]
     assert trusted["Principal"] == {
@@ -409,8 +424,8 @@ def test_who_may_take_on_the_role() -> None:
     ]
 
 
-def test_a_role_of_minio_is_for_one_account() -> None:
-    """Each statement is; with keys none needs to be."""
+def test_each_statement_of_a_minio_role_policy_is_limited_to_one_service_account() -> None:
+    """With static keys, no such condition is needed."""
     role = policy_request(cluster(MINIO | {"roleArn": "arn:minio:iam:::role/abc"}))
     subject = {"jwt:sub": "system:serviceaccount:openbao:prod-backup-serviceaccount"}
     found = s3_policy.minio_policy(role)["Statement"]
@@ -418,8 +433,8 @@ def test_a_role_of_minio_is_for_one_account() -> None:
     assert "jwt" not in json.dumps(s3_policy.minio_policy(policy_request(cluster(MINIO | KEYS))))
 
 
-def test_the_run_of_another_account_is_named() -> None:
-    """By jobTemplate.serviceAccountName; a restore does not have it."""
+def test_a_job_templates_service_account_is_the_subject_for_backups_not_restores() -> None:
+    """An explicitly given subject overrides it."""
     document = cluster({"bucket": "b"}, jobTemplate={"serviceAccountName": "mine"})
     assert policy_request(document).token_subject == "system:serviceaccount:openbao:mine"
     assert policy_request(document, Purpose.RESTORE).account == "prod-restore-serviceaccount"
@@ -435,8 +450,8 @@ def test_the_run_of_another_account_is_named() -> None:
         (Purpose.PRUNE, ["get", "delete"]),
     ],
 )
-def test_what_is_done_on_google_cloud(purpose: Purpose, verbs: list[str]) -> None:
-    """For objects; listing is a separate role, because no condition on a name applies to it."""
+def test_each_purpose_maps_to_its_gcs_object_permissions(purpose: Purpose, verbs: list[str]) -> None:
+    """Listing is a separate role, because a condition on object names cannot apply to it."""
     document = cluster({"provider": "gcs", "bucket": "b"}, **DROPS)
     assert gcs.object_permissions(policy_request(document, purpose)) == [
         f"storage.objects.{verb}" for verb in verbs
@@ -453,8 +468,9 @@ def test_what_is_done_on_google_cloud(purpose: Purpose, verbs: list[str]) -> Non
         (Purpose.PRUNE, {}, ["read", "write", "delete"]),
     ],
 )
-def test_what_is_done_on_azure(purpose: Purpose, backup: dict[str, Any], verbs: list[str]) -> None:
-    """Rights for blobs, and none for the account."""
+def test_each_purpose_maps_to_its_azure_blob_actions_with_none_on_the_account(
+    purpose: Purpose, backup: dict[str, Any], verbs: list[str]
+) -> None:
     target = {"provider": "azure", "bucket": "b", "azure": {"storageAccount": "acme"}}
     found = role_definition(policy_request(cluster(target, **backup), purpose))
     assert [each.rpartition("/")[2] for each in found["DataActions"]] == verbs
@@ -493,16 +509,15 @@ SNAPSHOT = "sys/storage/raft/snapshot"
         ),
     ],
 )
-def test_what_the_server_has_to_allow(
+def test_the_server_acl_lets_backups_read_snapshots_and_only_restores_update_them(
     purpose: Purpose, backup: dict[str, Any], force: bool, expected: dict[str, tuple[str, ...]]
 ) -> None:
-    """A backup reads, and only a restore updates; a configured token is not revoked."""
+    """A configured token is renewed instead of revoked. Only a forced restore gets snapshot-force."""
     found = policy_request(cluster({"bucket": "b"}, **backup), purpose, force=force)
     assert openbao.acl_rules(found) == expected
 
 
-def test_who_reads_needs_nothing_of_the_server() -> None:
-    """The output says so."""
+def test_the_server_policy_for_verification_has_a_note_and_no_steps() -> None:
     sheet = openbao.server_bundle(policy_request(AWS, Purpose.VERIFY))
     assert (sheet.steps, len(sheet.notes)) == ((), 1)
 
@@ -525,10 +540,10 @@ def test_who_reads_needs_nothing_of_the_server() -> None:
         ({"maxAge": "48h", "preUpgrade": {"keepWeekly": 2}}, {"20": 2}, ["keepWeekly 2"]),
     ],
 )
-def test_what_a_rule_can_say_of_the_retention(
+def test_only_max_age_becomes_a_lifecycle_rule_and_other_retention_gets_a_note(
     retention: dict[str, Any] | None, rules: dict[str, int], expected_notes: list[str]
 ) -> None:
-    """Age, never below the retention, and only for its own class; the rest is explained."""
+    """The age is rounded up to whole days, and each rule covers only its own class of backups."""
     backup = {} if retention is None else {"retention": retention}
     expiries, words = lifecycle.plan_expiries(policy_request(cluster({"bucket": "b"}, **backup)))
     assert {each.prefix.removeprefix("openbao/prod/"): each.days for each in expiries} == rules
@@ -537,21 +552,21 @@ def test_what_a_rule_can_say_of_the_retention(
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_a_rule_comes_with_a_warning(name: str) -> None:
-    """If something expires, a note says that a rule may delete the last good backup."""
+def test_an_expiry_rule_comes_with_a_note_that_it_can_delete_the_last_good_backups(name: str) -> None:
     sheet = lifecycle.lifecycle_bundle(CASES[name])
     expires = bool(lifecycle.plan_expiries(CASES[name])[0])
     assert expires == any("can delete the last good backups" in note for note in sheet.notes)
 
 
 @pytest.mark.parametrize(("seconds", "days"), [(60, 1), (86_400, 1), (86_401, 2), (10**6, 7)])
-def test_an_upload_is_abandoned_when_no_run_can_be_at_it(seconds: float, days: int) -> None:
-    """After one to seven days, depending on how long a run may take."""
+def test_abandoned_uploads_expire_after_the_run_deadline_within_one_to_seven_days(
+    seconds: float, days: int
+) -> None:
+    """The deadline is rounded up to whole days, so that the rule does not abort a running upload."""
     assert s3.abandoned_after_days(replace(CASES["aws-role"], deadline_seconds=seconds)) == days
 
 
-def test_a_document_without_backups_is_told() -> None:
-    """By its field."""
+def test_a_policy_for_a_document_without_spec_backup_is_refused_naming_the_field() -> None:
     document = cluster({"bucket": "b"})
     document["spec"] = {}
     with pytest.raises(DocumentError, match=r"spec\.backup"):
@@ -559,7 +574,7 @@ def test_a_document_without_backups_is_told() -> None:
 
 
 def prefixes(text: str) -> bool:
-    """Whether a cluster may have this path prefix."""
+    """Return whether `text` is a valid path prefix for a cluster."""
     try:
         return text.isprintable() and bool(cluster_prefix(text, "openbao", "prod"))
     except ConfigurationError:
@@ -570,7 +585,10 @@ path_prefixes = st.text(max_size=40).filter(prefixes)
 
 
 def literal(pattern: str) -> re.Pattern[str]:
-    """The text that AWS matches: ${*}, ${?} and ${$} are those characters, ? is any one, * any number."""
+    """Translate an AWS resource pattern into a regular expression.
+
+    ${*}, ${?} and ${$} are literal characters, ? matches one character, and * any number of them.
+    """
     parts = re.split(r"(\$\{[*?$]\}|[*?])", pattern)
     meanings = {"*": ".*", "?": "."}
     made = (
@@ -580,8 +598,10 @@ def literal(pattern: str) -> re.Pattern[str]:
 
 
 @given(path_prefixes, st.sampled_from(Purpose))
-def test_a_policy_holds_the_prefix_and_nothing_beside_it(path_prefix: str, purpose: Purpose) -> None:
-    """Whatever characters the prefix has, wildcards among them."""
+def test_the_s3_policy_matches_keys_under_any_prefix_and_none_outside_it(
+    path_prefix: str, purpose: Purpose
+) -> None:
+    """The prefix may contain any printable characters, including wildcards."""
     found = policy_request(cluster({"bucket": "b", "pathPrefix": path_prefix}), purpose)
     for each in s3_policy.aws_policy(found)["Statement"]:
         if each["Sid"] in {"Backups", "Receipts"}:
@@ -615,8 +635,10 @@ def test_a_policy_holds_the_prefix_and_nothing_beside_it(path_prefix: str, purpo
 
 
 @given(path_prefixes, st.sampled_from(list(CASES)), st.sampled_from(Purpose))
-def test_what_is_printed_can_be_read(path_prefix: str, name: str, purpose: Purpose) -> None:
-    """Each JSON file is JSON, each command splits into words, and no comment splits a command."""
+def test_policy_scripts_have_valid_json_and_shell_quoting_for_any_prefix(
+    path_prefix: str, name: str, purpose: Purpose
+) -> None:
+    """Apart from its files and commands, a script contains only comments and here-document markers."""
     prefix = cluster_prefix(path_prefix, "openbao", "prod")
     case = replace(CASES[name], prefix=prefix, purpose=purpose)
     sheets = tuple(make(case) for make in SUBJECTS.values())
@@ -639,40 +661,40 @@ def test_what_is_printed_can_be_read(path_prefix: str, name: str, purpose: Purpo
 
 
 def words_of(line: str) -> list[str]:
-    """The words that a shell reads from a command line; a backslash at the end continues it."""
+    """Return the words that a shell reads from a command, joining lines that end in a backslash."""
     return shlex.split(line.replace(" \\\n", " "))
 
 
 @given(st.lists(st.text(st.characters(exclude_characters="\0\\", codec="utf-8")), min_size=1))
-def test_a_command_is_the_words_that_it_was_made_of(words: list[str]) -> None:
-    """However it is folded and quoted."""
+def test_a_wrapped_and_quoted_command_splits_back_into_its_original_words(words: list[str]) -> None:
     assert words_of(shell_command(*words)) == words
 
 
-def test_every_blank_is_explained() -> None:
-    """Every placeholder in angle brackets has an explanation."""
+def test_every_placeholder_in_the_example_scripts_has_an_explanation() -> None:
     for case in CASES.values():
         found = set(re.findall(r"<[A-Z-]+>", script(case)))
-        assert found - {"<ID>"} <= PLACEHOLDERS.keys()  # an element of XML
+        assert found - {"<ID>"} <= PLACEHOLDERS.keys()  # <ID> is an XML element
 
 
 @pytest.mark.parametrize("method", AuthMethod)
-def test_the_placeholders_of_every_login_are_explained(method):
-    """Also those of the auth methods that no case uses."""
+def test_the_placeholders_of_every_auth_method_have_an_explanation(method):
+    """This includes the auth methods that no example case uses."""
     for case in CASES.values():
         if case.auth is not None:
             printed = script(replace(case, auth=replace(case.auth, method=method)))
             assert set(re.findall(r"<[A-Z_-]+>", printed)) - {"<ID>"} <= PLACEHOLDERS.keys()
 
 
-def test_the_parts_of_a_cluster_are_asked_for() -> None:
-    """A cluster without a role, keys or a login still gets an answer."""
+def test_without_a_configured_login_the_server_script_says_no_role_is_printed() -> None:
     bare: PolicyRequest = replace(CASES["aws-pod-identity"], auth=None)
     assert "no role is printed" in to_script((openbao.server_bundle(bare),))
 
 
-def test_scripts_that_admit_the_backups_service_account_name_the_one_for_restores() -> None:
-    """Keys serve both, so their scripts do not."""
+def test_store_scripts_for_a_workload_identity_point_to_the_policy_for_restores() -> None:
+    """Restores run under another ServiceAccount.
+
+    Static keys serve both, so their scripts have no such note.
+    """
     naming = {name for name, case in CASES.items() if "--for restore" in str(SUBJECTS["store"](case).notes)}
     assert naming == {"aws-role", "aws-irsa", "aws-pod-identity", "minio-role", "gcs", "azure"}
     secondary = replace(CASES["gcs-copy"], target_name="far")

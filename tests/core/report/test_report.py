@@ -1,4 +1,4 @@
-"""The measured RPO and RTO of a report: tables of days and drills, and the right answers."""
+"""How a report measures the RPO and the RTO, and counts backups and checks."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ DAY = timedelta(days=1)
 SINCE = NOW - 10 * DAY
 
 
-#: Days before the report with a good backup, and: the first and the last day of the longest gap.
+#: The ages in days of the good backups, and the ages at which the longest gap starts and ends.
 GAPS: dict[str, tuple[list[int], tuple[int, int]]] = {
     "one each day": ([3, 2, 1, 0], (3, 2)),
     "one slot was missed": ([5, 4, 2, 1, 0], (4, 2)),
@@ -34,8 +34,10 @@ GAPS: dict[str, tuple[list[int], tuple[int, int]]] = {
 
 
 @pytest.mark.parametrize(("days", "gap"), GAPS.values(), ids=GAPS)
-def test_the_longest_time_without_a_new_backup(days: list[int], gap: tuple[int, int]) -> None:
-    """In any order of the backups; the time since the last one is a gap, too."""
+def test_the_rpo_is_the_longest_gap_between_good_backups_in_the_period(
+    days: list[int], gap: tuple[int, int]
+) -> None:
+    """The order of the backups does not matter. The time since the last backup counts as a gap too."""
     for order in (days, days[::-1]):
         point = recovery_point_from_times([NOW - day * DAY for day in order], SINCE, NOW)
         assert point is not None
@@ -44,18 +46,17 @@ def test_the_longest_time_without_a_new_backup(days: list[int], gap: tuple[int, 
         assert point.since_last_seconds == min(day for day in days if day >= 0) * 86_400
 
 
-def test_without_a_good_backup_there_is_no_rpo() -> None:
-    """It is not 0."""
+def test_without_a_good_backup_the_rpo_is_none_rather_than_zero() -> None:
     assert recovery_point_from_times([], SINCE, NOW) is None
 
 
 def backup(age: int, *findings: ReportedCheck, good: bool = True) -> ReportedBackup:
-    """A backup that is this many days old."""
+    """Return a backup that is `age` days old."""
     return ReportedBackup(key=f"{age}", taken=NOW - age * DAY, size=1, good=good, findings=findings)
 
 
 def drill(seconds: float, level: str = "Answered", *, passed: bool = True) -> ReportedCheck:
-    """A drill with this recovery time."""
+    """Return a drill with this recovery time."""
     done = DrilledBackup(time=NOW, passed=passed, level=level, seconds=seconds, tool="test")
     return ReportedCheck(kind=AttestationKind.DRILLED, time=NOW, passed=passed, drill=done)
 
@@ -70,20 +71,21 @@ def drill(seconds: float, level: str = "Answered", *, passed: bool = True) -> Re
     ],
     ids=["the longest", "that passed", "of a server that served", "or at least loaded"],
 )
-def test_the_recovery_time(drills: list[ReportedCheck], seconds: float) -> None:
-    """The measured duration of a restore, from the drills that prove most."""
+def test_the_rto_is_the_longest_passed_drill_preferring_those_that_unsealed(
+    drills: list[ReportedCheck], seconds: float
+) -> None:
+    """A drill that only loaded the snapshot counts if there is no better one."""
     measured = measure_recovery_time([backup(1), *(backup(age, each) for age, each in enumerate(drills, 2))])
     assert measured is not None
     assert measured.seconds == seconds
 
 
-def test_without_a_drill_that_passed_there_is_no_rto() -> None:
-    """A failed drill restores nothing."""
+def test_without_a_passed_drill_there_is_no_rto() -> None:
     assert measure_recovery_time([backup(1), backup(2, drill(9, passed=False))]) is None
 
 
-def test_an_older_backup_counts_only_for_its_checks() -> None:
-    """It was taken before the period of the report, and drilled during it, twice."""
+def test_a_backup_from_before_the_period_counts_as_drilled_but_not_as_taken() -> None:
+    """The old backup passed two drills and failed one during the period. It counts once for each outcome."""
     read = ReportedCheck(kind=AttestationKind.VERIFIED, time=NOW)
     counted = count_totals(
         [backup(1, read), backup(2, good=False), backup(40, drill(9), drill(8), drill(7, passed=False))],

@@ -1,4 +1,4 @@
-"""A result ends a finding only if its run has looked."""
+"""A result clears a finding only if its run checked for it."""
 
 from datetime import UTC, datetime
 
@@ -33,8 +33,8 @@ FAILED = {"outcome": Outcome.FAILED, "reason": "StorageDenied", "exit_code": 5}
         pytest.param(FAILED | {"forked": "a"}, [FORK], [], id="a failed copy saw a fork"),
     ],
 )
-def test_what_a_result_observed(fields, found, clear):
-    """Each code is found, clear, or neither."""
+def test_a_result_clears_loss_fork_and_encryption_findings_only_after_a_listing(fields, found, clear):
+    """Each code is found, clear, or unknown. For a result from release 0.2.0, the listing is inferred."""
     success = {"outcome": Outcome.SUCCEEDED, "reason": "BackupSucceeded", "exit_code": 0}
     observed = observe(Result(**success | fields, message="", started=NOW, finished=NOW))
     assert (set(observed.found), observed.clear) == (set(found), set(clear))

@@ -1,7 +1,7 @@
 """A manager and an executor of different releases work together, or one refuses with a clear error.
 
-Settings that earlier releases wrote are recorded in `tests/data/releases`, and so are their readers: building
-them would need the project's history and the network.
+The settings that earlier releases wrote, and their readers, are recorded in `tests/data/releases`, because
+building those releases would need the project's history and the network.
 """
 
 from __future__ import annotations
@@ -32,14 +32,14 @@ from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.values import Value
 from bao_backup.core.wire_format import FORMAT, decode_settings, encode_settings
 
-#: What managers of the earlier formats wrote: format -> command -> variables.
+#: The settings that managers wrote in earlier formats: format -> command -> variables.
 RECORDED = {
     number: json.loads(Path(f"tests/data/releases/format-{number}.json").read_text(encoding="utf-8"))
     for number in (1, 2)
 }
 VARIABLES = {"backup": "BACKUP_CONFIG", "restore": "RESTORE_CONFIG"}
 T = "spec.backup.target"
-#: What an executor must never pass over.
+#: Settings that an executor must never silently ignore.
 GUARDED = {
     "spec.backup.jwtAuthRole": "backup",
     f"{T}.objectLock": {"mode": "COMPLIANCE", "days": 30},
@@ -57,7 +57,7 @@ RUN = StartRun(
 
 
 def written_now() -> dict[str, dict[str, str]]:
-    """Command -> the variables that this release's manager sets for its Job."""
+    """Return, for each command, the variables that this release's manager sets for its Job."""
     cluster = parse_cluster(document(GUARDED), strict=True)
     restore = parse_restore(restore_document({"spec.jwtAuthRole": "restore"}), strict=True)
     backup = job_settings(cluster, RUN, audience="a")
@@ -67,8 +67,7 @@ def written_now() -> dict[str, dict[str, str]]:
     }
 
 
-def test_what_must_not_be_passed_over_arrives() -> None:
-    """Between a manager and an executor of this format."""
+def test_lock_tags_proxy_and_kms_key_reach_the_backup_and_restore_executors() -> None:
     settings = of_backup.from_environment(written_now()["backup"])
     restore = of_restore.from_environment(written_now()["restore"])
     assert restore.safety is not None
@@ -85,18 +84,19 @@ def test_what_must_not_be_passed_over_arrives() -> None:
         ("restore", "RESTORE_CONFIG", format_1.RestoreConfig),
     ],
 )
-def test_an_older_executor_refuses_what_this_manager_writes(
+def test_a_format_1_executor_refuses_the_settings_of_this_manager(
     command: str, variable: str, reader: type[msgspec.Struct]
 ) -> None:
-    """Its error repeats the wrong value, which says what to do. It reads its own format."""
+    """The old executor's error repeats the invalid value, so that value is worded as the remedy."""
     assert msgspec.json.decode(RECORDED[1][command][variable], type=reader)
     with pytest.raises(msgspec.ValidationError, match="give manager and executor the same release"):
         msgspec.json.decode(written_now()[command][variable], type=reader)
 
 
 @pytest.mark.parametrize(("command", "variable"), VARIABLES.items())
-def test_an_executor_of_the_last_format_refuses_what_this_manager_writes(command: str, variable: str) -> None:
-    """Because of the format's number. It reads its own manager's settings."""
+def test_a_format_2_executor_refuses_this_managers_settings_by_their_format_number(
+    command: str, variable: str
+) -> None:
     assert format_2.read(RECORDED[2][command][variable])
     with pytest.raises(ValueError, match=f"settings of format {FORMAT}"):
         format_2.read(written_now()[command][variable])
@@ -106,10 +106,9 @@ def test_an_executor_of_the_last_format_refuses_what_this_manager_writes(command
 @pytest.mark.parametrize(
     ("command", "read"), [("backup", of_backup.from_environment), ("restore", of_restore.from_environment)]
 )
-def test_this_executor_refuses_what_an_older_manager_wrote(
+def test_this_executor_refuses_an_older_managers_settings_naming_both_formats(
     command: str, read: Callable[[Mapping[str, str]], object], number: int
 ) -> None:
-    """The error names both formats, and what to do."""
     with pytest.raises(ConfigurationError) as raised:
         read(RECORDED[number][command])
     assert (
@@ -119,8 +118,8 @@ def test_this_executor_refuses_what_an_older_manager_wrote(
 
 
 @pytest.mark.parametrize("commit", having("settings.json"))
-def test_settings_of_an_earlier_commit_are_read_whole_or_refused(commit):
-    """Refused only if their format is another: an executor never guesses."""
+def test_settings_of_an_earlier_commit_are_read_without_loss_or_refused_by_format(commit):
+    """An executor must never guess the meaning of settings in another format."""
     for command, variables in json.loads((RELEASES / commit / "settings.json").read_text()).items():
         read = (of_backup if command == "backup" else of_restore).from_environment
         written = json.loads(variables[VARIABLES[command]])
@@ -137,8 +136,7 @@ class Newer(RunSettings, frozen=True, kw_only=True):
     seal_it: bool = False
 
 
-def test_a_new_field_is_refused_only_where_it_is_set() -> None:
-    """A later release with the same format works with this one until a new field is used."""
+def test_settings_of_a_later_release_are_refused_only_if_a_new_field_is_set() -> None:
     now = of_backup.from_environment(written_now()["backup"])
     later = Newer(**msgspec.structs.asdict(now))
     assert decode_settings("X", encode_settings(later), RunSettings) == now
@@ -147,14 +145,13 @@ def test_a_new_field_is_refused_only_where_it_is_set() -> None:
 
 
 @pytest.mark.parametrize("text", ["{", "[]", '{"format": 3}', '{"format": 3, "settings": {"slot": "now"}}'])
-def test_broken_settings_are_refused_with_their_variable(text: str) -> None:
-    """For any writer of the settings."""
+def test_malformed_settings_are_refused_with_an_error_that_names_the_variable(text: str) -> None:
     with pytest.raises(ConfigurationError, match="BACKUP_CONFIG: "):
         of_backup.from_environment({"BACKUP_CONFIG": text})
 
 
 def parts_of(kind: inspect.Type) -> Iterator[type[msgspec.Struct]]:
-    """Every struct in values of this kind."""
+    """Yield every struct type that is nested in this type."""
     match kind:
         case inspect.StructType(cls=cls, fields=fields):
             yield cls
@@ -168,8 +165,7 @@ def parts_of(kind: inspect.Type) -> Iterator[type[msgspec.Struct]]:
 
 
 @pytest.mark.parametrize("kind", [RunSettings, RestoreSettings])
-def test_no_part_of_the_settings_passes_over_a_field(kind: type[Value]) -> None:
-    """Each part refuses unknown fields."""
+def test_every_struct_in_the_run_and_restore_settings_forbids_unknown_fields(kind: type[Value]) -> None:
     parts = set(parts_of(inspect.type_info(kind)))
     assert len(parts) > 10
     assert [part for part in parts if not part.__struct_config__.forbid_unknown_fields] == []

@@ -1,4 +1,4 @@
-"""Results: small enough for Kubernetes whatever their texts are, and read back without surprise."""
+"""A run's result fits into a Kubernetes termination message, and decodes safely."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from bao_backup.core.server.nodes import Leader
 NOON = datetime(2026, 11, 22, 12, tzinfo=UTC)
 MINUTE = timedelta(minutes=1)
 SAFETY_KEY = "default/prod/pre-restore-2026-11-22T12-00-00Z-0123abcd.snap"
-# All that Python calls a text: control characters, half characters, emoji.
+# Any Python string, including control characters, lone surrogates and emoji.
 long_texts = st.builds(
     lambda text, times: text * times, st.text(st.characters(), max_size=12), st.integers(1, 700)
 )
@@ -65,8 +65,8 @@ results = st.builds(
 
 @pytest.mark.thorough
 @given(results)
-def test_a_result_fits_and_tells_what_decides(result: Result) -> None:
-    """At most 3,500 bytes of valid JSON; outcome, sizes, times and counts are never cut."""
+def test_any_result_encodes_within_the_size_limit_and_keeps_its_essential_fields(result: Result) -> None:
+    """The limit is 3,500 bytes of valid JSON. The outcome, sizes, times and counts are never truncated."""
     body = encode_result(result)
     assert len(body) <= MAX_RESULT_BYTES
     json.loads(body)
@@ -85,23 +85,22 @@ def test_a_result_fits_and_tells_what_decides(result: Result) -> None:
 
 
 def small(**changes: object) -> Result:
-    """A result as most are."""
+    """Return a typical backup result with these fields replaced."""
     result = build_backup_result(
         genuine(), started=NOON, finished=NOON + MINUTE, tries=1, warnings=(), retention=None
     )
     return Result(**{**{f: getattr(result, f) for f in result.__struct_fields__}, **changes})
 
 
-def test_a_small_result_is_whole() -> None:
-    """A result that fits is not changed."""
+def test_a_result_that_fits_survives_encoding_and_decoding_unchanged() -> None:
     result = small(
         warnings=("one", "two ü"), retention=RetentionOutcome(kept=3, dropped=("a",), failed=("b: no",))
     )
     assert decode_result(encode_result(result)) == result
 
 
-def test_long_texts_are_cut_and_lists_shortened() -> None:
-    """The first words and lines stay, followed by a mark and a count."""
+def test_an_oversized_result_has_its_message_truncated_and_its_warnings_shortened() -> None:
+    """The message ends with an ellipsis, and the list with a count of the omitted warnings."""
     result = small(message="m" * 5000, warnings=tuple(f"warning {n} " + "w" * 500 for n in range(9)))
     read = decode_result(encode_result(result))
     assert read is not None
@@ -114,8 +113,7 @@ def test_long_texts_are_cut_and_lists_shortened() -> None:
     assert read.key == KEY
 
 
-def test_a_success_tells_what_the_receipt_says() -> None:
-    """Also of a run that found the receipt of an earlier start: then its times are those."""
+def test_a_successful_backup_result_takes_key_size_and_raft_position_from_the_receipt() -> None:
     receipt = genuine()
     result = small()
     assert (result.outcome, result.reason, result.exit_code) == (Outcome.SUCCEEDED, "BackupSucceeded", 0)
@@ -134,8 +132,7 @@ def test_a_success_tells_what_the_receipt_says() -> None:
         DeadlineError("run", "its deadline passed"),
     ],
 )
-def test_a_failure_tells_what_the_error_is(error: BaoBackupError) -> None:
-    """Reason and exit code are the type's, the message is the whole error on one line."""
+def test_a_failure_result_has_the_errors_reason_exit_code_and_message(error: BaoBackupError) -> None:
     result = build_failure_result(
         error, started=NOON, finished=NOON, key=KEY, tries=2, warnings=("left over",)
     )
@@ -146,7 +143,7 @@ def test_a_failure_tells_what_the_error_is(error: BaoBackupError) -> None:
 
 
 def done(**changes: object) -> CompletedRestore:
-    """A restore as most are."""
+    """Return a typical completed restore with these fields replaced."""
     restored_ = CompletedRestore(
         namespace="default",
         name="prod",
@@ -166,8 +163,7 @@ def done(**changes: object) -> CompletedRestore:
     return replace(restored_, **changes)
 
 
-def test_a_restore_tells_what_is_there_now_and_the_way_back() -> None:
-    """Sizes and Raft position come from the snapshot; the message says what to do next."""
+def test_a_restore_result_has_the_snapshots_details_the_safety_key_and_next_steps() -> None:
     result = build_restore_result(done())
     assert (result.outcome, result.reason, result.exit_code) == (Outcome.SUCCEEDED, "RestoreSucceeded", 0)
     assert (result.key, result.size, result.sha256) == (KEY, 12_713, "ab" * 32)
@@ -179,16 +175,16 @@ def test_a_restore_tells_what_is_there_now_and_the_way_back() -> None:
     assert decode_result(encode_result(result)) == result
 
 
-def test_a_restore_that_fails_still_tells_the_way_back() -> None:
-    """Above all then."""
+def test_a_failed_restores_result_still_has_the_safety_backups_key() -> None:
+    """After a failure, the user needs the safety backup most."""
     error = RestoreUnknownError("restore", "the server's answer was lost")
     result = build_failure_result(error, started=NOON, finished=NOON, key=KEY, safety_key=SAFETY_KEY)
     assert (result.exit_code, result.reason, result.safety_key) == (9, "RestoreUnknown", SAFETY_KEY)
     assert b'"safetyKey":"default/prod/pre-restore-' in encode_result(result)
 
 
-def test_of_two_keys_that_do_not_both_fit_the_way_back_stays() -> None:
-    """The other one is in the document, or was typed."""
+def test_if_both_keys_do_not_fit_the_result_keeps_the_safety_backups_key() -> None:
+    """The restored backup's key is already known from the document or the command line."""
     long = '"' * 1024
     read = decode_result(
         encode_result(build_restore_result(done(key=long, safety_key=long, next_steps=("x" * 9000,))))
@@ -210,12 +206,10 @@ JUNK: dict[str, bytes] = {
 
 
 @pytest.mark.parametrize("body", JUNK.values(), ids=JUNK)
-def test_what_is_no_result_is_none(body: bytes) -> None:
-    """A termination message may contain anything: then there is no result, and no crash."""
+def test_a_malformed_termination_message_decodes_to_none_without_raising(body: bytes) -> None:
     assert decode_result(body) is None
 
 
 @given(st.binary(max_size=300))
-def test_arbitrary_bytes_are_no_result(body: bytes) -> None:
-    """Nor do they raise."""
+def test_arbitrary_bytes_decode_to_none_without_raising(body: bytes) -> None:
     assert decode_result(body) is None

@@ -1,4 +1,4 @@
-"""Settings travel as environment variables: ours there and back, and those of the existing operator."""
+"""Run settings as environment variables, in this program's format and in the OpenBao operator's."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ files = st.builds(CredentialFiles, folder=words, role_token=words)
 
 @st.composite
 def runs(draw: st.DrawFn) -> RunSettings:
-    """Any valid settings of a run."""
+    """Draw valid settings of a run."""
     namespace, name, target = draw(names), draw(names), draw(targets)
     kind = draw(kinds)
     key = backup_key(cluster_prefix(target.path_prefix, namespace, name), SLOT, "0123abcd", kind)
@@ -132,29 +132,29 @@ OPERATORS = {
 
 
 def refusal(environment: dict[str, str]) -> ConfigurationError:
-    """How it is refused."""
+    """Return the error with which this environment is refused."""
     with pytest.raises(ConfigurationError) as caught:
         from_environment(environment)
     return caught.value
 
 
 @given(runs())
-def test_what_is_sent_arrives(settings: RunSettings) -> None:
-    """Every setting of every run, as variables that a process can be given."""
+def test_any_run_settings_survive_a_round_trip_through_environment_variables(settings: RunSettings) -> None:
+    """The values contain no NUL, so they can be passed to a process."""
     variables = to_environment(settings)
     assert not [value for value in variables.values() if "\0" in value]
     assert from_environment(variables) == settings
 
 
 @given(runs())
-def test_nothing_of_who_starts_the_executor_shows_through(settings: RunSettings) -> None:
-    """A manager that has such variables itself passes none of them on."""
+def test_inherited_operator_variables_do_not_override_the_managers_settings(settings: RunSettings) -> None:
+    """A manager may have such variables in its own environment, and the executor inherits them."""
     around = {**OPERATORS, "BACKUP_FILENAME_PREFIX": "pre-upgrade", "BACKUP_TOKEN_PATH": "/elsewhere"}
     assert from_environment({**around, **to_environment(settings)}) == settings
 
 
-def test_the_job_of_the_existing_operator_works() -> None:
-    """Its variables alone are enough: JWT, three replicas, an S3 service."""
+def test_the_variables_of_the_openbao_operators_job_parse_into_complete_settings() -> None:
+    """The Job uses a JWT login, three replicas and an S3 service."""
     settings = from_environment(OPERATORS)
     assert (settings.namespace, settings.name, settings.prefix) == ("bao", "prod", "clusters/bao/prod")
     assert settings.key == OPERATORS["BACKUP_KEY"]
@@ -173,8 +173,8 @@ def test_the_job_of_the_existing_operator_works() -> None:
     assert (settings.verify, settings.retention) == (VerifyLevel.HEAD, None)
 
 
-def test_what_its_job_leaves_out_has_its_defaults() -> None:
-    """One replica, pods named after the cluster, and the paths of its volumes."""
+def test_variables_that_the_operators_job_omits_get_the_operators_defaults() -> None:
+    """The defaults include one replica, pods named after the cluster, and the paths of the Job's volumes."""
     settings = from_environment(
         {
             "CLUSTER_NAMESPACE": "bao",
@@ -194,8 +194,8 @@ def test_what_its_job_leaves_out_has_its_defaults() -> None:
     assert settings.deadline_seconds == 4 * 3600 - 60
 
 
-def test_its_other_ways() -> None:
-    """A token from its volume, a domain, a class prefix with its dash, a role with web identity."""
+def test_operator_variables_for_token_domain_class_and_web_identity_are_parsed() -> None:
+    """The class prefix loses its trailing dash, and the token's path defaults to that of its volume."""
     settings = from_environment(
         {
             **OPERATORS,
@@ -221,8 +221,8 @@ def test_its_other_ways() -> None:
     assert moved.bao.auth.file == "/token/token"
 
 
-def test_its_variables_of_azure() -> None:
-    """The account, and the container in the bucket's place."""
+def test_operator_azure_variables_set_the_account_and_use_the_container_as_bucket() -> None:
+    """Without a container, BACKUP_BUCKET applies."""
     azure = {
         "BACKUP_PROVIDER": "azure",
         "BACKUP_AZURE_STORAGE_ACCOUNT": "acme",
@@ -234,8 +234,8 @@ def test_its_variables_of_azure() -> None:
     assert store.bucket == "backups"
 
 
-def test_every_variable_that_is_wrong_or_missing_is_named_at_once() -> None:
-    """Not one after the other, in as many failed Jobs."""
+def test_all_invalid_and_missing_variables_are_named_in_a_single_error() -> None:
+    """Otherwise each mistake would cost another failed Job."""
     wrong = {
         "CLUSTER_NAMESPACE": "Not A Name",
         "CLUSTER_REPLICAS": "many",
@@ -263,13 +263,13 @@ def test_every_variable_that_is_wrong_or_missing_is_named_at_once() -> None:
         "clusters/bao/prod/2026-02-31T02-00-00Z-0123abcd.snap",
     ],
 )
-def test_a_key_that_no_list_would_show_is_refused(key: str) -> None:
+def test_a_backup_key_with_the_wrong_prefix_or_format_is_refused(key: str) -> None:
     """A backup with such a key would never be listed, verified or removed."""
     assert "BACKUP_KEY is" in refusal({**OPERATORS, "BACKUP_KEY": key}).why
 
 
-def test_no_secret_is_in_settings_or_in_their_errors() -> None:
-    """The executor's environment may contain secrets; other code reads them when they are needed."""
+def test_secrets_in_the_environment_appear_neither_in_the_settings_nor_in_errors() -> None:
+    """The executor's environment may contain secrets, which other code reads when it needs them."""
     secrets = {
         "AWS_ACCESS_KEY_ID": "AKIAHUSHHUSH",
         "AWS_SECRET_ACCESS_KEY": "hush-hush-1",

@@ -1,4 +1,4 @@
-"""Which policies take something away from a token."""
+"""Which ACL policies reduce a token's access."""
 
 import json
 
@@ -14,7 +14,7 @@ path "kv/own" { capabilities = ["read", "list"] }
 
 
 def block(path, *capabilities, more=""):
-    """One rule in HCL."""
+    """Return one ACL rule in HCL."""
     return f'path "{path}" {{\n  capabilities = {json.dumps(capabilities)}\n  {more}\n}}'
 
 
@@ -27,7 +27,7 @@ def block(path, *capabilities, more=""):
         (json.dumps({"path": [{"other": [{"capabilities": ["deny"]}]}]}), True),
         (block("other", "update", more='denied_parameters = { "ttl" = [] }'), True),
         (block("other", "update", more='min_wrapping_ttl = "1s"'), True),
-        # The more specific path wins, with its fewer capabilities.
+        # The more specific path wins, even if it has fewer capabilities.
         (block("kv/prod", "list"), True),
         (block("kv/prod/*"), True),
         (block("kv/+/db", "list"), True),
@@ -45,6 +45,9 @@ def block(path, *capabilities, more=""):
         ("", False),
     ],
 )
-def test_restricting(policy, restricts):
-    """Beside the policy of a role."""
+def test_a_policy_restricts_a_role_by_deny_a_constraint_or_a_narrower_weaker_path(policy, restricts):
+    """A constraint is a setting such as denied_parameters.
+
+    A policy that only adds grants does not restrict.
+    """
     assert any(restricting_rules(parse_rules(policy), parse_rules(ROLE))) is restricts

@@ -1,4 +1,4 @@
-"""Records that no tested server writes. tests/servers/barrier/test_diff_structure.py has the real ones."""
+"""Records that no tested server writes. For real ones, see tests/servers/barrier/test_diff_structure.py."""
 
 import pytest
 
@@ -10,7 +10,7 @@ START = b"S\xff\x06\x00\x00sNaPpY"
 
 
 def frame(block, kind=0):
-    """A chunk of Snappy's framing format, with an empty checksum."""
+    """Return a chunk in Snappy's framing format, with a zero checksum."""
     return bytes([kind]) + (len(block) + 4).to_bytes(3, "little") + bytes(4) + block
 
 
@@ -22,25 +22,24 @@ def frame(block, kind=0):
         ("new/a", "sys/raw/new"),
     ],
 )
-def test_an_unknown_record_has_an_area(name, path):
-    """A newer server's data is named by its folder."""
+def test_an_unknown_record_is_assigned_to_a_sys_raw_area_named_after_its_folder(name, path):
+    """A newer server may write records that this release does not know."""
     assert area_in_namespace(name).path == path
 
 
 @pytest.mark.parametrize("kind", ["pki", "identity", "a-plugin"])
-def test_so_has_one_in_a_mount(kind):
-    """The mount as a whole stands for it."""
+def test_an_unknown_record_in_a_mount_is_assigned_to_the_mount_as_a_whole(kind):
     assert area_in_mount(Mount(path="m/", type=kind, folder=b"logical/m/"), "future/a").path == ""
 
 
-def test_a_bucket_of_another_form_counts_as_a_whole():
-    """It is still seen to change."""
+def test_an_unparsable_identity_bucket_is_treated_as_a_single_member():
+    """That way, a change of the bucket is still detected."""
     area = area_in_mount(Mount(path="identity/", type="identity", folder=b"logical/m/"), "packer/buckets/1")
     assert parse_members(area, b"\xff\xff") == [Member(b"\xff\xff")]
 
 
-def test_snappy_copies_may_overlap_and_chunks_follow_each_other():
-    """Large buckets have several chunks."""
+def test_snappy_decompression_handles_overlapping_copies_and_several_chunks():
+    """Large identity buckets have several chunks."""
     overlapping = b"\x09\x04ab\x0d\x02"
     long_literal = b"\x48\xf0\x45" + b"x" * 69 + b"y" + b"\x06\x02\x00"
     text = START + frame(overlapping) + frame(b"plain", 1) + frame(long_literal)
@@ -50,6 +49,6 @@ def test_snappy_copies_may_overlap_and_chunks_follow_each_other():
 @pytest.mark.parametrize(
     "rest", [frame(b""), frame(b"\x09\x04ab"), frame(b"\x09\x0d\x02"), frame(b"a", 1)[:-1]]
 )
-def test_malformed_snappy_stays_as_it_is(rest):
-    """Empty, too short, a copy of nothing, and a cut chunk."""
+def test_malformed_snappy_data_is_returned_unchanged(rest):
+    """The cases are an empty block, a short one, a copy without a source, and a truncated chunk."""
     assert decompress_snappy(START + rest) == START + rest

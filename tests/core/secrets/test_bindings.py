@@ -1,4 +1,4 @@
-"""What is bound to a new accessor, and who would get in without it."""
+"""Which aliases and MFA rules are rebound to a new accessor, and who could log in without restrictions."""
 
 import pytest
 
@@ -29,7 +29,7 @@ EVE, TEMPS = Alias("a1", "eve", "old", "e1"), Alias("a2", "temps", "old", "g1", 
 
 
 def stored(aliases=(EVE, TEMPS), rules=(), **entity):
-    """A backup in which eve is disabled, unless `entity` says more."""
+    """Return a backup's identities. The entity eve is disabled, unless `entity` gives other fields."""
     eve = Identity("e1", "eve", **(entity or {"disabled": True}))
     groups = [
         Identity("g1", "temps", ("less",), accessor="old"),
@@ -47,7 +47,7 @@ def stored(aliases=(EVE, TEMPS), rules=(), **entity):
 
 
 class Live:
-    """A server's directory: that of `stored`, without the groups and policies in `deleted`."""
+    """A server's identity directory: that of `stored`, without the groups and policies in `deleted`."""
 
     def __init__(self, stored, deleted=(), hidden=""):
         self.entity, self.group, self.policy = stored.entity, stored.group, stored.policy
@@ -56,7 +56,7 @@ class Live:
 
 
 def plan(backup, aliases=(), rules=(), method=METHOD, denied="", live=None):
-    """The bindings at a server that has the backup's entities and groups, unless `live` says otherwise."""
+    """Plan the bindings for a server that has the backup's entities and groups, unless `live` is given."""
     reasons = ("no list" if aliases is None else "", "no read" if rules is None else "")
     survey = LiveIdentities(
         live or Live(backup), aliases, rules, lambda _: denied, *reasons, {"new", "auth_jwt_on"}
@@ -81,8 +81,9 @@ def plan(backup, aliases=(), rules=(), method=METHOD, denied="", live=None):
         (TEMPS, [TEMPS], METHOD._replace(local=True), "local"),
     ],
 )
-def test_an_alias_is_bound_or_its_restriction_is_lost(alias, server, method, why):
-    """Never both."""
+def test_a_restricted_alias_is_either_rebound_or_reported_as_a_loss_with_the_reason(
+    alias, server, method, why
+):
     found = plan(stored([alias]), server, method=method)
     assert [bound.id for bound in found.aliases] == ([] if why else [alias.id])
     assert [why in loss for loss in found.losses] == ([True] if why else [])
@@ -94,13 +95,13 @@ def test_an_alias_is_bound_or_its_restriction_is_lost(alias, server, method, why
         ({"policies": ("less",)}, "the policy less"),
         ({"groups": ("g2",)}, "the policy less"),
         ({"policies": ("more",)}, ""),
-        # Each login decides anew whether it is in the method's own external group.
+        # Membership in the method's own external group is decided again at each login.
         ({"groups": ("g1",)}, ""),
         ({"has_metadata": True}, "the templates of the policy by-team"),
     ],
 )
-def test_only_a_restriction_is_a_loss(entity, lost):
-    """A lost grant is counted."""
+def test_an_unbindable_alias_is_a_loss_only_if_its_entity_has_a_restriction(entity, lost):
+    """An alias that would lose only grants is merely counted as unbound."""
     method = METHOD._replace(role_policies=[frozenset({"staff", "by-team"})])
     found = plan(stored([EVE], **entity), [EVE], method=method, denied="denied")
     assert found.losses == ([f"eve (entity eve) could log in without {lost}: denied"] if lost else [])
@@ -116,13 +117,15 @@ def test_only_a_restriction_is_a_loss(entity, lost):
         (TEMPS._replace(owner="g4"), {}, None, "", True),
         (EVE, {"groups": ()}, None, "", False),
         (EVE, {"policies": ("more",)}, [EVE], "", False),
-        # It is bound already, or no token could bind it.
+        # The alias is already bound, or no token could bind it.
         (EVE, {"policies": ("more",)}, [EVE, EVE._replace(id="a3", accessor="new")], "denied", False),
         (EVE, {"policies": ("more",)}, [], "denied", False),
     ],
 )
-def test_grants_wait_for_a_token_that_can_bind_them(alias, entity, server, denied, needed):
-    """Entities that only record logins do not."""
+def test_an_alias_with_grants_that_the_token_may_not_bind_sets_needs_permissions(
+    alias, entity, server, denied, needed
+):
+    """An entity without policies or groups only records logins, so it does not set the flag."""
     found = plan(stored([alias], **entity), server, denied=denied)
     assert (found.needs_permissions, found.losses) == (needed, [])
 
@@ -141,8 +144,8 @@ def test_grants_wait_for_a_token_that_can_bind_them(alias, entity, server, denie
         (["staff reads-prod"], "lists-prod", False),
     ],
 )
-def test_a_narrow_path_hides_only_what_the_same_token_has(roles, of_entity, lost):
-    """A token has the policies of one role, and those of its entity."""
+def test_a_narrow_policy_path_is_a_loss_only_if_it_limits_a_grant_of_the_same_token(roles, of_entity, lost):
+    """A token has the policies of one role, plus those of its entity."""
     method = METHOD._replace(role_policies=[frozenset(role.split()) for role in roles])
     found = plan(stored([EVE], policies=(of_entity,)), [EVE], method=method, denied="denied")
     assert bool(found.losses) == lost
@@ -165,8 +168,8 @@ BY_ACCESSOR, BY_TYPE = MfaRule("all", ("old",)), MfaRule("all", types=("jwt",))
         ([BY_TYPE], [], "lost"),
     ],
 )
-def test_mfa_rules(backup, server, outcome):
-    """Those that applied to all logins of the method."""
+def test_an_mfa_rule_of_the_method_is_rebound_or_lost_unless_it_still_applies(backup, server, outcome):
+    """The rules apply to all logins of the method. A rule is lost if it is gone or cannot be read."""
     found = plan(stored([], backup), rules=server)
     assert (len(found.mfa_rules), len(found.losses)) == (outcome == "bound", outcome == "lost")
 
@@ -181,8 +184,11 @@ def test_mfa_rules(backup, server, outcome):
         ("auth_jwt_other", False),
     ],
 )
-def test_a_disabled_method_that_is_newer_than_the_backup(accessor, lost):
-    """It may have been this one, or have trusted other people. So it is named, and never bound."""
+def test_aliases_and_rules_of_a_later_disabled_accessor_are_reported_but_not_bound(accessor, lost):
+    """The accessor belongs to a method of the same type that was enabled after the backup, then disabled.
+
+    That method may have been this one, or may have trusted other users.
+    """
     method, rule = METHOD._replace(backup_accessors={"auth_jwt_other"}), MfaRule("all", (accessor,))
     found = plan(stored([]), [EVE._replace(accessor=accessor)], [rule], method)
     assert (found.aliases, found.mfa_rules) == ([], [])
@@ -192,14 +198,14 @@ def test_a_disabled_method_that_is_newer_than_the_backup(accessor, lost):
 @pytest.mark.parametrize(
     "server", [[EVE, EVE._replace(id="a3", accessor="auth_jwt_2")], [EVE._replace(id="a3")]]
 )
-def test_one_alias_of_a_login_suffices(server):
-    """After an earlier restore, or after somebody has deleted the alias and created it again."""
+def test_a_duplicated_or_recreated_alias_is_bound_once_without_a_loss(server):
+    """An earlier restore leaves a duplicate. Someone may also have deleted and recreated the alias."""
     found = plan(stored([EVE]), server)
     assert (len(found.aliases), found.losses, found.unbound) == (1, [], {})
 
 
-def test_a_member_of_an_external_group_that_an_earlier_restore_moved():
-    """The group's alias is bound again, and the next login joins the group."""
+def test_a_group_alias_that_an_earlier_restore_moved_is_rebound_without_a_loss():
+    """A member joins the external group again at the next login."""
     backup, live = stored([TEMPS]), stored(groups=("g1",))
     live.groups["g1"] = live.groups["g1"]._replace(accessor="auth_jwt_2")
     found = plan(backup, [alias._replace(accessor="auth_jwt_2") for alias in (EVE, TEMPS)], live=Live(live))
@@ -218,7 +224,7 @@ OF_EVE, OF_GROUP = MfaRule("otp", identities=("e1",)), MfaRule("otp", identities
         ({"groups": ("g2",)}, {"groups": ("g2",)}, ["less"], ([], []), "the policy less"),
         ({"groups": ("g2",)}, {"groups": ("g3",)}, ["g2"], ([OF_GROUP], [OF_GROUP]), "the MFA rule otp"),
         ({"groups": ()}, {"groups": ()}, [], ([OF_EVE], []), "the MFA rule otp"),
-        # Lifted on purpose, or replaced.
+        # The restriction was lifted on purpose, or replaced.
         ({"groups": ("g2",)}, {"groups": ()}, [], ([OF_GROUP], [OF_GROUP]), ""),
         ({"groups": ("g2",)}, {"policies": ("less",)}, ["g2"], ([], []), ""),
         ({"groups": ("g2",)}, {"disabled": True}, ["g2"], ([], []), ""),
@@ -227,8 +233,13 @@ OF_EVE, OF_GROUP = MfaRule("otp", identities=("e1",)), MfaRule("otp", identities
         ({"groups": ()}, {"groups": ()}, [], ([OF_EVE], [BY_TYPE]), ""),
     ],
 )
-def test_a_bound_alias_loses_what_was_deleted(before, now, deleted, rules, lost, bound):
-    """As after `terraform destroy`, which leaves the entities of logins. A second run still knows."""
+def test_deleting_an_entitys_restricting_group_policy_or_mfa_rule_is_a_loss(
+    before, now, deleted, rules, lost, bound
+):
+    """`terraform destroy` does this, and leaves the entities that logins created.
+
+    A second restore, which finds the alias already bound, still reports the loss.
+    """
     found = plan(
         stored([EVE], rules[0], **before), [EVE, *bound], rules[1], live=Live(stored(**now), deleted)
     )
@@ -245,26 +256,26 @@ def test_a_bound_alias_loses_what_was_deleted(before, now, deleted, rules, lost,
         (["staff", "more"], ["more"], []),
     ],
 )
-def test_a_deleted_policy_counts_if_it_limited_a_remaining_one(policies, deleted, lost):
-    """So roles can still be restored before their policies."""
+def test_a_deleted_policy_is_a_loss_only_if_it_restricted_a_remaining_policy(policies, deleted, lost):
+    """This allows roles to be restored before their policies."""
     assert deleted_restricting_policies(policies, Live(stored(), deleted)) == lost
 
 
-def test_an_entity_that_is_neither_bound_nor_readable_is_unchecked():
-    """It may have been disabled after the backup."""
+def test_an_entity_that_is_neither_bound_nor_readable_is_reported_as_unchecked():
+    """The entity may have been disabled after the backup."""
     backup = stored([EVE], groups=())
     live = Live(backup, hidden="no read on entities")
     assert plan(backup, [EVE], live=live).unchecked_reason == ""
     assert plan(backup, [EVE], live=live, denied="denied").unchecked_reason == "no read on entities"
 
 
-def test_unreadable_records_may_hold_a_restriction():
-    """Not knowing is no success."""
+def test_an_unreadable_identity_record_is_reported_as_a_loss():
+    """The record may contain a restriction."""
     assert plan(StoredIdentities(unreadable=1)).losses
 
 
-def test_approle_has_only_the_restored_logins_and_shows_no_role_id():
-    """The name of such an alias is half of a credential."""
+def test_approle_loss_warnings_cover_only_restored_roles_and_hide_the_role_ids():
+    """An AppRole alias is named after the role ID, which is half of a credential."""
     aliases = [Alias(f"a{number}", f"role-id-{number}", "old", f"e{number}") for number in range(30)]
     method = METHOD._replace(role_ids={alias.name for alias in aliases[:25]})
     backup = stored(aliases)

@@ -1,4 +1,4 @@
-"""What counts as a change of a secret, where a real server would need days or luck."""
+"""Which differences count as a change of a secret, in cases that need days or luck on a real server."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ VALUE = {"a": 1, "b": 2}
 def state(
     day: int, version: int = 1, written: int = 1, ends: int = 0, fields: dict | None = VALUE
 ) -> SecretState:
-    """The secret in the backup of a day in January."""
+    """Return the secret's state in the backup of this day in January."""
     times = [f"2026-01-{each:02}T00:00:00Z" if each else "" for each in (written, ends)]
     current = VersionState(version=version, created_time=times[0], deletion_time=times[1])
     metadata = SecretMetadata(name="db", current=version, versions=(current,), custom={})
@@ -48,13 +48,15 @@ def state(
         "written after a delete",
     ],
 )
-def test_changes(old: SecretState, new: SecretState, kind: str | None, note: str) -> None:
-    """A version expires by the time of the backup, not by today's."""
+def test_a_secret_is_changed_by_a_new_write_and_deleted_once_its_version_expires(
+    old: SecretState, new: SecretState, kind: str | None, note: str
+) -> None:
+    """Expiry is judged at the time of the backup, not today. A different order of fields is not a change."""
     found, notes = find_change(old, new) or (None, [])
     assert (found, note in ", ".join(notes)) == (kind, True)
 
 
-def test_the_source_of_what_was_never_seen_alive() -> None:
-    """A deleted version still has its value."""
+def test_a_secret_never_seen_live_has_a_restore_source_only_if_its_value_remains() -> None:
+    """A soft-deleted version still has its value, so the last backup can restore it."""
     assert choose_restore_source(state(3, ends=2), "last", None) == "last"
     assert choose_restore_source(state(3, fields=None), "last", None) is None

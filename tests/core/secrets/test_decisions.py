@@ -1,4 +1,4 @@
-"""What a restore makes of one secret, from what the backup and the server have."""
+"""How a restore decides what to do with one secret, given its state in the backup and on the server."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ ITEM = Item("db", {"v": "hunter2"}, {"max_versions": 3}, created=THEN)
 
 
 def server(version: int, written: str = LATER, updated: str = "", **settings) -> ServerMetadata:
-    """The metadata of a server."""
+    """Return a secret's metadata as a server reports it."""
     versions = {version: {"created_time": written}}
     answer = {"current_version": version, "versions": versions, "updated_time": updated or written}
     return msgspec.convert(answer | settings, ServerMetadata)
 
 
-#: Metadata and value at the server -> the action and its writes by default, and with --overwrite.
+#: The server's metadata and value, then the action and its writes by default and with --overwrite.
 CASES = {
     "gone": (None, ValueMatch.ABSENT, "create data metadata", "create data metadata"),
     "only the same metadata": (server(0, max_versions=3), ValueMatch.ABSENT, "create data", "create data"),
@@ -58,8 +58,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_action_and_writes(case: str) -> None:
-    """By default only what is lost is written."""
+def test_a_restore_writes_only_missing_data_or_metadata_unless_overwrite_is_set(case: str) -> None:
     metadata, held, *expected = CASES[case]
     for overwrite, wanted in zip((False, True), expected, strict=True):
         found = compare_secret(ITEM, metadata, held, EngineConfig(0), overwrite=overwrite)
@@ -84,8 +83,11 @@ def test_action_and_writes(case: str) -> None:
         (1, 2, ["destroys versions 1 to 11", "may destroy version 12"], "at risk"),
     ],
 )
-def test_a_plan_is_certain_of_a_lost_version_only_if_all_servers_agree(own, engine, losses, current):
-    """Some servers apply the secret's limit, and others the higher of the secret's and the engine's."""
+def test_a_plan_says_a_write_destroys_versions_only_if_every_server_would(own, engine, losses, current):
+    """Some servers apply the secret's max_versions, and others the higher of the secret's and the engine's.
+
+    Where they differ, the plan says "may destroy".
+    """
     answer = {"current_version": 12, "versions": {number: {} for number in range(1, 13)}, "max_versions": own}
     config = EngineConfig(engine)
     found = compare_secret(
@@ -104,7 +106,9 @@ def test_a_plan_is_certain_of_a_lost_version_only_if_all_servers_agree(own, engi
         (60, "-1s", LAST, "has no deletion time"),
     ],
 )
-def test_another_lifetime_is_named(own: int, engine: str, ends: str, expected_text: str) -> None:
+def test_a_plan_warns_if_the_restored_version_gets_a_different_deletion_time(
+    own: int, engine: str, ends: str, expected_text: str
+) -> None:
     """A new version's lifetime begins with the write."""
     item = Item("db", {}, {"delete_version_after": own} if own else {}, deletion_time=ends)
     found = compare_secret(item, None, ValueMatch.ABSENT, EngineConfig(0, engine), overwrite=False)
@@ -125,8 +129,10 @@ def test_another_lifetime_is_named(own: int, engine: str, ends: str, expected_te
         ('{"a":1,"b":2}', '{"b":2,"a":1}', True, True),
     ],
 )
-def test_values_are_compared_as_json(ours: str, theirs: str, *, exactly: bool, rounded: bool) -> None:
-    """Not as Python or as text would compare them."""
+def test_values_are_compared_by_json_type_and_value_not_as_text_or_python_objects(
+    ours: str, theirs: str, *, exactly: bool, rounded: bool
+) -> None:
+    """In Python `true` equals 1, and as text 1.10 differs from 1.1. Large numbers match only if rounded."""
     values = [parse_json_object(f'{{"v":{text}}}'.encode()) for text in (ours, theirs)]
     assert (same_value(*values), same_value(*values, rounded=True)) == (exactly, rounded)
 
@@ -140,8 +146,10 @@ def test_values_are_compared_as_json(ours: str, theirs: str, *, exactly: bool, r
         ({}, None, "unreadable"),
     ],
 )
-def test_what_was_alive(state: dict, fields: dict | None, action: str) -> None:
-    """A value that cannot be read is not called deleted."""
+def test_a_backed_up_version_is_classified_as_restorable_not_alive_or_unreadable(
+    state: dict, fields: dict | None, action: str
+) -> None:
+    """A deleted or destroyed version is not alive. A value that cannot be read is not reported as deleted."""
     versions = (VersionState(version=1, created_time=THEN, **state),)
     metadata = SecretMetadata(name="db", current=1, versions=versions, custom={})
     item = secret_item("db", fields, metadata, datetime(2026, 11, 23, tzinfo=UTC))

@@ -1,4 +1,4 @@
-"""Fields that a server hides, or that one side does not know."""
+"""Fields that a server hides, or that this release does not know."""
 
 import json
 from datetime import UTC, datetime
@@ -25,8 +25,8 @@ from bao_backup.core.secrets.stored_items import check_engine_config, policy_ite
         ({"a": 1}, {}, {"a": 1}, []),
     ],
 )
-def test_a_hidden_field_is_compared_as_far_as_it_is_returned(backup, server, visible, unseen):
-    """The rest is named if it is set."""
+def test_a_hidden_field_is_compared_only_as_far_as_the_server_returns_it(backup, server, visible, unseen):
+    """The parts that the server does not return are listed if the backup sets them."""
     assert split_hidden_fields(backup, server, {"secret"}) == (visible, unseen)
 
 
@@ -41,13 +41,12 @@ def test_a_hidden_field_is_compared_as_far_as_it_is_returned(backup, server, vis
         ({"config": {"identity_token_key": "own"}}, {"config": {}}, ["identity_token_key"]),
     ],
 )
-def test_tuning(request_, entry, names):
-    """Only what the request sets counts."""
+def test_mount_tuning_differs_only_in_settings_that_the_request_sets(request_, entry, names):
     assert differing_tuning(request_, entry) == names
 
 
-def test_a_new_limit_of_a_kv_engine_is_named():
-    """The record has numbers in place of names."""
+def test_an_unknown_field_in_a_kv_engine_config_is_refused_with_its_number():
+    """The record is a protobuf message, which has field numbers instead of names."""
     check_engine_config(b"\x08\x03")
     with pytest.raises(UnknownFieldsError, match="field 4; upgrade bao-backup"):
         check_engine_config(b"\x08\x03\x20\x01")
@@ -63,8 +62,8 @@ def test_a_new_limit_of_a_kv_engine_is_named():
         ({"Type": 7}, "Type"),
     ],
 )
-def test_a_policy_with_a_new_option_is_not_written(fields, named):
-    """The option may limit it, as an expiration does."""
+def test_a_policy_with_an_unknown_option_is_marked_unreadable_naming_the_option(fields, named):
+    """The option may limit the policy, as an expiration does, so it must not be dropped in a restore."""
     record = json.dumps({"Raw": "# rules", **fields}).encode()
     item = policy_item("app", read_policy(record), datetime(2026, 11, 23, tzinfo=UTC))
     assert item.unreadable == bool(named)
@@ -74,8 +73,8 @@ def test_a_policy_with_a_new_option_is_not_written(fields, named):
 
 
 @pytest.mark.parametrize(("field", "action"), [(b"\x5a\x00", "unchanged"), (b"\x60\x01", "not compared")])
-def test_new_metadata_of_a_secret_is_named(field, action):
-    """Field 11 is Vault's last author, and 12 is unknown. The value is restored in both cases."""
+def test_a_secret_with_unknown_metadata_is_restored_but_reported_as_not_compared(field, action):
+    """Field 11 is Vault's last author, which is known, and field 12 is unknown."""
     item = version_item("db", {"v": 1}, read_metadata(b"\x0a\x02db" + field), None)
     assert decide_action(item, Comparison(Presence.MISSING), overwrite=False) == "create"
     assert decide_action(item, Comparison(Presence.SAME), overwrite=False) == action
@@ -83,8 +82,8 @@ def test_new_metadata_of_a_secret_is_named(field, action):
 
 
 @pytest.mark.parametrize("value", [0, 3])
-def test_a_new_setting_of_the_lockout_is_named(value):
-    """If it is set, it holds back the method's roles."""
+def test_an_unknown_lockout_setting_makes_the_item_unreadable_only_if_it_is_set(value):
+    """An unreadable lockout keeps the auth method's roles from being restored."""
     mount = Mount(namespace="", path="auth/apps/", type="approle", folder=b"auth/1/")
     item = lockout_item(mount, {"config": {"user_lockout_config": {"lockout_threshold": 2, "tries": value}}})
     assert (item.unreadable, "tries; upgrade bao-backup" in item.absent_reason) == (bool(value), bool(value))

@@ -17,13 +17,13 @@ NOW = datetime(2026, 12, 24, 20, tzinfo=UTC)
     ("deletion_time", "deleted"),
     [("", False), ("2026-12-24T19:59:59.123456789Z", True), ("2027-02-04T11:49:08.76905757Z", False)],
 )
-def test_a_version_that_expires_later_is_not_deleted(deletion_time: str, deleted: bool) -> None:
-    """With `delete_version_after`, a server stores the time in advance."""
+def test_a_version_counts_as_deleted_only_after_its_deletion_time(deletion_time: str, deleted: bool) -> None:
+    """With `delete_version_after`, a server stores the deletion time in advance."""
     state = VersionState(version=1, created_time="2026-12-24T10:00:00Z", deletion_time=deletion_time)
     assert state.is_deleted(NOW) is deleted
 
 
-def test_numbers_keep_all_their_digits() -> None:
+def test_numbers_in_a_secret_keep_all_their_digits_when_parsed_and_printed() -> None:
     """Version 1 of the engine returns a secret's JSON as it was written, and so must a restore."""
     text = (
         b'{"price":0.12345678901234567890123,"rate":1.10,"list":[2.50],"big":123456789012345678901234567890}'

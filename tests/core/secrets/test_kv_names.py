@@ -1,4 +1,4 @@
-"""The encrypted names of a real server's versioned engine."""
+"""The encrypted secret names in a real server's KV version 2 engine."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from tests.core.barrier.test_genuine import AES, RECORDS, keyring
 from bao_backup.core.secrets.kv import NAME_KEYS, metadata_path, read_name_key
 
 
-def test_the_paths_are_the_servers() -> None:
-    """Otherwise a history would still be right, but would decrypt all metadata."""
+def test_computed_metadata_paths_match_those_that_a_real_server_stored() -> None:
+    """If they did not, a history would still be correct, but would have to decrypt all metadata."""
     folder = kv_folder()
     key = read_name_key(keyring().decrypt(folder + NAME_KEYS, RECORDS[folder + NAME_KEYS]))
     stored = {path for path in RECORDS if path.startswith(metadata_path(AES, key, folder, "app") + b"/")}

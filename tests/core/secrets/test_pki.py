@@ -1,4 +1,4 @@
-"""Records of PKI engines that no server of the tests writes: later, earlier and damaged forms."""
+"""PKI records that no tested server writes: newer, older and damaged forms."""
 
 import json
 
@@ -12,7 +12,7 @@ ISSUER = {"certificate": "PEM\n", "key_id": "k", "usage": 6, "not_after_behavior
 
 
 def decoded(decode, fields):
-    """What a decoder makes of a record."""
+    """Encode the fields as a JSON record, and return the decoder's result."""
     return decode(json.dumps(fields).encode())
 
 
@@ -25,8 +25,8 @@ def decoded(decode, fields):
         (decode_issuer, ISSUER, {"certificate": None}),
     ],
 )
-def test_an_unknown_form_is_not_guessed(decode, record, change):
-    """But an unknown field that is empty changes nothing."""
+def test_a_malformed_pki_role_or_issuer_decodes_to_none(decode, record, change):
+    """An unknown field that is empty is ignored."""
     assert decoded(decode, record | {"later": []}) == decoded(decode, record) is not None
     assert decoded(decode, record | change) is None
     assert [decode(text) for text in (b"", b"[]", b"\xff")] == [None] * 3
@@ -44,13 +44,13 @@ def test_an_unknown_form_is_not_guessed(decode, record, change):
         (CONFIG_SCHEMAS["config/acme"].decode, {"enabled": True, "only_from": "10.0.0.0/8"}, "only_from"),
     ],
 )
-def test_an_unknown_value_is_named(decode, record, field):
-    """It may restrict, so it is never dropped."""
+def test_an_unsupported_value_in_a_pki_record_raises_an_error_naming_the_field(decode, record, field):
+    """The value may be a restriction, so it must not be dropped."""
     with pytest.raises(UnknownFieldsError, match=f"value of {field}; upgrade bao-backup"):
         decoded(decode, record)
 
 
-def test_an_issuer_from_before_ocsp_usages_may_sign_for_it():
-    """As servers upgrade it."""
+def test_a_version_0_issuer_gains_the_ocsp_signing_usage():
+    """Servers upgrade such an issuer in the same way."""
     assert decoded(decode_issuer, ISSUER)["usage"] == "crl-signing,issuing-certificates,read-only"
     assert "ocsp-signing" in decoded(decode_issuer, ISSUER | {"version": 0})["usage"]

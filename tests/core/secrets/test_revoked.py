@@ -23,7 +23,7 @@ OLD, NEW = {"time": 100, "raft_index": 10}, {"time": 200, "raft_index": 20}
 
 
 def backup(without="", approle=APPROLE, gaps=(), **changes):
-    """A backup with all logins but the named ones."""
+    """Return a backup with all logins except those named in `without`."""
     fields = {
         "namespaces": {"": b"", "team/": b"namespaces/1/"},
         "mounts": {mount.folder: mount for mount in (TOKENS, approle) if mount},
@@ -37,11 +37,11 @@ def backup(without="", approle=APPROLE, gaps=(), **changes):
 
 
 def rows(names, cause=None):
-    """The expected rows: for each accessor, a word of its cause."""
+    """Return the expected rows: each accessor, mapped to a word from its cause."""
     return dict.fromkeys(names.split(), cause)
 
 
-#: The logins that NEW lacks, what else differs in OLD and in NEW, and the rows.
+#: The logins that NEW lacks, the other changes to OLD and to NEW, and the expected rows.
 CASES = {
     "no change": ("", {}, {}, {}),
     "created later": ("", {"without": "tenant"}, {}, {}),
@@ -77,8 +77,11 @@ CASES = {
 
 
 @pytest.mark.parametrize(("gone", "old", "new", "expected"), CASES.values(), ids=CASES)
-def test_the_rows(gone, old, new, expected):
-    """A row has a cause if, and only if, it needs a review."""
+def test_a_login_missing_from_the_newer_backup_is_listed_to_revoke_or_to_review(gone, old, new, expected):
+    """An expired login is not listed. A row needs a review if something else may explain the absence.
+
+    Such a row names the cause, for example a disabled mount or a deleted namespace.
+    """
     found = find_revoked(backup(**OLD | old), backup(gone, **NEW | new))
     assert sorted(row.accessor for row in found) == sorted(expected)
     for row in found:
@@ -99,7 +102,7 @@ def test_the_rows(gone, old, new, expected):
     ],
     ids=str,
 )
-def test_new_must_be_a_newer_backup_of_the_same_cluster(new):
-    """Any other backup lacks healthy logins."""
+def test_comparing_with_a_backup_that_is_not_newer_or_of_another_cluster_is_refused(new):
+    """Such a backup would lack valid logins, which would then look revoked."""
     with pytest.raises(ConfigurationError):
         find_revoked(backup(**OLD), backup(**NEW | new))

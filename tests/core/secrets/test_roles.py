@@ -13,7 +13,7 @@ from bao_backup.core.secrets.roles import (
 
 
 def method(kind, namespace=""):
-    """An auth method at auth/x/."""
+    """Return the mount of an auth method at auth/x/."""
     return Mount(namespace=namespace, path="auth/x/", type=kind, folder=b"")
 
 
@@ -29,8 +29,7 @@ def method(kind, namespace=""):
         ("jwt", "cel/role", True, ""),
     ],
 )
-def test_a_path_names_roles(kind, name, recursive, role):
-    """One, or all."""
+def test_a_role_path_selects_one_role_and_a_recursive_folder_selects_all(kind, name, recursive, role):
     assert select_role(method(kind), name, recursive=recursive) == role
 
 
@@ -47,8 +46,8 @@ def test_a_path_names_roles(kind, name, recursive, role):
         ("approle", "role/web", True, "the path is not a folder"),
     ],
 )
-def test_what_is_not_restorable_is_named(kind, name, recursive, why):
-    """Before any server starts."""
+def test_a_path_that_is_not_a_restorable_role_is_refused_with_the_reason(kind, name, recursive, why):
+    """The path is refused before any server is started."""
     with pytest.raises(ConfigurationError, match=why):
         select_role(method(kind), name, recursive=recursive)
 
@@ -62,8 +61,7 @@ def test_what_is_not_restorable_is_named(kind, name, recursive, why):
         ("", "sub/auth/y", ("team/sub/", "team/sub/auth/y/", "")),
     ],
 )
-def test_the_place(role, into, expected):
-    """Its namespace is that of the auth method."""
+def test_a_roles_destination_resolves_to_the_auth_methods_namespace_folder_and_name(role, into, expected):
     assert resolve_role_location(method("jwt", "team/"), role, into, "team/")[:3] == expected
 
 
@@ -78,13 +76,13 @@ def test_the_place(role, into, expected):
         ({"bound_claims": {"a": True}}, {"bound_claims": {"a": 1}}, ["bound_claims"]),
     ],
 )
-def test_differences(backup, server, fields):
-    """Only those that change what the role does."""
+def test_role_comparison_ignores_empty_default_and_legacy_fields(backup, server, fields):
+    """Only differences that change the role's behaviour are listed."""
     assert differing_role_fields(backup, server) == fields
 
 
-def test_what_a_write_leaves_out():
-    """A role that is overwritten keeps its secret ids."""
+def test_writing_an_approle_warns_about_secret_id_settings_that_cannot_be_restored():
+    """A new role has lost its secret IDs. An overwritten role keeps them, so it gets no such warning."""
     role = {"bind_secret_id": True, "local_secret_ids": True}
     assert "secret ids cannot be restored" in role_write_warning(role, None)
     assert role_write_warning(role, role) == role_write_warning({"bind_secret_id": False}, None) == ""

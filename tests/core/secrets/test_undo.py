@@ -1,4 +1,4 @@
-"""Which path the undo command of a history names."""
+"""Which path the undo command in a secret's history restores."""
 
 from datetime import UTC, datetime
 
@@ -9,7 +9,7 @@ from bao_backup.core.secrets.undo import choose_undo
 
 
 def row(text):
-    """A row from "BACKUP CHANGE PATH SOURCE OPTION...". SOURCE is the last backup with its value."""
+    """Parse "BACKUP CHANGE PATH SOURCE OPTION..." into a row. SOURCE is the last backup with the value."""
     backup, kind, path, source, *options = text.split()
     return SecretChange(
         change=ChangeKind(kind),
@@ -67,8 +67,8 @@ UNDONE = {
 
 
 @pytest.mark.parametrize(("searched", "rows", "arguments"), UNDONE.values(), ids=UNDONE)
-def test_a_folder_is_named_only_if_it_was_lost_whole(searched, rows, arguments):
-    """Otherwise the command names the last secret."""
+def test_the_undo_command_names_a_folder_only_if_the_whole_folder_was_lost(searched, rows, arguments):
+    """Otherwise the command names the last lost or changed secret."""
     engines = ("team/kv/", "team/eu/x/", "team/eu/y/")
     undo = choose_undo(list(map(row, rows)), list("0123"), engines, f"team/{searched}")
     assert " ".join((undo.path, *undo.options)) == f"team/{arguments}"

@@ -1,4 +1,4 @@
-"""Configured addresses and mounts."""
+"""Parsing of configured server addresses and auth mounts."""
 
 from __future__ import annotations
 
@@ -22,22 +22,21 @@ from bao_backup.core.server.connection import parse_address
         ("https://[fd00::1]:8200", "fd00::1", 8200, True),
     ],
 )
-def test_addresses(address: str, host: str, port: int, tls: bool) -> None:
-    """Names, IPv4 and IPv6, with and without a port, keep their original spelling."""
+def test_an_address_parses_into_host_port_and_tls_and_keeps_its_spelling(
+    address: str, host: str, port: int, tls: bool
+) -> None:
     endpoint = parse_address(address)
     assert (endpoint.address, endpoint.host, endpoint.port, endpoint.tls) == (address, host, port, tls)
 
 
-def test_a_unix_socket() -> None:
-    """Its path is the unchanged text after unix://. The server there uses plain HTTP."""
+def test_a_unix_address_parses_to_its_literal_socket_path_without_tls() -> None:
     endpoint = parse_address("unix:///run/open bao?.sock")
     assert (endpoint.socket, endpoint.tls) == ("/run/open bao?.sock", False)
     assert parse_address("http://localhost").canonical != endpoint.canonical
 
 
 @pytest.mark.parametrize("address", ["unix://", "unix:///", "unix://run/bao", "unix:///a\nb", "unix:///run/"])
-def test_no_unix_socket(address: str) -> None:
-    """An address without an absolute path of a file is refused, and the error shows a right one."""
+def test_a_unix_address_without_an_absolute_file_path_is_refused_with_an_example(address: str) -> None:
     with pytest.raises(ConfigurationError, match=r"unix:///run/openbao\.sock"):
         parse_address(address)
 
@@ -53,13 +52,13 @@ def test_no_unix_socket(address: str) -> None:
         (AuthMethod.JWT, "/k8s/prod/", "k8s/prod"),
     ],
 )
-def test_mounts(method: AuthMethod, mount: str, path: str) -> None:
-    """Each method has a default mount, which a configured one replaces."""
+def test_each_auth_method_has_a_default_mount_that_a_configured_one_overrides(
+    method: AuthMethod, mount: str, path: str
+) -> None:
     assert Auth(method=method, mount_path=mount).mount == path
 
 
-def test_settings_travel_as_json() -> None:
-    """Settings come back from JSON as they were."""
+def test_server_access_settings_survive_a_json_round_trip() -> None:
     auth = Auth(method=AuthMethod.APPROLE, file="credentials")
     settings = ServerAccess(
         connection=ConnectionSpec(addresses=("https://bao:8200",)), auth=auth, stall_seconds=1.5
@@ -67,8 +66,8 @@ def test_settings_travel_as_json() -> None:
     assert msgspec.json.decode(msgspec.json.encode(settings), type=ServerAccess) == settings
 
 
-def test_a_token_is_sent_over_plain_http_only_where_that_is_allowed() -> None:
-    """For addresses from a document, an option or a variable. The local machine is always allowed."""
+def test_a_remote_plain_http_address_is_refused_unless_allow_insecure_is_set() -> None:
+    """Plain HTTP would expose the token. With the option there is a warning. Loopback is always allowed."""
     auth = Auth(method=AuthMethod.TOKEN)
     local = ServerAccess(
         connection=ConnectionSpec(addresses=("http://127.0.0.1:8200", "http://localhost:8200")), auth=auth

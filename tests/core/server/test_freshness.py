@@ -1,4 +1,4 @@
-"""Which snapshots hold the leader's data, and how long a rate limit is waited for."""
+"""Whether a snapshot has the leader's data, and how long to wait after a rate limit."""
 
 from __future__ import annotations
 
@@ -21,8 +21,10 @@ BEFORE, AFTER = LeaderPosition(applied=100, last=102), LeaderPosition(applied=10
         (111, "it comes from another cluster: its Raft index is 111, but the leader's log ends at 110", True),
     ],
 )
-def test_the_index(index: int, why: str, asks_again: bool) -> None:
-    """It lies between the leader's positions before and after the request."""
+def test_a_snapshot_index_outside_the_leaders_before_and_after_positions_is_rejected(
+    index: int, why: str, asks_again: bool
+) -> None:
+    """The leader is queried again only if the index is beyond its position before the request."""
     answers = [AFTER]
     assert snapshot_index_problem(index, BEFORE, answers.pop) == why
     assert (not answers) == asks_again
@@ -32,6 +34,7 @@ def test_the_index(index: int, why: str, asks_again: bool) -> None:
     ("waited", "retry_after", "pause"),
     [(0, 0, 0.5), (2, 0, 2), (60, 0, 15), (0, 40, 40), (MAX_RATE_LIMIT_WAIT, 0, None), (0, 3600, None)],
 )
-def test_pauses(waited: float, retry_after: float, pause: float | None) -> None:
-    """They double, obey the server, and end."""
+def test_rate_limit_delays_double_honour_retry_after_and_stop_at_the_maximum_wait(
+    waited: float, retry_after: float, pause: float | None
+) -> None:
     assert rate_limit_delay(waited, retry_after) == pause

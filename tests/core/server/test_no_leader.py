@@ -1,4 +1,4 @@
-"""What unsealed nodes without a leader suggest."""
+"""Which hint is given when a cluster has no leader."""
 
 import pytest
 
@@ -29,21 +29,21 @@ DEAD = "https://a:8200"
         ([DEAD] * 3, 3, UNKNOWN_CAUSE_HINT),
     ],
 )
-def test_one_round_of_answers(named, queried, hint):
-    """Without a leader to name, only the count shows a lost quorum."""
+def test_without_a_named_leader_the_hint_is_lost_quorum_only_if_no_majority_responds(named, queried, hint):
+    """`named` has the leader that each unsealed node reported, and `queried` counts the queried nodes."""
     assert no_leader_hint(named, queried) == hint
 
 
 @pytest.mark.parametrize(("named", "queried"), [([DEAD], 3), (["", DEAD], 5)])
-def test_a_minoritys_leader_comes_before_the_lost_quorum(named, queried):
+def test_if_a_minority_names_a_leader_the_hint_names_it_before_the_lost_quorum(named, queried):
     """A survivor still names its dead leader, but the silent nodes may also have been replaced."""
     hint = no_leader_hint(named, queried)
     assert DEAD in hint.removesuffix(LOST_QUORUM_HINT)
     assert hint.endswith(LOST_QUORUM_HINT)
 
 
-def test_a_majority_that_names_a_silent_leader_points_at_it():
-    """It may lead, out of our reach."""
+def test_if_a_majority_names_an_unreachable_leader_the_hint_has_its_address():
+    """That node may really be the leader, and only be unreachable from here."""
     assert DEAD in no_leader_hint([DEAD, DEAD], 3)
 
 
@@ -56,8 +56,8 @@ def test_a_majority_that_names_a_silent_leader_points_at_it():
         (LOST_QUORUM_HINT, 52, 76, LOST_QUORUM_HINT),
     ],
 )
-def test_the_raft_log_decides(hint, first, now, decided):
-    """The indexes are those of real servers: without their audit folder, and without a quorum."""
+def test_a_growing_raft_log_means_cannot_start_and_a_static_one_lost_quorum(hint, first, now, decided):
+    """The indexes come from real servers: one set without its audit folder, and one without a quorum."""
     assert refine_no_leader_hint(hint, first, now) == decided
 
 
@@ -72,6 +72,6 @@ def test_the_raft_log_decides(hint, first, now, decided):
         ("STANDBY UNREACHABLE UNREACHABLE", None),
     ],
 )
-def test_what_only_a_person_can_do(states, action):
-    """An unsealed majority may still elect a leader."""
+def test_sealed_or_uninitialised_nodes_get_a_hint_unless_a_majority_is_unsealed(states, action):
+    """An unsealed majority may still elect a leader. Nodes that are merely unreachable give no hint."""
     assert user_action_hint([NodeState[name] for name in states.split()]) == action

@@ -6,7 +6,7 @@ from bao_backup.core.setup.addresses import choose_addresses, missing_from
 
 
 def urls(hosts):
-    """An address for each word."""
+    """Return an address for each space-separated host."""
     return tuple(f"https://{host}:8200" for host in hosts.split())
 
 
@@ -21,11 +21,12 @@ def urls(hosts):
         pytest.param("name", "a", 1, "name", id="a single node"),
     ],
 )
-def test_choice(given, confirmed, nodes, chosen):
-    """A given address is dropped only for a complete list."""
+def test_given_addresses_are_replaced_only_by_a_complete_list_of_confirmed_nodes(
+    given, confirmed, nodes, chosen
+):
+    """Otherwise the confirmed addresses are added to the given ones. A single node keeps its address."""
     assert choose_addresses(urls(given), urls(confirmed), nodes) == urls(chosen)
 
 
-def test_another_spelling_is_no_other_server():
-    """Another port is."""
+def test_addresses_that_differ_in_case_or_slash_are_equal_but_another_port_is_not():
     assert missing_from(urls("a"), ["https://A:8200/", "https://a:8300"]) == ("https://a:8300",)

@@ -1,4 +1,4 @@
-"""The unit and the crontab. A real systemd runs the unit in tests/deploy/test_deb.py."""
+"""The generated systemd unit and crontab. A real systemd runs the unit in tests/deploy/test_deb.py."""
 
 import re
 import subprocess
@@ -13,14 +13,14 @@ DOCS = Path(__file__).parents[3] / "docs"
 DAILY = {"backup": "0 2 * * *"}
 
 
-def test_the_example_is_the_generated_unit():
+def test_the_example_systemd_unit_matches_the_generated_one():
     """The Debian package ships the example."""
     example = (DOCS / "examples/bao-backup.service").read_text()
     unit = systemd_unit(["/opt/bao-backup/bin/bao-backup"], "/etc/bao-backup/clusters.yaml")
     assert example[example.index("[Unit]") :] == unit
 
 
-def test_the_unit_quotes_each_setting_by_its_own_rules():
+def test_special_characters_are_escaped_by_the_rules_of_each_systemd_setting():
     """A dollar sign is special only in the command's arguments."""
     odd = "/a $b%"
     environment = JobEnvironment([odd], [f"CA={odd}"])
@@ -37,7 +37,7 @@ def test_the_unit_quotes_each_setting_by_its_own_rules():
 
 @pytest.mark.parametrize("folder", ["/plain", "/a b", "/100%", "/it's $HOME; `id` #", r"/a\%b\\c"])
 def test_a_cron_job_gets_its_arguments_and_variables_unchanged(folder, tmp_path):
-    """They pass through cron, and then through sh. The job also runs before its file of variables exists."""
+    """The values pass through cron, then through sh. The job also runs before its proxy.env exists."""
     file = tmp_path / folder[1:] / "proxy.env"
     file.parent.mkdir()
     config = str(file.with_name("clusters.yaml"))
@@ -53,16 +53,16 @@ def test_a_cron_job_gets_its_arguments_and_variables_unchanged(folder, tmp_path)
         file.write_text("proxy='a b'\n")
 
 
-def test_each_job_of_the_manual_sets_its_own_path():
-    """Cron's own PATH lacks pipx's programs, and a line with a variable would apply to other jobs, too."""
+def test_each_crontab_line_in_the_manual_sets_path_inline():
+    """Cron's own PATH lacks pipx's programs, and a separate PATH line would apply to other jobs too."""
     manual = "".join(page.read_text() for page in DOCS.rglob("*.md"))
     lines = "".join(re.findall(r"```crontab\n([^`]*)", manual)).splitlines()
     assert lines
     assert [line for line in lines if not re.match(r"([\d*]+ ){5}PATH=/usr/local/bin", line)] == []
 
 
-def test_a_system_crontab_names_the_user():
-    """Cron also needs the last line's newline."""
+def test_a_system_crontab_has_the_user_in_each_line_and_ends_with_a_newline():
+    """Cron requires the newline after the last line."""
     text = crontab(["/bin/bb"], "/c", DAILY | {"drill": "0 6 * * 0"}, notify_folder=None, user="root")
     assert re.sub(r"PATH=\S+ ", "", text) == (
         "0 2 * * * root /bin/bb backup --config /c --silent\n"
@@ -71,7 +71,7 @@ def test_a_system_crontab_names_the_user():
 
 
 @pytest.mark.parametrize(("config", "folder"), [("/a\nb", "/c"), ("/c", "/a\nb")])
-def test_a_path_cannot_add_a_line(config, folder):
+def test_a_path_with_a_newline_is_refused_for_the_unit_and_the_crontab(config, folder):
     """Neither format can quote a newline everywhere."""
     with pytest.raises(ConfigurationError):
         systemd_unit(["/bin/bb"], config, environment=JobEnvironment([folder]))
@@ -82,12 +82,12 @@ def test_a_path_cannot_add_a_line(config, folder):
 @pytest.mark.parametrize(
     "path", ["/root", "/home/a/bin", "/run/user/0", "/tmp/a", "/var/tmp/a", "/opt/../root"]
 )
-def test_hidden_paths(path):
-    """ProtectHome and PrivateTmp hide these."""
+def test_home_and_temporary_paths_count_as_hidden_from_the_service(path):
+    """The unit's ProtectHome and PrivateTmp hide them."""
     assert is_hidden_from_service(path)
 
 
 @pytest.mark.parametrize("path", ["/", "/opt/home", "/homes", "/var/backups", "/root/../opt"])
-def test_visible_paths(path):
-    """Only whole names at the start of the path count."""
+def test_paths_that_only_resemble_home_or_temporary_paths_are_not_hidden(path):
+    """Only whole components at the start of the normalised path count."""
     assert not is_hidden_from_service(path)

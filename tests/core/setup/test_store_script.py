@@ -1,4 +1,4 @@
-"""The script for a store's administrator names both users, and holds none of their secrets."""
+"""The script for a store's administrator sets up the backup and prune users, and contains no secrets."""
 
 import json
 import subprocess
@@ -20,14 +20,14 @@ AZURE = {"provider": "azure", "bucket": "backups", "azure": {"storageAccount": "
 
 
 def keys(user):
-    """Credentials for every provider."""
+    """Return this user's credentials for every provider."""
     google = {"client_email": f"{user}@project.iam.gserviceaccount.com", "private_key": "hush"}
     secrets = {"secretAccessKey": "hush", "clientSecret": "hush", "credentials.json": json.dumps(google)}
     return secrets | {"accessKeyId": user, "clientId": user}
 
 
 def script_for(target, *, with_keys=True):
-    """The script, which a shell can parse."""
+    """Return the script for this target, and assert that sh can parse it and that it contains no secret."""
     backup = {"schedule": "@daily", "target": target, "retention": {"keepDaily": 7}}
     users = {Purpose.BACKUP: {}}
     if with_keys:
@@ -42,29 +42,27 @@ def script_for(target, *, with_keys=True):
 
 
 @pytest.mark.parametrize(("target", "variables"), [(AMAZON, []), (MINIO, ["MC_ALIAS"]), (GOOGLE, [])])
-def test_nothing_is_left_to_edit(target, variables):
-    """Each user stands only in its own half."""
+def test_with_known_keys_the_script_has_no_placeholders_and_a_section_for_each_user(target, variables):
     script = script_for(target)
     assert (list(script.variables), script.placeholders) == (variables, ())
     assert script.text.rindex("maker") < script.text.index("for prune") < script.text.index("pruner")
 
 
 @pytest.mark.parametrize("target", [AMAZON, MINIO, GOOGLE, AZURE])
-def test_it_leads_to_a_section_of_the_manual(target):
-    """Messages name the section by its heading."""
+def test_the_script_refers_to_a_heading_that_exists_in_the_manual(target):
     heading = ACCESS_TABLE.split('"')[1]
     assert heading in script_for(target).text
     assert f"\n## {heading}\n" in (ROOT / "docs/how-to/policies.md").read_text(encoding="utf-8")
 
 
-def test_azures_users_have_a_placeholder_each():
-    """With one for both, the backups' identity would get the permission to delete."""
+def test_the_azure_script_has_separate_placeholders_for_backup_and_prune_principals():
+    """With a shared placeholder, the backup identity would get permission to delete."""
     assert {"<PRINCIPAL>", "<PRUNE-PRINCIPAL>"} <= set(script_for(AZURE).placeholders)
 
 
 @pytest.mark.parametrize("target", [AMAZON, GOOGLE, AZURE])
-def test_a_machines_identity_is_bound_to_no_pod(target):
-    """`policy store` assumes Kubernetes wherever there are no keys."""
+def test_without_keys_the_script_has_no_kubernetes_workload_identity_commands(target):
+    """`policy store` assumes Kubernetes whenever there are no keys, but this script is for a machine."""
     text = script_for(target, with_keys=False).text
     assert [word for word in ("aws eks", "svc.id.goog", "federated-credential") if word in text] == []
 
@@ -72,8 +70,7 @@ def test_a_machines_identity_is_bound_to_no_pod(target):
 @pytest.mark.parametrize("shell", SHELLS)
 @pytest.mark.parametrize("with_keys", [True, False])
 @pytest.mark.parametrize("target", [AMAZON, MINIO, GOOGLE, AZURE])
-def test_it_runs_twice(tmp_path, shell, target, with_keys):
-    """It warns of nothing."""
+def test_the_store_script_succeeds_twice_in_a_row_without_warnings(tmp_path, shell, target, with_keys):
     cloud = Cloud(tmp_path, shell)
     cloud.roles["machine"] = {}
     text = "MC_ALIAS=store IAM_ROLE=machine\n" + script_for(target, with_keys=with_keys).text
@@ -82,15 +79,14 @@ def test_it_runs_twice(tmp_path, shell, target, with_keys):
 
 
 @pytest.mark.parametrize("shell", SHELLS)
-def test_a_failed_lookup_of_the_user_stops_it(tmp_path, shell):
-    """No command gets an empty name."""
+def test_the_store_script_exits_1_at_once_if_the_user_lookup_fails(tmp_path, shell):
+    """Otherwise later commands would get an empty user name."""
     cloud = Cloud(tmp_path, shell)
     code, err = cloud.run(script_for(AMAZON).text, failing_call=1)
     assert (code, "503" in err, cloud.calls) == (1, True, 1)
 
 
-def test_a_missing_variable_stops_it_at_once():
-    """The error names the variable."""
+def test_the_minio_script_fails_naming_mc_alias_if_that_variable_is_unset():
     text = script_for(MINIO).text
     done = subprocess.run(
         ["/bin/sh"], input=text, env={"PATH": ""}, capture_output=True, text=True, check=False

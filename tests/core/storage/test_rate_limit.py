@@ -1,4 +1,4 @@
-"""A limit of bandwidth: never more than its rate and one burst, and no longer waits than needed."""
+"""The bandwidth limit allows at most its rate plus one burst, and waits no longer than necessary."""
 
 from __future__ import annotations
 
@@ -8,15 +8,15 @@ from hypothesis import strategies as st
 
 from bao_backup.core.storage.rate_limit import RateLimit
 
-#: Seconds that pass by themselves, and bytes that want to go then.
+#: Pairs of idle seconds and the number of bytes to send after them.
 asked = st.lists(st.tuples(st.floats(0, 100), st.integers(0, 5000)), max_size=40)
 
 
 @given(asked, st.integers(1, 3000), st.integers(1, 3000))
-def test_never_more_than_the_rate_and_one_burst(
+def test_the_bytes_sent_in_any_period_stay_within_the_rate_plus_one_burst(
     asked: list[tuple[float, int]], rate: int, burst: int
 ) -> None:
-    """In any period; bytes are counted at the end of their wait."""
+    """Bytes are counted at the end of their wait. A chunk larger than the burst counts as the burst."""
     pace, now, gone = RateLimit(rate, burst), 0.0, [(0.0, 0)]
     for passed, size in asked:
         now += passed
@@ -32,23 +32,23 @@ def test_never_more_than_the_rate_and_one_burst(
 
 
 @given(st.lists(st.integers(1, 5000), min_size=1, max_size=40), st.integers(1, 3000))
-def test_a_stream_that_is_always_ready_goes_at_the_rate(sizes: list[int], rate: int) -> None:
-    """Its duration is its size divided by the rate, apart from the first burst."""
+def test_a_continuous_stream_takes_its_size_divided_by_the_rate_after_one_burst(
+    sizes: list[int], rate: int
+) -> None:
     pace, now = RateLimit(rate, rate), 0.0
     for size in sizes:
         now += pace.reserve(size, now)
     assert now == pytest.approx(max(0.0, (sum(sizes) - rate) / rate))
 
 
-def test_what_was_not_used_is_no_more_than_a_burst() -> None:
-    """After an hour of rest, only the amount for one second is sent at once."""
+def test_after_an_idle_hour_only_one_burst_is_sent_without_waiting() -> None:
     pace = RateLimit(100, 100)
     assert pace.reserve(100, 0.0) == 0
     assert pace.reserve(100, 3600.0) == 0
     assert pace.reserve(100, 3600.0) == 1
 
 
-def test_what_is_larger_than_a_burst_goes_at_last() -> None:
-    """A chunk larger than one second's amount waits for its share, but not for ever."""
+def test_a_chunk_larger_than_the_burst_waits_in_proportion_to_its_size() -> None:
+    """Such a chunk never fits into one burst, but must not be blocked forever."""
     pace = RateLimit(10, 10)
     assert pace.reserve(1000, 0.0) == 99

@@ -1,4 +1,4 @@
-"""Settings, credentials and keys of stores."""
+"""Validation of a store's credentials, object keys and prefixes."""
 
 from __future__ import annotations
 
@@ -16,8 +16,7 @@ from bao_backup.core.storage.settings import (
 )
 
 
-def test_both_spellings() -> None:
-    """A Secret's keys and the environment's names give the same credentials."""
+def test_secret_keys_and_aws_variable_names_give_the_same_credentials() -> None:
     secret = {"accessKeyId": "id", "secretAccessKey": "secret", "sessionToken": "token", "region": "eu-1"}
     environment = {
         "AWS_ACCESS_KEY_ID": "id",
@@ -30,20 +29,20 @@ def test_both_spellings() -> None:
 
 
 @pytest.mark.parametrize(("name", "spellings"), CREDENTIAL_NAMES.items())
-def test_each_spelling(name: str, spellings: tuple[str, ...]) -> None:
-    """Each spelling is found under the one name, without the white space that files end with."""
+def test_each_spelling_of_a_credential_maps_to_its_name_with_whitespace_stripped(
+    name: str, spellings: tuple[str, ...]
+) -> None:
+    """Values that are read from files often end with a newline."""
     for spelling in spellings:
         assert find_credentials({spelling: " value\n", "OTHER": "x", "HOME": "/"}) == {name: "value"}
 
 
-def test_empty() -> None:
-    """An empty value counts as missing, so the other spelling applies."""
+def test_a_blank_credential_counts_as_missing_so_the_other_spelling_applies() -> None:
     assert find_credentials({}) == {}
     assert find_credentials({"accessKeyId": " \n", "AWS_ACCESS_KEY_ID": "id"}) == {"accessKeyId": "id"}
 
 
-def test_contradiction() -> None:
-    """Two values for one credential are refused, and neither is shown."""
+def test_conflicting_values_for_a_credential_are_refused_without_showing_them() -> None:
     with pytest.raises(ConfigurationError) as raised:
         find_credentials({"secretAccessKey": "first-secret", "AWS_SECRET_ACCESS_KEY": "other-secret"})
     assert "AWS_SECRET_ACCESS_KEY" in raised.value.message
@@ -51,16 +50,15 @@ def test_contradiction() -> None:
     assert "other-secret" not in raised.value.message
 
 
-def test_default_region() -> None:
-    """An explicit region overrides a default region."""
+def test_aws_region_takes_precedence_over_aws_default_region() -> None:
     given_ = {"AWS_REGION": "eu-1", "AWS_DEFAULT_REGION": "us-1"}
     assert find_credentials(given_) == {"region": "eu-1"}
     assert find_credentials({"AWS_DEFAULT_REGION": "us-1"}) == {"region": "us-1"}
 
 
 @given(st.text(max_size=40))
-def test_keys_stay_inside(key: str) -> None:
-    """A valid key has plain names between its slashes, and none that leads outside."""
+def test_an_accepted_key_has_no_empty_or_dot_segments_and_no_control_characters(key: str) -> None:
+    """Such segments could lead outside the target."""
     try:
         check_key(key)
     except ConfigurationError:
@@ -71,8 +69,7 @@ def test_keys_stay_inside(key: str) -> None:
 
 
 @pytest.mark.parametrize(("key", "good"), [("n" * 255, True), ("n" * 256, False), ("ü" * 128, False)])
-def test_long_names(key: str, good: bool) -> None:
-    """Lengths count in bytes: 255 for a name, 1,024 in all."""
+def test_a_key_is_refused_above_255_bytes_per_segment_or_1024_bytes_in_total(key: str, good: bool) -> None:
     if good:
         assert check_key(key) == key
     else:
@@ -92,8 +89,8 @@ def test_long_names(key: str, good: bool) -> None:
         ("/a", r"\\", False),
     ],
 )
-def test_keys_that_a_store_changes(key: str, refuses: str, good: bool) -> None:
-    """Keys that this store would change are refused, besides those that no store accepts."""
+def test_a_key_that_the_store_would_alter_is_refused(key: str, refuses: str, good: bool) -> None:
+    """Keys that are invalid for every store are refused as well."""
     if good:
         assert check_key_unaltered(key, refuses) == key
     else:
@@ -102,6 +99,5 @@ def test_keys_that_a_store_changes(key: str, refuses: str, good: bool) -> None:
 
 
 @pytest.mark.parametrize(("prefix", "folder"), [("", ""), ("/", ""), ("a", "a"), ("/a/b/", "a/b")])
-def test_prefixes(prefix: str, folder: str) -> None:
-    """A prefix is a folder, however its ends are written."""
+def test_leading_and_trailing_slashes_are_stripped_from_a_prefix(prefix: str, folder: str) -> None:
     assert check_prefix(prefix) == folder

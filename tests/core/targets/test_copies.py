@@ -1,4 +1,4 @@
-"""Which backups a target with a retention policy gets during a hold."""
+"""Which backups are copied to a target with a retention policy while a hold is in place."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -11,7 +11,7 @@ from bao_backup.core.retention.plan import plan_retention
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.targets.copies import missing_copies, wanted_copies
 
-#: A Monday. The source has a backup of each day from 0 to 20.
+#: A Monday. The source has one backup for each day from 0 to 20.
 FIRST = datetime(2026, 11, 2, tzinfo=UTC)
 NOW = FIRST + timedelta(days=20, hours=1)
 TWO = {"max_count": 2}
@@ -19,7 +19,7 @@ SHRUNK, FORKED = {15: {"shrunk": True}}, {15: {"forked": True}}
 
 
 def backups(days, states):
-    """The good backups of these days, newest first. `states` has further fields for some days."""
+    """Return a good backup for each of these days, newest first. `states` has extra fields for some days."""
     slots = {day: FIRST + timedelta(days=day) for day in sorted(days, reverse=True)}
     return [
         StoredBackup(
@@ -54,8 +54,10 @@ CASES = {
 
 
 @pytest.mark.parametrize(("rules", "marks", "days", "own_marks", "copied"), CASES.values(), ids=CASES)
-def test_a_hold_adds_only_the_backups_around_its_break(rules, marks, days, own_marks, copied):
-    """The destination deletes none of them, and the next run has nothing to copy."""
+def test_during_a_hold_only_retained_backups_and_those_around_the_mark_are_copied(
+    rules, marks, days, own_marks, copied
+):
+    """The destination's retention then deletes none of the copies, and the next run has nothing to copy."""
     policy, originals = RetentionPolicy(**rules), backups(range(21), marks)
 
     def to_copy(copies):

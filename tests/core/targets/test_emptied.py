@@ -8,17 +8,17 @@ from bao_backup.core.targets.emptied import Holdings, KnownHoldings, summarize_h
 
 
 def day(number):
-    """Midnight of that day."""
+    """Return midnight of the day with this number."""
     return datetime(2026, 11, 1, tzinfo=UTC) + timedelta(days=number)
 
 
 def known(newest, lost_at=None, folder="a"):
-    """The memory of the primary target."""
+    """Return the remembered holdings of the primary target."""
     return (KnownHoldings(folder=folder, newest=day(newest), lost_at=lost_at and day(lost_at)),)
 
 
 def seen(oldest, newest, folder="a", **more):
-    """What a run reports."""
+    """Return the holdings that a run reports, with the days of the oldest and the newest backup."""
     return Holdings(folder=folder, oldest=day(oldest), newest=day(newest), **more)
 
 
@@ -40,14 +40,18 @@ CASES = {
 
 
 @pytest.mark.parametrize(("before", "found", "after_failure", "after"), CASES.values(), ids=CASES)
-def test_what_is_remembered(before, found, after_failure, after):
-    """On the tenth day."""
+def test_an_emptied_target_is_remembered_until_its_backups_return_or_a_week_passes(
+    before, found, after_failure, after
+):
+    """Each case is a run on day 10.
+
+    A new or moved target, or backups replaced by retention, are not a loss.
+    """
     assert update_known_holdings(before, "", found, day(10), after_failure=after_failure) == after
 
 
 @pytest.mark.parametrize(("endpoint", "is_lost"), [("", True), ("https://new.test", False)])
-def test_a_bucket_of_the_same_name_at_another_endpoint_is_another_target(endpoint, is_lost):
-    """It has lost nothing."""
+def test_an_empty_bucket_of_the_same_name_at_another_endpoint_is_not_a_loss(endpoint, is_lost):
     before = known(9, folder=summarize_holdings("s3://backups", "", "ns/c", (), was_empty=True).folder)
     found = summarize_holdings("s3://backups", endpoint, "ns/c", (), was_empty=True)
     after = update_known_holdings(before, "", found, day(10), after_failure=False)

@@ -1,4 +1,4 @@
-"""Which backups are read again: a table of stored backups, the budget, and the selection."""
+"""Which stored backups a scrub selects for verification, within its budget."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ DAY = timedelta(days=1)
 
 
 def backup(age: int, *read: int, size: int = 10, proven: bool = True, damaged: bool = False) -> StoredBackup:
-    """A backup that is this many days old, and was last read this many days ago."""
+    """Return a backup that is `age` days old, and was verified each of `read` days ago."""
     taken = NOW - age * DAY
     return StoredBackup(
         key=backup_key("default/prod", taken, f"{abs(age):08x}"),
@@ -32,7 +32,7 @@ def backup(age: int, *read: int, size: int = 10, proven: bool = True, damaged: b
 
 
 MONTH, WEEK = ScrubPolicy(), ScrubPolicy(every_days=7)
-#: What is stored, the policy, and by age: what is chosen, what is postponed, and how many are overdue.
+#: The stored backups, the policy, the ages of the chosen and the postponed ones, and the overdue count.
 PLANS: dict[str, tuple[tuple[StoredBackup, ...], ScrubPolicy, list[int], list[int], int]] = {
     "nothing is due": ((backup(3, 2), backup(28)), MONTH, [], [], 0),
     "of the unread ones, only the newest": ((backup(0), backup(1), backup(28)), MONTH, [0], [], 0),
@@ -109,14 +109,17 @@ PLANS: dict[str, tuple[tuple[StoredBackup, ...], ScrubPolicy, list[int], list[in
 
 
 @pytest.mark.parametrize(("backups", "policy", "chosen", "postponed", "overdue"), PLANS.values(), ids=PLANS)
-def test_a_plan(
+def test_a_scrub_plans_due_backups_longest_unread_first_and_postpones_over_budget(
     backups: tuple[StoredBackup, ...],
     policy: ScrubPolicy,
     chosen: list[int],
     postponed: list[int],
     overdue: int,
 ) -> None:
-    """Whatever the order of the listing."""
+    """The newest backup is also read if it is unread, and damaged ones come last.
+
+    The order of the listing does not matter.
+    """
     for listed in (backups, backups[::-1]):
         plan = plan_scrub(listed, policy, NOW)
         assert [(NOW - each.taken) // DAY for each in plan.chosen] == chosen
@@ -124,8 +127,8 @@ def test_a_plan(
         assert plan.overdue == overdue
 
 
-def test_checked_times_replace_those_of_the_listing() -> None:
-    """The backup was read yesterday, according to its receipt."""
+def test_a_backup_is_due_if_the_checked_times_do_not_confirm_its_listed_verification() -> None:
+    """The listing shows a recent verification, but that record may be forged."""
     forged = backup(90, 1)
     assert plan_scrub([forged], MONTH, NOW).chosen == ()
     assert plan_scrub([forged], MONTH, NOW, {forged.key: None}).chosen == (forged,)
@@ -134,8 +137,9 @@ def test_checked_times_replace_those_of_the_listing() -> None:
 
 
 @given(st.lists(st.integers(1, 50), min_size=1, max_size=12), st.integers(2, 20), st.integers(50, 200))
-def test_one_scrub_a_day_keeps_the_promise(sizes: list[int], every: int, budget: int) -> None:
-    """No backup stays unread for longer than that, if the budget is large enough."""
+def test_daily_scrubs_with_enough_budget_read_every_backup_within_every_days(
+    sizes: list[int], every: int, budget: int
+) -> None:
     stored = {backup(age, size=size): NOW - age * DAY for age, size in enumerate(sizes, 1)}
     budget = max(budget, sum(sizes))
     policy = ScrubPolicy(every_days=every, max_bytes=budget)
