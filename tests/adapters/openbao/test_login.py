@@ -81,7 +81,7 @@ def test_each_auth_method_posts_its_credentials_and_its_token_can_be_revoked(
 
 @pytest.mark.parametrize("method", PATHS)
 @pytest.mark.parametrize("status", [400, 403, 404])
-def test_a_refused_login_names_the_method_and_quotes_the_server_with_exit_code_2(
+def test_a_refused_login_names_method_and_mount_and_quotes_the_server(
     method: AuthMethod, status: int, folder: Path
 ) -> None:
     with ScriptedServer({PATHS[method]: reply(status, b'{"errors":["not\\nyou"]}')}) as server:
@@ -89,7 +89,8 @@ def test_a_refused_login_names_the_method_and_quotes_the_server_with_exit_code_2
         with pytest.raises(LoginError, match=f"returned {status}, not you") as caught:
             bao.login(leader)
     assert caught.value.exit_code == 2
-    assert f"with {method}" in caught.value.doing
+    mount = PATHS[method].removeprefix("/v1/").partition("/login")[0]
+    assert caught.value.doing.endswith(f"with {method} at {mount}")
     assert not any(secret in caught.value.message for secret in SECRETS)
 
 
