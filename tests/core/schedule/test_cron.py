@@ -204,14 +204,15 @@ def test_after_a_year_of_downtime_only_the_newest_missed_slot_is_caught_up() -> 
 
 
 def test_jitter_spreads_the_start_times_of_1000_clusters_with_the_same_schedule() -> None:
-    """No ten-second window gets a tenth of the starts."""
+    """The starts span the whole jitter, and no ten-second window gets a tenth of them."""
     slot = EPOCH
     starts = [
         (Schedule.parse("@daily", "UTC", 600, f"ns/c{number}").starts_at(slot) - slot).total_seconds()
         for number in range(1000)
     ]
     assert max(sum(1 for start in starts if start // 10 == bucket) for bucket in range(61)) < 100
-    assert (min(starts), max(starts)) < (60, 540)
+    assert 0 <= min(starts) < 60
+    assert 540 < max(starts) <= 600
 
 
 def test_half_hourly_slots_in_berlin_stay_30_minutes_apart_for_a_whole_year() -> None:
