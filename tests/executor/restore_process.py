@@ -36,11 +36,11 @@ class RestoreProcess(Running):
         self._log, self._file, self._go = folder / "restore.log", folder / "result.json", folder / "go"
         for left in (self._file, self._go, self._go.with_suffix(".reached")):
             left.unlink(missing_ok=True)
-        befalls = str(self._go) if what == "HOLD" else what
+        interruption = str(self._go) if what == "HOLD" else what
         options = json.dumps(dict(retry or QUICK))
         with self._log.open("wb") as log:
             self._process = forks.start(
-                [sys.executable, str(PROGRAM), where, befalls, options, str(self._file)],
+                [sys.executable, str(PROGRAM), where, interruption, options, str(self._file)],
                 env=plain_environment(**to_environment(settings)),
                 stdout=log,
                 stderr=log,

@@ -24,11 +24,11 @@ class SignallingClock(SystemClock):
 
     def __init__(self, number: signal.Signals) -> None:
         self._number = number
-        self._asked = 0
+        self._calls = 0
 
     def now(self) -> datetime:
         """Aware, in UTC."""
-        self._asked += 1
-        if self._asked == 2:
+        self._calls += 1
+        if self._calls == 2:
             signal_run(self._number)
         return super().now()

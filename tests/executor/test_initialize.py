@@ -234,8 +234,8 @@ def test_a_long_wait_points_to_the_log_of_the_server(tmp_path):
     run = InitRun(tmp_path, "static")
     run.first.applies = False
     assert not run.end().succeeded
-    (told,) = (line for line in run.site.reporter.words if line.startswith("still waiting"))
-    assert "its log says why" in told
+    (hint,) = (line for line in run.site.reporter.words if line.startswith("still waiting"))
+    assert "its log says why" in hint
 
 
 def test_a_load_balancer_gets_no_key(run):

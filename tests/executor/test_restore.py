@@ -111,11 +111,11 @@ def test_a_sealed_server_is_told_with_the_way_back(run: RestoreRun) -> None:
 def test_a_backup_that_is_not_whole_is_refused_before_the_server_hears_of_it(run: RestoreRun) -> None:
     """Exit 6; there is no confirmation, and no lock is taken."""
     run.site.store.put(EARLIER, iter([run.site.old[:-20]]))
-    asked: list[object] = []
-    run.on_proposal = asked.append
+    proposals: list[object] = []
+    run.on_proposal = proposals.append
     ended = run.end()
     assert ended.result.exit_code == 6
-    assert (asked, run.held, run.site.cluster.submissions) == ([], [], 0)
+    assert (proposals, run.held, run.site.cluster.submissions) == ([], [], 0)
 
 
 def test_no_is_no(run: RestoreRun) -> None:

@@ -115,10 +115,14 @@ def test_a_canary_is_read() -> None:
     bench = Bench()
     result = bench.run(Canary(path=CANARY), GOOD)
     assert (result.level, result.canaries) == (DrillLevel.ANSWERED, (CANARY, CANARY))
-    said = bench.drill.build_attestation(result)
-    assert (said.passed, said.product, said.canaries) == (True, "OpenBao", result.canaries)
-    assert (said.records, said.records_held) == (result.records, result.records_held)
-    assert (said.mounts, said.mounts_answered) == (result.mounts, result.mounts_answered)
+    attestation = bench.drill.build_attestation(result)
+    assert (attestation.passed, attestation.product, attestation.canaries) == (
+        True,
+        "OpenBao",
+        result.canaries,
+    )
+    assert (attestation.records, attestation.records_held) == (result.records, result.records_held)
+    assert (attestation.mounts, attestation.mounts_answered) == (result.mounts, result.mounts_answered)
 
 
 @pytest.mark.parametrize(

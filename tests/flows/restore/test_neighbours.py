@@ -60,7 +60,7 @@ class History(RestoreSite):
         """Restore one of the backups."""
         return self.run(choice=BackupChoice(key=self.keys[number]), **more)
 
-    def ask(self, number):
+    def run_find_out(self, number):
         """--find-out about one of the backups."""
         return find_out(
             self.settings(choice=BackupChoice(key=self.keys[number])),
@@ -79,10 +79,10 @@ def test_only_the_restored_backup_is_found(restored, since):
     site = History()
     site.restore(restored)
     site.write(since)
-    site.ask(restored)
+    site.run_find_out(restored)
     for other in set(range(len(HISTORY))) - {restored}:
         with pytest.raises((RestoreUnknownError, RestoreNotAppliedError)) as caught:
-            site.ask(other)
+            site.run_find_out(other)
         assert "--key default/prod/" in caught.value.hint
 
 
@@ -93,7 +93,7 @@ def test_a_backup_that_was_taken_after_the_restore_is_no_rival():
     site.write("new")
     site.clock.pass_(-3000)
     site.back_up(after=7200)
-    assert site.ask(len(HISTORY) - 1).warnings == ()
+    assert site.run_find_out(len(HISTORY) - 1).warnings == ()
 
 
 def test_a_neighbour_that_cannot_be_read_is_named():
@@ -103,7 +103,7 @@ def test_a_neighbour_that_cannot_be_read_is_named():
     damaged = site.keys[MIDDLE + 1]
     body = site.body(damaged)
     site.store.put(damaged, iter([body[:-40]]))
-    (warning,) = site.ask(MIDDLE).warnings
+    (warning,) = site.run_find_out(MIDDLE).warnings
     assert warning.startswith(f"not compared with the backup {damaged}: ")
 
 
@@ -118,7 +118,7 @@ def test_the_marker_shows_a_restore_although_clients_rewrite_much_at_once():
     (doubt,) = site.restore(-1).warnings
     assert "30 of the backup's records have changed and 0 have disappeared" in doubt
     with pytest.raises(RestoreUnknownError):
-        site.ask(-1)
+        site.run_find_out(-1)
 
 
 def restore_followed_by(site, archive):

@@ -284,10 +284,10 @@ def test_a_backup_that_is_not_the_expected_one_is_refused(wanted: BackupChoice, 
 
 
 @pytest.mark.parametrize(
-    ("force", "path", "right"),
+    ("force", "path", "capability"),
     [(False, SNAPSHOT, "update"), (True, FORCE, "update"), (False, SNAPSHOT, "root")],
 )
-def test_the_path_that_will_be_used_is_asked_for(force: bool, path: str, right: str) -> None:
+def test_the_path_that_will_be_used_is_asked_for(force: bool, path: str, capability: str) -> None:
     """And the hint leads to a separate login that has it."""
     site = RestoreSite()
     given = site.cluster.capabilities
@@ -298,7 +298,7 @@ def test_the_path_that_will_be_used_is_asked_for(force: bool, path: str, right: 
     assert path in caught.value.why
     assert ("--for restore" in caught.value.hint, "--force" in caught.value.hint) == (True, force)
     site.check(data="new", submissions=0, safety=False)
-    site.cluster.capabilities |= {path: frozenset({right, "read"})}
+    site.cluster.capabilities |= {path: frozenset({capability, "read"})}
     site.run(force=force)
     site.check(data="old", submissions=1, safety=True)
 
@@ -324,8 +324,8 @@ def test_without_the_right_to_a_safety_backup_there_is_no_restore() -> None:
     site.check(data="old", submissions=1, safety=False)
 
 
-@pytest.mark.parametrize(("version", "taken"), [("2.9.10", True), ("2.10.0", False)])
-def test_a_newer_snapshot_needs_force(version: str, taken: bool) -> None:
+@pytest.mark.parametrize(("version", "accepted_with_force"), [("2.9.10", True), ("2.10.0", False)])
+def test_a_newer_snapshot_needs_force(version: str, accepted_with_force: bool) -> None:
     """Versions are numbers: 2.10 is newer than 2.9, and a later series is refused with force, too."""
     site = RestoreSite()
     site.cluster.version = "2.9.2"
@@ -336,7 +336,7 @@ def test_a_newer_snapshot_needs_force(version: str, taken: bool) -> None:
     site.cluster.archive = lambda: pieces(site.new)
     with pytest.raises(SnapshotNewerError, match=r"and the server runs the older version 2\.9\.2"):
         site.run(choice=BackupChoice(key=key))
-    if taken:
+    if accepted_with_force:
         restored = site.run(choice=BackupChoice(key=key), force=True)
         assert restored.warnings == (
             f"the snapshot is from version {version}, newer than the server's 2.9.2",
@@ -591,14 +591,14 @@ def test_without_a_receipt_a_backup_proves_itself_alone() -> None:
     assert site.data() == "old"
 
 
-@pytest.mark.parametrize(("seconds", "told"), [(19, False), (20, True), (400, True)])
-def test_a_source_that_is_slower_than_servers_wait_is_told_before(seconds: float, told: bool) -> None:
+@pytest.mark.parametrize(("seconds", "warns"), [(19, False), (20, True), (400, True)])
+def test_a_source_that_is_slower_than_servers_wait_is_told_before(seconds: float, warns: bool) -> None:
     """A server reads a request for 30 s by default; if it accepts the snapshot, the warning has no effect."""
     site = RestoreSite()
     site.reporter.at_bytes = (1000, lambda: site.clock.pass_(seconds))
     with site.flow() as flow:
         proposal = flow.prepare()
-        assert any("http_read_timeout" in warning for warning in proposal.warnings) == told
+        assert any("http_read_timeout" in warning for warning in proposal.warnings) == warns
         assert flow.execute(proposal).warnings == ()
     site.check(data="old", submissions=1, safety=True)
 

@@ -37,7 +37,7 @@ APPLIED_AT = 3
 NEVER = 10**9
 
 
-class Said(StrEnum):
+class Reported(StrEnum):
     """How a run ended."""
 
     RESTORED = "restored"
@@ -211,7 +211,7 @@ class World:
 
     # --- the run
 
-    def run(self, event: Event) -> tuple[Said, str]:
+    def run(self, event: Event) -> tuple[Reported, str]:
         """How a restore ended, and all messages about its end."""
         event.begin(self)
         bao = Watched(self, event)
@@ -222,12 +222,12 @@ class World:
         try:
             restored = self.site.run(bao=bao, login=login, retry=RETRY, **changes)
         except RestoreNotAppliedError as error:
-            return Said.NOTHING, error.message
+            return Reported.NOTHING, error.message
         except RestoreSealedError as error:
-            return Said.SEALED, error.message
+            return Reported.SEALED, error.message
         except RestoreUnknownError as error:
-            return Said.UNKNOWN, error.message
-        return Said.RESTORED, "; ".join((restored.evidence, *restored.warnings))
+            return Reported.UNKNOWN, error.message
+        return Reported.RESTORED, "; ".join((restored.evidence, *restored.warnings))
 
     def submitted(self) -> None:
         """It was sent."""
@@ -487,28 +487,28 @@ def test_what_is_said_is_true(event: str) -> None:
     wrong: dict[str, str] = {}
     for name, login in LOGINS.items():
         world = World(login)
-        said, words = world.run(EVENTS[event])
+        reported, words = world.run(EVENTS[event])
         data = world.data
         assert world.cluster.submissions == 1
         announced = sum("serves restored data" in each for each in world.site.reporter.words)
         assert announced <= (data is not Data.BEFORE), name
-        if said is Said.UNKNOWN:
+        if reported is Reported.UNKNOWN:
             unknown.add(name)
-        elif not _is_true(said, words, data, world):
-            wrong[name] = f"{said}, and the data is {data}: {words}"
+        elif not _is_true(reported, words, data, world):
+            wrong[name] = f"{reported}, and the data is {data}: {words}"
     expected = UNKNOWN.get(event, AFTER)
     assert unknown == expected.keys(), (sorted(unknown - expected.keys()), sorted(expected.keys() - unknown))
     assert wrong == {}
 
 
-def _is_true(said: Said, words: str, data: Data, world: World) -> bool:
+def _is_true(reported: Reported, words: str, data: Data, world: World) -> bool:
     """Whether the report is true, and stays true."""
     for _ in range(20):
         world.cluster.look()
     stays = world.data is data
-    if said is Said.SEALED:
+    if reported is Reported.SEALED:
         return {*world.cluster.states.values()} == {NodeState.SEALED}
-    if said is Said.NOTHING:
+    if reported is Reported.NOTHING:
         return data is Data.BEFORE and stays and world.cluster.applied == []
     if data is Data.THIRD:  # a restore of somebody else's: a person is told what the claim does not cover
         doubts = (
