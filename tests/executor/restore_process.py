@@ -23,7 +23,7 @@ QUICK = {"pause": 0.02, "leader_wait": 120.0, "settle_wait": 120.0}
 
 
 class RestoreProcess(Running):
-    """A running restore; `what` is KILL, TERM or HOLD."""
+    """A restore in a subprocess. At the point `where`, `what` happens: KILL, TERM or HOLD (a pause)."""
 
     def __init__(
         self,
@@ -47,33 +47,33 @@ class RestoreProcess(Running):
             )
 
     def stop(self) -> None:
-        """Kill it, if it still runs."""
+        """Kill the process if it is still running."""
         self._process.kill()
         self._process.wait()
 
     def until_held(self) -> None:
-        """Wait until it is at its point, and waits there."""
+        """Wait until the process has paused at its interruption point."""
         reached = self._go.with_suffix(".reached")
         wait_until("its point", reached.exists, seconds=60, every=0.01, log=self._log)
 
     def go_on(self) -> None:
-        """Let it continue from there."""
+        """Let the paused process continue."""
         self._go.touch()
 
     def signal(self, number: signal.Signals) -> None:
-        """Send it a signal."""
+        """Send a signal to the process."""
         self._process.send_signal(number)
 
     def wait(self, seconds: float = 60) -> int:
-        """Wait for its end; its exit code, negative for a signal."""
+        """Wait for the process to exit. Returns its exit code, which is negative if a signal killed it."""
         return self._process.wait(seconds * SLOWER)
 
     @property
     def stderr(self) -> str:
-        """What it told."""
+        """The process's output so far, both stdout and stderr."""
         return self._log.read_text(encoding="utf-8", errors="replace")
 
     @property
     def result(self) -> Result | None:
-        """The result that it wrote; None if there is none."""
+        """The result that the process wrote, or None if there is no result file."""
         return decode_result(self._file.read_bytes()) if self._file.exists() else None

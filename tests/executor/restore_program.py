@@ -1,7 +1,7 @@
-"""A restore as in a Job, interrupted at a named point: `before:restore:1`.
+"""Runs a restore as a Job does, and interrupts it at a named point such as `before:restore:1`.
 
-The points are before and after each call of a store and of the server, by the method's name and its number,
-and before and after each chunk that a method receives (`restore-chunk`, `put-chunk`).
+There is a point before and after each call to a store or the server, named by the method and the call's
+number. There is also one before and after each chunk that a method receives (`restore-chunk`, `put-chunk`).
 """
 
 from __future__ import annotations
@@ -30,19 +30,23 @@ CHUNK = 4096
 
 
 class Point:
-    """Where it is interrupted, and how: KILL or TERM, or a file to wait for, which `.reached` announces."""
+    """Interrupts the process at the point `where`.
+
+    `what` is KILL, TERM or the path of a file. Given a path, the process creates a `.reached` file beside it,
+    and pauses until the path exists.
+    """
 
     def __init__(self, where: str, what: str) -> None:
         self._where, self._what = where, what
         self._calls: Counter[str] = Counter()
 
     def enters(self, method: str) -> None:
-        """The method is about to be called."""
+        """Count a call of `method`, and interrupt the process if the point is just before this call."""
         self._calls[method] += 1
         self._cause("before", method)
 
     def leaves(self, method: str) -> None:
-        """The method was carried out."""
+        """Interrupt the process if the point is just after this call of `method`."""
         self._cause("after", method)
 
     def _cause(self, when: str, method: str) -> None:
@@ -60,7 +64,7 @@ class Point:
 
 
 class Watched:
-    """A port, handed on to the real one."""
+    """A proxy for a real port that reports each call and each chunk to a `Point`."""
 
     def __init__(self, port: object, point: Point) -> None:
         self._port, self._point = port, point
@@ -90,7 +94,10 @@ class Watched:
 
 
 def main() -> None:
-    """Restore; arguments: point, kind of interruption, retry, the file of the result."""
+    """Run the restore.
+
+    The arguments are the point, the interruption, the retry policy and the result file.
+    """
     where, what, retry, result = sys.argv[1:]
     point = Point(where, what)
     open_store: Callable[..., Store] = open_store_at

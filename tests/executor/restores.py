@@ -1,4 +1,4 @@
-"""A restore by the executor at a site in memory, with a file for its result."""
+"""Runs the executor's restore against an in-memory site, and reads its result file."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ QUICK = RestoreRetryPolicy(attempts=3, pause=0.001, leader_wait=0.3, settle_wait
 
 
 class RestoreRun:
-    """One restore of the old data into the cluster that has the new."""
+    """A restore of the old data into a cluster that has the new data."""
 
     def __init__(self, folder: Path) -> None:
         self.site = RestoreSite()
@@ -34,13 +34,13 @@ class RestoreRun:
         self.store: Store = self.site.store
         self.clock: Clock = SystemClock()
         self.retry = QUICK
-        #: What a person, or a signal, does when the proposal is shown.
+        #: Called when the proposal is shown, to simulate the user's answer or a signal.
         self.on_proposal: Callable[[Proposal], object] = lambda _proposal: None
         self.held: list[str] = []
         self.opened: list[BackupLocation] = []
 
     def end(self, load: Callable[[], RestoreSettings] | None = None, **changes: Any) -> RestoreOutcome:
-        """How it ended; `changes` are to the settings."""
+        """Run the restore with `changes` applied to its settings, and return the outcome."""
 
         def agree(proposal: Proposal, stop: Cancellation) -> None:
             self.on_proposal(proposal)
@@ -57,12 +57,12 @@ class RestoreRun:
         )
 
     def inject_faults(self, *faults: BaoFault) -> None:
-        """Let this happen to the server."""
+        """Make the server fail with these faults."""
         self.bao = MemoryBao(self.site.cluster, faults, stall_seconds=0.05)
 
     @property
     def written(self) -> Result:
-        """What is in its file."""
+        """The result in the result file."""
         result = decode_result(self.file.read_bytes())
         assert result is not None
         return result

@@ -1,4 +1,4 @@
-"""A run of the executor at a site in memory, with a file for its result."""
+"""Runs the executor's backup against an in-memory site, and reads its result file."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ SETTINGS = RunSettings(
 
 
 class Run:
-    """One run at a site, with a file for its result."""
+    """A backup run with its site and its result file."""
 
     def __init__(self, folder: Path, name: str = "result.json") -> None:
         self.site = Site()
@@ -46,11 +46,11 @@ class Run:
         self.bao: Bao = MemoryBao(self.site.cluster)
         self.settings = SETTINGS
         self.clock: Clock = SystemClock()
-        # The store's and the server's clocks agree with this machine's.
+        # The run uses the system clock, so set the store's and the server's clock to match it.
         self.site.clock.pass_((self.clock.now() - self.site.clock.now()).total_seconds())
 
     def end(self, load: Callable[[], RunSettings] | None = None) -> RunOutcome:
-        """How it ended."""
+        """Run the backup and return the outcome. `load` replaces the function that loads the settings."""
         environment = {"AWS_SECRET_ACCESS_KEY": SECRET}
         ports = Ports(self._open, lambda _settings: self.bao)
         return run_with_result(
@@ -68,7 +68,7 @@ class Run:
 
     @property
     def written(self) -> Result:
-        """What is in its file."""
+        """The result in the result file."""
         result = decode_result(self.file.read_bytes())
         assert result is not None
         return result

@@ -1,4 +1,4 @@
-"""Signals at moments that nothing else reveals."""
+"""Sends signals to the test's own process at exact points of a run."""
 
 from __future__ import annotations
 
@@ -13,21 +13,24 @@ from bao_backup.adapters.system import SystemClock
 
 
 def signal_run(number: signal.Signals = signal.SIGTERM) -> None:
-    """Send the signal to this process, and wait until its run knows: only the main thread handles signals."""
+    """Send a signal to this process, and wait until the run is cancelled.
+
+    Only the main thread handles signals, so the handler may run with a delay.
+    """
     stop = inspect.getclosurevars(signal.getsignal(number)).nonlocals["cancellation"]
     os.kill(os.getpid(), number)
     wait_until("the signal's handler", lambda: stop.error() is not None, seconds=10)
 
 
 class SignallingClock(SystemClock):
-    """The system's clock; at the second question the process gets the signal."""
+    """A system clock that signals this process on the second call of `now`."""
 
     def __init__(self, number: signal.Signals) -> None:
         self._number = number
         self._calls = 0
 
     def now(self) -> datetime:
-        """Aware, in UTC."""
+        """Return the current time in UTC, after sending the signal if this is the second call."""
         self._calls += 1
         if self._calls == 2:
             signal_run(self._number)

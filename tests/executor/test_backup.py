@@ -1,4 +1,4 @@
-"""A run from its settings to its result: there always is one, complete and correct."""
+"""The executor's backup run: success, failure and signals all produce a complete and correct result."""
 
 from __future__ import annotations
 
@@ -35,12 +35,11 @@ from bao_backup.core.storage.objects import Stored
 
 @pytest.fixture
 def run(tmp_path: Path) -> Run:
-    """A run that would go well."""
+    """A backup run that succeeds unless the test changes it."""
     return Run(tmp_path)
 
 
-def test_a_success_is_written_and_answered(run: Run) -> None:
-    """The same in both places, and true."""
+def test_a_successful_backup_returns_and_writes_the_same_result(run: Run) -> None:
     ended = run.end()
     assert (ended.error, ended.result) == (None, run.written)
     result = ended.result
@@ -51,8 +50,8 @@ def test_a_success_is_written_and_answered(run: Run) -> None:
     assert result.started <= result.finished
 
 
-def test_a_run_never_deletes_its_own_backup(run):
-    """Another one of the same second has the same time in the store, and a name that sorts after it."""
+def test_retention_keeps_the_runs_own_backup_when_another_has_the_same_time(run):
+    """The other backup was stored in the same second, and its name sorts later, so it looks newer."""
     other = KEY.replace("00000002", "ffffffff")
     run.site.run(key=other)
     run.settings = replace(run.settings, retention=RetentionPolicy(max_count=1))
@@ -61,15 +60,15 @@ def test_a_run_never_deletes_its_own_backup(run):
 
 
 @pytest.mark.parametrize("is_lost", [True, False])
-def test_a_target_with_only_receipts_was_empty(run, is_lost):
-    """As after `rm *.snap`, or a lifecycle rule that spares small objects."""
+def test_a_target_with_receipts_but_no_snapshots_is_reported_as_empty(run, is_lost):
+    """This happens after `rm *.snap`, or under a lifecycle rule that spares small objects."""
     if is_lost:
         run.site.store.delete(EARLIER)
     assert run.end().result.holdings.was_empty == is_lost
 
 
-def test_a_failure_is_written_and_answered(run: Run) -> None:
-    """With reason, exit code, key, slot and attempts; and the error itself for output."""
+def test_a_failed_login_returns_and_writes_a_result_with_exit_2(run: Run) -> None:
+    """The error itself is returned too, so that the caller can print it."""
     run.bao = MemoryBao(
         run.site.cluster, [BaoFault(method="login", error=LoginError("log in to bao", "403"))]
     )
@@ -83,8 +82,8 @@ def test_a_failure_is_written_and_answered(run: Run) -> None:
     assert result.message.startswith("cannot log in to bao: 403; ")
 
 
-def test_a_configuration_that_cannot_be_read_has_a_result(run: Run) -> None:
-    """Nothing was started, but the manager still gets the reason."""
+def test_invalid_settings_still_write_a_result_with_exit_1(run: Run) -> None:
+    """The run never starts, but the manager still needs the reason."""
 
     def load() -> RunSettings:
         raise ConfigurationError("read the environment", "BACKUP_BUCKET is not set")
@@ -95,8 +94,8 @@ def test_a_configuration_that_cannot_be_read_has_a_result(run: Run) -> None:
     assert isinstance(ended.error, ConfigurationError)
 
 
-def test_the_documents_limit_holds_the_upload(run: Run) -> None:
-    """After a burst of one second, the rest is no faster than `maxBytesPerSecond`."""
+def test_max_bytes_per_second_slows_down_the_upload(run: Run) -> None:
+    """The limit allows a burst of one second, so only the last third of the snapshot is delayed."""
     size = len(run.site.archive)
     run.settings = replace(SETTINGS, target=Target(max_bytes_per_second=size * 2 // 3))
     before = time.monotonic()
@@ -105,13 +104,15 @@ def test_the_documents_limit_holds_the_upload(run: Run) -> None:
 
 
 class PanicException(BaseException):
-    """The exception of a library written in Rust, which is not a subclass of Exception."""
+    """The exception of a library written in Rust. It is not a subclass of Exception."""
 
 
 @pytest.mark.parametrize("defect", [ValueError(SECRET), RuntimeError(SECRET), PanicException(SECRET)])
 @pytest.mark.parametrize("where", ["load", "list", "put"])
-def test_a_defect_has_a_result_that_tells_no_secret(run: Run, defect: BaseException, where: str) -> None:
-    """The result names the type but not the text, which may contain anything; the upload is aborted."""
+def test_an_unexpected_exception_exits_8_and_reports_its_type_but_not_its_text(
+    run: Run, defect: BaseException, where: str
+) -> None:
+    """The exception's text could contain a secret."""
 
     def load() -> RunSettings:
         if where == "load":
@@ -132,8 +133,8 @@ def test_a_defect_has_a_result_that_tells_no_secret(run: Run, defect: BaseExcept
     assert KEY not in run.site.visible()
 
 
-def test_a_signal_while_the_settings_are_read_has_a_result(run: Run) -> None:
-    """Not the sudden death that a signal is by default."""
+def test_sigterm_while_loading_the_settings_writes_a_result_with_exit_7(run: Run) -> None:
+    """By default the signal would kill the process without a result."""
 
     def load() -> RunSettings:
         signal_run()
@@ -146,8 +147,10 @@ def test_a_signal_while_the_settings_are_read_has_a_result(run: Run) -> None:
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_a_signal_between_the_settings_and_the_run_is_not_lost(run: Run, number: signal.Signals) -> None:
-    """It arrives at the second question to the clock: the settings are read, and nothing has begun."""
+def test_a_signal_between_loading_the_settings_and_the_backup_exits_7(
+    run: Run, number: signal.Signals
+) -> None:
+    """The signal arrives on the second call of the clock, after loading and before any work."""
     run.clock = SignallingClock(number)
     run.end()
     assert (run.written.exit_code, run.written.reason) == (7, "Interrupted")
@@ -155,11 +158,10 @@ def test_a_signal_between_the_settings_and_the_run_is_not_lost(run: Run, number:
     assert KEY not in run.site.visible()
 
 
-def test_a_signal_in_mid_stream_has_a_result(run: Run) -> None:
-    """And no object is visible."""
-
+def test_sigterm_during_the_upload_exits_7_and_leaves_no_snapshot(run: Run) -> None:
     def end() -> None:
-        # This is the upload's thread. The main one might hear a real signal only after the upload.
+        # This runs in the upload thread. Call the handler directly, since the main thread might handle a real
+        # signal only after the upload.
         signal.getsignal(signal.SIGTERM)(signal.SIGTERM, None)
 
     run.site.reporter.at_bytes = (2000, end)
@@ -168,15 +170,14 @@ def test_a_signal_in_mid_stream_has_a_result(run: Run) -> None:
     assert KEY not in run.site.visible()
 
 
-def test_the_deadline_is_that_of_the_settings(run: Run) -> None:
-    """A run with a deadline of zero reports that."""
+def test_an_exceeded_deadline_from_the_settings_exits_7(run: Run) -> None:
     run.settings = replace(SETTINGS, deadline_seconds=1e-9)
     run.end()
     assert (run.written.exit_code, run.written.reason) == (7, "DeadlineExceeded")
 
 
-def test_handlers_of_signals_are_given_back(run: Run) -> None:
-    """A program that runs a backup in between is as it was."""
+def test_a_backup_run_restores_the_previous_signal_handlers(run: Run) -> None:
+    """A program that runs a backup must keep its own handlers afterwards."""
     before = [signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)]
     run.end()
     assert [signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)] == before
@@ -185,8 +186,7 @@ def test_handlers_of_signals_are_given_back(run: Run) -> None:
 # --- retention ---------------------------------------------------------------------------------
 
 
-def test_retention_follows_the_backup(run: Run) -> None:
-    """The result shows what it did."""
+def test_retention_runs_after_a_backup_and_the_result_lists_the_deleted_keys(run: Run) -> None:
     run.settings = replace(SETTINGS, retention=RetentionPolicy(max_count=1))
     run.end()
     retention = run.written.retention
@@ -195,8 +195,7 @@ def test_retention_follows_the_backup(run: Run) -> None:
     assert run.site.proven() == {KEY}
 
 
-def test_no_retention_follows_a_failure(run: Run) -> None:
-    """A run without a backup drops none."""
+def test_retention_does_not_run_after_a_failed_backup(run: Run) -> None:
     run.settings = replace(SETTINGS, retention=RetentionPolicy(max_count=1))
     run.store = FaultyStore(run.site.store, [Fault("put", StorageUnavailableError("upload", "503"))])
     run.end()
@@ -216,8 +215,9 @@ def test_no_retention_follows_a_failure(run: Run) -> None:
         (Fault("list", ValueError(SECRET), call=4), f"not dropped: {EARLIER}: unexpected ValueError"),
     ],
 )
-def test_retention_that_fails_leaves_a_success_with_a_warning(run: Run, fault: Fault, words: str) -> None:
-    """The backup exists, whatever happens after it."""
+def test_a_retention_failure_leaves_the_backup_successful_with_a_warning(
+    run: Run, fault: Fault, words: str
+) -> None:
     run.settings = replace(SETTINGS, retention=RetentionPolicy(max_count=1))
     run.store = FaultyStore(run.site.store, [fault])
     ended = run.end()
@@ -229,8 +229,10 @@ def test_retention_that_fails_leaves_a_success_with_a_warning(run: Run, fault: F
 
 
 @pytest.mark.parametrize(("percent", "marked"), [(50, True), (95, False)])
-def test_a_backup_that_holds_far_less_drops_none(run: Run, percent: int, marked: bool) -> None:
-    """The run marks it and names it to the manager, by the share that the document allows to be lost."""
+def test_a_backup_that_shrank_beyond_the_limit_is_marked_and_suspends_retention(
+    run: Run, percent: int, marked: bool
+) -> None:
+    """The limit is `inventory_drop_percent`. The result names the marked backup for the manager."""
     rewrite(run.site, EARLIER, inventory=holding(40))
     run.site.archive = archive(9, 3)
     run.settings = replace(SETTINGS, retention=RetentionPolicy(max_count=1), inventory_drop_percent=percent)
@@ -240,8 +242,8 @@ def test_a_backup_that_holds_far_less_drops_none(run: Run, percent: int, marked:
     assert any("lost 37 of 40 entries" in warning for warning in run.written.warnings) == marked
 
 
-def test_each_run_mentions_a_hold_while_it_lasts(run: Run) -> None:
-    """From cron, the warning may be all that anybody sees. Receivers get the finding instead."""
+def test_a_run_warns_about_an_existing_shrunk_mark_without_a_notification(run: Run) -> None:
+    """Under cron, the warning may be all that anybody sees. Receivers get the finding instead."""
     mark = attestation_key(EARLIER, AttestationKind.SHRUNK, SETTINGS.slot)
     run.site.store.put(mark, [b"{}"])
     run.end()
@@ -250,8 +252,8 @@ def test_each_run_mentions_a_hold_while_it_lasts(run: Run) -> None:
     assert warnings_to_notify(run.written) == ()
 
 
-def test_the_mark_is_written_before_the_receipt(run: Run) -> None:
-    """A run that is killed between the two leaves no backup that counts and has no mark."""
+def test_the_shrunk_mark_is_written_before_the_receipt(run: Run) -> None:
+    """Otherwise a run that is killed between the two would leave a backup that counts but has no mark."""
     rewrite(run.site, EARLIER, inventory=holding(40))
     run.site.archive = archive(9, 3)
     store = FaultyStore(run.site.store)
@@ -270,10 +272,10 @@ def test_the_mark_is_written_before_the_receipt(run: Run) -> None:
         (4, [Fault("list", StorageUnavailableError("list", "503"), call=3)], "cannot list the backups"),
     ],
 )
-def test_retention_waits_where_backups_cannot_be_listed(
+def test_retention_is_skipped_with_a_warning_if_listing_the_backups_fails(
     run: Run, error: Exception, call: int, before: list[Fault], words: str
 ) -> None:
-    """It might drop data that the new backup has lost."""
+    """Retention might otherwise delete data that the new backup has lost."""
     run.settings = replace(SETTINGS, retention=RetentionPolicy(max_count=1))
     run.store = FaultyStore(run.site.store, [*before, Fault("list", error, call=call)])
     ended = run.end()
@@ -285,12 +287,12 @@ def test_retention_waits_where_backups_cannot_be_listed(
     assert run.site.proven() == {EARLIER, KEY}
 
 
-def test_a_signal_during_retention_leaves_a_success(run: Run) -> None:
+def test_sigterm_during_retention_stops_deletions_but_the_backup_succeeds(run: Run) -> None:
     """The remaining backups are left for the next run."""
 
     class Signalled(FaultyStore):
         def list(self, prefix: str, *, after: str = "") -> Iterator[Stored]:
-            if [method for method, _ in self.calls].count("list"):  # the first one looks for other backups
+            if [method for method, _ in self.calls].count("list"):  # the first looks for other backups
                 signal_run()
             return super().list(prefix, after=after)
 
@@ -307,8 +309,7 @@ def test_a_signal_during_retention_leaves_a_success(run: Run) -> None:
 # --- keys --------------------------------------------------------------------------------------
 
 
-def test_a_key_that_nobody_chose_is_made_from_the_time(run: Run) -> None:
-    """From the slot if there is one; the class comes before it; two runs have two keys."""
+def test_without_a_given_key_the_key_is_built_from_the_slot_and_the_class(run: Run) -> None:
     run.settings = replace(SETTINGS, key="", kind="pre-upgrade")
     run.end()
     name = parse_key(run.written.key, "default/prod")
@@ -318,8 +319,7 @@ def test_a_key_that_nobody_chose_is_made_from_the_time(run: Run) -> None:
 
 
 @pytest.mark.parametrize("fails", [False, True])
-def test_a_store_that_is_not_verified_is_a_warning(run: Run, fails: bool) -> None:
-    """Of each run, however it ends."""
+def test_insecure_skip_verify_warns_whether_the_backup_succeeds_or_fails(run: Run, fails: bool) -> None:
     target = Target(insecure_skip_verify=True)
     run.settings = replace(SETTINGS, target=target)
     if fails:

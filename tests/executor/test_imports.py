@@ -29,7 +29,7 @@ from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.providers import Provider
 
 LIBRARIES = {"azure.core", "botocore", "cryptography", "google.auth", "requests"}
-#: What a run that the environment configures has no use for.
+#: Modules that a run does not need if it is configured by environment variables.
 UNUSED = {
     *LIBRARIES,
     *DECRYPTING,
@@ -55,7 +55,7 @@ UNUSED = {
     "yaml",
     "zoneinfo",
 }
-#: What only restores, checks and readings of stored backups use.
+#: Adds the modules that are only needed to restore, to check, or to read stored backups.
 UNUSED_BY_BACKUPS = {
     *UNUSED,
     "bao_backup.adapters.openbao.restore",
@@ -90,7 +90,7 @@ print(json.dumps([code, sorted(sys.modules), loaded_by_the_command_line]))
 
 @pytest.fixture
 def world(tmp_path):
-    """A folder for backups."""
+    """A world with an empty target folder."""
     world = World(tmp_path)
     world.target.mkdir()
     return world
@@ -98,7 +98,7 @@ def world(tmp_path):
 
 @pytest.fixture
 def backup(world):
-    """The settings of a backup of a development server."""
+    """Yield the settings for a backup of a development server."""
     with DevelopmentServer(DevelopmentCluster()) as server:
         world.set_token(server.cluster.root_token)
         yield RunSettings(
@@ -113,7 +113,7 @@ def backup(world):
 
 
 def loaded_by(command, variables):
-    """The modules that a whole, successful run has loaded."""
+    """Run `command` to success in a subprocess, and return the modules that it loaded."""
     done = subprocess.run(
         [sys.executable, "-c", RUN, command],
         env=plain_environment(**variables),
@@ -124,13 +124,12 @@ def loaded_by(command, variables):
     )
     code, loaded, at_first = json.loads(done.stdout.splitlines()[-1])
     assert code == 0, done.stderr
-    # Ctrl-C in the first moments is answered because nothing large is loaded before.
+    # An early Ctrl-C is handled only if no large module is imported before `main` starts.
     assert not {"click", "msgspec"} & set(at_first)
     return set(loaded)
 
 
-def test_a_backup_and_its_restore_load_only_what_they_use(world, backup):
-    """Both are configured by the environment, and run to their end."""
+def test_backup_and_restore_from_the_environment_import_no_unneeded_modules(world, backup):
     assert loaded_by("backup", to_environment(backup)) & (UNUSED_BY_BACKUPS | {"traceback"}) == set()
     place = of_restore.BackupLocation(target=backup.target, prefix="default/prod")
     restore = of_restore.RestoreSettings(
@@ -145,16 +144,19 @@ def test_a_backup_and_its_restore_load_only_what_they_use(world, backup):
     assert any("pre-restore" in name for name in world.files())
 
 
-def test_so_does_a_backup_with_retention(world, backup):
-    """It compares itself with an earlier one, and deletes one. Its thread pool loads `traceback`."""
+def test_a_backup_with_retention_imports_no_unneeded_modules(world, backup):
+    """The run compares its backup with an earlier one, and deletes one.
+
+    `traceback` is allowed here, because the thread pool imports it.
+    """
     dropped, _ = world.add(0), world.add(1)
     settings = replace(backup, retention=RetentionPolicy(max_count=2))
     assert loaded_by("backup", to_environment(settings)) & UNUSED_BY_BACKUPS == set()
     assert dropped not in world.files()
 
 
-def test_no_backup_loads_what_decrypts_records(world, backup):
-    """Not with a document, a signature, encryption, a full verification and a copy either. `prove` does."""
+def test_prove_imports_the_record_decryption_modules_but_backup_does_not(world, backup):
+    """The backup uses a document, a signature, encryption, full verification and a secondary target."""
     pair, recipient = generate_key(), str(pyrage.x25519.Identity.generate().to_public())
     (world.folder / "secrets/signing").mkdir()
     (world.folder / "secrets/signing/signing.key").write_bytes(pair.private)
@@ -184,19 +186,19 @@ def test_no_backup_loads_what_decrypts_records(world, backup):
 
 
 @pytest.mark.servers
-def test_static_keys_load_no_library_of_a_cloud(backup, minio, bucket):
-    """Not for the requests that the storage library cannot send either."""
+def test_an_s3_backup_with_static_keys_imports_no_cloud_sdk(backup, minio, bucket):
+    """This includes the requests that the storage library cannot send itself."""
     settings = replace(backup, target=Target(bucket=bucket, endpoint=minio.url))
     keys = s3_credentials(minio)
     variables = {"AWS_ACCESS_KEY_ID": keys["accessKeyId"], "AWS_SECRET_ACCESS_KEY": keys["secretAccessKey"]}
     assert loaded_by("backup", to_environment(settings) | variables) & LIBRARIES == set()
 
 
-def test_nor_does_amazons_endpoint():
-    """Opening the store finds the endpoint, and sends nothing."""
+def test_opening_an_aws_or_azure_store_with_static_keys_imports_no_cloud_sdk():
+    """Opening a store resolves its default endpoint, but sends no request."""
     subprocess.run([sys.executable, "-c", OPEN, *LIBRARIES], env=plain_environment(), check=True)
 
 
-def test_the_unused_modules_exist():
-    """A module that was renamed would never be found among the loaded ones."""
+def test_the_modules_listed_as_unused_all_exist():
+    """A renamed module would never appear among the imported ones, so its check could not fail."""
     assert [name for name in sorted(UNUSED_BY_BACKUPS) if find_spec(name) is None] == []

@@ -1,4 +1,4 @@
-"""Wherever the first server's addresses lead the others, `restore --init` joins none to production."""
+"""`restore --init` never joins a new node to production, wherever the first node's addresses lead."""
 
 import re
 from itertools import cycle, product
@@ -13,7 +13,11 @@ PLACES = ("first", "nothing", "production", "balancer")
 
 
 class Rehearsal(InitRun):
-    """A restore beside production. Each address leads the other nodes to one of `PLACES`."""
+    """A restore into new servers while production is still running.
+
+    `given` and `advertised` are each one of `PLACES`. They say where the first node's given address and its
+    `api_addr` lead the other nodes.
+    """
 
     def __init__(self, folder, given, advertised, seal_type="shamir"):
         super().__init__(folder, seal_type)
@@ -29,11 +33,11 @@ class Rehearsal(InitRun):
         for node in self.others:
             node.routes[self.first.address] = cycle(self.places[given])
             node.routes[self.servers.advertised] = cycle(self.places[advertised])
-        # Only a run that cannot succeed may reach its timeout.
+        # Use a short timeout only if the run cannot succeed, so that no other run reaches it.
         self.retry = replace(self.retry, join_wait=60 if "first" in (given, advertised) else 0.02)
 
     def assert_safe(self, result):
-        """A node with production's challenge has got no key, and its restart is the first step."""
+        """Assert that a node with production's challenge got no key, and that restarting it is step one."""
         for node in self.others:
             if node.challenger is self.production:
                 assert (result.succeeded, node.received_keys) == (False, [])
@@ -43,13 +47,16 @@ class Rehearsal(InitRun):
 
 
 def printed_join_addresses(result):
-    """The last words of the printed joins."""
+    """Return the leader addresses of the `raft join` commands in the result's message."""
     return set(re.findall(r"raft join [^`]* (\S+)`", result.message))
 
 
 @pytest.mark.parametrize(("given", "advertised"), list(product(PLACES, PLACES)))
-def test_nodes_join_if_one_address_leads_only_to_the_first(tmp_path, given, advertised):
-    """Otherwise the first node is unsealed all the same. Production's address is never used again."""
+def test_nodes_join_if_one_address_leads_only_to_the_first_node(tmp_path, given, advertised):
+    """Otherwise the run fails as NodesNotJoined, but still unseals the first node.
+
+    An address that leads to production causes a warning, and is neither tried by the next node nor printed.
+    """
     run = Rehearsal(tmp_path, given, advertised)
     result = run.end()
     run.assert_safe(result)
@@ -64,8 +71,13 @@ def test_nodes_join_if_one_address_leads_only_to_the_first(tmp_path, given, adve
 @pytest.mark.parametrize("after", [False, True], ids=["before", "after"])
 @pytest.mark.parametrize("kind", ["signal", "deadline", "lost", "defect"])
 @pytest.mark.parametrize("advertised", ["first", "production"])
-def test_every_exit_and_a_rerun_begin_with_the_restart(tmp_path, advertised, kind, after):
-    """A fault at each call from the first probe on."""
+def test_a_node_with_productions_challenge_gets_no_key_after_a_fault_or_rerun(
+    tmp_path, advertised, kind, after
+):
+    """A fault is injected at each call from the first probe on, and the restore is then run again.
+
+    If a node holds production's Raft challenge, both results must name its restart as the first step.
+    """
     clean = Rehearsal(tmp_path, "production", advertised)
     clean.end()
     for step in range(clean.servers.calls.index("join"), len(clean.servers.calls)):
@@ -85,8 +97,8 @@ def test_every_exit_and_a_rerun_begin_with_the_restart(tmp_path, advertised, kin
         run.assert_safe(rerun.end())
 
 
-def test_a_keyboard_interrupt_in_a_program_names_the_restart(tmp_path):
-    """The Python API lets it through."""
+def test_keyboard_interrupt_during_a_probe_gets_a_note_to_restart_the_node(tmp_path):
+    """The Python API lets KeyboardInterrupt propagate, so there is no result to carry that step."""
     run = Rehearsal(tmp_path, "production", "first")
 
     def interrupted(_address):
@@ -98,24 +110,24 @@ def test_a_keyboard_interrupt_in_a_program_names_the_restart(tmp_path):
     assert raised.value.__notes__[0].startswith(f"restart {run.others[0].address} ")
 
 
-def test_each_node_probes_for_itself(tmp_path):
-    """One machine lacks the line in its hosts file."""
+def test_all_nodes_join_the_first_even_if_one_resolves_its_address_to_production(tmp_path):
+    """Each node probes the addresses itself, since one machine may lack the line in its hosts file."""
     run = Rehearsal(tmp_path, "first", "first")
     run.others[1].routes[run.first.address] = cycle([run.production])
     assert run.end().succeeded
     assert [node.challenger for node in run.others] == [run.first, run.first]
 
 
-def test_a_challenged_node_gets_no_key_under_its_other_name(tmp_path):
-    """There it looks like a node with `retry_join`."""
+def test_a_node_with_productions_challenge_gets_no_key_under_a_second_address(tmp_path):
+    """Under its second address the node looks like one that has joined through `retry_join`."""
     run = Rehearsal(tmp_path, "production", "production")
     node, alias = run.others
     alias.status = lambda: replace(node.status(), address=alias.address)
     assert (run.end().reason, alias.received_keys) == ("NodesNotJoined", [])
 
 
-def test_a_node_that_an_unsealer_has_joined_to_production_is_no_success(tmp_path):
-    """It is a standby with the backup's cluster id, like one that has joined the first node."""
+def test_the_restore_fails_if_an_external_unsealer_joins_a_node_to_production(tmp_path):
+    """That node is a standby with the backup's cluster id, just like one that has joined the first node."""
     run = Rehearsal(tmp_path, "production", "first")
     node, status = run.others[0], run.others[0].status
     node.status = lambda: replace(status(), state=NodeState.STANDBY) if node.challenger else status()
@@ -125,8 +137,8 @@ def test_a_node_that_an_unsealer_has_joined_to_production_is_no_success(tmp_path
     run.assert_safe(result)
 
 
-def test_nodes_with_retry_join_need_no_address(tmp_path):
-    """A probe would only replace their challenge."""
+def test_nodes_with_retry_join_are_unsealed_without_a_join_request(tmp_path):
+    """A probe would only replace the challenge that they already hold."""
     run = Rehearsal(tmp_path, "production", "production")
     run.retry = replace(run.retry, retry_join_wait=60, join_wait=60)
     for node in run.others:
@@ -142,15 +154,15 @@ def test_nodes_with_retry_join_need_no_address(tmp_path):
     assert "join" not in run.servers.calls
 
 
-def test_an_address_that_times_out_is_tried_once(tmp_path):
-    """A firewall that drops packets would cost half a minute for each probe."""
+def test_a_join_address_that_times_out_is_probed_only_once(tmp_path):
+    """Behind a firewall that drops packets, each probe would take half a minute."""
     run = Rehearsal(tmp_path, "nothing", "nothing")
     run.retry = replace(run.retry, probe_timeout=0)
     assert (run.end().reason, run.servers.calls.count("join")) == ("NodesNotJoined", 2)
 
 
-def test_without_keys_nothing_is_probed(tmp_path):
-    """The key holders would answer whatever challenge a probe had left."""
+def test_a_restore_without_unseal_keys_sends_no_join_probe_and_awaits_the_keys(tmp_path):
+    """Key holders who unseal a node later would answer whichever challenge a probe had left there."""
     run = Rehearsal(tmp_path, "production", "production")
     run.check_keys = None
     assert (run.end().reason, "join" in run.servers.calls) == ("RestoreAwaitingKeys", False)
@@ -167,8 +179,14 @@ def test_without_keys_nothing_is_probed(tmp_path):
         ("static", "production", False, False),
     ],
 )
-def test_what_the_users_machine_sees_at_the_api_addr(tmp_path, seal_type, seen, is_tried, is_printed):
-    """With an automatic seal, asking is joining."""
+def test_an_api_addr_at_which_the_user_reaches_production_is_not_used_for_joins(
+    tmp_path, seal_type, seen, is_tried, is_printed
+):
+    """With an automatic seal a probe would be a real join, so only the user's machine can check.
+
+    The `api_addr` is then tried only if it leads to the first node from there. With a Shamir seal it is also
+    tried if nothing responds. Printed join commands use it only with an automatic seal.
+    """
     run = Rehearsal(tmp_path, "nothing", "nothing", seal_type)
     advertised = run.servers.advertised
     (run.servers.routes[advertised],) = run.places[seen]

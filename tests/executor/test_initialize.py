@@ -1,4 +1,4 @@
-"""A restore into new servers: whatever fails, the result says the true state of the server."""
+"""`restore --init` into new servers: whichever step fails, the result reports the server's true state."""
 
 import json
 from contextlib import nullcontext
@@ -51,7 +51,7 @@ STATIC_CALLS = [
 
 
 class InitRun:
-    """One restore of a backup with this kind of seal into three new nodes."""
+    """A restore into three new nodes. The backup and the nodes have a seal of type `seal_type`."""
 
     def __init__(self, folder, seal_type="shamir"):
         self.site = RestoreSite()
@@ -69,7 +69,7 @@ class InitRun:
             self.check_keys, self.changes = None, {"choice": BackupChoice(file=str(file)), "source": None}
 
     def end(self, **changes):
-        """The result."""
+        """Run the restore with `changes` applied to its settings, and return the result."""
         settings = self.site.settings(initialize=True, safety=None, **self.changes, **changes)
         ports = RestorePorts(
             store=lambda *_: self.store,
@@ -85,12 +85,12 @@ class InitRun:
 
 @pytest.fixture
 def run(tmp_path):
-    """A restore with unseal keys that would go well."""
+    """A restore with unseal keys that succeeds unless the test changes it."""
     return InitRun(tmp_path)
 
 
 def assert_tells_the_truth(result, run):
-    """Exactly one state is named, it is the server's, and the exit code fits it."""
+    """Assert that the result names exactly one state, the server's real one, with a matching exit code."""
     has_backup, message = run.first.data == "backup", result.message
     if result.succeeded:
         assert has_backup
@@ -111,8 +111,8 @@ def assert_tells_the_truth(result, run):
 
 
 @pytest.mark.parametrize(("seal_type", "calls"), [("shamir", SHAMIR_CALLS), ("static", STATIC_CALLS)])
-def test_without_a_fault_these_are_all_the_steps(tmp_path, seal_type, calls):
-    """The test of faults covers each of them."""
+def test_a_successful_init_makes_exactly_the_listed_calls_for_its_seal_type(tmp_path, seal_type, calls):
+    """The next test injects a fault into each of these calls. Only a static seal requires a restart."""
     run = InitRun(tmp_path, seal_type)
     result = run.end()
     assert (result.reason, run.servers.calls) == ("RestoreSucceeded", calls)
@@ -127,8 +127,10 @@ def test_without_a_fault_these_are_all_the_steps(tmp_path, seal_type, calls):
     ("seal_type", "step"),
     [*(("shamir", n) for n in range(len(SHAMIR_CALLS))), *(("static", n) for n in range(len(STATIC_CALLS)))],
 )
-def test_a_fault_at_any_step_ends_with_the_state_of_the_server(tmp_path, seal_type, step, kind, after):
-    """A signal also ends the call that is under way."""
+def test_a_fault_at_any_init_step_gives_a_result_with_the_servers_true_state(
+    tmp_path, seal_type, step, kind, after
+):
+    """A signal also aborts the call in progress, so that call raises too."""
     run = InitRun(tmp_path, seal_type)
 
     def fault(lost):
@@ -146,29 +148,27 @@ def test_a_fault_at_any_step_ends_with_the_state_of_the_server(tmp_path, seal_ty
 
 
 def fail_second_reading(run, fault):
-    """The store works until the proposal is shown."""
+    """Inject `fault` into the store's reads once the proposal has been shown."""
     run.store = FaultyStore(run.site.store)
     faulty = FaultyStore(run.site.store, [fault])
     run.on_proposal = lambda: setattr(run.store, "get", faulty.get)
 
 
-def test_a_store_that_fails_once_does_not_cost_the_server(run):
-    """The second reading is repeated, since the server has applied nothing."""
+def test_a_transient_store_error_while_loading_the_snapshot_is_retried(run):
+    """The retry is safe, since the server has applied nothing yet."""
     fault = Fault("get", StorageUnavailableError("read", "reset"), key=EARLIER, after=700)
     fail_second_reading(run, fault)
     assert (run.end().exit_code, run.first.loads) == (0, 2)
 
 
-def test_a_failed_listing_costs_only_the_pins(run):
-    """A restore by key needs no permission to list."""
+def test_init_by_key_succeeds_with_a_warning_and_no_pins_if_listing_is_denied(run):
     run.store = FaultyStore(run.site.store, [Fault("list", StorageDeniedError("list", "403"), times=99)])
     result = run.end(choice=BackupChoice(key=EARLIER))
     assert (result.exit_code, result.to_pin) == (0, ())
     assert any("403" in warning for warning in result.warnings)
 
 
-def test_a_store_that_refuses_keeps_its_exit_code(run):
-    """The message adds the state of the server."""
+def test_a_store_denial_while_loading_exits_5_and_reports_the_empty_server(run):
     fault = Fault("get", StorageDeniedError("read", "403"), key=EARLIER, after=700)
     fail_second_reading(run, fault)
     result = run.end()
@@ -177,12 +177,12 @@ def test_a_store_that_refuses_keeps_its_exit_code(run):
 
 
 def come_alive(node):
-    """Make it a member of a living cluster."""
+    """Turn the node into a standby of a running cluster."""
     node.data, node.state = "backup", NodeState.STANDBY
 
 
 def refuse_keys(_backup):
-    """As the check of wrong keys."""
+    """Raise KeysRefusedError, as the key check does for wrong unseal keys."""
     raise KeysRefusedError("open the backup", "these keys do not open its root key")
 
 
@@ -206,8 +206,8 @@ def refuse_keys(_backup):
         ),
     ],
 )
-def test_what_can_be_checked_is_refused_before_the_first_call(run, prepare, reason):
-    """Also if a server comes alive while a person is asked."""
+def test_a_failed_precondition_refuses_init_before_any_server_is_changed(run, prepare, reason):
+    """This includes a former server that comes back while the user is asked to confirm."""
     prepare(run)
     result = run.end(former_addresses=("https://old:8200",))
     assert (result.reason, result.tries, run.servers.calls, run.former.calls) == (reason, 0, [], [])
@@ -215,22 +215,22 @@ def test_what_can_be_checked_is_refused_before_the_first_call(run, prepare, reas
 
 
 def test_unseal_keys_are_refused_for_an_automatic_seal(tmp_path):
-    """They would be recovery keys, which must not be sent anywhere."""
+    """The given keys would be recovery keys, which must not be sent anywhere."""
     run = InitRun(tmp_path, "static")
     run.check_keys = lambda _backup: CheckedKeys(OLD_KEYS)
     assert (run.end().exit_code, run.servers.calls) == (1, [])
 
 
-def test_a_server_that_sealed_itself_without_the_backup_is_no_success(run):
-    """Without unseal keys, only the throwaway keys tell the difference."""
+def test_init_is_incomplete_if_the_server_seals_itself_without_the_backup(run):
+    """Without the backup's unseal keys, only the throwaway keys reveal whether it was applied."""
     run.check_keys, run.first.applies = None, False
     result = run.end()
     assert result.reason == "InitIncomplete"
     assert_tells_the_truth(result, run)
 
 
-def test_a_long_wait_points_to_the_log_of_the_server(tmp_path):
-    """Once, while the cause can still be removed."""
+def test_a_long_wait_for_the_snapshot_points_to_the_servers_log_once(tmp_path):
+    """The hint appears during the wait, while the user can still remove the cause."""
     run = InitRun(tmp_path, "static")
     run.first.applies = False
     assert not run.end().succeeded
@@ -238,8 +238,8 @@ def test_a_long_wait_points_to_the_log_of_the_server(tmp_path):
     assert "its log says why" in hint
 
 
-def test_a_load_balancer_gets_no_key(run):
-    """It only shows when one of its nodes is initialised."""
+def test_init_through_a_load_balancer_fails_and_sends_no_unseal_key(run):
+    """A load balancer can be detected only after one of its nodes has been initialised."""
     run.servers.balanced = True
     result = run.end()
     assert (result.reason, run.first.received_keys) == ("InitIncomplete", [])
@@ -247,7 +247,7 @@ def test_a_load_balancer_gets_no_key(run):
 
 
 def test_a_node_that_cannot_join_fails_the_run_and_gets_no_key(run):
-    """The other one is unsealed all the same."""
+    """The other node is still joined and unsealed."""
     _, stuck, other = run.servers.nodes
     stuck.joins = False
     result = run.end()
@@ -258,8 +258,11 @@ def test_a_node_that_cannot_join_fails_the_run_and_gets_no_key(run):
 
 
 @pytest.mark.parametrize(("failing", "reason"), [(True, "RestoreSucceeded"), (False, "NodesNotJoined")])
-def test_a_node_that_fails_after_its_join_needs_only_the_restart(tmp_path, failing, reason):
-    """It unsealed itself a moment before the restore. A proxy's error is no sign that it has joined."""
+def test_a_node_that_is_failing_after_its_join_still_counts_as_joined(tmp_path, failing, reason):
+    """With an automatic seal, such a node unsealed itself just before the restore, and only needs a restart.
+
+    Any other error, such as a proxy's, does not show that the node has joined, and fails the run.
+    """
     run = InitRun(tmp_path, "static")
     node = run.servers.nodes[1]
     status = node.status
@@ -267,8 +270,8 @@ def test_a_node_that_fails_after_its_join_needs_only_the_restart(tmp_path, faili
     assert run.end().reason == reason
 
 
-def test_the_short_wait_of_an_automatic_seal_is_only_for_joined_nodes():
-    """Any other node gets as much time as with unseal keys."""
+def test_the_short_automatic_seal_timeout_applies_only_to_joined_nodes():
+    """A node that has not joined yet gets as much time as with unseal keys."""
     states = iter([NodeState.UNREACHABLE, NodeState.OTHER, NodeState.SEALED])
     servers = MemoryServers(1, "static")
     clock = SystemClock()
@@ -282,8 +285,8 @@ def test_the_short_wait_of_an_automatic_seal_is_only_for_joined_nodes():
     assert status.state is NodeState.SEALED
 
 
-def test_an_address_without_a_server_is_left_out_with_a_warning(run):
-    """The first node that answers gets the backup."""
+def test_init_skips_an_unreachable_address_with_a_warning(run):
+    """The first node that responds gets the backup."""
     run.first.state = run.former.nodes[0].state = NodeState.UNREACHABLE
     run.former.nodes[0].address = "https://old:8200"
     result = run.end(former_addresses=("https://old:8200",))
@@ -295,8 +298,8 @@ def test_an_address_without_a_server_is_left_out_with_a_warning(run):
 
 
 @pytest.mark.parametrize("document", ["", "restore-1"], ids=["command", "Job"])
-def test_without_keys_the_result_says_what_remains(run, document):
-    """The commands have the TLS settings of the run, unless those are paths inside a Job."""
+def test_init_without_unseal_keys_exits_0_and_gives_the_unseal_command(run, document):
+    """The command includes the run's TLS settings, except in a Job, where they are paths inside the pod."""
     run.check_keys = None
     access = run.site.settings().bao
     connection = replace(access.connection, ca_file="/etc/ssl/bao ca.crt", server_name="bao")
@@ -310,8 +313,8 @@ def test_without_keys_the_result_says_what_remains(run, document):
     assert decode_result(body).restored_node == result.restored_node
 
 
-def test_both_families_of_a_host_are_one_node():
-    """An IPv6 address at which nothing listens is no missing node either."""
+def test_the_ipv4_and_ipv6_addresses_of_a_host_count_as_one_node():
+    """If nothing listens on one of the two address families, that does not count as a missing node."""
     new, gone = NodeState.NOT_INITIALISED, NodeState.UNREACHABLE
     answers = [
         NodeStatus(address=address, ip=ip, state=state)
@@ -338,8 +341,8 @@ def test_both_families_of_a_host_are_one_node():
         ("https://bao.example/a", "https://bao.example/b", 2),
     ],
 )
-def test_spellings_of_an_address_are_one_node(first, second, count):
-    """One proxy may serve several nodes, by name or by path."""
+def test_equivalent_spellings_of_an_address_count_as_one_node(first, second, count):
+    """Other host names, ports or paths count separately, since one proxy may serve several nodes."""
     answers = tuple(
         NodeStatus(address=address, ip="127.0.0.1", state=NodeState.NOT_INITIALISED)
         for address in (first, second)
@@ -347,8 +350,8 @@ def test_spellings_of_an_address_are_one_node(first, second, count):
     assert split_new_and_absent(answers) == (answers[:count], ())
 
 
-def test_another_name_of_the_first_node_does_not_join_it(run):
-    """That only shows when the first node leads."""
+def test_an_alias_of_the_first_node_warns_and_is_left_out_of_the_join_steps(run):
+    """The alias can be detected only once the first node is the leader."""
     run.check_keys = None
     _, alias, other = run.servers.nodes
     alias.status = lambda: replace(run.first.status(), address=alias.address)

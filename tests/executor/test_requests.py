@@ -1,4 +1,4 @@
-"""What a backup run asks of the store: whole listings and receipts grow with the number of backups."""
+"""A backup run's requests to the store. Full listings and receipt reads grow with the number of backups."""
 
 from __future__ import annotations
 
@@ -22,7 +22,10 @@ from bao_backup.flows.retention.prune import delete_orphaned_attestations, execu
 
 
 class Counting(FaultyStore):
-    """Counts the listings from the start of the folder, and those that were read beyond one object."""
+    """A store that counts listings from the start of a folder.
+
+    `begun` counts all of them, and `listings` those that were read beyond the first object.
+    """
 
     begun = listings = 0
 
@@ -33,20 +36,20 @@ class Counting(FaultyStore):
             yield stored
 
     def receipts_read(self):
-        """How often the receipt of each backup was read."""
+        """Return how often each backup's receipt was read."""
         return Counter(key.removesuffix(".json") for method, key in self.calls if method == "get")
 
 
 @pytest.fixture
 def run(tmp_path):
-    """A run whose store counts."""
+    """A backup run whose store counts requests."""
     run = Run(tmp_path)
     run.store = Counting(run.site.store)
     return run
 
 
 def add_older(site, hours, padding=0, last=SLOT):
-    """Add a good backup for each of these hours before `last`, plus two. Returns their keys."""
+    """Add a good backup `n + 2` hours before `last` for each `n` in `hours`. Returns their keys."""
     model = replace(decode_receipt(site.body(receipt_key(EARLIER)), EARLIER), compared=True)
     slots = {
         backup_key(PREFIX, slot, "0000000a"): slot for slot in (last - timedelta(hours=n + 2) for n in hours)
@@ -64,10 +67,10 @@ def add_older(site, hours, padding=0, last=SLOT):
 @pytest.mark.parametrize("retention", [None, RetentionPolicy(max_count=1)])
 @pytest.mark.parametrize("signed", [False, True])
 @pytest.mark.parametrize("earlier", ["", EARLIER])
-def test_a_run_lists_twice(run, tmp_path, retention, signed, earlier):
-    """Before its receipt, to compare and sign; after it, for everything else.
+def test_a_backup_run_lists_the_whole_folder_exactly_twice(run, tmp_path, retention, signed, earlier):
+    """The first listing precedes the receipt, for comparing and signing. The second serves everything else.
 
-    Unless it knows an earlier backup, it first looks whether the folder has any object.
+    Unless the run knows of an earlier backup, it first checks whether the folder has any object.
     """
     make_key(tmp_path)
     signing_key = str(tmp_path / "signing") if signed else ""
@@ -78,8 +81,11 @@ def test_a_run_lists_twice(run, tmp_path, retention, signed, earlier):
     assert (run.store.listings, run.store.begun) == (2, 2 if earlier else 3)
 
 
-def test_deletions_of_a_large_catalogue_collect(run):
-    """A run reads the kept receipts only for several deletions, and then none is left."""
+def test_retention_of_a_large_catalogue_defers_deletions_until_a_batch_is_due(run):
+    """Deleting requires reading the kept backups' receipts, so a run does that only for several deletions.
+
+    That run then deletes the whole backlog.
+    """
     slot = run.site.clock.now().replace(microsecond=0)
     key = backup_key(PREFIX, slot, "0000000b")
     older = add_older(run.site, range(251), last=slot)
@@ -94,8 +100,8 @@ def test_deletions_of_a_large_catalogue_collect(run):
     assert {run.store.receipts_read()[each] for each in older[1:]} == {1}
 
 
-def test_receipts_that_are_too_large_to_hold_are_read_again(run):
-    """Anybody who writes to the bucket chooses their size."""
+def test_retention_caps_its_receipt_cache_and_still_deletes_all_due_backups(run):
+    """Anybody who can write to the bucket controls the size of receipts. Uncached ones are read again."""
     padding = MAX_RECEIPT_BYTES // 2
     older = add_older(run.site, range(MAX_CACHED_RECEIPT_BYTES // padding + 1), padding)
     policy = RetentionPolicy(max_count=1)
@@ -104,8 +110,8 @@ def test_receipts_that_are_too_large_to_hold_are_read_again(run):
     assert sorted(execute_plan(run.store, plan, receipts=receipts).dropped) == sorted(older)
 
 
-def test_a_run_deletes_orphaned_statements_without_another_listing(run):
-    """A lock may have kept one longer than its backup."""
+def test_a_run_deletes_orphaned_attestations_without_another_listing(run):
+    """An object lock may have kept an attestation longer than its backup."""
     orphan = pin_key(backup_key(PREFIX, SLOT - timedelta(days=1), "0000000a"), FOREVER)
     run.site.store.create(orphan, b"{}")
     run.settings = replace(SETTINGS, retention=RetentionPolicy(max_count=1))
@@ -113,8 +119,8 @@ def test_a_run_deletes_orphaned_statements_without_another_listing(run):
     assert (run.site.visible(), run.store.listings) == ([KEY, receipt_key(KEY)], 2)
 
 
-def test_a_prune_deletes_the_probes_of_earlier_checks(run):
-    """A check without the permission to delete leaves them. That of a running check stays."""
+def test_a_prune_deletes_old_check_probes_but_keeps_a_running_checks_probe(run):
+    """A check leaves its probe objects behind if it lacks permission to delete."""
     (earlier, _), (running, _) = probe_keys(PREFIX, 1), probe_keys(PREFIX, 2)
     run.site.store.create(earlier, b"")
     run.site.clock.pass_(3600)
@@ -123,8 +129,8 @@ def test_a_prune_deletes_the_probes_of_earlier_checks(run):
     assert {earlier, running} & {stored.key for stored in run.store.list(PREFIX)} == {running}
 
 
-def test_a_statement_stays_if_its_backup_arrived_after_the_listing(run):
-    """`copy` may be at work in the folder."""
+def test_an_attestation_is_kept_if_its_backup_arrived_after_the_listing(run):
+    """`copy` may be writing to the folder at the same time."""
     pin = pin_key(EARLIER, FOREVER)
     run.site.store.create(pin, b"{}")
     delete_orphaned_attestations(run.store, PREFIX, run.site.clock.now(), {pin})

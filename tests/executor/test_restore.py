@@ -1,4 +1,4 @@
-"""A restore from its settings to its result: there always is one, and it names the way back."""
+"""The executor's restore: every outcome produces a result, which names the safety backup if one exists."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ from bao_backup.core.run.outcome import Outcome
 
 @pytest.fixture
 def run(tmp_path: Path) -> RestoreRun:
-    """A restore that would go well."""
+    """A restore that succeeds unless the test changes it."""
     return RestoreRun(tmp_path)
 
 
-def test_a_success_is_written_and_answered(run: RestoreRun) -> None:
-    """The same in both places, with the way back; only the restore itself holds the lock."""
+def test_a_successful_restore_returns_and_writes_a_result_with_the_safety_key(run: RestoreRun) -> None:
+    """The operation lock is taken once, and released."""
     ended = run.end()
     assert (ended.error, ended.result) == (None, run.written)
     result = ended.result
@@ -45,10 +45,10 @@ def test_a_success_is_written_and_answered(run: RestoreRun) -> None:
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_a_signal_between_the_settings_and_the_run_is_not_lost(
+def test_a_signal_between_loading_the_settings_and_the_restore_exits_7(
     run: RestoreRun, number: signal.Signals
 ) -> None:
-    """It arrives at the second question to the clock: the settings are read, and nothing has begun."""
+    """The signal arrives on the second call of the clock, after loading and before any work."""
     run.clock = SignallingClock(number)
     run.end()
     assert (run.written.exit_code, run.written.reason) == (7, "Interrupted")
@@ -56,14 +56,12 @@ def test_a_signal_between_the_settings_and_the_run_is_not_lost(
     assert (run.site.data(), run.site.cluster.submissions, run.site.way_back()) == ("new", 0, [])
 
 
-def test_a_store_that_is_both_places_is_opened_once(run: RestoreRun) -> None:
-    """Two are two."""
+def test_a_store_used_for_both_source_and_safety_backup_is_opened_once(run: RestoreRun) -> None:
     run.end()
     assert run.opened == [PLACE]
 
 
-def test_a_file_is_restored(run: RestoreRun, tmp_path: Path) -> None:
-    """Its safety backup goes to the place that is named."""
+def test_a_local_file_is_restored_with_a_safety_backup_in_the_store(run: RestoreRun, tmp_path: Path) -> None:
     file = tmp_path / "vault.snap"
     file.write_bytes(run.site.old)
     ended = run.end(choice=BackupChoice(file=str(file)), source=None)
@@ -81,10 +79,10 @@ def test_a_file_is_restored(run: RestoreRun, tmp_path: Path) -> None:
         (BaoFault(method="restore", after=100_000), 9, "RestoreUnknown", 1),
     ],
 )
-def test_a_failure_is_written_and_answered(
+def test_each_server_fault_maps_to_its_exit_code_and_reason_in_the_result(
     run: RestoreRun, fault: BaoFault, code: int, reason: str, submitted: int
 ) -> None:
-    """With its exit code and reason; the server's data is unchanged, and nothing is sent twice."""
+    """In each case the server's data is unchanged, and the snapshot is sent at most once."""
     run.inject_faults(fault)
     if code == 9:
         run.retry = replace(run.retry, settle_wait=0.3)
@@ -99,8 +97,8 @@ def test_a_failure_is_written_and_answered(
     assert ended.may_be_applied == (code == 9)
 
 
-def test_a_sealed_server_is_told_with_the_way_back(run: RestoreRun) -> None:
-    """The server applied a snapshot with keys that it does not have."""
+def test_a_server_sealed_by_the_restore_exits_4_and_names_the_safety_backup(run: RestoreRun) -> None:
+    """The server seals itself because it applied a snapshot whose keys it does not have."""
     run.site.of_other_keys()
     ended = run.end(force=True, accept_other_keys=True)
     assert (ended.result.exit_code, ended.result.reason) == (4, "RestoreSealed")
@@ -108,8 +106,7 @@ def test_a_sealed_server_is_told_with_the_way_back(run: RestoreRun) -> None:
     assert ended.may_be_applied
 
 
-def test_a_backup_that_is_not_whole_is_refused_before_the_server_hears_of_it(run: RestoreRun) -> None:
-    """Exit 6; there is no confirmation, and no lock is taken."""
+def test_a_truncated_backup_exits_6_before_confirmation_lock_or_submission(run: RestoreRun) -> None:
     run.site.store.put(EARLIER, iter([run.site.old[:-20]]))
     proposals: list[object] = []
     run.on_proposal = proposals.append
@@ -118,9 +115,7 @@ def test_a_backup_that_is_not_whole_is_refused_before_the_server_hears_of_it(run
     assert (proposals, run.held, run.site.cluster.submissions) == ([], [], 0)
 
 
-def test_no_is_no(run: RestoreRun) -> None:
-    """After a refused confirmation nothing has changed, not even by a safety backup."""
-
+def test_a_declined_confirmation_exits_1_without_safety_backup_or_submission(run: RestoreRun) -> None:
     def refuse(_proposal: object) -> None:
         raise ConfigurationError("restore default/prod", "it was not confirmed")
 
@@ -130,8 +125,7 @@ def test_no_is_no(run: RestoreRun) -> None:
     assert (run.site.cluster.submissions, run.site.way_back(), run.held) == (0, [], [])
 
 
-def test_a_signal_while_a_person_thinks_ends_it(run: RestoreRun) -> None:
-    """Exit 7."""
+def test_a_signal_at_the_confirmation_prompt_exits_7_without_sending_the_backup(run: RestoreRun) -> None:
     run.on_proposal = lambda _proposal: signal_run()
     ended = run.end()
     assert (ended.result.exit_code, ended.result.reason) == (7, "Interrupted")
@@ -140,8 +134,9 @@ def test_a_signal_while_a_person_thinks_ends_it(run: RestoreRun) -> None:
 
 
 @pytest.mark.parametrize("words", ["backing up the old data", "sending"])
-def test_a_signal_before_the_server_has_it_ends_it(run: RestoreRun, words: str) -> None:
-    """Exit 7: the server's data is unchanged, and the lock is released."""
+def test_a_signal_before_the_server_has_the_snapshot_exits_7_and_frees_the_lock(
+    run: RestoreRun, words: str
+) -> None:
     run.site.reporter.at_words = (words, signal_run)
     ended = run.end()
     assert (ended.result.exit_code, ended.result.reason) == (7, "Interrupted")
@@ -149,8 +144,8 @@ def test_a_signal_before_the_server_has_it_ends_it(run: RestoreRun, words: str) 
     assert run.held == ["taken", "given back"]
 
 
-def test_a_signal_after_the_server_has_it_leaves_it_unknown(run: RestoreRun) -> None:
-    """Exit 9, because the run stops watching."""
+def test_a_signal_after_the_submission_exits_9_with_an_unknown_outcome(run: RestoreRun) -> None:
+    """The run stops watching the server, so it cannot know whether the snapshot was applied."""
     run.site.cluster.looks_until_applied = 50
     run.site.reporter.at_words = ("waiting for the server", signal_run)
     ended = run.end()
@@ -160,15 +155,15 @@ def test_a_signal_after_the_server_has_it_leaves_it_unknown(run: RestoreRun) -> 
 
 
 class PanicException(BaseException):
-    """The exception of a library written in Rust, which is not a subclass of Exception."""
+    """The exception of a library written in Rust. It is not a subclass of Exception."""
 
 
 @pytest.mark.parametrize("defect", [ValueError(SECRET), PanicException(SECRET)])
 @pytest.mark.parametrize("where", ["load", "head", "proposal"])
-def test_a_defect_before_the_submission_tells_no_secret(
+def test_an_unexpected_exception_before_submission_exits_8_and_hides_its_text(
     run: RestoreRun, defect: BaseException, where: str
 ) -> None:
-    """Exit 8; the result names its type, and not its text."""
+    """The result names only the exception's type, since its text could contain a secret."""
 
     def fail(*_: object) -> RestoreSettings:
         raise defect
@@ -185,8 +180,10 @@ def test_a_defect_before_the_submission_tells_no_secret(
 
 
 @pytest.mark.parametrize("defect", [ValueError(SECRET), PanicException(SECRET)])
-def test_a_defect_after_the_submission_is_an_unknown_end(run: RestoreRun, defect: BaseException) -> None:
-    """Exit 9: the server may have applied it."""
+def test_an_unexpected_exception_after_submission_exits_9_and_hides_its_text(
+    run: RestoreRun, defect: BaseException
+) -> None:
+    """The outcome is unknown, since the server may have applied the snapshot."""
 
     def fail() -> None:
         raise defect
@@ -199,21 +196,20 @@ def test_a_defect_after_the_submission_is_an_unknown_end(run: RestoreRun, defect
     assert [run.written.safety_key] == run.site.way_back()
 
 
-def test_a_store_that_does_not_answer(run: RestoreRun) -> None:
-    """Exit 5."""
+def test_a_restore_from_an_unavailable_store_exits_5(run: RestoreRun) -> None:
     run.store = FaultyStore(run.site.store, [Fault("head", StorageUnavailableError("head", "503"))])
     assert run.end().result.exit_code == 5
 
 
-def test_a_backup_of_another_cluster_by_its_whole_key(run: RestoreRun) -> None:
-    """It is restored, with a warning that it is another one's."""
+def test_another_clusters_backup_is_restored_by_its_full_key_with_a_warning(run: RestoreRun) -> None:
     ended = run.end(choice=BackupChoice(key=FOREIGN))
     assert ended.error is None
     assert any("another cluster's folder" in warning for warning in ended.result.warnings)
 
 
-def test_no_folder_for_the_result_is_said_before_anything(run: RestoreRun, tmp_path: Path) -> None:
-    """Nothing was opened."""
+def test_a_missing_folder_for_the_result_file_fails_before_opening_the_store(
+    run: RestoreRun, tmp_path: Path
+) -> None:
     run.file = tmp_path / "nowhere" / "result.json"
     with pytest.raises(ConfigurationError, match="the folder does not exist"):
         run.end()

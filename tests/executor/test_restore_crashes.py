@@ -1,4 +1,4 @@
-"""If it is interrupted at any point, a restore leaves the old or the new data, and is sent at most once."""
+"""Wherever it is interrupted, a restore leaves either the old or the new data, and submits at most once."""
 
 from __future__ import annotations
 
@@ -31,13 +31,13 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.progress import LogReporter
 from bao_backup.wiring import connect
 
-pytestmark = pytest.mark.servers  # processes of their own, by the dozen
+pytestmark = pytest.mark.servers  # these tests start dozens of processes
 
 PREFIX = "default/prod"
 KEY = f"{PREFIX}/2026-11-22T02-00-00Z-00000001.snap"
 
 IN_MID_STREAM = "after:restore-chunk:40"
-#: Before the last byte is out: the server has what it had.
+#: Points before the last byte is sent, at which the server's data is unchanged.
 BEFORE = [
     "before:head:1",
     "before:find_leader:1",
@@ -53,12 +53,12 @@ BEFORE = [
     "before:restore-chunk:1",
     IN_MID_STREAM,
 ]
-#: The server has all of it.
+#: Points at which the server has received the whole snapshot.
 AFTER = ["after:restore:1", "before:nodes:3", "after:nodes:3"]
 
 
 class Site:
-    """A server with new data, a folder with the backup of its old data."""
+    """A server with new data, and a folder with a backup of its old data."""
 
     def __init__(self, folder: Path, server: DevelopmentServer) -> None:
         self.folder, self.cluster = folder, server.cluster
@@ -90,34 +90,34 @@ class Site:
 
     @property
     def data(self) -> object:
-        """Which data the server has."""
+        """The data on the server: "old" or "new"."""
         return self.cluster.secrets["x"].data["data"]
 
     def safety_keys(self) -> list[str]:
-        """The proven safety backups."""
+        """Return the keys of the safety backups that have a receipt."""
         backups = build_catalog(self.store.list(PREFIX), PREFIX)
         return [each.key for each in backups if each.kind == PRE_RESTORE_KIND and each.proven]
 
     def restore(self, where: str, what: str) -> RestoreProcess:
-        """An interrupted restore."""
+        """Start a restore that is interrupted by `what` at the point `where`."""
         return RestoreProcess(self.folder, self.settings, where, what)
 
 
 @pytest.fixture
 def site(tmp_path: Path) -> Iterator[Site]:
-    """The server's snapshots have many chunks."""
+    """Yield a site whose snapshots are large enough to have many chunks."""
     with DevelopmentServer(DevelopmentCluster(padding=1 << 20, level=1)) as server:
         yield Site(tmp_path, server)
 
 
 @pytest.mark.parametrize("where", [*BEFORE, *AFTER])
-def test_killed(site: Site, where: str) -> None:
-    """There is no result; the next restore does everything again, whatever was left."""
+def test_a_killed_restore_writes_no_result_and_the_next_restore_succeeds(site: Site, where: str) -> None:
+    """The server has the backup's data after the kill only if it had received the whole snapshot."""
     with site.restore(where, "KILL") as restore:
         assert restore.wait() == -signal.SIGKILL, restore.stderr
         assert restore.result is None
     assert site.data == ("old" if where in AFTER else "new")
-    sent = int(where in AFTER or "restore-chunk" in where)  # begun, at least
+    sent = int(where in AFTER or "restore-chunk" in where)  # a partial submission counts too
     wait_until("the server to see its end", lambda: site.cluster.submissions, equals=sent, seconds=30)
     with site.restore("never", "KILL") as again:
         assert again.wait() == 0, again.stderr
@@ -125,8 +125,10 @@ def test_killed(site: Site, where: str) -> None:
 
 
 @pytest.mark.parametrize("where", BEFORE)
-def test_told_to_end_before_the_server_has_it(site: Site, where: str) -> None:
-    """Exit 7, with the safety backup if it exists already; the server's data is unchanged."""
+def test_sigterm_before_the_server_has_the_snapshot_exits_7_with_data_unchanged(
+    site: Site, where: str
+) -> None:
+    """The result names the safety backup if it has already been taken."""
     with site.restore(where, "TERM") as restore:
         assert restore.wait() == 7, restore.stderr
         result = restore.result
@@ -139,8 +141,8 @@ def test_told_to_end_before_the_server_has_it(site: Site, where: str) -> None:
 
 
 @pytest.mark.parametrize("where", AFTER)
-def test_told_to_end_when_the_server_has_it(site: Site, where: str) -> None:
-    """Exit 9: the run stops watching; the result names the way back and what to do."""
+def test_sigterm_after_the_server_has_the_snapshot_exits_9_with_next_steps(site: Site, where: str) -> None:
+    """The run stops watching, so the outcome is unknown. The result names the safety backup."""
     with site.restore(where, "TERM") as restore:
         assert restore.wait() == 9, restore.stderr
         result = restore.result
@@ -153,8 +155,8 @@ def test_told_to_end_when_the_server_has_it(site: Site, where: str) -> None:
     assert [result.safety_key] == site.safety_keys()
 
 
-def test_a_run_that_is_started_twice_sends_nothing_again(site: Site) -> None:
-    """As after a pod's restart: the second run finds the first one's safety backup, and reports unknown."""
+def test_a_restarted_restore_exits_9_without_sending_the_snapshot_again(site: Site) -> None:
+    """This happens when a pod restarts. The second run finds the first one's safety backup."""
     settings = replace(site.settings, restore="monday", accepted=datetime(2026, 11, 22, 3, tzinfo=UTC))
     with RestoreProcess(site.folder, settings, "after:restore:1", "KILL") as first:
         assert first.wait() == -signal.SIGKILL, first.stderr

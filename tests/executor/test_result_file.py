@@ -1,4 +1,4 @@
-"""The result file of a run: complete or missing; a device is written in place."""
+"""A run's result file is either complete or missing. Special files are written in place."""
 
 from __future__ import annotations
 
@@ -17,12 +17,11 @@ from bao_backup.executor.runner import write_result_file
 
 @pytest.fixture
 def run(tmp_path: Path) -> Run:
-    """A run that would go well."""
+    """A backup run that succeeds unless the test changes it."""
     return Run(tmp_path)
 
 
-def test_a_result_replaces_an_older_one_whole(run: Run) -> None:
-    """It is never incomplete: another file is renamed to it."""
+def test_an_existing_result_file_is_replaced_atomically_by_a_rename(run: Run) -> None:
     run.file.write_text("x" * 10_000)
     before = run.file.stat().st_ino
     run.end()
@@ -32,7 +31,7 @@ def test_a_result_replaces_an_older_one_whole(run: Run) -> None:
 
 
 def test_a_termination_log_is_written_in_place(tmp_path: Path) -> None:
-    """Kubernetes mounts this file itself, and reads no other."""
+    """Kubernetes mounts this very file, and would not read a replacement."""
     run = Run(tmp_path, "termination-log")
     run.file.touch()
     before = run.file.stat().st_ino
@@ -42,8 +41,8 @@ def test_a_termination_log_is_written_in_place(tmp_path: Path) -> None:
     assert len(run.file.read_bytes()) <= 3500
 
 
-def test_a_pipe_gets_the_result(tmp_path: Path) -> None:
-    """Like standard output: anything that is not a regular file is written to, and not replaced."""
+def test_a_result_is_written_into_a_named_pipe_without_replacing_it(tmp_path: Path) -> None:
+    """The same holds for anything that is not a regular file, such as standard output."""
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
     reading = os.open(pipe, os.O_RDONLY | os.O_NONBLOCK)
@@ -57,16 +56,16 @@ def test_a_pipe_gets_the_result(tmp_path: Path) -> None:
     assert pipe.is_fifo()
 
 
-def test_no_folder_for_the_result_is_told_before_anything_is_done(tmp_path: Path) -> None:
-    """A backup whose end could not be reported is not begun."""
+def test_a_missing_folder_for_the_result_file_fails_before_the_backup(tmp_path: Path) -> None:
+    """A backup whose result could not be reported must not start."""
     run = Run(tmp_path / "nowhere")
     with pytest.raises(ConfigurationError):
         run.end()
     assert KEY not in run.site.visible()
 
 
-def test_a_result_that_cannot_be_written_is_told_with_what_it_was(run: Run) -> None:
-    """The backup exists, and the error says so; no partial file is left."""
+def test_an_unwritable_result_file_raises_an_error_that_names_the_outcome(run: Run) -> None:
+    """The backup itself has succeeded and exists. No temporary file is left behind."""
     run.file.mkdir()
     with pytest.raises(InternalError) as caught:
         run.end()

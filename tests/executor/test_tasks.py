@@ -1,4 +1,4 @@
-"""Every task runs in one frame: it leaves a result that names its user, also after a signal."""
+"""The runner that all tasks share writes a result that names the user, even after a signal."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from bao_backup.terminal.progress import LogReporter
 
 
 def arguments_of(task, endpoint, folder):
-    """The command line of a task whose store is at this endpoint."""
+    """Write credentials into `folder`, and return the command line of a task with a store at `endpoint`."""
     (folder / "keys").mkdir()
     (folder / "keys" / "accessKeyId").write_text("id")
     (folder / "keys" / "secretAccessKey").write_text("key")
@@ -45,8 +45,8 @@ def is_sigterm_held(pid):
         ("scrub", "loading"),
     ],
 )
-def test_sigterm_leaves_a_result(task, moment, tmp_path):
-    """Also while the program loads, and while the storage library waits for a store that never answers."""
+def test_sigterm_to_a_task_exits_7_and_writes_a_result_that_names_the_user(task, moment, tmp_path):
+    """The signal arrives during start-up, or while the storage library waits for an unresponsive store."""
     with socket.create_server(("127.0.0.1", 0)) as silent:
         silent.settimeout(TIMEOUT)
         process = start(*arguments_of(task, f"http://127.0.0.1:{silent.getsockname()[1]}", tmp_path))
@@ -65,8 +65,8 @@ def test_sigterm_leaves_a_result(task, moment, tmp_path):
     assert result["by"] == current_user()
 
 
-def test_work_that_outlasts_its_deadline_is_abandoned(tmp_path):
-    """The result is written while the work still hangs."""
+def test_a_hanging_task_is_abandoned_at_its_deadline_as_deadline_exceeded(tmp_path):
+    """The result file is written while the task still hangs."""
     released = threading.Event()
     hanging = TaskKind("hang", lambda *_: None, lambda *_: released.wait(), pytest.fail, grace=0.01)
     before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}

@@ -1,4 +1,4 @@
-"""`secrets restore` has one implementation, which the command line and the API only call."""
+"""`secrets restore` has a single implementation, which both the command line and the API call."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ WORK = re.compile(
 )
 
 
-def test_only_the_executor_plans_a_restore_of_items() -> None:
-    """Any module above it may name these types, and calls none of them."""
+def test_only_executor_modules_call_the_code_that_plans_a_secrets_restore() -> None:
+    """The CLI, the API and the managers may import its types, but must not call them."""
     assert source_files("adapters/openbao/secrets", "flows/secrets", "core/secrets")
     callers = set()
     for file in source_files("cli", "api", "managers", "executor"):
@@ -45,8 +45,8 @@ def test_only_the_executor_plans_a_restore_of_items() -> None:
     }
 
 
-def test_command_and_api_offer_the_whole_request() -> None:
-    """In the API, a path begins with its namespace."""
+def test_the_command_and_the_api_expose_all_fields_of_a_secrets_restore_request() -> None:
+    """The API has no `namespace` parameter, because its paths begin with their namespace."""
     fields = set(SecretsRestoreRequest._fields)
     assert fields <= {parameter.name for parameter in restore_command.params}
     for method in (OpenBackup.plan_restore, OpenBackup.restore):

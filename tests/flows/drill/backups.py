@@ -21,19 +21,19 @@ from bao_backup.flows.verify.source import SnapshotSource
 KEY = "default/prod/2020-11-22T02-00-00Z-00000002.snap"
 FACTS = json.loads(GENUINE.with_name("snapshot.json").read_text())
 UNSEAL_KEY = b64decode(FACTS["unseal_key"])
-#: It has the field "value", of each secret another one.
+#: A secret in the backup. Each secret there has the field "value", with a different content.
 CANARY = "secret/app/7"
 
 
 def stored_backup(body: bytes | None = None) -> SnapshotSource:
-    """A backup in its own store, and the context of a drill."""
+    """Store `body`, by default the real snapshot, in a new in-memory store, and return it as a source."""
     store, clock = MemoryStore(), Time()
     store.create(KEY, GENUINE.read_bytes() if body is None else body)
     return SnapshotSource(store, store.head(KEY), RunContext(clock, Cancellation(clock), Listener()))
 
 
 def drill_keys(source: SnapshotSource, key: bytes = UNSEAL_KEY) -> DrillKeys:
-    """The backup, open, and new seals for the drill's copy."""
+    """Return the keys for a drill: the unsealed backup, and a generator of seals for the drill's copy."""
     aes = load_aes_gcm()
     opened = unseal(source, lambda _barrier: LocalSealKey([key], aes), aes)
     return DrillKeys(opened, generate_seal)

@@ -1,4 +1,4 @@
-"""A server for drills in memory: it decrypts what it loads with the given key, as a real one does."""
+"""An in-memory server for drills. Like a real one, it decrypts the loaded snapshot with the given key."""
 
 from __future__ import annotations
 
@@ -30,20 +30,21 @@ from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports.drill import ServerProblem
 
 DATA = "data"
-#: The release that made the backup of these tests, as OpenBao 2.4.4 wrote it into its data.
+#: The release of the test backup according to its own records, which OpenBao 2.4.4 wrote.
 PEER = Release(product="OpenBao", version="2.0.0")
 
 
 class MemoryDrillServer:
-    """Both ports of a drill's server, `IsolatedServer` and `ServerSetup`.
+    """Implements both ports of a drill's server, `IsolatedServer` and `ServerSetup`.
 
-    `faults`: the name of a call -> what happens at its start. The second start is called "start again".
-    `loses`: whether it loses the record of this storage path.
-    `lacks`: the types of the mounts that it cannot serve.
-    `ends_with`: its trouble after a failed call.
+    `faults` maps a call's name to a function that runs at its start. The second start is "start again".
+    `loses` returns whether the server loses the record at a storage path.
+    `lacks` holds the mount types that the server cannot serve.
+    `ends_with` is the problem that `diagnose` returns after a failed request.
     """
 
-    #: The room on its disk. Without room it seals itself and keeps its old data, as a real one does.
+    #: Free disk space in bytes. Like a real server, it seals itself and keeps its old data if the disk is
+    #: full.
     free = 1 << 40
 
     def __init__(
@@ -55,7 +56,7 @@ class MemoryDrillServer:
         program: Release = PEER,
     ) -> None:
         self.program = program
-        #: Its first key, and the nonces of its seal.
+        #: The server's initial key, and the nonces of its seal.
         self._random = os.urandom(68)
         self._lacks = lacks
         self._ends_with = ends_with
@@ -122,7 +123,7 @@ class MemoryDrillServer:
 
     def snapshot(self) -> Generator[bytes, None, None]:
         self._begin("snapshot", NodeState.ACTIVE)
-        if not self._data:  # any data that its first key opens
+        if not self._data:  # any data that the initial key can decrypt
             source = stored_backup()
             seal = ShamirSeal(ShareScheme(shares=1, threshold=1), self._random, load_aes_gcm())
             yield from reseal(source, drill_keys(source).unsealed, seal).chunks

@@ -22,8 +22,8 @@ def load(source, faults):
 
 
 @pytest.mark.parametrize("step", STEPS)
-def test_a_refusal_is_no_verdict(step):
-    """Without a control, nothing may say that the backup is bad."""
+def test_a_server_error_at_any_step_of_loading_for_browse_is_inconclusive(step):
+    """`browse` runs no control restore, so it must not blame the backup."""
 
     def refuse():
         raise DrillFailedError("ask the server", "it refuses")
@@ -33,8 +33,8 @@ def test_a_refusal_is_no_verdict(step):
 
 
 @pytest.mark.parametrize("step", STEPS)
-def test_a_signal_is_never_lost(step):
-    """Or the command would run after Ctrl-C."""
+def test_a_signal_at_any_step_of_loading_for_browse_interrupts_the_run(step):
+    """Otherwise the user's command would still run after Ctrl-C."""
     source = stored_backup()
     with pytest.raises(InterruptedRunError):
         load(source, {step: lambda: source.context.cancellation.cancel("ended by SIGINT")})

@@ -1,4 +1,4 @@
-"""A drill proves what its level says, always ends its server, and changes nothing in the store."""
+"""A drill checks what its level claims, blames the backup only with evidence, and closes its servers."""
 
 from __future__ import annotations
 
@@ -38,19 +38,19 @@ from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports.drill import ServerProblem
 
 GOOD = Canary(path=CANARY, sha256=secret_digest({"value": "fixture-7"}))
-#: What a drill asks of its server, in the order of a whole drill. A real restore needs RESTORING, too.
+#: CALLS lists a drill's calls to its server, in order. RESTORING are those that a real restore needs too.
 RESTORING = ("load", "start again", "unseal")
 CALLS = ("start", "initialise", *RESTORING, "log_in", "snapshot", "probe_mount", "read_secret")
 
 
 class Bench:
-    """A drill of one backup on servers in memory: the given ones in turn, then healthy ones."""
+    """A drill of one backup on in-memory servers: first the given ones in turn, then healthy ones."""
 
     def __init__(self, *servers: MemoryDrillServer, source: SnapshotSource | None = None) -> None:
         self._waiting = list(servers)
         self.servers: list[MemoryDrillServer] = []
         self.source = source or stored_backup()
-        #: The releases of the backups that a server was looked for.
+        #: The backup's release, once for each server that the drill requested.
         self.releases: list[Release] = []
         self.drill = Drill(self.source, self._open, io.BytesIO())
 
@@ -61,16 +61,15 @@ class Bench:
 
     @property
     def closed(self) -> list[bool]:
-        """For each server that was opened, whether it is closed."""
+        """For each server that was opened, whether it has been closed."""
         return [server.closed for server in self.servers]
 
     def run(self, *canaries: Canary) -> DrillResult:
-        """A drill with keys."""
+        """Run a drill with keys and these canaries, and return its result."""
         return self.drill.run_with_keys(drill_keys(self.source), canaries)
 
 
-def test_without_keys_a_server_loads_the_backup() -> None:
-    """The server gets the very bytes that are stored, and stays sealed."""
+def test_a_drill_without_keys_reaches_the_level_loaded_and_checks_no_records() -> None:
     bench = Bench()
     result = bench.drill.run_without_keys()
     assert (result.level, result.records, result.canaries) == (DrillLevel.LOADED, 0, ())
@@ -80,8 +79,7 @@ def test_without_keys_a_server_loads_the_backup() -> None:
     assert bench.closed == [True]
 
 
-def test_with_keys_a_server_serves_the_backup() -> None:
-    """Its records are compared with the backup's."""
+def test_a_drill_with_keys_reaches_the_level_unsealed_with_all_records_and_mounts() -> None:
     bench = Bench()
     result = bench.run()
     assert result.level is DrillLevel.UNSEALED
@@ -91,8 +89,8 @@ def test_with_keys_a_server_serves_the_backup() -> None:
     assert bench.closed == [True]
 
 
-def test_a_server_that_lost_a_secret() -> None:
-    """One record of a secret engine is enough. The backup has it, so the backup is not blamed."""
+def test_a_drill_is_inconclusive_if_the_server_loses_one_secret_record() -> None:
+    """The backup contains the record, so the backup is not blamed."""
     paths = [path for path, _ in read_until(stored_backup(), b"logical0") if path.startswith(b"logical/")]
     lost = next(path for path in paths if b"/versions/" in path)
     bench = Bench(MemoryDrillServer(loses=lambda path: path == lost))
@@ -102,7 +100,7 @@ def test_a_server_that_lost_a_secret() -> None:
     assert bench.closed == [True]
 
 
-def test_a_server_that_ended_leases() -> None:
+def test_a_drill_passes_if_the_server_drops_token_and_lease_records() -> None:
     """A server deletes expired tokens and leases by itself."""
     ended = (b"sys/token/", b"sys/expire/")
     result = Bench(MemoryDrillServer(loses=lambda path: path.startswith(ended))).run()
@@ -110,8 +108,8 @@ def test_a_server_that_ended_leases() -> None:
     assert result.records_held < result.records
 
 
-def test_a_canary_is_read() -> None:
-    """By its path alone, or with the digest of its fields."""
+def test_a_drill_that_reads_its_canaries_reaches_answered_and_attests_them() -> None:
+    """A canary is given by its path alone, or with the digest of its fields."""
     bench = Bench()
     result = bench.run(Canary(path=CANARY), GOOD)
     assert (result.level, result.canaries) == (DrillLevel.ANSWERED, (CANARY, CANARY))
@@ -135,8 +133,10 @@ def test_a_canary_is_read() -> None:
         (Canary(path="sys/mounts"), SecretNotInBackupError),
     ],
 )
-def test_a_canary_that_is_not_as_expected(canary: Canary, error: type[BaoBackupError]) -> None:
-    """It is the user's input. The digest that was found is not shown. A wrong engine needs no server."""
+def test_a_wrong_or_missing_canary_exits_1_without_showing_the_real_digest(
+    canary: Canary, error: type[BaoBackupError]
+) -> None:
+    """A canary is user input, hence exit 1. A path that names no KV secret fails before a server starts."""
     bench = Bench()
     with pytest.raises(error) as raised:
         bench.run(GOOD, canary)
@@ -145,8 +145,8 @@ def test_a_canary_that_is_not_as_expected(canary: Canary, error: type[BaoBackupE
     assert bench.closed == [True] * (error is CanaryError)
 
 
-def test_the_remedy_for_a_canary_names_the_backup_and_the_path() -> None:
-    """Both the error and the manager's finding have a command that works when pasted."""
+def test_the_hint_for_a_missing_canary_is_a_command_with_the_backup_and_path() -> None:
+    """The manager's finding has the same remedy as the error, so that both can be pasted."""
     with pytest.raises(CanaryError) as raised:
         Bench().run(Canary(path="secret/app/none"))
     error = raised.value
@@ -157,8 +157,7 @@ def test_the_remedy_for_a_canary_names_the_backup_and_the_path() -> None:
     assert finding.remedy == error.hint
 
 
-def test_a_damaged_backup_reaches_no_server() -> None:
-    """It is proven before a server is started."""
+def test_a_damaged_backup_fails_the_drill_before_a_server_is_started() -> None:
     body = bytearray(GENUINE.read_bytes())
     body[len(body) // 2] ^= 1
     bench = Bench(source=stored_backup(bytes(body)))
@@ -167,9 +166,7 @@ def test_a_damaged_backup_reaches_no_server() -> None:
     assert (bench.releases, bench.drill.contents) == ([], None)
 
 
-def test_no_server_for_this_version() -> None:
-    """The backup is proven, and no attempt was made."""
-
+def test_a_drill_without_a_server_for_the_backups_version_fails_with_no_level() -> None:
     def refuse(backup: Release) -> tuple[MemoryDrillServer, MemoryDrillServer]:
         raise DrillServerMissingError("find a server", backup.version)
 
@@ -180,7 +177,7 @@ def test_no_server_for_this_version() -> None:
 
 
 def failing(call: str, error: type[BaoBackupError] = DrillFailedError, **more) -> MemoryDrillServer:
-    """A server that fails at this call."""
+    """Return a server that raises `error` at this call."""
 
     def fail() -> None:
         raise error(f"ask for {call}", "it answers 500")
@@ -189,8 +186,11 @@ def failing(call: str, error: type[BaoBackupError] = DrillFailedError, **more) -
 
 
 @pytest.mark.parametrize("call", RESTORING)
-def test_a_backup_that_fails_twice_on_a_server_that_works(call: str) -> None:
-    """The two servers of the control come between. The statement names the level and the reason."""
+def test_a_backup_that_fails_twice_while_the_control_passes_fails_the_drill(call: str) -> None:
+    """The control restores an empty snapshot between the two attempts, and uses two servers.
+
+    The attestation names the level that was reached, and the reason.
+    """
     bench = Bench(failing(call), MemoryDrillServer(), MemoryDrillServer(), failing(call))
     with pytest.raises(DrillFailedError) as raised:
         bench.run(GOOD)
@@ -201,8 +201,8 @@ def test_a_backup_that_fails_twice_on_a_server_that_works(call: str) -> None:
 
 
 @pytest.mark.parametrize("call", CALLS)
-def test_a_server_that_always_fails_says_nothing_of_the_backup(call: str) -> None:
-    """At any call. A control is started only where the backup may be the cause."""
+def test_a_drill_is_inconclusive_if_all_its_servers_fail_at_the_same_call(call: str) -> None:
+    """A control restore is started only for the calls at which the backup may be the cause."""
     bench = Bench(*(failing(call) for _ in range(4)))
     with pytest.raises(DrillInconclusiveError) as raised:
         bench.run(GOOD)
@@ -220,16 +220,16 @@ def test_a_server_that_always_fails_says_nothing_of_the_backup(call: str) -> Non
         ({"program": Release(product="Vault", version="2.0.1")}, "the backup is from OpenBao"),
     ],
 )
-def test_a_failure_that_may_have_another_cause(more: dict, words: str) -> None:
-    """No answer, a limit of the machine, a newer release, the other product."""
+def test_a_drill_failure_with_another_possible_cause_is_inconclusive(more: dict, words: str) -> None:
+    """The causes are no response, a full disk, and a server of a newer release or of the other product."""
     bench = Bench(failing("unseal", **more))
     with pytest.raises(DrillInconclusiveError, match=words):
         bench.run()
     assert bench.closed == [True]
 
 
-def test_a_failure_with_external_plugins_says_nothing_of_the_backup() -> None:
-    """The server may miss them."""
+def test_a_drill_failure_is_inconclusive_if_the_backup_has_external_plugins() -> None:
+    """The drill's server lacks those plugins, which may be why it failed."""
     source, seal, path = stored_backup(), generate_seal(), b"core/plugin-catalog/secret/acme"
     opened = drill_keys(source).unsealed
     plugin = {path: opened.keyrings.root.encrypt(path, bytes(12), b"{}")}
@@ -240,17 +240,17 @@ def test_a_failure_with_external_plugins_says_nothing_of_the_backup() -> None:
         bench.drill.run_with_keys(drill_keys(bench.source, seal.shares[0]), ())
 
 
-def test_a_failure_that_does_not_repeat_is_a_warning() -> None:
-    """Only the second attempt counts for the recovery time."""
+def test_a_drill_that_passes_on_the_second_attempt_succeeds_with_a_warning() -> None:
+    """Only the second attempt's steps count towards the recovery time."""
     result = Bench(failing("unseal")).run(GOOD)
     assert result.level is DrillLevel.ANSWERED
     assert result.warnings == ("the first attempt failed, but the second succeeded: it answers 500",)
     assert [step.name for step in result.steps].count("load the backup") == 1
-    assert result.steps[0].name == "read and prove the backup"  # a value in the JSON
+    assert result.steps[0].name == "read and prove the backup"  # part of the JSON output
 
 
-def test_only_a_pass_with_keys_takes_back_a_failed_drill() -> None:
-    """Without keys, a drill does not come as far as the one that failed."""
+def test_a_failed_drills_damage_mark_is_cleared_only_by_a_drill_with_keys() -> None:
+    """A drill without keys does not get as far as the one that failed."""
     source = stored_backup()
     receipt = receipt_of(KEY, GENUINE.read_bytes(), source.stored.modified)
     source = replace(source, receipt=decode_receipt(receipt, KEY))
@@ -262,16 +262,15 @@ def test_only_a_pass_with_keys_takes_back_a_failed_drill() -> None:
     assert (unsealed.drill.clear_damage(), read_damage_mark(source)) == ([], None)
 
 
-def test_mounts_that_do_not_answer_are_named() -> None:
-    """Secret engines and auth methods alike."""
+def test_unserved_engines_and_auth_methods_are_named_in_an_error_with_exit_1() -> None:
     bench = Bench(MemoryDrillServer(lacks={"kv", "token"}))
     with pytest.raises(MountsNotServedError, match=r"secret/ \(kv\).*auth/token/ \(token\)") as raised:
         bench.run()
     assert raised.value.exit_code == 1
 
 
-def test_a_server_that_seals_itself_without_the_data() -> None:
-    """That is no pass, and on a full disk no failure of the backup either."""
+def test_a_drill_is_inconclusive_if_the_server_lacks_space_to_apply_the_backup() -> None:
+    """The server seals itself without the data. That is not a pass, nor is it the backup's fault."""
     server = MemoryDrillServer()
     server.free = 1000
     with pytest.raises(DrillInconclusiveError, match="did not apply the backup; its folder has only"):
@@ -279,8 +278,7 @@ def test_a_server_that_seals_itself_without_the_data() -> None:
 
 
 @pytest.mark.system
-def test_a_full_disk_says_nothing_of_the_backup() -> None:
-    """The error says which folder needs room."""
+def test_a_full_scratch_disk_makes_a_drill_inconclusive_with_a_tmpdir_hint() -> None:
     source, server = stored_backup(), MemoryDrillServer()
     with (
         Path("/dev/full").open("wb", buffering=0) as full,
@@ -291,8 +289,7 @@ def test_a_full_disk_says_nothing_of_the_backup() -> None:
 
 
 @pytest.mark.parametrize("call", CALLS)
-def test_a_drill_that_is_interrupted(call: str) -> None:
-    """At any call: the server is closed."""
+def test_a_drill_interrupted_at_any_call_closes_its_server(call: str) -> None:
     source = stored_backup()
 
     def interrupt() -> None:

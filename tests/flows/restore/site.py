@@ -1,4 +1,4 @@
-"""A cluster with new data, a bucket with a backup of its old data, and restores between them."""
+"""The set-up for restore tests: a cluster with new data, and a bucket with a backup of its old data."""
 
 from __future__ import annotations
 
@@ -49,7 +49,10 @@ def snapshot(
     seal: bool = True,
     keys: int = 1,
 ) -> bytes:
-    """A real archive of some kilobytes, another one for each number; `keys` says which keys decrypt it."""
+    """Return a valid archive of a few kilobytes, which differs for each `number`.
+
+    Archives with the same `keys` appear to have the same unseal keys.
+    """
     rng = random.Random(number)
 
     def sealed() -> bytes:
@@ -65,12 +68,12 @@ def snapshot(
 
 
 def sha256(data: bytes) -> str:
-    """In the form in which the cluster reports what it applied."""
+    """Return the hex digest of `data`, the form in which the cluster records applied snapshots."""
     return hashlib.sha256(data).hexdigest()
 
 
 def pieces(data: bytes) -> Iterator[bytes]:
-    """In chunks of PIECE bytes."""
+    """Split `data` into chunks of PIECE bytes."""
     return (data[start : start + PIECE] for start in range(0, len(data), PIECE))
 
 
@@ -83,7 +86,7 @@ class SmallChunks(MemoryStore):
 
 
 class SmallPieces(RestoreFlow):
-    """A backup of some kilobytes is many of them."""
+    """A restore flow with a small block size, so that even a small backup has many blocks."""
 
     block = PIECE
 
@@ -93,7 +96,7 @@ class RestoreSite:
 
     def __init__(self) -> None:
         self.clock = Time()
-        #: Signs backups, also those before a restore; and whose signatures count for restores.
+        #: The key that signs backups, including safety backups, and the keys that restores trust.
         self.signing_key: SigningKey | None = None
         self.trusted: Sequence[PublicKey] = ()
         self.stop = Cancellation(self.clock)
@@ -111,7 +114,7 @@ class RestoreSite:
         self.last: RestoreFlow | None = None
 
     def backup(self, key: str, *, after: float = 0) -> None:
-        """Make a proven backup of the cluster's current data, this many seconds after its slot."""
+        """Take a backup of the cluster's current data, `after` seconds after its slot."""
         clock = Time()
         clock.pass_(after)
         BackupFlow(
@@ -123,7 +126,10 @@ class RestoreSite:
         ).take()
 
     def of_other_keys(self, *, seals: bool = True) -> None:
-        """The backup at EARLIER is of a time with other unseal keys; by force it seals, or not yet."""
+        """Replace the backup at EARLIER with one that was taken under other unseal keys.
+
+        If `seals` is true, the server seals itself when that backup is restored by force.
+        """
         self.old = snapshot(1, keys=2)
         for key in (EARLIER, receipt_key(EARLIER)):
             self.store.delete(key)
@@ -133,7 +139,7 @@ class RestoreSite:
         self.cluster.keys_differ = seals
 
     def settings(self, **changes: Any) -> RestoreSettings:
-        """A restore of EARLIER, with a safety backup, and a new login for every restore."""
+        """Return the settings for restoring EARLIER with a safety backup and a JWT login, plus `changes`."""
         auth = Auth(method=AuthMethod.JWT, role="restore")
         settings = RestoreSettings(
             namespace="default",
@@ -158,7 +164,7 @@ class RestoreSite:
         login: ServerAccess | None = None,
         **changes: Any,
     ) -> RestoreFlow:
-        """A restore that has not begun."""
+        """Return a restore flow that has not started yet. `changes` apply to its settings."""
         settings = self.settings(**changes)
         if login is not None:
             settings = replace(settings, bao=login)
@@ -178,23 +184,23 @@ class RestoreSite:
         return self.last
 
     def run(self, *faults: Any, **more: Any) -> CompletedRestore:
-        """A whole restore, both halves."""
+        """Prepare and execute a restore, and return its result. Takes the arguments of `flow`."""
         with self.flow(*faults, **more) as flow:
             return flow.execute(flow.prepare())
 
-    # --- what is there -------------------------------------------------------------------------
+    # --- inspecting the state ------------------------------------------------------------------
 
     def body(self, key: str) -> bytes:
-        """An object of the bucket."""
+        """Return the content of an object in the bucket."""
         return b"".join(self.store.get(key))
 
     def data(self) -> str:
-        """Which data the cluster has: "old", "new", or "?"."""
+        """Return which data the cluster has: "old", "new" or "?"."""
         now = b"".join(self.cluster.archive())
         return {self.old: "old", self.new: "new"}.get(now, "?")
 
     def way_back(self) -> list[str]:
-        """The safety backups that are proven; each has to be the new data."""
+        """Return the keys of the safety backups with a receipt, and assert that they hold the new data."""
         backups = build_catalog(self.store.list(PREFIX), PREFIX)
         keys = [backup.key for backup in backups if backup.kind == PRE_RESTORE_KIND and backup.proven]
         for key in keys:
@@ -203,7 +209,10 @@ class RestoreSite:
         return keys
 
     def check(self, *, data: str, submissions: int, safety: bool) -> None:
-        """The server's data, how often a snapshot was sent, and whether there is a way back."""
+        """Assert the server's data, the number of submissions, and whether a safety backup exists.
+
+        Also asserts that the backup is unchanged, and that no login token is left.
+        """
         assert submissions <= 1, "never submit twice"
         assert self.last is not None
         assert (self.data(), self.cluster.submissions) == (data, submissions)
@@ -213,7 +222,7 @@ class RestoreSite:
         assert self.cluster.tokens == {}, "no login is left behind"
 
     def slow(self, *faults: BaoFault, seconds: float = 1) -> MemoryBao:
-        """A cluster at which every call takes this long."""
+        """Return a client whose `nodes` and `find_leader` calls each advance the clock by `seconds`."""
         site = self
 
         class Slow(MemoryBao):
@@ -229,5 +238,5 @@ class RestoreSite:
 
 
 def hours(count: float) -> datetime:
-    """This many hours into the day of the backups."""
+    """Return the time `count` hours after midnight on the day of the backups."""
     return datetime(2020, 11, 22, tzinfo=UTC) + timedelta(hours=count)

@@ -1,4 +1,4 @@
-"""How a restore ends after its submission: done, sealed, or unknown; and how it is interrupted."""
+"""A restore's outcome after the submission, its cancellation in each phase, and a second start of it."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ from bao_backup.flows.restore.session import GIB
 
 TOKEN = ServerAccess(
     connection=ConnectionSpec(addresses=NODES), auth=Auth(method=AuthMethod.TOKEN, file="/token")
-)  # a path
+)
 
 
 def unknown(site: RestoreSite, *faults: BaoFault, bao: MemoryBao | None = None) -> RestoreUnknownError:
-    """A restore whose outcome is unknown; every observation takes a second."""
+    """Run a restore that must have an unknown outcome, and return the error. Each poll takes a second."""
     with pytest.raises(RestoreUnknownError) as caught:
         site.run(bao=bao or site.slow(*faults))
     assert (caught.value.exit_code, caught.value.reason) == (9, "RestoreUnknown")
@@ -38,11 +38,10 @@ def unknown(site: RestoreSite, *faults: BaoFault, bao: MemoryBao | None = None) 
     return caught.value
 
 
-# --- the answer was lost ------------------------------------------------------------------------
+# --- the response was lost ----------------------------------------------------------------------
 
 
-def test_an_answer_that_was_lost_is_found_out() -> None:
-    """The server applied it: it no longer knows the login."""
+def test_a_restore_succeeds_if_the_response_is_lost_but_the_snapshot_is_applied() -> None:
     site = RestoreSite()
     site.run((), [BaoFault(method="restore", lost_answer=True)])
     site.check(data="old", submissions=1, safety=True)
@@ -51,8 +50,8 @@ def test_an_answer_that_was_lost_is_found_out() -> None:
     )
 
 
-def test_an_answer_that_was_lost_with_the_snapshot_stays_unknown() -> None:
-    """The server still has its old data: the message says so, and nothing is sent again."""
+def test_a_lost_response_without_an_applied_snapshot_is_unknown_and_not_resent() -> None:
+    """The message says that the server still has the marker from before the submission."""
     site = RestoreSite()
     error = unknown(site, BaoFault(method="restore", after=len(site.old)))
     assert "the server's response was lost, and after 60 s the outcome is still unknown" in error.why
@@ -60,8 +59,8 @@ def test_an_answer_that_was_lost_with_the_snapshot_stays_unknown() -> None:
     site.check(data="new", submissions=1, safety=True)
 
 
-def test_an_index_that_moves_is_no_proof_of_what_was_not_accepted() -> None:
-    """Other writes move it too. Without a marker the records show the data's origin."""
+def test_a_rising_raft_index_does_not_confirm_a_restore_whose_response_was_lost() -> None:
+    """Other writes raise the index too. Without a marker, only the records show the data's origin."""
     site = RestoreSite()
     assert site.cluster.capabilities is not None
     del site.cluster.capabilities[MARKER_PATH]
@@ -81,11 +80,14 @@ def test_an_index_that_moves_is_no_proof_of_what_was_not_accepted() -> None:
     assert (site.data(), site.cluster.submissions) == ("new", 1)
 
 
-# --- accepted, and then -------------------------------------------------------------------------
+# --- after the server accepted the snapshot -----------------------------------------------------
 
 
-def test_accepted_is_not_applied() -> None:
-    """The leader dies before it applies it: the next one has the old data, which ends the restore at once."""
+def test_a_new_leader_that_still_has_the_marker_fails_the_restore_as_not_applied() -> None:
+    """The old leader accepted the snapshot, but never applied it.
+
+    The restore does not wait for its timeout.
+    """
     site = RestoreSite()
     site.cluster.applies = False
 
@@ -108,8 +110,8 @@ def test_accepted_is_not_applied() -> None:
     site.check(data="new", submissions=1, safety=True)
 
 
-def test_what_was_applied_by_a_leader_that_died_is_restored() -> None:
-    """An expired login is not a sign, whichever node leads; the records are."""
+def test_after_a_leader_change_the_outcome_follows_the_data_not_the_lost_login() -> None:
+    """The token is invalid in both cases, so its loss is no evidence that the snapshot was applied."""
     for applied, error in ((True, None), (False, RestoreNotAppliedError)):
         site = RestoreSite()
         site.cluster.applies = applied
@@ -132,8 +134,7 @@ def test_what_was_applied_by_a_leader_that_died_is_restored() -> None:
         site.check(data="old" if applied else "new", submissions=1, safety=True)
 
 
-def test_a_big_snapshot_is_waited_for_longer() -> None:
-    """Five minutes more for each GiB of the state, whatever the server's disk is."""
+def test_the_settle_timeout_grows_by_five_minutes_per_gib_of_snapshot_state() -> None:
     site = RestoreSite()
     site.cluster.applies = False
     with site.flow(bao=site.slow(seconds=20)) as flow:
@@ -144,8 +145,8 @@ def test_a_big_snapshot_is_waited_for_longer() -> None:
             flow.execute(replace(proposal, contents=big))
 
 
-def test_another_leader_with_the_snapshots_data_is_an_end_as_good() -> None:
-    """The one that was sent it died after it had applied it."""
+def test_a_restore_succeeds_if_the_leader_dies_after_applying_the_snapshot() -> None:
+    """The new leader has the backup's data, and a warning names the unavailable node."""
     site = RestoreSite()
 
     class Electing(MemoryBao):
@@ -162,8 +163,8 @@ def test_another_leader_with_the_snapshots_data_is_an_end_as_good() -> None:
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_a_configured_token_leaves_no_doubt() -> None:
-    """The records decide; the token stays."""
+def test_a_restore_whose_configured_token_stays_valid_succeeds_without_warning() -> None:
+    """The restore can still compare the records, and does not revoke the token."""
     site = RestoreSite()
     site.cluster.forgets_tokens = False
     token = site.cluster.grant()
@@ -172,8 +173,7 @@ def test_a_configured_token_leaves_no_doubt() -> None:
     assert (site.data(), site.cluster.submissions, set(site.cluster.tokens)) == ("old", 1, {token})
 
 
-def test_another_cluster_id_leaves_no_doubt() -> None:
-    """Even with a configured token."""
+def test_a_restore_that_changes_the_cluster_id_succeeds_without_warning() -> None:
     site = RestoreSite()
     site.cluster.forgets_tokens = False
     site.cluster.restored_cluster_id = "another"
@@ -182,24 +182,27 @@ def test_another_cluster_id_leaves_no_doubt() -> None:
     assert restored.leader.cluster_id == "another"
 
 
-def test_a_login_that_outlives_the_restore_leaves_no_doubt() -> None:
-    """For any reason: the records show the data's origin."""
+def test_a_restore_succeeds_without_warning_if_its_login_survives() -> None:
+    """Whatever kept the login valid, the records show the data's origin."""
     site = RestoreSite()
     site.cluster.forgets_tokens = False
     assert site.run().warnings == ()
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_a_batch_token_leaves_no_doubt() -> None:
-    """The server does not store it, and still accepts it afterwards: that does not prove the old data."""
+def test_a_token_that_stays_valid_like_a_batch_token_causes_no_warning() -> None:
+    """A server does not store batch tokens, so it accepts them after a restore too.
+
+    A token that is still valid therefore does not show that the data is unchanged.
+    """
     site = RestoreSite()
     site.cluster.forgets_tokens = False
     assert site.run().warnings == ()
     assert (site.data(), site.cluster.submissions) == ("old", 1)
 
 
-def test_a_configured_token_of_after_the_backup_leaves_a_doubt() -> None:
-    """The server no longer knows it, and no other login can read its records."""
+def test_a_configured_token_newer_than_the_backup_warns_of_uncompared_records() -> None:
+    """The restore erases the token, and no other login can read the server's records."""
     site = RestoreSite()
     restored = site.run(bao=MemoryBao(site.cluster, token=site.cluster.grant()), login=TOKEN)
     (doubt,) = restored.warnings
@@ -210,8 +213,8 @@ def test_a_configured_token_of_after_the_backup_leaves_a_doubt() -> None:
     assert (site.data(), site.cluster.submissions) == ("old", 1)
 
 
-def test_a_standby_that_is_sealed_afterwards_is_to_be_unsealed() -> None:
-    """The leader has the data: the restore is done, and the message names the remaining step."""
+def test_a_standby_sealed_after_the_restore_gets_an_unseal_step_in_the_result() -> None:
+    """The leader has the backup's data, so the restore itself succeeds."""
     site = RestoreSite()
 
     class Sealing(MemoryBao):
@@ -225,8 +228,7 @@ def test_a_standby_that_is_sealed_afterwards_is_to_be_unsealed() -> None:
 
 
 @pytest.mark.parametrize("applied", [True, False])
-def test_the_node_that_was_sent_it_is_sealed_while_another_leads(applied: bool) -> None:
-    """The leader shows which data the cluster has."""
+def test_if_the_receiving_node_is_sealed_the_new_leaders_data_decides_the_outcome(applied: bool) -> None:
     site = RestoreSite()
     site.cluster.applies = applied
 
@@ -252,8 +254,10 @@ def test_the_node_that_was_sent_it_is_sealed_while_another_leads(applied: bool) 
 
 @pytest.mark.parametrize("applied", [True, False])
 @pytest.mark.parametrize("force", [True, False])
-def test_sealed_with_the_same_keys_is_a_failure_of_the_server(force: bool, applied: bool) -> None:
-    """No restore causes that: the server's log has the reason, and the data's origin is unknown."""
+def test_a_cluster_that_seals_although_the_keys_match_has_an_unknown_outcome(
+    force: bool, applied: bool
+) -> None:
+    """A restore with the same keys never seals a server, so the hint points to the server's log."""
     site = RestoreSite()
     site.cluster.applies = applied
 
@@ -273,8 +277,8 @@ def test_sealed_with_the_same_keys_is_a_failure_of_the_server(force: bool, appli
     assert (site.data(), site.cluster.submissions) == ("old" if applied else "new", 1)
 
 
-def test_sealed_by_force_with_an_answer_that_was_lost() -> None:
-    """Either set of keys may be the right one."""
+def test_a_seal_after_a_forced_restore_with_a_lost_response_is_unknown() -> None:
+    """The hint names both the backup's and the former unseal keys, since either may be right."""
     site = RestoreSite()
     site.of_other_keys()
     with pytest.raises(RestoreUnknownError, match="the server's response was lost") as caught:
@@ -283,9 +287,10 @@ def test_sealed_by_force_with_an_answer_that_was_lost() -> None:
     site.check(data="old", submissions=1, safety=True)
 
 
-# --- told to end --------------------------------------------------------------------------------
+# --- cancellation -------------------------------------------------------------------------------
 
-#: What is asked to end the run when these words are said, and how it ends.
+#: For each phase: the progress message at which the run is cancelled, the expected error, the server's data,
+#: the number of submissions, and whether a safety backup exists.
 PHASES: dict[str, tuple[str, type[BaoBackupError], str, int, bool]] = {
     "while it is proven": ("verifying", InterruptedRunError, "new", 0, False),
     "when the server is looked at": ("the leader is", InterruptedRunError, "new", 0, False),
@@ -299,10 +304,14 @@ PHASES: dict[str, tuple[str, type[BaoBackupError], str, int, bool]] = {
 
 @pytest.mark.parametrize(("words", "kind", "data", "submissions", "safety"), PHASES.values(), ids=PHASES)
 @pytest.mark.parametrize("how", ["a signal", "the deadline"])
-def test_a_restore_is_told_to_end(
+def test_a_cancelled_restore_changes_nothing_or_is_unknown_once_it_is_accepted(
     words: str, kind: type[BaoBackupError], data: str, submissions: int, safety: bool, how: str
 ) -> None:
-    """Before the submission that is a clean end; afterwards the result is reported as unknown."""
+    """A signal or the deadline cancels the restore in each phase.
+
+    Until the server accepts the snapshot, the run is interrupted and the data is unchanged. Afterwards the
+    outcome is reported as unknown.
+    """
     site = RestoreSite()
     end = end_by(site, how)
     site.reporter.at_words = (words, end)
@@ -319,7 +328,7 @@ def test_a_restore_is_told_to_end(
 
 
 def end_by(site: RestoreSite, how: str) -> Callable[[], object]:
-    """What ends a run."""
+    """Return a function that cancels the site's run, by a signal or by exceeding its deadline."""
     if how == "a signal":
         return lambda: site.stop.cancel("ended by SIGTERM")
     site.stop = Cancellation(site.clock, seconds=1000)
@@ -327,8 +336,8 @@ def end_by(site: RestoreSite, how: str) -> Callable[[], object]:
 
 
 @pytest.mark.parametrize("reading", [1, 2])
-def test_a_signal_in_the_middle_of_a_reading(reading: int) -> None:
-    """The second reading is the submission: the server gets no end of it."""
+def test_a_signal_while_verifying_or_sending_the_backup_leaves_the_data_unchanged(reading: int) -> None:
+    """The second read of the backup is the submission, which is cut off before its end."""
     site = RestoreSite()
 
     def first() -> None:
@@ -346,8 +355,8 @@ def test_a_signal_in_the_middle_of_a_reading(reading: int) -> None:
     site.check(data="new", submissions=reading - 1, safety=reading == 2)
 
 
-def test_a_signal_at_the_last_byte() -> None:
-    """It is read, and not given out yet: the server gets no end of it."""
+def test_a_signal_at_the_last_byte_of_the_submission_leaves_the_data_unchanged() -> None:
+    """The last chunk has been read but not yet sent, so the server gets an incomplete snapshot."""
     site = RestoreSite()
     site.reporter.at_words = (
         "sending",
@@ -360,8 +369,7 @@ def test_a_signal_at_the_last_byte() -> None:
     site.check(data="new", submissions=1, safety=True)
 
 
-def test_a_source_that_gives_no_byte_does_not_keep_a_run_from_its_end() -> None:
-    """The submission is cut off even if the store hangs for minutes."""
+def test_a_signal_while_the_store_hangs_in_the_submission_leaves_data_unchanged() -> None:
     site = RestoreSite()
     hangs = threading.Event()
 
@@ -383,8 +391,7 @@ def test_a_source_that_gives_no_byte_does_not_keep_a_run_from_its_end() -> None:
     site.check(data="new", submissions=1, safety=True)
 
 
-def test_a_server_that_takes_no_byte_does_not_keep_a_run_from_its_end() -> None:
-    """The connection is closed, and the run reports that it was interrupted."""
+def test_a_signal_while_the_server_stalls_the_upload_interrupts_the_restore() -> None:
     site = RestoreSite()
     site.reporter.at_words = (
         "sending",
@@ -395,8 +402,8 @@ def test_a_server_that_takes_no_byte_does_not_keep_a_run_from_its_end() -> None:
     site.check(data="new", submissions=1, safety=True)
 
 
-def test_a_settled_end_is_told_though_the_run_must_end() -> None:
-    """The records were compared, and the last node answered at the last observation: the result is known."""
+def test_a_signal_during_the_final_poll_still_reports_a_completed_restore() -> None:
+    """The records have been compared, and the last node recovers in that poll, so the outcome is known."""
     site = RestoreSite()
     looks = 0
 
@@ -413,7 +420,7 @@ def test_a_settled_end_is_told_though_the_run_must_end() -> None:
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_a_run_that_must_end_while_it_compares_leaves_it_unknown() -> None:
+def test_a_signal_during_the_record_comparison_leaves_the_outcome_unknown() -> None:
     """An incomplete comparison proves nothing."""
     site = RestoreSite()
     site.reporter.at_words = ("comparing the records", lambda: site.stop.cancel("ended by SIGTERM"))
@@ -426,8 +433,8 @@ def test_a_run_that_must_end_while_it_compares_leaves_it_unknown() -> None:
 
 
 @pytest.mark.parametrize("reached", ["the safety backup is", "sending", "the server accepted the snapshot"])
-def test_a_second_start_of_the_same_run_sends_nothing(reached: str) -> None:
-    """Kubernetes may start a pod twice: it is unknown how far the first one came."""
+def test_a_second_start_that_finds_its_safety_backup_exits_9_and_sends_nothing(reached: str) -> None:
+    """Kubernetes may start a pod twice, and the second cannot know how far the first one got."""
     site = RestoreSite()
     site.reporter.at_words = (reached, lambda: site.stop.cancel("ended by SIGTERM"))
     with pytest.raises((InterruptedRunError, RestoreUnknownError)):
@@ -446,8 +453,8 @@ def test_a_second_start_of_the_same_run_sends_nothing(reached: str) -> None:
     assert site.last.submitted is False
 
 
-def test_a_second_start_whose_latest_is_another_sends_nothing_either() -> None:
-    """A backup was made in between: it is still the same restore."""
+def test_a_second_start_sends_nothing_even_if_latest_now_selects_another_backup() -> None:
+    """A backup was taken between the two starts, but it is still the same restore."""
     site = RestoreSite()
     latest = {"accepted": hours(2), "restore": "back", "choice": BackupChoice(latest=True)}
     site.reporter.at_words = (
@@ -466,8 +473,8 @@ def test_a_second_start_whose_latest_is_another_sends_nothing_either() -> None:
     assert len(site.way_back()) == 1
 
 
-def test_a_second_start_begins_anew_where_the_first_one_had_no_way_back_yet() -> None:
-    """Nothing can have been sent then."""
+def test_a_second_start_restores_if_the_first_stopped_before_the_safety_backup() -> None:
+    """Without a safety backup, the first start cannot have sent the snapshot."""
     site = RestoreSite()
     site.reporter.at_words = ("backing up the old data", lambda: site.stop.cancel("ended by SIGTERM"))
     with pytest.raises(InterruptedRunError):
@@ -477,8 +484,8 @@ def test_a_second_start_begins_anew_where_the_first_one_had_no_way_back_yet() ->
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_a_person_may_try_again_within_the_same_second() -> None:
-    """A refused restore is tried with force at once: that is another restore, with its own way back."""
+def test_a_forced_retry_within_the_same_second_gets_its_own_safety_backup() -> None:
+    """A user who retries a refused restore starts a new restore, not a second start of the same one."""
     site = RestoreSite()
     site.cluster.refuses = "400, other keys"
     with pytest.raises(RestoreRefusedError):

@@ -1,6 +1,6 @@
-"""A fault at each call of a restore, one at a time: before it has an effect, and after.
+"""Injects one fault at a time into each call of a restore, before and after the call takes effect.
 
-Each test checks the server's data, how often a snapshot was sent, and whether there is a way back.
+The tests check the server's data, the number of submissions, and whether a safety backup exists.
 """
 
 from __future__ import annotations
@@ -44,19 +44,19 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.damage import record_damage
 from bao_backup.flows.verify.source import open_source
 
-#: Why each call of the source is made.
+#: The calls to the source store, in order, each with its purpose.
 SOURCE = [
-    "get",  # its receipt
-    "head",  # one immutable object
-    "get",  # the proof
-    "list",  # the names of its records of damage
-    "get",  # a record of damage
-    "get",  # what is sent
-    "get",  # what the server's records are compared with
+    "get",  # the receipt
+    "head",  # fixes the object's version
+    "get",  # the verification
+    "list",  # the names of its damage marks
+    "get",  # a damage mark
+    "get",  # the submission
+    "get",  # the comparison with the server's records
 ]
 SENT = 5
 SAFETY = ["list", "get", "sweep", "list", "put", "get", "head", "create", "head", "list"]
-#: To compare with: the data from before.
+#: The calls that read the safety backup, to compare the server with its data from before the restore.
 SAFETY_AGAIN = ["head", "get"]
 BAO = [
     "find_leader",
@@ -64,31 +64,31 @@ BAO = [
     "login",
     "capabilities",
     "nodes",
-    "snapshot",  # its head names the server's keys
+    "snapshot",  # its first records identify the server's keys
     "members",
-    # a person says yes; the safety backup
+    # the user confirms, and the safety backup is taken
     "find_leader",
     "look_up_token",
     "snapshot",
-    # who leads now, and what is there before
+    # the current leader, and its state before the submission
     "find_leader",
     "look_up_token",
     "write_marker",
     "nodes",
     "restore",
-    # what became of it: silent at the first look, a leader without the marker at the second,
-    # settled at the fourth
+    # the watch: no response in the first poll, a leader without the marker in the second, settled in the
+    # fourth
     "nodes",
     "nodes",
     "has_marker",
     "nodes",
     "nodes",
-    # its data has no marker, and it does not know the login, so another one reads the records
+    # the restored data has neither the marker nor the token, so a new login reads the records
     "has_marker",
     "look_up_token",
     "login",
     "snapshot",
-    # that one is given back
+    # that login's token is revoked
     "find_leader",
     "look_up_token",
     "revoke",
@@ -97,7 +97,7 @@ SUBMISSION = BAO.index("restore")
 
 
 class Call(NamedTuple):
-    """The so-manyeth call of a method."""
+    """A call: its index among all calls, its method, and its number among the calls of that method."""
 
     place: int
     method: str
@@ -105,17 +105,17 @@ class Call(NamedTuple):
 
 
 def calls(methods: list[str]) -> list[Call]:
-    """Each with its number among those of its method."""
+    """Return a `Call` for each entry of `methods`."""
     return [Call(place, method, methods[: place + 1].count(method)) for place, method in enumerate(methods)]
 
 
 def name(call: Call) -> str:
-    """For people."""
+    """Return the test id of a call."""
     return f"{call.method} {call.number}"
 
 
-def test_a_restore_calls_what_this_file_makes_fail() -> None:
-    """So that a call that is added is not forgotten here."""
+def test_a_restore_makes_exactly_the_calls_listed_for_fault_injection() -> None:
+    """This fails if a new call is added without being covered in this file."""
     site = RestoreSite()
     assert site.run().warnings == ()
     assert [method for method, _ in site.faulty.calls] == SOURCE
@@ -126,11 +126,10 @@ def test_a_restore_calls_what_this_file_makes_fail() -> None:
 
 @pytest.mark.parametrize("call", [*calls(SOURCE)[: SENT - 2], calls(SOURCE)[SENT]], ids=name)
 @pytest.mark.parametrize("kind", [StorageUnavailableError, StorageDeniedError])
-def test_the_source_fails(call: Call, kind: type[StorageError]) -> None:
-    """The restore ends with that reason; the server never gets a complete snapshot.
-
-    A call that returns bytes fails at once, at its first byte, and in its middle.
-    """
+def test_a_source_store_error_fails_the_restore_with_the_data_unchanged(
+    call: Call, kind: type[StorageError]
+) -> None:
+    """A `get` fails in three places: at once, after its first byte, and in the middle."""
     for after in (None, 1, 1000) if call.method == "get" else (None,):
         site = RestoreSite()
         method = cast("StoreMethod", call.method)
@@ -140,8 +139,8 @@ def test_the_source_fails(call: Call, kind: type[StorageError]) -> None:
         site.check(data="new", submissions=int(sent), safety=sent)
 
 
-def test_recorded_damage_is_a_warning() -> None:
-    """A person chose the backup by its key. A record that cannot be read stops nothing either."""
+def test_a_damage_mark_or_an_unreadable_mark_only_warns_in_a_restore_by_key() -> None:
+    """The user chose this backup explicitly. A denied listing of the marks does not even warn."""
     site = RestoreSite()
     context = RunContext(site.clock, site.stop, site.reporter)
     record_damage(
@@ -157,8 +156,10 @@ def test_recorded_damage_is_a_warning() -> None:
 
 @pytest.mark.parametrize("call", calls(SAFETY), ids=name)
 @pytest.mark.parametrize("lost_answer", [False, True], ids=["before", "after"])
-def test_the_place_of_the_safety_backup_fails(call: Call, lost_answer: bool) -> None:
-    """Without a way back nothing is sent. Leftovers and refused listings do not matter."""
+def test_a_store_error_in_the_safety_backup_exits_4_unless_it_is_a_sweep_or_list(
+    call: Call, lost_answer: bool
+) -> None:
+    """Nothing is sent without a safety backup. A failed sweep only warns, and a denied listing is ignored."""
     site = RestoreSite()
     error = StorageDeniedError("try", "told to fail")
     fault = Fault(cast("StoreMethod", call.method), error, call=call.number, lost_answer=lost_answer)
@@ -177,8 +178,10 @@ def test_the_place_of_the_safety_backup_fails(call: Call, lost_answer: bool) -> 
 
 @pytest.mark.parametrize("after", [None, 1, 1000])
 @pytest.mark.parametrize("whose", ["source", "safety"])
-def test_a_store_that_fails_at_the_comparison_is_read_again(whose: str, after: int | None) -> None:
-    """The snapshot was sent: a failure of the store is no longer a failure of the restore."""
+def test_one_store_error_during_the_record_comparison_is_retried_without_warning(
+    whose: str, after: int | None
+) -> None:
+    """Once the snapshot has been sent, a store error must not fail the restore."""
     site = RestoreSite()
     assert site.run(**failing_later(whose, 1, after)).warnings == ()
     site.check(data="old", submissions=1, safety=True)
@@ -186,16 +189,18 @@ def test_a_store_that_fails_at_the_comparison_is_read_again(whose: str, after: i
 
 @pytest.mark.parametrize("after", [None, 1, 1000])
 @pytest.mark.parametrize("whose", ["source", "safety"])
-def test_a_store_that_always_fails_at_the_comparison_leaves_a_doubt(whose: str, after: int | None) -> None:
-    """Then the marker shows that the server has other data than before."""
+def test_persistent_store_errors_during_the_comparison_succeed_with_a_warning(
+    whose: str, after: int | None
+) -> None:
+    """The missing marker still shows that the server's data was replaced."""
     site = RestoreSite()
     (doubt,) = site.run(bao=site.slow(), **failing_later(whose, 1000, after)).warnings
     assert "its records were not compared with the backup's" in doubt
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_a_snapshot_that_a_rate_limit_refuses_is_sent_again() -> None:
-    """The server has taken nothing. A limit that lasts too long ends the restore."""
+def test_a_rate_limited_snapshot_is_sent_again_unless_the_wait_is_too_long() -> None:
+    """Sending again is safe, because a rate limit rejects the request before the server reads it."""
     for retry_after, data in ((0.001, "old"), (3600, "new")):
         site = RestoreSite()
         error = ServerThrottledError("restore", "429", retry_after=retry_after)
@@ -205,15 +210,15 @@ def test_a_snapshot_that_a_rate_limit_refuses_is_sent_again() -> None:
 
 
 def failing_later(whose: str, times: int, after: int | None) -> dict[str, Any]:
-    """From the comparison on, this many times."""
+    """Return arguments for `run` that make this store's `get` fail `times` times, from the comparison on."""
     error = StorageDeniedError("try", "told to fail")
     call = 5 if whose == "source" else 3
     faults = [Fault("get", error, call=call, times=times, after=after)]
     return {"store_faults" if whose == "source" else "safety_faults": faults}
 
 
-def test_a_safety_backup_that_is_not_there_at_the_comparison_is_no_failure_of_a_store() -> None:
-    """It is checked before the submission: a StorageError means that the server's data is unchanged."""
+def test_a_failed_lookup_of_the_safety_backup_stops_the_restore_before_sending() -> None:
+    """The lookup precedes the submission, because a StorageError must mean that the data is unchanged."""
     site = RestoreSite()
     with pytest.raises(StorageUnavailableError):
         site.run(safety_faults=[Fault("head", StorageUnavailableError("try", "told to fail"), call=3)])
@@ -221,7 +226,8 @@ def test_a_safety_backup_that_is_not_there_at_the_comparison_is_no_failure_of_a_
 
 
 LOST = LeaderLostError("ask", "it stepped down")
-#: Which fault of a call of the cluster's is met how: None means that the restore still is done.
+#: For each fault: the method, the call's number, the injected error, and the error that the restore raises.
+#: None means that the restore still succeeds.
 BAO_FAULTS: dict[str, tuple[BaoMethod, int, BaoBackupError, type[BaoBackupError] | None]] = {
     "no leader at first": ("find_leader", 1, LeaderError("find", "an election"), None),
     "a certificate that does not verify": (
@@ -263,10 +269,13 @@ BAO_FAULTS: dict[str, tuple[BaoMethod, int, BaoBackupError, type[BaoBackupError]
 
 
 @pytest.mark.parametrize(("method", "call", "error", "kind"), BAO_FAULTS.values(), ids=BAO_FAULTS)
-def test_the_cluster_fails_once(
+def test_a_restore_survives_one_transient_server_error_except_in_the_submission(
     method: BaoMethod, call: int, error: BaoBackupError, kind: type[BaoBackupError] | None
 ) -> None:
-    """Calls without an effect are tried again; a submission never is."""
+    """Calls without an effect are retried, but the submission is not.
+
+    A refusal or an untrusted certificate before the server has the snapshot fails with the data unchanged.
+    """
     site = RestoreSite()
     fault = BaoFault(method=method, call=call, error=error)
     if kind is None:
@@ -281,8 +290,8 @@ def test_the_cluster_fails_once(
 
 
 @pytest.mark.parametrize("method", ["find_leader", "revoke"])
-def test_a_login_that_cannot_be_given_back_is_told(method: BaoMethod) -> None:
-    """The restore is done; the token lives as long as it lives."""
+def test_a_failed_token_revocation_after_a_successful_restore_is_a_warning(method: BaoMethod) -> None:
+    """The token then stays valid until it expires."""
     site = RestoreSite()
     call = calls(BAO)[-3 if method == "find_leader" else -1]
     assert call.method == method
@@ -294,8 +303,10 @@ def test_a_login_that_cannot_be_given_back_is_told(method: BaoMethod) -> None:
 
 @pytest.mark.parametrize("call", [call for call in calls(BAO) if call.method != "restore"], ids=name)
 @pytest.mark.parametrize("lost_answer", [False, True], ids=["before", "after"])
-def test_the_executor_dies_at_a_call_of_the_cluster(call: Call, lost_answer: bool) -> None:
-    """As by SIGKILL: a complete submission is applied, an incomplete one is not; it was sent once."""
+def test_a_crash_at_a_server_call_changes_the_data_only_after_the_submission(
+    call: Call, lost_answer: bool
+) -> None:
+    """The crash stands for SIGKILL. The snapshot is sent at most once."""
     site = RestoreSite()
     method = cast("BaoMethod", call.method)
     fault = BaoFault(method=method, call=call.number, error=_Killed(), lost_answer=lost_answer)
@@ -310,8 +321,8 @@ def test_the_executor_dies_at_a_call_of_the_cluster(call: Call, lost_answer: boo
 
 
 @pytest.mark.parametrize("after", [0, 1, 1000, -1])
-def test_the_connection_breaks_in_mid_submission(after: int) -> None:
-    """Nothing was applied, the message says so, and it is not sent again."""
+def test_a_broken_connection_during_the_submission_fails_without_resending(after: int) -> None:
+    """The server applies nothing, and the hint says that."""
     site = RestoreSite()
     at = after if after >= 0 else len(site.old) - 1
     with pytest.raises(RestoreCutOffError) as caught:
@@ -320,8 +331,7 @@ def test_the_connection_breaks_in_mid_submission(after: int) -> None:
     site.check(data="new", submissions=1, safety=True)
 
 
-def test_another_leader_in_mid_submission() -> None:
-    """The election cuts it off; the new leader has the old data, and is sent nothing."""
+def test_an_election_during_the_submission_cuts_it_off_without_resending() -> None:
     site = RestoreSite()
     elects = BaoFault(method="restore", after=1000, elects="https://bao-1:8200")
     with pytest.raises(RestoreCutOffError):
@@ -330,7 +340,7 @@ def test_another_leader_in_mid_submission() -> None:
 
 
 class Spoiling(FaultyStore):
-    """A store in which the object is another one from its so-manyeth reading on."""
+    """A store that replaces the backup with `body` just before read number `reading`."""
 
     def __init__(self, site: RestoreSite, body: bytes, reading: int, *, etag_stays: bool) -> None:
         super().__init__(site.store)
@@ -348,7 +358,7 @@ class Spoiling(FaultyStore):
 
 
 def spoilt(site: RestoreSite) -> dict[str, bytes]:
-    """Objects that may be in the place of the backup."""
+    """Return corrupted or wrong contents for the backup's object, by description."""
     flipped = bytearray(site.old)
     flipped[len(flipped) // 2] ^= 1
     header = bytearray(site.old)
@@ -369,8 +379,8 @@ SPOILT = list(spoilt(RestoreSite()))
 
 
 @pytest.mark.parametrize("what", SPOILT)
-def test_what_is_not_the_backup_is_refused_before_the_server_hears_of_it(what: str) -> None:
-    """The receipt, or the archive itself, shows it."""
+def test_a_corrupted_backup_exits_6_before_the_server_is_contacted(what: str) -> None:
+    """Either the receipt or the archive itself reveals the damage."""
     site = RestoreSite()
     site.store.put(EARLIER, iter([spoilt(site)[what]]))
     with pytest.raises(BaoBackupError) as caught:
@@ -383,13 +393,15 @@ def test_what_is_not_the_backup_is_refused_before_the_server_hears_of_it(what: s
 
 @pytest.mark.parametrize("what", SPOILT)
 @pytest.mark.parametrize("etag_stays", [True, False], ids=["unseen", "with another ETag"])
-def test_what_changes_between_proof_and_stream_is_cut_off(what: str, etag_stays: bool) -> None:
-    """Whatever the store reports: the server never gets the end of it, and applies nothing."""
+def test_a_backup_that_changes_between_verification_and_sending_is_not_applied(
+    what: str, etag_stays: bool
+) -> None:
+    """This holds whether or not the store reports another ETag."""
     site = RestoreSite()
     source = Spoiling(site, spoilt(site)[what], 2, etag_stays=etag_stays)
     with pytest.raises(BaoBackupError) as caught:
         site.run(store=source)
-    # Bytes of another length than the store describes are no evidence against the object.
+    # A length that differs from the store's metadata is no evidence that the object is damaged.
     confirmed = etag_stays and len(spoilt(site)[what]) == len(site.old)
     assert caught.value.exit_code == (6 if confirmed else 5)
     assert ("the backup is now marked as damaged" in caught.value.hint) == confirmed
@@ -408,10 +420,8 @@ def test_what_changes_between_proof_and_stream_is_cut_off(what: str, etag_stays:
         ("longer", None),
     ],
 )
-def test_what_is_read_again_is_known_for_what_was_proven_before_it_is_given_out(
-    what: str, most: int | None
-) -> None:
-    """A server ignores bytes after a snapshot, so a checksum at the end would be too late."""
+def test_the_second_read_of_a_changed_backup_yields_only_verified_bytes(what: str, most: int | None) -> None:
+    """A server ignores bytes after a snapshot, so checking a digest at the end would be too late."""
     site = RestoreSite()
     site.store.put(EARLIER, iter([snapshot(6, padding=600)]))
     site.store.delete(f"{EARLIER}.json")
@@ -436,8 +446,8 @@ def test_what_is_read_again_is_known_for_what_was_proven_before_it_is_given_out(
 
 
 @pytest.mark.parametrize("call", [1, 2], ids=["before the proposal", "before the submission"])
-def test_another_leader_between_two_questions(call: int) -> None:
-    """The proposal and the submission concern one leader: it is asked again."""
+def test_a_leader_change_during_the_checks_is_retried_with_the_new_leader(call: int) -> None:
+    """The proposal and the submission must each be based on responses from a single leader."""
     site = RestoreSite()
     with site.flow((), [BaoFault(method="nodes", call=call, elects=NODES[1])]) as flow:
         proposal = flow.prepare()
@@ -448,8 +458,7 @@ def test_another_leader_between_two_questions(call: int) -> None:
     assert any(words.startswith("the leader was lost") for words in site.reporter.words)
 
 
-def test_a_leader_that_is_lost_again_and_again_ends_the_restore() -> None:
-    """After three attempts."""
+def test_a_restore_fails_after_losing_the_leader_three_times() -> None:
     site = RestoreSite()
     with pytest.raises(LeaderLostError):
         site.run((), [BaoFault(method="seal", error=LOST, times=1000)])
@@ -458,8 +467,8 @@ def test_a_leader_that_is_lost_again_and_again_ends_the_restore() -> None:
 
 
 @pytest.mark.parametrize("whole", [False, True])
-def test_a_defect_in_mid_submission(whole: bool) -> None:
-    """After the last byte was sent, the server's data is unknown, and the message says so."""
+def test_an_unexpected_exception_in_the_upload_is_unknown_only_after_the_last_byte(whole: bool) -> None:
+    """Before the last byte the server cannot have applied the snapshot, so the exception propagates."""
     site = RestoreSite()
 
     class Broken(MemoryBao):
@@ -477,4 +486,4 @@ def test_a_defect_in_mid_submission(whole: bool) -> None:
 
 
 class _Killed(BaseException):
-    """The end of the process."""
+    """Simulates the death of the process."""

@@ -1,4 +1,4 @@
-"""The end of a restore names the standbys that lack the backup, and never fails because of them."""
+"""A finished restore names the standbys that lack the backup, but does not fail because of them."""
 
 import pytest
 from tests.fakes.server import MemoryBao
@@ -14,7 +14,7 @@ TIMEOUT = LeaderLostError("ask it", "timed out")
 
 
 class WithIndexes(MemoryBao):
-    """Each node reports its Raft index, or raises the error that is given in its place."""
+    """A client whose nodes each report the given Raft index, or raise the error given in its place."""
 
     def __init__(self, cluster, indexes):
         super().__init__(cluster)
@@ -37,8 +37,8 @@ class WithIndexes(MemoryBao):
         ((9, 9, InterruptedRunError("wait", "SIGTERM")), [2], []),
     ],
 )
-def test_a_node_without_an_answer_is_unknown_and_hides_no_other(indexes, unknown, behind):
-    """The restore succeeds in every case."""
+def test_an_unreadable_raft_index_warns_without_hiding_another_lagging_standby(indexes, unknown, behind):
+    """The restore succeeds in every case. Without the leader's index, no standby can be checked."""
     site = RestoreSite()
     warnings = site.run(bao=WithIndexes(site.cluster, indexes)).warnings
     expected = [f"{NOT_CHECKED_PREFIX}whether {NODES[number]}" for number in unknown]
@@ -47,8 +47,8 @@ def test_a_node_without_an_answer_is_unknown_and_hides_no_other(indexes, unknown
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_the_restarts_wait_for_a_node_that_is_down():
-    """It is not called behind, but restarting another node would cost the quorum all the same."""
+def test_with_a_node_down_the_next_steps_say_to_wait_before_restarting_nodes():
+    """That node is not reported as behind, but restarting another one would still lose the quorum."""
     site = RestoreSite()
     site.cluster.cluster_id = "another"
     site.cluster.states[NODES[2]] = NodeState.UNREACHABLE

@@ -1,4 +1,4 @@
-"""A backup among its neighbours: whichever was restored, only that one is called restored."""
+"""Among similar backups of one cluster, only the one that was restored is confirmed as restored."""
 
 from datetime import timedelta
 
@@ -15,14 +15,14 @@ from bao_backup.core.snapshot.writer import build_archive
 from bao_backup.flows.restore.find_out import find_out
 from bao_backup.flows.run_context import RunContext
 
-#: What happens before each backup: keys are written, or deleted (-).
+#: The changes before each backup: the secrets that are written, or deleted if prefixed with "-".
 HISTORY = ["a b c d", "e", "-a", "b", "f -c", "-e -f", "d"]
-#: The backup with which the tests go on. It has a neighbour of each kind.
+#: The index of the backup that most tests restore. It has both older and newer neighbours.
 MIDDLE = 3
 
 
 class History(RestoreSite):
-    """A cluster with a backup after each step of HISTORY, whose secrets were then all replaced."""
+    """A cluster with a backup after each step of HISTORY. All of those secrets were replaced afterwards."""
 
     def __init__(self):
         super().__init__()
@@ -36,7 +36,7 @@ class History(RestoreSite):
         self.clock.pass_(3600)
 
     def write(self, step):
-        """Change the cluster's data."""
+        """Apply a step in the notation of HISTORY to the cluster's data."""
         self.records = records_of(b"".join(self.cluster.archive())) if self.writes else self.records
         for word in step.split():
             self.writes += 1
@@ -46,22 +46,22 @@ class History(RestoreSite):
         self.hold(b"".join(build_archive(sorted(self.records.items()), index=9, term=2, level=1)))
 
     def hold(self, archive):
-        """The cluster has this data from now on."""
+        """Replace the cluster's data with `archive`."""
         self.cluster.archive = lambda: pieces(archive)
 
     def back_up(self, after=0):
-        """Back the cluster up for the next of several slots that are long past."""
+        """Take a backup for the next of a series of past slots, and return its key."""
         slot = self.clock.now() - timedelta(minutes=30) + timedelta(seconds=self.writes)
         key = f"{PREFIX}/{slot:%Y-%m-%dT%H-%M-%SZ}-0000aaaa.snap"
         self.backup(key, after=after)
         return key
 
     def restore(self, number, **more):
-        """Restore one of the backups."""
+        """Restore the backup with this index."""
         return self.run(choice=BackupChoice(key=self.keys[number]), **more)
 
     def run_find_out(self, number):
-        """--find-out about one of the backups."""
+        """Run `restore --find-out` for the backup with this index."""
         return find_out(
             self.settings(choice=BackupChoice(key=self.keys[number])),
             self.last.safety_key,
@@ -74,8 +74,8 @@ class History(RestoreSite):
 
 @pytest.mark.parametrize("restored", range(len(HISTORY)))
 @pytest.mark.parametrize("since", ["", "new"])
-def test_only_the_restored_backup_is_found(restored, since):
-    """Older or newer, next to it or further away, and whether or not clients have written since."""
+def test_find_out_confirms_the_restored_backup_and_rejects_all_others(restored, since):
+    """This holds for older and newer backups, near or far, with or without later writes by clients."""
     site = History()
     site.restore(restored)
     site.write(since)
@@ -86,8 +86,8 @@ def test_only_the_restored_backup_is_found(restored, since):
         assert "--key default/prod/" in caught.value.hint
 
 
-def test_a_backup_that_was_taken_after_the_restore_is_no_rival():
-    """Even if its slot was earlier: it has the writes of clients, as the server has."""
+def test_find_out_ignores_a_backup_taken_after_the_restore_for_an_earlier_slot():
+    """That backup would match the server better, since it contains the clients' later writes."""
     site = History()
     site.restore(len(HISTORY) - 1)
     site.write("new")
@@ -96,8 +96,8 @@ def test_a_backup_that_was_taken_after_the_restore_is_no_rival():
     assert site.run_find_out(len(HISTORY) - 1).warnings == ()
 
 
-def test_a_neighbour_that_cannot_be_read_is_named():
-    """A damaged backup is a usual reason to restore the one before it."""
+def test_find_out_warns_about_a_neighbouring_backup_that_cannot_be_read():
+    """A damaged backup is a common reason to restore the one before it."""
     site = History()
     site.restore(MIDDLE)
     damaged = site.keys[MIDDLE + 1]
@@ -107,8 +107,8 @@ def test_a_neighbour_that_cannot_be_read_is_named():
     assert warning.startswith(f"not compared with the backup {damaged}: ")
 
 
-def test_the_marker_shows_a_restore_although_clients_rewrite_much_at_once():
-    """Later, without a marker, the same records do not tell."""
+def test_the_marker_confirms_a_restore_although_clients_rewrite_many_records():
+    """The restore warns of the changes. A later `--find-out` has no marker, so its outcome is unknown."""
     site = History()
     hot = " ".join(f"hot{number}" for number in range(30))
     site.write(hot)
@@ -122,7 +122,7 @@ def test_the_marker_shows_a_restore_although_clients_rewrite_much_at_once():
 
 
 def restore_followed_by(site, archive):
-    """The error of a restore that another one overwrites at once, and the seconds until it."""
+    """Run a restore whose data is overwritten by `archive` at once. Returns its error and its duration."""
 
     def overwrite(_look):
         if site.cluster.applied:
@@ -136,8 +136,8 @@ def restore_followed_by(site, archive):
 
 
 @pytest.mark.parametrize("marker", [True, False])
-def test_a_neighbour_that_is_restored_at_the_same_moment_is_not_called_this_backup(marker):
-    """The run names it, and does not wait for its time limit of 60 s."""
+def test_a_concurrent_restore_of_a_neighbouring_backup_makes_the_outcome_unknown(marker):
+    """The error names that backup, and comes well before the timeout of 60 s."""
     site = History()
     if not marker:
         del site.cluster.capabilities[MARKER_PATH]
@@ -147,16 +147,16 @@ def test_a_neighbour_that_is_restored_at_the_same_moment_is_not_called_this_back
 
 
 @pytest.mark.parametrize(("marker", "most"), [(True, 15), (False, 30)])
-def test_data_of_neither_side_ends_the_watch(marker, most):
-    """Without a marker, the leader has three comparisons' time to apply the snapshot."""
+def test_unrelated_data_on_the_server_is_reported_as_unknown_before_the_timeout(marker, most):
+    """Without a marker this takes longer: the leader gets three comparisons to apply the snapshot."""
     site = History()
     if not marker:
         del site.cluster.capabilities[MARKER_PATH]
     assert restore_followed_by(site, snapshot(9))[1] < most
 
 
-def test_refused_logins_end_the_watch_if_there_is_no_marker():
-    """Nothing else is left to ask."""
+def test_refused_logins_without_a_marker_are_unknown_once_the_server_has_settled():
+    """No other evidence can be obtained, so the restore does not wait for its timeout."""
     site = History()
     del site.cluster.capabilities[MARKER_PATH]
     site.cluster.restored_accepts_login = False

@@ -1,4 +1,4 @@
-"""Successful restores: what is restored, what is confirmed before, and what is reported afterwards."""
+"""The restore flow: choosing a backup, the checks before the confirmation, and the final report."""
 
 from __future__ import annotations
 
@@ -44,13 +44,12 @@ from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import read_receipt
 
-#: What a proposal says last of the old data.
+#: The end of the proposal's line about the backup.
 REST = "Raft index 1, version 2.4.4, verified"
 SNAPSHOT, FORCE = "sys/storage/raft/snapshot", "sys/storage/raft/snapshot-force"
 
 
-def test_the_old_data_comes_back_and_the_way_back_is_there() -> None:
-    """Proven, backed up first, sent once, watched until the leader is stable."""
+def test_a_restore_brings_back_the_old_data_and_leaves_a_safety_backup() -> None:
     site = RestoreSite()
     restored = site.run()
     assert (restored.key, restored.size, restored.raft_index) == (EARLIER, len(site.old), 1)
@@ -62,8 +61,7 @@ def test_the_old_data_comes_back_and_the_way_back_is_there() -> None:
     assert read_receipt(site.store, restored.safety_key).trigger is Trigger.PRE_RESTORE
 
 
-def test_a_proposal_touches_nothing() -> None:
-    """Before the confirmation the server is only asked; then exactly the proposal is carried out."""
+def test_preparing_a_restore_describes_the_plan_without_changing_any_data() -> None:
     site = RestoreSite()
     with site.flow() as flow:
         proposal = flow.prepare()
@@ -88,8 +86,7 @@ def test_a_proposal_touches_nothing() -> None:
     site.check(data="new", submissions=0, safety=False)
 
 
-def test_a_restore_is_carried_out_once() -> None:
-    """A flow that has submitted refuses to do it again."""
+def test_executing_a_restore_flow_twice_raises_without_a_second_submission() -> None:
     site = RestoreSite()
     with site.flow() as flow:
         proposal = flow.prepare()
@@ -99,8 +96,7 @@ def test_a_restore_is_carried_out_once() -> None:
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_latest_is_the_newest_proven_one_of_the_own_folder() -> None:
-    """Not a backup without a receipt, and not an earlier restore's safety backup."""
+def test_latest_skips_backups_without_a_receipt_and_safety_backups() -> None:
     site = RestoreSite()
     site.store.put(f"{PREFIX}/2020-11-22T05-00-00Z-00000009.snap", iter([site.new]))
     site.backup(f"{PREFIX}/pre-restore-2020-11-22T04-00-00Z-00000008.snap")
@@ -108,8 +104,8 @@ def test_latest_is_the_newest_proven_one_of_the_own_folder() -> None:
     assert site.data() == "old"
 
 
-def test_before_takes_the_slot_and_when_it_was_really_taken() -> None:
-    """A run that caught up two hours late has data of after the accident."""
+def test_before_skips_a_backup_with_an_earlier_slot_that_was_taken_too_late() -> None:
+    """A run that caught up two hours late may contain data from after the incident."""
     site = RestoreSite()
     late = f"{PREFIX}/2020-11-22T01-30-00Z-00000004.snap"
     site.backup(late, after=7200)
@@ -119,13 +115,13 @@ def test_before_takes_the_slot_and_when_it_was_really_taken() -> None:
         RestoreSite().run(choice=BackupChoice(before=hours(2)))
 
 
-#: What was written over a receipt, and what a person reads of it.
+#: Contents that overwrite a receipt, each with the reason that the warning gives.
 DAMAGED = [(b"", "not a receipt"), (b'{"receipt": 1}', "not a receipt"), (b"another", "another backup")]
 NEWER = f"{PREFIX}/2020-11-22T01-30-00Z-00000004.snap"
 
 
 def damage(site: RestoreSite, key: str, receipt: bytes) -> None:
-    """Its receipt is another one."""
+    """Replace the backup's receipt with `receipt`. The value b"another" stands for FOREIGN's receipt."""
     if receipt == b"another":
         receipt = site.body(receipt_key(FOREIGN))
     site.store.delete(receipt_key(key))
@@ -134,8 +130,9 @@ def damage(site: RestoreSite, key: str, receipt: bytes) -> None:
 
 @pytest.mark.parametrize(("receipt", "why"), DAMAGED)
 @pytest.mark.parametrize("wanted", [BackupChoice(latest=True), BackupChoice(before=hours(3))])
-def test_a_damaged_receipt_is_passed_over_and_told(wanted: BackupChoice, receipt: bytes, why: str) -> None:
-    """Before the question: the one before it is restored, and the newer one named."""
+def test_a_newer_backup_with_a_damaged_receipt_is_skipped_with_a_warning(
+    wanted: BackupChoice, receipt: bytes, why: str
+) -> None:
     site = RestoreSite()
     site.backup(NEWER)
     damage(site, NEWER, receipt)
@@ -154,8 +151,10 @@ def test_a_damaged_receipt_is_passed_over_and_told(wanted: BackupChoice, receipt
         (NEWER, "the backup is missing, and only its receipt is left"),
     ],
 )
-def test_a_newer_backup_that_is_not_whole_is_told(missing: str, why: str) -> None:
-    """Somebody deleted a part of it: else an older state would come back in silence."""
+def test_a_newer_backup_without_its_receipt_or_snapshot_is_skipped_with_a_warning(
+    missing: str, why: str
+) -> None:
+    """Without the warning, deleting part of a backup would silently bring back an older state."""
     site = RestoreSite()
     site.backup(NEWER)
     site.store.delete(missing)
@@ -166,8 +165,8 @@ def test_a_newer_backup_that_is_not_whole_is_told(missing: str, why: str) -> Non
     assert warning.endswith(why)
 
 
-def test_the_newest_backup_may_lack_what_an_older_one_holds() -> None:
-    """Somebody deleted a mount, the schedule went on, and then somebody restores the newest backup."""
+def test_restoring_a_latest_backup_marked_as_shrunk_warns_of_the_missing_records() -> None:
+    """This happens if a mount is deleted and scheduled backups continue before anybody restores."""
     site = RestoreSite()
     full = f"{PREFIX}/2020-11-22T01-10-00Z-00000003.snap"
     site.cluster.archive = lambda: pieces(archive(8, 40))
@@ -180,8 +179,7 @@ def test_the_newest_backup_may_lack_what_an_older_one_holds() -> None:
     assert f"{NEWER} lacks 37 records that {full} holds: is it the right one?" in restored.warnings
 
 
-def test_where_no_receipt_is_whole_nothing_is_restored() -> None:
-    """The message describes the newest one's receipt."""
+def test_latest_fails_and_names_the_backup_if_the_only_receipt_is_damaged() -> None:
     site = RestoreSite()
     damage(site, EARLIER, b"{}")
     with pytest.raises(VerificationError, match=EARLIER):
@@ -190,8 +188,8 @@ def test_where_no_receipt_is_whole_nothing_is_restored() -> None:
 
 
 @pytest.mark.parametrize(("receipt", "why"), DAMAGED)
-def test_a_named_backup_with_a_damaged_receipt_is_proven_by_itself(receipt: bytes, why: str) -> None:
-    """An expected cluster, which only a receipt shows, is then refused."""
+def test_a_backup_with_a_damaged_receipt_is_restored_by_key_with_warnings(receipt: bytes, why: str) -> None:
+    """Only its own checksums are verified. An expected cluster id needs the receipt, so it is refused."""
     site = RestoreSite()
     damage(site, EARLIER, receipt)
     with pytest.raises(BackupUnexpectedError, match="is unknown"):
@@ -204,8 +202,8 @@ def test_a_named_backup_with_a_damaged_receipt_is_proven_by_itself(receipt: byte
 
 
 @pytest.mark.parametrize("wanted", [BackupChoice(latest=True), BackupChoice(key=EARLIER)])
-def test_a_receipt_of_a_newer_program_is_not_damaged(wanted: BackupChoice) -> None:
-    """It is the backup that is wanted: a person needs that program, not another backup."""
+def test_a_receipt_in_a_newer_format_fails_the_restore_with_a_version_error(wanted: BackupChoice) -> None:
+    """The receipt is not damaged: the user needs a newer bao-backup, not another backup."""
     site = RestoreSite()
     damage(site, EARLIER, b'{"receipt": 2}')
     with pytest.raises(ReceiptVersionError):
@@ -213,16 +211,15 @@ def test_a_receipt_of_a_newer_program_is_not_damaged(wanted: BackupChoice) -> No
     site.check(data="new", submissions=0, safety=False)
 
 
-def test_a_backup_of_another_cluster_needs_its_key() -> None:
-    """Then the message names its cluster."""
+def test_restoring_another_clusters_backup_by_key_warns_and_names_its_folder() -> None:
     site = RestoreSite()
     restored = site.run(choice=BackupChoice(key=FOREIGN))
     assert restored.warnings == ("the backup is from another cluster's folder (other/team)",)
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_the_newest_backup_in_a_shared_folder_may_be_of_another_cluster() -> None:
-    """With one automatic seal for both, the server would take it."""
+def test_latest_refuses_another_clusters_backup_unless_its_cluster_id_is_given() -> None:
+    """Both clusters share the folder. If they also shared an automatic seal, the server would accept it."""
     site = RestoreSite()
     site.cluster.cluster_id = "staging"
     site.backup(NEWER)
@@ -233,8 +230,8 @@ def test_the_newest_backup_in_a_shared_folder_may_be_of_another_cluster() -> Non
     assert site.run(choice=BackupChoice(latest=True, cluster_id="staging")).key == NEWER
 
 
-def test_a_new_server_may_find_backups_of_two_clusters() -> None:
-    """The newest may be of the wrong one. Nothing but a person knows which one was lost."""
+def test_latest_on_a_new_server_warns_if_the_folder_has_backups_of_two_clusters() -> None:
+    """The newest backup may be from the wrong cluster. Only the user knows which one was lost."""
     site = RestoreSite()
     site.cluster.cluster_id = "staging"
     site.backup(NEWER)
@@ -244,15 +241,14 @@ def test_a_new_server_may_find_backups_of_two_clusters() -> None:
     assert f"the folder also has backups of the cluster memory, as {EARLIER}" in restored.warnings
 
 
-def test_a_new_server_takes_the_backup_of_a_lost_cluster() -> None:
-    """It has no backups of its own in the folder."""
+def test_latest_restores_a_lost_clusters_backup_into_a_new_server() -> None:
+    """The new server has no backups of its own in the folder."""
     site = RestoreSite()
     site.cluster.cluster_id = "new"
     assert site.run(choice=BackupChoice(latest=True)).key == EARLIER
 
 
-def test_a_file_is_restored(tmp_path: Path) -> None:
-    """From no store, proven by its own checksums alone."""
+def test_a_local_file_is_restored_with_a_warning_that_it_has_no_receipt(tmp_path: Path) -> None:
     site = RestoreSite()
     file = tmp_path / "old.snap"
     file.write_bytes(site.old)
@@ -262,7 +258,7 @@ def test_a_file_is_restored(tmp_path: Path) -> None:
     site.check(data="old", submissions=1, safety=True)
 
 
-# --- what fits, and what does not ---------------------------------------------------------------
+# --- checks of the backup and the server --------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -274,8 +270,9 @@ def test_a_file_is_restored(tmp_path: Path) -> None:
         (BackupChoice(key=EARLIER, version="2.4.5"), "its version is 2.4.4, expected 2.4.5"),
     ],
 )
-def test_a_backup_that_is_not_the_expected_one_is_refused(wanted: BackupChoice, why: str) -> None:
-    """Before the server is contacted."""
+def test_an_unexpected_digest_size_cluster_or_version_is_refused_before_login(
+    wanted: BackupChoice, why: str
+) -> None:
     site = RestoreSite()
     with pytest.raises(BackupUnexpectedError, match=why):
         site.run(choice=wanted)
@@ -287,8 +284,10 @@ def test_a_backup_that_is_not_the_expected_one_is_refused(wanted: BackupChoice, 
     ("force", "path", "capability"),
     [(False, SNAPSHOT, "update"), (True, FORCE, "update"), (False, SNAPSHOT, "root")],
 )
-def test_the_path_that_will_be_used_is_asked_for(force: bool, path: str, capability: str) -> None:
-    """And the hint leads to a separate login that has it."""
+def test_a_restore_is_denied_until_the_login_may_update_the_endpoint_it_uses(
+    force: bool, path: str, capability: str
+) -> None:
+    """A forced restore uses `snapshot-force`. The hint explains how to get a separate login for restores."""
     site = RestoreSite()
     given = site.cluster.capabilities
     assert given is not None
@@ -303,16 +302,15 @@ def test_the_path_that_will_be_used_is_asked_for(force: bool, path: str, capabil
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_a_login_that_may_not_ask_is_told_and_tried() -> None:
-    """Only the server's answer shows whether it may restore."""
+def test_a_login_that_cannot_look_up_its_capabilities_warns_and_still_restores() -> None:
+    """Only the server's response to the submission shows whether the login may restore."""
     site = RestoreSite()
     site.cluster.capabilities = None
     assert "cannot look up its own capabilities" in site.run().warnings[0]
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_without_the_right_to_a_safety_backup_there_is_no_restore() -> None:
-    """Unless the safety backup is switched off."""
+def test_a_restore_without_read_permission_needs_the_safety_backup_switched_off() -> None:
     site = RestoreSite()
     site.cluster.capabilities = {SNAPSHOT: frozenset({"update"}), MARKER_PATH: frozenset({"update"})}
     with pytest.raises(SafetyBackupError, match="lacks permission to read") as caught:
@@ -325,8 +323,10 @@ def test_without_the_right_to_a_safety_backup_there_is_no_restore() -> None:
 
 
 @pytest.mark.parametrize(("version", "accepted_with_force"), [("2.9.10", True), ("2.10.0", False)])
-def test_a_newer_snapshot_needs_force(version: str, accepted_with_force: bool) -> None:
-    """Versions are numbers: 2.10 is newer than 2.9, and a later series is refused with force, too."""
+def test_a_newer_snapshot_needs_force_and_a_newer_series_is_refused_even_then(
+    version: str, accepted_with_force: bool
+) -> None:
+    """Versions are compared numerically, so 2.10 is newer than 2.9."""
     site = RestoreSite()
     site.cluster.version = "2.9.2"
     site.old = snapshot(3, version=version)
@@ -348,8 +348,8 @@ def test_a_newer_snapshot_needs_force(version: str, accepted_with_force: bool) -
     assert site.cluster.submissions == 0
 
 
-def test_a_server_that_was_replaced_by_an_older_one_is_noticed() -> None:
-    """Nodes of two versions, and another one leads when a person has thought."""
+def test_a_restore_is_refused_if_the_leader_is_older_after_the_confirmation() -> None:
+    """In a cluster with mixed versions, an older node may take over while the user decides."""
     site = RestoreSite()
     with site.flow() as flow:
         proposal = flow.prepare()
@@ -359,8 +359,8 @@ def test_a_server_that_was_replaced_by_an_older_one_is_noticed() -> None:
     assert (site.data(), site.cluster.submissions) == ("new", 0)
 
 
-def test_another_seal_is_told() -> None:
-    """The server decides; a person knows in advance."""
+def test_the_proposal_warns_if_the_backups_seal_differs_from_the_servers() -> None:
+    """The server decides whether it accepts the backup, but the user should know in advance."""
     site = RestoreSite()
     site.cluster.seal = Seal(type="shamir", shares=5, threshold=3)
     with site.flow() as flow:
@@ -369,8 +369,8 @@ def test_another_seal_is_told() -> None:
 
 
 @pytest.mark.parametrize("known", [True, False])
-def test_after_another_clusters_backup_the_leader_restarts_too(known: bool) -> None:
-    """That is also said if the outcome stays unknown. A result's message is one line, without commands."""
+def test_restoring_another_clusters_backup_says_to_restart_every_node(known: bool) -> None:
+    """If the outcome is unknown, this is a warning. The result's message leaves out the restart commands."""
     site = RestoreSite()
     site.cluster.cluster_id = "another"
     with site.flow(bao=None if known else site.slow(), force=True) as flow:
@@ -388,8 +388,8 @@ def test_after_another_clusters_backup_the_leader_restarts_too(known: bool) -> N
             assert flow.warnings[-1].startswith("if the server has the backup: afterwards restart every node")
 
 
-def test_other_keys_are_refused_by_the_server_and_taken_with_force() -> None:
-    """The server itself refuses; with force it is sealed afterwards, which has its own exit code."""
+def test_a_backup_with_other_keys_is_refused_and_with_force_seals_the_server() -> None:
+    """The server itself refuses the unforced restore. The forced one exits 4 as RestoreSealed."""
     site = RestoreSite()
     site.cluster.keys_differ = True
     with pytest.raises(RestoreRefusedError, match="different set of unseal keys") as refused:
@@ -411,8 +411,8 @@ def test_other_keys_are_refused_by_the_server_and_taken_with_force() -> None:
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_a_backup_of_before_a_rekey_needs_a_word_of_its_own() -> None:
-    """The server would seem to work until its next start: nothing is sent, and the error explains it."""
+def test_forcing_a_backup_from_before_a_rekey_needs_accept_other_keys() -> None:
+    """The server would seem to work until its next restart, and only then need the older keys."""
     site = RestoreSite()
     site.of_other_keys(seals=False)
     with pytest.raises(OtherKeysError, match="only the unseal keys from the time of the backup") as caught:
@@ -423,7 +423,7 @@ def test_a_backup_of_before_a_rekey_needs_a_word_of_its_own() -> None:
         proposal = flow.prepare()
         assert proposal.other_keys
         keys = "the server will need the unseal keys from the time of the backup;"
-        keys += " they may differ from the current ones"  # a rotation of the root key looks the same
+        keys += " they may differ from the current ones"  # a root key rotation looks the same
         assert f"keys:       {keys}" in proposal.lines()
         restored = flow.execute(proposal)
     assert restored.next_steps[0] == (
@@ -433,8 +433,8 @@ def test_a_backup_of_before_a_rekey_needs_a_word_of_its_own() -> None:
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_by_force_with_the_same_keys_is_as_without() -> None:
-    """The keys are compared by a snapshot of the server, which is read no further than to them."""
+def test_a_forced_restore_with_the_same_keys_adds_no_warning_or_next_step() -> None:
+    """The keys are compared using the start of a server snapshot, whose stream must then be closed."""
     site = RestoreSite()
     restored = site.run(force=True)
     assert restored.warnings == ()
@@ -444,8 +444,11 @@ def test_by_force_with_the_same_keys_is_as_without() -> None:
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_a_living_cluster_of_more_nodes_than_are_given_is_told() -> None:
-    """So that nobody overwrites three nodes by naming one."""
+def test_the_proposal_shows_the_cluster_size_if_only_one_node_is_given() -> None:
+    """Nobody should overwrite three nodes unknowingly by naming one.
+
+    If the login cannot list the members, the proposal says that the size is unknown.
+    """
     site = RestoreSite()
 
     class OneOfThree(MemoryBao):
@@ -460,8 +463,7 @@ def test_a_living_cluster_of_more_nodes_than_are_given_is_told() -> None:
         assert f"{NODES[0]} leads 1 node given, cluster size unknown, version" in lines[0]
 
 
-def test_a_configured_token_stays_and_is_enough() -> None:
-    """The records decide."""
+def test_a_restore_with_a_configured_token_compares_records_and_keeps_the_token() -> None:
     site = RestoreSite()
     site.cluster.forgets_tokens = False
     token = site.cluster.grant()
@@ -476,8 +478,7 @@ def test_a_configured_token_stays_and_is_enough() -> None:
     assert [method for method, _ in login.calls].count("nodes") == 6
 
 
-def test_only_an_active_server_takes_a_snapshot() -> None:
-    """The error says what to do first."""
+def test_restoring_into_a_sealed_or_uninitialised_cluster_fails_with_a_hint() -> None:
     for state, hint in (
         (NodeState.SEALED, "bao operator unseal"),
         (NodeState.NOT_INITIALISED, "--init"),
@@ -487,7 +488,7 @@ def test_only_an_active_server_takes_a_snapshot() -> None:
         with pytest.raises(LeaderError) as caught:
             site.run(bao=site.slow())
         assert hint in caught.value.hint
-        # Nobody should wait five minutes to learn what to do.
+        # The hint is also printed during the wait, so that nobody waits five minutes to learn what to do.
         assert any(line.endswith(caught.value.hint) for line in site.reporter.words)
         site.check(data="new", submissions=0, safety=False)
 
@@ -500,8 +501,8 @@ def test_only_an_active_server_takes_a_snapshot() -> None:
         (NodeState.SEALED, "bao operator unseal"),
     ],
 )
-def test_the_wait_for_new_servers_says_what_to_do(others, advice) -> None:
-    """It lasts as long as any other: somebody may be about to initialise or unseal them."""
+def test_with_an_uninitialised_node_the_restore_prints_advice_and_keeps_waiting(others, advice) -> None:
+    """The wait is not shortened, since somebody may be about to initialise or unseal the nodes."""
     site = RestoreSite()
     site.cluster.set_all(others)
     site.cluster.states[next(iter(site.cluster.states))] = NodeState.NOT_INITIALISED
@@ -513,8 +514,8 @@ def test_the_wait_for_new_servers_says_what_to_do(others, advice) -> None:
     assert site.clock.monotonic() - begun >= 15
 
 
-def test_the_cluster_that_was_shown_is_the_one_that_is_overwritten() -> None:
-    """Another cluster at the same address gets nothing, however long the confirmation took."""
+def test_a_restore_is_refused_if_the_cluster_id_changes_after_the_proposal() -> None:
+    """Another cluster may appear at the same address while the user decides."""
     site = RestoreSite()
     with site.flow(safety=None) as flow:
         proposal = flow.prepare()
@@ -524,8 +525,8 @@ def test_the_cluster_that_was_shown_is_the_one_that_is_overwritten() -> None:
     site.check(data="new", submissions=0, safety=False)
 
 
-def test_a_login_that_ran_out_while_a_person_thought_is_renewed() -> None:
-    """A person may take an hour for the confirmation."""
+def test_a_token_that_expires_during_the_confirmation_causes_a_new_login() -> None:
+    """The user may take an hour to confirm."""
     site = RestoreSite()
     with site.flow() as flow:
         proposal = flow.prepare()
@@ -536,8 +537,8 @@ def test_a_login_that_ran_out_while_a_person_thought_is_renewed() -> None:
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_one_login_serves_all_until_the_server_has_forgotten_it() -> None:
-    """A credential may have only one use: there is no second login while the first is valid."""
+def test_a_restore_logs_in_again_only_after_its_token_has_been_erased() -> None:
+    """A credential may be valid for a single use, so one login is reused as long as possible."""
     site = RestoreSite()
     site.run()
     calls = [method for method, _ in site.bao.calls]
@@ -549,8 +550,8 @@ def test_one_login_serves_all_until_the_server_has_forgotten_it() -> None:
     assert [method for method, _ in site.bao.calls].count("login") == 1
 
 
-def test_what_is_wanted_must_be_one_thing() -> None:
-    """With a place where it can be."""
+def test_a_missing_or_contradictory_backup_choice_is_a_configuration_error() -> None:
+    """Exactly one backup must be chosen. A key needs a source location, and a file must not have one."""
     wrong = (
         {"choice": BackupChoice()},
         {"choice": BackupChoice(key=EARLIER, latest=True)},
@@ -564,8 +565,8 @@ def test_what_is_wanted_must_be_one_thing() -> None:
         assert site.bao.calls == []
 
 
-def test_a_place_of_the_safety_backup_without_its_store_is_a_mistake() -> None:
-    """It is never left out in silence."""
+def test_a_safety_backup_location_without_a_store_is_a_configuration_error() -> None:
+    """The safety backup must never be skipped silently."""
     site = RestoreSite()
     flow = RestoreFlow(
         site.settings(),
@@ -578,8 +579,8 @@ def test_a_place_of_the_safety_backup_without_its_store_is_a_mistake() -> None:
         flow.prepare()
 
 
-def test_without_a_receipt_a_backup_proves_itself_alone() -> None:
-    """Only by its key; a warning says so, and an expected cluster cannot be checked."""
+def test_a_backup_without_a_receipt_is_restored_only_by_key_and_with_a_warning() -> None:
+    """An expected cluster id cannot be checked without the receipt, so it is refused."""
     site = RestoreSite()
     site.store.delete(receipt_key(EARLIER))
     with pytest.raises(ObjectNotFoundError, match="without a receipt"):
@@ -592,8 +593,13 @@ def test_without_a_receipt_a_backup_proves_itself_alone() -> None:
 
 
 @pytest.mark.parametrize(("seconds", "warns"), [(19, False), (20, True), (400, True)])
-def test_a_source_that_is_slower_than_servers_wait_is_told_before(seconds: float, warns: bool) -> None:
-    """A server reads a request for 30 s by default; if it accepts the snapshot, the warning has no effect."""
+def test_the_proposal_warns_if_reading_the_backup_takes_20_seconds_or_more(
+    seconds: float, warns: bool
+) -> None:
+    """By default a server reads a request for only 30 s.
+
+    Once it has accepted the snapshot, the warning is moot.
+    """
     site = RestoreSite()
     site.reporter.at_bytes = (1000, lambda: site.clock.pass_(seconds))
     with site.flow() as flow:
@@ -603,7 +609,7 @@ def test_a_source_that_is_slower_than_servers_wait_is_told_before(seconds: float
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_accepting_other_keys_without_force_is_pointed_out() -> None:
+def test_accept_other_keys_without_force_warns_that_it_has_no_effect() -> None:
     """Only a forced restore can change the keys."""
     site = RestoreSite()
     site.run(accept_other_keys=True)

@@ -1,4 +1,4 @@
-"""A standby is called fresh only on evidence: each gap makes it "not checked"."""
+"""A standby counts as fresh only with evidence. If any evidence is missing, it is "not checked"."""
 
 from __future__ import annotations
 
@@ -19,21 +19,24 @@ INDEX = "raft_applied_index"
 
 
 class TwoStandbys:
-    """Three nodes with equal data, except for `special`: (address, path) -> an answer, or None for none."""
+    """A leader and two standbys that give equal responses, except for those in `special`.
+
+    `special` maps (address, path) to a response, or to None if the node does not respond.
+    """
 
     def __init__(self, special, balancing=Balancing.NONE):
         self.special, self.balancing = special, balancing
 
     def nodes(self):
-        """A leads."""
+        """Return the three nodes, of which A is the leader."""
         return sample("ass").nodes
 
     def route(self, _leader):
-        """Of the leader's address."""
+        """Return the route to the leader's address, with the configured load balancing."""
         return Route(balancing=self.balancing)
 
     def read_without_forwarding(self, node, path, *, login=True):
-        """The members' Raft addresses match no given address."""
+        """Return the node's response for `path`. The members' Raft addresses match no given address."""
         servers = [{"node_id": name, "address": f"host:{name}", "voter": True} for name in "123"]
         usual = {
             "sys/storage/raft/configuration": {"config": {"servers": servers}},
@@ -51,7 +54,7 @@ class TwoStandbys:
 
 
 def states(bao, undone=NOTHING):
-    """Name -> verdict."""
+    """Check the nodes, and return a map from each node's name to its verdict."""
     found = check_nodes(bao, Leader(address=A), lambda: undone, Cancellation(SystemClock()))
     return {each.node.name: each.state for each in found}
 
@@ -68,25 +71,25 @@ def states(bao, undone=NOTHING):
         ({(each, MOUNTS): NodeResponse(403, {}) for each in (A, B, C)}, "not checked", "not checked"),
     ],
 )
-def test_a_missing_answer_is_no_evidence(special, of_b, of_c):
-    """Nor are equal refusals."""
+def test_a_standby_with_a_missing_or_failed_response_is_not_checked(special, of_b, of_c):
+    """Equal 403 responses are no evidence either. A redirect or a higher Raft index counts as fresh."""
     assert states(TwoStandbys(special)) == {A: "fresh", B: of_b, C: of_c}
 
 
-def test_a_node_that_is_behind_is_stale():
-    """Although it forwards every request, or all of its answers equal the leader's."""
+def test_a_standby_whose_raft_index_stays_behind_the_leaders_is_stale():
+    """This holds even if it forwards all requests, or if its responses equal the leader's."""
     special = {(each, "sys/leader"): NodeResponse(200, {INDEX: 8}) for each in (B, C)}
     special[B, "sys/internal/ui/mounts"] = NodeResponse(307, {})
     assert states(TwoStandbys(special)) == {A: "fresh", B: "stale", C: "stale"}
 
 
-def test_without_the_data_from_before():
-    """A removed policy could be in a cache."""
+def test_standbys_are_not_checked_if_the_data_before_the_restore_is_unknown():
+    """A standby could still have cached a policy that the restore removed."""
     assert states(TwoStandbys({}), None) == {A: "fresh", B: "not checked", C: "not checked"}
 
 
-def test_load_balancers():
-    """Neither the leader's answers nor a standby's may come through one."""
+def test_standbys_are_not_checked_if_they_or_the_leader_are_behind_a_balancer():
+    """Through a load balancer, another node could respond in place of the intended one."""
     assert states(TwoStandbys({}, Balancing.PER_CONNECTION)) == {"2": "not checked", "3": "not checked"}
     found = states(TwoStandbys({(B, "sys/leader"): NodeResponse(200, {"is_self": True})}))
     assert [found[each] for each in (B, "2", "3")] == ["not checked"] * 3

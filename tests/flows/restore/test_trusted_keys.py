@@ -25,7 +25,7 @@ LATEST = BackupChoice(latest=True)
 
 @pytest.fixture
 def site(tmp_path: Path) -> RestoreSite:
-    """The backup at EARLIER is signed; the later one, and the one at FOREIGN, are not."""
+    """A site with a trusted key that has signed the backup at EARLIER, but not LATER or FOREIGN."""
     site = RestoreSite()
     site.backup(LATER)
     for key in (EARLIER, receipt_key(EARLIER)):
@@ -39,8 +39,10 @@ def site(tmp_path: Path) -> RestoreSite:
 
 
 @pytest.mark.parametrize("before", [False, True])
-def test_the_newest_trusted_backup_is_restored(site: RestoreSite, before: bool) -> None:
-    """A newer one is skipped, with a warning that does not suggest restoring it by its key."""
+def test_a_newer_unsigned_backup_is_skipped_for_the_newest_signed_one(
+    site: RestoreSite, before: bool
+) -> None:
+    """The warning about the skipped backup does not suggest restoring it by its key."""
     wanted = BackupChoice(before=site.clock.now()) if before else LATEST
     restored = site.run(choice=wanted)
     assert restored.key == EARLIER
@@ -48,24 +50,24 @@ def test_the_newest_trusted_backup_is_restored(site: RestoreSite, before: bool) 
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_without_trusted_keys_the_newest_one_counts(site: RestoreSite) -> None:
-    """Whether it is signed or not."""
+def test_without_trusted_keys_latest_selects_the_newest_backup_even_if_unsigned(site: RestoreSite) -> None:
     site.trusted = ()
     with site.flow(choice=LATEST) as flow:
         assert flow.prepare().stored.key == LATER
 
 
 @pytest.mark.parametrize("key", [LATER, FOREIGN])
-def test_a_named_backup_that_is_not_signed_is_refused(site: RestoreSite, key: str) -> None:
-    """Before the server is contacted."""
+def test_an_unsigned_backup_chosen_by_key_is_refused_as_untrusted(site: RestoreSite, key: str) -> None:
     with pytest.raises(UntrustedBackupError, match="the backup is not signed"):
         site.run(choice=BackupChoice(key=key))
     site.check(data="new", submissions=0, safety=False)
 
 
 @pytest.mark.parametrize("body", [None, b"{}"])
-def test_without_a_receipt_nothing_vouches_for_a_backup(site: RestoreSite, body: bytes | None) -> None:
-    """Without trusted keys its own checksums are enough."""
+def test_a_missing_or_damaged_receipt_is_refused_only_with_trusted_keys(
+    site: RestoreSite, body: bytes | None
+) -> None:
+    """Without trusted keys, the backup's own checksums are enough."""
     site.store.delete(receipt_key(EARLIER))
     if body is not None:
         site.store.create(receipt_key(EARLIER), body)
@@ -76,14 +78,13 @@ def test_without_a_receipt_nothing_vouches_for_a_backup(site: RestoreSite, body:
     assert site.run().key == EARLIER
 
 
-def test_a_mistyped_key_is_not_found(site: RestoreSite) -> None:
-    """It is not called untrusted."""
+def test_a_mistyped_backup_key_is_reported_as_not_found_rather_than_untrusted(site: RestoreSite) -> None:
     with pytest.raises(ObjectNotFoundError):
         site.run(choice=BackupChoice(key=f"{PREFIX}/nothing.snap"))
 
 
-def test_other_bytes_under_a_signed_receipt_are_refused(site: RestoreSite) -> None:
-    """The signature is the receipt's, and the receipt has the digest."""
+def test_a_replaced_snapshot_under_a_signed_receipt_is_refused(site: RestoreSite) -> None:
+    """The signature covers the receipt, and the receipt contains the snapshot's digest."""
     site.store.delete(EARLIER)
     site.store.create(EARLIER, site.new)
     with pytest.raises(StoredDiffersError):
@@ -91,8 +92,7 @@ def test_other_bytes_under_a_signed_receipt_are_refused(site: RestoreSite) -> No
     assert site.cluster.submissions == 0
 
 
-def test_no_trusted_backup_at_all(site: RestoreSite) -> None:
-    """The error names the newest one, and why it does not count."""
+def test_latest_without_any_signed_backup_fails_and_names_the_newest_one(site: RestoreSite) -> None:
     receipt = read_receipt(site.store, EARLIER)
     assert receipt.finished is not None
     site.store.delete(attestation_key(EARLIER, AttestationKind.TAKEN, receipt.finished))
@@ -100,16 +100,16 @@ def test_no_trusted_backup_at_all(site: RestoreSite) -> None:
         site.run(choice=LATEST)
 
 
-def test_the_way_back_is_signed(site: RestoreSite) -> None:
-    """So it can be restored under the same trusted keys."""
+def test_the_safety_backup_is_signed_and_accepted_under_the_same_trusted_keys(site: RestoreSite) -> None:
     safety_key = site.run().safety_key
     assert verify_receipt_signature(site.store, read_receipt(site.store, safety_key), site.trusted)
     with site.flow(choice=BackupChoice(key=safety_key)) as flow:
         assert flow.prepare().contents.sha256 == sha256(site.new)
 
 
-def test_a_file_has_no_signature(site: RestoreSite, tmp_path: Path) -> None:
-    """A warning says that the backup is not signed, unless its digest is given."""
+def test_a_local_file_warns_of_its_missing_signature_unless_a_digest_is_given(
+    site: RestoreSite, tmp_path: Path
+) -> None:
     file = tmp_path / "vault.snap"
     file.write_bytes(site.old)
     for digest, warned in (("", True), (sha256(site.old), False)):

@@ -1,7 +1,7 @@
-"""The truth table: every event after a submission, with every kind of login.
+"""The truth table of restores: each event after the submission, combined with each kind of login.
 
-Each cell compares the server's real data at the end with the reported result: never "restored" if it is not,
-never "nothing was restored" if it was, and "unknown" exactly where UNKNOWN names the cell, with its reason.
+Each cell compares the reported outcome with the server's real data at the end. "Restored" and "nothing was
+restored" must be true, and "unknown" must be reported exactly for the cells that UNKNOWN lists with a reason.
 """
 
 from __future__ import annotations
@@ -29,16 +29,16 @@ from bao_backup.flows.restore.session import RestoreRetryPolicy
 A, B, C = NODES
 TOKEN = ServerAccess(
     connection=ConnectionSpec(addresses=NODES), auth=Auth(method=AuthMethod.TOKEN, file="/token")
-)  # a path
-#: Looks at a second each; no waiting between them.
+)
+#: Each poll takes one second on the fake clock, with no real pause in between.
 RETRY = RestoreRetryPolicy(attempts=3, pause=0, leader_wait=5, settle_wait=30)
-#: Looks until what was accepted is applied.
+#: The number of polls until an accepted snapshot is applied.
 APPLIED_AT = 3
 NEVER = 10**9
 
 
 class Reported(StrEnum):
-    """How a run ended."""
+    """The outcome that a restore reports."""
 
     RESTORED = "restored"
     NOTHING = "nothing was restored"
@@ -54,23 +54,23 @@ class Data(StrEnum):
     THIRD = "another backup's"
 
 
-# --- how one is logged in -----------------------------------------------------------------------
+# --- kinds of login -----------------------------------------------------------------------------
 
 
 class Login(NamedTuple):
-    """A login, and what happens to it."""
+    """A kind of login, and how it behaves during the restore."""
 
-    #: Changes what the cluster gives.
+    #: Adjusts the tokens and permissions that the cluster grants.
     prepare: Callable[[RestoreSite], None] = lambda _site: None
-    #: It was configured, not obtained.
+    #: Whether the token is configured, rather than obtained by logging in.
     configured: bool = False
-    #: The backup knows it.
+    #: Whether the token stays valid in the backup's data.
     in_backup: bool = False
-    #: At this look it ends by itself, where the server's data still is that of before.
+    #: The poll at which the token expires, if the server still has its data from before the restore.
     ends_at: int = NEVER
-    #: The credentials serve once.
+    #: Whether the credentials work only once.
     once: bool = False
-    #: No login works at the backup's data.
+    #: Whether logging in works with the backup's data.
     survives: bool = True
 
 
@@ -79,7 +79,7 @@ def _few(site: RestoreSite) -> None:
 
 
 def _bare(site: RestoreSite) -> None:
-    """The role has no default policy: the login may neither look itself up nor write a marker."""
+    """Remove the default policy's permissions, so the token can neither look itself up nor write a marker."""
     site.cluster.allows_lookup = False
     assert site.cluster.capabilities is not None
     del site.cluster.capabilities[MARKER_PATH]
@@ -106,11 +106,11 @@ LOGINS: dict[str, Login] = {
 }
 
 
-# --- what happens -------------------------------------------------------------------------------
+# --- events -------------------------------------------------------------------------------------
 
 
 class World:
-    """The site of one cell, and the origin of each archive."""
+    """The site for one cell of the table. It tracks the origin of each archive that the server holds."""
 
     def __init__(self, login: Login) -> None:
         self.site = site = RestoreSite()
@@ -122,12 +122,12 @@ class World:
         login.prepare(site)
         self.token = cluster.grant() if login.configured else ""
         self.faults: list[BaoFault] = []
-        #: Tokens that there were at the submission.
+        #: The tokens that existed at the submission.
         self._first: set[str] = set()
         self._kinds = {site.old: Data.BACKUP, site.new: Data.BEFORE}
 
     def back_up_anew(self, archive: bytes) -> None:
-        """This is the backup that is restored."""
+        """Replace the backup that will be restored with `archive`."""
         self.site.old, self._kinds[archive] = archive, Data.BACKUP
         for key in (f"{EARLIER}.json", EARLIER):
             self.site.store.delete(key)
@@ -142,20 +142,20 @@ class World:
 
     @property
     def leader(self) -> str:
-        """The leader; empty if there is none."""
+        """The leader's address, or "" if there is no leader."""
         leaders = [each for each, state in self.cluster.states.items() if state is NodeState.ACTIVE]
         return leaders[0] if leaders else ""
 
     def hold(self, records: dict[bytes, bytes], kind: Data) -> None:
-        """The server holds this from now on."""
+        """Replace the server's data with `records`, whose origin is `kind`."""
         archive = b"".join(build_archive(sorted(records.items()), index=9, term=2, level=1))
         self._kinds[archive] = kind
         self.cluster.archive = lambda: pieces(archive)
 
-    # --- what may happen to it
+    # --- actions of events
 
     def write(self, number: int = 1) -> None:
-        """Other clients write: one record is removed, one is changed, one is new."""
+        """Simulate other clients: remove one record, change one, and add one."""
         records, kind = records_of(b"".join(self.cluster.archive())), self.data
         gone, other = sorted(key for key in records if key.startswith(b"logical/x/"))[:2]
         del records[gone]
@@ -164,11 +164,11 @@ class World:
         self.hold(records, kind)
 
     def restore_another(self) -> None:
-        """Another person restores another backup; it knows no current login except a root token."""
+        """Simulate somebody else restoring an unrelated backup, which erases tokens unless `in_backup`."""
         self._restore(records_of(snapshot(3)))
 
     def restore_kin(self) -> None:
-        """Another person restores an older backup of this cluster: nine of ten records are the same."""
+        """Simulate somebody else restoring an older backup of this cluster, with 90% equal records."""
         records = records_of(self.site.old)
         for number, key in enumerate(sorted(records)):
             if not number % 10 and key.startswith(b"logical/x/"):
@@ -183,36 +183,36 @@ class World:
             self.cluster.tokens.clear()
 
     def die(self) -> None:
-        """The leader stops, with everything that it has not applied; another node leads."""
+        """Stop the leader, which loses an unapplied snapshot, and elect another node."""
         dead = self.leader
         self.cluster.drop()
         self.cluster.elect(B)
         self.cluster.states[dead] = NodeState.UNREACHABLE
 
     def step_down(self) -> None:
-        """Another node leads, and unapplied data is lost."""
+        """Elect the next node. An unapplied snapshot is lost."""
         following = NODES[(NODES.index(self.leader) + 1) % 3]
         self.cluster.drop()
         self.cluster.elect(following)
 
     def begin_anew(self) -> None:
-        """The leader is started again, and leads again."""
+        """Restart the leader, which loses an unapplied snapshot and is elected again."""
         self.cluster.drop()
         self.cluster.elect(A)
 
     def be_sealed(self) -> None:
-        """All nodes are sealed, with their data."""
+        """Seal all nodes. They keep their data, but lose an unapplied snapshot."""
         self.cluster.drop()
         self.cluster.set_all(NodeState.SEALED)
 
     def vanish(self) -> None:
-        """The leader does not answer any more, and no other node leads."""
+        """Make the leader unreachable, without electing another."""
         self.cluster.states[A] = NodeState.UNREACHABLE
 
     # --- the run
 
     def run(self, event: Event) -> tuple[Reported, str]:
-        """How a restore ended, and all messages about its end."""
+        """Run a restore with this event. Returns the reported outcome and its messages."""
         event.begin(self)
         bao = Watched(self, event)
         login = TOKEN if self.login.configured else None
@@ -230,20 +230,20 @@ class World:
         return Reported.RESTORED, "; ".join((restored.evidence, *restored.warnings))
 
     def submitted(self) -> None:
-        """It was sent."""
+        """Record the tokens at the submission, and use up single-use credentials."""
         self._first = set(self.cluster.tokens)
         if self.login.once:
             self.cluster.accepts_login = False
 
     def look(self, number: int) -> None:
-        """Time passes: a login may expire."""
+        """Expire the login's tokens if they are due at this poll."""
         if number == self.login.ends_at and self.data is Data.BEFORE:
             for token in self._first:
                 self.cluster.tokens.pop(token, None)
 
 
 class Watched(MemoryBao):
-    """Time passes with each observation, and events happen."""
+    """A client that advances the clock and triggers the event's actions at each poll."""
 
     def __init__(self, world: World, event: Event) -> None:
         faults = [each(world) for each in event.faults]
@@ -268,16 +268,16 @@ class Watched(MemoryBao):
 
 
 def _fresh(number: int) -> bytes:
-    """A value that nobody else has written."""
+    """Return a record value that is unique to `number`."""
     return b"\0\0\0\1\2" + random.Random(f"fresh {number}").randbytes(40)
 
 
 def _nothing(world: World, number: int) -> None:
-    """Nothing happens."""
+    """Do nothing."""
 
 
 class Event(NamedTuple):
-    """What happens at each observation after the submission, which is number 0."""
+    """What happens during a restore. `at` is called with each poll's number; the submission is number 0."""
 
     at: Callable[[World, int], None] = _nothing
     begin: Callable[[World], None] = lambda _world: None
@@ -290,7 +290,7 @@ Act = Callable[[World], None]
 
 
 def at(acts: dict[int, Act]) -> Callable[[World, int], None]:
-    """These actions, each at its observation."""
+    """Return a function for `Event.at` that runs each action at the poll with its number."""
 
     def event(world: World, number: int) -> None:
         if number in acts:
@@ -300,12 +300,12 @@ def at(acts: dict[int, Act]) -> Callable[[World, int], None]:
 
 
 def _lost(_world: World) -> BaoFault:
-    """It is accepted, and the answer is lost."""
+    """Return a fault in which the snapshot is accepted, but the response is lost."""
     return BaoFault(method="restore", lost_answer=True)
 
 
 def _lost_all(world: World) -> BaoFault:
-    """Everything was sent, nothing is accepted, and there is no answer."""
+    """Return a fault in which the whole snapshot is sent, but is neither accepted nor answered."""
     return BaoFault(method="restore", after=len(world.site.old))
 
 
@@ -314,7 +314,7 @@ def _never(world: World) -> None:
 
 
 def _slow(world: World) -> None:
-    """It shows the old data for a long time, as OpenBao does."""
+    """Make the leader serve its previous data for a long time while it applies, as OpenBao does."""
     world.cluster.looks_until_applied = 12
     world.cluster.while_applying = NodeState.ACTIVE
 
@@ -329,7 +329,7 @@ def _other_keys(world: World) -> None:
 
 
 def _older_keys(world: World) -> None:
-    """The backup belongs to another cluster, whose unseal keys merely have the same name."""
+    """Use a backup of another cluster, whose unseal keys merely have the same name."""
     world.back_up_anew(snapshot(5, keys=2))
 
 
@@ -341,13 +341,13 @@ def _stay(address: str, state: NodeState) -> Act:
 
 
 def _alternate(world: World, number: int) -> None:
-    """There is no stable leader after it is applied."""
+    """Change the leader at every poll after the snapshot is applied."""
     if number > APPLIED_AT:
         world.step_down()
 
 
 def _write_on(world: World, number: int) -> None:
-    """Other clients write all the time."""
+    """Simulate client writes at every poll at which a leader serves requests."""
     if world.cluster.leads(world.leader) and not world.cluster.applying:
         world.write(number)
 
@@ -410,7 +410,7 @@ EVENTS: dict[str, Event] = {
 }
 
 
-# --- where nobody can know ----------------------------------------------------------------------
+# --- cells whose outcome cannot be known --------------------------------------------------------
 
 NO_LOOK = "no login works there, and the one from before could write no marker"
 FEW_LOOKS = "nobody leads for long enough to be asked"
@@ -423,12 +423,12 @@ ALONE = "without a safety backup only the backup's own records count, and others
 
 
 def cells(*rows: tuple[set[str], str]) -> dict[str, str]:
-    """Each login with its reason."""
+    """Return a map from login to reason, given rows of logins that share a reason."""
     return {login: why for logins, why in rows for login in logins}
 
 
 ALL = set(LOGINS)
-#: Another login reads the records of whatever the server holds.
+#: The logins with which the restore can read the records, whichever data the server holds.
 READING = {
     "root, configured",
     "AppRole",
@@ -439,9 +439,9 @@ READING = {
     "no default policy",
 }
 BLIND = {"none survives, no default policy", "none survives, no default policy, short"}
-#: The server holds the backup's data. An event that is not named in UNKNOWN leaves this.
+#: The unknown cells if the server ends up with the backup's data. The default for events not in UNKNOWN.
 AFTER = cells((BLIND, NO_LOOK))
-#: For each event the logins that leave its outcome unknown.
+#: For each event, the logins with which the outcome is unknown.
 UNKNOWN: dict[str, dict[str, str]] = {
     **{f"the leader dies at look {look}": {} for look in range(APPLIED_AT + 1)},
     **{f"another one is elected at look {look}": {} for look in range(APPLIED_AT + 1)},
@@ -464,7 +464,7 @@ UNKNOWN: dict[str, dict[str, str]] = {
     "a node lags, and the leader dies before": {},
     "another backup is restored after it": AFTER | cells((READING, NEITHER)),
     "another backup is restored, and the leader dies": AFTER | cells((READING, NEITHER)),
-    # It was never applied, so that the data accepts logins until the other backup is there.
+    # The backup is never applied, so logins work until the other backup is restored.
     "another backup is restored in its place": cells(
         (READING | BLIND | {"none survives", "none survives, short", "none survives, few uses"}, NEITHER)
     ),
@@ -481,8 +481,8 @@ UNKNOWN: dict[str, dict[str, str]] = {
 
 
 @pytest.mark.parametrize("event", EVENTS)
-def test_what_is_said_is_true(event: str) -> None:
-    """However one is logged in."""
+def test_the_reported_outcome_matches_the_servers_data_for_each_event_and_login(event: str) -> None:
+    """The outcome may be reported as unknown only for the combinations that UNKNOWN or AFTER lists."""
     unknown: set[str] = set()
     wrong: dict[str, str] = {}
     for name, login in LOGINS.items():
@@ -502,7 +502,7 @@ def test_what_is_said_is_true(event: str) -> None:
 
 
 def _is_true(reported: Reported, words: str, data: Data, world: World) -> bool:
-    """Whether the report is true, and stays true."""
+    """Return whether the reported outcome is true, and is still true after 20 more polls."""
     for _ in range(20):
         world.cluster.look()
     stays = world.data is data
@@ -510,7 +510,7 @@ def _is_true(reported: Reported, words: str, data: Data, world: World) -> bool:
         return {*world.cluster.states.values()} == {NodeState.SEALED}
     if reported is Reported.NOTHING:
         return data is Data.BEFORE and stays and world.cluster.applied == []
-    if data is Data.THIRD:  # a restore of somebody else's: a person is told what the claim does not cover
+    if data is Data.THIRD:  # somebody else's restore: a warning must state the remaining doubt
         doubts = (
             "its records were not compared with the backup's",
             "another backup of this cluster was restored",

@@ -1,4 +1,4 @@
-"""Failed calls while a server is watched: none of them shows what it did with the snapshot."""
+"""Calls that fail while the server is watched are no evidence of what it did with the snapshot."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ FAILURES: dict[str, BaoBackupError] = {
 
 
 class Failing(MemoryBao):
-    """Its observations fail after the submission, this many times."""
+    """A client whose `method` fails `times` times after the submission."""
 
     def __init__(self, site: RestoreSite, method: str, error: BaoBackupError, times: int) -> None:
         super().__init__(site.cluster)
@@ -55,16 +55,17 @@ class Failing(MemoryBao):
 
 @pytest.mark.parametrize("error", FAILURES.values(), ids=FAILURES)
 @pytest.mark.parametrize("method", ["nodes", "look_up_token", "has_marker"])
-def test_a_call_that_fails_for_a_while_does_not_end_the_watch(method: str, error: BaoBackupError) -> None:
-    """The next ones show that the snapshot was applied."""
+def test_two_failed_calls_after_the_submission_still_give_a_confirmed_restore(
+    method: str, error: BaoBackupError
+) -> None:
     site = RestoreSite()
     assert site.run(bao=Failing(site, method, error, 2)).warnings == ()
     site.check(data="old", submissions=1, safety=True)
 
 
 @pytest.mark.parametrize("error", FAILURES.values(), ids=FAILURES)
-def test_nodes_that_never_answer_leave_the_outcome_unknown(error: BaoBackupError) -> None:
-    """The server has the snapshot's data: the report must not claim that it has the old data."""
+def test_health_checks_that_keep_failing_leave_the_restores_outcome_unknown(error: BaoBackupError) -> None:
+    """The server has applied the snapshot, so the report must not claim that its data is unchanged."""
     site = RestoreSite()
     with pytest.raises(RestoreUnknownError, match="the server accepted the snapshot") as caught:
         site.run(bao=Failing(site, "nodes", error, 1000))
@@ -73,8 +74,8 @@ def test_nodes_that_never_answer_leave_the_outcome_unknown(error: BaoBackupError
 
 
 @pytest.mark.parametrize(("method", "doubts"), [("look_up_token", 1), ("has_marker", 0)])
-def test_one_kind_of_evidence_is_enough(method: str, doubts: int) -> None:
-    """Records count without a marker; a marker counts without records, and leaves a doubt."""
+def test_either_the_records_or_the_marker_alone_confirm_a_restore(method: str, doubts: int) -> None:
+    """With only the marker, a warning says that the records were not compared."""
     site = RestoreSite()
     restored = site.run(bao=Failing(site, method, FAILURES["a defect"], 1000))
     assert len([warning for warning in restored.warnings if "were not compared" in warning]) == doubts
@@ -83,7 +84,7 @@ def test_one_kind_of_evidence_is_enough(method: str, doubts: int) -> None:
 
 
 class Loading(Failing):
-    """A leader that looks healthy, and lets other requests time out for this many seconds."""
+    """A leader that looks healthy, while token and marker lookups time out for this many seconds."""
 
     def __init__(self, site, seconds):
         super().__init__(site, "", LeaderLostError("ask it", "timed out"), seconds)
@@ -96,8 +97,8 @@ class Loading(Failing):
 
 
 @pytest.mark.parametrize("marker", [True, False])
-def test_timeouts_during_a_long_load_are_no_refused_logins(marker):
-    """Afterwards the restore logs in, and compares the records."""
+def test_timeouts_while_the_snapshot_loads_do_not_count_as_refused_logins(marker):
+    """Once the snapshot is loaded, the restore logs in and compares the records."""
     site = RestoreSite()
     if not marker:
         del site.cluster.capabilities[MARKER_PATH]
@@ -107,8 +108,7 @@ def test_timeouts_during_a_long_load_are_no_refused_logins(marker):
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_a_load_that_never_ends_leaves_the_outcome_unknown():
-    """The wait is bounded, and the login is not blamed."""
+def test_an_endless_snapshot_load_times_out_as_unknown_without_blaming_the_login():
     site = RestoreSite()
     with pytest.raises(RestoreUnknownError, match="after 60 s"):
         site.run(bao=Loading(site, 1000))
@@ -116,8 +116,8 @@ def test_a_load_that_never_ends_leaves_the_outcome_unknown():
 
 
 @pytest.mark.parametrize(("product", "seconds", "hints"), [(VAULT, 40, 1), (VAULT, 5, 0), (OPENBAO, 40, 0)])
-def test_the_remedy_for_a_hang_is_printed_once_if_vault_is_late(product, seconds, hints):
-    """The restore keeps waiting, since a large backup looks the same."""
+def test_the_kill_hint_for_a_hung_server_is_printed_once_and_only_for_slow_vault(product, seconds, hints):
+    """The restore keeps waiting, since loading a large backup looks the same as a hang."""
 
     class Silent(Loading):
         def _leader(self, address):
@@ -133,7 +133,7 @@ SERVES = f"{NODES[0]} serves restored data now; comparing it with the backup"
 
 
 def test_restored_data_is_announced_before_the_leader_has_settled() -> None:
-    """Comparing takes as long as a backup, and clients need not wait for it."""
+    """The comparison takes as long as a backup, and clients need not wait for it."""
     site, seen = RestoreSite(), []
     site.reporter.at_words = (SERVES, lambda: seen.append((site.data(), site.reporter.words[-2])))
     site.run()
@@ -142,16 +142,19 @@ def test_restored_data_is_announced_before_the_leader_has_settled() -> None:
     assert "no leader responds" in before
 
 
-def test_restored_data_is_announced_if_only_the_login_waited_for_it() -> None:
-    """OpenBao looks settled while it applies a large snapshot, and lookups of the marker time out."""
+def test_restored_data_is_announced_before_comparing_if_marker_lookups_fail_first() -> None:
+    """OpenBao looks settled while it applies a large snapshot, but marker lookups time out.
+
+    The marker is therefore checked again after the login, which waits until the snapshot is applied.
+    """
     site = RestoreSite()
     site.run(bao=Failing(site, "has_marker", FAILURES["a defect"], 3))
     assert site.reporter.words[-2].startswith(SERVES)
     assert site.reporter.words[-1].startswith("comparing the records")
 
 
-def test_without_a_marker_nothing_is_announced() -> None:
-    """A leader that answers may still have the data from before."""
+def test_restored_data_is_not_announced_early_without_a_marker() -> None:
+    """A leader that responds may still have the data from before the restore."""
     site = RestoreSite()
     assert site.cluster.capabilities is not None
     del site.cluster.capabilities[MARKER_PATH]
@@ -159,8 +162,7 @@ def test_without_a_marker_nothing_is_announced() -> None:
     assert [each for each in site.reporter.words if "serves" in each] == []
 
 
-def test_no_evidence_at_all_leaves_the_outcome_unknown() -> None:
-    """Each thing that is missing is reported."""
+def test_without_login_or_marker_the_outcome_is_unknown_and_both_gaps_are_named() -> None:
     site = RestoreSite()
     assert site.cluster.capabilities is not None
     del site.cluster.capabilities[MARKER_PATH]
