@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gzip
 import threading
 import time
 from collections.abc import Iterator
@@ -76,6 +77,15 @@ def test_a_snapshot_has_the_areas_seal_term_and_version_of_a_real_one(
     assert contents.inventory.server_version == "2.4.4"
     assert contents.meta.index == server.cluster.index
     assert [each.id for each in contents.meta.servers] == ["node0"]
+
+
+def test_a_snapshot_has_the_path_of_a_secret_but_not_its_value_in_plain_text(
+    server: DevelopmentServer, tmp_path: Path
+) -> None:
+    server.cluster.write("app/2", {"password": "a-secret-value"})
+    unpacked = gzip.decompress(b"".join(begin(server, tmp_path)))
+    assert b"app/2" in unpacked
+    assert b"a-secret-value" not in unpacked
 
 
 @pytest.mark.parametrize("padding", [0, 1, 64 << 10, 3 * MIB + 1])
