@@ -192,14 +192,18 @@ def test_a_second_concurrent_restore_is_refused_with_the_pid_of_the_first(memory
     assert memory.row().lock is None
 
 
-def test_a_restore_is_refused_while_a_backup_process_runs_without_a_manager(memory: Memory) -> None:
+def test_a_restore_is_refused_during_a_backup_and_the_backup_keeps_its_lock(memory: Memory) -> None:
+    """This holds with or without a manager, since the backup's process may outlive it."""
     folder = RunFolder(memory.state / "runs" / sha256(UID.encode()).hexdigest()[:16] / "backup-prod-1")
     claim = folder.claim()
     assert claim is not None
-    memory.close()
-    for act in (memory.restore().check, memory.restore().hold(NOW).__enter__):
-        with pytest.raises(ConfigurationError, match="the run backup-prod-1 of default/prod is in progress"):
-            act()
+    memory.lock(BACKUP)
+    for _ in ("with a manager", "without one"):
+        for act in (memory.restore().check, memory.restore().hold(NOW).__enter__):
+            with pytest.raises(ConfigurationError, match="run backup-prod-1 of default/prod is in progress"):
+                act()
+            assert memory.row().lock == BACKUP
+        memory.close()
     os.close(claim)
     assert memory.restore().check() == 1
 
