@@ -70,9 +70,9 @@ def test_a_corrupted_or_moved_record_is_counted_as_unreadable() -> None:
     assert [(area.name, area.entries) for area in found.unreadable_areas] == [("sys/policy", 2)]
 
 
-def test_the_repr_of_the_keyring_and_the_seal_key_hides_the_unseal_key() -> None:
+def test_the_repr_of_a_keyring_or_a_seal_key_does_not_show_its_key() -> None:
     """A repr can end up in a log or a traceback."""
-    shown = repr(keyring()) + repr(LocalSealKey([KEY], AES))
+    shown = repr(Keyring({1: KEY}, AES)) + repr(LocalSealKey([KEY], AES))
     assert KEY.hex() not in shown
     assert repr(KEY) not in shown
 
