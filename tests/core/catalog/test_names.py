@@ -221,6 +221,13 @@ def test_a_run_name_is_a_dns_label_with_the_slot_even_for_long_cluster_names(
     assert slot.strftime("-%Y%m%d-%H%M%S") in name
 
 
+def test_a_restore_name_with_dots_gives_a_dns_label_that_differs_from_the_dashed_one() -> None:
+    """An object's name may contain dots, but a DNS label may not."""
+    name = restore_run_name("back.to.monday")
+    assert re.fullmatch(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?", name)
+    assert name != restore_run_name("back-to-monday")
+
+
 def test_a_restore_run_is_named_restore_plus_the_restores_name_if_that_fits() -> None:
     assert restore_run_name("back-to-monday") == "restore-back-to-monday"
     assert restore_run_name("a" * 55) == f"restore-{'a' * 55}"
