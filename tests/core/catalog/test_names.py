@@ -163,9 +163,12 @@ def test_parse_key_returns_none_for_a_name_that_only_resembles_a_backup_key(key:
     assert parse_key(key, PREFIX) is None
 
 
-@given(st.text(max_size=80))
-def test_arbitrary_text_is_rejected_as_a_key_or_formats_back_to_the_same_key(text: str) -> None:
-    key = f"{PREFIX}/{text}"
+@given(st.integers(len(PREFIX) + 1, len(KEY)), st.integers(0, 1), st.text("0159afAF-:TZ. ", max_size=1))
+def test_a_key_with_one_character_edited_is_rejected_or_formats_back_to_itself(
+    at: int, removed: int, inserted: str
+) -> None:
+    """Random text would never resemble a key closely enough to be parsed."""
+    key = KEY[:at] + inserted + KEY[at + removed :]
     name = parse_key(key, PREFIX)
     assert name is None or backup_key(PREFIX, name.taken, name.id, name.kind) == key
 
