@@ -118,7 +118,8 @@ class NamedStore:
         def unfinished() -> list[str]:
             return [KEY] * store.sweep(KEY.rpartition("/")[0], ANY_AGE)
 
-        gaps = {"test_asking_changes_nothing": "the bucket keeps versions"} if self.keeps_versions else {}
+        unversioned = "test_describe_on_a_fresh_store_reports_no_versioning_and_adds_or_deletes_no_key"
+        gaps = {unversioned: "the bucket keeps versions"} if self.keeps_versions else {}
         traits = self._target.provider.facts.traits
         try:
             yield Place(store, traits, unfinished, self._target, many=1_050, gaps=gaps, keeps_late_parts=True)

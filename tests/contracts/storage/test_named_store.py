@@ -13,6 +13,11 @@ from tests.harness import environment
 
 from bao_backup.ports import Store
 
+#: Names of tests in test_store.py.
+LIST_TEST = "test_list_treats_a_prefix_as_a_folder_and_returns_keys_in_order"
+DELETE_TEST = "test_delete_if_unchanged_deletes_a_matching_object_and_ignores_a_missing_one"
+CREATE_TEST = "test_create_on_an_existing_key_is_refused_and_keeps_the_first_object"
+
 
 def run_suite(minio, bucket, keys, tests, cache):
     """Run the tests that the `-k` expression `tests` selects, in the way that `make test-store` does."""
@@ -43,7 +48,7 @@ def test_running_the_suite_in_a_users_bucket_leaves_its_objects_and_uploads_in_p
         minio.root.put(bucket, key, b"the user's")
     minio.root.begin_upload(bucket, f"mine/{KEY}")
     result = run_suite(
-        minio, bucket, minio.root.keys, "test_prefix or test_delete_if or test_create_twice", tmp_path
+        minio, bucket, minio.root.keys, f"{LIST_TEST} or {DELETE_TEST} or {CREATE_TEST}", tmp_path
     )
     assert result.returncode == 0, result.stdout + result.stderr
     assert "3 passed" in result.stdout
@@ -56,7 +61,7 @@ def test_running_the_suite_in_a_users_bucket_leaves_its_objects_and_uploads_in_p
 def test_the_suite_trusts_the_ca_in_ssl_cert_file_for_a_users_tls_store(minio_tls, tmp_path):
     """Without `--store`, the tests trust none of the machine's certificate authorities."""
     minio_tls.root.make_bucket("named")
-    result = run_suite(minio_tls, "named", minio_tls.root.keys, "test_create_twice", tmp_path)
+    result = run_suite(minio_tls, "named", minio_tls.root.keys, CREATE_TEST, tmp_path)
     minio_tls.root.remove_bucket("named")
     assert result.returncode == 0, result.stdout + result.stderr
 
@@ -65,7 +70,7 @@ def test_the_suite_trusts_the_ca_in_ssl_cert_file_for_a_users_tls_store(minio_tl
 def test_the_suite_refuses_to_run_in_a_users_bucket_without_delete_permission(minio, bucket, tmp_path):
     """Only the probe object is left in the bucket, and the error names it."""
     user = minio.add_user("hoarder", "secret-of-hoarder", ["s3:PutObject", "s3:ListBucket"], [bucket])
-    result = run_suite(minio, bucket, user.keys, "test_prefix", tmp_path)
+    result = run_suite(minio, bucket, user.keys, LIST_TEST, tmp_path)
     (probe,) = minio.root.keys_in(bucket)
     assert result.returncode == pytest.ExitCode.USAGE_ERROR
     assert f"delete s3://{bucket}/{probe}" in result.stderr
