@@ -369,16 +369,17 @@ def test_a_signal_at_the_last_byte_of_the_submission_leaves_the_data_unchanged()
     site.check(data="new", submissions=1, safety=True)
 
 
-def test_a_signal_while_the_store_hangs_in_the_submission_leaves_data_unchanged() -> None:
+def test_a_signal_cuts_off_the_submission_without_waiting_for_a_hanging_store() -> None:
     site = RestoreSite()
-    hangs = threading.Event()
+    released, read_returned = threading.Event(), threading.Event()
 
     class Hanging(SmallChunks):
         def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
             for number, chunk in enumerate(site.store.get(key, etag=etag)):
                 if key == EARLIER and site.cluster.submissions and number == 3:
                     site.stop.cancel("ended by SIGTERM")
-                    hangs.wait(60)
+                    released.wait(20)
+                    read_returned.set()
                 yield chunk
 
         def head(self, key: str) -> Stored:
@@ -386,8 +387,8 @@ def test_a_signal_while_the_store_hangs_in_the_submission_leaves_data_unchanged(
 
     with pytest.raises(InterruptedRunError, match="SIGTERM"):
         site.run(store=Hanging())
-    assert not hangs.is_set()
-    hangs.set()
+    assert not read_returned.is_set()
+    released.set()
     site.check(data="new", submissions=1, safety=True)
 
 
