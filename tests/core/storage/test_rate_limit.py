@@ -9,16 +9,16 @@ from hypothesis import strategies as st
 from bao_backup.core.storage.rate_limit import RateLimit
 
 #: Pairs of idle seconds and the number of bytes to send after them.
-asked = st.lists(st.tuples(st.floats(0, 100), st.integers(0, 5000)), max_size=40)
+TRANSFERS = st.lists(st.tuples(st.floats(0, 100), st.integers(0, 5000)), max_size=40)
 
 
-@given(asked, st.integers(1, 3000), st.integers(1, 3000))
+@given(TRANSFERS, st.integers(1, 3000), st.integers(1, 3000))
 def test_the_bytes_sent_in_any_period_stay_within_the_rate_plus_one_burst(
-    asked: list[tuple[float, int]], rate: int, burst: int
+    transfers: list[tuple[float, int]], rate: int, burst: int
 ) -> None:
     """Bytes are counted at the end of their wait. A chunk larger than the burst counts as the burst."""
     pace, now, gone = RateLimit(rate, burst), 0.0, [(0.0, 0)]
-    for passed, size in asked:
+    for passed, size in transfers:
         now += passed
         now += pace.reserve(size, now)
         gone.append((now, size))
