@@ -114,6 +114,7 @@ def test_an_oversized_result_has_its_message_truncated_and_its_warnings_shortene
 
 
 def test_a_successful_backup_result_takes_key_size_and_raft_position_from_the_receipt() -> None:
+    """If the receipt has times, they win: the run may have found the receipt of an earlier start."""
     receipt = genuine()
     result = small()
     assert (result.outcome, result.reason, result.exit_code) == (Outcome.SUCCEEDED, "BackupSucceeded", 0)
@@ -121,6 +122,9 @@ def test_a_successful_backup_result_takes_key_size_and_raft_position_from_the_re
     assert (result.raft_index, result.raft_term) == (receipt.snapshot.index, receipt.snapshot.term)
     assert (result.started, result.finished) == (NOON, NOON + MINUTE)
     assert (result.server_version, result.verification) == ("2.4.4", VerifyLevel.FULL)
+    earlier = replace(receipt, started=NOON - 9 * MINUTE, finished=NOON - 8 * MINUTE)
+    found = build_backup_result(earlier, started=NOON, finished=NOON, tries=1, warnings=(), retention=None)
+    assert (found.started, found.finished) == (earlier.started, earlier.finished)
 
 
 @pytest.mark.parametrize(
