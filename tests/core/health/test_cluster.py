@@ -139,7 +139,10 @@ def test_a_blocked_slot_warns_at_once_turns_critical_and_is_cleared_by_a_backup(
     (finding,) = assessed(world).findings
     assert (finding.code, finding.critical, finding.since) == ("BackupFailing", False, at("02:00"))
     assert finding.message.endswith("ServerSealed: it is sealed")
+    world.until(at("04:00"))
+    assert (world.status.consecutive_failures, codes(world)) == (2, ["BackupFailing"])
     world.until(at("05:00"))
+    assert world.status.consecutive_failures == 3
     assert (codes(world), assessed(world).findings[0].since) == (["BackupFailing!"], at("02:00"))
     world.health = None
     world.settle()
