@@ -89,11 +89,12 @@ def test_sigkill_mid_upload_leaves_only_an_upload_that_the_next_run_removes(
 def test_a_parallel_backup_leaves_an_upload_in_progress_alone_and_both_succeed(
     full_openbao: RaftCluster, proxy: TcpProxy, site: Site, places: dict[str, Place]
 ) -> None:
+    """Both runs back up the same cluster, because a run removes dead uploads only in its own folder."""
     for name, place in places.items():
         again(proxy)
         slow = begin(site, full_openbao, proxy, place, name)
-        site.describe(f"{name}-beside", full_openbao, place.target(site))
-        quick = site.begin_job(site.job(f"{name}-beside")).wait()
+        site.describe(name, full_openbao, place.target(site))
+        quick = site.begin_job(site.job(name)).wait()
         assert quick.code == 0, quick.err
         beside = place.visible()
         assert len(place.leftovers()) == 1
