@@ -205,9 +205,12 @@ def test_a_faulty_document_has_the_same_findings_before_and_after_reconciliation
     ]
 
 
-def test_a_failed_retention_is_a_finding_until_retention_is_removed():
-    world = back_up(World(retention={"maxCount": 1}), retention=retention(failed=("a.snap: denied",)))
+def test_a_failed_retention_is_a_finding_until_it_succeeds_or_is_removed():
+    failed = retention(failed=("a.snap: denied",))
+    world = back_up(World(retention={"maxCount": 1}), retention=failed)
     assert codes(world) == ["RetentionFailed"]
+    assert codes(back_up(world, retention=retention())) == []
+    assert codes(back_up(world, retention=failed)) == ["RetentionFailed"]
     world.edit(retention=None)
     assert codes(world) == []
 
