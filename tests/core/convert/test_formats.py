@@ -358,9 +358,11 @@ def test_the_server_address_comes_from_the_option_then_the_file_then_the_shell(
     assert [note in each for each in marks] == ([True] if note else [])
 
 
-def test_an_unknown_configuration_format_raises_a_configuration_error() -> None:
-    with pytest.raises(ConfigurationError, match="expected a configuration of"):
+def test_an_unknown_format_raises_an_error_that_names_the_known_formats() -> None:
+    with pytest.raises(ConfigurationError, match="expected a configuration of") as raised:
         convert({"kind": "Deployment"}, "vault")
+    for known in ("automated snapshots", "vault-raft-snapshot-agent", "vault_raft_snapshot_agent", "Helm"):
+        assert known in raised.value.message
 
 
 def test_the_older_agents_second_storage_becomes_a_secondary_target_with_a_note():
