@@ -151,10 +151,14 @@ def test_saving_a_restore_status_with_a_stale_version_is_refused(stage: RestoreS
     assert see(stage).status == STATUS
 
 
-def test_saving_the_status_of_a_deleted_restore_is_refused(stage: RestoreStage) -> None:
+def test_saving_the_status_of_a_deleted_restore_is_refused_and_does_not_recreate_it(
+    stage: RestoreStage,
+) -> None:
     _, versions = look(stage)
     stage.remove_document(stage.uid)
     assert not stage.do(stage.runtime.save(stage.uid, versions, STATUS))
+    stage.again()
+    assert cluster(stage).restores == ()
 
 
 def test_saving_a_final_phase_removes_the_restore_from_the_clusters_unfinished_list(
