@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -69,9 +70,17 @@ class Bench:
         return self.drill.run_with_keys(drill_keys(self.source), canaries)
 
 
-def test_a_drill_without_keys_reaches_the_level_loaded_and_checks_no_records() -> None:
-    bench = Bench()
+def test_a_drill_without_keys_loads_the_stored_bytes_and_checks_no_records() -> None:
+    loaded: list[bytes] = []
+
+    class Recording(MemoryDrillServer):
+        def load(self, chunks: Iterator[bytes], size: int) -> None:
+            loaded.extend(chunks)
+            super().load(iter(loaded), size)
+
+    bench = Bench(Recording())
     result = bench.drill.run_without_keys()
+    assert b"".join(loaded) == GENUINE.read_bytes()
     assert (result.level, result.records, result.canaries) == (DrillLevel.LOADED, 0, ())
     assert (result.key, result.size) == (KEY, GENUINE.stat().st_size)
     assert bench.releases == [PEER]
