@@ -177,12 +177,14 @@ def test_an_unknown_ca_or_wrong_server_name_exits_3_with_server_untrusted(
     assert_untouched(in_bucket)
 
 
-def test_backup_succeeds_with_a_server_name_that_the_certificate_contains(
+def test_server_name_lets_a_backup_use_an_address_that_the_certificate_lacks(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace
 ) -> None:
-    """With `serverName`, the address may be an IP address that is not in the certificate."""
-    site.describe("named", full_openbao, in_bucket.target(site), connection={"serverName": "openbao.test"})
-    assert_backup(in_bucket, site.begin_job(site.job("named")).wait())
+    """The certificate contains 127.0.0.1, so the server is reached through a proxy at another address."""
+    with TcpProxy(full_openbao.addresses[0], host="127.0.0.77") as proxy:
+        connection = {"addresses": [proxy.url], "serverName": "openbao.test"}
+        site.describe("named", full_openbao, in_bucket.target(site), connection=connection)
+        assert_backup(in_bucket, site.begin_job(site.job("named")).wait())
 
 
 def test_a_stores_url_as_server_address_exits_3_without_waiting_for_a_leader(
