@@ -57,9 +57,12 @@ def test_without_trusted_keys_latest_selects_the_newest_backup_even_if_unsigned(
 
 
 @pytest.mark.parametrize("key", [LATER, FOREIGN])
-def test_an_unsigned_backup_chosen_by_key_is_refused_as_untrusted(site: RestoreSite, key: str) -> None:
+def test_an_unsigned_backup_chosen_by_key_is_refused_before_any_server_call(
+    site: RestoreSite, key: str
+) -> None:
     with pytest.raises(UntrustedBackupError, match="the backup is not signed"):
         site.run(choice=BackupChoice(key=key))
+    assert site.bao.calls == []
     site.check(data="new", submissions=0, safety=False)
 
 
