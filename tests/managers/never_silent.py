@@ -97,8 +97,8 @@ class User:
 
     def learns(self, url, namespace, expected, log):
         """Assert that each way shows exactly these findings of the manager at `url`."""
-        wait_until("the webhook", self._told, equals=expected, seconds=60, log=log)
-        wait_until("health", self._ask_health, equals=expected, seconds=60, log=log)
+        wait_until("the webhook", self._notified_findings, equals=expected, seconds=60, log=log)
+        wait_until("health", self._health_findings, equals=expected, seconds=60, log=log)
         wait_until("a ping", self._was_pinged, seconds=60, log=log)
         self._scrape = _get(f"{url}/metrics")
         labels = (
@@ -115,17 +115,17 @@ class User:
         """Assert that there were pings to miss, that the alert fires, and that `health` is critical."""
         assert self._was_pinged()
         self._expect(series_of([self._scrape] * 2 + [""] * 4), ("25m", f"count({DOWN})", {"{}": 1}))
-        assert ("", "ManagerDown") in self._ask_health()
+        assert ("", "ManagerDown") in self._health_findings()
 
     def _was_pinged(self):
         return any(each.path.startswith("/ping") for each in self.receiver.requests)
 
-    def _told(self):
+    def _notified_findings(self):
         bodies = [json.loads(each.body) for each in self.receiver.requests if each.path == "/hook"]
         notices = (notice for body in bodies for notice in body["data"]["findings"])
         return {(each["cluster"].rpartition("/")[2], each["code"]) for each in notices}
 
-    def _ask_health(self):
+    def _health_findings(self):
         done = subprocess.run(self._health, capture_output=True, text=True, check=False, timeout=TIMEOUT)
         assert "InternalError" not in done.stdout + done.stderr, done.stdout + done.stderr
         # The alarm has arrived, so only "unknown" can mean "not yet". A milder verdict is a false all-clear.

@@ -175,8 +175,8 @@ class Site:
 
     def run_pids(self) -> list[int]:
         """The processes that reported to be runs, alive or not."""
-        said = (path.read_text() for path in self.state.glob("runs/*/*/claim"))
-        return [int(pid) for pid in said if pid]
+        claims = (path.read_text() for path in self.state.glob("runs/*/*/claim"))
+        return [int(pid) for pid in claims if pid]
 
     def end_runs(self) -> None:
         """Kill every active run, including one that has only just begun."""

@@ -188,10 +188,10 @@ def test_killed_run(site: Site, server: DevelopmentServer, both: bool) -> None:
     assert status.attempt is not None
     assert status.attempt.retry_at is not None
     assert (status.attempt.retry_at - status.attempt.accepted).total_seconds() > 30
-    said = [event.message for event in site.events() if event.reason == "BackupFailed"]
-    assert len(said) == 1
-    assert "streaming into" in said[0]
-    assert said[0].count("last output") == 1
+    messages = [event.message for event in site.events() if event.reason == "BackupFailed"]
+    assert len(messages) == 1
+    assert "streaming into" in messages[0]
+    assert messages[0].count("last output") == 1
 
 
 def test_killed_before_its_note(site: Site, server: DevelopmentServer) -> None:

@@ -205,8 +205,8 @@ def test_not_valid_any_more(here: Site) -> None:
 def test_watching(here: Site) -> None:
     """A change is used after two equal readings; unchanged files are not read again."""
     here.configure(here.document())
-    told: list[str] = []
-    files = WatchedFiles(here.config, told.append)
+    errors: list[str] = []
+    files = WatchedFiles(here.config, errors.append)
     first = files.poll_changes()
     assert first is not None
     files.mark_applied(first)
@@ -218,7 +218,7 @@ def test_watching(here: Site) -> None:
     assert second.contents[0]["spec"]["backup"]["schedule"] == SECOND
     files.mark_applied(second)
     assert files.poll_changes() is None
-    assert told == []
+    assert errors == []
 
 
 def test_half_written(here: Site) -> None:
@@ -240,7 +240,7 @@ def test_half_written(here: Site) -> None:
 
 
 @pytest.mark.parametrize(
-    ("content", "error_line"),
+    ("content", "expected_text"),
     [
         (b"a: [1,", "invalid YAML"),
         (b"a: b: c", "invalid YAML"),
@@ -253,25 +253,25 @@ def test_half_written(here: Site) -> None:
         (b"a: &a [*a, *b]", "invalid YAML"),
     ],
 )
-def test_no_yaml(here: Site, content: bytes, error_line: str) -> None:
+def test_no_yaml(here: Site, content: bytes, expected_text: str) -> None:
     """A file that is not YAML is reported once, and the other files are read."""
     here.configure(here.document())
     (here.config / "broken.yaml").write_bytes(content)
-    told: list[str] = []
-    files = WatchedFiles(here.config, told.append)
+    errors: list[str] = []
+    files = WatchedFiles(here.config, errors.append)
     changes = files.poll_changes()
     assert changes is not None
     assert len(changes.contents) == 1
     files.mark_applied(changes)
-    assert len(told) == 1
-    assert error_line in told[0]
-    assert "broken.yaml" in told[0]
+    assert len(errors) == 1
+    assert expected_text in errors[0]
+    assert "broken.yaml" in errors[0]
     here.configure(here.document(schedule=SECOND))
     files.poll_changes()
     again = files.poll_changes()
     assert again is not None
     files.mark_applied(again)
-    assert len(told) == 1
+    assert len(errors) == 1
 
 
 def test_permissions(here: Site) -> None:

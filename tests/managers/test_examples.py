@@ -126,10 +126,12 @@ def says_its_default(file: Path, path: str, field: inspect.Field) -> None:
     """Whether the comment beside a field states its default, if it has one."""
     if field.default is NODEFAULT or field.default is None or field.default in ("", ()):
         return
-    said = str(field.default.value if isinstance(field.default, Enum) else field.default)
-    said = said.lower() if isinstance(field.default, bool) else said
+    default = str(field.default.value if isinstance(field.default, Enum) else field.default)
+    default = default.lower() if isinstance(field.default, bool) else default
     name = path.rpartition(".")[2]
-    assert re.search(rf"^.*\b{name}: .*# default {re.escape(said)}\b", file.read_text(), re.MULTILINE), path
+    assert re.search(rf"^.*\b{name}: .*# default {re.escape(default)}\b", file.read_text(), re.MULTILINE), (
+        path
+    )
 
 
 @pytest.mark.parametrize("path", [path for path in ALL_FIELDS if path not in LEFT_OUT])

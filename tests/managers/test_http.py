@@ -23,7 +23,9 @@ def address(request: pytest.FixtureRequest) -> Iterator[tuple[str, int]]:
         yield host, int(port)
 
 
-def ask(address: tuple[str, int], request: bytes = b"GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n") -> bytes:
+def send_request(
+    address: tuple[str, int], request: bytes = b"GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n"
+) -> bytes:
     """Everything that is answered to these bytes."""
     with socket.create_connection(address, timeout=TIMEOUT) as connection:
         connection.sendall(request)
@@ -46,7 +48,7 @@ def ask(address: tuple[str, int], request: bytes = b"GET /healthz HTTP/1.1\r\nHo
 )
 def test_each_request_gets_one_answer(address: tuple[str, int], request_: bytes, status: bytes) -> None:
     """Even a TLS handshake, or an unknown protocol."""
-    head, _, body = ask(address, request_).partition(b"\r\n\r\n")
+    head, _, body = send_request(address, request_).partition(b"\r\n\r\n")
     assert head.startswith(b"HTTP/1.0 " + status)
     assert (body == b"") == request_.startswith(b"HEAD")
 
@@ -66,7 +68,7 @@ def test_clients_that_wait_do_not_keep_out_others_for_long(
 
     def is_answered() -> bool:
         with suppress(ConnectionError):
-            return ask(address).startswith(b"HTTP/1.0 200")
+            return send_request(address).startswith(b"HTTP/1.0 200")
         return False
 
     with ExitStack() as waiting:

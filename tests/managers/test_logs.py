@@ -19,8 +19,12 @@ def test_an_error_of_a_library_is_a_line() -> None:
         logging.getLogger("library-a").exception("it went %s", "wrong")
     logging.getLogger("library-a").warning("not an error")
     (line,) = stream.getvalue().splitlines()
-    told = json.loads(line)
-    assert (told["reason"], told["message"], told["level"]) == ("LibraryError", "it went wrong", "warning")
+    record = json.loads(line)
+    assert (record["reason"], record["message"], record["level"]) == (
+        "LibraryError",
+        "it went wrong",
+        "warning",
+    )
     assert "a secret" not in line
 
 

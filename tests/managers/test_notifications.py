@@ -73,8 +73,8 @@ def test_a_backup_from_cron_tells_its_failure_and_the_end_of_it(site):
         token.write_text(site.token)
         done = run(site, "backup", *options, "--ping", ping.address)
     assert (failed.returncode, done.returncode) == (2, 0), done.stderr
-    told = [("firing", "BackupFailing"), ("firing", "RunWarning"), ("resolved", "BackupFailing")]
-    assert hook.notifications() == [(*notice, "default/bao") for notice in told]
+    expected = [("firing", "BackupFailing"), ("firing", "RunWarning"), ("resolved", "BackupFailing")]
+    assert hook.notifications() == [(*notice, "default/bao") for notice in expected]
     assert not any(SECRET.encode() in request.body for request in (*hook.accepted, *ping.accepted))
     assert [each.path.removeprefix(f"/{SECRET}") for each in ping.accepted] == [
         "/start",

@@ -93,12 +93,12 @@ def test_metrics_of_an_odd_status() -> None:
         failed=0,
         dropped=0,
     )
-    told = render_metrics(
+    rendered = render_metrics(
         lambda: [odd, odd._replace(name="other", status=BackupStatus(last_backup_duration="5s"))]
     )
-    assert b'openbao_backup_last_duration_seconds{name="other",namespace="a"} 5.0' in told
-    assert b'openbao_backup_last_duration_seconds{name="odd"' not in told
-    assert b'openbao_backup_success_total{name="odd",namespace="a"} 1.0' in told
+    assert b'openbao_backup_last_duration_seconds{name="other",namespace="a"} 5.0' in rendered
+    assert b'openbao_backup_last_duration_seconds{name="odd"' not in rendered
+    assert b'openbao_backup_success_total{name="odd",namespace="a"} 1.0' in rendered
 
 
 def test_a_figure_out_of_all_bounds_costs_no_other_cluster_its_metrics() -> None:
@@ -112,9 +112,9 @@ def test_a_figure_out_of_all_bounds_costs_no_other_cluster_its_metrics() -> None
         dropped=0,
     )
     bad = replace(good.status, last_backup_size=10**400)
-    told = render_metrics(lambda: [good._replace(name="bad", status=bad), good])
-    assert b'openbao_backup_last_size_bytes{name="good",namespace="a"} 7.0' in told
-    assert b'openbao_backup_last_size_bytes{name="bad"' not in told
+    rendered = render_metrics(lambda: [good._replace(name="bad", status=bad), good])
+    assert b'openbao_backup_last_size_bytes{name="good",namespace="a"} 7.0' in rendered
+    assert b'openbao_backup_last_size_bytes{name="bad"' not in rendered
 
 
 def test_metrics_of_restores() -> None:
@@ -123,14 +123,16 @@ def test_metrics_of_restores() -> None:
         namespace="a", name="without", status=BackupStatus(), succeeded=0, failed=0, dropped=0
     )
     figures = RestoreMetrics(succeeded=3, failed=4, unknown=2, sealed=1, last_duration=timedelta(seconds=90))
-    told = render_metrics(
+    rendered = render_metrics(
         lambda: [
             without,
             without._replace(name="some", restores=figures),
             without._replace(name="none", restores=RestoreMetrics(0, 0, 0, 0)),
         ]
     ).decode()
-    values = dict(line.rsplit(" ", 1) for line in told.splitlines() if line.startswith("openbao_restore_"))
+    values = dict(
+        line.rsplit(" ", 1) for line in rendered.splitlines() if line.startswith("openbao_restore_")
+    )
     assert values == {
         'openbao_restore_duration_seconds{name="some",namespace="a"}': "90.0",
         'openbao_restore_total{name="some",namespace="a"}': "7.0",
@@ -163,9 +165,11 @@ def test_metric_of_a_check(verdict: str, value: str | None) -> None:
         dropped=0,
     )
     lines = render_metrics(lambda: [cluster, cluster._replace(name="unchecked", status=BackupStatus())])
-    told = [each for each in lines.decode().splitlines() if each.startswith("openbao_backup_configuration")]
+    samples = [
+        each for each in lines.decode().splitlines() if each.startswith("openbao_backup_configuration")
+    ]
     name = 'openbao_backup_configuration_proven{name="b",namespace="a"}'
-    assert told == ([f"{name} {value}"] if value else [])
+    assert samples == ([f"{name} {value}"] if value else [])
 
 
 def test_port_in_use(tmp_path: Path) -> None:
@@ -207,9 +211,9 @@ def test_log_lines() -> None:
         )
     assert len(text.getvalue().splitlines()) == 1
     assert text.getvalue().split(" ", 1)[1] == "WARNING default/bao Why: two lines [31m\n"
-    said = json.loads(lines.getvalue())
-    assert said.pop("time").endswith("Z")
-    assert said == {
+    record = json.loads(lines.getvalue())
+    assert record.pop("time").endswith("Z")
+    assert record == {
         "level": "warning",
         "cluster": "default/bao",
         "reason": "Why",

@@ -85,7 +85,7 @@ class OnCall:
         self.site.until("the cluster", self.site.row)
         self.run("trigger", "bao", "--wait", "--state", self.site.state, fails=fails)
 
-    def told(self, state):
+    def notices(self, state):
         """The notices of this state about the finding."""
         bodies = (json.loads(request.body) for request in self.hook.accepted)
         return [
@@ -97,8 +97,8 @@ class OnCall:
 
     def hear(self):
         """Wait for the finding."""
-        self.site.until(f"{self.code} to be told", lambda: self.told("firing"))
-        self.finding = self.told("firing")[0]
+        self.site.until(f"{self.code} to be told", lambda: self.notices("firing"))
+        self.finding = self.notices("firing")[0]
         return self.finding
 
     def fail_once(self, field, work, **backup):
@@ -118,7 +118,7 @@ class OnCall:
 
     def follow(self, *names, skip=(), typed="", answers=()):
         """Paste the remedy's commands, which are these. `answers` stand for what one asks at a terminal."""
-        assert not self.told("resolved"), "it ended by itself"
+        assert not self.notices("resolved"), "it ended by itself"
         remedy = self.finding["remedy"]
         lines = [shlex.split(line) for line in COMMAND.findall(remedy)]
         named = [word for word in re.findall(r"bao-backup (\w+)", remedy) if program.get_command(None, word)]
@@ -432,10 +432,10 @@ def a_failing_receiver(user):
         user.configure(suspend=True)
         user.serve()
         user.hear()
-        assert not user.told("resolved")
+        assert not user.notices("resolved")
         failing.status = 200
         user.follow("notify")
-        user.site.until("the end", lambda: user.told("resolved"))
+        user.site.until("the end", lambda: user.notices("resolved"))
 
 
 @pytest.mark.servers
@@ -446,7 +446,7 @@ def test_the_remedy_ends_the_finding(code, story, site, request):
     with ExitStack() as stack:
         user = OnCall(code, site, request, stack)
         story(user)
-        site.until(f"the end of {code}", lambda: user.told("resolved"))
+        site.until(f"the end of {code}", lambda: user.notices("resolved"))
 
 
 def test_each_finding_that_names_a_command_has_a_scenario():

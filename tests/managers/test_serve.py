@@ -138,8 +138,8 @@ def test_trigger(site: Site, server: DevelopmentServer) -> None:
         site.until("the seal", lambda: (waiting := site.status().waiting) and "sealed" in waiting.message)
         late = run_command(site, "trigger", "--wait", "--timeout", "1", "bao")
         assert late.returncode == 7
-        _, told, error = late.stderr.splitlines()
-        assert (" is waiting: " in told, "sealed" in told, "sealed" in error) == (True, True, True)
+        _, progress, error = late.stderr.splitlines()
+        assert (" is waiting: " in progress, "sealed" in progress, "sealed" in error) == (True, True, True)
 
 
 def test_trigger_needs_a_name_among_several_clusters(site: Site) -> None:
@@ -182,10 +182,10 @@ def test_status(site: Site) -> None:
         assert re.match(r"default/other +Failing +never .*spec.backup.schedule", lines[2])
         assert "InvalidDocument" in lines[3]
         assert "broken.yaml" in table.stderr
-        told = json.loads(run_command(site, "status", "--output", "json").stdout)
-        assert told["managerRuns"]
-        assert [cluster["name"] for cluster in told["clusters"]] == ["bao", "other"]
-        assert told["clusters"][0]["status"]["backup"]["conditions"][0]["type"] == "Suspended"
+        report = json.loads(run_command(site, "status", "--output", "json").stdout)
+        assert report["managerRuns"]
+        assert [cluster["name"] for cluster in report["clusters"]] == ["bao", "other"]
+        assert report["clusters"][0]["status"]["backup"]["conditions"][0]["type"] == "Suspended"
     after = run_command(site, "status")
     assert after.returncode == 0
     assert "no manager is running" in after.stderr
@@ -201,8 +201,8 @@ def test_a_folder_that_loses_its_documents(site: Site) -> None:
         site.until("its removal", lambda: not site.status().next_scheduled_backup)
         assert "NoDocuments" in site.log.read_text()
         assert "default/bao DocumentRemoved: the document was removed" in site.log.read_text()
-        told = run_command(site, "status")
-        assert f"there is no OpenBaoCluster document in {site.config}" in told.stderr
+        result = run_command(site, "status")
+        assert f"there is no OpenBaoCluster document in {site.config}" in result.stderr
         site.configure(site.document())
         site.until("the cluster", lambda: site.status().next_scheduled_backup)
         assert "there is no OpenBaoCluster document" not in run_command(site, "status").stderr

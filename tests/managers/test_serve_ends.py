@@ -89,13 +89,13 @@ def test_secrets(site: Site, server: DevelopmentServer, tmp_path: Path) -> None:
                 assert site.token.encode() not in Path(f"/proc/{pid}/{name}").read_bytes()
         server.rate = 0
         site.until_settled()
-        told = (
+        output = (
             run_command(site, "status", "--output", "json", "--events", "200").stdout
             + manager.get("/metrics")[1]
         )
         assert manager.end() == 0
     assert recorder.decrypting("serve") == recorder.decrypting("backup") == set()
-    assert site.token not in told
+    assert site.token not in output
     files = [path for path in (*site.state.rglob("*"), site.log, *site.store.rglob("*")) if path.is_file()]
     assert len(files) >= 6
     for path in files:

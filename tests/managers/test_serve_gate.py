@@ -14,9 +14,9 @@ def kill_gate_at(site, words):
     """Start a gate, and kill it when it has said these words."""
     arguments = command("trigger", "--state", site.state, *GATE)
     with subprocess.Popen(arguments, stderr=subprocess.PIPE, text=True) as gate:
-        said = any(words in line for line in gate.stderr)
+        printed = any(words in line for line in gate.stderr)
         gate.kill()
-    assert said
+    assert printed
 
 
 def test_a_gate_that_has_ended_leaves_no_backup(site, server):

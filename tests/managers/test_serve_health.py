@@ -53,9 +53,9 @@ def test_findings_appear_and_the_death_of_the_manager_is_one(site, tmp_path):
             watch.wait()
     code, line = health(site, "--cluster", "bao")
     assert (code, line.split()[:2]) == (2, ["CRITICAL:", "ManagerDown:"])
-    told = json.loads(run_command(site, "status", "--output", "json").stdout)
-    assert [each["code"] for each in told["findings"]] == ["ManagerDown"]
-    assert [each["findings"][0]["code"] for each in told["clusters"]] == ["Suspended", "InvalidDocument"]
+    report = json.loads(run_command(site, "status", "--output", "json").stdout)
+    assert [each["code"] for each in report["findings"]] == ["ManagerDown"]
+    assert [each["findings"][0]["code"] for each in report["clusters"]] == ["Suspended", "InvalidDocument"]
 
 
 def test_secrets_that_hang_block_the_backup_with_a_reason(site, monkeypatch):

@@ -44,8 +44,8 @@ def test_a_document_that_vanished_while_the_manager_was_down(site):
     site.configure(site.document("other"))
     with serving(site):
         site.until("the finding", lambda: "DocumentRemoved" in run_command(site, "health").stdout, seconds=60)
-        asked = (["--cluster", "bao"], ["--namespace", "default"], ["--cluster", "other"])
-        assert [run_command(site, "health", *each).returncode for each in asked] == [2, 2, 0]
+        filters = (["--cluster", "bao"], ["--namespace", "default"], ["--cluster", "other"])
+        assert [run_command(site, "health", *each).returncode for each in filters] == [2, 2, 0]
 
 
 def test_a_document_that_came_while_the_state_was_not_writable(site):

@@ -37,7 +37,7 @@ def test_old_backups_are_overdue_from_the_start(site, tmp_path):
             assert verdict(site) == (2, "BackupOverdue")
             assert 'openbao_backup_health{name="prod",namespace="default"} 2.0' in manager.get("/metrics")[1]
             assert "BackupOverdue" in manager.get("/")[1]
-        assert [told[:2] for told in sorted(hook.notifications())] == [
+        assert [notice[:2] for notice in sorted(hook.notifications())] == [
             ("firing", "BackupOverdue"),
             ("firing", "PrimaryTargetFailing"),
             ("resolved", "PrimaryTargetFailing"),
