@@ -1,4 +1,4 @@
-"""Ways to install the chart, and the manager's rights with each of them, for all tests of the chart."""
+"""Sets of chart values, and the manager's expected RBAC permissions, shared by the tests of the chart."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Any
 
 DIGEST = "sha256:" + "0123456789abcdef" * 4
 
-#: Ways to install it, each with something of its own.
+#: Named sets of values. Each exercises a different option of the chart.
 INSTALLS: dict[str, dict[str, Any]] = {
     "all-namespaces": {"allNamespaces": True},
     "one-namespace": {"namespaces": ["team-a"]},
@@ -73,7 +73,7 @@ INSTALLS: dict[str, dict[str, Any]] = {
 }
 
 GROUPS = ("openbao.org", "kubebao.org")
-#: What the manager may do with each namespace that it looks after.
+#: The manager's permissions in each namespace that it manages.
 RIGHTS = {
     *{(group, "openbaoclusters", verb) for group in GROUPS for verb in ("get", "list", "watch", "patch")},
     *{(group, "openbaorestores", verb) for group in GROUPS for verb in ("get", "list", "watch")},
@@ -89,5 +89,5 @@ RIGHTS = {
     *{("", "serviceaccounts", verb) for verb in ("get", "create", "patch")},
     *{("networking.k8s.io", "networkpolicies", verb) for verb in ("get", "create", "patch")},
 }
-#: What it needs for its election, in its own namespace alone.
+#: The manager's permissions for leader election, which it has only in its own namespace.
 LEASE = {("coordination.k8s.io", "leases", verb) for verb in ("get", "create", "update", "patch")}

@@ -1,4 +1,4 @@
-"""The chart as Helm renders it, and Helm's error if it refuses."""
+"""Helpers that render the chart with Helm and pick objects out of the result."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.harness.errors import HarnessError
 
 ROOT = Path(__file__).parents[2]
 CHART = ROOT / "deploy" / "chart"
-#: What every rendering needs beside its own values; no registry has this name.
+#: Every rendering needs an image repository. This registry does not exist.
 IMAGE = {"image": {"repository": "registry.example/bao-backup"}}
 
 Object = dict[str, Any]
@@ -28,7 +28,7 @@ Values = Mapping[str, Any]
 def call_helm(
     *arguments: str | Path, values: Values | None = None, binary: Path | None = None
 ) -> subprocess.CompletedProcess[str]:
-    """Run Helm without anybody's own settings; `values` are what `--values -` reads."""
+    """Run Helm in an empty home folder, without the user's settings. `--values -` reads `values`."""
     with tempfile.TemporaryDirectory() as home:
         folders = {f"HELM_{kind}_HOME": f"{home}/{kind.lower()}" for kind in ("CACHE", "CONFIG", "DATA")}
         return subprocess.run(
@@ -64,7 +64,7 @@ def _rendered(values: str, release: str, namespace: str) -> list[Object]:
 
 
 def of_kind(objects: Sequence[Object], kind: str) -> list[Object]:
-    """Those of one kind."""
+    """Return the objects of the given kind."""
     return [each for each in objects if each["kind"] == kind]
 
 
@@ -75,7 +75,7 @@ def the_only(objects: Sequence[Object], kind: str) -> Object:
 
 
 def pod_of(objects: Sequence[Object]) -> Object:
-    """The specification of the managers' pods."""
+    """Return the pod spec of the manager's Deployment."""
     spec: Object = the_only(objects, "Deployment")["spec"]["template"]["spec"]
     return spec
 
@@ -88,7 +88,7 @@ def container_of(objects: Sequence[Object]) -> Object:
 
 
 def rights_of(rules: Sequence[Object]) -> set[tuple[str, str, str]]:
-    """Each right on its own: "group", "resource", "verb", without the names that it is limited to."""
+    """Return the (group, resource, verb) triples that RBAC rules grant, ignoring `resourceNames`."""
     return {
         (group, resource, verb)
         for rule in rules

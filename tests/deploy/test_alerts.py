@@ -1,4 +1,4 @@
-"""Real Prometheus evaluates the alerts, on the metrics that a manager would serve."""
+"""The alert rules, evaluated by a real Prometheus against the metrics that a manager would serve."""
 
 from __future__ import annotations
 
@@ -32,13 +32,16 @@ FIRING = 'ALERTS{alertstate="firing"}'
 
 @pytest.fixture(scope="module")
 def promtool():
-    """The program's path."""
+    """The path of `promtool`."""
     return debian.require("prometheus", "promtool")
 
 
 @pytest.fixture
 def expect(promtool, tmp_path):
-    """Runs `promtool test rules`. `answers` are a time, a query, and its series with their values."""
+    """A function that runs `promtool test rules` on input series and asserts that it passes.
+
+    Each of its `answers` is a time, a query, and the expected series with their values.
+    """
 
     def run(series, *answers, every="5m"):
         queries = [
@@ -62,14 +65,14 @@ def expect(promtool, tmp_path):
 
 
 def scrape(status, findings=(), of_manager=()):
-    """What /metrics says of one cluster."""
+    """Return the text of /metrics for one cluster."""
     figures = ClusterMetrics("vault", "prod", status, succeeded=0, failed=0, dropped=0)
     cluster = ClusterHealth("vault", "prod", "uid", status, tuple(findings), None, lambda: None)
     return render_metrics(lambda: [figures], fleet=Fleet(START, (cluster,), tuple(of_manager))).decode()
 
 
 def series_of(scrapes):
-    """The values of each series in consecutive scrapes, as promtool takes them."""
+    """Return the values of each series in consecutive scrapes, in promtool's input format."""
     values = defaultdict(lambda: ["stale"] * len(scrapes))
     parsed = {text: list(text_string_to_metric_families(text)) for text in set(scrapes)}
     for number, text in enumerate(scrapes):
@@ -93,8 +96,8 @@ def history(schedule, length, last_backup, **backup):
     return series_of(scrapes)
 
 
-def test_a_healthy_weekly_cluster_never_alerts(expect):
-    """Not even pending, over more than a week, with a backup that ends 20 minutes after its slot."""
+def test_a_healthy_weekly_cluster_raises_no_alert_in_eight_days(expect):
+    """No alert is even pending, although each backup finishes 20 minutes after its slot."""
     week, late = timedelta(weeks=1), timedelta(minutes=20)
     series = history("@weekly", timedelta(days=8), lambda now: now - (now - START - late) % week)
     expect(
@@ -114,8 +117,8 @@ def test_a_healthy_weekly_cluster_never_alerts(expect):
     ],
     ids=["stopped", "suspended", "never backed up"],
 )
-def test_a_stopped_hourly_cluster_alerts_within_three_hours(expect, last, backup, alerts):
-    """And not while the next backup may still come."""
+def test_an_hourly_cluster_without_new_backups_alerts_within_three_hours(expect, last, backup, alerts):
+    """There is no critical alert after 90 minutes, when the next backup may still arrive."""
     expected = {f'{{alertname="{name}", severity="{severity}"}}': 1 for name, severity in alerts.items()}
     expect(
         history("@hourly", 3 * HOUR, lambda _: last, **backup),
@@ -124,8 +127,8 @@ def test_a_stopped_hourly_cluster_alerts_within_three_hours(expect, last, backup
     )
 
 
-def test_every_finding_raises_one_alert_of_its_severity(expect):
-    """Of a cluster, or of the manager. Lost data has always been a critical alert."""
+def test_each_finding_of_a_cluster_or_manager_fires_one_alert_of_its_severity(expect):
+    """The exception is a cluster's `InventoryDropped`: lost data always fires a critical alert."""
     findings = [
         build_finding(code, START, "x", critical=severity is Severity.CRITICAL)
         for code, facts in CODES.items()
@@ -145,7 +148,7 @@ def test_every_finding_raises_one_alert_of_its_severity(expect):
 
 
 def pod(name, namespace):
-    """The readiness of an operator's pod, with the labels of a ServiceMonitor."""
+    """Return the readiness series of an operator pod, with the labels that a ServiceMonitor adds."""
     return (
         f'{READY_METRIC}{{job="bao-backup", namespace="{namespace}", pod="{name}", instance="{name}:9180"}}'
     )
@@ -175,20 +178,19 @@ def pod(name, namespace):
         pytest.param({"up": "1x14"}, ["{}"], id="there never was one"),
     ],
 )
-def test_a_killed_manager_alerts_while_another_is_scraped(expect, series, down):
-    """The alert names it."""
+def test_manager_down_alert_fires_for_a_missing_manager_but_not_a_replaced_pod(expect, series, down):
+    """The alert identifies the missing manager, and fires even while another manager is still scraped."""
     expect(series, ("25m", f"count by (job, instance, namespace) ({DOWN})", dict.fromkeys(down, 1)))
 
 
-def test_a_cluster_whose_metrics_ended_alerts(expect):
-    """Otherwise backups end in silence when a document is lost."""
+def test_cluster_gone_alert_fires_when_a_clusters_metrics_disappear(expect):
+    """Without this alert, backups would stop unnoticed when a document is lost."""
     series = {f"{READY_METRIC}": "1x14", 'openbao_backup_state{namespace="vault", name="prod"}': "1 1 stale"}
     expected = {'{alertname="BaoBackupClusterGone", name="prod"}': 1}
     expect(series, ("45m", f"count by (alertname, name) ({FIRING})", expected))
 
 
-def test_prometheus_accepts_the_metrics(promtool):
-    """A finding that is given twice is one series."""
+def test_promtool_accepts_metrics_with_a_duplicate_finding_merged_into_one_series(promtool):
     finding = build_finding(next(iter(CODES)), START, "x", subject='a "quoted" \\ name')
     text = scrape(BackupStatus(), [finding, finding])
     done = subprocess.run(

@@ -33,7 +33,7 @@ pytestmark = pytest.mark.servers
 
 POLICY = "ValidatingAdmissionPolicy"
 POLICIES = {POLICY, "ValidatingAdmissionPolicyBinding"}
-#: Values that are wrong, and the field that the refusal must name.
+#: Invalid values, each with the field that Helm's error must name.
 WRONG: dict[str, tuple[Mapping[str, Any], str]] = {
     "misspelt": ({"replica": 3}, "replica"),
     "misspelt-inside": ({"metrics": {"ports": 1}}, "metrics"),
@@ -65,16 +65,17 @@ installs = pytest.mark.parametrize("values", INSTALLS.values(), ids=INSTALLS)
 
 
 @installs
-def test_helm_finds_no_fault_with_the_chart(values: dict[str, Any]) -> None:
-    """`helm lint --strict`, for each way to install it."""
+def test_helm_lint_strict_passes_for_each_set_of_values(values: dict[str, Any]) -> None:
     done = call_helm("lint", "--strict", CHART, "--values", "-", values=IMAGE | values)
     assert done.returncode == 0, done.stdout + done.stderr
     assert "[WARNING]" not in done.stdout
 
 
 @installs
-def test_every_object_has_its_place(values: dict[str, Any]) -> None:
-    """No two objects have one name; those with a namespace name it, and carry the release's labels."""
+def test_rendered_objects_have_unique_names_the_right_scope_and_release_labels(
+    values: dict[str, Any],
+) -> None:
+    """Namespaced objects specify their namespace, and cluster-wide objects specify none."""
     objects = [each for each in render(values) if each["kind"] != "CustomResourceDefinition"]
     names = [(each["kind"], each["metadata"].get("namespace"), each["metadata"]["name"]) for each in objects]
     assert len(set(names)) == len(names)
@@ -87,8 +88,7 @@ def test_every_object_has_its_place(values: dict[str, Any]) -> None:
 
 
 @installs
-def test_no_role_has_a_verb_on_secrets_or_a_wildcard(values: dict[str, Any]) -> None:
-    """However it is installed."""
+def test_no_role_grants_access_to_secrets_or_uses_a_wildcard(values: dict[str, Any]) -> None:
     roles = [each for each in render(values) if each["kind"] in {"Role", "ClusterRole"}]
     rights = {right for role in roles for right in rights_of(role["rules"])}
     assert rights
@@ -96,8 +96,7 @@ def test_no_role_has_a_verb_on_secrets_or_a_wildcard(values: dict[str, Any]) -> 
 
 
 @installs
-def test_the_pod_asks_for_nothing(values: dict[str, Any]) -> None:
-    """The settings of the Pod Security level `restricted`, and a read-only root file system."""
+def test_the_manager_pod_meets_pod_security_restricted_with_a_read_only_root(values: dict[str, Any]) -> None:
     objects = render(values)
     pod, container = pod_of(objects), container_of(objects)
     assert pod["securityContext"]["runAsNonRoot"] is True
@@ -108,20 +107,18 @@ def test_the_pod_asks_for_nothing(values: dict[str, Any]) -> None:
         "capabilities": {"drop": ["ALL"]},
     }
     assert pod["terminationGracePeriodSeconds"] == 30
-    # On OpenShift the namespace chooses the user.
+    # OpenShift assigns the user ID from the namespace's range.
     assert ("runAsUser" in pod["securityContext"]) == (not values.get("openshift"))
 
 
-def test_without_names_it_looks_after_its_own_namespace() -> None:
-    """By default it has no rights in any other namespace."""
+def test_by_default_the_manager_has_roles_in_and_watches_only_its_own_namespace() -> None:
     objects = render({})
     assert of_kind(objects, "ClusterRole") == []
     assert {role["metadata"]["namespace"] for role in of_kind(objects, "Role")} == {"bao-backup"}
     assert "--namespace=bao-backup" in container_of(objects)["args"]
 
 
-def test_all_namespaces_take_a_cluster_role() -> None:
-    """One ClusterRole with exactly these rights, and a Role for the Lease alone."""
+def test_all_namespaces_renders_one_cluster_role_and_one_role_for_the_lease() -> None:
     objects = render({"allNamespaces": True})
     assert rights_of(the_only(objects, "ClusterRole")["rules"]) == RIGHTS
     role = the_only(objects, "Role")
@@ -130,8 +127,7 @@ def test_all_namespaces_take_a_cluster_role() -> None:
     assert not [word for word in container_of(objects)["args"] if word.startswith("--namespace")]
 
 
-def test_with_names_there_are_only_roles() -> None:
-    """A Role and its binding in each namespace, and nothing that applies to the whole cluster."""
+def test_listed_namespaces_each_get_a_role_and_no_cluster_role_is_rendered() -> None:
     objects = render({"namespaces": ["team-a", "team-b"]})
     assert of_kind(objects, "ClusterRole") + of_kind(objects, "ClusterRoleBinding") == []
     roles = {role["metadata"]["namespace"]: rights_of(role["rules"]) for role in of_kind(objects, "Role")}
@@ -144,30 +140,29 @@ def test_with_names_there_are_only_roles() -> None:
     assert {"--namespace=team-a", "--namespace=team-b"} <= set(container_of(objects)["args"])
 
 
-def test_the_role_for_the_election_names_its_lease() -> None:
-    """Creating has no name to limit; reading and changing have."""
+def test_the_leader_election_role_is_limited_to_the_managers_own_lease() -> None:
+    """RBAC cannot limit `create` by resource name, so only reading and updating are limited."""
     (role,) = of_kind(render({"allNamespaces": True}), "Role")
     named = [rule for rule in role["rules"] if "create" not in rule["verbs"]]
     assert [rule["resourceNames"] for rule in named] == [["bao-backup"]]
     assert "--lease-name=bao-backup" in container_of(render({}))["args"]
 
 
-def test_without_the_lease_there_is_no_role_for_it() -> None:
-    """And the old manager ends before the new one begins."""
+def test_disabling_the_lease_drops_its_role_and_uses_the_recreate_strategy() -> None:
+    """Without leader election, the old manager must stop before the new one starts."""
     objects = render(INSTALLS["no-lease"])
     assert [rights_of(role["rules"]) for role in of_kind(objects, "Role")] == [RIGHTS]
     assert "--no-lease" in container_of(objects)["args"]
     assert the_only(objects, "Deployment")["spec"]["strategy"] == {"type": "Recreate"}
 
 
-def test_the_status_page_is_off_unless_asked_for() -> None:
-    """It has no login, and the manager listens on every address."""
+def test_the_status_page_is_off_unless_metrics_page_is_set() -> None:
+    """The page has no login, and the manager listens on every address."""
     assert "--page" not in container_of(render({}))["args"]
     assert "--page" in container_of(render({"metrics": {"page": True}}))["args"]
 
 
-def test_two_releases_in_one_namespace_do_not_meet() -> None:
-    """They share no object name, no Lease, and no pod selector."""
+def test_two_releases_in_one_namespace_share_no_object_name_lease_or_selector() -> None:
     values = {"namespaces": ["team-a"], "crds": {"install": False}}
     first, second = render(values, release="one"), render(values, release="two")
     names = [{(each["kind"], each["metadata"]["name"]) for each in objects} for objects in (first, second)]
@@ -177,8 +172,7 @@ def test_two_releases_in_one_namespace_do_not_meet() -> None:
     assert selectors[0] != selectors[1]
 
 
-def test_every_value_reaches_the_manager() -> None:
-    """Arguments, variables and the pod's own settings."""
+def test_custom_values_appear_in_the_managers_args_env_pod_and_related_objects() -> None:
     objects = render(INSTALLS["everything"])
     pod, container = pod_of(objects), container_of(objects)
     assert container["image"] == f"registry.example:5000/team/bao-backup@{DIGEST}"
@@ -190,7 +184,7 @@ def test_every_value_reaches_the_manager() -> None:
         "--image=registry.example/runs:1",
         "--image-pull-policy=Never",
         "--image-pull-secret=run-pull",
-        container["args"][6],  # --allowed: see test_manager_and_policies_go_by_the_same_list
+        container["args"][6],  # --allowed is checked by the tests of the allowlist below.
         "--max-runs=20",
         "--lease-name=backups",
         "--no-network-policy",
@@ -222,8 +216,9 @@ def test_every_value_reaches_the_manager() -> None:
 
 
 @installs
-def test_the_program_understands_its_arguments(values: dict[str, Any]) -> None:
-    """As the command parses them, from the names of options on."""
+def test_the_operator_command_parses_the_rendered_args_into_the_chosen_settings(
+    values: dict[str, Any],
+) -> None:
     first, *rest = container_of(render(values))["args"]
     context = operator_command.make_context(first, list(rest))
     assert first == operator_command.name
@@ -237,8 +232,7 @@ def test_the_program_understands_its_arguments(values: dict[str, Any]) -> None:
     assert context.params["image"]
 
 
-def test_the_runs_have_the_managers_image_unless_told() -> None:
-    """With its pull policy and its pull secrets."""
+def test_runs_default_to_the_managers_image_pull_policy_and_pull_secrets() -> None:
     container = container_of(render({"image": IMAGE["image"] | {"tag": "2"}, "imagePullSecrets": ["pull"]}))
     assert container["image"] == "registry.example/bao-backup:2"
     wanted = {
@@ -249,14 +243,14 @@ def test_the_runs_have_the_managers_image_unless_told() -> None:
     assert wanted <= set(container["args"])
 
 
-def test_the_default_list_is_the_managers_own() -> None:
-    """A manager that is started by hand allows the same."""
+def test_the_charts_default_allowlist_equals_the_programs_default() -> None:
+    """A manager that is started by hand allows the same as one that the chart installs."""
     (option,) = [word for word in container_of(render({}))["args"] if word.startswith("--allowed=")]
     assert parse_allowlist(option.removeprefix("--allowed=")) == Allowlist()
 
 
-def test_manager_and_policies_go_by_the_same_list() -> None:
-    """Patterns become regular expressions, with the installation's own image and audience."""
+def test_the_manager_and_the_admission_policies_get_the_same_allowlist() -> None:
+    """The policies get the patterns as regular expressions, plus the install's own image and audience."""
     objects = render(INSTALLS["everything"])
     (option,) = [word for word in container_of(objects)["args"] if word.startswith("--allowed=")]
     allowlist = parse_allowlist(option.removeprefix("--allowed="))
@@ -271,8 +265,7 @@ def test_manager_and_policies_go_by_the_same_list() -> None:
         assert json.loads(variables["refusedSecrets"]) == refused
 
 
-def test_the_policies_let_each_run_start() -> None:
-    """The manager's account may create Jobs with these commands, and no others."""
+def test_the_admission_policy_allows_exactly_the_job_commands_that_runs_use() -> None:
     backup = BackupSpec(schedule="@daily", target=Target(provider=Provider.FILE, path="/backups"))
     tasks = {build_task_command(task, backup).arguments[0] for task in Task}
     (policy,) = (p for p in of_kind(render({}), POLICY) if p["metadata"]["name"].startswith("manager."))
@@ -281,8 +274,8 @@ def test_the_policies_let_each_run_start() -> None:
     assert {each.strip(" '") for each in listed.split(",")} == tasks | {"backup", "restore"}
 
 
-def test_the_policies_are_for_the_managed_namespaces() -> None:
-    """Documents in other namespaces are not checked; the manager's account is limited everywhere."""
+def test_the_document_policy_is_bound_only_to_the_managed_namespaces() -> None:
+    """The policy that restricts the manager's service account applies in all namespaces."""
     for values, namespaces in (({}, ["bao-backup"]), ({"namespaces": ["a", "b"]}, ["a", "b"])):
         documents, manager = of_kind(render(values), "ValidatingAdmissionPolicyBinding")
         (expression,) = documents["spec"]["matchResources"]["namespaceSelector"]["matchExpressions"]
@@ -293,8 +286,8 @@ def test_the_policies_are_for_the_managed_namespaces() -> None:
         assert "matchResources" not in binding["spec"]
 
 
-def test_only_pods_reach_the_port_of_probes_and_metrics() -> None:
-    """By default; outgoing connections of the managers are limited on request."""
+def test_the_default_network_policy_admits_only_pods_to_the_metrics_port() -> None:
+    """The manager's egress is restricted only on request, and the policy can be switched off."""
     policy = the_only(render({}), "NetworkPolicy")["spec"]
     assert policy["policyTypes"] == ["Ingress"]
     assert policy["ingress"] == [
@@ -308,15 +301,17 @@ def test_only_pods_reach_the_port_of_probes_and_metrics() -> None:
 
 
 @pytest.mark.parametrize(("openshift", "ports"), [(False, [53]), (True, [53, 5353])])
-def test_the_managers_reach_dns(openshift: bool, ports: list[int]) -> None:
+def test_the_managers_egress_policy_allows_dns_and_adds_port_5353_on_openshift(
+    openshift: bool, ports: list[int]
+) -> None:
     """OpenShift's DNS pods listen on port 5353."""
     policy = the_only(render({"openshift": openshift, "networkPolicy": {"manager": True}}), "NetworkPolicy")
     expected = [{"protocol": protocol, "port": port} for port in ports for protocol in ("UDP", "TCP")]
     assert policy["spec"]["egress"][0] == {"ports": expected}
 
 
-def test_the_conventions_of_other_charts_hold() -> None:
-    """`fullnameOverride` names all objects, `commonLabels` are on all, and Prometheus obeys `interval`."""
+def test_fullname_override_common_labels_and_scrape_interval_are_applied() -> None:
+    """These values follow the conventions of other charts."""
     objects = render({**INSTALLS["everything"], "crds": {"install": True}})
     definitions = of_kind(objects, "CustomResourceDefinition")
     assert len(definitions) == 2
@@ -328,15 +323,15 @@ def test_the_conventions_of_other_charts_hold() -> None:
     assert the_only(objects, "ServiceMonitor")["spec"]["endpoints"][0]["interval"] == "1m"
 
 
-def test_helm_has_nothing_to_recommend() -> None:
-    """Not even an icon."""
+def test_helm_lint_prints_no_recommendation_or_warning() -> None:
+    """Helm would recommend an icon, for example, if the chart had none."""
     done = call_helm("lint", CHART, "--values", "-", values=IMAGE)
     assert (done.returncode, "[INFO]" in done.stdout, "[WARNING]" in done.stdout) == (0, False, False), (
         done.stdout
     )
 
 
-def test_labels_of_a_person_do_not_take_pods_out_of_the_selector() -> None:
+def test_custom_pod_labels_do_not_stop_the_selectors_from_matching_the_pods() -> None:
     """The Deployment, the Service and the disruption budget select pods by the chart's own labels."""
     objects = render(INSTALLS["everything"])
     labels = the_only(objects, "Deployment")["spec"]["template"]["metadata"]["labels"]
@@ -350,14 +345,13 @@ def test_labels_of_a_person_do_not_take_pods_out_of_the_selector() -> None:
         assert selector.items() <= labels.items()
 
 
-def test_a_single_manager_has_no_budget_that_would_stop_a_drain() -> None:
-    """With one replica there is no PodDisruptionBudget; with two there is."""
+def test_a_disruption_budget_is_rendered_for_two_replicas_but_not_for_one() -> None:
+    """A budget for a single replica could block a node drain."""
     assert of_kind(render({"replicas": 1}), "PodDisruptionBudget") == []
     assert the_only(render({}), "PodDisruptionBudget")["spec"]["maxUnavailable"] == 1
 
 
-def test_probes_ask_the_port_that_it_listens_on() -> None:
-    """All three by the port's name."""
+def test_the_three_probes_use_the_named_http_port_and_the_health_paths() -> None:
     container = container_of(render({}))
     assert container["ports"] == [{"name": "http", "containerPort": 9180}]
     paths = {
@@ -368,8 +362,8 @@ def test_probes_ask_the_port_that_it_listens_on() -> None:
     assert {container[probe]["httpGet"]["port"] for probe in paths} == {"http"}
 
 
-def test_the_definitions_come_with_it_and_stay_when_it_goes() -> None:
-    """Unless another operator's CRDs exist: then `crds.install` is false."""
+def test_crds_are_installed_by_default_and_annotated_to_survive_an_uninstall() -> None:
+    """`crds.install: false` omits them, for clusters where another operator has installed the CRDs."""
     kept = of_kind(render({}), "CustomResourceDefinition")
     assert {crd["metadata"]["name"] for crd in kept} == {
         "openbaoclusters.openbao.org",
@@ -380,15 +374,17 @@ def test_the_definitions_come_with_it_and_stay_when_it_goes() -> None:
 
 
 @pytest.mark.parametrize(("values", "field"), WRONG.values(), ids=WRONG)
-def test_a_wrong_value_is_refused_and_named(values: Mapping[str, Any], field: str) -> None:
-    """Before anything is sent to a cluster."""
+def test_helm_template_fails_on_an_invalid_value_and_names_the_field(
+    values: Mapping[str, Any], field: str
+) -> None:
+    """The mistake is caught before anything is sent to a Kubernetes cluster."""
     done = call_helm("template", "x", CHART, "--values", "-", values=IMAGE | dict(values))
     assert done.returncode != 0
     assert field in done.stderr
     assert done.stdout == ""
 
 
-def test_without_an_image_it_says_what_is_missing() -> None:
+def test_rendering_without_an_image_fails_and_names_image_repository() -> None:
     """There is no default registry for the image."""
     done = call_helm("template", "x", CHART)
     assert done.returncode != 0
@@ -396,8 +392,7 @@ def test_without_an_image_it_says_what_is_missing() -> None:
 
 
 @installs
-def test_the_notes_can_be_written(values: dict[str, Any]) -> None:
-    """`helm install --dry-run=client` shows them, with the commands of this install."""
+def test_install_notes_show_the_rollout_command_for_the_installed_deployment(values: dict[str, Any]) -> None:
     done = call_helm(
         *("install", "bao-backup", CHART, "--namespace", "bao-backup", "--dry-run=client", "--values", "-"),
         values=IMAGE | values,

@@ -18,13 +18,13 @@ ALONE = {"PATH": os.environ["PATH"], "GIT_CONFIG_GLOBAL": os.devnull, "GIT_CONFI
 
 
 def run(folder, *command, **variables):
-    """The output of a command."""
+    """Run a command in a folder, without the user's Git configuration, and return its output."""
     done = subprocess.run(command, cwd=folder, env=ALONE | variables, capture_output=True, check=True)
     return done.stdout.decode().strip()
 
 
 def commit_of(package):
-    """What the package below this folder says."""
+    """Return the commit that the package under this folder reports."""
     (file,) = package.rglob("commit.py")
     return run(package, sys.executable, "-c", f"import runpy; print(runpy.run_path('{file}')['commit']())")
 
@@ -50,8 +50,8 @@ def tree(tmp_path):
     return tmp_path
 
 
-def test_a_checkout_and_all_that_is_made_from_it(tree):
-    """Only a change of the checkout itself makes it dirty."""
+def test_a_checkout_and_its_sdist_wheel_and_archive_report_the_same_commit(tree):
+    """An edit marks only the checkout as dirty, and not the packages that were built from it."""
     run(tree, "git", "init")
     run(tree, "git", "add", ".")
     run(tree, "git", "-c", "user.name=a", "-c", "user.email=a@example.com", "commit", "-m", "First")
@@ -63,12 +63,12 @@ def test_a_checkout_and_all_that_is_made_from_it(tree):
     assert commit_of(tree / "src") == f"{commit}-dirty"
     assert [commit_of(each) for each in made] == [commit] * 3
 
-    # Installed without a commit, somewhere in a repository.
+    # A copy without a recorded commit must not report that of a repository that happens to surround it.
     installed = shutil.copytree(tree / "src", tree / "site-packages")
     assert commit_of(installed) == ""
 
 
-def test_sources_without_a_repository(tree):
-    """The build of the image is told the commit."""
+def test_sources_without_git_report_no_commit_unless_built_with_revision(tree):
+    """The image build passes the commit in the variable `REVISION`."""
     assert commit_of(tree / "src") == ""
     assert commit_of(built(tree, "wheel", REVISION="0123456789abcdef" * 2)) == "01234567"

@@ -1,4 +1,4 @@
-"""The image's Containerfile and its locks. `tests/cluster/node/test_image.py` looks into the built image."""
+"""The Containerfile and its lock files. `tests/cluster/node/test_image.py` inspects the built image."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ FILE = ROOT / "deploy" / "Containerfile"
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
 
 Instruction = tuple[str, str]
-#: What the image's environment may be made of: of everything, or of what runs need.
+#: The lock files from which an image can be built: for the whole program, or for runs only.
 LOCKS = ("run.lock", "executor.lock")
 
 
 def parse(text: str) -> list[Instruction]:
-    """Each instruction and its arguments; continued lines are joined, comments removed."""
+    """Return each instruction with its arguments, joining continued lines and dropping comments."""
     lines = [line for line in text.splitlines() if line.strip() and not line.lstrip().startswith("#")]
     joined = re.sub(r"\\\n\s*", "", "\n".join(lines))
     return [
@@ -52,18 +52,18 @@ def copied() -> list[str]:
 
 
 def commands() -> list[list[str]]:
-    """Each single command of the image's RUNs, in words."""
+    """Return each command of the RUN instructions as a list of words."""
     steps = (re.sub(r"--mount=\S+", "", rest) for rest in of("RUN"))
     return [shlex.split(part) for step in steps for part in step.split("&&")]
 
 
 def installs() -> list[list[str]]:
-    """The calls of pip."""
+    """Return the `pip install` commands."""
     return [command for command in commands() if "pip" in command[0] and "install" in command]
 
 
 def lock_of(name: str) -> dict[str, set[str]]:
-    """A lock's files: "name==version" and their hashes."""
+    """Map each "name==version" of a lock file to its hashes."""
     text = (ROOT / "requirements" / name).read_text(encoding="utf-8").replace("\\\n", " ")
     return {
         line.split()[0]: set(re.findall(r"--hash=(sha256:[0-9a-f]{64})", line))
@@ -86,8 +86,7 @@ def ignored(path: str) -> bool:
 
 
 @pytest.mark.parametrize("source", copied())
-def test_what_is_copied_is_there_and_reaches_the_builder(source: str) -> None:
-    """Each source exists, and .containerignore lets its files through."""
+def test_each_copy_source_exists_and_is_not_excluded_by_containerignore(source: str) -> None:
     path = ROOT / source
     assert path.exists()
     files = [path] if path.is_file() else list(path.rglob("*.py"))
@@ -99,28 +98,27 @@ def test_what_is_copied_is_there_and_reaches_the_builder(source: str) -> None:
     "path",
     [".git/config", ".venv/bin/python", "tests/conftest.py", "secrets/token", "src/x/__pycache__/y.pyc"],
 )
-def test_nothing_else_reaches_the_builder(path: str) -> None:
-    """Other files of a working tree are never part of an image."""
+def test_containerignore_excludes_git_venv_tests_secrets_and_bytecode(path: str) -> None:
     assert ignored(path)
 
 
-def test_it_runs_as_a_user_that_is_not_root_by_number() -> None:
-    """Kubernetes compares numbers: a name would be refused with runAsNonRoot."""
+def test_the_image_runs_as_a_numeric_non_root_user() -> None:
+    """With `runAsNonRoot`, Kubernetes refuses an image whose user is given by name."""
     (user,) = of("USER", FINAL)
     assert re.fullmatch(r"[1-9][0-9]*:[1-9][0-9]*", user)
     after = FINAL[FINAL.index(("USER", user)) :]
     assert {word for word, _ in after} <= {"USER", "WORKDIR", "ENTRYPOINT"}
 
 
-def test_its_entry_point_is_the_program() -> None:
-    """In the form without a shell, so that signals reach the program."""
+def test_the_entrypoint_is_bao_backup_in_exec_form_without_a_cmd() -> None:
+    """The exec form starts no shell, so signals reach the program."""
     (entry,) = of("ENTRYPOINT", FINAL)
     assert entry == '["bao-backup"]'
     assert "bao-backup" in PROJECT["project"]["scripts"]
     assert "CMD" not in {word for word, _ in FINAL}
 
 
-def test_every_install_is_by_hash_or_without_the_network() -> None:
+def test_each_pip_install_either_requires_hashes_or_uses_no_index() -> None:
     """Everything that pip downloads is in a lock file with hashes; the wheel is local."""
     assert len(installs()) == 3
     for command in installs():
@@ -130,29 +128,27 @@ def test_every_install_is_by_hash_or_without_the_network() -> None:
 
 
 @pytest.mark.parametrize("name", [*LOCKS, "build.lock"])
-def test_each_lock_that_it_uses_has_hashes(name: str) -> None:
-    """One at least for each file."""
+def test_each_requirement_in_the_images_lock_files_has_a_hash(name: str) -> None:
     lock = lock_of(name)
     assert lock
     assert [requirement for requirement, hashes in lock.items() if not hashes] == []
 
 
-def test_the_wheel_is_built_with_what_the_project_pins() -> None:
-    """The build's lock has the build system of pyproject.toml, in the same files as the development's."""
+def test_the_build_lock_pins_the_build_system_with_the_dev_locks_hashes() -> None:
     build, development = lock_of("build.lock"), lock_of("dev.lock")
     assert set(PROJECT["build-system"]["requires"]) <= build.keys()
     assert build == {requirement: development[requirement] for requirement in build}
 
 
-def test_the_manager_and_the_runs_need_one_image_only() -> None:
-    """The operator's own dependencies are in the lock file that the image installs."""
+def test_the_run_lock_includes_the_base_and_the_operator_dependencies() -> None:
+    """One image then serves both the manager and its runs."""
     names = {requirement.split("==")[0] for requirement in lock_of("run.lock")}
     needed = [*PROJECT["project"]["dependencies"], *PROJECT["project"]["optional-dependencies"]["operator"]]
     assert {re.split(r"[\[<>=~]", each)[0] for each in needed} <= names
 
 
-def test_it_names_no_package_registry() -> None:
-    """Each machine has its own index, and its own registry for the base, which its digest names."""
+def test_the_containerfile_names_no_registry_and_pins_its_base_by_digest() -> None:
+    """Each build machine has its own package index, and its own registry for the base image."""
     text = "\n".join(rest for _, rest in INSTRUCTIONS)
     assert re.findall(r"(?:https?://|--index-url|--extra-index-url|--find-links)\S*", text) == []
     assert [rest for rest in of("FROM") if "${PYTHON_IMAGE}" not in rest] == []
@@ -160,28 +156,26 @@ def test_it_names_no_package_registry() -> None:
     assert re.fullmatch(r"PYTHON_IMAGE=python:3\.\d+-slim@sha256:[0-9a-f]{64}", base)
 
 
-def test_its_label_has_the_version_of_the_program() -> None:
-    """The version that an image reports."""
+def test_the_image_labels_have_the_projects_version_and_license() -> None:
     (labels,) = of("LABEL", FINAL)
     found = dict(word.split("=", 1) for word in shlex.split(labels))
     assert found["org.opencontainers.image.version"] == PROJECT["project"]["version"]
     assert found["org.opencontainers.image.licenses"] == PROJECT["project"]["license"]
 
 
-def test_the_guides_name_the_image_of_this_version() -> None:
-    """A release that forgets a page would have its readers run the previous image."""
+def test_image_tags_in_the_guides_match_the_projects_version() -> None:
+    """If a release forgot to update a page, its readers would run the previous image."""
     guides = [*ROOT.glob("docs/start/*.md"), *ROOT.glob("docs/how-to/*.md")]
     text = "".join(page.read_text(encoding="utf-8") for page in guides)
     assert set(re.findall(r"/bao-backup:(\d+(?:\.\d+)+)", text)) == {PROJECT["project"]["version"]}
 
 
-def test_nothing_runs_in_the_last_stage() -> None:
-    """So that an image for another platform needs no emulation."""
+def test_the_final_stage_has_no_run_instruction() -> None:
+    """Building the image for another platform then needs no emulation."""
     assert of("RUN", FINAL) == []
 
 
-def test_an_image_for_runs_lacks_the_libraries_of_the_operator_alone() -> None:
-    """What is in both is the same."""
+def test_the_executor_lock_is_a_subset_of_the_run_lock_without_operator_libraries() -> None:
     everything, runs = lock_of("run.lock"), lock_of("executor.lock")
     assert runs == {requirement: everything[requirement] for requirement in runs}
     without = {requirement.split("==")[0] for requirement in everything.keys() - runs.keys()}
@@ -189,8 +183,8 @@ def test_an_image_for_runs_lacks_the_libraries_of_the_operator_alone() -> None:
 
 
 @pytest.mark.servers
-def test_a_run_needs_no_more_than_its_image_has(tmp_path: Path) -> None:
-    """A backup with the libraries of `executor.lock` and no others; the operator says what it lacks."""
+def test_a_backup_succeeds_with_only_the_libraries_of_the_executor_lock(tmp_path: Path) -> None:
+    """The cloud logins and AES-GCM also load, while `operator` exits 1 and names the missing extra."""
     libraries, target = tmp_path / "libraries", tmp_path / "target"
     target.mkdir()
     options = ("--quiet", "--no-index", "--find-links", build.binary("image-wheels"), "--target", libraries)

@@ -140,8 +140,14 @@ def run(*command: str | Path, **variables: str) -> str:
     os.geteuid() != 0 or not shutil.which("dpkg-deb") or not Path("/usr/bin/python3").exists(),
     reason="needs root on Debian or Ubuntu, with Debian's Python",
 )
-def test_from_the_package_to_a_drill(tmp_path: Path, server_binary: Path) -> None:
-    """On a separate machine, a copy of this one."""
+def test_the_installed_deb_package_runs_backups_and_drills_under_systemd(
+    tmp_path: Path, server_binary: Path
+) -> None:
+    """The script `TRIAL` runs on an isolated copy of the host.
+
+    It installs the package, uses its unit and the units that `init --production` writes, and removes the
+    package.
+    """
     debian.require("systemd", "systemd-analyze")
     debian.require("libcap2-bin", "setcap")
     trial, machine = tmp_path / "trial", tmp_path / "machine"

@@ -1,4 +1,4 @@
-"""Alerts and dashboard ask for metrics that exist, in queries that Prometheus reads."""
+"""The alerts and the dashboard use valid PromQL, and metrics that exist."""
 
 from __future__ import annotations
 
@@ -36,8 +36,8 @@ QUERIES = [
 @pytest.mark.parametrize(
     "query", [*(pytest.param(query, id=name) for name, query in ALERTS.items()), *QUERIES]
 )
-def test_a_query_is_right(query: str) -> None:
-    """A metric of another name would never raise an alert."""
+def test_each_alert_and_dashboard_query_parses_and_uses_only_existing_metrics(query: str) -> None:
+    """An alert on a misspelt metric would never fire."""
     promql_parser.parse(query)
     named = set(re.findall(r"\bopenbao_\w+", query))
     assert named
@@ -45,13 +45,16 @@ def test_a_query_is_right(query: str) -> None:
 
 
 @pytest.mark.parametrize("query", QUERIES)
-def test_a_cluster_stays_one_line_when_the_manager_restarts(query: str) -> None:
-    """On Kubernetes the new manager is another pod, so its metrics have other labels."""
+def test_each_dashboard_query_aggregates_by_cluster_namespace_and_name(query: str) -> None:
+    """A cluster must remain one line in a graph when the manager restarts.
+
+    On Kubernetes the new manager is another pod, so its metrics have other labels.
+    """
     assert re.search(r"\b(max|sum) by \(namespace, name(, code, severity, subject)?\) \(", query)
 
 
-def test_the_table_formats_columns_that_it_has() -> None:
-    """Grafana ignores an override for a column of another name."""
+def test_the_clusters_table_renames_each_query_and_overrides_only_existing_columns() -> None:
+    """Grafana silently ignores an override for an unknown column."""
     [table] = [panel for panel in PANELS if panel["title"] == "Clusters"]
     [names] = [
         each["options"]["renameByName"] for each in table["transformations"] if each["id"] == "organize"

@@ -1,4 +1,4 @@
-"""The program on the newest Python, beside the oldest one, which runs all other tests."""
+"""Part of the suite on the newest supported Python. All other tests run on the oldest."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 from tests.harness import build
 
 ROOT = Path(__file__).resolve().parents[2]
-#: Where the program relies on how the standard library works: HTTP, TLS, files, processes, threads.
+#: The folders whose code relies on details of the standard library: HTTP, TLS, files, processes, threads.
 FOLDERS = ("adapters/openbao", "adapters/storage/http", "adapters/storage/s3", "adapters/local", "executor")
 
 
@@ -38,7 +38,7 @@ def test_all_quick_tests_are_collected_on_the_newest_python(tmp_path: Path) -> N
 @pytest.mark.servers
 @pytest.mark.repeat
 @pytest.mark.timeout(2700)  # a whole suite in one process, which shares the cores with all other parts
-def test_fast_tests_pass_on_the_newest_python(tmp_path: Path) -> None:
-    """Those of all that speaks to servers, stores and the system."""
+def test_fast_adapter_and_executor_tests_pass_on_the_newest_python(tmp_path: Path) -> None:
+    """They cover the code that talks to servers, stores and the operating system."""
     folders = (f"tests/{folder}" for folder in FOLDERS)
     assert " passed" in run_pytest(tmp_path, "-m", "not servers and not thorough", *folders)

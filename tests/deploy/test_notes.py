@@ -1,4 +1,4 @@
-"""The chart's notes fit the API group that is installed."""
+"""The chart's install notes use the API group that is installed."""
 
 import shutil
 
@@ -15,8 +15,11 @@ from tests.deploy.rendering import CHART, IMAGE, call_helm
         (True, ["kubebao.org"], "openbao.org"),
     ],
 )
-def test_the_example_has_an_installed_group(tmp_path, install, served, group):
-    """Only `helm template` takes API versions, and it prints no notes: a copy of the chart includes them."""
+def test_the_example_in_the_install_notes_uses_the_installed_api_group(tmp_path, install, served, group):
+    """The test adds a template that includes the notes to a copy of the chart.
+
+    Only `helm template` accepts `--api-versions`, and it prints no notes.
+    """
     chart = shutil.copytree(CHART, tmp_path / "chart")
     (chart / "templates/shown.yaml").write_text(
         'notes: {{ include "bao-backup/templates/NOTES.txt" . | toJson }}'

@@ -14,7 +14,7 @@ GROUPS = {(group, resource) for group, resource, _ in RIGHTS | LEASE}
 
 
 def rights_on_the_page() -> set[tuple[str, str, str]]:
-    """The rights in the page's table."""
+    """Return the (group, resource, verb) triples in the manual's table of permissions."""
     table = PAGE.partition("| what | verbs | why |\n")[2].partition("\n\n")[0]
     rows = [line.strip("|").split("|") for line in table.splitlines()[1:]]
     return {
@@ -26,13 +26,12 @@ def rights_on_the_page() -> set[tuple[str, str, str]]:
     }
 
 
-def test_the_table_of_rights_is_what_the_chart_gives() -> None:
-    """Each resource, and each verb."""
+def test_the_manuals_rbac_table_lists_exactly_the_managers_permissions() -> None:
     assert rights_on_the_page() == RIGHTS | LEASE
 
 
-def test_the_values_that_the_page_names_exist() -> None:
-    """Those of `--set`, and those with a dot in them."""
+def test_chart_values_named_in_the_kubernetes_pages_exist_in_values_yaml() -> None:
+    """This covers the arguments of `--set`, and dotted names in backticks."""
     values = yaml.safe_load((CHART / "values.yaml").read_text(encoding="utf-8"))
     parts = "|".join(name for name, value in values.items() if isinstance(value, dict) and value)
     named = set(re.findall(rf"`((?:{parts})\.[a-zA-Z]+)(?:=\w+)?`", PAGE))
@@ -44,8 +43,7 @@ def test_the_values_that_the_page_names_exist() -> None:
         assert not second or second in values[first], name
 
 
-def test_the_files_that_the_page_names_exist() -> None:
-    """Below `deploy`."""
+def test_deploy_paths_named_in_the_kubernetes_pages_exist() -> None:
     named = set(re.findall(r"\bdeploy/[\w./-]+", PAGE))
     assert "deploy/Containerfile" in named
     assert [name for name in named if not (ROOT / name).exists()] == []

@@ -22,8 +22,11 @@ MESSAGE = Message(id="1", kind=MessageKind.TEST, time=datetime(2026, 11, 22, tzi
 
 
 @pytest.mark.servers
-def test_the_variable_names_the_file_of_the_config_map():
-    """From the page's command, through volume and mount."""
+def test_the_documented_values_point_ssl_cert_file_at_the_mounted_config_map():
+    """The ConfigMap's name and key come from the command in the guide.
+
+    The mount must not hide the system's CAs.
+    """
     page = PAGE.read_text(encoding="utf-8")
     name, key = re.search(r"create configmap (\S+) --from-file=(\S+)=.* >> secrets.yaml", page).groups()
     objects = render(yaml.safe_load(re.search(r"```yaml\n(extraVolumes.*?)```", page, re.DOTALL)[1]))
@@ -48,8 +51,8 @@ def send(scheme, authority):
 
 @pytest.mark.servers
 @pytest.mark.parametrize("scheme", ["https", "jsons", "mailtos"])
-def test_the_systems_folder_stays_trusted(scheme, tmp_path, monkeypatch):
-    """A folder with hashed names stands for /etc/ssl/certs."""
+def test_ssl_cert_file_adds_a_receivers_ca_while_the_system_cas_stay_trusted(scheme, tmp_path, monkeypatch):
+    """A folder with hashed names stands in for /etc/ssl/certs. An unknown CA is still rejected."""
     public, private, unknown = (Authority(tmp_path / name, name) for name in ("public", "private", "unknown"))
     subprocess.run(["openssl", "rehash", public.folder], check=True)
     monkeypatch.setenv("SSL_CERT_DIR", str(public.folder))

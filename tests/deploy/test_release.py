@@ -20,8 +20,7 @@ WORKFLOW = ROOT / ".github" / "workflows" / "release.yml"
 
 
 @pytest.mark.servers
-def test_the_sbom_has_every_library_of_the_image(tmp_path: Path) -> None:
-    """With the version that the lock has."""
+def test_the_sbom_lists_exactly_the_libraries_and_versions_of_the_run_lock(tmp_path: Path) -> None:
     file = tmp_path / "sbom.json"
     arguments = ("--pyproject", "pyproject.toml", "--short-PURLs", "-o", file, "requirements/run.lock")
     subprocess.run(
@@ -39,8 +38,7 @@ def test_the_sbom_has_every_library_of_the_image(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "source", ["", "https://git.example/team/bao-backup"], ids=["no address", "released"]
 )
-def test_a_released_chart_names_the_address_of_its_project(tmp_path: Path, source: str) -> None:
-    """As `home` and `sources`. Without an address it has neither."""
+def test_make_chart_sets_home_and_sources_only_if_a_source_url_is_given(tmp_path: Path, source: str) -> None:
     shutil.copytree(CHART, tmp_path / "deploy" / "chart")
     helm = build.binary("helm")
     command = [
@@ -60,8 +58,8 @@ def test_a_released_chart_names_the_address_of_its_project(tmp_path: Path, sourc
     assert (chart.get("home", ""), chart.get("sources", [])) == (source, [source] if source else [])
 
 
-def test_the_chart_lists_its_definitions() -> None:
-    """Catalogues of charts show them with these names and versions."""
+def test_the_artifact_hub_annotation_lists_exactly_the_charts_crds() -> None:
+    """Chart catalogues display the CRDs with these names and versions."""
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text(encoding="utf-8"))
     listed = {
         (each["name"], each["kind"], each["version"])
@@ -77,8 +75,8 @@ def test_the_chart_lists_its_definitions() -> None:
     }
 
 
-def test_the_workflow_calls_targets_that_there_are() -> None:
-    """The workflow does not run before a release."""
+def test_the_release_workflow_calls_only_make_targets_that_exist() -> None:
+    """The workflow runs only at a release, so nothing else would reveal a missing target in time."""
     steps = yaml.safe_load(WORKFLOW.read_text(encoding="utf-8"))["jobs"]["build"]["steps"]
     called = {
         target

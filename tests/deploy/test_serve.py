@@ -1,4 +1,4 @@
-"""What a pod on the test node cannot show of deploy/serve."""
+"""The properties of deploy/serve that running it as a pod on the test node cannot verify."""
 
 import subprocess
 
@@ -12,15 +12,15 @@ from bao_backup import __version__
 FOLDER = ROOT / "deploy/serve"
 
 
-def test_the_image_is_of_this_release():
-    """A release sets the tag by hand."""
+def test_the_kustomization_image_tag_is_the_programs_version():
+    """The tag is updated by hand at each release."""
     [image] = yaml.safe_load((FOLDER / "kustomization.yaml").read_text())["images"]
     assert image["newTag"] == __version__
 
 
 @pytest.mark.servers
-def test_the_network_policy_and_the_service_select_the_right_pods():
-    """As the real kubectl renders them."""
+def test_the_network_policy_admits_serve_pods_to_one_clusters_openbao_pods():
+    """The real kubectl renders the kustomization. The Service selects the same `serve` pods."""
     rendered = subprocess.check_output([build.binary("kubectl"), "kustomize", FOLDER], text=True)
     specs = {each["kind"]: each.get("spec") for each in yaml.safe_load_all(rendered)}
     # The ServiceAccounts and the OpenBaoCluster belong to the operator.
@@ -29,7 +29,7 @@ def test_the_network_policy_and_the_service_select_the_right_pods():
     assert labels == specs["Service"]["selector"] == {"app.kubernetes.io/name": "bao-backup-serve"}
     [rule] = specs["NetworkPolicy"]["ingress"]
     assert rule["from"] == [{"podSelector": {"matchLabels": labels}}]
-    # Any wider, and it would isolate servers that have no policy yet.
+    # A wider selector would isolate servers that have no network policy yet.
     assert specs["NetworkPolicy"]["podSelector"]["matchLabels"] == {
         "app.kubernetes.io/name": "openbao",
         "app.kubernetes.io/managed-by": "openbao-operator",

@@ -14,13 +14,13 @@ from tools.pages.chart import DEFAULTS, PAGE, defaults, page
 
 VALUES = CHART / "values.yaml"
 SCHEMA = json.loads((CHART / "values.schema.json").read_text(encoding="utf-8"))
-#: Given by Helm to a chart inside another one; nobody sets it here.
+#: Helm passes this value to subcharts, so it is in the schema but not in values.yaml.
 OF_HELM = "global"
 KEY = re.compile(r"( *)([A-Za-z]+):")
 
 
 def objects_of(schema: dict[str, Any], path: str = "") -> Iterator[tuple[str, dict[str, Any]]]:
-    """Each object whose fields the schema names, by its path; the whole schema has the path ""."""
+    """Yield the path and schema of each object with declared properties. The root's path is empty."""
     yield path, schema
     for name, inner in schema.get("properties", {}).items():
         if "properties" in inner:
@@ -35,27 +35,29 @@ def values_at(path: str) -> dict[str, Any]:
     return found
 
 
-def test_values_and_schema_have_the_same_names() -> None:
-    """Each value of values.yaml is in the schema, and the reverse."""
+def test_values_yaml_and_its_schema_have_the_same_keys() -> None:
     for path, schema in objects_of(SCHEMA):
         assert set(schema["properties"]) - {OF_HELM} == set(values_at(path)), path
 
 
-def test_the_schema_refuses_every_name_that_it_does_not_have() -> None:
-    """A misspelt value does not silently become a default."""
+def test_each_schema_object_with_declared_properties_forbids_unknown_keys() -> None:
+    """Otherwise a misspelt value would silently fall back to the default."""
     lenient = [path for path, schema in objects_of(SCHEMA) if schema.get("additionalProperties") is not False]
     assert lenient == []
 
 
-def test_the_schema_says_what_every_value_is() -> None:
-    """Editors show it."""
+def test_every_value_has_a_description_in_the_schema() -> None:
+    """Editors display the description."""
     for path, schema in objects_of(SCHEMA):
         for name, inner in schema["properties"].items():
             assert inner.get("description"), f"{path}.{name}"
 
 
 def undocumented(text: str) -> list[str]:
-    """The values with no comment: a paragraph begins with one, and so does each field of a part."""
+    """Return the lines of values without a comment.
+
+    Each paragraph needs one, and so does each nested field.
+    """
     nested = {name for path, schema in objects_of(SCHEMA) if path for name in schema["properties"]}
     found, above = [], ""
     for line in text.splitlines():
@@ -68,32 +70,31 @@ def undocumented(text: str) -> list[str]:
     return found
 
 
-def test_every_value_has_a_comment_above_it() -> None:
-    """Users need not read the templates."""
+def test_each_paragraph_and_nested_field_of_values_yaml_has_a_comment() -> None:
+    """Users should not have to read the templates."""
     assert undocumented(VALUES.read_text(encoding="utf-8")) == []
 
 
-def test_a_missing_comment_is_noticed() -> None:
-    """Both in a part and at the head of a paragraph."""
+def test_the_comment_check_finds_a_nested_or_top_level_value_without_a_comment() -> None:
     text = VALUES.read_text(encoding="utf-8")
     assert undocumented(text.replace("  # The port of all three.\n", "")) == ["port: 9180"]
     assert undocumented(text.replace("# json or text.\n", "")) == ["logFormat: json"]
 
 
-def test_the_readme_of_the_chart_has_every_value() -> None:
-    """`make manifests` writes it after a change of values.yaml."""
+def test_the_charts_readme_is_up_to_date_and_lists_every_value() -> None:
+    """`make manifests` regenerates the README from values.yaml."""
     assert PAGE.read_text(encoding="utf-8") == page(), "run `make manifests`"
     for path, schema in objects_of(SCHEMA):
         for name in set(schema["properties"]) - {OF_HELM}:
             assert f"| `{path}.{name}` |".replace("`.", "`") in page()
 
 
-def test_the_templates_have_the_same_defaults():
-    """They need them after `helm upgrade --reuse-values`."""
+def test_the_defaults_in_the_templates_match_values_yaml():
+    """The templates need their own copy of the defaults after `helm upgrade --reuse-values`."""
     assert DEFAULTS.read_text(encoding="utf-8") == defaults(), "run `make manifests`"
 
 
-def test_the_chart_has_the_version_of_the_program() -> None:
+def test_the_chart_version_and_app_version_equal_the_programs_version() -> None:
     """The default tag of the image is the program's version."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text(encoding="utf-8"))

@@ -19,7 +19,7 @@ HOME = "https://git.example/team/bao-backup"
 
 @pytest.fixture(params=["", HOME], ids=["at home", "released"])
 def wheel(request: pytest.FixtureRequest, tmp_path: Path) -> ZipFile:
-    """The wheel, built on a developer's machine, and for a release."""
+    """The wheel, built once as on a developer's machine and once as for a release."""
     subprocess.run(
         [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", tmp_path],
         cwd=ROOT,
@@ -32,13 +32,13 @@ def wheel(request: pytest.FixtureRequest, tmp_path: Path) -> ZipFile:
 
 
 def metadata_of(wheel: ZipFile) -> Message:
-    """Its metadata; the readme is the payload."""
+    """Return the wheel's metadata, whose payload is the README."""
     (name,) = (name for name in wheel.namelist() if name.endswith(".dist-info/METADATA"))
     return message_from_bytes(wheel.read(name))
 
 
-def test_links_and_content(wheel: ZipFile) -> None:
-    """Links of a release lead to its own version, and no wheel has the stand-ins of the tests."""
+def test_the_wheel_has_no_test_code_and_a_release_has_versioned_readme_links(wheel: ZipFile) -> None:
+    """A development build keeps the README's relative links."""
     metadata = metadata_of(wheel)
     text = str(metadata.get_payload())
     links = re.findall(r"\]\(([^)\s]+)\)", text)

@@ -1,4 +1,4 @@
-"""What a manager reads again and again may hang. A pipe without a writer stands for such a share."""
+"""A manager's periodic file reads can hang on a network share. A FIFO without a writer simulates that."""
 
 import os
 import threading
@@ -9,8 +9,8 @@ from bao_backup.adapters.notify import receivers
 from bao_backup.host.blocking import TimeoutCaller
 
 
-def test_only_one_call_is_left_behind():
-    """And after its end, calls work again."""
+def test_repeated_timeouts_leave_one_blocked_thread_and_calls_resume_afterwards():
+    """No new call starts while the first is blocked. Once it has returned, the next call succeeds."""
     disk, answers, calls = TimeoutCaller(), threading.Event(), []
 
     def work():
@@ -27,8 +27,8 @@ def test_only_one_call_is_left_behind():
     assert (disk.call(60, work), len(calls)) == (True, 2)
 
 
-def test_receivers_whose_file_hangs_are_kept(tmp_path, monkeypatch):
-    """They must hear that the manager hangs, too."""
+def test_known_receivers_are_kept_when_reading_their_file_times_out(tmp_path, monkeypatch):
+    """The receivers must still be notified that the manager is hanging."""
     (file := tmp_path / "receivers").write_text("ops=http://127.0.0.1:9/")
     known = receivers.Receivers(path=file)
     before = known.read()
@@ -36,6 +36,6 @@ def test_receivers_whose_file_hangs_are_kept(tmp_path, monkeypatch):
     os.mkfifo(file)
     monkeypatch.setattr(receivers, "SMALL_FILE_TIMEOUT", 0.01)
     after = known.read()
-    file.write_text("")  # ends the blocked read
+    file.write_text("")  # unblocks the read
     assert after["ops"] is before["ops"]
     assert "no response within" in after[receivers.RECEIVERS_FILE_NAME].why

@@ -1,4 +1,4 @@
-"""Root works in the folders of a service's user, and leaves nothing in that user's way."""
+"""When root works in a service user's folders, it leaves no files that would block that user."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files
 
 @pytest.fixture
 def theirs():
-    """A folder of the user, who can reach it."""
+    """A folder that the service user owns, under a parent that the user can enter."""
     above = Path(tempfile.mkdtemp())
     above.chmod(0o755)
     (above / "theirs").mkdir(0o700)
@@ -41,7 +41,7 @@ def theirs():
 
 @contextmanager
 def as_user():
-    """Act as the user."""
+    """Run the block with the service user's effective UID."""
     os.seteuid(USER)
     try:
         yield
@@ -55,7 +55,7 @@ def owners(folder: Path) -> set[tuple[int, int]]:
 
 
 def close_claim(folder: Path) -> None:
-    """Take a claim, as `restore` and `trigger` do."""
+    """Claim a run folder and release it, as `restore` and `trigger` do."""
     os.close(RunFolder(folder / "restores" / "a").claim())
 
 
@@ -64,7 +64,7 @@ def open_database(folder: Path) -> None:
     Database(folder / DATABASE_FILE).close()
 
 
-#: The first name below the folder that each of these creates.
+#: Functions that write into a folder, keyed by the first entry that each creates there.
 WRITERS = {
     "default": lambda folder: FolderStore(str(folder)).create("default/prod/a.snap.json", b"{}"),
     "manager.lock": lambda folder: os.close(lock_state_directory(folder)),
@@ -75,8 +75,8 @@ WRITERS = {
 }
 
 
-def test_no_writer_of_the_state_forgets_it():
-    """They create their files with `bao_backup.host.ownership`."""
+def test_modules_that_write_state_do_not_create_files_or_folders_directly():
+    """They must use `bao_backup.host.ownership`, which gives new files to the folder's owner."""
     creates = re.compile(
         r"\.mkdir\(|makedirs|os\.open\(.*O_CREAT|\.write_(text|bytes)\(|\.touch\(|\.open\(\"[wax]"
     )
@@ -87,8 +87,8 @@ def test_no_writer_of_the_state_forgets_it():
 
 @pytest.mark.system
 @as_root
-def test_commands_leave_all_to_the_owner_of_the_target(command, world, server):  # noqa: F811
-    """Folders, backups, receipts, statements and the history."""
+def test_files_that_root_commands_create_in_a_target_belong_to_its_owner(command, world, server):  # noqa: F811
+    """The commands create folders, backups, receipts, attestations and the history."""
     assert server.address
     os.chown(world.target, USER, GROUP)
     for line in ("check", "backup", "backup", "prune --max-count 1", "verify --all", "pin latest"):
@@ -100,8 +100,8 @@ def test_commands_leave_all_to_the_owner_of_the_target(command, world, server): 
 @pytest.mark.system
 @as_root
 @pytest.mark.parametrize("name", WRITERS)
-def test_what_root_creates_is_the_users(theirs, name):
-    """Also with an umask that leaves nothing to others."""
+def test_files_that_root_writes_in_a_users_folder_belong_to_that_user(theirs, name):
+    """The test uses a umask that gives other users no access."""
     before = os.umask(0o077)
     try:
         WRITERS[name](theirs)
@@ -112,8 +112,7 @@ def test_what_root_creates_is_the_users(theirs, name):
 
 @pytest.mark.system
 @as_root
-def test_the_side_files_of_the_database(theirs):
-    """They exist while root reads the state."""
+def test_sqlite_side_files_belong_to_the_user_while_root_reads_the_state(theirs):
     open_database(theirs)
     with closing(Database(theirs / DATABASE_FILE, Access.READ)):
         assert len(list(theirs.iterdir())) == 3
@@ -122,8 +121,8 @@ def test_the_side_files_of_the_database(theirs):
 
 @pytest.mark.system
 @as_root
-def test_threads_that_need_the_same_new_folder(theirs):
-    """None writes into it before it is the user's."""
+def test_concurrent_root_writes_into_a_new_folder_all_belong_to_the_user(theirs):
+    """A thread must not write into a new folder before the folder has been given to the user."""
     store = FolderStore(str(theirs))
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda each: store.create(f"{each // 8}/a/{each}", b""), range(160)))
@@ -134,12 +133,11 @@ def test_threads_that_need_the_same_new_folder(theirs):
 @as_root
 @pytest.mark.parametrize("link", [os.symlink, os.link], ids=["symbolic", "hard"])
 @pytest.mark.parametrize("name", WRITERS)
-def test_a_link_leads_nowhere(theirs, tmp_path, name, link):
-    """Root's own file or folder gets no other owner and no other content."""
+def test_root_does_not_write_or_chown_through_a_link_in_the_users_folder(theirs, tmp_path, name, link):
     file = tmp_path / "file"
     file.write_text("root's")
     link(tmp_path if link is os.symlink and "." not in name else file, theirs / name)
-    if name == "findings.partial":  # it never raises
+    if name == "findings.partial":  # this writer never raises
         WRITERS[name](theirs)
     else:
         with pytest.raises(BaoBackupError):
@@ -149,8 +147,8 @@ def test_a_link_leads_nowhere(theirs, tmp_path, name, link):
 
 @pytest.mark.system
 @as_root
-def test_nothing_is_removed_through_a_link(theirs, tmp_path):
-    """`trigger` removes the folders of gates that ended."""
+def test_removing_a_run_folder_does_not_follow_a_symlinked_parent(theirs, tmp_path):
+    """`trigger` removes the folders of finished gates."""
     (tmp_path / "kept").mkdir()
     (theirs / "gates").symlink_to(tmp_path)
     RunFolder(theirs / "gates" / "kept").remove()
@@ -159,8 +157,8 @@ def test_nothing_is_removed_through_a_link(theirs, tmp_path):
 
 @pytest.mark.system
 @as_root
-def test_a_share_that_refuses_is_one_warning(command, world, server, monkeypatch):  # noqa: F811
-    """As NFS with root_squash. The backup is made."""
+def test_a_backup_succeeds_with_one_warning_when_chown_is_denied(command, world, server, monkeypatch):  # noqa: F811
+    """NFS with `root_squash` denies chown. The warning gives the command that repairs the ownership."""
 
     def refuse(*_):
         raise PermissionError(errno.EPERM, os.strerror(errno.EPERM))
@@ -176,8 +174,8 @@ def test_a_share_that_refuses_is_one_warning(command, world, server, monkeypatch
 @pytest.mark.system
 @as_root
 @pytest.mark.parametrize("name", sorted(WRITERS.keys() - {"findings.partial"}))
-def test_an_error_names_the_foreign_file_and_its_repair(theirs, name):
-    """As an earlier release left it. The reason has both: retention reports no hint."""
+def test_the_error_for_a_root_owned_file_names_it_and_the_chown_command(theirs, name):
+    """Earlier releases left such files. Both facts are in `why`, because retention reports no hint."""
     is_folder = "." not in name
     (theirs / name).mkdir(0o700) if is_folder else (theirs / name).touch(0o600)
     with as_user(), pytest.raises(BaoBackupError) as raised:
@@ -188,8 +186,8 @@ def test_an_error_names_the_foreign_file_and_its_repair(theirs, name):
 
 @pytest.mark.system
 @as_root
-def test_a_stranger_is_told_no_repair(theirs):
-    """It would take the folder from its owner."""
+def test_the_error_in_another_users_folder_does_not_suggest_chown(theirs):
+    """A chown would take the folder away from its owner."""
     os.chown(theirs, USER + 1, GROUP)
     with as_user(), pytest.raises(BaoBackupError) as raised:
         WRITERS["default"](theirs)
@@ -199,8 +197,11 @@ def test_a_stranger_is_told_no_repair(theirs):
 @pytest.mark.system
 @as_root
 @pytest.mark.parametrize(("mode", "named"), [(0o770, True), (0o1777, False)])
-def test_a_folder_that_root_shares_with_the_users_group(theirs, mode, named):
-    """What root creates there stays root's. In a folder for everybody, that is not the user's to take."""
+def test_chown_is_suggested_in_roots_group_folder_but_not_a_world_writable_one(theirs, mode, named):
+    """Files that root creates in its own folder stay root's, so the user's write fails.
+
+    In a world-writable folder, the user has no claim to them.
+    """
     os.chown(theirs, 0, GROUP if named else 0)
     theirs.chmod(mode)
     WRITERS["default"](theirs)
@@ -215,7 +216,7 @@ def test_a_folder_that_root_shares_with_the_users_group(theirs, mode, named):
 
 
 def readable_by_service(file: Path) -> bool:
-    """Judged by a process of the user, in its group alone."""
+    """Return whether a process of the service user, without supplementary groups, can read the file."""
     reading = subprocess.run(
         ["cat", file], user=USER, group=GROUP, extra_groups=[], capture_output=True, check=False
     )
@@ -229,8 +230,11 @@ def readable_by_service(file: Path) -> bool:
     [(USER, 0o700, True), (0, 0o750, True), (0, 0o755, False)],
     ids=["the user's folder", "as the package makes it", "open to everybody"],
 )
-def test_the_service_can_read_what_init_writes(command, world, server, theirs, owner, mode, shared):  # noqa: F811
-    """A group gets no token merely because a public folder has that group."""
+def test_init_as_root_lets_the_service_read_the_document(command, world, server, theirs, owner, mode, shared):  # noqa: F811
+    """The service can read the token too, unless the folder is root's and world-readable.
+
+    A group does not get the token merely because a public folder has that group.
+    """
     os.chown(theirs, owner, GROUP)
     theirs.chmod(mode)
     document, token = theirs / "clusters.yaml", theirs / "secrets" / "openbao-token" / "token"
@@ -246,8 +250,8 @@ def test_the_service_can_read_what_init_writes(command, world, server, theirs, o
 @pytest.mark.system
 @as_root
 @pytest.mark.parametrize(("owner", "mode"), [(USER, 0o700), (0, 0o750)])
-def test_roots_check_names_a_secret_that_the_service_cannot_read(command, world, server, theirs, owner, mode):  # noqa: F811
-    """The printed command repairs it."""
+def test_root_check_warns_if_the_service_cannot_read_a_secret(command, world, server, theirs, owner, mode):  # noqa: F811
+    """Running the command in the warning makes the secret readable."""
     assert server.address
     os.chown(theirs, owner, GROUP)
     theirs.chmod(mode)

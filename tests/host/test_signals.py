@@ -1,4 +1,4 @@
-"""Ctrl-C in any instant, also in those in which the answering of it ends."""
+"""Ctrl-C at awkward moments: during a blocking call, and while the signal handler is being removed."""
 
 from __future__ import annotations
 
@@ -8,8 +8,9 @@ import sys
 import pytest
 from tests.harness.process import SLOWER
 
-#: For each line that is executed while the block is left, of ours and of the libraries': a process that
-#: gets SIGINT there. Prints how many there were; one that hangs ends by itself, and tells where.
+#: For each line that runs while the `with` block exits, including library code, this program forks a child
+#: that gets SIGINT at that line. It prints the number of children and the last exit code. A child that hangs
+#: exits with a traceback after 60 seconds.
 PROGRAM = """
 import faulthandler, os, signal, sys
 from bao_backup.host.signals import handling_interrupts
@@ -42,7 +43,7 @@ while code == 0:
 print(number, code)
 """
 
-#: SIGINT comes while the second fetch waits for a lock inside SQLite, where no handler of Python runs.
+#: SIGINT arrives while the second fetch waits for a lock inside SQLite, where no Python signal handler runs.
 BLOCKED_WATCH = """
 import os, signal, sqlite3, sys, threading, time
 from bao_backup.cli.commands.manager.status import poll_and_show
@@ -75,18 +76,17 @@ with handling_interrupts():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("command", "code"), [("watch", 0), ("other", 7)])
-def test_ctrl_c_ends_a_blocked_watch_without_an_error(tmp_path, command, code):
-    """Ctrl-C is how a watch ends, wherever it is then. Any other command was interrupted."""
+def test_ctrl_c_in_a_blocked_call_exits_0_for_a_watch_and_7_for_other_commands(tmp_path, command, code):
+    """Ctrl-C is the normal way to stop a watch. Any other command reports that it was interrupted."""
     words = [sys.executable, "-c", BLOCKED_WATCH, tmp_path / "state.db", command]
     done = subprocess.run(words, capture_output=True, text=True, timeout=60 * SLOWER, check=False)
     assert (done.returncode, "Interrupted" in done.stderr) == (code, bool(code)), done.stderr
 
 
-def test_ctrl_c_in_any_instant_of_the_end() -> None:
-    """It hangs nowhere."""
+def test_sigint_at_any_line_while_leaving_handling_interrupts_does_not_hang() -> None:
     done = subprocess.run(
         [sys.executable, "-c", PROGRAM], capture_output=True, text=True, timeout=300, check=False
     )
     number, code = map(int, done.stdout.split())
-    assert code == 3, f"at the line {number}: {done.stderr}"  # 3: there was no such line any more
+    assert code == 3, f"at the line {number}: {done.stderr}"  # 3: past the last line
     assert number > 10

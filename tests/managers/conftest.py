@@ -20,7 +20,7 @@ def server() -> Iterator[DevelopmentServer]:
 
 @pytest.fixture
 def site(tmp_path: Path, server: DevelopmentServer) -> Iterator[Site]:
-    """A manager's environment; runs that a test left behind are ended with it."""
+    """A manager's environment. Runs that the test leaves behind are killed at teardown."""
     site = Site(tmp_path, server)
     yield site
     site.end_runs()

@@ -1,6 +1,6 @@
-"""The situations in which backups once stopped unnoticed, and the four ways by which a person learns of them.
+"""Situations in which backups could stop unnoticed, and the four channels that report them to a user.
 
-Each situation is one cluster of the same manager. Those that take weeks to arise begin with a stored status.
+Each situation is one cluster of the same manager. Those that take weeks to arise start from a stored status.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from bao_backup.core.schedule.credential_expiry import Expiry
 
 
 class Situation(NamedTuple):
-    """A cluster's findings, its further fields of `spec.backup`, and its status at the start."""
+    """A cluster's expected finding codes, its extra `spec.backup` fields, and its initial status."""
 
     codes: set[str]
     backup: dict
@@ -31,9 +31,12 @@ class Situation(NamedTuple):
 
 
 def situations(second_target):
-    """By the cluster's name. Tests let "failing" fail, and ask it and "weekly" for a backup."""
+    """Return the situations by cluster name.
+
+    The tests make the cluster `failing` fail, and trigger a backup of it and of `weekly`.
+    """
     now = datetime.now(UTC).replace(microsecond=0)
-    # Its first slot is long past, and no run of it succeeded.
+    # The first slot of this schedule is long past, and no run has succeeded.
     schedule = ObservedSchedule(expression=SELDOM, time_zone="UTC", since=datetime(2001, 1, 1, tzinfo=UTC))
     never = MaintenanceStatus(schedule=schedule, last_scheduled_at=now)
     ends = (
@@ -75,7 +78,7 @@ def situations(second_target):
 
 
 def document_of(site, name, situation):
-    """The document of a situation, for a site of either manager."""
+    """Return a situation's document, for a site of either manager."""
     document = site.document(name, **situation.backup)
     if name == "typo":
         document["spec"]["backups"] = document["spec"].pop("backup")
@@ -83,9 +86,9 @@ def document_of(site, name, situation):
 
 
 class User:
-    """Somebody with a webhook, a dead man's switch, Prometheus, `health` and a browser.
+    """A user with a webhook, a dead man's switch, Prometheus, the `health` command and a browser.
 
-    Findings are pairs of a cluster's name and a code. The name is empty for the manager's own.
+    Findings are (cluster name, code) pairs. The name is empty for the manager's own findings.
     """
 
     def __init__(self, expect, *health_options):
@@ -96,7 +99,7 @@ class User:
         self._scrape = ""
 
     def learns(self, url, namespace, expected, log):
-        """Assert that each way shows exactly these findings of the manager at `url`."""
+        """Assert that the manager at `url` pings, and that each channel reports the expected findings."""
         wait_until("the webhook", self._notified_findings, equals=expected, seconds=60, log=log)
         wait_until("health", self._health_findings, equals=expected, seconds=60, log=log)
         wait_until("a ping", self._was_pinged, seconds=60, log=log)
@@ -112,7 +115,7 @@ class User:
             assert code in (_get(f"{url}/cluster?namespace={namespace}&name={name}") if name else fleet)
 
     def learns_of_its_death(self):
-        """Assert that there were pings to miss, that the alert fires, and that `health` is critical."""
+        """Assert that pings had arrived, the manager-down alert fires, and `health` is critical."""
         assert self._was_pinged()
         self._expect(series_of([self._scrape] * 2 + [""] * 4), ("25m", f"count({DOWN})", {"{}": 1}))
         assert ("", "ManagerDown") in self._health_findings()
@@ -128,7 +131,8 @@ class User:
     def _health_findings(self):
         done = subprocess.run(self._health, capture_output=True, text=True, check=False, timeout=TIMEOUT)
         assert "InternalError" not in done.stdout + done.stderr, done.stdout + done.stderr
-        # The alarm has arrived, so only "unknown" can mean "not yet". A milder verdict is a false all-clear.
+        # The notification has already arrived, so only "unknown" is worth a retry. A milder verdict would be
+        # a false all-clear.
         if done.returncode == 3:
             raise RequestError(f"health is unknown: {done.stdout}{done.stderr}")
         assert done.returncode == 2, done.stdout + done.stderr

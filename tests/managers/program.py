@@ -1,4 +1,4 @@
-"""A manager that sends itself SIGKILL at a given point: before or after a method, the n-th time."""
+"""A manager that sends itself SIGKILL before or after the n-th call of a given method."""
 
 from __future__ import annotations
 
@@ -30,19 +30,19 @@ T = TypeVar("T")
 
 
 class Death:
-    """Where the process ends: "before:save:2" is before the second call of `save`."""
+    """The point at which the process kills itself: "before:save:2" is before the second call of `save`."""
 
     def __init__(self, where: str) -> None:
         self._when, self._method, count = (where or "never:never:0").split(":")
         self._left = int(count)
 
     def enters(self, method: str) -> None:
-        """The method is about to be called."""
+        """Count a call of the method, and die if the kill point is before this call."""
         self._left -= method == self._method
         self._die("before", method)
 
     def leaves(self, method: str) -> None:
-        """The method was carried out."""
+        """Die if the kill point is after the call that has just returned."""
         self._die("after", method)
 
     def _die(self, when: str, method: str) -> None:
@@ -51,7 +51,7 @@ class Death:
 
 
 class DyingRuntime:
-    """The port `Runtime`, handed on to the real one."""
+    """A `Runtime` that delegates to the real one, with a kill point before and after each call."""
 
     def __init__(self, runtime: Runtime, death: Death) -> None:
         self._runtime = runtime
@@ -89,7 +89,7 @@ class DyingRuntime:
 
 
 class DyingRuns(RunTable):
-    """The table of runs, which is written before a process is started, and after."""
+    """A run table with kill points at its writes before and after an executor is started."""
 
     death: Death
 
@@ -105,7 +105,7 @@ class DyingRuns(RunTable):
 
 
 def main() -> None:
-    """Manage: configuration, secrets, state, options."""
+    """Run the manager. The arguments are the configuration, secrets and state paths, and options in JSON."""
     config, secrets, state, given = sys.argv[1:]
     options = json.loads(given)
     death = Death(options["die"])

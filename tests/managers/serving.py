@@ -17,14 +17,14 @@ from tests.harness.process import SLOWER
 from tests.managers.site import Site
 
 LABELS = (("name", "bao"), ("namespace", "default"))
-#: How long a process may take to end, in seconds.
+#: How long a process may take to exit, in seconds.
 TIMEOUT = 60 * SLOWER
-#: Stretches the time after which `health` gives up.
+#: Extends the timeout of `health` for slow machines.
 PATIENT = ("--timeout", f"{25 * SLOWER}s")
 
 
 def command(*arguments: str | Path) -> list[str]:
-    """A command line of ours."""
+    """Return the command line that runs bao-backup with these arguments."""
     return [sys.executable, "-m", "bao_backup", *map(str, arguments)]
 
 
@@ -44,7 +44,7 @@ class Serving:
         self.url = ""
 
     def get(self, path: str) -> tuple[int, str]:
-        """Status and body of a page."""
+        """Return the HTTP status and body of one of the manager's pages."""
         answer = client.request("GET", f"{self.url}{path}")
         return answer.status, answer.body.decode()
 
@@ -58,7 +58,7 @@ class Serving:
         }
 
     def end(self, number: signal.Signals = signal.SIGTERM) -> int:
-        """Send a signal and wait for the end."""
+        """Send a signal, wait for the process to exit, and return its exit code."""
         self.process.send_signal(number)
         return self.process.wait(TIMEOUT)
 
@@ -67,7 +67,10 @@ class Serving:
 def serving(
     site: Site, *options: str, variables: Mapping[str, str] | None = None, forked: bool = True
 ) -> Iterator[Serving]:
-    """A running manager. If it is `forked`, `/proc` shows the fork server's arguments and variables."""
+    """Start `serve`, yield once it manages its clusters, and kill it afterwards.
+
+    If it is `forked`, `/proc` shows the fork server's arguments and environment instead of its own.
+    """
     start = forks.start if forked else subprocess.Popen
     line = command("serve", "--config", site.config, "--secrets", site.secrets, "--state", site.state)
     line += ["--listen", "127.0.0.1:0", *options]

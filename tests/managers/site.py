@@ -1,7 +1,8 @@
-"""A state folder with all that a manager works with: documents, a Secret, a store, a server.
+"""A manager's test environment: a state directory, documents, a Secret, a store and a server.
 
-A manager writes the status and the lock first. Events (the log's line, then the row), new runs, counters and
-the results of requests follow one by one. So a test waits for what it asserts.
+A manager writes the status and the lock first. Events (the log line, then the database row), new runs,
+counters and the results of requests follow one by one. A test must therefore wait for exactly the thing that
+it asserts.
 """
 
 from __future__ import annotations
@@ -36,14 +37,14 @@ from bao_backup.core.reconcile.backup.observed import Health
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.ports import Clock
 
-#: Comes once in 20 years: as good as never in a test, and its last slot is past.
+#: A schedule with one slot in 20 years: the next never comes during a test, and the last is in the past.
 SELDOM = "@every 175200h"
 UID = "default/bao"
 PROGRAM = Path(__file__).with_name("program.py")
 
 
 class Site:
-    """One manager's surroundings."""
+    """The folders and the server of one manager, with helpers that start it and inspect its state."""
 
     def __init__(self, folder: Path, server: DevelopmentServer) -> None:
         self.server = server
@@ -60,7 +61,7 @@ class Site:
         clock: Clock | None = None,
         environment: EnvironmentFactory = lambda _, __: {},
     ) -> LocalRuntime:
-        """The runtime of a manager in this process, for which every document and server is good."""
+        """Return an in-process runtime whose document check always passes and whose servers are ready."""
         return LocalRuntime(
             self.state,
             clock=clock or SystemClock(),
@@ -73,7 +74,7 @@ class Site:
     # --- documents -----------------------------------------------------------------------------
 
     def document(self, name: str = "bao", schedule: str = SELDOM, **backup: Any) -> dict[str, Any]:
-        """A document of a cluster behind the server; `backup` has more fields of spec.backup."""
+        """Return a cluster document for the site's server. `backup` holds extra fields of spec.backup."""
         return {
             "apiVersion": "openbao.org/v1alpha1",
             "kind": "OpenBaoCluster",
@@ -90,7 +91,7 @@ class Site:
         }
 
     def configure(self, *documents: Mapping[str, Any], file: str = "clusters.yaml") -> Path:
-        """Write documents into one file, and replace its content (JSON is YAML)."""
+        """Atomically replace a configuration file with these documents, written as JSON (valid YAML)."""
         path = self.config / file
         temporary = path.with_name(f".{file}.new")
         temporary.write_text("\n---\n".join(json.dumps(each) for each in documents))
@@ -98,7 +99,10 @@ class Site:
         return path
 
     def let_a_slot_be_due(self, name: str = "bao") -> datetime:
-        """Create the state of a manager that was stopped at the last slot of `SELDOM`."""
+        """Create the state of a manager that stopped just before the last slot of `SELDOM`.
+
+        Return the slot.
+        """
         now = datetime.now(UTC)
         slot = Schedule.parse(SELDOM).latest_between(now - timedelta(days=10_000), now)
         assert slot is not None
@@ -115,7 +119,7 @@ class Site:
     # --- the manager ---------------------------------------------------------------------------
 
     def start(self, *, die: str = "", most_runs: int = 4, grace: float = 30.0) -> ManagerProcess:
-        """Start a manager in a separate process. `die` says where it ends by SIGKILL: "after:save:1"."""
+        """Start a manager in a separate process. `die` is where it kills itself, such as "after:save:1"."""
         command = [sys.executable, str(PROGRAM), str(self.config), str(self.secrets), str(self.state)]
         options = {"die": die, "mostRuns": most_runs, "grace": grace}
         with self.log.open("ab") as log:
@@ -123,11 +127,11 @@ class Site:
         return ManagerProcess(process, self)
 
     def trigger_backup(self, name: str = "bao") -> str:
-        """What `bao-backup trigger` writes."""
+        """Submit a backup request, as `bao-backup trigger` does, and return its ID."""
         with closing(Database(self.state / DATABASE_FILE)) as database:
             return TriggerRequests(database).submit(f"default/{name}")
 
-    # --- what there is -------------------------------------------------------------------------
+    # --- inspecting the state ------------------------------------------------------------------
 
     def row(self, name: str = "bao") -> ClusterRow | None:
         """The manager's stored state of the cluster; None if there is none yet."""
@@ -147,7 +151,7 @@ class Site:
             return EventTable(database).newest(f"default/{name}", 200)
 
     def until_event(self, reason: str, words: str = "", *, name: str = "bao") -> EventRow:
-        """Wait for an event with this reason and these words, and return the first one."""
+        """Wait for an event with this reason whose message contains `words`, and return the first one."""
 
         def found() -> list[EventRow]:
             events = self.events(name) if self.row(name) else []
@@ -162,19 +166,19 @@ class Site:
         return sorted(file for file in files if file.endswith(".snap") and f"{file}.json" in files)
 
     def files(self) -> list[str]:
-        """Everything in the store, hidden or not."""
+        """The paths of all files in the store, including hidden ones."""
         return sorted(str(path.relative_to(self.store)) for path in self.store.rglob("*") if path.is_file())
 
     def run_logs(self) -> list[str]:
-        """The output of each run that is kept."""
+        """The log of each run whose folder still exists."""
         return [path.read_text() for path in sorted(self.state.glob("runs/*/*/log"))]
 
     def streams(self) -> int:
-        """How often a run began to stream."""
+        """The number of times that a run started to stream a snapshot."""
         return sum(log.count("streaming into") for log in self.run_logs())
 
     def run_pids(self) -> list[int]:
-        """The processes that reported to be runs, alive or not."""
+        """The PIDs that runs wrote into their claim files, whether or not they are still alive."""
         claims = (path.read_text() for path in self.state.glob("runs/*/*/claim"))
         return [int(pid) for pid in claims if pid]
 
@@ -189,7 +193,7 @@ class Site:
             )
             pid = folder.holder_pid()
             if pid is not None:
-                with suppress(ProcessLookupError):  # it has just ended
+                with suppress(ProcessLookupError):  # it has just exited
                     os.kill(pid, signal.SIGKILL)
 
     def until(self, what: str, probe: Callable[[], object], *, seconds: float = 60.0) -> None:
@@ -197,11 +201,11 @@ class Site:
         wait_until(what, probe, seconds=seconds, every=0.02, log=self.log)
 
     def until_it_ends_or(self, manager: ManagerProcess, probe: Callable[[], object]) -> None:
-        """Wait for the manager's end, or for another condition."""
+        """Wait until the manager exits or `probe` returns true."""
         self.until("the manager's end", lambda: not manager.running or probe())
 
     def until_settled(self, name: str = "bao") -> BackupStatus:
-        """Wait until the cluster's attempt is over and its run is forgotten; return the status."""
+        """Wait until the cluster's attempt has finished and been counted; return the status."""
 
         def settled() -> bool:
             row = self.row(name)
@@ -219,12 +223,12 @@ class Site:
 
 
 def _is_known(folder: RunFolder) -> bool:
-    """Whether the run is unassigned, or its process is known."""
+    """Whether the run's folder is unclaimed, or the claim already has a PID."""
     return not folder.is_claimed() or folder.holder_pid() is not None
 
 
 class ManagerProcess(Running):
-    """A manager, ended with its `with` block at the latest."""
+    """A manager process, which is killed when its `with` block exits."""
 
     def __init__(self, process: subprocess.Popen[bytes] | forks.Forked, site: Site) -> None:
         self._process = process
@@ -236,16 +240,16 @@ class ManagerProcess(Running):
 
     @property
     def pid(self) -> int:
-        """Its process."""
+        """The process ID."""
         return self._process.pid
 
     @property
     def running(self) -> bool:
-        """Whether it is there."""
+        """Whether the process is still alive."""
         return self._process.poll() is None
 
     def kill(self) -> None:
-        """End it as a crash does."""
+        """Kill the process with SIGKILL, to simulate a crash."""
         self._process.kill()
         self._process.wait()
 
@@ -254,6 +258,6 @@ class ManagerProcess(Running):
         self._process.send_signal(number)
 
     def wait(self, seconds: float = 60.0) -> int:
-        """Wait for its end; its exit code, negative for a signal."""
+        """Wait for the process to exit. Return its exit code, which is negative for a signal."""
         self._site.until("the manager's end", lambda: not self.running, seconds=seconds)
         return self._process.returncode

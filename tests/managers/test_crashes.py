@@ -1,4 +1,4 @@
-"""Killed with SIGKILL anywhere and started again, the manager loses no slot and runs none twice."""
+"""A manager that is killed with SIGKILL at any step and restarted loses no slot and runs none twice."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from bao_backup.adapters.local.database import DATABASE_FILE
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.run.result import decode_result
 
-pytestmark = pytest.mark.servers  # processes of their own, by the dozen
+pytestmark = pytest.mark.servers  # these tests start dozens of processes
 
-#: Every step of a slot's way, before and after it; "add" and "mark_started" are inside "start": before
-#: the run is noted, between the note and the process, and between the process and its note.
+#: Kill points before and after each step of a scheduled backup. "add" and "mark_started" are inside "start":
+#: before the run is recorded, between that and starting the process, and before the start is recorded.
 POINTS = [
     *(
         f"{when}:{method}:1"
@@ -46,7 +46,7 @@ FOR_REQUESTS = [
 
 
 def assert_one_backup(site: Site, trigger: Trigger) -> None:
-    """One run, one stream, one backup; nothing is locked, and everything is counted once."""
+    """Assert that one run streamed one backup, that it was counted once, and that no lock remains."""
     row = site.row()
     assert row is not None
     status = row.status
@@ -64,8 +64,9 @@ def assert_one_backup(site: Site, trigger: Trigger) -> None:
 
 
 @pytest.mark.parametrize("point", POINTS)
-def test_slot(site: Site, point: str) -> None:
-    """A slot gets exactly one backup, wherever the manager was killed."""
+def test_a_due_slot_gets_exactly_one_backup_after_a_manager_crash_at_each_step(
+    site: Site, point: str
+) -> None:
     slot = site.let_a_slot_be_due()
     site.configure(site.document())
     with site.start(die=point) as first:
@@ -78,8 +79,7 @@ def test_slot(site: Site, point: str) -> None:
 
 
 @pytest.mark.parametrize("point", FOR_REQUESTS)
-def test_request(site: Site, point: str) -> None:
-    """A request gets exactly one backup, and is not found again."""
+def test_a_manual_request_gets_exactly_one_backup_after_a_manager_crash(site: Site, point: str) -> None:
     site.configure(site.document())
     with site.start():
         site.until("the cluster to be known", site.row)
@@ -93,8 +93,10 @@ def test_request(site: Site, point: str) -> None:
     assert site.status().last_handled_manual_trigger == request
 
 
-def test_outlived(site: Site, server: DevelopmentServer) -> None:
-    """The next manager finds a run that outlived the previous one, and reads its result."""
+def test_a_restarted_manager_waits_for_a_surviving_run_and_counts_its_backup(
+    site: Site, server: DevelopmentServer
+) -> None:
+    """A request that arrives meanwhile waits as `BackupRunning`, and then gets its own backup."""
     server.rate = 1
     site.let_a_slot_be_due()
     site.configure(site.document())
@@ -118,8 +120,9 @@ def test_outlived(site: Site, server: DevelopmentServer) -> None:
     assert (row.failed, row.lock) == (0, None)
 
 
-def test_outlived_without_memory(site: Site, server: DevelopmentServer) -> None:
-    """A run that outlives its manager and the manager's state still prevents a second one."""
+def test_a_surviving_run_delays_a_new_backup_even_if_the_state_database_is_lost(
+    site: Site, server: DevelopmentServer
+) -> None:
     server.rate = 1
     site.let_a_slot_be_due()
     site.configure(site.document())
@@ -143,8 +146,9 @@ def test_outlived_without_memory(site: Site, server: DevelopmentServer) -> None:
     assert len(site.run_logs()) == 1, "the folder of the run that nobody knew is removed at its end"
 
 
-def test_ended_meanwhile(site: Site, server: DevelopmentServer) -> None:
-    """A run that ended while the manager was stopped is reported with its own times."""
+def test_a_run_that_finished_while_the_manager_was_down_keeps_its_own_timestamps(
+    site: Site, server: DevelopmentServer
+) -> None:
     server.rate = 1
     site.let_a_slot_be_due()
     site.configure(site.document())
@@ -163,14 +167,16 @@ def test_ended_meanwhile(site: Site, server: DevelopmentServer) -> None:
 
 
 @pytest.mark.parametrize("both", [False, True], ids=["run", "run-and-manager"])
-def test_killed_run(site: Site, server: DevelopmentServer, both: bool) -> None:
-    """Nothing of a killed run is visible and no success is reported; it is tried again."""
+def test_a_killed_run_fails_as_no_result_leaves_no_backup_and_schedules_a_retry(
+    site: Site, server: DevelopmentServer, both: bool
+) -> None:
+    """The outcome is the same if the manager is killed with it. The event quotes the run's last output."""
     server.rate = 1
     site.let_a_slot_be_due()
     site.configure(site.document())
     with site.start() as first:
         site.until("the stream to begin", site.streams)
-        site.until_event("BackupStarted")  # a run whose start was not noted is started again
+        site.until_event("BackupStarted")  # an unrecorded start would be repeated
         if both:
             first.kill()
         os.kill(site.run_pids()[0], signal.SIGKILL)
@@ -194,8 +200,10 @@ def test_killed_run(site: Site, server: DevelopmentServer, both: bool) -> None:
     assert messages[0].count("last output") == 1
 
 
-def test_killed_before_its_note(site: Site, server: DevelopmentServer) -> None:
-    """A run that was killed with its manager, before that noted the start, is started again, as itself."""
+def test_a_killed_run_whose_start_was_not_recorded_restarts_without_a_failure(
+    site: Site, server: DevelopmentServer
+) -> None:
+    """The manager is killed between starting the run's process and recording that start."""
     server.rate = 1
     site.let_a_slot_be_due()
     site.configure(site.document())
@@ -212,8 +220,7 @@ def test_killed_before_its_note(site: Site, server: DevelopmentServer) -> None:
     assert (row.succeeded, row.failed) == (1, 0)
 
 
-def test_crash_after_crash(site: Site) -> None:
-    """Ten managers, each killed a step further, make one backup between them."""
+def test_a_series_of_manager_crashes_at_successive_steps_makes_exactly_one_backup(site: Site) -> None:
     site.let_a_slot_be_due()
     site.configure(site.document())
     steps = (

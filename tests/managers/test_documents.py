@@ -1,4 +1,4 @@
-"""Documents are added and removed without a restart, and a wrong one never replaces a good one."""
+"""Documents are added and removed without a restart, and an invalid one never replaces a valid one."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ SECOND = "0 3 * * *"
 
 @pytest.fixture
 def here(tmp_path: Path) -> Site:
-    """A site whose server is not asked."""
+    """A site whose server is not running, because these tests send it no requests."""
     return Site(tmp_path, DevelopmentServer(DevelopmentCluster(), port=8200))
 
 
@@ -52,7 +52,7 @@ def schedule_of(runtime: LocalRuntime, uid: str = UID) -> str:
 
 
 def wrong(document: dict[str, Any]) -> dict[str, Any]:
-    """The same document with a schedule that cannot be read."""
+    """Return a copy of the document with an invalid schedule."""
     changed: dict[str, Any] = json.loads(json.dumps(document))
     changed["spec"]["backup"]["schedule"] = "every now and then"
     return changed
@@ -61,8 +61,9 @@ def wrong(document: dict[str, Any]) -> dict[str, Any]:
 # --- one cluster's document --------------------------------------------------------------------
 
 
-def test_changed(here: Site, runtime: LocalRuntime) -> None:
-    """A changed document is used with a new generation; an unchanged one changes nothing."""
+def test_a_changed_document_gets_a_new_generation_and_an_unchanged_one_does_not(
+    here: Site, runtime: LocalRuntime
+) -> None:
     assert runtime.apply_documents([here.document()], []) == {UID}
     first = see(runtime)
     assert runtime.apply_documents([here.document()], []) == set()
@@ -72,8 +73,9 @@ def test_changed(here: Site, runtime: LocalRuntime) -> None:
     assert schedule_of(runtime) == SECOND
 
 
-def test_wrong(here: Site, runtime: LocalRuntime) -> None:
-    """A wrong document leaves the last good one in use, and each wrong field is reported."""
+def test_an_invalid_edit_keeps_the_last_valid_document_and_reports_the_field(
+    here: Site, runtime: LocalRuntime
+) -> None:
     runtime.apply_documents([here.document(schedule=SECOND)], [])
     assert runtime.apply_documents([wrong(here.document())], []) == {UID}
     assert schedule_of(runtime) == SECOND
@@ -83,8 +85,7 @@ def test_wrong(here: Site, runtime: LocalRuntime) -> None:
     assert see(runtime).problems == ()
 
 
-def test_wrong_over_a_restart(here: Site) -> None:
-    """The last good document is in force after a restart, too, though only the wrong one is in a file."""
+def test_the_last_valid_document_survives_a_restart_while_the_file_is_invalid(here: Site) -> None:
     with closing(here.runtime()) as runtime:
         runtime.apply_documents([here.document(schedule=SECOND)], [])
         runtime.apply_documents([wrong(here.document())], [])
@@ -94,8 +95,10 @@ def test_wrong_over_a_restart(here: Site) -> None:
         assert see(runtime).problems
 
 
-def test_wrong_from_the_start(here: Site, runtime: LocalRuntime) -> None:
-    """A cluster whose first document is wrong is known with its mistakes, and has no document in use."""
+def test_a_cluster_whose_first_document_is_invalid_reports_invalid_document(
+    here: Site, runtime: LocalRuntime
+) -> None:
+    """The manager tracks the cluster and its problems, but has no document in use for it."""
     runtime.apply_documents([wrong(here.document())], [])
     assert see(runtime).document is None
     assert see(runtime).problems
@@ -105,22 +108,23 @@ def test_wrong_from_the_start(here: Site, runtime: LocalRuntime) -> None:
     assert (ready.status, ready.reason) == ("False", "InvalidDocument")
 
 
-def test_two_of_one_name(here: Site, runtime: LocalRuntime) -> None:
-    """Of two documents with one name neither is used: the previous one stays."""
+def test_two_documents_with_one_name_are_rejected_and_the_previous_one_is_kept(
+    here: Site, runtime: LocalRuntime
+) -> None:
     runtime.apply_documents([here.document()], [])
     runtime.apply_documents([here.document(schedule=SECOND), here.document(schedule="0 4 * * *")], [])
     assert schedule_of(runtime) == SELDOM
     assert "found several" in see(runtime).problems[0].expected
 
 
-def test_two_of_one_name_from_the_start(here: Site, runtime: LocalRuntime) -> None:
-    """Without a previous document, none of the two is used."""
+def test_two_documents_with_one_name_leave_a_new_cluster_without_a_document(
+    here: Site, runtime: LocalRuntime
+) -> None:
     runtime.apply_documents([here.document(schedule=SECOND), here.document()], [])
     assert see(runtime).document is None
 
 
-def test_same_name_elsewhere(here: Site, runtime: LocalRuntime) -> None:
-    """The same name in another namespace is another cluster."""
+def test_the_same_name_in_another_namespace_is_a_separate_cluster(here: Site, runtime: LocalRuntime) -> None:
     other = here.document(schedule=SECOND)
     other["metadata"]["namespace"] = "staging"
     runtime.apply_documents([here.document(), other], [])
@@ -128,8 +132,7 @@ def test_same_name_elsewhere(here: Site, runtime: LocalRuntime) -> None:
     assert schedule_of(runtime, "staging/bao") == SECOND
 
 
-def test_other_kinds(here: Site, runtime: LocalRuntime) -> None:
-    """Documents of other kinds are left alone."""
+def test_a_document_of_another_kind_is_ignored(here: Site, runtime: LocalRuntime) -> None:
     runtime.apply_documents([{"apiVersion": "v1", "kind": "ConfigMap"}, here.document()], [])
     assert runtime.managed_uids() == {UID}
 
@@ -137,8 +140,10 @@ def test_other_kinds(here: Site, runtime: LocalRuntime) -> None:
 # --- files -------------------------------------------------------------------------------------
 
 
-def test_unreadable_file(here: Site, runtime: LocalRuntime) -> None:
-    """While a file cannot be read, its clusters keep their documents, and report it."""
+def test_clusters_of_an_unreadable_file_keep_their_documents_and_report_the_error(
+    here: Site, runtime: LocalRuntime
+) -> None:
+    """Clusters of other files are not affected, and the error clears when the file is readable again."""
     runtime.apply_documents([here.document(), here.document("other")], [])
     runtime.apply_documents([here.document("other")], ["read clusters.yaml: invalid YAML"])
     assert schedule_of(runtime) == SELDOM
@@ -150,8 +155,7 @@ def test_unreadable_file(here: Site, runtime: LocalRuntime) -> None:
     assert runtime.database.file_problems() == ()
 
 
-def test_unreadable_file_over_a_restart(here: Site) -> None:
-    """The same after a restart: only the manager's state has the file's content."""
+def test_a_document_is_restored_from_state_if_its_file_is_unreadable_after_a_restart(here: Site) -> None:
     with closing(here.runtime()) as runtime:
         runtime.apply_documents([here.document(schedule=SECOND)], [])
     with closing(here.runtime()) as runtime:
@@ -160,8 +164,9 @@ def test_unreadable_file_over_a_restart(here: Site) -> None:
         assert runtime.managed_uids() == {UID}
 
 
-def test_nameless(here: Site, runtime: LocalRuntime) -> None:
-    """A document that lost its name is a complaint, and the cluster that is missing stays in force."""
+def test_a_document_that_loses_its_name_is_reported_and_its_cluster_is_kept(
+    here: Site, runtime: LocalRuntime
+) -> None:
     runtime.apply_documents([here.document()], [])
     nameless = here.document()
     del nameless["metadata"]["name"]
@@ -170,8 +175,9 @@ def test_nameless(here: Site, runtime: LocalRuntime) -> None:
     assert "no metadata.name" in runtime.database.file_problems()[0]
 
 
-def test_removed(here: Site, runtime: LocalRuntime) -> None:
-    """A cluster without a document is removed with its requests; it returns with its history."""
+def test_removing_a_document_drops_its_cluster_and_requests_until_it_is_added_again(
+    here: Site, runtime: LocalRuntime
+) -> None:
     runtime.apply_documents([here.document()], [])
     asyncio.run(reconcile(runtime, SystemClock(), UID))
     runtime.requests.submit(UID)
@@ -190,8 +196,8 @@ def test_removed(here: Site, runtime: LocalRuntime) -> None:
     assert schedule_of(runtime) == SELDOM
 
 
-def test_not_valid_any_more(here: Site) -> None:
-    """A remembered document that this version does not take is not in force, and no crash."""
+def test_a_stored_document_that_is_now_invalid_is_loaded_as_no_document(here: Site) -> None:
+    """The state may hold a document that this version rejects. That must not crash the manager."""
     with closing(here.runtime()) as runtime:
         runtime.apply_documents([here.document()], [])
         runtime.clusters.put_document(UID, "default", "bao", '{"kind": "OpenBaoCluster"}')
@@ -202,8 +208,7 @@ def test_not_valid_any_more(here: Site) -> None:
 # --- watching ----------------------------------------------------------------------------------
 
 
-def test_watching(here: Site) -> None:
-    """A change is used after two equal readings; unchanged files are not read again."""
+def test_a_file_change_is_reported_once_after_two_identical_polls(here: Site) -> None:
     here.configure(here.document())
     errors: list[str] = []
     files = WatchedFiles(here.config, errors.append)
@@ -221,8 +226,8 @@ def test_watching(here: Site) -> None:
     assert errors == []
 
 
-def test_half_written(here: Site) -> None:
-    """A file that is still being written is not used, even if its current content is YAML."""
+def test_a_file_that_changes_between_polls_is_not_used_until_it_is_stable(here: Site) -> None:
+    """A half-written file must not be used, even if its content so far is valid YAML."""
     path = here.configure(here.document())
     files = WatchedFiles(here.config, lambda _: None)
     first = files.poll_changes()
@@ -253,8 +258,9 @@ def test_half_written(here: Site) -> None:
         (b"a: &a [*a, *b]", "invalid YAML"),
     ],
 )
-def test_no_yaml(here: Site, content: bytes, expected_text: str) -> None:
-    """A file that is not YAML is reported once, and the other files are read."""
+def test_an_unparsable_file_is_reported_once_and_the_other_files_are_still_read(
+    here: Site, content: bytes, expected_text: str
+) -> None:
     here.configure(here.document())
     (here.config / "broken.yaml").write_bytes(content)
     errors: list[str] = []
@@ -274,22 +280,21 @@ def test_no_yaml(here: Site, content: bytes, expected_text: str) -> None:
     assert len(errors) == 1
 
 
-def test_permissions(here: Site) -> None:
-    """A change of permissions alone is a change: a file that can be read at last is read."""
+def test_changing_only_a_files_permissions_makes_the_watcher_reread_it(here: Site) -> None:
+    """A file that was unreadable must be picked up once its permissions are fixed."""
     path = here.configure(here.document())
     files = WatchedFiles(here.config, lambda _: None)
     first = files.poll_changes()
     assert first is not None
     files.mark_applied(first)
     before = path.stat().st_ctime_ns
-    while path.stat().st_ctime_ns == before:  # the clock of files ticks every few milliseconds
+    while path.stat().st_ctime_ns == before:  # file timestamps tick only every few milliseconds
         path.chmod(0o600)
     files.poll_changes()
     assert files.poll_changes() is not None
 
 
-def test_empty_folder(here: Site) -> None:
-    """A folder without documents is not an error; hidden files and other extensions are ignored."""
+def test_a_folder_with_only_hidden_and_non_yaml_files_has_no_documents_or_errors(here: Site) -> None:
     (here.config / ".hidden.yaml").write_text("[")
     (here.config / "notes.txt").write_text("[")
     changes = WatchedFiles(here.config, lambda _: None).poll_changes()
@@ -297,8 +302,10 @@ def test_empty_folder(here: Site) -> None:
     assert (changes.contents, changes.errors) == ([], [])
 
 
-def test_another_holders_lock_in_the_document_blocks(here: Site, runtime: LocalRuntime) -> None:
-    """As long as it is there: it is never treated as ours, and not remembered afterwards."""
+def test_another_holders_lock_blocks_backups_until_it_leaves_the_document(
+    here: Site, runtime: LocalRuntime
+) -> None:
+    """The manager neither treats the lock as its own nor remembers it afterwards."""
     document = here.document()
     lock = {"operation": "Upgrade", "holder": "openbaocluster/upgrade"}
     runtime.apply_documents([document | {"status": {"operationLock": lock}}], [])
@@ -315,8 +322,10 @@ def test_another_holders_lock_in_the_document_blocks(here: Site, runtime: LocalR
     assert preflight(see(runtime), Trigger.MANUAL) in {None, HEALTH_UNKNOWN}
 
 
-def test_our_own_lock_in_the_document_blocks_nothing(here: Site, runtime: LocalRuntime) -> None:
-    """This manager, or an earlier one on Kubernetes, wrote it there."""
+def test_a_lock_with_our_own_holder_name_in_the_document_is_ignored(
+    here: Site, runtime: LocalRuntime
+) -> None:
+    """This manager, or an earlier one on Kubernetes, wrote that lock."""
     lock = {"operation": "Backup", "holder": LOCK_HOLDER}
     runtime.apply_documents([here.document() | {"status": {"operationLock": lock}}], [])
     assert see(runtime).lock is None

@@ -1,4 +1,4 @@
-"""The examples in docs/ are complete and right."""
+"""The examples in docs/examples are valid and complete."""
 
 from __future__ import annotations
 
@@ -25,21 +25,22 @@ EXAMPLES = Path(__file__).parents[2] / "docs" / "examples"
 CLUSTERS = EXAMPLES / "clusters.yaml"
 RESTORES = EXAMPLES / "restores.yaml"
 UNIT = EXAMPLES / "bao-backup.service"
-#: Of a later version: accepted, and ignored; or refused with what to do instead. Nobody should write it.
+#: Fields that the examples omit because nobody should use them. Those of a later version are either accepted
+#: and ignored, or refused with an alternative.
 LEFT_OUT = {
     "spec.backup.restoreTest.everySuccessfulBackups",
     "spec.backup.target.azure.encryptionScope",
-    # Other names of the target's own fields.
+    # Aliases of the target's own fields.
     "spec.backup.target.s3.region",
     "spec.backup.target.s3.usePathStyle",
     "spec.backup.target.s3.roleArn",
 }
-#: The classes before an upgrade have the fields of retention again, and copies those of a target.
+#: These repeat other fields: `preUpgrade` those of retention, and a copy's target those of a target.
 SAME_AGAIN = ("spec.backup.retention.preUpgrade.", "spec.backup.copy.target.")
 
 
 def fields(kind: type[DocumentPart], path: str) -> Iterator[tuple[str, inspect.Field]]:
-    """Every field of a part and of the parts in it, with its path."""
+    """Yield the path and description of each field of a document part, recursively."""
     described = inspect.type_info(kind)
     assert isinstance(described, inspect.StructType)
     for field in described.fields:
@@ -70,10 +71,11 @@ def paths(content: Mapping[str, Any], path: str) -> Iterator[str]:
             yield from paths(value, place)
 
 
-#: Of a restore: a target has the fields of a cluster's.
+#: A restore's target has the same fields as a cluster's.
 SAME_TARGET = "spec.source.target."
 OF_RESTORES = {path: field for path, field in fields(RestoreSpec, "spec") if not path.startswith(SAME_TARGET)}
-#: Of a later version: accepted, and ignored; or refused. `file` is for where there is no Kubernetes.
+#: Fields of a later version, which are accepted and ignored, or refused. `file` is for use outside
+#: Kubernetes.
 NOT_IN_RESTORES = {
     "spec.clusterTemplate",
     "spec.targetLifecycle",
@@ -86,8 +88,7 @@ NOT_IN_RESTORES = {
 ALL_FIELDS = {**dict(fields(BackupSpec, "spec.backup")), **dict(fields(ConnectionSpec, "spec.connection"))}
 
 
-def test_right() -> None:
-    """Every document is valid, and complete for a run without Kubernetes."""
+def test_example_clusters_are_valid_uniquely_named_and_usable_without_kubernetes() -> None:
     documents = read_documents(CLUSTERS)
     assert len(documents) >= 3
     for document in documents:
@@ -99,8 +100,7 @@ def test_right() -> None:
     assert len(names) == len(documents)
 
 
-def test_complete() -> None:
-    """Every field of spec.backup and spec.connection occurs."""
+def test_example_clusters_show_every_supported_backup_and_connection_field() -> None:
     shown = {path for document in read_documents(CLUSTERS) for path in paths(document.content, "")}
     shown |= {path.replace("retentionPolicy", "retention") for path in shown}
     missing = {
@@ -111,8 +111,8 @@ def test_complete() -> None:
     assert missing == set()
 
 
-def test_restores_are_right_and_complete() -> None:
-    """Every restore document is valid, has no field without effect, and together they use every field."""
+def test_example_restores_are_valid_and_show_every_supported_field_and_default() -> None:
+    """They also use no field that would be ignored."""
     documents = [each.content for each in read_documents(RESTORES)]
     assert all(parse_restore(document, strict=True).ignored == () for document in documents)
     assert len({document["metadata"]["name"] for document in documents}) == len(documents)
@@ -123,7 +123,7 @@ def test_restores_are_right_and_complete() -> None:
 
 
 def says_its_default(file: Path, path: str, field: inspect.Field) -> None:
-    """Whether the comment beside a field states its default, if it has one."""
+    """Assert that the comment beside a field states its default, if it has one."""
     if field.default is NODEFAULT or field.default is None or field.default in ("", ()):
         return
     default = str(field.default.value if isinstance(field.default, Enum) else field.default)
@@ -135,13 +135,12 @@ def says_its_default(file: Path, path: str, field: inspect.Field) -> None:
 
 
 @pytest.mark.parametrize("path", [path for path in ALL_FIELDS if path not in LEFT_OUT])
-def test_defaults(path: str) -> None:
-    """The comment beside each field states its default, if it has one."""
+def test_example_clusters_state_each_fields_default_in_a_comment(path: str) -> None:
     says_its_default(CLUSTERS, path, ALL_FIELDS[path])
 
 
-def test_unit_grace() -> None:
-    """Systemd waits longer than the manager: its grace, and the time that runs have to abort."""
+def test_the_example_units_stop_timeout_exceeds_the_managers_grace_period() -> None:
+    """Systemd must wait for the grace period plus the time that runs have to abort."""
     text = UNIT.read_text()
     grace, stop = re.search(r"--grace (\d+)", text), re.search(r"^TimeoutStopSec=(\d+)$", text, re.MULTILINE)
     assert grace is not None
@@ -151,8 +150,7 @@ def test_unit_grace() -> None:
 
 
 @pytest.mark.system
-def test_unit(tmp_path: Path) -> None:
-    """Systemd accepts the unit without a warning, and rates its exposure as low."""
+def test_systemd_analyze_accepts_the_example_unit_and_rates_its_exposure_low(tmp_path: Path) -> None:
     debian.require_packages(["systemd"])
     program = tmp_path / "bao-backup"
     program.write_text("#!/bin/sh\n")

@@ -1,4 +1,4 @@
-"""The folders of the embedded manager, and the access rights of others."""
+"""The embedded manager's check of the permissions on its folders."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ def folders(tmp_path: Path) -> dict[str, Path]:
 
 @pytest.mark.parametrize("name", ["config", "secrets", "state"])
 @pytest.mark.parametrize("mode", [0o777, 0o702, 0o1777])
-def test_a_folder_that_everybody_may_write_to_is_refused(
+def test_a_world_writable_config_secrets_or_state_folder_is_refused(
     folders: dict[str, Path], name: str, mode: int
 ) -> None:
-    """Also with the sticky bit: a new document is enough."""
+    """The sticky bit is no protection, because adding a new document is enough to do harm."""
     assert check_folders(**folders) == ""
     folders[name].chmod(mode)
     with pytest.raises(ConfigurationError, match=f"use .*{name}: the path is world-writable") as caught:
@@ -32,8 +32,8 @@ def test_a_folder_that_everybody_may_write_to_is_refused(
     assert f"chmod o-w {folders[name]}" in caught.value.hint
 
 
-def test_secrets_that_everybody_may_read_are_a_warning(folders: dict[str, Path]) -> None:
-    """Documents may be readable by all: they contain no secret."""
+def test_only_the_secrets_folder_causes_a_warning_when_world_readable(folders: dict[str, Path]) -> None:
+    """Documents contain no secrets, so everyone may read them."""
     for folder in folders.values():
         folder.chmod(0o755)
     assert "chmod o-rwx" in check_folders(**folders)
@@ -41,6 +41,6 @@ def test_secrets_that_everybody_may_read_are_a_warning(folders: dict[str, Path])
     assert check_folders(**folders) == ""
 
 
-def test_what_is_not_there_yet_is_passed_over(tmp_path: Path) -> None:
-    """The manager creates its state folder, or reports what is missing."""
+def test_folders_that_do_not_exist_pass_the_permission_check(tmp_path: Path) -> None:
+    """The manager creates its state directory itself, and reports other missing folders separately."""
     assert check_folders(config=tmp_path / "a", secrets=tmp_path / "c", state=tmp_path / "b") == ""

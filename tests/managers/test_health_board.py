@@ -1,4 +1,4 @@
-"""The board of findings reads a cluster only when it has changed, or its time has come."""
+"""The health board rereads a cluster only when it has changed, or when time may change its findings."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from bao_backup.managers.health_board import HealthBoard, KnownCluster
 
 
 class OneCluster:
-    """A `ClusterSource` with the cluster of a world."""
+    """A `ClusterSource` that serves the one cluster of a `World`, and counts the reads."""
 
     complete = True
 
@@ -41,8 +41,11 @@ class OneCluster:
         return ()
 
 
-def test_time_alone_changes_findings():
-    """Also without any status, as when the loop hangs, and when the clock is set back."""
+def test_the_board_rereads_a_cluster_only_when_time_or_an_edit_changes_its_findings():
+    """The cluster becomes critical although no status is written, as when the reconcile loop hangs.
+
+    It recovers when the clock is set back.
+    """
     world = World()
     board = HealthBoard(_Clock(world))
     assert not board.fleet().is_leader
@@ -60,8 +63,8 @@ def test_time_alone_changes_findings():
     assert (board.fleet().worst, source.reads) == ("warning", 4)
 
 
-def test_own_findings_keep_their_beginning():
-    """Commands read the same, and pass over what they do not know."""
+def test_a_manager_finding_that_is_reported_again_keeps_its_first_since_time():
+    """Commands decode the same finding from its published form, and skip unknown codes and invalid lines."""
     board = HealthBoard(_Clock(World()))
     for since in (MIDNIGHT, MIDNIGHT + HOUR):
         board.report("notify", [build_finding(Code.RECEIVER_FAILING, since, "no answer", subject="chat")])
@@ -71,8 +74,8 @@ def test_own_findings_keep_their_beginning():
     assert decode_findings(f"{text.replace('ReceiverFailing', 'Newer')}\n[\n{text}") == [finding]
 
 
-def test_refused_writes():
-    """An outage or a denial counts after a while, a refusal at once. A write that succeeds ends `total`."""
+def test_a_refused_write_is_a_finding_at_once_and_an_outage_after_a_grace_period():
+    """A denial gets the same grace period as an outage. A later successful write clears `all_writes_fail`."""
     world = World()
     refusals = WriteFailures(_Clock(world))
     refusals.record_failure("a", KubernetesUnreachableError("write", "no answer"))

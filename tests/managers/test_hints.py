@@ -7,8 +7,8 @@ from tests.managers.serving import serving
 pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
 
 
-def test_a_failed_backup_offers_no_option(site):
-    """The target's endpoint is no object store."""
+def test_a_failed_backups_event_names_the_document_field_and_not_the_cli_option(site):
+    """The backup fails because the target's endpoint is not an object store."""
     (site.secrets / "s3").mkdir()
     for name in ("accessKeyId", "secretAccessKey"):
         (site.secrets / "s3" / name).write_text("a-test-value")

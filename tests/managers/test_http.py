@@ -1,4 +1,4 @@
-"""The manager's own pages under clients that mean no good."""
+"""The manager's HTTP server under malformed, oversized and idle requests."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from bao_backup.managers.http import MAX_CONNECTIONS, MAX_REQUEST_BYTES, serve_h
 
 @pytest.fixture
 def address(request: pytest.FixtureRequest) -> Iterator[tuple[str, int]]:
-    """The address of a ready manager. A parameter is its time limit for requests."""
+    """The address of a ready manager's HTTP server. An indirect parameter sets its request deadline."""
     ready = {"alive": lambda: True, "ready": lambda: True}
     deadline = getattr(request, "param", 2 * TIMEOUT)
     with serve_http("127.0.0.1:0", **ready, read_metrics=list, deadline=deadline) as found:
@@ -26,7 +26,7 @@ def address(request: pytest.FixtureRequest) -> Iterator[tuple[str, int]]:
 def send_request(
     address: tuple[str, int], request: bytes = b"GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n"
 ) -> bytes:
-    """Everything that is answered to these bytes."""
+    """Send raw bytes to the server, and return the whole response."""
     with socket.create_connection(address, timeout=TIMEOUT) as connection:
         connection.sendall(request)
         found = b""
@@ -46,25 +46,27 @@ def send_request(
         (b"GET /\xff HTTP/9\r\n\r\n", b"400 Bad Request"),
     ],
 )
-def test_each_request_gets_one_answer(address: tuple[str, int], request_: bytes, status: bytes) -> None:
-    """Even a TLS handshake, or an unknown protocol."""
+def test_known_paths_get_200_unknown_paths_404_and_invalid_requests_400(
+    address: tuple[str, int], request_: bytes, status: bytes
+) -> None:
+    """A POST, a TLS handshake and an unknown protocol are invalid. Only the response to HEAD has no body."""
     head, _, body = send_request(address, request_).partition(b"\r\n\r\n")
     assert head.startswith(b"HTTP/1.0 " + status)
     assert (body == b"") == request_.startswith(b"HEAD")
 
 
-def test_a_long_request_is_cut_off(address: tuple[str, int]) -> None:
-    """Before it fills the memory."""
+def test_a_request_over_the_size_limit_gets_400_before_it_is_complete(address: tuple[str, int]) -> None:
+    """The limit keeps a client from filling the manager's memory."""
     with socket.create_connection(address, timeout=TIMEOUT) as connection:
         connection.sendall(b"GET /healthz HTTP/1.1\r\nA: " + b"a" * MAX_REQUEST_BYTES)
         assert connection.recv(12) == b"HTTP/1.0 400"
 
 
 @pytest.mark.parametrize("address", [1.0], indirect=True)
-def test_clients_that_wait_do_not_keep_out_others_for_long(
+def test_idle_connections_over_the_limit_block_other_clients_only_briefly(
     address: tuple[str, int], capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """More connections than allowed: none needs a thread, none writes to the log, all end."""
+    """They also cause no output on stderr."""
 
     def is_answered() -> bool:
         with suppress(ConnectionError):

@@ -1,4 +1,4 @@
-"""The manager on Kubernetes while a CRD is deleted and created, with an API in memory with watches."""
+"""The operator's leader when CRDs come and go or watches miss changes, against an in-memory API."""
 
 from __future__ import annotations
 
@@ -17,19 +17,19 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.managers.leader import DataRestoredError, OperatorLeader
 from bao_backup.managers.logs import LineLog
 
-#: How long anything may take, in seconds.
+#: The timeout of every wait, in seconds.
 TIMEOUT = 120
 
 
 class WatchedApi:
-    """Watches besides the objects: a watch is silent, and ends with its CRD."""
+    """An in-memory API with watches. A watch sends no events, and closes when its CRD is deleted."""
 
     def __init__(self) -> None:
         self.objects = ApiInMemory()
         #: Whether the CRD of clusters is installed.
         self.installed = True
         self.watched = 0
-        #: Whether a watch of clusters ends at once with 410, until the next list.
+        #: Whether a watch of clusters fails at once with 410 Gone, until the next list request.
         self.expired = False
         #: The groups whose CRDs are not installed.
         self.missing = {"kubebao.org"}
@@ -80,8 +80,11 @@ def leader_of(client: KubernetesApi, log: io.StringIO, *, check_data_every: floa
     )
 
 
-def test_older_data_of_the_api_server_end_it() -> None:
-    """After a restore of etcd, open watches report nothing, perhaps for days: a new leader lists anew."""
+def test_the_leader_raises_data_restored_error_when_the_api_server_has_older_data() -> None:
+    """After an etcd restore, open watches may report nothing for days.
+
+    A new leader lists everything again.
+    """
     api = WatchedApi()
     api.objects.put(CLUSTERS, cluster())
 
@@ -101,8 +104,8 @@ def test_older_data_of_the_api_server_end_it() -> None:
     asyncio.run(whole())
 
 
-def test_a_crd_that_is_deleted_is_waited_for() -> None:
-    """With the same message as at a start without it; the new CRD's clusters are managed."""
+def test_the_leader_logs_a_deleted_crd_and_resumes_when_it_is_reinstalled() -> None:
+    """It logs `KubernetesMissing`, as at a start without the CRD, and then manages the new CRD's clusters."""
     api, log = WatchedApi(), io.StringIO()
     kind: Kind = CLUSTERS
     api.objects.put(kind, cluster())
@@ -131,8 +134,8 @@ def test_a_crd_that_is_deleted_is_waited_for() -> None:
     )
 
 
-def test_a_cluster_that_is_deleted_before_the_watch_begins() -> None:
-    """Its event has expired. The manager rests, so no refused write tells it either."""
+def test_a_cluster_deleted_before_the_watch_starts_is_dropped_after_a_relist() -> None:
+    """The deletion event has expired, and the manager is idle, so no failed write reveals it either."""
     api = WatchedApi()
     api.objects.put(CLUSTERS, cluster())
 
@@ -155,8 +158,7 @@ def test_a_cluster_that_is_deleted_before_the_watch_begins() -> None:
     asyncio.run(whole())
 
 
-def test_a_group_that_is_installed_later_is_watched(monkeypatch) -> None:
-    """The log says so."""
+def test_an_api_group_installed_after_the_start_is_watched_and_logged_once(monkeypatch) -> None:
     monkeypatch.setattr("bao_backup.managers.leader.RELIST_DELAY", 0.1)
     api, log = WatchedApi(), io.StringIO()
     api.objects.put(CLUSTERS, cluster())

@@ -1,4 +1,4 @@
-"""The manager's log: messages of libraries become its lines, without tracebacks, and not every second."""
+"""Errors that libraries log become lines of the manager's log, without tracebacks and rate-limited."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ import logging
 from bao_backup.managers.logs import LineLog
 
 
-def test_an_error_of_a_library_is_a_line() -> None:
-    """With its message; its traceback may contain anything, and is omitted."""
+def test_a_library_error_is_logged_as_one_warning_without_its_traceback() -> None:
+    """A traceback could contain secrets. The library's own warnings are not logged."""
     stream = io.StringIO()
     LineLog("json", stream=stream).capture("library-a")
     try:
@@ -28,8 +28,8 @@ def test_an_error_of_a_library_is_a_line() -> None:
     assert "a secret" not in line
 
 
-def test_the_same_is_told_once_a_minute() -> None:
-    """A refused watch is tried every few seconds, and each attempt is a separate error."""
+def test_repeated_library_errors_with_one_format_string_are_logged_once() -> None:
+    """A refused watch is retried every few seconds, and each attempt logs a separate error."""
     stream = io.StringIO()
     LineLog("text", stream=stream).capture("library-b")
     for attempt in range(20):

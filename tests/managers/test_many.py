@@ -1,4 +1,4 @@
-"""Many clusters at once, parallel requests, documents that are removed during a run, and idling."""
+"""Many clusters at once, documents that are removed during a run, idling, and a full disk."""
 
 from __future__ import annotations
 
@@ -28,20 +28,19 @@ pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
 
 
 def processes_of(site: Site) -> int:
-    """How many executors that write below this state folder live now."""
+    """Count the running executors that write their result under the site's state directory."""
     mark = f"BACKUP_RESULT_PATH={site.state}".encode()
     found = 0
     for entry in Path("/proc").glob("[0-9]*"):
         try:
             found += mark in (entry / "environ").read_bytes()
         except OSError:
-            continue  # it ended just now, or is not ours
+            continue  # the process has just exited, or belongs to another user
     return found
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="counts processes in /proc")
-def test_thirty_at_once(site: Site) -> None:
-    """Of 30 clusters with due slots, 3 run at a time; all are backed up, and none twice."""
+def test_thirty_due_clusters_each_get_one_backup_with_at_most_three_runs_at_once(site: Site) -> None:
     names = [f"bao-{number:02}" for number in range(30)]
     for name in names:
         site.let_a_slot_be_due(name)
@@ -67,8 +66,9 @@ def test_thirty_at_once(site: Site) -> None:
         assert row.status.waiting is None
 
 
-def test_limit_over_a_restart(site: Site, server: DevelopmentServer) -> None:
-    """Runs of a killed manager still count: the next one starts no more than its limit."""
+def test_runs_that_survive_a_killed_manager_count_towards_the_next_ones_run_limit(
+    site: Site, server: DevelopmentServer
+) -> None:
     server.rate = 1
     names = ("a", "b", "c")
     for name in names:
@@ -89,8 +89,10 @@ def test_limit_over_a_restart(site: Site, server: DevelopmentServer) -> None:
     assert site.streams() == 3
 
 
-def test_removed_in_mid_run(site: Site, server: DevelopmentServer) -> None:
-    """A run whose document is removed continues; its end is reported, and then its cluster is removed."""
+def test_a_backup_finishes_and_is_counted_when_its_document_is_removed_mid_run(
+    site: Site, server: DevelopmentServer
+) -> None:
+    """The cluster is in the state `LEAVING` until the run has finished, and then `GONE`."""
     server.rate = 1
     site.let_a_slot_be_due()
     site.configure(site.document())
@@ -107,8 +109,9 @@ def test_removed_in_mid_run(site: Site, server: DevelopmentServer) -> None:
     assert (row.succeeded, row.lock) == (1, None)
 
 
-def test_removed_while_no_manager_was_there(site: Site, server: DevelopmentServer) -> None:
-    """The same when the document goes between two managers."""
+def test_a_running_backup_is_counted_if_its_document_is_removed_during_a_restart(
+    site: Site, server: DevelopmentServer
+) -> None:
     server.rate = 1
     site.let_a_slot_be_due()
     site.configure(site.document())
@@ -123,8 +126,7 @@ def test_removed_while_no_manager_was_there(site: Site, server: DevelopmentServe
     assert site.status().successful_backups == 1
 
 
-def test_rest(site: Site) -> None:
-    """While nothing is due, nothing is written, and almost no CPU time is used."""
+def test_an_idle_manager_writes_no_state_and_uses_almost_no_cpu(site: Site) -> None:
     site.configure(*(site.document(f"bao-{number}") for number in range(20)))
     with site.start() as manager:
         site.until(
@@ -133,7 +135,7 @@ def test_rest(site: Site) -> None:
         looks = []
 
         def has_settled() -> bool:
-            # Looks are counted, not seconds: a manager that waits for a CPU has not settled.
+            # Count samples rather than seconds: a manager that is waiting for a CPU has not settled.
             if is_asleep(manager.pid):
                 looks.append(written_files(site))
             return len(looks) >= 50 and all(look == looks[-1] for look in looks[-50:])
@@ -147,7 +149,7 @@ def test_rest(site: Site) -> None:
 
 
 def written_files(site: Site) -> dict[Path, tuple[int, int]]:
-    """The time and size of each file of the state, except the shared memory that SQLite's readers mark."""
+    """Return the mtime and size of each state file, except SQLite's `-shm` file, which readers also write."""
     files = {path: path.stat() for path in site.state.rglob("*") if not path.name.endswith("-shm")}
     return {path: (stat.st_mtime_ns, stat.st_size) for path, stat in files.items()}
 
@@ -163,7 +165,7 @@ def cpu_seconds(pid: int) -> float:
 
 @pytest.fixture
 def runtime(site: Site) -> Iterator[LocalRuntime]:
-    """The runtime of a manager over one cluster, whose runs cannot succeed."""
+    """The runtime of a manager with one cluster, whose runs cannot succeed."""
     opened = site.runtime()
     opened.apply_documents([site.document()], [])
     yield opened
@@ -171,7 +173,7 @@ def runtime(site: Site) -> Iterator[LocalRuntime]:
 
 
 def look(runtime: LocalRuntime, clock: Clock | None = None) -> BaoBackupError | None:
-    """Observe the cluster once; return the error."""
+    """Reconcile the cluster once, and return the error if there is one."""
     try:
         asyncio.run(reconcile(runtime, clock or SystemClock(), UID))
     except BaoBackupError as error:
@@ -181,7 +183,7 @@ def look(runtime: LocalRuntime, clock: Clock | None = None) -> BaoBackupError | 
 
 @contextmanager
 def full_disk(runtime: LocalRuntime) -> Iterator[None]:
-    """No file of this process may become larger than the state's journal is now."""
+    """Simulate a full disk: no file of this process may grow beyond the current size of the state's WAL."""
     size = runtime.database.file.with_name(f"{runtime.database.file.name}-wal").stat().st_size
     before = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (size, before[1]))
@@ -191,8 +193,10 @@ def full_disk(runtime: LocalRuntime) -> Iterator[None]:
         resource.setrlimit(resource.RLIMIT_FSIZE, before)
 
 
-def test_full_disk(site: Site, runtime: LocalRuntime) -> None:
-    """While the disk is full, the status cannot be written and no run starts; then the request is served."""
+def test_a_request_starts_no_run_on_a_full_disk_and_is_served_once_there_is_space(
+    site: Site, runtime: LocalRuntime
+) -> None:
+    """While the disk is full, each reconcile fails because the status cannot be written."""
     assert look(runtime) is None
     request = runtime.requests.submit(UID)
     with full_disk(runtime):
@@ -210,8 +214,8 @@ def test_full_disk(site: Site, runtime: LocalRuntime) -> None:
     site.until("the run's end", lambda: not runtime.executors.is_running(*runtime.runs.list_open()))
 
 
-def test_slots_of_a_full_disk_are_missed(site: Site) -> None:
-    """Three pass while nothing can be written. They count afterwards, and the fourth is made up for."""
+def test_slots_that_pass_on_a_full_disk_count_as_missed_once_there_is_space(site: Site) -> None:
+    """Three slots pass while nothing can be written. The fourth slot then gets a run."""
     clock = Time()
     runtime = site.runtime(clock)
     runtime.apply_documents([site.document(schedule="30 * * * *")], [])

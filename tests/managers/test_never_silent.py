@@ -1,4 +1,4 @@
-"""Whatever stops the backups of `serve` reaches a person: by webhook, alert, `health` and page."""
+"""Problems that stop the backups of `serve` reach a user by webhook, alert, `health` and status page."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from bao_backup.adapters.local.database import DATABASE_FILE, Database
 pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
 
 
-def test_every_situation_reaches_a_person(site, expect):  # noqa: F811
-    """And the healthy weekly cluster troubles nobody."""
+def test_each_backup_problem_reaches_webhook_alert_health_and_status_page(site, expect):  # noqa: F811
+    """The healthy weekly cluster has no finding. The manager's death shows in the alert and in `health`."""
     clusters = situations({"provider": "file", "path": str(site.store.with_name("second"))})
     clusters["failing"].backup["tokenSecretRef"] = {"name": "revoked"}
     (site.secrets / "revoked").mkdir()

@@ -14,14 +14,18 @@ pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
 
 
 def run(site, *arguments):
-    """A command with the site's documents and state."""
+    """Run a command with the site's documents, secrets and state directory."""
     line = command(*arguments, "--config", site.config, "--secrets", site.secrets)
     variables = os.environ | {"STATE_DIRECTORY": str(site.state)}
     return subprocess.run(line, check=False, capture_output=True, text=True, env=variables)
 
 
-def test_a_killed_manager_loses_no_message(site):
-    """It is killed while a message is under way, and again before the finding ends. Backups go on."""
+def test_firing_and_resolved_notifications_are_delivered_across_manager_kills(site):
+    """The manager is killed while a webhook request hangs, and again before the finding is resolved.
+
+    The repeated notification has the same webhook ID, and the hanging receiver does not hold up backups. The
+    secret in the receivers' URLs appears in no output.
+    """
     site.configure(site.document(suspend=True), site.document("other"))
     with Hook(None) as hook, Mailbox() as mailbox, Hook() as ping:
         folder = site.secrets / "bao-backup-notify"
@@ -29,7 +33,7 @@ def test_a_killed_manager_loses_no_message(site):
         for name, server in {"mail": mailbox, "ping": ping}.items():
             (folder / name).write_text(server.address)
         with serving(site, "--verbose") as manager:
-            # Until the status has it, a finding has a provisional time, and its message another id.
+            # Until the status records a finding, it has a provisional time, and its message a different ID.
             site.until("the status", lambda: site.status().condition("Suspended"))
             (site.secrets / "hook").write_text(hook.address)
             (site.secrets / "hook").rename(folder / "hook")
@@ -62,8 +66,11 @@ def test_a_killed_manager_loses_no_message(site):
     assert SECRET not in shown + (site.state / "notifications.json").read_text()
 
 
-def test_a_backup_from_cron_tells_its_failure_and_the_end_of_it(site):
-    """A dead receiver and a wrong URL change no outcome. The other receivers are warned of the URL."""
+def test_cron_backups_notify_of_a_failure_and_then_of_its_resolution(site):
+    """A failing receiver and an invalid receiver URL do not change the exit codes.
+
+    The working receiver gets a warning about the invalid URL.
+    """
     site.configure(site.document())
     token = site.secrets / "token" / "token"
     with Hook() as hook, Hook() as ping, Hook(500) as dead:
@@ -87,8 +94,7 @@ def test_a_backup_from_cron_tells_its_failure_and_the_end_of_it(site):
 
 
 @pytest.mark.parametrize("name", ["scrub", "drill", "copy", "prune", "verify --all"])
-def test_the_tasks_tell_their_failures(site, name):
-    """Here the target is gone."""
+def test_a_maintenance_command_with_a_missing_target_notifies_and_pings_fail(site, name):
     site.configure(site.document())
     site.store.rmdir()
     with Hook() as hook, Hook() as ping:
@@ -97,8 +103,7 @@ def test_the_tasks_tell_their_failures(site, name):
     assert ping.accepted[-1].path.endswith("/fail")
 
 
-def test_notify_test_tries_each_receiver(site):
-    """One failure is the exit code."""
+def test_notify_test_tries_each_receiver_and_exits_1_if_one_fails(site):
     with Hook() as hook, Hook(404) as wrong:
         done = run(
             site,

@@ -1,4 +1,4 @@
-"""Smaller promises of the manager's parts: probes, log, processes that do not end."""
+"""Small parts of the manager: probes, metrics, the log, and the handling of run processes."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from bao_backup.managers.metrics import ClusterMetrics, RestoreMetrics, render_m
 
 
 class SetClock:
-    """Both its times are set by hand."""
+    """A clock whose wall time and monotonic time the test sets."""
 
     def __init__(self) -> None:
         self.time = datetime.now(UTC)
@@ -47,7 +47,7 @@ class SetClock:
 
 
 def get(url: str) -> tuple[int, str]:
-    """Status and body of a page."""
+    """Return the HTTP status and body of a page."""
     answer = client.request("GET", url)
     return answer.status, answer.body.decode()
 
@@ -59,8 +59,9 @@ def get(url: str) -> tuple[int, str]:
     ("alive", "ready", "answers"),
     [(True, True, (200, 200)), (True, False, (200, 503)), (False, False, (503, 503))],
 )
-def test_probes(tmp_path: Path, alive: bool, ready: bool, answers: tuple[int, int]) -> None:
-    """Each probe answers only its own question."""
+def test_healthz_reports_liveness_and_readyz_readiness_as_200_or_503(
+    tmp_path: Path, alive: bool, ready: bool, answers: tuple[int, int]
+) -> None:
     with serve_http(
         "127.0.0.1:0",
         alive=lambda: alive,
@@ -70,8 +71,8 @@ def test_probes(tmp_path: Path, alive: bool, ready: bool, answers: tuple[int, in
         assert (get(f"http://{address}/healthz")[0], get(f"http://{address}/readyz?verbose")[0]) == answers
 
 
-def test_metrics_of_a_newer_version(tmp_path: Path) -> None:
-    """Unreadable metrics are an error of the scrape with a message, not a page without figures."""
+def test_metrics_returns_500_if_the_state_database_has_a_newer_schema(tmp_path: Path) -> None:
+    """The scrape should fail with a message, rather than succeed with an empty page."""
     file = tmp_path / DATABASE_FILE
     with closing(Database(file)) as database:
         database.execute(f"PRAGMA user_version = {SCHEMA_VERSION + 1}")
@@ -83,8 +84,8 @@ def test_metrics_of_a_newer_version(tmp_path: Path) -> None:
     assert "newer" in body
 
 
-def test_metrics_of_an_odd_status() -> None:
-    """A duration that another program wrote is omitted; everything else is reported."""
+def test_an_unparsable_backup_duration_is_omitted_and_other_metrics_remain() -> None:
+    """Another program may have written the status."""
     odd = ClusterMetrics(
         namespace="a",
         name="odd",
@@ -101,8 +102,7 @@ def test_metrics_of_an_odd_status() -> None:
     assert b'openbao_backup_success_total{name="odd",namespace="a"} 1.0' in rendered
 
 
-def test_a_figure_out_of_all_bounds_costs_no_other_cluster_its_metrics() -> None:
-    """A size of 400 digits has no form as a metric."""
+def test_a_size_too_large_for_a_float_is_omitted_and_spares_other_clusters_metrics() -> None:
     good = ClusterMetrics(
         namespace="a",
         name="good",
@@ -117,8 +117,8 @@ def test_a_figure_out_of_all_bounds_costs_no_other_cluster_its_metrics() -> None
     assert b'openbao_backup_last_size_bytes{name="bad"' not in rendered
 
 
-def test_metrics_of_restores() -> None:
-    """Unknown and sealed are separate failures; without restores there is no metric."""
+def test_restore_metrics_count_each_outcome_and_are_absent_without_restore_data() -> None:
+    """Unknown and sealed outcomes have their own counters beside the failures."""
     without = ClusterMetrics(
         namespace="a", name="without", status=BackupStatus(), succeeded=0, failed=0, dropped=0
     )
@@ -147,8 +147,10 @@ def test_metrics_of_restores() -> None:
 
 
 @pytest.mark.parametrize(("verdict", "value"), [("True", "1.0"), ("False", "0.0"), ("Unknown", None)])
-def test_metric_of_a_check(verdict: str, value: str | None) -> None:
-    """1 or 0, and no value during a check, or if it says nothing about the configuration."""
+def test_configuration_proven_metric_is_1_for_true_0_for_false_and_else_absent(
+    verdict: str, value: str | None
+) -> None:
+    """The condition is Unknown during a check, or if the check says nothing about the configuration."""
     condition = Condition(
         type="ConfigurationProven",
         status=verdict,
@@ -172,8 +174,7 @@ def test_metric_of_a_check(verdict: str, value: str | None) -> None:
     assert samples == ([f"{name} {value}"] if value else [])
 
 
-def test_port_in_use(tmp_path: Path) -> None:
-    """A port that is in use causes an error that says so."""
+def test_listening_on_a_port_in_use_raises_an_error_that_names_the_address(tmp_path: Path) -> None:
     file = tmp_path / DATABASE_FILE
     with (
         serve_http(
@@ -196,14 +197,13 @@ def test_port_in_use(tmp_path: Path) -> None:
 
 
 class FullDisk(io.StringIO):
-    """A stream that accepts no data."""
+    """A stream whose writes fail with ENOSPC."""
 
     def write(self, _text: str) -> int:
         raise OSError(28, "No space left on device")
 
 
-def test_log_lines() -> None:
-    """Every message is one line: as text, or as JSON with separate fields."""
+def test_a_message_with_control_characters_is_logged_as_one_text_or_json_line() -> None:
     text, lines = io.StringIO(), io.StringIO()
     for form, stream in (("text", text), ("json", lines)):
         LineLog(form, stream=stream).write(
@@ -221,13 +221,11 @@ def test_log_lines() -> None:
     }
 
 
-def test_log_on_a_full_disk() -> None:
-    """A log that cannot be written stops nothing."""
+def test_writing_the_log_on_a_full_disk_does_not_raise() -> None:
     LineLog("text", stream=FullDisk()).write("it began")
 
 
-def test_details() -> None:
-    """With --verbose an error's cause is also logged."""
+def test_an_errors_cause_is_logged_only_in_verbose_mode() -> None:
     error = InternalError("manage default/bao", "KeyError")
     error.__cause__ = KeyError("behind")
     quiet, verbose = io.StringIO(), io.StringIO()
@@ -237,11 +235,13 @@ def test_details() -> None:
     assert "KeyError: 'behind'" in verbose.getvalue()
 
 
-# --- a run that does not end -------------------------------------------------------------------
+# --- run processes -------------------------------------------------------------------------
 
 
-def test_late_run(site: Site, server: DevelopmentServer) -> None:
-    """A run is killed one minute after its deadline, by the monotonic clock."""
+def test_an_overdue_run_is_killed_after_its_deadline_and_grace_by_monotonic_time(
+    site: Site, server: DevelopmentServer
+) -> None:
+    """A jump of the wall clock by 400 days does not get the run killed."""
     server.rate = 1
     clock = SetClock()
 
@@ -271,8 +271,10 @@ def test_late_run(site: Site, server: DevelopmentServer) -> None:
     assert site.backups() == []
 
 
-def test_pid_of_another(site: Site, server: DevelopmentServer) -> None:
-    """A reused pid of a dead run is never treated as the run's process."""
+def test_a_stale_pid_in_a_claim_file_is_not_taken_for_the_runs_process(
+    site: Site, server: DevelopmentServer
+) -> None:
+    """Another process may have reused the PID of a dead run."""
     assert server.address
     runtime = site.runtime(SetClock())
     with closing(runtime):

@@ -1,4 +1,4 @@
-"""An API server that has just started denies requests for a moment. That is no finding."""
+"""An API server that has just started denies requests briefly. Such a short denial causes no finding."""
 
 import asyncio
 import io
@@ -17,8 +17,8 @@ from bao_backup.managers.leader import OperatorLeader
 from bao_backup.managers.logs import LineLog
 
 
-def test_a_standby_that_is_denied_the_lease(monkeypatch):
-    """The log has it at once, and the finding comes when it lasts."""
+def test_a_denied_lease_is_logged_at_once_and_is_a_finding_after_the_grace_period(monkeypatch):
+    """The finding clears when the standby manager acquires the lease."""
     site, clock, log = Site(), HandClock(), io.StringIO()
     monkeypatch.setattr(operator, "LEASE_POLL_INTERVAL", 0.01)
     monkeypatch.setattr(operator, "SystemClock", lambda: clock)
@@ -44,8 +44,8 @@ def test_a_standby_that_is_denied_the_lease(monkeypatch):
     asyncio.run(whole())
 
 
-def test_a_restart_that_takes_two_minutes(monkeypatch):
-    """Neither the outage nor the denial after it is a finding. An outage that goes on is one."""
+def test_a_two_minute_api_outage_causes_no_finding_but_a_three_minute_one_does(monkeypatch):
+    """The 403 that an API server returns just after its restart causes no finding either."""
     site, clock, log = Site(), HandClock(), io.StringIO()
     monkeypatch.setattr(operator, "LEASE_POLL_INTERVAL", 0.01)
     monkeypatch.setattr(operator, "SystemClock", lambda: clock)
@@ -56,7 +56,11 @@ def test_a_restart_that_takes_two_minutes(monkeypatch):
         )
 
         async def findings_after(seconds, code):
-            """Each new answer is logged in the step that judges it."""
+            """Advance the clock, fail requests with `code`, and return the manager's finding codes.
+
+            The manager logs a new error in the same step in which it evaluates it, so waiting for the log is
+            enough.
+            """
             clock.advance(seconds)
             message = f"{code} after {seconds} s"
 
@@ -82,8 +86,8 @@ def test_a_restart_that_takes_two_minutes(monkeypatch):
     asyncio.run(whole())
 
 
-def test_a_leader_that_is_denied_one_namespace():
-    """Until the denial has lasted, nobody knows whether that namespace has clusters."""
+def test_a_denied_namespace_is_reported_as_unreadable_only_after_the_grace_period():
+    """Until then the list of clusters counts as incomplete, because that namespace may contain some."""
     site, clock = Site(), HandClock()
 
     async def deny(request):

@@ -1,4 +1,4 @@
-"""Each finding that names a command ends when a person pastes the commands of its notification."""
+"""Each finding whose remedy names commands is resolved when a user pastes them from the notification."""
 
 import json
 import os
@@ -25,14 +25,14 @@ from bao_backup.cli.program import program
 from bao_backup.core.health.cluster import RESOLVED_BY_RUN
 from bao_backup.core.health.finding import CODES, Code
 
-#: A command in a sentence ends with the value of its last option.
+#: Matches a command inside a sentence. The command ends with the value of its last option.
 COMMAND = re.compile(r"bao-backup ((?:(?!bao-backup )[^;,])*--[a-z-]+ [^\s;,]+)")
 OFTEN = "@every 1s"
 SCENARIOS = []
 
 
 def scenario(code):
-    """Register a way to cause this finding, and to follow its remedy."""
+    """Register a function that causes this finding and then follows its remedy."""
 
     def register(function):
         SCENARIOS.append(pytest.param(code, function, id=function.__name__))
@@ -42,7 +42,7 @@ def scenario(code):
 
 
 class OnCall:
-    """A person with a receiver and a shell, in another folder than the manager's."""
+    """An on-call user with a webhook, and a shell in a different folder from the manager's."""
 
     def __init__(self, code, site, request, stack):
         self.code, self.site, self.fixture, self._stack = code, site, request.getfixturevalue, stack
@@ -61,7 +61,7 @@ class OnCall:
         self.site.configure(self.site.document(**backup))
 
     def secondary(self, name="offsite", **fields):
-        """A secondary target in a new folder."""
+        """Create a folder, and return the spec of a secondary target in it."""
         (folder := self.site.store.with_name(name)).mkdir()
         return {"name": name, "target": {"provider": "file", "path": str(folder)}, **fields}
 
@@ -81,12 +81,12 @@ class OnCall:
         return self.run("backup", *self.options).splitlines()[0]
 
     def trigger(self, *, fails=False):
-        """Let the manager take a backup."""
+        """Trigger a backup by the manager, and wait for it."""
         self.site.until("the cluster", self.site.row)
         self.run("trigger", "bao", "--wait", "--state", self.site.state, fails=fails)
 
     def notices(self, state):
-        """The notices of this state about the finding."""
+        """Return the notices about this finding in the given state that the webhook has received."""
         bodies = (json.loads(request.body) for request in self.hook.accepted)
         return [
             notice | {"text": body["text"]}
@@ -96,13 +96,13 @@ class OnCall:
         ]
 
     def hear(self):
-        """Wait for the finding."""
+        """Wait for the notification that the finding is firing, and return the notice."""
         self.site.until(f"{self.code} to be told", lambda: self.notices("firing"))
         self.finding = self.notices("firing")[0]
         return self.finding
 
     def fail_once(self, field, work, **backup):
-        """Let scheduled work fail, and then move its next slot far away."""
+        """Schedule a task every second until its failure is notified, then move its next slot far away."""
         self.configure(**backup, **{field: work | {"schedule": OFTEN}})
         self.serve()
         self.hear()
@@ -117,7 +117,10 @@ class OnCall:
         self.site.until("the work to rest", rests)
 
     def follow(self, *names, skip=(), typed="", answers=()):
-        """Paste the remedy's commands, which are these. `answers` stand for what one asks at a terminal."""
+        """Assert that the remedy has exactly the commands `names`, and run those that are not in `skip`.
+
+        `answers` are options that replace the prompts which `init` and `discard` would show at a terminal.
+        """
         assert not self.notices("resolved"), "it ended by itself"
         remedy = self.finding["remedy"]
         lines = [shlex.split(line) for line in COMMAND.findall(remedy)]
@@ -129,7 +132,7 @@ class OnCall:
 
 
 def damage(file):
-    """Change one bit."""
+    """Flip one bit in the middle of the file."""
     data = bytearray(file.read_bytes())
     data[len(data) // 2] ^= 1
     file.chmod(0o600)
@@ -138,7 +141,10 @@ def damage(file):
 
 @scenario(Code.NO_DOCUMENTS)
 def no_documents(user):
-    """`init --production` writes where the manager reads. It creates logins, so it gets a real server."""
+    """The manager has no documents, until `init --production` writes one into its folder.
+
+    `init` creates logins, so it needs a real server.
+    """
     site, folder = user.site, user.fixture("tmp_path")
     user.serve()
     user.hear()
@@ -169,7 +175,7 @@ def overdue(user):
 
 @scenario(Code.BACKUP_FAILING)
 def a_missing_secret(user):
-    """The token's file comes back."""
+    """The token file is missing, and is then put back."""
     token = user.site.secrets / "token" / "token"
     token.unlink()
     user.configure()
@@ -182,7 +188,7 @@ def a_missing_secret(user):
 
 @scenario(Code.CHECK_FAILED)
 def a_failed_check(user):
-    """The target's disk is mounted late."""
+    """The check on creation fails because the target's disk is mounted late."""
     user.site.store.rmdir()
     user.configure(checkOnCreate=True)
     user.serve()
@@ -193,7 +199,7 @@ def a_failed_check(user):
 
 @scenario(Code.PRIMARY_TARGET_FAILING)
 def a_fallback(user):
-    """The same, with a fallback."""
+    """The primary target's disk is mounted late, so the backup goes to the fallback."""
     user.site.store.rmdir()
     user.configure(secondaryTargets=[user.secondary(fallback=True)])
     user.serve()
@@ -205,7 +211,7 @@ def a_fallback(user):
 
 @scenario(Code.CREDENTIAL_EXPIRING)
 def an_expiring_key(user):
-    """Its trust is extended."""
+    """The trust in the signing key expires in four days, and is then extended."""
     key = generate_key()
     (user.site.secrets / "signing").mkdir()
     (user.site.secrets / "signing" / "signing.key").write_bytes(key.private)
@@ -223,7 +229,7 @@ def an_expiring_key(user):
 
 @scenario(Code.CLUSTER_FORKED)
 def a_fork(user):
-    """The Raft index falls."""
+    """The Raft index of a backup is lower than that of the previous one."""
     user.configure()
     user.back_up()
     user.site.server.cluster.index -= 10
@@ -234,7 +240,7 @@ def a_fork(user):
 
 
 def lose_an_import(user, undo):
-    """A backup before an import, one after it, and the manager's after `undo`."""
+    """Back up before and after an import, call `undo`, trigger another backup, and return the finding."""
     secrets = user.site.server.cluster.secrets
     (user.site.secrets / "token" / "token").write_text(user.site.server.cluster.root_token)
     user.configure()
@@ -258,7 +264,7 @@ def a_loss(user):
 
 @scenario(Code.INVENTORY_DROPPED)
 def a_loss_by_a_restore(user):
-    """The notification's first sentence says so."""
+    """A restore removes the secrets, and the notification names it as the likely cause."""
     finding = lose_an_import(user, lambda key: user.run("restore", *user.options, "--key", key, "--yes"))
     assert "than the previous one: the likely cause is a restore." in finding["text"]
     user.follow("diff", "accept", "trigger")
@@ -266,7 +272,10 @@ def a_loss_by_a_restore(user):
 
 @scenario(Code.KEYS_NOT_PROVEN)
 def other_keys(user):
-    """Only real servers' backups can be opened."""
+    """The keys were proven for an earlier cluster, but not for the present one.
+
+    Only the backups of real servers can be opened.
+    """
     former, present = (user.fixture("cluster_of")(name, 1) for name in (VAULT, OPENBAO))
 
     def back_up(cluster):
@@ -286,7 +295,7 @@ def other_keys(user):
 
 
 def scrub_finds(user, harm, folder="store", *, copies=True):
-    """The scheduled scrub finds a backup in this folder after `harm`."""
+    """Apply `harm` to a backup in this folder, and wait until the scheduled scrub reports it."""
     backup = {"secondaryTargets": [user.secondary()]} if copies else {}
     user.configure(**backup)
     harm(user.site.store.with_name(folder) / user.back_up())
@@ -295,21 +304,21 @@ def scrub_finds(user, harm, folder="store", *, copies=True):
 
 @scenario(Code.SCRUB_FAILED)
 def damage_in_the_primary_target(user):
-    """It is repaired from its copy."""
+    """A damaged backup in the primary target is repaired from its copy."""
     scrub_finds(user, damage)
     user.follow("copy", "discard", "trigger", skip={"discard"})
 
 
 @scenario(Code.SCRUB_FAILED)
 def a_lost_backup(user):
-    """So is one of which only the receipt is left."""
+    """A backup of which only the receipt is left is repaired from its copy."""
     scrub_finds(user, os.unlink)
     user.follow("copy", "discard", "trigger", skip={"discard"})
 
 
 @scenario(Code.SCRUB_FAILED)
 def damage_in_a_secondary_target(user):
-    """No word of the notification sends anybody to the primary target's backup."""
+    """A copy is damaged, and the notification must not point the user at the primary target's backup."""
     scrub_finds(user, damage, "offsite")
     assert "A stored backup of default/bao is damaged in the target offsite." in user.finding["text"]
     assert re.search(r"discard \S+ --target-name offsite ", user.finding["remedy"])
@@ -319,7 +328,7 @@ def damage_in_a_secondary_target(user):
 
 @scenario(Code.SCRUB_FAILED)
 def a_bad_copy_of_a_backup_that_only_a_third_target_has(user):
-    """It is repaired from there, not discarded."""
+    """A damaged copy whose original is gone is repaired from a third target, and not discarded."""
     backup = {"secondaryTargets": [user.secondary(), user.secondary("third")]}
     user.configure(**backup)
     key = user.back_up()
@@ -334,7 +343,7 @@ def a_bad_copy_of_a_backup_that_only_a_third_target_has(user):
 
 @scenario(Code.SCRUB_FAILED)
 def damage_without_a_copy(user):
-    """A backup alone does not end it."""
+    """A damaged backup has no copy. A new backup alone does not resolve the finding; `discard` is needed."""
     scrub_finds(user, damage, copies=False)
     assert repeated(user, lambda status: status.scrub).outcome == "Failed"
     user.follow("discard", "trigger", answers=["--yes"])
@@ -342,7 +351,7 @@ def damage_without_a_copy(user):
 
 @scenario(Code.SCRUB_FAILED)
 def damage_on_a_disk_that_is_unmounted(user):
-    """A scrub of the backups in the empty mount point does not end it."""
+    """The damaged backup's disk is unmounted. A scrub of the empty mount point does not resolve that."""
     scrub_finds(user, damage)
     assert repeated(user, lambda status: status.scrub).outcome == "Failed"
     store = user.site.store
@@ -356,7 +365,7 @@ def damage_on_a_disk_that_is_unmounted(user):
 
 
 def repeated(user, work_in):
-    """Trigger a backup. Returns the run of the failed work that follows it."""
+    """Trigger a backup, and return the rerun of the failed task that follows it."""
     failed = work_in(user.site.status()).last.name
     user.trigger()
     user.site.until("the repeat", lambda: work_in(user.site.status()).last.name != failed)
@@ -365,7 +374,7 @@ def repeated(user, work_in):
 
 @scenario(Code.VERIFY_FAILED)
 def damage_from_cron(user):
-    """No manager runs, and the job's next run ends it."""
+    """A cron job finds damage while no manager runs. Its next run after `discard` resolves the finding."""
     user.configure()
     user.back_up()
     damage(user.site.store / user.back_up())
@@ -378,7 +387,7 @@ def damage_from_cron(user):
 
 @scenario(Code.DRILL_FAILED)
 def a_missing_server(user):
-    """It is installed."""
+    """The drill's server binary is missing, and is then installed."""
     binary = user.site.store.with_name("bao")
     user.configure()
     user.back_up()
@@ -390,7 +399,7 @@ def a_missing_server(user):
 
 @scenario(Code.COPY_FAILED)
 def a_missing_secondary_target(user):
-    """Its disk is mounted late."""
+    """The secondary target's disk is mounted late."""
     user.configure(secondaryTargets=[user.secondary()])
     (folder := user.site.store.with_name("offsite")).rmdir()
     user.serve()
@@ -402,7 +411,7 @@ def a_missing_secondary_target(user):
 
 @scenario(Code.COPY_FAILED)
 def a_damaged_original(user):
-    """The damage is in the primary target, and the secondary one cannot repair it."""
+    """The copy fails because the original is damaged, and the secondary target has no copy to repair it."""
     user.configure()
     damage(user.site.store / user.back_up())
     user.configure(secondaryTargets=[user.secondary()])
@@ -416,7 +425,7 @@ def a_damaged_original(user):
 
 @scenario(Code.PRUNE_FAILED)
 def a_failed_prune(user):
-    """Its Secret is empty."""
+    """The prune fails because its Secret is empty, and the Secret is then filled."""
     (secret := user.site.secrets / "pruner").mkdir()
     user.fail_once("prune", {"credentialsSecretRef": {"name": "pruner"}}, retention={"maxCount": 3})
     for name in ("accessKeyId", "secretAccessKey"):
@@ -426,7 +435,7 @@ def a_failed_prune(user):
 
 @scenario(Code.RECEIVER_FAILING)
 def a_failing_receiver(user):
-    """The manager's next attempt ends it."""
+    """A receiver returns 500 and then recovers. The manager's next delivery resolves the finding."""
     with Hook(500) as failing:
         user.add_receiver("default-pager", failing)
         user.configure(suspend=True)
@@ -441,15 +450,15 @@ def a_failing_receiver(user):
 @pytest.mark.servers
 @pytest.mark.usefixtures("forked_runs")
 @pytest.mark.parametrize(("code", "story"), SCENARIOS)
-def test_the_remedy_ends_the_finding(code, story, site, request):
-    """The commands are pasted as they are, without the manager's folder and variables."""
+def test_running_the_commands_in_a_findings_remedy_resolves_the_finding(code, story, site, request):
+    """The commands are run as the notification gives them, without the manager's folder or environment."""
     with ExitStack() as stack:
         user = OnCall(code, site, request, stack)
         story(user)
         site.until(f"the end of {code}", lambda: user.notices("resolved"))
 
 
-def test_each_finding_that_names_a_command_has_a_scenario():
-    """Add one for a new finding."""
+def test_each_finding_whose_remedy_names_a_command_has_a_test_scenario():
+    """If this fails for a new finding, add a scenario to this file."""
     naming = {code for code, facts in CODES.items() if "bao-backup " in facts.remedy} | RESOLVED_BY_RUN
     assert naming - {scenario.values[0] for scenario in SCENARIOS} == set()

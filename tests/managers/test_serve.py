@@ -1,4 +1,4 @@
-"""`bao-backup serve`, `trigger` and `status`, as a person and a scraper use them."""
+"""`bao-backup serve`, `trigger` and `status`, as a user and a metrics scraper use them."""
 
 from __future__ import annotations
 
@@ -22,20 +22,19 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.status import Attempt, WaitingSlot
 from bao_backup.core.schedule.duration import parse_duration
 
-pytestmark = pytest.mark.servers  # processes of their own, several a test
+pytestmark = pytest.mark.servers  # each test starts several processes
 
 
 # --- probes and metrics ------------------------------------------------------------------------
 
 
-def test_loopback() -> None:
-    """Probes and metrics are only for this machine by default."""
+def test_serve_listens_on_loopback_by_default() -> None:
     (listen,) = (option for option in serve_command.params if option.name == "listen")
     assert str(listen.default).startswith("127.0.0.1:")
 
 
-def test_probes(site: Site) -> None:
-    """It is alive and ready while it manages, even without documents; other pages list the valid ones."""
+def test_serve_without_documents_is_alive_and_ready_and_picks_up_a_new_one(site: Site) -> None:
+    """An unknown path gets a 404 that lists the valid paths."""
     with serving(site) as manager:
         assert manager.get("/healthz") == (200, "ok\n")
         assert manager.get("/readyz") == (200, "ready\n")
@@ -48,8 +47,9 @@ def test_probes(site: Site) -> None:
         assert manager.end() == 0
 
 
-def test_metrics(site: Site, server: DevelopmentServer) -> None:
-    """Each metric of backups is recorded, at each stage of a cluster's life."""
+def test_backup_metrics_track_a_new_running_successful_and_failed_backup(
+    site: Site, server: DevelopmentServer
+) -> None:
     server.rate = 1
     site.configure(site.document(retention={"maxCount": 1}))
     with serving(site) as manager:
@@ -91,8 +91,8 @@ def test_metrics(site: Site, server: DevelopmentServer) -> None:
         assert failed["openbao_backup_success_total"] == 2
 
 
-def test_log(site: Site) -> None:
-    """The log has a line for each event: as text, or as JSON with time, level and message."""
+def test_json_log_lines_have_time_level_and_message_and_locate_an_invalid_field(site: Site) -> None:
+    """An invalid document is logged as a warning with its cluster, file, line and field."""
     site.configure(site.document(schedule="61 * * * *"))
     with serving(site, "--log-format", "json") as manager:
         site.until("the complaint", lambda: "InvalidDocument" in site.log.read_text())
@@ -111,8 +111,14 @@ def test_log(site: Site) -> None:
 # --- trigger and status ------------------------------------------------------------------------
 
 
-def test_trigger(site: Site, server: DevelopmentServer) -> None:
-    """`trigger --wait` prints the key of its own run, or ends like that run; two at once are two runs."""
+def test_trigger_wait_prints_its_own_backups_key_or_exits_with_the_failure(
+    site: Site, server: DevelopmentServer
+) -> None:
+    """Two concurrent triggers get separate backups, although scheduled backups run as well.
+
+    With a revoked token the command reports the run's error. With a sealed server it times out with exit code
+    7 and names the seal.
+    """
     site.configure(site.document(schedule="@every 2s", historyLimit=0))
     with serving(site):
         site.until("a scheduled backup", lambda: site.status().successful_backups)
@@ -142,8 +148,7 @@ def test_trigger(site: Site, server: DevelopmentServer) -> None:
         assert (" is waiting: " in progress, "sealed" in progress, "sealed" in error) == (True, True, True)
 
 
-def test_trigger_needs_a_name_among_several_clusters(site: Site) -> None:
-    """It does not guess, and lists the choices."""
+def test_trigger_without_a_name_exits_1_and_lists_the_clusters_if_there_are_several(site: Site) -> None:
     site.configure(site.document(), site.document("other"))
     with serving(site):
         site.until("both clusters are known", lambda: site.row() and site.row("other"))
@@ -152,8 +157,7 @@ def test_trigger_needs_a_name_among_several_clusters(site: Site) -> None:
     assert "default/bao, default/other" in answer.stderr
 
 
-def test_trigger_without_a_manager(site: Site) -> None:
-    """Without a manager, a state or such a cluster, `trigger` reports it and requests nothing."""
+def test_trigger_exits_1_without_a_state_a_matching_cluster_or_a_running_manager(site: Site) -> None:
     nothing = run_command(site, "trigger", "bao")
     assert (nothing.returncode, "the file does not exist" in nothing.stderr) == (1, True)
     site.configure(site.document())
@@ -166,8 +170,7 @@ def test_trigger_without_a_manager(site: Site) -> None:
     assert row is not None
 
 
-def test_status(site: Site) -> None:
-    """`status` shows each cluster, mistakes in documents and files, and whether a manager runs."""
+def test_status_shows_clusters_document_errors_and_whether_a_manager_is_running(site: Site) -> None:
     site.configure(
         site.document(schedule="0 2 * * *", suspend=True), site.document("other", schedule="61 * * * *")
     )
@@ -191,8 +194,8 @@ def test_status(site: Site) -> None:
     assert "no manager is running" in after.stderr
 
 
-def test_a_folder_that_loses_its_documents(site: Site) -> None:
-    """For example an unmounted share: the log names each removed cluster, and `status` what is read."""
+def test_the_log_and_status_report_a_config_folder_that_lost_its_documents(site: Site) -> None:
+    """This happens when a share is unmounted. The log names the removed cluster, and `status` the folder."""
     path = site.configure(site.document())
     with serving(site) as manager:
         site.until("the cluster", lambda: site.status().next_scheduled_backup)
@@ -209,8 +212,8 @@ def test_a_folder_that_loses_its_documents(site: Site) -> None:
 
 
 @pytest.mark.skipif(not hasattr(resource, "prlimit"), reason="no limits of other processes here")
-def test_a_state_on_a_full_disk(site: Site) -> None:
-    """No run can start: readiness and a metric show it, and the request is carried out afterwards."""
+def test_serve_is_not_ready_on_a_full_disk_and_runs_the_request_afterwards(site: Site) -> None:
+    """No run can start while the state cannot be written. `/readyz` and a metric show that."""
     site.configure(site.document())
     with serving(site) as manager:
         site.until("the cluster", lambda: site.status().next_scheduled_backup)
@@ -226,8 +229,8 @@ def test_a_state_on_a_full_disk(site: Site) -> None:
         site.until("the manager to be ready", lambda: manager.get("/readyz")[0] == 200)
 
 
-def test_a_disk_that_is_not_mounted_any_more(site: Site) -> None:
-    """Scheduled runs fail and write nothing; a manual run accepts the empty folder."""
+def test_scheduled_backups_to_an_unmounted_target_fail_until_a_manual_one_succeeds(site: Site) -> None:
+    """The scheduled runs write nothing into the empty mount point. A manual run accepts it as the target."""
     site.configure(site.document(schedule="@every 2s"))
     with serving(site):
         site.until("a backup", lambda: site.status().successful_backups)
@@ -235,15 +238,14 @@ def test_a_disk_that_is_not_mounted_any_more(site: Site) -> None:
         site.store.rename(site.store.with_name("unmounted"))
         site.store.mkdir()
         site.configure(site.document(schedule="@every 2s"))
-        # Not the status: after a slow run, that shows the slots that were missed meanwhile.
+        # Wait for the event: after a slow run, the status shows the slots that were missed meanwhile instead.
         site.until_event("BackupFailed", "BackupsMissing: ")
         assert site.files() == []
         assert run_command(site, "trigger", "bao", "--wait").returncode == 0
         site.until("the next slot's backup", lambda: len(site.backups()) > 1)
 
 
-def test_status_of_a_run_that_cannot_be_started(site: Site) -> None:
-    """It waits, with the reason: it is not running."""
+def test_status_shows_a_run_that_cannot_start_as_blocked_with_the_reason(site: Site) -> None:
     slot = site.let_a_slot_be_due()
     attempt = Attempt(name="backup-bao", key="k", slot=slot, trigger=Trigger.SCHEDULED, accepted=slot)
     waiting = WaitingSlot(slot=slot, reason="KubernetesFailed", message="failed calling webhook")

@@ -13,7 +13,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
 
 
 def condition(site: Site) -> Condition | None:
-    """The condition about the configuration."""
+    """The cluster's `ConfigurationProven` condition, or None."""
     return site.status().condition(CONFIGURATION_PROVEN)
 
 
@@ -23,8 +23,8 @@ def verdict(site: Site) -> str:
     return found.status if found is not None else ""
 
 
-def test_a_new_document(site: Site) -> None:
-    """It is proven, once and without a backup; an event reports it, and nothing is left in the store."""
+def test_check_on_create_proves_a_new_document_once_without_storing_a_backup(site: Site) -> None:
+    """An event reports the result, and the check leaves no files in the store."""
     site.configure(site.document(checkOnCreate=True))
     with serving(site) as manager:
         site.until("the verdict", lambda: verdict(site) == "True")
@@ -37,8 +37,7 @@ def test_a_new_document(site: Site) -> None:
         assert manager.end() == 0
 
 
-def test_a_change_for_the_worse_and_back(site: Site) -> None:
-    """A failure is reported with its remedy; a corrected configuration is proven again."""
+def test_a_broken_target_fails_the_check_with_a_remedy_and_a_fix_passes_it_again(site: Site) -> None:
     site.configure(site.document(checkOnCreate=True))
     with serving(site):
         site.until("the verdict", lambda: verdict(site) == "True")
@@ -56,8 +55,8 @@ def test_a_change_for_the_worse_and_back(site: Site) -> None:
 
 
 @pytest.mark.parametrize("where", ["before:start_task:1", "after:start_task:1", "after:save:2"])
-def test_a_manager_that_is_killed(site: Site, where: str) -> None:
-    """At any time: the next one finds the check, or starts it, and reports its end."""
+def test_the_configuration_check_runs_exactly_once_across_a_manager_crash(site: Site, where: str) -> None:
+    """The next manager finds the running check, or starts it, and reports its result."""
     site.configure(site.document(checkOnCreate=True))
     with site.start(die=where) as manager:
         site.until_it_ends_or(manager, lambda: verdict(site) == "True")
@@ -66,8 +65,8 @@ def test_a_manager_that_is_killed(site: Site, where: str) -> None:
         assert len(site.run_logs()) == 1
 
 
-def test_a_mended_login(site):
-    """The document stays as it is, so the next good backup starts the check."""
+def test_a_good_backup_after_a_token_fix_reruns_the_failed_configuration_check(site):
+    """The document has not changed, so nothing else would start a new check."""
     token = site.secrets / "token" / "token"
     token.write_text("s.revoked")
     site.configure(site.document(checkOnCreate=True))

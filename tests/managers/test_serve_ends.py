@@ -1,4 +1,4 @@
-"""How `bao-backup serve` ends, what it refuses, and what it does not pass on."""
+"""How `bao-backup serve` shuts down, when it refuses to start, and what it must not leak."""
 
 from __future__ import annotations
 
@@ -15,14 +15,16 @@ from tests.managers.site import Site
 
 from bao_backup.adapters.devserver import DevelopmentServer
 
-pytestmark = pytest.mark.servers  # processes of their own, several a test
+pytestmark = pytest.mark.servers  # each test starts several processes
 
 
-# --- the end -----------------------------------------------------------------------------------
+# --- shutdown ----------------------------------------------------------------------------------
 
 
-def test_waits_for_runs(site: Site, server: DevelopmentServer) -> None:
-    """SIGTERM waits for a run, starts no other, keeps the probes working, and records its end."""
+def test_sigterm_lets_a_running_backup_finish_and_defers_new_requests(
+    site: Site, server: DevelopmentServer
+) -> None:
+    """Meanwhile the manager is alive but not ready. The next manager runs the deferred request."""
     server.rate = 1
     site.configure(site.document(), site.document("other"))
     with serving(site, "--grace", "600") as manager:
@@ -46,8 +48,10 @@ def test_waits_for_runs(site: Site, server: DevelopmentServer) -> None:
 
 
 @pytest.mark.parametrize("hurry", [False, True], ids=["grace", "second-signal"])
-def test_aborts(site: Site, server: DevelopmentServer, hurry: bool) -> None:
-    """After the grace period, or at a second signal, runs abort: nothing is visible, and it is reported."""
+def test_shutdown_aborts_a_run_after_the_grace_period_or_a_second_signal(
+    site: Site, server: DevelopmentServer, hurry: bool
+) -> None:
+    """The run leaves no files in the store, and the status records it as `Interrupted`."""
     server.rate = 1
     site.configure(site.document())
     with serving(site, "--grace", "600" if hurry else "0.5") as manager:
@@ -70,11 +74,10 @@ def test_aborts(site: Site, server: DevelopmentServer, hurry: bool) -> None:
 # --- what must not happen ----------------------------------------------------------------------
 
 
-def test_secrets(site: Site, server: DevelopmentServer, tmp_path: Path) -> None:
-    """The token is nowhere but in its file: not in the memory, logs, run folders, status or arguments.
-
-    Neither the manager nor its run loads a module that can decrypt a snapshot's records.
-    """
+def test_the_token_does_not_leak_into_state_logs_store_status_or_process_info(
+    site: Site, server: DevelopmentServer, tmp_path: Path
+) -> None:
+    """The test also checks that neither the manager nor its run loads a module that can decrypt records."""
     recorder = ModuleRecorder(tmp_path / "modules")
     server.rate = 1
     site.configure(site.document())
@@ -103,8 +106,8 @@ def test_secrets(site: Site, server: DevelopmentServer, tmp_path: Path) -> None:
     assert len(site.backups()) == 1
 
 
-def test_own_environment(site: Site) -> None:
-    """Variables that configure the manager do not reach its runs, which have their own documents."""
+def test_settings_in_the_managers_environment_do_not_affect_its_runs(site: Site) -> None:
+    """Each run gets its settings from its cluster's document."""
     site.configure(site.document(), site.document("other"))
     variables = {
         "BAO_BACKUP_CONFIG": str(site.config),
@@ -120,8 +123,7 @@ def test_own_environment(site: Site) -> None:
     assert done.stdout.strip() == f"default/bao/{site.backups()[0]}"
 
 
-def test_where_modules_come_from(site: Site, tmp_path: Path) -> None:
-    """A run loads its modules from their installation, not from the current folder."""
+def test_runs_do_not_import_modules_from_the_working_directory(site: Site, tmp_path: Path) -> None:
     (tmp_path / "yaml.py").write_text("raise SystemExit(99)")
     (tmp_path / "msgspec.py").write_text("raise SystemExit(99)")
     site.configure(site.document())
@@ -147,8 +149,9 @@ def test_where_modules_come_from(site: Site, tmp_path: Path) -> None:
         (["--listen", "192.0.2.1:9180"], "cannot assign requested address"),
     ],
 )
-def test_wrong_usage(site: Site, options: list[str], words: str) -> None:
-    """An error that prevents the start is one line, with exit code 1."""
+def test_serve_exits_1_with_one_line_for_an_invalid_config_state_or_listen_option(
+    site: Site, options: list[str], words: str
+) -> None:
     line = command(
         "serve", "--config", site.config, "--state", site.state, "--listen", "127.0.0.1:0", *options
     )
@@ -158,8 +161,7 @@ def test_wrong_usage(site: Site, options: list[str], words: str) -> None:
     assert words in done.stderr.lower().replace("host:port", "HOST:PORT")
 
 
-def test_second_manager(site: Site) -> None:
-    """A second manager with the same state folder is refused, and the first continues."""
+def test_a_second_manager_on_the_same_state_exits_1_and_the_first_keeps_running(site: Site) -> None:
     with serving(site) as manager:
         line = command("serve", "--config", site.config, "--state", site.state, "--listen", "127.0.0.1:0")
         done = subprocess.run(line, check=False, capture_output=True, text=True, timeout=TIMEOUT)
@@ -177,8 +179,9 @@ def test_second_manager(site: Site) -> None:
         ("config", 0o000, "not readable"),
     ],
 )
-def test_permissions(site: Site, what: str, mode: int, words: str) -> None:
-    """A folder without access rights is one clear line, with exit code 1."""
+def test_serve_exits_1_with_one_line_without_permission_on_state_or_config(
+    site: Site, what: str, mode: int, words: str
+) -> None:
     site.configure(site.document())
     site.state.mkdir()
     folder = {"state": site.state, "config": site.config}[what]

@@ -1,4 +1,4 @@
-"""With `serve`, the request of a gate ends with the gate."""
+"""Under `serve`, a gate (`trigger --wait --class pre-upgrade`) cancels its request when it exits."""
 
 import subprocess
 
@@ -11,7 +11,7 @@ GATE = ("--wait", "--class", "pre-upgrade", "bao")
 
 
 def kill_gate_at(site, words):
-    """Start a gate, and kill it when it has said these words."""
+    """Start a gate, and kill it as soon as it prints these words on stderr."""
     arguments = command("trigger", "--state", site.state, *GATE)
     with subprocess.Popen(arguments, stderr=subprocess.PIPE, text=True) as gate:
         printed = any(words in line for line in gate.stderr)
@@ -19,8 +19,8 @@ def kill_gate_at(site, words):
     assert printed
 
 
-def test_a_gate_that_has_ended_leaves_no_backup(site, server):
-    """The first is killed during its run, the second times out, and the third is killed before its run."""
+def test_a_killed_or_timed_out_pre_upgrade_trigger_cancels_its_backup(site, server):
+    """Three triggers: one is killed during its run, one times out, and one is killed before its run."""
     site.configure(site.document())
     with serving(site):
         server.rate = 1

@@ -18,13 +18,16 @@ from bao_backup.managers.logs import LineLog
 
 
 def health(site, *options):
-    """The exit code and the line."""
+    """Run `health`, and return its exit code and output."""
     answer = run_command(site, "health", *options)
     return answer.returncode, answer.stdout.strip()
 
 
-def test_findings_appear_and_the_death_of_the_manager_is_one(site, tmp_path):
-    """`status --watch` prints each change into a pipe, and ends well at Ctrl-C."""
+def test_health_and_status_report_new_cluster_findings_and_a_killed_manager(site, tmp_path):
+    """The metrics show the clusters' findings too.
+
+    `status --watch` prints each change into a file, and exits 0 on Ctrl-C.
+    """
     site.configure(site.document())
     shown = tmp_path / "watched"
     with serving(site) as manager, shown.open("w") as file:
@@ -58,8 +61,8 @@ def test_findings_appear_and_the_death_of_the_manager_is_one(site, tmp_path):
     assert [each["findings"][0]["code"] for each in report["clusters"]] == ["Suspended", "InvalidDocument"]
 
 
-def test_secrets_that_hang_block_the_backup_with_a_reason(site, monkeypatch):
-    """The probe before a run looks at them."""
+def test_the_pre_run_probe_reports_not_ready_if_reading_the_secrets_hangs(site, monkeypatch):
+    """The probe's message names the secrets folder."""
     site.configure(document := site.document())
     answers = threading.Event()
     monkeypatch.setattr(embedded, "SMALL_FILE_TIMEOUT", 0.01)
@@ -73,8 +76,8 @@ def test_secrets_that_hang_block_the_backup_with_a_reason(site, monkeypatch):
     assert (health.ready, f"{site.secrets}: no response" in health.message) == (False, True)
 
 
-def test_a_server_without_tls_blocks_the_backup_with_the_cure(site):
-    """No run starts, so only the event can name it."""
+def test_an_https_address_for_a_plain_http_server_blocks_the_backup_with_a_fix(site):
+    """No run starts, so the `BackupBlocked` event is the only place that can give the corrected address."""
     document = site.document()
     document["spec"]["connection"]["addresses"] = [site.server.address.replace("http:", "https:")]
     site.configure(document)

@@ -1,4 +1,4 @@
-"""A real `serve` loses its state or a document, and people hear of it."""
+"""A real `serve` loses its state or a document, and reports the loss."""
 
 from __future__ import annotations
 
@@ -14,8 +14,11 @@ from bao_backup.core.errors.base import InternalError
 pytestmark = pytest.mark.servers
 
 
-def test_a_deleted_state_is_put_back(site):
-    """With its status and its lock. Where that is impossible, the manager says so and is not ready."""
+def test_a_lost_state_directory_is_recreated_with_its_status_and_lock_and_notified(site):
+    """While a foreign file replaces the database, the manager reports `WritesRefused` and is not ready.
+
+    It leaves that file alone, and recovers once the file is deleted.
+    """
     site.configure(site.document())
     with Hook() as hook, serving(site, "--notify", hook.address) as manager:
         assert run_command(site, "trigger", "bao", "--wait").returncode == 0
@@ -36,8 +39,8 @@ def test_a_deleted_state_is_put_back(site):
         assert (manager.get("/readyz")[0], site.status().successful_backups) == (200, 2)
 
 
-def test_a_document_that_vanished_while_the_manager_was_down(site):
-    """`health` shows it without any receiver, but not to somebody who asks for other clusters."""
+def test_health_reports_a_document_that_was_removed_while_the_manager_was_down(site):
+    """This needs no receiver. `health --cluster` for another cluster still exits 0."""
     site.configure(site.document(), site.document("other"))
     with serving(site):
         site.until("the roster", (site.state / "notifications.json").exists, seconds=60)
@@ -48,8 +51,7 @@ def test_a_document_that_vanished_while_the_manager_was_down(site):
         assert [run_command(site, "health", *each).returncode for each in filters] == [2, 2, 0]
 
 
-def test_a_document_that_came_while_the_state_was_not_writable(site):
-    """It is written once the state is."""
+def test_a_document_added_while_the_state_is_unwritable_is_stored_after_recovery(site):
     runtime = site.runtime()
     try:
         runtime.database.displaced_error = InternalError("write", "it is gone")

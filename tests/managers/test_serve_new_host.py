@@ -1,4 +1,4 @@
-"""A `serve` without a state looks into its targets before it reports that all is well."""
+"""A `serve` with an empty state lists its targets before it reports that a cluster is healthy."""
 
 import asyncio
 import shutil
@@ -21,8 +21,11 @@ def verdict(site):
 
 
 @pytest.mark.servers
-def test_old_backups_are_overdue_from_the_start(site, tmp_path):
-    """The target is missing at first, and again after a restart. No ping reports a success."""
+def test_a_new_manager_reports_overdue_backups_that_it_finds_in_the_target(site, tmp_path):
+    """The target is missing at first, which is a finding too. No ping reports a success meanwhile.
+
+    The overdue finding survives a restart with an empty target, until a new backup succeeds.
+    """
     world = World(tmp_path / "old")
     world.add(-100)
     site.store.rmdir()
@@ -51,8 +54,7 @@ def test_old_backups_are_overdue_from_the_start(site, tmp_path):
     assert site.status("prod").condition("TargetListed") is None
 
 
-def test_a_store_that_hangs_is_unknown_and_then_a_finding(site, monkeypatch):
-    """`health` says that it has not checked the cluster yet."""
+def test_a_hanging_first_listing_shows_as_unchecked_and_then_as_a_failing_target(site, monkeypatch):
     (site.secrets / "store").mkdir()
     for key in ("accessKeyId", "secretAccessKey"):
         (site.secrets / "store" / key).write_text("x")

@@ -1,4 +1,4 @@
-"""`bao-backup serve` as a process, with restores by command in parallel."""
+"""A `bao-backup serve` process while `bao-backup restore` runs against the same cluster."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ from tests.managers.site import Site
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
 
-pytestmark = pytest.mark.servers  # processes of their own
+pytestmark = pytest.mark.servers  # the tests start separate processes
 
-#: A restore by command that is killed in the middle.
+#: A program that takes the restore lock, as the `restore` command does, and is killed while holding it.
 KILLED = """
 import os, signal, sys
 from datetime import datetime, UTC
@@ -34,7 +34,7 @@ with RestoreLocks(Path(sys.argv[1]), own).hold(datetime.now(UTC)):
 
 @pytest.fixture
 def site(tmp_path: Path) -> Iterator[Site]:
-    """A manager's environment; the server's rate may delay its runs."""
+    """A configured site. Setting its server's `rate` slows the runs down."""
     with DevelopmentServer(DevelopmentCluster(padding=1 << 20, level=1)) as server:
         site = Site(tmp_path, server)
         site.configure(site.document())
@@ -43,14 +43,14 @@ def site(tmp_path: Path) -> Iterator[Site]:
 
 
 def locks(site: Site) -> RestoreLocks:
-    """Of a restore into the cluster."""
+    """Return the locks that a restore into the site's cluster takes."""
     return RestoreLocks(
         site.state, RestoreTarget("default", "bao", (site.server.address,), match_by_name=True)
     )
 
 
 def restore(site: Site) -> subprocess.Popen[str]:
-    """The command as a person types it, with a login that has the right."""
+    """Start `bao-backup restore --latest` with the root token, which has permission to restore."""
     token = site.state / "root-token"
     token.write_text(site.server.cluster.root_token)
     return start(
@@ -61,13 +61,12 @@ def restore(site: Site) -> subprocess.Popen[str]:
 
 
 def waits_for_the_restore(site: Site) -> bool:
-    """Whether a backup is requested, and reports what it waits for."""
+    """Whether a requested backup is waiting for the operation lock."""
     waiting = site.status().waiting
     return waiting is not None and waiting.reason == "OperationLocked"
 
 
-def test_a_backup_waits_for_the_restore_and_not_longer(site: Site) -> None:
-    """It is begun within moments of the restore's end, not at the next of its minutes."""
+def test_a_requested_backup_waits_for_the_restore_lock_and_runs_after_its_release(site: Site) -> None:
     with site.start():
         site.until("the cluster to be known", site.row)
         with locks(site).hold(datetime.now(UTC)):
@@ -80,8 +79,7 @@ def test_a_backup_waits_for_the_restore_and_not_longer(site: Site) -> None:
         assert row.lock is None
 
 
-def test_a_restore_that_is_killed_holds_nothing_up(site: Site) -> None:
-    """The manager releases its lock."""
+def test_the_manager_releases_the_lock_of_a_killed_restore_and_backs_up_again(site: Site) -> None:
     with site.start():
         site.until("the cluster to be known", site.row)
         killed = subprocess.run([sys.executable, "-c", KILLED, str(site.state)], check=False, timeout=TIMEOUT)
@@ -91,8 +89,8 @@ def test_a_restore_that_is_killed_holds_nothing_up(site: Site) -> None:
         site.until("the backup", lambda: site.status().successful_backups == 1)
 
 
-def test_a_restore_refuses_while_a_backup_is_under_way(site: Site) -> None:
-    """Exit 1 and the run's name; after its end the same command restores."""
+def test_restore_exits_1_during_a_backup_and_succeeds_once_it_has_finished(site: Site) -> None:
+    """The error names the run that is in progress."""
     with site.start():
         site.until("the cluster to be known", site.row)
         site.trigger_backup()
@@ -114,8 +112,8 @@ def test_a_restore_refuses_while_a_backup_is_under_way(site: Site) -> None:
         assert row.lock is None
 
 
-def test_the_warnings_of_a_restore_reach_status_events_and_receivers(site: Site) -> None:
-    """The same warning of a second restore is told again."""
+def test_a_restores_warnings_reach_the_status_the_events_and_the_receivers(site: Site) -> None:
+    """A second restore with the same warning causes a second notification."""
     with Hook() as hook:
         (site.secrets / "bao-backup-notify").mkdir()
         (site.secrets / "bao-backup-notify" / "hook").write_text(hook.address)

@@ -1,4 +1,4 @@
-"""Scheduled checks besides backups with `bao-backup serve`: backups are read again, and restored."""
+"""Scheduled scrubs, drills and copies under `bao-backup serve`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.managers.site import Site
 
 pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
 
-#: Each backup is due at once, since one a day is read in time.
+#: With `everyDays: 1`, a new backup is due for a scrub at once.
 SCRUB = {"schedule": "@every 2s", "everyDays": 1}
 
 
@@ -22,8 +22,8 @@ def verdict(site: Site, condition: str = "BackupsVerified") -> str:
     return found.status if found is not None else ""
 
 
-def test_backups_are_read_again(site: Site) -> None:
-    """A good one is proven; a damaged one changes the condition and the metric, and causes an event."""
+def test_scheduled_scrubs_pass_a_good_backup_and_report_a_truncated_one(site: Site) -> None:
+    """The damage shows in a mark, the condition, the metric and an event."""
     site.configure(site.document(scrub=SCRUB))
     with serving(site) as manager:
         assert run_command(site, "trigger", "bao", "--wait").returncode == 0
@@ -41,8 +41,8 @@ def test_backups_are_read_again(site: Site) -> None:
         assert manager.end() == 0
 
 
-def test_backups_are_restored(site: Site) -> None:
-    """After each backup a real server loads it, and the condition, the status and the metric report it."""
+def test_a_drill_runs_after_a_backup_and_its_pass_shows_in_status_and_metrics(site: Site) -> None:
+    """A real server restores the backup."""
     drills = {"everySuccessfulBackups": 1, "server": {"binary": str(build.binary("bao-2.7.2"))}}
     site.configure(site.document(restoreTest=drills))
     with serving(site) as manager:
@@ -58,8 +58,8 @@ def test_backups_are_restored(site: Site) -> None:
         assert manager.end() == 0
 
 
-def test_encrypted_backups_are_restored(site: Site) -> None:
-    """The manager names the key with its suffix, and only the drill needs the identity."""
+def test_an_encrypted_backup_passes_a_drill_that_is_given_the_identity(site: Site) -> None:
+    """The manager records the backup's key with its `.age` suffix. Only the drill needs the identity."""
     (site.secrets / "decrypts").mkdir()
     owner = key_pair(site.secrets / "decrypts" / "identity.txt")
     drills = {"everySuccessfulBackups": 1, "server": {"binary": str(build.binary("bao-2.7.2"))}}
@@ -75,8 +75,8 @@ def test_encrypted_backups_are_restored(site: Site) -> None:
         assert manager.end() == 0
 
 
-def test_backups_are_copied(site: Site) -> None:
-    """A second folder gets each backup, and a failure is in condition, metric, event and status."""
+def test_scheduled_copies_reach_a_second_folder_and_report_its_loss(site: Site) -> None:
+    """The failure shows in the condition, the metric, an event and `status`."""
     second = site.store.with_name("second")
     second.mkdir()
     target = {"provider": "file", "path": str(second)}
@@ -87,7 +87,7 @@ def test_backups_are_copied(site: Site) -> None:
         site.until("the verdict", lambda: verdict(site, "BackupsCopied") == "True")
         assert manager.metrics()["openbao_backup_copy_success"] == 1
         second.rename(second.with_name("lost"))
-        # A copy that is under way may fail for another reason.
+        # A copy that is already in progress may fail for another reason, so wait for this one.
         assert site.until_event("CopyFailed", "BucketNotFound: ").warning
         assert verdict(site, "BackupsCopied") == "False"
         assert manager.metrics()["openbao_backup_copy_success"] == 0

@@ -11,7 +11,7 @@ from tests.managers.site import Site
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 
-pytestmark = pytest.mark.servers  # processes of their own
+pytestmark = pytest.mark.servers  # the test starts separate processes
 
 
 def has_backup(site: Site) -> bool:
@@ -19,8 +19,8 @@ def has_backup(site: Site) -> bool:
     return site.status().last_successful_backup is not None
 
 
-def test_each_has_a_backup_of_its_own_server(tmp_path: Path) -> None:
-    """None mistakes the other's receipt for its own, and retention keeps the other's backup."""
+def test_two_managers_sharing_a_name_and_target_each_keep_their_own_servers_backup(tmp_path: Path) -> None:
+    """Neither mistakes the other's receipt for its own, and retention keeps the other's backup."""
     ids = set()
     with DevelopmentServer(DevelopmentCluster()) as first, DevelopmentServer(DevelopmentCluster()) as second:
         sites = [Site(tmp_path / "first", first), Site(tmp_path / "second", second)]
