@@ -11,6 +11,7 @@ from tests.fakes.server import BaoFault, MemoryBao, NodeState
 from tests.fakes.server.cluster import MARKER_PATH
 from tests.flows.restore.site import RestoreSite, SmallChunks, hours
 from tests.flows.site import EARLIER, NODES, PREFIX
+from tests.harness.process import wait_until
 
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -392,14 +393,18 @@ def test_a_signal_cuts_off_the_submission_without_waiting_for_a_hanging_store() 
     site.check(data="new", submissions=1, safety=True)
 
 
-def test_a_signal_while_the_server_stalls_the_upload_interrupts_the_restore() -> None:
+def test_a_signal_closes_the_connection_to_a_server_that_stalls_the_upload() -> None:
     site = RestoreSite()
-    site.reporter.at_words = (
-        "sending",
-        lambda: setattr(site.reporter, "at_bytes", (2000, lambda: site.stop.cancel("ended by SIGTERM"))),
-    )
-    with pytest.raises(InterruptedRunError):
-        site.run((), [BaoFault(method="restore", after=2000, stall=True)])
+    bao = MemoryBao(site.cluster, [BaoFault(method="restore", after=2000, stall=True)], stall_seconds=20)
+
+    def cancel_when_stalled() -> None:
+        wait_until("the stall", lambda: any(each.stalled.is_set() for each in bao.restores), seconds=20)
+        site.stop.cancel("ended by SIGTERM")
+
+    threading.Thread(target=cancel_when_stalled, daemon=True).start()
+    with pytest.raises(InterruptedRunError) as caught:
+        site.run(bao=bao)
+    assert "bao-backup closed the connection" in str(caught.value.__context__)
     site.check(data="new", submissions=1, safety=True)
 
 
