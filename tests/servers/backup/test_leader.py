@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 
 import pytest
+from tests.adapters.scripted import ScriptedServer, reply
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.node import SEALED, RaftNode
 from tests.harness.ports import free_ports
@@ -151,6 +152,18 @@ def test_reaching_only_a_standby_exits_3_and_gives_the_state_of_each_address(
     assert f"{nobody}: connection refused" in message
     assert ended.result["tries"] == 0
     assert_untouched(in_bucket)
+
+
+def test_a_backup_that_finds_only_a_standby_does_not_send_it_the_token(
+    full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace
+) -> None:
+    """A stub plays the standby, because the headers of its requests can be inspected."""
+    health = reply(429, b'{"sealed":false,"standby":true,"version":"1.21.0","cluster_id":"x"}')
+    with ScriptedServer({"/v1/sys/health": health}) as standby:
+        site.describe("standby", full_openbao, in_bucket.target(site), addresses=[standby.url])
+        ended = site.run("backup", "standby", "--wait", "0s")
+    assert {"x-vault-token" in request.headers for request in standby.seen} == {False}
+    assert f"{standby.url}: standby" in assert_failed(ended, 3, "NoLeader")
 
 
 def test_a_sealed_cluster_exits_3_unless_it_is_unsealed_while_the_run_waits(
