@@ -209,13 +209,16 @@ def test_saving_the_restore_status_does_not_make_the_version_for_the_lock_stale(
     assert stage.do(stage.runtime.save_lock(stage.uid, versions, LOCK))
 
 
-def test_a_restore_whose_cluster_is_deleted_can_save_its_status_but_not_the_lock(stage: RestoreStage) -> None:
+def test_a_restore_without_its_cluster_saves_its_status_but_cannot_lock_or_start(stage: RestoreStage) -> None:
     stage.remove_cluster()
     observed, versions = look(stage)
     assert (observed.cluster, observed.run) == (None, None)
     assert not stage.do(stage.runtime.save_lock(stage.uid, versions, LOCK))
     assert save(stage, STATUS)
     assert see(stage).status == STATUS
+    with pytest.raises(InternalError):
+        stage.do(stage.runtime.start(stage.uid, START))
+    assert stage.begun() == 0
 
 
 # --- runs --------------------------------------------------------------------------------------
