@@ -311,13 +311,15 @@ def test_sigterm_ends_a_restore_promptly_with_data_unchanged_while_the_store_han
 def test_the_server_applies_the_backup_even_if_the_restore_is_killed_after_upload(
     restore_site: RestoreSite, what: str
 ) -> None:
-    """After SIGTERM the run exits with 9, and reports that the outcome is unknown."""
+    """After SIGTERM the run exits with 9, reports an unknown outcome, and suggests --find-out."""
     with restore_site.with_fault("after:restore:1", what) as restore:
         code = restore.wait(120)
     assert code == (-signal.SIGKILL if what == "KILL" else 9), restore.stderr
     result = restore.result
+    assert (result is None) == (what == "KILL")
     if result is not None:
         assert "the outcome is still unknown" in result.message
+        assert "restore --find-out" in result.message
         assert result.safety_key
     wait_until("the old data", partial(_has_old, restore_site), seconds=60, every=0.5)
 
