@@ -78,8 +78,8 @@ def _rounds(stage: Stage, load: Load, plan: Plan) -> list[tuple[Restored, Usage]
 
 
 def _ours(stage: Stage, server: RaftCluster, contender: Contender) -> list[Usage]:
-    with Observer(server) as observer, TimedLines(stage.folder / "told", stage.log) as told:
-        usage = stage.run(contender, told.pipe)
-    begun = told.when("sending ", " to ")
-    moments = told.when("the server accepted"), observer.gone, usage.begun + usage.wall * 1e9
+    with Observer(server) as observer, TimedLines(stage.folder / "told", stage.log) as stderr:
+        usage = stage.run(contender, stderr.pipe)
+    begun = stderr.when("sending ", " to ")
+    moments = stderr.when("the server accepted"), observer.gone, usage.begun + usage.wall * 1e9
     return [replace(usage, wall=(moment - begun) / 1e9) for moment in moments]

@@ -22,8 +22,8 @@ def command(*words: Path) -> list[str]:
 
 def pip_has_own_source() -> bool:
     """Whether pip is told to use a mirror, a proxy, or no index."""
-    asked, loud = [sys.executable, "-m", "pip", "config", "list"], os.environ | {"PIP_QUIET": "0"}
-    settings = subprocess.run(asked, env=loud, capture_output=True, text=True, check=True).stdout
+    config_list, loud = [sys.executable, "-m", "pip", "config", "list"], os.environ | {"PIP_QUIET": "0"}
+    settings = subprocess.run(config_list, env=loud, capture_output=True, text=True, check=True).stdout
     return bool(_OWN_SOURCE.search(settings))
 
 

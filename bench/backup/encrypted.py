@@ -25,12 +25,15 @@ def encrypted(outer: Stage, plan: Plan) -> Section:
     """After each run, Debian's `age` decrypts what was stored."""
     load, age, key = plan.backups[0], debian.require("age", "age"), f"{KEY}.age"
     with staged(outer.folder / "encrypted", outer.say) as stage, filled(stage, load) as (server, source):
-        people, bucket = [key_pair(stage.folder / name) for name in ("first", "second")], stage.target
-        recipients, file = tuple(each.recipient for each in people), stage.folder / "decrypted"
+        key_pairs, bucket = [key_pair(stage.folder / name) for name in ("first", "second")], stage.target
+        recipients, file = tuple(each.recipient for each in key_pairs), stage.folder / "decrypted"
         plain = curl_to_rclone(source, token_header(stage, server), bucket, key, stage.rclone)
         encrypt = (age, *(word for each in recipients for word in ("-r", each)))
         peer = replace(plain, commands=(plain.commands[0], encrypt, plain.commands[1]))
-        decrypt = ((stage.rclone, "cat", bucket.path(key)), (age, "-d", "-i", people[1].identity, "-o", file))
+        decrypt = (
+            (stage.rclone, "cat", bucket.path(key)),
+            (age, "-d", "-i", key_pairs[1].identity, "-o", file),
+        )
 
         def stored(contender: Contender) -> Usage:
             usage = stage.run(contender)

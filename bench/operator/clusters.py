@@ -180,9 +180,9 @@ class Clusters:
         form = MERGE if method == "PATCH" else "application/json"
         connection.request(method, path, body=json.dumps(body), headers={"Content-Type": form})
         answer = connection.getresponse()
-        said = answer.read()
+        response_body = answer.read()
         if answer.status >= 300:
-            raise ContenderError(f"{method} {path}: {answer.status} {said[:300].decode()}")
+            raise ContenderError(f"{method} {path}: {answer.status} {response_body[:300].decode()}")
 
 
 def document(namespace: str, name: str, schedule: str, *, with_retention: bool) -> Json:

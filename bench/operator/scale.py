@@ -122,9 +122,9 @@ class _Round:
         # It may be idle while it waits for the Lease or for a list.
         wait_until("its watch", lambda: any(r.what == WATCH for r in self._requests.read(mark)), seconds=120)
         took = _until_at_rest(manager) - begun
-        asked = self._requests.read(mark)
-        self._say(f"at rest after {took:.1f} s and {in_words(asked)}")
-        writes = sum(not each.is_quiet and each.verb not in ("list", "get") for each in asked)
+        requests = self._requests.read(mark)
+        self._say(f"at rest after {took:.1f} s and {in_words(requests)}")
+        writes = sum(not each.is_quiet and each.verb not in ("list", "get") for each in requests)
         return Usage(0, took, processor_seconds(_pid(manager)), 0), writes
 
     def _rest(self) -> None:

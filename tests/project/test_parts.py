@@ -46,9 +46,10 @@ def test_repeats_are_left_out_and_counted(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("target", "said"), [("test-all", ""), ("test-ci", 'Left out 10 repeats, which "make test-all" runs.\n')]
+    ("target", "expected_stdout"),
+    [("test-all", ""), ("test-ci", 'Left out 10 repeats, which "make test-all" runs.\n')],
 )
-def test_make_adds_up_the_repeats(tmp_path, target, said):
+def test_make_adds_up_the_repeats(tmp_path, target, expected_stdout):
     """The project's Makefile, with a pytest that finds two repeats in each of the five parts."""
     program = tmp_path / "pytest"
     program.write_text(
@@ -59,7 +60,7 @@ def test_make_adds_up_the_repeats(tmp_path, target, said):
     spaced.mkdir()
     recipes = "servers packages lint test:\n\t@true"
     done = run_make(tmp_path, recipes, "--silent", target, "BIN=.", variables={"TMPDIR": str(spaced)})
-    assert (done.returncode, done.stdout) == (0, said), done.stderr
+    assert (done.returncode, done.stdout) == (0, expected_stdout), done.stderr
 
 
 @pytest.mark.parametrize(("target", "demanded"), [("test", ""), ("test-all", "1"), ("test-ci", "1")])
