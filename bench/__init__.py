@@ -1,1 +1,1 @@
-"""The benchmarks: side by side with a peer, in the same run, as ratios. `python -m bench`."""
+"""The benchmarks, most of which compare bao-backup with a peer in the same run. See `python -m bench`."""

@@ -1,4 +1,4 @@
-"""`python -m bench`: measure, print tables, and update the page where asked to."""
+"""Run the benchmarks and print their tables. With --update, also rewrite the benchmarks page."""
 
 from __future__ import annotations
 
@@ -30,9 +30,9 @@ from bench.stage import staged
 from bench.usage.figures import processors_busy
 
 TREE = Path(__file__).parents[1]
-#: The stored figures, and the page that is written from them.
+#: The stored figures, and the page that is generated from them.
 FIGURES, PAGE = Path("bench/figures.json"), Path("docs/explanation/benchmarks.md")
-#: A headline needs so many rounds.
+#: The fewest rounds for figures on the page.
 ENOUGH = 5
 #: The options that change the plan, with their help.
 SIZES = {
@@ -46,7 +46,7 @@ SIZES = {
 
 
 def main(arguments: list[str] | None = None) -> int:
-    """Run the chosen cases; the exit status is 1 when one of them has no figures."""
+    """Run the selected cases, and return exit code 1 if one of them produced no figures."""
     options = _options(arguments)
     measured = _measure(options)
     print(verdict(measured))
@@ -57,7 +57,7 @@ def main(arguments: list[str] | None = None) -> int:
 
 
 def stored(tree: Path = TREE) -> dict[str, Section]:
-    """The figures of the page, by case."""
+    """Return the stored figures of the page, by case."""
     return msgspec.json.decode((tree / FIGURES).read_bytes(), type=dict[str, Section])
 
 
@@ -98,7 +98,7 @@ def _positive(text: str) -> int:
 
 
 def _given(options: argparse.Namespace) -> list[str]:
-    """The words of the command that decide what is measured."""
+    """Return the command-line arguments that determine what is measured."""
     sizes = [f"--{name} {getattr(options, name)}" for name in SIZES if getattr(options, name)]
     return [*(["--quick"] if options.quick else []), *sizes, *options.cases]
 
@@ -129,7 +129,7 @@ def _plan(options: argparse.Namespace) -> Plan:
 
 def _measure(options: argparse.Namespace) -> dict[str, Section]:
     plan, command = _plan(options), " ".join(["python -m bench", *_given(options)])
-    today = date.today().isoformat()  # noqa: DTZ011 - the reader's own day
+    today = date.today().isoformat()  # noqa: DTZ011 - the local date is intended
     conditions = Conditions(today, command, _machine(), version("bao-backup"), _versions())
     measured: dict[str, Section] = {}
     for name in _cases(options):
@@ -140,7 +140,7 @@ def _measure(options: argparse.Namespace) -> dict[str, Section]:
                 staged(Path(folder) / "case", _say) as stage,
             ):
                 section = dataclasses.replace(CASES[name](stage, plan), busy=busy, conditions=conditions)
-        except Exception:  # noqa: BLE001 - it is reported, and the other cases still count
+        except Exception:  # noqa: BLE001 - report the failure, and run the other cases
             traceback.print_exc()
             _say(f"{name} FAILED after {time.monotonic() - begun:.0f} s")
             continue

@@ -1,4 +1,4 @@
-"""Prepares snapshot archives as a server sends them: framed in HTTP chunks, in a file."""
+"""Builds files that hold a snapshot archive as a server sends it, in HTTP chunked encoding."""
 
 from __future__ import annotations
 
@@ -10,40 +10,41 @@ from pathlib import Path
 
 from bao_backup.core.snapshot.writer import Record, build_archive
 
-#: The chunks that Vault 1.21 sends, in turn: each 16 KiB of packed bytes, past a buffer of 2 KiB.
+#: The chunk sizes that Vault 1.21 alternates: it writes 16 KiB of compressed data at a time through a 2 KiB
+#: buffer.
 CHUNKS = (2048, 14341)
-#: Values are cut from random bytes: like encrypted ones they do not compress.
+#: Values are slices of these random bytes, so that they are as incompressible as encrypted data.
 POOL = os.urandom(4 << 20)
-#: From one value's start in POOL to the next: so far that gzip's window of 32 KiB finds no repetition.
+#: The distance between two values in POOL, large enough that gzip's 32 KiB window finds no repetition.
 STRIDE = 104_729
 MOUNT = b"logical/8d0f3c1e-5c1b-4f0e-9d55-2a6f0e7b9c44/"
-#: The barrier's form of a value: its key's term, and the version of the form.
+#: The header of a value that the barrier has encrypted: the key's term and the format version.
 ENCRYPTED = (1).to_bytes(4, "big") + b"\2"
 
 
 @dataclass(frozen=True)
 class Shape:
-    """What an archive is like: bytes of its entries, and bytes of one entry's value."""
+    """The total size of an archive's entries, and the size of each entry's value, in bytes."""
 
     size: int
     entry: int = 64 << 10
 
     @property
     def name(self) -> str:
-        """For a file."""
+        """The stem of the archive's file name."""
         return f"{self.size}-{self.entry}"
 
 
 @dataclass(frozen=True)
 class Prepared:
-    """An archive on disk, in chunks; `size` is without their frames."""
+    """A chunk-encoded archive on disk. `size` excludes the chunk framing."""
 
     file: Path
     size: int
 
 
 def prepare(shape: Shape, folder: Path, say: Callable[[str], None]) -> Prepared:
-    """The archive of that shape: the one in `folder`, or built now."""
+    """Return the archive of this shape in `folder`, and build it first if it is missing."""
     folder.mkdir(parents=True, exist_ok=True)
     for there in folder.glob(f"{shape.name}.*.chunks"):
         return Prepared(there, int(there.suffixes[-2][1:]))
@@ -59,7 +60,7 @@ def prepare(shape: Shape, folder: Path, say: Callable[[str], None]) -> Prepared:
 
 
 def records(shape: Shape) -> Iterator[Record]:
-    """Entries of one mount, in the order of their keys, as a server's storage has them."""
+    """Yield the entries of one mount, sorted by key as in a server's storage."""
     body = shape.entry - len(ENCRYPTED)
     count = shape.size // shape.entry
     step = (1 << 128) // count
@@ -70,7 +71,7 @@ def records(shape: Shape) -> Iterator[Record]:
 
 
 def in_chunks(pieces: Iterator[bytes]) -> Iterator[bytes]:
-    """Cut into CHUNKS, in turn; what is left of a piece goes to the next one's front."""
+    """Split the pieces into chunks of the alternating sizes in CHUNKS, across piece boundaries."""
     sizes = cycle(CHUNKS)
     size = next(sizes)
     rest = b""

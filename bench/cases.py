@@ -1,4 +1,4 @@
-"""The cases by their names, in the order of the page."""
+"""The benchmark cases by name, in the order in which the page shows them."""
 
 from __future__ import annotations
 

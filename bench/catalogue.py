@@ -1,4 +1,4 @@
-"""What it costs to list and prune many backups in a bucket."""
+"""Measures the cost of listing and pruning many backups in a bucket."""
 
 from __future__ import annotations
 
@@ -33,10 +33,11 @@ from bench.report import Section
 from bench.stage import Stage
 from bench.usage.figures import ContenderError, Pair, on_all_processors
 
-#: Backups are an hour apart, and end here: retention lets deletions collect only beside recent backups.
+#: The backups are an hour apart, and end just before this time. It is the current time, because retention
+#: batches its deletions only if there are recent backups.
 NOW = datetime.now(UTC).replace(microsecond=0)
 BODY = 1024
-#: The receipt of each backup, but for its key and its times.
+#: The template of all receipts. Each backup sets its own key and times.
 RECEIPT = Receipt(
     key="",
     size=BODY,
@@ -49,7 +50,7 @@ RECEIPT = Receipt(
     verification=Verification(level=VerifyLevel.HEAD, time=NOW),
     tool="bench",
 )
-#: So many objects go into the store with one request.
+#: The number of objects that one request uploads.
 AT_ONCE = 2000
 
 CATALOGUE = """\
@@ -58,7 +59,7 @@ receipts that justify each deletion. Rounds of the prune: {runs}."""
 
 
 def catalogue(stage: Stage, plan: Plan) -> Section:
-    """Listing and pruning many backups, against rclone on as many objects."""
+    """Measure `list` and `prune` on many backups, against rclone on the same number of objects."""
     bucket = Catalogue(stage, plan.listed)
     stage.say(f"writing {plan.listed:,} backups into MinIO")
     bucket.fill("ours", range(plan.listed // 2))
@@ -83,7 +84,7 @@ def catalogue(stage: Stage, plan: Plan) -> Section:
 
 @dataclasses.dataclass
 class Catalogue:
-    """A bucket with the backups of one cluster for each contender, below a prefix of its own."""
+    """A bucket with one cluster's backups for each contender, under separate prefixes."""
 
     stage: Stage
     backups: int
@@ -93,14 +94,14 @@ class Catalogue:
         return self.stage.target
 
     def list_all(self, number: int) -> Pair:
-        """Both list the same objects."""
+        """Measure one round in which both contenders list the same objects."""
         return self._round(number, self._ours("list"), self._peer("lsf", "ours"))
 
     def _round(self, number: int, *contenders: Contender) -> Pair:
         return Pair(*in_turn(number, *(partial(self.stage.run, each) for each in contenders)))
 
     def save_older_half(self) -> None:
-        """Keep MinIO's files of what is there now. Linking them back is much quicker than uploading."""
+        """Save MinIO's files of the current backups. Linking them back is much faster than uploading."""
         shutil.copytree(self._on_disk / "ours", self.stage.folder / "older", copy_function=os.link)
 
     @property
@@ -108,7 +109,10 @@ class Catalogue:
         return self._target.minio.folder / "data" / self._target.bucket
 
     def prune_half(self, number: int) -> Pair:
-        """Ours drops half of the backups, with their receipts; the peer deletes as many objects."""
+        """Measure one round of deletions.
+
+        bao-backup prunes half of the backups with their receipts, and the peer deletes as many objects.
+        """
         for prefix in ("ours", "peer"):
             shutil.copytree(
                 self.stage.folder / "older", self._on_disk / prefix, copy_function=_link, dirs_exist_ok=True
@@ -125,21 +129,21 @@ class Catalogue:
         return pair
 
     def fill(self, prefix: str, numbers: Iterable[int]) -> None:
-        """Put these backups there, with their receipts."""
+        """Upload the backups with these numbers, and their receipts, under `prefix`."""
         self.store([each for number in numbers for each in _backup(prefix, self.backups - number)])
 
     def store(self, objects: Sequence[tuple[str, bytes]]) -> None:
-        """Put these keys and bodies there."""
+        """Upload these pairs of key and content, in batches."""
         for start in range(0, len(objects), AT_ONCE):
             self._put(dict(objects[start : start + AT_ONCE]))
 
     def count(self, prefix: str) -> int:
-        """How many objects there are, outside the history."""
+        """Return the number of objects under `prefix`, excluding the history."""
         keys = self._target.minio.root.keys_in(self._target.bucket, f"{prefix}/")
         return sum("/history/" not in key for key in keys)
 
     def _put(self, contents: Mapping[str, bytes]) -> None:
-        """With one request: MinIO unpacks an archive where it is told to."""
+        """Upload the objects with one request, as a tar archive that MinIO unpacks."""
         packed = io.BytesIO()
         with tarfile.open(fileobj=packed, mode="w") as archive:
             for key, body in contents.items():
@@ -158,7 +162,7 @@ class Catalogue:
         return ours_on(self._target, command, "--output", "json", *options, prefix="ours")
 
     def _peer(self, command: str, prefix: str) -> Contender:
-        # One LIST of everything, and no look at each object for its time.
+        # These flags make rclone list everything in one pass, without requesting each object's time.
         flags: dict[str, tuple[str | Path, ...]] = {
             "lsf": ("--recursive", "--fast-list", "--files-only", "--format", "ps"),
             "delete": ("--fast-list",),
@@ -168,19 +172,19 @@ class Catalogue:
 
 
 def _link(source: str, to: str) -> None:
-    with suppress(FileExistsError):  # before the first prune
+    with suppress(FileExistsError):  # the files still exist before the first prune
         os.link(source, to)
 
 
 def _backup(prefix: str, hours_ago: int) -> Iterator[tuple[str, bytes]]:
-    """The keys and the bytes of a backup and its receipt, which agrees with it: else it would not count."""
+    """Yield the key and content of a backup and of its receipt, which must match for the backup to count."""
     receipt = hourly_receipt(prefix, hours_ago)
     yield receipt.key, bytes(BODY)
     yield receipt_key(receipt.key), encode_receipt(receipt)
 
 
 def hourly_receipt(prefix: str, hours_ago: int) -> Receipt:
-    """The receipt of a backup of `BODY` zero bytes."""
+    """Return the receipt of a backup that consists of `BODY` zero bytes."""
     slot = NOW - timedelta(hours=hours_ago)
     key = backup_key(f"{prefix}/{CLUSTER}".lstrip("/"), slot, f"{hours_ago:08x}")
     return replace(RECEIPT, key=key, started=slot, finished=slot, slot=slot)

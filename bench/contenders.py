@@ -1,4 +1,4 @@
-"""Who is measured: ours, and the peers that do a part of the same with common tools."""
+"""The measured commands: bao-backup ("ours"), and peers that do part of its work with common tools."""
 
 from __future__ import annotations
 
@@ -21,20 +21,20 @@ from bao_backup.core.run.settings import RunSettings
 from bench.places import Bucket, Place
 
 PROGRAM = Path(sys.executable).with_name("bao-backup")
-#: The cluster of all backups, as commands are told of it.
+#: The cluster of all backups, as the value of `--cluster`.
 CLUSTER = "bench/vault"
 
 
 @dataclass(frozen=True)
 class Source:
-    """A server that sends a snapshot, and how to get in."""
+    """A server that sends a snapshot, and the way to log in to it."""
 
     url: str
     ca_file: Path
     auth: Auth
 
     def bao(self) -> ServerAccess:
-        """As ours is told of it."""
+        """Return the server's address and login as settings for bao-backup."""
         return ServerAccess(
             connection=ConnectionSpec(addresses=(self.url,), ca_file=str(self.ca_file)), auth=self.auth
         )
@@ -55,7 +55,7 @@ def ours(
     retention: RetentionPolicy | None = None,
     recipients: tuple[str, ...] = (),
 ) -> Contender:
-    """`bao-backup backup` as it is: login, proof in flight, upload, check, receipt, revocation."""
+    """Return a full `bao-backup backup`: login, inline verification, upload, check, receipt, revocation."""
     settings = RunSettings(
         namespace="bench",
         name="vault",
@@ -68,21 +68,24 @@ def ours(
 
 
 def ours_on(place: Place, command: str, *words: str | Path, prefix: str = "") -> Contender:
-    """A command of ours that works on a target by its URL, and needs no document."""
+    """Return a bao-backup command that takes its target as a URL, and needs no document."""
     url = format_target_url(replace(place.target(), path_prefix=prefix))
     order = (PROGRAM, command, "--target", url, "--cluster", CLUSTER, *words)
     return Contender((order,), place.credentials)
 
 
 def ours_restoring(source: Source, wanted: BackupChoice, place: Place) -> Contender:
-    """`bao-backup restore` as a Job runs it, without a safety backup."""
+    """Return `bao-backup restore` as a Job runs it, without a safety backup."""
     where = BackupLocation(target=place.target(), prefix=CLUSTER)
     settings = RestoreSettings(namespace="bench", name="vault", bao=source.bao(), choice=wanted, source=where)
     return Contender(((PROGRAM, "restore"),), {**restore_environment(settings), **place.credentials})
 
 
 def own_command(server: RaftCluster, verb: str, snapshot: Path, *flags: str) -> Contender:
-    """`bao operator raft snapshot VERB FILE`, or Vault's. A restore ends before the server has used it."""
+    """Return `bao operator raft snapshot VERB FILE`, or Vault's equivalent.
+
+    Its `restore` exits before the server has applied the snapshot.
+    """
     settings = {
         "ADDR": server.addresses[0],
         "TOKEN": server.root_token,
@@ -94,18 +97,21 @@ def own_command(server: RaftCluster, verb: str, snapshot: Path, *flags: str) -> 
 
 
 def curl_to_rclone(source: Source, header: Path, bucket: Bucket, key: str, rclone: Path) -> Contender:
-    """`curl | rclone rcat`: what a shell script would do; it proves nothing of what it stores."""
+    """Return `curl | rclone rcat`, the typical shell script, which does not verify what it stores."""
     upload = (rclone, "rcat", *bucket.flags, bucket.path(key))
     return Contender((curl(source, header), upload), bucket.variables)
 
 
 def rclone_to_sum(bucket: Bucket, key: str, rclone: Path) -> Contender:
-    """`rclone cat | sha256sum`: reads all of it, and looks at nothing inside."""
+    """Return `rclone cat | sha256sum`, which reads the whole object without parsing it."""
     return Contender(((rclone, "cat", bucket.path(key)), ("sha256sum",)), bucket.variables)
 
 
 def curl(source: Source, header: Path) -> tuple[str | Path, ...]:
-    """Read the snapshot, with the server's certificate verified; `header` is a file with the token's."""
+    """Return a curl command that downloads the snapshot, and verifies the server's certificate.
+
+    `header` is a file that contains the token header.
+    """
     url = f"{source.url}/v1/sys/storage/raft/snapshot"
-    # HTTP/2, its default, costs both sides more, which would flatter us.
+    # curl's default, HTTP/2, costs both client and server more, which would flatter bao-backup.
     return ("curl", "-sS", "--fail", "--http1.1", "--cacert", source.ca_file, "-H", f"@{header}", url)

@@ -1,4 +1,4 @@
-"""The requests of a routine backup into two targets that keep many backups."""
+"""Counts the requests of a routine backup into two targets that keep many backups."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ SETUPS = {
 
 
 def copies(stage: Stage, plan: Plan) -> Section:
-    """Each row has two buckets of its own."""
+    """Count the requests for each setup and number of backups, using two new buckets for each row."""
     rows = []
     with stage.replay(stage.archive(Shape(MIB))) as server:
         for what, setup in SETUPS.items():
@@ -71,7 +71,11 @@ def copies(stage: Stage, plan: Plan) -> Section:
 
 
 def _average_requests(stage: Stage, source: Source, name: str, setup: Setup, count: int) -> float:
-    """Fill both buckets until the second backup from now completes a batch, and make these two backups."""
+    """Return the average number of requests per backup over one batch of deletions.
+
+    Both buckets are filled so that the second backup from now completes a batch. These two backups are then
+    made and counted.
+    """
     first, second = f"{name}-first", f"{name}-second"
     kept = {first: count, second: int(count * setup.share)}
     batches = {bucket: _batch_size(number) for bucket, number in kept.items()}
@@ -109,12 +113,12 @@ def _average_requests(stage: Stage, source: Source, name: str, setup: Setup, cou
 
 
 def _batch_size(count: int) -> int:
-    """How many backups a target deletes together. `_check_count` confirms it."""
+    """Return how many backups a target deletes in one batch. `_check_count` confirms the number."""
     return count // READS_PER_DELETION if count > RECEIPT_READ_ALLOWANCE else 1
 
 
 def _signing(folder: Path) -> tuple[dict[str, object], SigningKey]:
-    """The fields of a document in `folder` that signs its backups, and the key."""
+    """Create a signing key in `folder`, and return the document fields that use it, and the key."""
     pair, file = generate_key(), folder / "secrets/signing/signing.key"
     file.parent.mkdir(parents=True)
     file.touch(0o600)

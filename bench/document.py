@@ -1,4 +1,4 @@
-"""Writes figures in two forms: the page for users, and the output with targets for maintainers."""
+"""Formats the figures as the page for users, and as terminal output with targets for maintainers."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ virtual machine varies from hour to hour, so compare ratios between tables, and 
 
 
 def document(sections: Mapping[str, Section]) -> str:
-    """The page."""
+    """Return the Markdown of the benchmarks page."""
     found = sections.values()
     blocks = [
         "# Benchmarks",
@@ -34,14 +34,14 @@ def document(sections: Mapping[str, Section]) -> str:
 
 
 def section_text(section: Section) -> str:
-    """All rows of a section, with their targets."""
+    """Return a section as terminal output, with all rows and their targets."""
     lines = [(*_cells(row), _target(row), f"{row.least:.2f}" if row.least else "") for row in section.rows]
     table = _table([(*HEADINGS, "target", "least"), *lines])
     return "\n\n".join([f"## {section.title}", section.meaning, table, *section.notes])
 
 
 def verdict(sections: Mapping[str, Section]) -> str:
-    """How many targets are met, and which are missed."""
+    """Return a summary that counts the targets that are met, and lists the missed ones."""
     bound = [(each, row) for each in sections.values() for row in each.rows if row.target is not None]
     missed = [
         f"- {section.title}, {row.what}: {row.ours if row.unit else f'ratio {row.value:.2f}'}, "
@@ -58,13 +58,13 @@ def _for_users(section: Section) -> str:
 
 
 def _conditions(sections: Sequence[Section]) -> Iterator[str]:
-    """The versions that were measured, each with its machine."""
+    """Yield a line for each combination of measured version, machine and programs."""
     machines: dict[tuple[str, str, str], list[Section]] = defaultdict(list)
     for each in sections:
         machines[each.conditions.version, each.conditions.machine, each.conditions.programs].append(each)
     for (version, machine, programs), own in machines.items():
         which = f" ({'; '.join(section.title for section in own)})" if len(machines) > 1 else ""
-        # Counts, whose unit is blank, do not depend on the load.
+        # Counts, whose unit is a space, do not depend on the machine's load.
         busy = max((each.busy for each in own if any(row.unit != " " for row in each.rows)), default=0)
         yield (
             f"- bao-backup {version}{which} on {machine}. {programs}. "
@@ -82,7 +82,7 @@ def _cells(row: Row) -> tuple[str, ...]:
 
 
 def _table(lines: Sequence[Sequence[str]]) -> str:
-    """A table that reads the same on a terminal and in Markdown, without its empty columns."""
+    """Return a table that is readable both on a terminal and as Markdown. Empty columns are omitted."""
     columns = [column for column in zip(*lines, strict=True) if any(column[1:])]
     widths = [max(map(len, column)) for column in columns]
     head, *body = (

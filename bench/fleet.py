@@ -1,4 +1,4 @@
-"""What `health` costs for a fleet whose clusters each have a secondary target."""
+"""Measures the cost of `health` for a fleet whose clusters each have a secondary target."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from bench.plan import Plan
 from bench.report import Row, Section, seconds
 from bench.stage import Stage
 
-#: CPU seconds for the smaller fleet, and how much more a fleet of four times its size may take.
+#: The CPU seconds allowed for the smaller fleet, and the factor allowed for one four times its size.
 TARGET, MAX_GROWTH = 5, 5
 BACKUPS = 7
 MEANING = """\
@@ -28,7 +28,7 @@ reads the newest receipt in both. The figure is the CPU time of the whole comman
 
 
 def fleet(stage: Stage, plan: Plan) -> Section:
-    """The command must answer OK, so it has looked at every target."""
+    """Measure `health` on two fleet sizes. The command must succeed, which shows it checked each target."""
     few, many = plan.clusters // 10, plan.clusters // 10 * 4
     stage.say(f"writing the backups of {many:,} clusters")
     for number in range(many):

@@ -23,7 +23,7 @@ _VERSION = 1
 
 
 def name_of(number: int) -> str:
-    """The name of a secret in the engine `secret/`."""
+    """Return the name of the secret with this number in the engine `secret/`."""
     return f"app-{number // 100}/key-{number}"
 
 
@@ -46,7 +46,7 @@ def write_secrets(barrier: Barrier, file: Path, count: int) -> None:
 
 @cache
 def _metadata_paths(count: int) -> list[tuple[bytes, int]]:
-    """The storage paths of the secrets' metadata with their numbers, sorted."""
+    """Return the storage path of each secret's metadata with the secret's number, sorted by path."""
     aes = load_aes_gcm()
     return sorted((metadata_path(aes, _NAME_KEY, _FOLDER, name_of(each)), each) for each in range(count))
 

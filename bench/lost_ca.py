@@ -1,4 +1,4 @@
-"""`secrets restore --enable` of a disabled PKI engine with many revocations, in a real OpenBao."""
+"""Measures `secrets restore --enable` of a disabled PKI engine with many revocations, in a real OpenBao."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from bench.report import Section
 from bench.usage.figures import ContenderError, Pair, Usage, measure
 
 RATIO_LIMIT = 3
-#: The first row has one in so many revocations, to show how the time grows.
+#: The first row has the number of revocations divided by this, to show how the time grows.
 SHARE = 10
 MEANING = f"""\
 `secrets restore --enable` brings back a disabled PKI engine of OpenBao with the default `config/crl`.
@@ -31,7 +31,7 @@ and `auto_rebuild`, and rotates the CRL. It opens no backup, and reads nothing b
 
 
 def lost_ca(folder: Path, plan: Plan, say: Callable[[str], None]) -> Section:
-    """Revoke so many certificates, disable the engine, and restore it."""
+    """Revoke the planned number of certificates, disable the engine, and measure its restore."""
     revocations = plan.recovered
     rows, usages, revoked = [], [], dict[int, str]()
     with RaftCluster(folder / "ca-server", program(OPENBAO)) as cluster:
@@ -59,14 +59,14 @@ class _Engine:
         self._put("pki/roles/web", {"allow_any_name": True, "key_type": "ec", "ttl": "24h"})
 
     def revoke_new(self, count: int) -> dict[int, str]:
-        """Issue and revoke so many certificates."""
+        """Issue and revoke `count` certificates, and return them."""
 
         def revoke(number: int) -> tuple[int, str]:
             issued = self._put("pki/issue/web", {"common_name": f"host-{number}.test"})
             self._put("pki/revoke", {"serial_number": issued["serial_number"]})
             return int(issued["serial_number"].replace(":", ""), 16), issued["certificate"]
 
-        self._put("pki/config/crl", {"auto_rebuild": True})  # only to fill it quickly
+        self._put("pki/config/crl", {"auto_rebuild": True})  # only to speed up the revocations
         with ThreadPoolExecutor(CONCURRENCY) as pool:
             revoked = dict(pool.map(revoke, range(count)))
         self._put("pki/config/crl", {"auto_rebuild": False})
@@ -92,7 +92,7 @@ class _Engine:
         return usage
 
     def post(self, revoked: Mapping[int, str]) -> Usage:
-        """Measure the peer, in an engine of its own."""
+        """Measure curl as it posts the revocations to a separate engine."""
         cluster, name = self._cluster, "peer"
         self._put(f"sys/mounts/{name}", {"type": "pki"})
         bundle = f"{self._root['certificate']}\n{self._root['private_key']}"

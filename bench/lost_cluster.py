@@ -1,4 +1,4 @@
-"""`restore --init` into three empty nodes, beside the same steps by hand."""
+"""Measures `restore --init` into three empty nodes, against the same steps done manually."""
 
 from __future__ import annotations
 
@@ -25,10 +25,11 @@ from bench.stage import KEY, Stage, staged
 from bench.usage.figures import Pair, Usage
 
 MAX_SECONDS = 60
-#: The servers' default `performance_multiplier`. Elections take most of the time, and it sets their length.
+#: The servers' default `performance_multiplier`. It sets the length of elections, which take most of the
+#: time.
 RAFT_MULTIPLIER = 5
 NODES = 3
-#: How long any one step may take, in seconds.
+#: The timeout of each step, in seconds.
 TIMEOUT = 300
 MEANING = """\
 Three empty nodes run with TLS, `retry_join`, a Shamir seal and Raft's default timeouts. `restore --init`
@@ -39,7 +40,7 @@ step is done, and each node has caught up with the leader and returns an old sec
 
 @dataclass(frozen=True)
 class LostCluster:
-    """What is left of a cluster besides its backup in the stage's bucket."""
+    """The unseal key and root token of a lost cluster, whose backup is in the stage's bucket."""
 
     unseal_key: str
     root_token: str
@@ -48,7 +49,7 @@ class LostCluster:
 
 
 def lost_cluster(stage: Stage, plan: Plan) -> Section:
-    """Bring a cluster of each product back."""
+    """Measure the recovery of a lost cluster of each product."""
     rows: list[Row] = []
     for load in plan.lost_clusters:
         with staged(stage.folder / "load", stage.say) as own:
@@ -110,7 +111,7 @@ def _by_hand(stage: Stage, cluster: RaftCluster, lost: LostCluster) -> None:
     cluster.unseal(first)
     cluster.wait_for_leader(TIMEOUT)
     for node in others:
-        # It accepts a key once its `retry_join` has reached the leader.
+        # A node accepts an unseal key only after its `retry_join` has reached the leader.
         _wait_until_sealed(node)
         node.call_api("PUT", "sys/unseal", {"key": lost.unseal_key})
 
@@ -120,11 +121,11 @@ def _wait_until_sealed(node: RaftNode) -> None:
 
 
 def _wait_for_old_data(cluster: RaftCluster, lost: LostCluster) -> None:
-    # A standby may forward the read, so only its index shows that it has the data itself.
+    # A standby may forward the read, so only its applied index shows that it has the data itself.
     index = cluster.wait_for_leader(TIMEOUT).applied_index()
 
     def serves(node: RaftNode) -> bool:
-        with suppress(HarnessError):  # it is loading the snapshot
+        with suppress(HarnessError):  # the node is loading the snapshot
             return node.applied_index() >= index and _reads_secret(node, lost.root_token)
         return False
 

@@ -1,4 +1,4 @@
-"""Opening every record of a backup with its keys, beside reading the same file without them."""
+"""Measures decrypting every record of a backup, against reading the same file without keys."""
 
 from __future__ import annotations
 
@@ -27,20 +27,20 @@ from bench.usage.figures import Pair, processor
 MEANING = """\
 `prove` decrypts every entry of 1 KiB in {size}. The peer, `inspect`, reads the file without keys.
 Rounds: {runs}."""
-#: Beyond this a larger snapshot would need a larger machine.
+#: In MiB. A higher peak would mean that larger snapshots need larger machines.
 PEAK_LIMIT = 120
 _AES = load_aes_gcm()
 _MOUNT_PATH = b"core/mounts/1"
 
 
 def sealed_with(key: bytes, text: bytes) -> bytes:
-    """`text` as a Shamir seal with this key encrypts it."""
+    """Return `text` encrypted as a Shamir seal with this key would encrypt it."""
     sealed = _AES.encrypt(key, hashlib.sha256(text).digest()[:12], text)
     return b"\x0a" + varint(len(sealed)) + sealed
 
 
 class Barrier:
-    """Writes snapshots with one engine, `secret/`. Their one Shamir key is in the file `keys`."""
+    """Writes encrypted snapshots with one engine, `secret/`. Their only unseal key is in the file `keys`."""
 
     def __init__(self, keys: Path) -> None:
         self.keys = keys
@@ -54,7 +54,11 @@ class Barrier:
         keys.write_bytes(b64encode(self._seal_key))
 
     def write(self, file: Path, texts: Callable[[], Iterator[Record]], options: Mapping[str, object]) -> None:
-        """`texts`: the engine's plain records, the same each time. `options`: more fields of its mount."""
+        """Write an encrypted snapshot to `file`.
+
+        `texts` yields the engine's plaintext records, and must yield the same ones on each call. `options`
+        has additional fields for the engine's mount entry.
+        """
         uuid = MOUNT.split(b"/")[1].decode()
         mount = msgspec.json.encode({"path": "secret/", "type": "kv", "uuid": uuid, **options})
 
@@ -74,7 +78,7 @@ class Barrier:
 
 
 class EncryptedArchive:
-    """A snapshot with secrets of 1 KiB, and its key in a file beside it."""
+    """A snapshot with secrets of 1 KiB each, and a file beside it with its unseal key."""
 
     def __init__(self, file: Path, size: int) -> None:
         self.file = file
@@ -85,7 +89,7 @@ class EncryptedArchive:
         Barrier(self.keys).write(file, lambda: ((MOUNT + b"%032x" % each, text) for each in numbers), {})
 
     def library_seconds(self) -> float:
-        """What the library alone takes to open as many values."""
+        """Return the CPU seconds that the AES-GCM library alone needs to decrypt this many values."""
         cipher, nonce, tried = _AES.cipher(os.urandom(32)), bytes(12), min(self._count, 100_000)
         value = cipher.encrypt(nonce, bytes(KIB), MOUNT)
         begun = time.process_time()
@@ -95,7 +99,7 @@ class EncryptedArchive:
 
 
 def opening(stage: Stage, plan: Plan) -> Section:
-    """`prove` beside `inspect`, from a file."""
+    """Measure `prove` against `inspect`, on a local file."""
     stage.say(f"encrypting a snapshot of {size_in_words(plan.verify)}")
     archive = EncryptedArchive(stage.folder / "encrypted.snap", plan.verify)
     order = (PROGRAM, "prove", archive.file, "--unseal-keys", archive.keys, "--quiet")

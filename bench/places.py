@@ -1,4 +1,4 @@
-"""The stores that contenders write to and read from: how each one is told of them, and what is in them."""
+"""The stores that contenders use: the settings to reach each store, and helpers to list and empty it."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.storage.providers import Provider
 from bench.plan import MIB
 
-#: All upload with the product's defaults, where a peer can be told so: parts of 10 MiB, three at once.
+#: Uploads use bao-backup's defaults, as do peers that can be configured: three 10 MiB parts at a time.
 PART = 10
 AT_ONCE = 3
 
@@ -31,30 +31,30 @@ class Place(Protocol):
     """A store."""
 
     def target(self) -> Target:
-        """As ours is told of it."""
+        """Return the store as a target of bao-backup."""
         ...
 
     @property
     def credentials(self) -> Mapping[str, str]:
-        """Variables with which ours comes to it."""
+        """The environment variables with which bao-backup authenticates to the store."""
         ...
 
     def sizes(self) -> dict[str, int]:
-        """All that is in it: bytes by key."""
+        """Return the size of each object in bytes, by key."""
         ...
 
     def empty(self) -> None:
-        """Remove all that is in it."""
+        """Delete all objects."""
         ...
 
 
 @dataclass(frozen=True)
 class Bucket:
-    """A bucket of a MinIO over TLS. `flags`, `path` and `variables` are for rclone, which reads no file."""
+    """A MinIO bucket over TLS. `flags`, `path` and `variables` configure rclone without a config file."""
 
     minio: Minio
     bucket: str
-    #: MinIO's, or that of a proxy in front of it.
+    #: The URL of MinIO, or of a proxy in front of it.
     url: str
 
     def target(self) -> Target:
@@ -84,7 +84,7 @@ class Bucket:
         return {
             "RCLONE_CONFIG": "/dev/null",
             "RCLONE_CA_CERT": str(self.minio.ca_file),
-            "AWS_CA_BUNDLE": "",  # rclone does not start with one
+            "AWS_CA_BUNDLE": "",  # rclone fails to start if this is set
             "RCLONE_S3_PROVIDER": "Minio",
             "RCLONE_S3_ENDPOINT": self.url,
             "RCLONE_S3_ACCESS_KEY_ID": ROOT.access_key,
@@ -99,7 +99,7 @@ class Bucket:
         }
 
     def end_of(self, key: str) -> bytes:
-        """The last four bytes of an object."""
+        """Return the last four bytes of an object."""
         return self.minio.root.call_api("GET", f"/{self.bucket}/{key}", headers={"range": "bytes=-4"}).body
 
     def empty(self) -> None:
@@ -109,14 +109,14 @@ class Bucket:
 
 @dataclass(frozen=True)
 class GoogleBucket:
-    """A bucket of a fake-gcs-server, which keeps all of it in memory, and asks nobody who he is.
+    """A bucket of fake-gcs-server, which keeps all objects in memory and does not authenticate clients.
 
-    With each part it reads the whole object again: large objects take long.
+    The server rereads the whole object for each uploaded part, so large objects are slow.
     """
 
     gcs: FakeGcs
     bucket: str
-    #: The key of a service account: ours signs its tokens with one, even if nobody checks them.
+    #: A service account key. bao-backup needs one to sign its tokens, although the server ignores them.
     key_file: Path
 
     def target(self) -> Target:
@@ -139,7 +139,7 @@ class GoogleBucket:
 
 @dataclass(frozen=True)
 class Container:
-    """A container of an Azurite."""
+    """An Azurite container."""
 
     azurite: Azurite
     container: str
@@ -171,12 +171,12 @@ class Container:
 
 @dataclass(frozen=True)
 class Folder:
-    """A folder of this machine."""
+    """A local folder."""
 
     folder: Path
 
     def __post_init__(self) -> None:
-        """Both contenders want it to be there."""
+        """Create the folder, because both contenders require it to exist."""
         self.folder.mkdir(exist_ok=True)
 
     def target(self) -> Target:
@@ -191,7 +191,7 @@ class Folder:
         return {str(file.relative_to(self.folder)): file.stat().st_size for file in files}
 
     def end_of(self, key: str) -> bytes:
-        """The last four bytes of a file."""
+        """Return the last four bytes of a file."""
         with (self.folder / key).open("rb") as file:
             file.seek(-4, os.SEEK_END)
             return file.read()

@@ -1,4 +1,4 @@
-"""How much is measured, and in which order."""
+"""The sizes and round counts of the benchmarks, and the order in which contenders run."""
 
 from __future__ import annotations
 
@@ -19,9 +19,10 @@ Result = TypeVar("Result")
 
 
 def in_turn(number: int, *contenders: Callable[[], Result]) -> list[Result]:
-    """Run one round, backwards if its number is odd. The results have the order of the arguments.
+    """Run one round, in reverse order if `number` is odd, and return the results in argument order.
 
-    Each contender deletes its own output. Without the sync, the next one would wait for that to be written.
+    Each contender deletes its own output. Without the sync, the next contender would wait for those deletions
+    to reach the disk.
     """
     step, results = -1 if number % 2 else 1, []
     for contender in contenders[::step]:
@@ -31,7 +32,7 @@ def in_turn(number: int, *contenders: Callable[[], Result]) -> list[Result]:
 
 
 class Load(msgspec.Struct, frozen=True):
-    """A real server, the bytes of its data, and the bytes of each entry."""
+    """A real server, the total size of its data, and the size of each entry, in bytes."""
 
     server: str
     size: int
@@ -39,9 +40,9 @@ class Load(msgspec.Struct, frozen=True):
 
 
 class Scale(msgspec.Struct, frozen=True, kw_only=True):
-    """How many clusters the manager on Kubernetes has, and how many are due at once.
+    """How many clusters the operator manages, and how many of them are due at once.
 
-    In seconds: how long rest is watched, and how long each run takes.
+    `rest` is how long the idle operator is observed, and `run` is how long each run takes, in seconds.
     """
 
     clusters: int
@@ -52,45 +53,45 @@ class Scale(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def namespaces(self) -> int:
-        """Each has a hundred clusters."""
+        """The number of namespaces: one for every hundred clusters, and at least three."""
         return max(self.clusters // 100, 3)
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
-    """Sizes in bytes, and how often."""
+    """The sizes, in bytes, and the round counts of all cases."""
 
     runs: int
-    #: The rounds of comparisons that take minutes.
+    #: The number of rounds for comparisons that take minutes.
     long_runs: int
-    #: The first is the headline.
+    #: The first load is used for the page's headline.
     backups: tuple[Load, ...]
     restores: tuple[Load, ...]
     #: The backups that are restored into three empty nodes.
     lost_clusters: tuple[Load, ...]
-    #: How many backups are listed and pruned, and how many a primary target keeps beside a secondary one.
+    #: How many backups are listed and pruned, and how many the primary target keeps in the case `copies`.
     listed: int
     kept: tuple[int, ...]
-    #: The snapshot that fills a run's buffers, and a much larger one.
+    #: The size of a snapshot that fills a run's buffers, and of a much larger one.
     memory: tuple[int, int]
     starts: int
-    #: The snapshot that is verified, and the one that is opened.
+    #: The size of the snapshots that are verified and opened.
     verify: int
     operator: Scale
     #: The size of the fleet whose health is checked.
     clusters: int
-    #: The secrets that are restored.
+    #: The number of secrets that are restored.
     recovered: int
-    #: The tokens in the backups that are compared.
+    #: The number of tokens in the snapshots that `secrets diff` compares.
     tokens: int
     #: Whether a failing store and Raft get short timeouts in place of their default ones.
     hasty: bool = False
 
     def pairs(self, ours: Callable[[], Usage], peer: Callable[[], Usage]) -> list[Pair]:
-        """`runs` rounds of the two, in turn."""
+        """Run `runs` rounds of the two contenders, in alternating order."""
         return [Pair(*in_turn(number, ours, peer)) for number in range(self.runs)]
 
 
-#: Vault gets less data: it compresses, which is slow.
+#: Vault gets less data, because it compresses snapshots, which is slow.
 FULL = Plan(
     runs=5,
     long_runs=3,
@@ -112,7 +113,7 @@ FULL = Plan(
     recovered=10_000,
     tokens=20_000,
 )
-#: For the test that the program runs: seconds, and figures that say little.
+#: For the smoke test of the benchmarks. It takes seconds, and its figures mean little.
 QUICK = Plan(
     hasty=True,
     runs=1,

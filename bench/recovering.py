@@ -1,4 +1,4 @@
-"""`secrets restore --recursive` into a real OpenBao: time beside a loop of `bao kv put`, and memory."""
+"""Measures time and memory of `secrets restore --recursive` into a real OpenBao, against `bao kv put`."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from bench.usage.figures import ContenderError, Pair, Usage, measure
 PEAK_LIMIT = 150
 RATIO_LIMIT = 0.1
 ENGINE = "restored"
-#: The peer writes one secret for so many of ours.
+#: The peer writes one secret for every this many that bao-backup restores.
 SAMPLE = 100
 MEANING = """\
 `secrets restore` writes a whole KV engine into OpenBao. The peer is a loop of `bao kv put`, timed on one
@@ -68,7 +68,7 @@ def recovering(folder: Path, plan: Plan, say: Callable[[str], None]) -> Section:
 def _empty_engine(cluster: RaftCluster) -> Iterator[None]:
     mount = f"sys/mounts/{ENGINE}"
     cluster.call_api("PUT", mount, {"type": "kv", "options": {"version": "2"}})
-    # A new engine of version 2 refuses requests until it has upgraded its storage.
+    # A new KV version 2 engine refuses requests until it has upgraded its storage.
     wait_until("the engine", lambda: _serves(cluster), seconds=30)
     yield
     # The server deletes each secret before it responds.
@@ -81,7 +81,7 @@ def _serves(cluster: RaftCluster) -> bool:
 
 
 def _check(cluster: RaftCluster, count: int, out: Path) -> None:
-    """Raise ContenderError unless the command wrote all secrets, and the server has those of a sample."""
+    """Raise ContenderError unless the command reported all secrets, and a sample has the right values."""
     if not out.read_text(encoding="utf-8").endswith(f"\n{count:,} restored\n"):
         raise ContenderError(f"secrets restore did not write {count:,} secrets")
     for number in (0, count // 2, count - 1):

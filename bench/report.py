@@ -11,7 +11,7 @@ from bench.plan import GIB, KIB, MIB
 
 @dataclass(frozen=True)
 class Row:
-    """One figure; `value` is what the target bounds: the ratio where there is no `unit`."""
+    """One figure. `target` is the upper limit of `value`, which is a ratio if `unit` is empty."""
 
     what: str
     ours: str
@@ -19,14 +19,15 @@ class Row:
     value: float
     target: float | None = None
     unit: str = ""
-    #: The lowest ratio that this machine and the servers allow; the section says how it is found.
+    #: The lowest ratio that this machine and the servers allow. The section's notes explain how it is
+    #: estimated.
     least: float | None = None
-    #: False keeps it off the page.
+    #: False keeps the row off the page.
     for_users: bool = True
 
     @property
     def missed(self) -> bool:
-        """Whether it has a target, and is above it."""
+        """Whether the row has a target and exceeds it."""
         return self.target is not None and self.value > self.target
 
 
@@ -44,22 +45,22 @@ class Conditions:
 
 @dataclass(frozen=True)
 class Section:
-    """One case: its rows, and what they mean."""
+    """The result of one case: its rows, and their explanation."""
 
     title: str
     meaning: str
     rows: Sequence[Row]
-    #: For the output, not for the page.
+    #: These appear in the terminal output, but not on the page.
     notes: Sequence[str] = ()
-    #: Its sentence at the top of the page. It needs at least five rounds.
+    #: The case's sentence at the top of the page. It must be based on at least five rounds.
     summary: str = ""
-    #: How many processors other programs kept busy just before it was measured.
+    #: How many processors other programs kept busy just before the case was measured.
     busy: float = 0.0
     conditions: Conditions = Conditions()
 
 
 def seconds(*values: float) -> str:
-    """The median, and the range of several: "3.21 s (3.10 to 3.48)". Milliseconds where it is short."""
+    """Format the median and range, such as "3.21 s (3.10 to 3.48)". Below one second the unit is ms."""
     middle = statistics.median(values)
     if middle < 1:
         return spread((each * 1000 for each in values), "ms", 0)
@@ -67,19 +68,19 @@ def seconds(*values: float) -> str:
 
 
 def spread(values: Iterable[float], unit: str, digits: int) -> str:
-    """The median with its unit, and the range if there are several values."""
+    """Format the median with its unit, and the range if there are several values."""
     ordered = sorted(values)
     low, middle, high = (f"{x:,.{digits}f}" for x in (ordered[0], statistics.median(ordered), ordered[-1]))
     return f"{middle} {unit} ({low} to {high})" if len(ordered) > 1 else f"{middle} {unit}"
 
 
 def mebibytes(value: float) -> str:
-    """Such as "61 MiB"."""
+    """Format bytes as whole mebibytes, such as "61 MiB"."""
     return f"{value / MIB:.0f} MiB"
 
 
 def size_in_words(size: int) -> str:
-    """Such as "256 MiB" and "1 GiB"."""
+    """Format a size in the largest unit that divides it, such as "256 MiB" or "1 GiB"."""
     for unit, name in ((GIB, "GiB"), (MIB, "MiB"), (KIB, "KiB")):
         if size >= unit and size % unit == 0:
             return f"{size // unit} {name}"

@@ -1,4 +1,4 @@
-"""Restoring into a real server, beside the server's own command line."""
+"""Measures restores into a real server, against the server's own CLI."""
 
 from __future__ import annotations
 
@@ -28,17 +28,17 @@ LEAST = "The least time to confirm adds that in which `curl` receives a snapshot
 
 @dataclass(frozen=True)
 class Restored:
-    """One restore of ours, each time from the start of the sending."""
+    """The times of one restore by bao-backup, each counted from when it starts sending the snapshot."""
 
     accepted: Usage
     back: Usage
     confirmed: Usage
-    #: `curl -o /dev/null`, after it.
+    #: A snapshot download with `curl -o /dev/null` after the restore.
     snapshot: Usage
 
 
 def restore(stage: Stage, plan: Plan) -> Section:
-    """Into each server, against its own command."""
+    """Measure restores into each server, against its `operator raft snapshot restore`."""
     rows: list[Row] = []
     usages: list[Usage] = []
     for load in plan.restores:

@@ -1,4 +1,4 @@
-"""`secrets diff --revoked` on two snapshots of a real OpenBao with many tokens."""
+"""Measures `secrets diff --revoked` on two snapshots of a real OpenBao with many tokens."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from bench.usage.figures import ContenderError, measure
 
 SECONDS_LIMIT = 15
 PEAK_LIMIT = 100
-#: One in so many tokens is revoked.
+#: One token in this many is revoked.
 SHARE = 20
 MEANING = f"""\
 `secrets diff --revoked` compares two snapshot files of OpenBao. Each token has a parent and a lease, and one

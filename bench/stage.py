@@ -1,4 +1,4 @@
-"""The folder and the servers of one case, and one measured run on them."""
+"""Provides the folder and servers of one case, and runs contenders against them."""
 
 from __future__ import annotations
 
@@ -27,22 +27,22 @@ BUCKET = "bench"
 
 @dataclass
 class Stage:
-    """Where a case happens. MinIO starts when it is first needed."""
+    """The folder and servers of one case. MinIO starts on first use."""
 
     folder: Path
     say: Callable[[str], None]
-    #: The environment of MinIO and of all contenders.
+    #: Environment variables for MinIO and all contenders.
     variables: Mapping[str, str]
     stack: ExitStack
 
     @cached_property
     def authority(self) -> Authority:
-        """The CA of its servers."""
+        """The CA of the stage's servers."""
         return Authority(self.folder / "authority")
 
     @cached_property
     def target(self) -> Bucket:
-        """A bucket of a MinIO over TLS."""
+        """A bucket in a MinIO server with TLS."""
         minio = Minio(self.folder / "minio", build.binary("minio", self.say), self.authority)
         minio.process.variables |= self.variables
         self.stack.enter_context(minio)
@@ -51,24 +51,24 @@ class Stage:
 
     @property
     def rclone(self) -> Path:
-        """The program."""
+        """The path of the rclone binary."""
         return build.binary("rclone", self.say)
 
     @property
     def log(self) -> Path:
-        """What contenders say."""
+        """The file that collects the contenders' stderr."""
         return self.folder / "contenders.log"
 
     def archive(self, shape: Shape) -> Prepared:
-        """The archive of that shape, built if need be."""
+        """Return the archive of this shape, and build it first if necessary."""
         return prepare(shape, self.folder / "archives", self.say)
 
     def replay(self, archive: Prepared) -> Replay:
-        """A replay server for the archive."""
+        """Start a replay server for the archive."""
         return Replay(archive.file, self.authority.issue("replay"), self.folder / "replay.log")
 
     def source(self, replay: Replay) -> Source:
-        """The replay server, as contenders see it."""
+        """Return the address and login with which contenders reach the replay server."""
         login = self.folder / "login"
         login.mkdir(exist_ok=True)
         for name in ("role_id", "secret_id"):
@@ -76,11 +76,14 @@ class Stage:
         return Source(replay.url, self.authority.ca_file, Auth(method=AuthMethod.APPROLE, file=str(login)))
 
     def run(self, contender: Contender, errors: Path | None = None) -> Usage:
-        """One measured run, as it is; what it says goes through `errors`, where that is given."""
+        """Run and measure a contender, without checking its result. Its stderr goes to `errors`, if given."""
         return measure(contender.commands, {**self.variables, **contender.variables}, self.log, errors)
 
     def back_up(self, source: Source, size: int, place: Place) -> Usage:
-        """One run of ours; its backup is removed. Raises ContenderError unless that had `size` bytes."""
+        """Measure one backup by bao-backup, and delete it.
+
+        Raises ContenderError unless it had `size` bytes.
+        """
         usage = self.run(ours(source, place, KEY))
         if (there := place.sizes()).get(KEY) != size:
             raise ContenderError(f"bao-backup stored {there}, not {size} bytes")
@@ -92,7 +95,10 @@ class Stage:
 def staged(
     folder: Path, say: Callable[[str], None], variables: Mapping[str, str] | None = None
 ) -> Iterator[Stage]:
-    """A stage in a new folder. At the end its servers stop and its files go: no case burdens the next."""
+    """Yield a stage in a new folder.
+
+    On exit its servers are stopped and its files deleted, so that one case does not slow down the next.
+    """
     folder.mkdir()
     with ExitStack() as stack:
         stack.callback(shutil.rmtree, folder)

@@ -1,4 +1,4 @@
-"""Several targets: how long a dead primary target delays the fallback."""
+"""Measures how long a failing primary target delays the backup to the fallback."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from bench.usage.figures import ContenderError
 MEANING = """\
 `backup --config` stores 1 MiB in a fallback folder while the primary bucket fails, with {timeouts}
 timeouts. The time is that of the whole command."""
-#: None: nothing listens.
+#: The fault None means that nothing listens on the port.
 FAULTS = {
     "refuses connections": None,
     "never answers": CallFault(CallFaultKind.HOLD, times=None),
@@ -35,7 +35,7 @@ HASTY = {"requestTimeoutSeconds": 5, "maxRetries": 0}
 
 
 def targets(stage: Stage, plan: Plan) -> Section:
-    """The faults happen at the same time, since their runs only wait."""
+    """Measure the delay for each fault. The runs are concurrent, because they mostly wait."""
     with stage.replay(stage.archive(Shape(MIB))) as server, ExitStack() as stack:
         source, runs = stage.source(server), []
         pool = stack.enter_context(ThreadPoolExecutor(len(FAULTS)))
@@ -56,7 +56,7 @@ def targets(stage: Stage, plan: Plan) -> Section:
 
 
 def _fall_back(stage: Stage, source: Source, fault: str, primary: dict[str, Any]) -> float:
-    """The seconds until the fallback target has the backup."""
+    """Run a backup that must reach the fallback target, and return its duration in seconds."""
     folder = stage.folder / fault.replace(" ", "-")
     folder.mkdir()
     spare = {"name": "spare", "fallback": True, "target": {"provider": "file", "path": str(folder)}}
@@ -69,14 +69,14 @@ def _fall_back(stage: Stage, source: Source, fault: str, primary: dict[str, Any]
 
 
 def bucket_at(url: str, name: str) -> dict[str, Any]:
-    """A target of a document."""
+    """Return the document fields of an S3 target at `url`."""
     return {"endpoint": url, "bucket": name, "usePathStyle": True}
 
 
 def write_document(
     file: Path, source: Source, primary: dict[str, Any], secondary: dict[str, Any], **more: Any
 ) -> Path:
-    """A document with two targets. `more` has further fields of `spec.backup`."""
+    """Write a document with two targets, and return its path. `more` has further fields of `spec.backup`."""
     namespace, name = CLUSTER.split("/")
     auth = {"method": source.auth.method, "file": source.auth.file}
     backup = {"schedule": "@hourly", "auth": auth, "target": primary, "secondaryTargets": [secondary]}

@@ -1,4 +1,4 @@
-"""Verifying a stored backup, beside reading it and summing it up."""
+"""Measures verifying a stored backup, against only downloading and hashing it."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ MEANING = """\
 
 
 def verify(stage: Stage, plan: Plan) -> Section:
-    """From MinIO."""
+    """Measure `verify` against `rclone cat | sha256sum`, on a backup in MinIO."""
     with stage.replay(stage.archive(Shape(plan.verify))) as server:
         stage.run(ours(stage.source(server), stage.target, KEY))
     mine = ours_on(stage.target, "verify", "--quiet", KEY.rpartition("/")[2])

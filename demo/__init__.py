@@ -1,1 +1,1 @@
-"""A demonstration: the main job on one machine, in less than a minute. `python -m demo`, or `make demo`."""
+"""A local demo of the main workflow that takes under a minute. Run `python -m demo` or `make demo`."""

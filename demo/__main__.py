@@ -1,4 +1,4 @@
-"""Backs up a real OpenBao on this machine, loses some secrets and then the server, and restores both."""
+"""Back up a real local OpenBao, lose some secrets and then the whole server, and restore both."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def main() -> None:
 
 
 def download_openbao(terminal: Terminal) -> ServerProgram | None:
-    """Return OpenBao, from the cache if it is there, or None if the download fails."""
+    """Return OpenBao, downloading it unless it is cached. Return None if the download fails."""
     if not build.ready(build.OPENBAO):
         terminal.say("Downloading OpenBao (75 MB, once; its hash is pinned).")
     try:
@@ -75,7 +75,7 @@ def run_on_openbao(terminal: Terminal, openbao: ServerProgram, *, pause: bool) -
         for name, data in BILLING.items():
             cluster.write_secret(name, data)
         (folder / "keys.txt").write_text(cluster.unseal_key)
-        (folder / ".vault-token").write_text(cluster.root_token)  # as after `bao login`
+        (folder / ".vault-token").write_text(cluster.root_token)  # as `bao login` would
         shutil.copyfile(cluster.ca_file, folder / "ca.crt")
         terminal.export(BAO_ADDR=cluster.addresses[0], BAO_CACERT="ca.crt")
         connection = {"addresses": cluster.addresses, "caFile": str(folder / "ca.crt")}
@@ -88,7 +88,7 @@ def run_on_openbao(terminal: Terminal, openbao: ServerProgram, *, pause: bool) -
 
 
 def run_offline(terminal: Terminal, *, pause: bool) -> None:
-    """Run the first step and a roll-back on the development server."""
+    """Run the first step and a rollback against the development server."""
     terminal.say("OpenBao cannot be downloaded here, so the development server stands in.")
     terminal.say("Three steps are left out: restoring a folder, losing the server, and restore --init.")
     cluster = DevelopmentCluster(padding=256 << 10)
@@ -102,7 +102,7 @@ def run_offline(terminal: Terminal, *, pause: bool) -> None:
 
 @contextmanager
 def scheduled_backups(terminal: Terminal, manager: Manager, *, pause: bool) -> Iterator[None]:
-    """Start the manager, and wait until retention has deleted a backup. It runs until the block ends."""
+    """Start the manager, and wait until retention has deleted a backup. Stop it when the block exits."""
     terminal.step("Scheduled backups, and retention")
     terminal.say(f'clusters.yaml says: back up "{OFTEN}" into a folder, and keep the newest {KEPT}.')
     manager.schedule(OFTEN)
@@ -119,7 +119,7 @@ def scheduled_backups(terminal: Terminal, manager: Manager, *, pause: bool) -> I
 
 
 def switch_to_daily(terminal: Terminal, manager: Manager) -> BackupStatus:
-    """Move the next backup half a day away, so that retention keeps the ones that the next step needs."""
+    """Schedule the next backup half a day ahead, so that retention keeps those that the next step needs."""
     daily = f"0 {(datetime.now(UTC).hour + 12) % 24} * * *"
     terminal.say(f'We change the schedule to once a day, "{daily}". That needs no restart.')
     manager.schedule(daily)
@@ -171,7 +171,7 @@ def restore_server(terminal: Terminal, cluster: RaftCluster) -> None:
 
 
 def check_secrets(terminal: Terminal, cluster: RaftCluster, claim: str) -> None:
-    """Read every secret from the server, and compare it."""
+    """Check that the server has the expected value of each secret."""
     found = {name: cluster.read_secret(name) for name in ALL_SECRETS}
     terminal.check(claim, found=found, expected=ALL_SECRETS)
 

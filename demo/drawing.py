@@ -1,4 +1,4 @@
-"""Draws the lines of a terminal as a still SVG."""
+"""Draws the lines of a terminal as a static SVG."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from rich.console import Console
 from rich.terminal_theme import SVG_EXPORT_THEME
 from rich.text import Text
 
-#: Characters in a line.
+#: The terminal's width, in characters.
 WIDTH = 92
 #: Sizes in pixels.
 CHARACTER, LINE, FONT, MARGIN, BAR = 8.4, 19, 14, 16, 30
@@ -22,7 +22,7 @@ text{{white-space:pre;fill:{FOREGROUND}}}
 
 
 def command_rows(line: str) -> Iterator[Text]:
-    """A command after its prompt."""
+    """Yield the rows of a command with its prompt. Raises ValueError if a row is too wide."""
     for number, part in enumerate(line.split("\n")):
         text = Text(("> " if number else "$ ") + part, style="bold")
         if len(text) > WIDTH:
@@ -31,14 +31,14 @@ def command_rows(line: str) -> Iterator[Text]:
 
 
 def output_rows(lines: Sequence[str]) -> Iterator[Text]:
-    """The output of a command with its colours, wrapped to the terminal's width."""
+    """Yield the rows of a command's output with their colours, wrapped to the terminal's width."""
     with Console(width=WIDTH, quiet=True) as console:
         for line in lines:
             yield from Text.from_ansi(line).wrap(console, WIDTH)
 
 
 def draw(rows: Sequence[Text]) -> str:
-    """The SVG of a terminal window that is as high as its rows."""
+    """Return the SVG of a terminal window whose height fits its rows."""
     filled = {number: row for number, row in enumerate(rows) if row.plain.strip()}
     body = "".join(f"<g>{''.join(_texts(row, number * LINE + FONT))}</g>\n" for number, row in filled.items())
     across, down = round(WIDTH * CHARACTER), (max(filled) + 1) * LINE
@@ -56,7 +56,7 @@ def draw(rows: Sequence[Text]) -> str:
 
 
 def _texts(text: Text, baseline: int) -> Iterator[str]:
-    """Each part with a style of its own, as wide as in a terminal whatever the reader's font is."""
+    """Yield a <text> element for each styled span, with a fixed width that does not depend on the font."""
     place = 0
     for part in text.render(Console(quiet=True)):
         plain = part.text.rstrip("\n")

@@ -1,6 +1,6 @@
-"""A made-up month of a few clusters, for the picture of the status page and for its tests.
+"""A fictional month of a few clusters, for the screenshot and the tests of the status page.
 
-Only the statuses are made up: the findings and the pages come from the manager's own code.
+Only the statuses are fictional. The findings and the pages come from the manager's own code.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ DAY = timedelta(days=1)
 
 
 def cluster(place: str, schedule: str = "0 2 * * *", /, failures: int = 0, **status: Any) -> KnownCluster:
-    """A cluster with a full history, whose last slots have failed. `status` replaces fields."""
+    """Return a cluster with a full history whose last `failures` slots failed. `status` overrides fields."""
     namespace, _, name = place.partition("/")
     backup = {"schedule": schedule, "jwtAuthRole": "backup", "target": {"bucket": "backups"}}
     document = parse_cluster(
@@ -74,7 +74,7 @@ def _slot(slot: datetime, back: int, failures: int) -> PastSlot:
 
 
 def clusters() -> list[KnownCluster]:
-    """Three healthy clusters, one whose token ends soon, and one that fails."""
+    """Return three healthy clusters, one whose token expires soon, and one whose backups fail."""
     token = Expiry(subject=Credential.TOKEN, time=datetime.now(UTC) + 9 * DAY)
     return [
         cluster("identity/openbao", "0 */6 * * *"),
@@ -86,7 +86,7 @@ def clusters() -> list[KnownCluster]:
 
 
 def deliveries(health: HealthBoard) -> tuple[Delivery, ...]:
-    """A message for each finding, as a manager would have sent it."""
+    """Return a notification for each finding, as a manager would have sent it."""
     found = ((each.full_name, finding) for each in health.fleet().clusters for finding in each.findings)
     return tuple(
         Delivery(
@@ -114,7 +114,7 @@ class _Source:
 
 @contextmanager
 def showing(known: Sequence[KnownCluster], events: Sequence[Event] = ()) -> Iterator[tuple[str, HealthBoard]]:
-    """Serve the page of these clusters on loopback; yields its URL and the manager's health."""
+    """Serve the status page of these clusters on loopback, and yield its URL and the health board."""
     health = HealthBoard(SystemClock())
     health.source = _Source(known)
     page = StatusPage(health.fleet, lambda _: events, ["--kubernetes"], any_host=False)

@@ -1,4 +1,4 @@
-"""The demonstration's `bao-backup serve`, with its document and a webhook that it notifies."""
+"""Runs `bao-backup serve` for the demo, with its document and a webhook that receives its notifications."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ from bao_backup.core.documents.status import BackupStatus
 from demo.terminal import Terminal
 
 KEPT = 2
-#: The limit of each wait, in seconds.
+#: The timeout of each wait, in seconds.
 TIMEOUT = 240.0
-#: These events are shown, and so is every warning.
+#: The reasons of the events that are shown, in addition to all warnings.
 RESULTS = ("BackupCompleted", "RetentionApplied")
 
 
 class Manager:
-    """Backs up one server into a folder."""
+    """A `bao-backup serve` that backs up one server into a folder."""
 
     def __init__(self, terminal: Terminal, connection: dict[str, object], token: str) -> None:
         self._terminal = terminal
@@ -35,7 +35,7 @@ class Manager:
         self._log = terminal.folder / "serve.log"
         self._events_seen = 0
         self._messages: SimpleQueue[dict] = SimpleQueue()
-        #: The codes of the findings that the webhook has received, and that are not resolved.
+        #: The codes of the unresolved findings that the webhook has received.
         self.alerts: set[str] = set()
         self.target = terminal.folder / "backups"
         self.target.mkdir()
@@ -59,7 +59,7 @@ class Manager:
                 },
             },
         }
-        # The manager must never read half a file.
+        # Replace the file atomically, so that the manager never reads a partial one.
         draft = self._terminal.folder / "draft"
         draft.write_text(yaml.safe_dump(document, sort_keys=False))
         draft.replace(self._terminal.folder / "clusters.yaml")
@@ -84,7 +84,7 @@ class Manager:
         return re.search(r"status page.* (http://\S+)", self._log.read_text())[1]
 
     def watch_until(self, what: str, done: Callable[[BackupStatus], object]) -> BackupStatus:
-        """Show events and notifications until `done` accepts the cluster's status, and return that."""
+        """Show events and notifications until `done` accepts the cluster's status, and return the status."""
         deadline = time.monotonic() + TIMEOUT
         while self._process.poll() is None and time.monotonic() < deadline:
             status = self._observe()
@@ -96,7 +96,7 @@ class Manager:
 
     def _observe(self) -> BackupStatus | None:
         """Show the new events, and return the status."""
-        # Before that line, the manager is still creating its database.
+        # Until it logs this line, the manager is still creating its database.
         if b"managing 1 cluster" not in self._log.read_bytes():
             return None
         with closing(Database(self._terminal.folder / "state" / "state.db")) as database:

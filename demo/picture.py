@@ -1,7 +1,7 @@
-"""Draws the terminal pictures of the pages: sessions on the real OpenBao, as a terminal shows them.
+"""Draws the manual's terminal pictures from sessions that run against a real OpenBao.
 
-make picture                     all of them
-python -m demo.picture drill     those that are named
+make picture                     draw all pictures
+python -m demo.picture drill     draw only the named ones
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ IMAGES = Path(__file__).resolve().parent.parent / "docs" / "images"
 
 
 def rows_of(session: Session, place: Stage) -> list[Text]:
-    """Run the steps of a session, and return what the terminal shows in the end."""
+    """Run the steps of a session, and return the rows that the terminal shows at the end."""
     rows: list[Text] = []
     for step in session.steps:
         if isinstance(step, Command):
@@ -33,7 +33,7 @@ def rows_of(session: Session, place: Stage) -> list[Text]:
 
 
 def main(wanted: list[str]) -> None:
-    """Run all sessions, since each goes on from the one before, and write the pictures."""
+    """Run all sessions, because each builds on the previous one, and write the requested pictures."""
     with tempfile.TemporaryDirectory() as folder, stage(Path(folder)) as place:
         for name, session in SESSIONS.items():
             rows = rows_of(session, place)

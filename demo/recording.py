@@ -1,4 +1,4 @@
-"""Runs a command on a terminal, and records the lines that it leaves there."""
+"""Runs a command on a pseudo-terminal, and records the lines that remain on the screen."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-#: Seconds before a question is answered. A prompt may discard what was typed before it was ready.
+#: The seconds to wait before answering a prompt, which may discard input typed before it is ready.
 THINKING = 1.0
-#: A program that is silent for so many seconds waits for an answer that it does not get.
+#: After this many seconds without output, the program is assumed to be stuck at an unanswered prompt.
 SILENCE = 60.0
-#: What a program sends to a terminal: colours, which stay in the text, other controls, and text.
+#: Splits terminal output into colour codes, which are kept, other control sequences, and text.
 _SENT = re.compile(
     r"(?P<colour>\x1b\[[\d;]*m)|\x1b\[(?P<control>[?\d;]*[A-Za-z])|(?P<text>[^\x1b\r\n]+|[\r\n])"
 )
@@ -26,10 +26,10 @@ _INCOMPLETE = re.compile(r"\x1b(\[[?\d;]*)?$")
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """A command as people type it into a shell."""
+    """A command as a user types it into a shell."""
 
     line: str
-    #: Part of a question -> what a person answers.
+    #: Maps a part of each prompt to the user's answer.
     answers: Mapping[str, str] = field(default_factory=dict)
     exit_code: int = 0
 
@@ -44,7 +44,7 @@ class Recording:
     _rest: str = ""
 
     def feed(self, written: str) -> None:
-        """Take what a program wrote."""
+        """Apply a piece of the program's output to the lines."""
         written = self._rest + written
         cut = _INCOMPLETE.search(written)
         self._rest = cut[0] if cut else ""
@@ -71,9 +71,9 @@ class Recording:
 
 
 def record(command: Command, environment: Mapping[str, str], folder: Path) -> Recording:
-    """Run it in the folder, on a terminal of its own, and answer its questions.
+    """Run the command in `folder` on a new pseudo-terminal, and answer its prompts.
 
-    Raises SystemExit if it ends with another exit code than expected.
+    Raises SystemExit if the command hangs, or exits with an unexpected code.
     """
     ours, theirs = pty.openpty()
     process = subprocess.Popen(
@@ -95,7 +95,7 @@ def record(command: Command, environment: Mapping[str, str], folder: Path) -> Re
             raise SystemExit(f"{command.line} does not end: {_text(written)}")
         try:
             part = decoder.decode(os.read(ours, 65536))
-        except OSError:  # the program closed its side
+        except OSError:  # the program closed its end of the terminal
             break
         written += part
         recording.feed(part)
@@ -109,5 +109,5 @@ def record(command: Command, environment: Mapping[str, str], folder: Path) -> Re
 
 
 def _text(written: str) -> str:
-    """The end of what a program wrote, without colours and other controls."""
+    """Return the tail of a program's output, without colour codes and other control sequences."""
     return "".join(sent["text"] or "" for sent in _SENT.finditer(written))[-1000:]

@@ -1,8 +1,8 @@
-"""Takes the pictures of the status page and of the report for an auditor with Chromium.
+"""Takes screenshots of the status page and of the auditor's report with Chromium.
 
 make screenshot
 
-The report is of a week of real backups, under a clock that was set back. The status page shows the made-up
+The report covers a week of real backups, made with the clock set back. The status page shows the fictional
 clusters of `demo.fleet`.
 """
 
@@ -22,9 +22,9 @@ from demo.picture import IMAGES
 from demo.stage import Stage, stage
 
 REPORT_HEIGHT = 1105
-#: Days ago: the first backup, and the one that is opened with its keys.
+#: The age in days of the first backup, and of the backup that is opened with the unseal keys.
 DAYS, OPENED = 7, 1
-#: Run the program at a time that the first argument names.
+#: A script that runs bao-backup with the clock set to its first argument.
 AT = """
 import sys, time_machine
 time_machine.travel(sys.argv.pop(1), tick=True).start()
@@ -34,14 +34,14 @@ run()
 
 
 class Week:
-    """Commands on a stage, each at a time of the week that ends today."""
+    """Runs commands on a stage, with the clock set to times in the past week."""
 
     def __init__(self, place: Stage) -> None:
         self._place = place
         self._document = place.work / "vault.yaml"
 
     def run(self, days: float, *arguments: str) -> str:
-        """Run a command as if it were so many days ago; return what it prints."""
+        """Run a command with the clock set `days` back, and return its output."""
         today = datetime.now(UTC).replace(hour=2, minute=0, second=0, microsecond=0)
         moment = (today - timedelta(days=days)).isoformat()
         done = subprocess.run(
@@ -57,7 +57,7 @@ class Week:
         return done.stdout
 
     def sign(self) -> None:
-        """Let all commands sign."""
+        """Create a signing key, and add it to the document so that all later commands sign."""
         secret = self._place.work / "secrets" / "signing"
         secret.mkdir()
         public = self.run(DAYS, "key", "generate", str(secret / "signing")).strip()
@@ -70,7 +70,7 @@ class Week:
         self._document.write_text(yaml.safe_dump(document))
 
     def report(self) -> str:
-        """The report after a week of daily backups and checks."""
+        """Run a week of daily backups and checks, and return the HTML report."""
         config = ("--config", "vault.yaml")
         self.sign()
         for days in range(DAYS, -1, -1):
@@ -84,7 +84,7 @@ class Week:
 
 
 def main() -> None:
-    """Take both pictures."""
+    """Take both screenshots."""
     with chromium() as tab, tempfile.TemporaryDirectory() as folder:
         with showing(clusters()) as (url, health):
             health.deliveries = deliveries(health)

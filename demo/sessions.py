@@ -1,4 +1,4 @@
-"""The sessions that the pages show, as people type them. `/backups` stands for a folder of the recording."""
+"""The terminal sessions that the manual shows. `/backups` is a placeholder for a temporary folder."""
 
 from __future__ import annotations
 
@@ -12,17 +12,17 @@ TARGET = "--target file:///backups"
 
 @dataclass(frozen=True, slots=True)
 class Session:
-    """Commands in order, and what happens between them."""
+    """A sequence of commands, with scenes that change the stage between them."""
 
     steps: tuple[Command | Scene, ...]
 
     @property
     def commands(self) -> list[Command]:
-        """The commands alone."""
+        """The steps that are commands."""
         return [step for step in self.steps if isinstance(step, Command)]
 
 
-#: Name of the picture -> its session. They run in this order, on the same servers.
+#: The session of each picture, by name. The sessions run in this order, on the same servers.
 SESSIONS = {
     "session": Session(
         (

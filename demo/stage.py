@@ -1,4 +1,4 @@
-"""The servers, documents and files that the recorded sessions use, in a folder of their own."""
+"""The servers, documents and files that the recorded sessions use, all in one folder."""
 
 from __future__ import annotations
 
@@ -23,12 +23,13 @@ from demo.drawing import WIDTH
 from demo.recording import Command, Recording, record
 
 SECRET = {"user": "app", "password": "correct horse"}
-#: The program wraps its tables before a name replaces an address, so both are equally long with their ports.
+#: bao-backup lays out its tables before an address is replaced by a host name, so each address is as long as
+#: its name, ports included.
 ADDRESSES = {"vault-0": "127.100.100.10", "new-0": "127.100.10.1", "stage-0": "127.100.100.11"}
 
 
 class Stage:
-    """OpenBao with a few secrets, an empty folder for backups, and a person's folder."""
+    """OpenBao with a few secrets, an empty folder for backups, and the user's working folder."""
 
     def __init__(self, folder: Path, ends: ExitStack) -> None:
         self._folder = folder
@@ -49,7 +50,7 @@ class Stage:
             "TERM": "xterm-256color",
             "LANG": "C.UTF-8",
         }
-        #: What is of this run alone -> what people see in its place.
+        #: Maps each path and address of this run to the placeholder that readers see.
         self._names = {
             str(backups): "/backups",
             str(self.nightly): "/srv/backups",
@@ -83,7 +84,7 @@ class Stage:
         return cluster
 
     def _describe(self) -> None:
-        """Write a document for the cluster, and one for a cluster whose servers are gone."""
+        """Write a document for the cluster, and one for a cluster whose servers are unreachable."""
         secret = self.work / "secrets" / "vault-login"
         secret.mkdir(parents=True)
         secret.parent.chmod(0o700)
@@ -111,7 +112,7 @@ class Stage:
             (self.work / f"{name}.yaml").write_text(yaml.safe_dump(document))
 
     def run(self, command: Command) -> Recording:
-        """Run a command of a session, and return what it shows, without names of this machine."""
+        """Run a session's command, and return its output with placeholders for local paths and addresses."""
         line = command.line.replace("\\\n", " ")
         for ours, theirs in self._names.items():
             line = line.replace(theirs, ours)
@@ -121,7 +122,7 @@ class Stage:
         return recording
 
     def public(self, text: str) -> str:
-        """The text without names of this machine; raises SystemExit if one is left."""
+        """Replace local paths and addresses with placeholders. Raises SystemExit if private text remains."""
         for ours, theirs in self._names.items():
             if len(theirs) > len(ours):
                 raise SystemExit(f"{theirs} is longer than {ours}, and would break the rows of a table")
@@ -131,17 +132,17 @@ class Stage:
             raise SystemExit(f"this is of this machine alone, and would be in a picture: {text}")
         return text
 
-    # --- what happens between two commands -----------------------------------------------------
+    # --- scenes between two commands -----------------------------------------------------------
 
     def new_server(self) -> None:
-        """The old server is gone; there is a new, empty one."""
+        """Stop the old server, and start a new, uninitialised one."""
         self.cluster.stop()
         (self.work / "token").rename(self.work / "old-token")
         self.cluster = self._start("new-0", initialize=False)
         del self.environment["BAO_TOKEN"]
 
     def manager(self) -> None:
-        """Start the manager, and let it fail at the cluster whose servers are gone."""
+        """Start the manager, and wait until a backup of the unreachable cluster has failed."""
         command = ["bao-backup", "serve", "--config", ".", "--listen", "127.0.0.1:0"]
         log = self._folder / "log"
         with log.open("wb") as output:
@@ -156,12 +157,12 @@ class Stage:
         wait_until("the failure", lambda: "NoLeader" in log.read_text(), seconds=30, log=log)
 
 
-#: What happens between two commands of a session.
+#: A step that changes the stage between two commands of a session.
 Scene = Callable[[Stage], None]
 
 
 @contextmanager
 def stage(folder: Path) -> Iterator[Stage]:
-    """A stage that ends all its processes."""
+    """Yield a stage, and stop all its processes on exit."""
     with ExitStack() as ends:
         yield Stage(folder, ends)

@@ -1,4 +1,4 @@
-"""The demonstration's terminal: it shows each command as typed, runs it, and shows all that it prints."""
+"""The demo's terminal, which prints each command as typed, runs it, and shows all of its output."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from rich.console import Console
 
 
 class Terminal:
-    """Runs commands in one folder, which is also their home."""
+    """Runs commands in one folder, which is also their HOME."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -22,7 +22,7 @@ class Terminal:
         self._programs = folder / "bin"
         self._programs.mkdir()
         self.install("bao-backup", Path(sys.executable).with_name("bao-backup"))
-        # The user's own settings, such as BAO_AGENT_ADDR or a proxy, could lead a command to a real server.
+        # The user's own settings, such as BAO_AGENT_ADDR or a proxy, could send a command to a real server.
         self._environment = {
             name: value
             for name, value in os.environ.items()
@@ -44,7 +44,7 @@ class Terminal:
         self.say(f"\n{self._steps}. {heading}", "bold cyan")
 
     def check(self, claim: str, *, found: object, expected: object) -> None:
-        """Print a claim if the result bears it out. Otherwise, end the demonstration with an error."""
+        """Print the claim if `found` equals `expected`. Otherwise, abort the demo with an error."""
         if found != expected:
             raise SystemExit(f'The check "{claim}" failed: expected {expected!r}, found {found!r}')
         self.say(f"✓ {claim}", "green")
@@ -55,7 +55,7 @@ class Terminal:
         self._environment |= variables
 
     def run(self, line: str) -> str:
-        """Run a command, and return its output. If it fails, the demonstration ends with an error."""
+        """Run a command, and return its output. If it fails, abort the demo with an error."""
         self.say(f"$ {line}", "bold")
         printed = []
         with self._spawn(line, subprocess.PIPE) as process:

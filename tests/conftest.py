@@ -1,4 +1,4 @@
-"""What all tests share: the fixtures of real servers, and settings that make all machines alike."""
+"""Shared by all tests: the fixtures of real servers, and settings that make results machine-independent."""
 
 import gc
 import os
@@ -29,12 +29,12 @@ pytest_plugins = [
     "tests.cluster.node.fixtures",
 ]
 
-# The scenarios assert outside of test modules, where a failure would not show its values.
+# These modules assert outside test modules, where a failure would otherwise not show its values.
 pytest.register_assert_rewrite("tests.contracts.secrets", "tests.servers.places")
 
 isolation.isolate()
 
-# A test that is about it names a stand-in; elsewhere nobody waits for a service that is not there.
+# Keep the cloud libraries from waiting for a metadata service. A test that needs one sets up a stand-in.
 os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 os.environ["GCE_METADATA_HOST"] = os.environ["GCE_METADATA_IP"] = "127.0.0.1:9"
 os.environ["AZURE_POD_IDENTITY_AUTHORITY_HOST"] = "http://127.0.0.1:9"
@@ -42,16 +42,19 @@ os.environ["AZURE_POD_IDENTITY_AUTHORITY_HOST"] = "http://127.0.0.1:9"
 os.environ.update(trust.OF_TESTS)
 tuning.apply()
 
-# The time to make or to run an example depends on the machine, so it fails no property.
+# The time to generate or run an example depends on the machine, so it must not fail a property test.
 settings.register_profile("random", deadline=None, suppress_health_check=[HealthCheck.too_slow])
-# Seeded, so that a commit has one result. `--hypothesis-profile random` looks for new examples.
+# Seeded, so that a commit always has the same result. `--hypothesis-profile random` tries new examples.
 settings.register_profile("seeded", settings.get_profile("random"), derandomize=True, database=None)
 settings.load_profile("seeded")
 
 
 @pytest.fixture(autouse=True)
 def _signals_as_before() -> Iterator[None]:
-    """A run ignores signals after its end. Processes that later tests start would inherit that."""
+    """Restore the signal handlers after each test.
+
+    A finished run ignores SIGTERM and SIGINT, and processes that later tests start would inherit that.
+    """
     before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
     yield
     for number, handler in before.items():
@@ -61,7 +64,7 @@ def _signals_as_before() -> Iterator[None]:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call() -> Iterator[None]:
-    """Fail a test whose default state is the machine's, also on a machine that has none."""
+    """Fail a test whose default state directory is the machine's own, even if that does not exist."""
     result = yield
     if isolation.is_protected(default_state_directory()):
         pytest.fail(f"commands of this test would use {default_state_directory()}: keep STATE_DIRECTORY set")
@@ -70,7 +73,7 @@ def pytest_runtest_call() -> Iterator[None]:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_teardown() -> Iterator[None]:
-    """Fail a test that has reached for the machine's own files, or whose fixtures or programs have."""
+    """Fail a test if it, its fixtures or its subprocesses tried to access the machine's own files."""
     result = yield
     if accesses := isolation.take_accesses():
         pytest.fail(f"the test used this machine's own state, configuration or logins: {accesses}")
@@ -78,20 +81,20 @@ def pytest_runtest_teardown() -> Iterator[None]:
 
 
 def pytest_collection() -> None:
-    """Nearly all that is made now stays, so the garbage collector would search in vain."""
+    """Disable the garbage collector during collection, because nearly all new objects stay alive."""
     gc.disable()
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
-    """Keep the collected tests out of garbage collections, which stop all stand-ins and proxies."""
+    """Exclude the collected tests from garbage collections, which pause all stand-ins and proxies."""
     gc.freeze()
     gc.enable()
-    # Hypothesis asks the collector who holds its generator, and does not see a frozen holder.
+    # Hypothesis asks the collector for references to its random generator, and misses frozen ones.
     session.config.addinivalue_line("filterwarnings", "ignore:It looks like `register_random`")
 
 
 def pytest_sessionfinish() -> None:
-    """Reap the runs that in-process managers left behind when they closed. Python would warn of each."""
+    """Kill and reap the runs that in-process managers detached on close. Python would warn about each."""
     for child in executors._detached_children:
         child.kill()
         child.wait()
@@ -100,8 +103,8 @@ def pytest_sessionfinish() -> None:
 def pytest_configure(config: pytest.Config) -> None:
     """Do not fail a test for a socket that Python itself leaves to the garbage collector.
 
-    These versions do that if the peer resets a connection just before `wrap_socket` (CPython's gh-113280).
-    Such a socket has no remote address. Every other unclosed socket is still an error.
+    The Python versions below do that if the peer resets a connection just before `wrap_socket` (CPython's
+    gh-113280). Such a socket has no remote address. Every other unclosed socket is still an error.
     """
     version = tuple(sys.version_info[:3])
     if version < (3, 11, 8) or (3, 12) <= version < (3, 12, 2):

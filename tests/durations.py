@@ -1,6 +1,6 @@
-"""The slow tests: the committed list of those that `make test` leaves out, and the CPU time of each test.
+"""Maintains the list of slow tests that `make test` leaves out, and records each test's CPU time.
 
-`make slow-tests` measures the tests without servers, and writes `slow_tests.txt` anew.
+`make slow-tests` measures the tests without servers, and rewrites `slow_tests.txt`.
 """
 
 from __future__ import annotations
@@ -13,37 +13,37 @@ import pytest
 from tests.harness import cpu_time
 
 _LIST = Path(__file__).with_name("slow_tests.txt")
-#: A case that takes more seconds than this is slow.
+#: A test case is slow if it takes more than this many seconds.
 _SLOW_CASE = 0.02
-#: The list has the functions whose slow cases take more seconds than this together.
+#: A function is listed if its slow cases together take more than this many seconds.
 _SLOW_FUNCTION = 0.3
 _cpu_before = pytest.StashKey[float]()
 
 
 def slow_functions() -> frozenset[str]:
-    """The functions on the committed list."""
+    """Return the test functions listed in `slow_tests.txt`."""
     return frozenset(_LIST.read_text(encoding="utf-8").splitlines())
 
 
 def function_of(test: str) -> str:
-    """The id of a test without its parameters."""
+    """Return a test's id without its parameters."""
     return test.partition("[")[0]
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """The option `--write-slow-tests`."""
+    """Add the option `--write-slow-tests`."""
     parser.addoption("--write-slow-tests", action="store_true", help=f"write {_LIST.name} from this run")
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Measure in the process that sees all results: with pytest-xdist, the controller."""
+    """Register the recorder in the process that sees all results: with pytest-xdist, the controller."""
     if not hasattr(config, "workerinput"):
         config.pluginmanager.register(_Durations(config), "durations-of-tests")
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """With `--durations`, a test's last report has the CPU time since the previous test."""
+    """With `--durations`, add the CPU time since the previous test to a test's teardown report."""
     report = yield
     if report.when == "teardown" and item.config.option.durations:
         now = cpu_time.seconds()
@@ -53,12 +53,12 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
-    """The first test does not pay for the collection."""
+    """Start counting CPU time here, so that the first test is not charged for the collection."""
     session.config.stash[_cpu_before] = cpu_time.seconds()
 
 
 class _Durations:
-    """The seconds that each test of this run took, with its fixtures: by the clock, and of CPU time."""
+    """Records the wall time and CPU time of each test, including its fixtures."""
 
     def __init__(self, config: pytest.Config) -> None:
         self._options = config.option
@@ -89,7 +89,7 @@ class _Durations:
         _LIST.write_text("".join(f"{name}\n" for name in slow), encoding="utf-8")
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
-        """Add the files with the most CPU time to the slowest tests that `--durations` prints."""
+        """Print the files with the most CPU time, in addition to the slowest tests of `--durations`."""
         if not self._options.durations:
             return
         files: Counter[str] = Counter()

@@ -1,4 +1,4 @@
-"""Keeps what explains a failure: the run's temporary folder, and the servers' logs as they were then.
+"""Keeps the evidence of a failure: the run's temporary folder, and the servers' logs at that moment.
 
 With `--run-name`, a run gets a folder that no other run cleans up, and removes it if it passes.
 """
@@ -25,7 +25,7 @@ _failed_files: set[Path] = set()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """The option `--run-name`."""
+    """Add the option `--run-name`."""
     parser.addoption(
         "--run-name", help="use a new temporary folder of this name, and keep it after a failure"
     )
@@ -33,7 +33,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_configure(config: pytest.Config) -> None:
-    """Make the folder. Workers of pytest-xdist get a `basetemp` inside it."""
+    """Create the run's folder. Workers of pytest-xdist get a `basetemp` inside it."""
     if config.option.run_name and not config.option.basetemp:
         config.option.basetemp = tempfile.mkdtemp(prefix=f"{config.option.run_name}-")
         config.stash[_own_folder] = Path(config.option.basetemp)
@@ -53,14 +53,17 @@ def tmp_path(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup() -> None:
-    """Servers that ended before a test cannot explain its failure."""
+    """Forget the servers that exited before this test, because their logs cannot explain its failure."""
     for server in [server for server in list(process.started) if not server.running]:
         del process.started[server]
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Copy the logs at once: shared servers write on, and the kubelet deletes a pod's log with the pod."""
+    """Record a test's folder, and copy the servers' logs as soon as the test fails.
+
+    The copy cannot wait: shared servers keep writing, and the kubelet deletes a pod's log with the pod.
+    """
     report = yield
     if report.when == "setup" and (folder := (getattr(item, "funcargs", None) or {}).get("tmp_path")):
         _folders[item.path].append(folder)
@@ -73,14 +76,14 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
 
 
 def _copy_logs(item: pytest.Item) -> str:
-    """Copy the logs of this test's servers. Returns their place and their last lines, which CI can show."""
+    """Copy the logs of this test's servers. Return their location and last lines, which CI can show."""
     factory: pytest.TempPathFactory = item.config._tmp_path_factory
     folder = factory.mktemp("logs-of-" + re.sub(r"\W", "_", item.name)[:60])
     ends = []
     for server in list(process.started):
         for log in filter(Path.exists, (server.log, *server.other_logs)):
             copy = folder / "-".join(log.parts[-4:]).lstrip("/-")
-            with suppress(OSError):  # a pod has just been deleted
+            with suppress(OSError):  # a pod may just have been deleted
                 (shutil.copytree if log.is_dir() else shutil.copyfile)(log, copy)
             if copy.is_file():
                 ends.append(f"{server.name}{process.tail(copy, 8)}")
@@ -89,7 +92,10 @@ def _copy_logs(item: pytest.Item) -> str:
 
 @pytest.hookimpl(trylast=True)
 def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
-    """Free the disk. A failed file keeps all its folders, since its tests may share a witness or a server."""
+    """Delete the folders of the test files that passed, and the run's folder if the whole run passed.
+
+    A file with a failure keeps all its folders, because its tests may share a leak checker or a server.
+    """
     if not session.config.option.run_name:
         return
     for file in _folders.keys() - _failed_files:
@@ -102,6 +108,6 @@ def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
 def pytest_terminal_summary(
     terminalreporter: pytest.TerminalReporter, exitstatus: int, config: pytest.Config
 ) -> None:
-    """Say where a failed run's files are."""
+    """Print where the files of a failed run are kept."""
     if exitstatus != pytest.ExitCode.OK and _own_folder in config.stash:
         terminalreporter.write_line(f"the files of this run stay in {config.stash[_own_folder]}")

@@ -1,7 +1,7 @@
 """Splits the tests in two: `--part quick` is what `make test` runs, and `--part rest` is all the others.
 
 Only marks and `slow_tests.txt` decide, so a commit runs the same tests on every machine that can get MinIO.
-`--files` splits the rest again, before anything is imported.
+`--files` splits the rest further, before any test module is imported.
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ from tests.harness import build, quick
 
 _NOT_QUICK = ("servers", "system", "thorough")
 _MINIO_FIXTURES = frozenset(("minio", "minio_tls", "minio_roles"))
-#: Their tests get the mark `servers` from shared parameters, which a file's own text does not show.
+#: The contract tests get the mark `servers` from shared parameters, so their files do not mention it.
 _CONTRACTS = Path(__file__).with_name("contracts")
 _left_out = pytest.StashKey[int]()
 _why_no_minio = pytest.StashKey[str]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """The options that choose tests."""
+    """Add the options that select tests."""
     parser.addoption("--part", choices=("quick", "rest"), help="the tests of `make test`, or all the others")
     parser.addoption("--files", choices=("with-servers", "without-servers"), help="collect only these files")
     parser.addoption(
@@ -32,7 +32,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Find out whether the quick part has to run without MinIO, and whether it may."""
+    """Check whether MinIO is available to the quick part, and fail if it is missing but required."""
     if config.option.part == "quick":
         os.environ[quick.VARIABLE] = "1"
         if reason := build.why_no_minio():
@@ -42,11 +42,14 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Each file belongs to exactly one value of `--files`, so a wrong guess only moves its tests."""
+    """Ignore the test files that `--files` does not select.
+
+    Each file belongs to exactly one value of `--files`, so a wrong guess moves its tests but loses none.
+    """
     if config.option.files is None or not collection_path.match("test_*.py"):
         return None
     has_servers = _CONTRACTS in collection_path.parents or b"mark.servers" in collection_path.read_bytes()
-    # False would overrule `--ignore`.
+    # Returning False would override `--ignore`.
     return True if has_servers != (config.option.files == "with-servers") else None
 
 
@@ -86,13 +89,17 @@ def _is_quick(item: pytest.Item, slow: frozenset[str], *, has_minio: bool) -> bo
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_testnodedown(node: Any) -> None:
-    """Take the count from a worker of pytest-xdist, whose controller collects nothing."""
+    """Take the count of omitted tests from a pytest-xdist worker, because the controller collects none."""
     if "left_out" in getattr(node, "workeroutput", {}):
         node.config.stash[_left_out] = node.workeroutput["left_out"]
 
 
 def pytest_unconfigure(config: pytest.Config) -> None:
-    """End the quick part with what it left out, below pytest's own summary. `make` adds up the repeats."""
+    """Report how many tests were left out.
+
+    The quick part prints the number below pytest's own summary. The rest appends its number of repeats to a
+    file, which `make` adds up.
+    """
     if _left_out not in config.stash or hasattr(config, "workerinput"):
         return
     if config.option.part == "rest":

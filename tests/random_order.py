@@ -1,7 +1,8 @@
-"""Runs the fast tests in random order, so that none depends on another.
+"""Runs the fast tests in random order, to expose tests that depend on each other.
 
-Modules are shuffled, and the tests in each. The seed is printed; `--seed NUMBER` repeats an order. Tests with
-real servers keep their order, because a server for several tests would otherwise be started for each.
+The modules are shuffled, and so are the tests in each. The seed is printed, and `--seed NUMBER` repeats an
+order. Tests with real servers keep their order, because a shared server would otherwise restart for each
+test.
 """
 
 from __future__ import annotations
@@ -12,7 +13,8 @@ from typing import Any
 
 import pytest
 
-#: Their files take longest. At the end of a run, one process would work on them while the others wait.
+#: These files take longest, so they start first. Otherwise one worker would still be busy with them at the
+#: end of a run, while the others wait.
 _FIRST = (
     "tests/servers/manual/",
     *("tests/servers/restore/", "tests/servers/balancers/", "tests/servers/barrier/", "tests/managers/"),
@@ -24,12 +26,12 @@ _FIRST = (
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """The option `--seed`."""
+    """Add the option `--seed`."""
     parser.addoption("--seed", type=int, help="the order of the fast tests, as an earlier run printed it")
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Choose a seed, in a worker of pytest-xdist that of its controller."""
+    """Choose a seed. A pytest-xdist worker uses its controller's."""
     worker: dict[str, int] | None = getattr(config, "workerinput", None)
     if worker is not None:
         config.option.seed = worker["seed"]
@@ -39,7 +41,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_configure_node(node: Any) -> None:
-    """Hand the seed to a worker: all have to collect the same order."""
+    """Pass the seed to a worker, because all workers must collect the tests in the same order."""
     node.workerinput["seed"] = node.config.option.seed
 
 
@@ -60,5 +62,5 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
-    """Print the seed, also with -q."""
+    """Print the seed, even with -q."""
     terminalreporter.write_line(f"order of the fast tests: --seed {config.option.seed}")

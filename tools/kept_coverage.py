@@ -1,6 +1,6 @@
-"""Says how much of the whole suite's coverage `.ci/run` keeps, from the data that `make coverage` measured.
+"""Reports how much of the whole suite's coverage `.ci/run` keeps, using the data from `make coverage`.
 
-It fails if that is too little, and names the repeats that alone reach each missing line or branch.
+It fails if that is too little. For each missing line or branch, it names the repeats that reach it.
 
     python -m tools.kept_coverage    needs no new measurement after a change of marks
 """
@@ -21,10 +21,11 @@ ROOT = Path(__file__).parents[1]
 DATA = ROOT / "build/coverage"
 #: The share of the covered branches that must be kept.
 AIM = 0.995
-#: Nothing may be missing in a file whose path has one of these. Most of `secrets` restores them.
+#: A file whose path contains one of these words must lose no coverage. `secrets` is listed because most of
+#: that code restores secrets.
 COMPLETE = ("retention", "restore", "secrets")
 
-#: A file, the line that a jump leaves, and the line that it reaches.
+#: A jump in a file: the path, the source line, and the destination line.
 Arc = tuple[str, int, int]
 _ARCS = """
 SELECT context, path, fromno, tono FROM arc
@@ -34,18 +35,21 @@ JOIN context ON context.id = context_id
 
 
 def repeats() -> set[str]:
-    """The ids of the tests with the mark `repeat`."""
+    """Return the ids of the tests with the mark `repeat`."""
     command = [sys.executable, "-m", "pytest", "--collect-only", "-q", "--part=rest", "-m", "repeat"]
     listed = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout
     return {line for line in listed.splitlines() if "::" in line}
 
 
 def read_arcs(left_out: set[str]) -> tuple[set[Arc], dict[Arc, set[str]]]:
-    """The arcs that the other tests reach, and those that only these reach, each with its tests."""
+    """Return the arcs that the kept tests reach, and those that only the tests in `left_out` reach.
+
+    The second value maps each arc to the tests that reach it.
+    """
     kept: set[Arc] = set()
     of_repeats: dict[Arc, set[str]] = defaultdict(set)
     tests: dict[str, str] = {}
-    # coverage.py's own merge would write every test's arcs once more, which takes an hour.
+    # coverage.py's own merge would rewrite the arcs of every test, which takes an hour.
     for file in DATA.glob("data.*"):
         with closing(sqlite3.connect(file)) as database:
             for label, *arc in _rows(database):
@@ -58,13 +62,13 @@ def read_arcs(left_out: set[str]) -> tuple[set[Arc], dict[Arc, set[str]]]:
 
 
 def _rows(database: sqlite3.Connection) -> sqlite3.Cursor | tuple[()]:
-    """A process that was killed while it saved may have left a file without tables."""
+    """Return the arcs in a data file. A process killed while saving may have left a file without tables."""
     has_arcs = database.execute("SELECT 1 FROM sqlite_master WHERE name = 'arc'").fetchone()
     return database.execute(_ARCS) if has_arcs else ()
 
 
 def analyse(arcs: set[Arc]) -> tuple[set[tuple[str, int]], set[Arc], dict[str, int]]:
-    """The lines and the branches that these arcs cover, and coverage.py's totals."""
+    """Return the lines and the branches that these arcs cover, and coverage.py's totals."""
     by_file = defaultdict(list)
     for file, source, destination in arcs:
         by_file[file].append((source, destination))
@@ -80,7 +84,7 @@ def analyse(arcs: set[Arc]) -> tuple[set[tuple[str, int]], set[Arc], dict[str, i
 
 
 def main() -> int:
-    """Print what is missing, and the figures; returns the exit status."""
+    """Print the missing lines and branches and the totals, and return the exit code."""
     kept, of_repeats = read_arcs(repeats())
     kept_lines, kept_branches, _ = analyse(kept)
     lines, branches, totals = analyse(kept | of_repeats.keys())

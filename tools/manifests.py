@@ -1,8 +1,8 @@
-"""Writes the generated files below `deploy`, except the CRDs: the chart's copies, and plain manifests.
+"""Writes the generated files below `deploy`: the chart's copies of the CRDs, and the plain manifests.
 
     python -m tools.manifests [--helm PROGRAM]      (make manifests)
 
-The CRDs in `deploy/crds` come first. Helm renders the plain manifests from the chart.
+The CRDs in `deploy/crds` must be generated first. Helm renders the plain manifests from the chart.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from tests.deploy.rendering import CHART, IMAGE, ROOT, Object, render_text
 CRDS = ROOT / "deploy" / "crds"
 CHART_CRDS = CHART / "files" / "crds"
 MANIFESTS = ROOT / "deploy" / "manifests"
-#: Where the install for all namespaces lives, and the name that stands for the one namespace.
+#: The namespace of the all-namespaces install, and the placeholder in the one-namespace install.
 OWN_NAMESPACE = "bao-backup"
 SAMPLE_NAMESPACE = "my-namespace"
 
@@ -34,13 +34,13 @@ _HEAD = """\
 #       deploy/manifests/{name} | kubectl apply -f -
 #
 """
-#: Labels that say how an object came to be, and are not true of these.
+#: Labels that say that Helm manages an object, which is not true of the plain manifests.
 _OF_HELM = ("app.kubernetes.io/managed-by", "helm.sh/chart")
 _IMAGE = "-e 's#registry.example/bao-backup:[^ ]*#YOUR_IMAGE#'"
 
 
 def chart_crds() -> dict[Path, str]:
-    """The chart's copy of each CRD, by its file: with the annotation that keeps it on an uninstall."""
+    """Return the chart's copy of each CRD by path, with the annotation that keeps it on uninstall."""
     copies = {}
     for source in sorted(CRDS.glob("*.yaml")):
         crd = yaml.safe_load(source.read_text(encoding="utf-8"))
@@ -50,10 +50,10 @@ def chart_crds() -> dict[Path, str]:
 
 
 def plain_manifests(helm: Path | None = None) -> dict[Path, str]:
-    """The plain manifests, by their files. The pinned Helm renders them, unless `helm` names another."""
+    """Return the plain manifests by path. The pinned Helm renders them, unless `helm` names another."""
     values: dict[str, Any] = IMAGE | {"crds": {"install": False}}
     everywhere = render_text(values | {"allNamespaces": True}, namespace=OWN_NAMESPACE, helm=helm)
-    # The user who applies it may have no right on objects of the whole cluster.
+    # The user who applies this manifest may have no permission for cluster-scoped objects.
     one = render_text(values | {"admission": {"enabled": False}}, namespace=SAMPLE_NAMESPACE, helm=helm)
     return {
         MANIFESTS / "all-namespaces.yaml": _HEAD.format(
@@ -91,19 +91,19 @@ def _dump(what: Object) -> str:
 
 
 class _Plain(yaml.SafeDumper):
-    """Writes equal parts out each time instead of as YAML aliases, which nobody can search for."""
+    """Repeats equal values instead of writing YAML aliases, which a text search cannot follow."""
 
     def ignore_aliases(self, data: object) -> bool:  # noqa: ARG002 - the base class's signature
         return True
 
 
 def generated() -> dict[Path, str]:
-    """All that is generated, by its file."""
+    """Return the text of all generated files, by path."""
     return chart_crds() | plain_manifests()
 
 
 def present() -> set[Path]:
-    """The existing files in the places of generated ones."""
+    """Return the files that exist in the folders for generated files."""
     return {*CHART_CRDS.glob("*.yaml"), *MANIFESTS.glob("*.yaml")}
 
 

@@ -2,7 +2,7 @@
 
     python -m tools.site      build it into build/site (make site)
 
-The site has the project's own folders, so links to files that are not pages also work there.
+The site mirrors the project's folder layout, so links to files that are not pages also work there.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ from tests.harness.errors import HarnessError
 from tools import ROOT
 
 CONFIGURATION = ROOT / "mkdocs.yml"
-#: Pages at the root that the site has; each folder comes whole.
+#: The pages at the root that the site includes. The FOLDERS are included in full.
 PAGES = ("README.md", "CONTRIBUTING.md", "SECURITY.md", "CODE_OF_CONDUCT.md", "CHANGELOG.md")
 FOLDERS = ("docs", "changes")
-#: The site has these and the decisions, but not in its navigation.
+#: The site includes these pages and the decisions, but leaves them out of its navigation.
 FOR_CONTRIBUTORS = (
     "docs/explanation/architecture.md",
     "docs/explanation/tests.md",
@@ -32,18 +32,18 @@ FOR_CONTRIBUTORS = (
 )
 LINK = re.compile(r"\]\((?!https?://|mailto:|#)([^)\s#]+)")
 FIELD_PATH = re.compile(r"(?<=^\| )`([\w.\[\]]+)`", re.MULTILINE)
-#: Loads the builder from its own folder, apart from the project's packages.
+#: Loads the site builder from its own folder, which is separate from the project's packages.
 PROGRAM = "import sys; sys.path.insert(0, sys.argv.pop(1)); from zensical.main import cli; cli()"
 
 
 def pages_for_users() -> set[str]:
-    """The pages of the manual, by their paths in the project."""
+    """Return the pages of the manual, as paths relative to the project's root."""
     written = {path.relative_to(ROOT).as_posix() for path in (ROOT / "docs").rglob("*.md")}
     return {name for name in written if not name.startswith("docs/decisions/")} - set(FOR_CONTRIBUTORS)
 
 
 def linked_files(page: Path) -> Iterator[Path]:
-    """The files of the project that a page links to."""
+    """Yield the project's files that a page links to."""
     for name in LINK.findall(page.read_text(encoding="utf-8")):
         target = (page.parent / name).resolve()
         if target.is_file():
@@ -51,7 +51,7 @@ def linked_files(page: Path) -> Iterator[Path]:
 
 
 def gather(place: Path) -> None:
-    """Copy the pages, and all that they link to, into `place`, with their paths in the project."""
+    """Copy the pages and the files that they link to into `place`, keeping their relative paths."""
     found = {ROOT / name for name in PAGES}
     found |= {path for folder in FOLDERS for path in (ROOT / folder).rglob("*") if path.is_file()}
     found |= {file for page in found if page.suffix == ".md" for file in linked_files(page)}
@@ -63,14 +63,14 @@ def gather(place: Path) -> None:
 
 
 def allow_breaks_in_paths(page: Path) -> None:
-    """Let the path of a field wrap after its dots, and the name of a KMS key, so that the table fits."""
+    """Allow line breaks inside field paths and the name of a KMS key, so that the table fits the page."""
     text = page.read_text(encoding="utf-8")
     marked = FIELD_PATH.sub(lambda path: f"<code>{path[1].replace('.', '.<wbr>')}</code>", text)
     page.write_text(marked.replace("/keyRings/", "/<wbr>keyRings/"), encoding="utf-8")
 
 
 def build_site(folder: Path) -> Path:
-    """Build the site below `folder`, and return its own folder.
+    """Build the site below `folder`, and return the folder with the HTML.
 
     Raises HarnessError with the builder's complete output, for example for a dead link.
     """
@@ -86,7 +86,7 @@ def build_site(folder: Path) -> Path:
 
 
 def main() -> None:
-    """Build it, and print its location."""
+    """Build the site, and print the path of its index page."""
     print(build_site(ROOT / "build") / "index.html")
 
 

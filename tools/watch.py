@@ -1,7 +1,7 @@
 """Runs the fast tests of each file that changes, until Ctrl-C. `make watch` starts it.
 
-Tests have the same folders as the sources: `src/bao_backup/core/catalog/names.py` is tested by
-`tests/core/catalog/test_names.py`, or otherwise by the other tests of that folder.
+The test folders mirror the source folders. For `src/bao_backup/core/catalog/names.py`, it runs
+`tests/core/catalog/test_names.py`, or all tests of that folder if there is no such file.
 """
 
 from __future__ import annotations
@@ -15,25 +15,25 @@ from pathlib import Path
 
 from tools import ROOT
 
-#: Seconds between two looks at the files.
+#: The polling interval, in seconds.
 PAUSE = 0.5
 PACKAGE = Path("src", "bao_backup")
 FAST = "not servers and not thorough"
 
 
 def modified_times(root: Path) -> dict[Path, int]:
-    """The time of the last change of each Python file, by its path below `root`."""
+    """Return the modification time of each Python file, by its path below `root`."""
     files = (file for folder in ("src", "tests") for file in (root / folder).rglob("*.py"))
     return {file.relative_to(root): file.stat().st_mtime_ns for file in files if file.is_file()}
 
 
 def changed(before: Mapping[Path, int], after: Mapping[Path, int]) -> list[Path]:
-    """The files that are new or were written since."""
+    """Return the files that were created or modified between the two scans."""
     return sorted(file for file, moment in after.items() if before.get(file) != moment)
 
 
 def find_tests(files: Iterable[Path], root: Path) -> list[Path]:
-    """The test files and folders that are about these files. A file without any is left out."""
+    """Return the test files and folders that cover these files. A file without tests is skipped."""
     return sorted({found for file in files if (found := _tests_for(file, root)) is not None})
 
 

@@ -1,4 +1,4 @@
-"""An encrypted backup of a real server into S3, beside `curl | age | rclone`."""
+"""Measures an encrypted backup of a real server into S3, against `curl | age | rclone`."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ Rounds: {runs}."""
 
 
 def encrypted(outer: Stage, plan: Plan) -> Section:
-    """After each run, Debian's `age` decrypts what was stored."""
+    """Measure both contenders, and check after each run that Debian's `age` decrypts the stored backup."""
     load, age, key = plan.backups[0], debian.require("age", "age"), f"{KEY}.age"
     with staged(outer.folder / "encrypted", outer.say) as stage, filled(stage, load) as (server, source):
         key_pairs, bucket = [key_pair(stage.folder / name) for name in ("first", "second")], stage.target

@@ -1,4 +1,4 @@
-"""A real server with much data. It gets them by a restore: writing each entry would take hours."""
+"""Starts a real server and fills it with data by a restore, because writing each entry would take hours."""
 
 from __future__ import annotations
 
@@ -30,23 +30,23 @@ from bao_backup.core.snapshot.entries import Entry, EntryReader
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.snapshot.writer import build_archive
 
-#: Written after a snapshot, so that it is gone where the snapshot is restored.
+#: A secret that is written after a snapshot, so that restoring the snapshot removes it.
 MARKER = "written-after-the-backup"
-#: Written before every snapshot.
+#: A secret that is written before every snapshot.
 KEPT = "written-before-the-backup"
 RULES = 'path "sys/storage/raft/snapshot" { capabilities = ["read", "update"] }'
-#: How often the observer looks, in seconds, and how long it waits for the old data.
+#: The observer's polling interval, and its timeout for the restored data, in seconds.
 LOOKS, TIMEOUT = 0.2, 600.0
 
 
 def product_of(load: Load) -> str:
-    """The name of its server, for tables."""
+    """Return the product name of the load's server, for tables."""
     return "OpenBao" if load.server == OPENBAO else "Vault"
 
 
 @contextmanager
 def filled(stage: Stage, load: Load) -> Iterator[tuple[RaftCluster, Source]]:
-    """One node over TLS, and an AppRole that may take and restore its snapshots."""
+    """Yield a filled one-node cluster with TLS, and an AppRole that may take and restore snapshots."""
     stage.say(f"filling {product_of(load)}: {size_in_words(load.size)}, entries of {load.entry:,} bytes")
     with RaftCluster(stage.folder / "server", program(load.server), authority=stage.authority) as server:
         source = Source(server.addresses[0], stage.authority.ca_file, _login(server))
@@ -70,7 +70,7 @@ def _login(server: RaftCluster) -> Auth:
 
 
 def _write_with_filling(server: RaftCluster, shape: Shape, file: Path) -> None:
-    """The server's own snapshot, and entries that no mount reads."""
+    """Write the server's own snapshot to `file`, padded with entries that belong to no mount."""
     own: list[Entry] = []
     entries = EntryReader()
     reader = ArchiveReader(on_state=lambda data: own.extend(entries.feed(bytes(data))))
@@ -85,10 +85,10 @@ def _write_with_filling(server: RaftCluster, shape: Shape, file: Path) -> None:
 
 
 class Observer:
-    """Writes a secret, and asks for it until a restore has removed it; leaving waits for that.
+    """Writes a secret, and polls it until a restore has removed it. Leaving the context waits for that.
 
     Attributes:
-        gone: when, in nanoseconds of the monotonic clock.
+        gone: when the secret disappeared, in nanoseconds of the monotonic clock.
     """
 
     def __init__(self, server: RaftCluster) -> None:
@@ -100,11 +100,11 @@ class Observer:
     def _look(self) -> None:
         while not self._given_up.wait(LOOKS):
             try:
-                # While the server reloads, a mount that is not there yet answers 404, too.
+                # While the server reloads, a mount that is not loaded yet also returns 404.
                 if self._server.read_secret(MARKER) is None and self._server.read_secret(KEPT):
                     self.gone = time.monotonic_ns()
                     return
-            except HarnessError:  # the server reloads all
+            except HarnessError:  # the server is reloading its data
                 continue
 
     def __enter__(self) -> Self:

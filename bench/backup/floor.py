@@ -1,8 +1,9 @@
-"""The work that no verifying backup into S3 can avoid, on a snapshot in a file: CPU seconds of each step.
+"""Prints the floor: the CPU seconds of each step that no verifying backup into S3 can avoid.
 
     python floor.py < {"file": ..., "url": ..., "headers": {...}, "ca": ...}
 
-A program of its own, since OpenSSL reads its switch for SHA extensions at the start of a process.
+The input is a snapshot file. This is a separate program, because OpenSSL reads its switch for SHA extensions
+when a process starts.
 """
 
 from __future__ import annotations
@@ -27,8 +28,8 @@ PIECE = 256 << 10
 
 
 def main() -> None:
-    """Hash the file, inflate it, hash that, and send the file to the store."""
-    keep_freed_memory(8 << 20)  # page faults are avoidable
+    """Hash the file, inflate it, hash the result, and send the file to the store."""
+    keep_freed_memory(8 << 20)  # page faults are avoidable, so they are not part of the floor
     order = json.load(sys.stdin)
     spent: Counter[str] = Counter()
 
@@ -43,7 +44,7 @@ def main() -> None:
     store.request("PUT", url.path, headers=order["headers"])
     outer, inner = hashlib.sha256(), hashlib.sha256()
     with open(order["file"], "rb") as file:
-        # ISA-L is the faster one if the blocks are stored, and zlib if they are compressed.
+        # ISA-L is faster for uncompressed ("stored") blocks, and zlib for compressed ones.
         stored = not file.peek()[10] & 6
         inflater = (
             igzip_lib.IgzipDecompressor(flag=igzip_lib.DECOMP_GZIP) if stored else zlib.decompressobj(31)

@@ -1,4 +1,4 @@
-"""One round of backups: each contender in turn, checked for what it stored, and then the floor."""
+"""Runs one round of backups: measures each contender and the floor, and checks what was stored."""
 
 from __future__ import annotations
 
@@ -26,32 +26,35 @@ FLOOR = Path(__file__).with_name("floor.py")
 
 @dataclass(frozen=True)
 class Round:
-    """What each contender used."""
+    """The resource usage of each contender in one round."""
 
     save: Usage
     folder: Usage
     rclone: Usage
     bucket: Usage
-    #: Ours with a snapshot of next to nothing: start, login, connections and receipt.
+    #: bao-backup with a tiny snapshot. This is the fixed cost of start, login, connections and receipt.
     empty: Usage
     #: The floor's CPU seconds, by step.
     steps: dict[str, float]
 
     @property
     def floor(self) -> Usage:
-        """All steps, as if one program had taken them."""
+        """The sum of all steps, as if one program had run them."""
         return Usage(0, 0.0, sum(self.steps.values()), 0)
 
     @property
     def least_wall(self) -> float:
-        """Of a backup into S3 that needs no more than an empty one and the floor."""
+        """The wall time of an ideal backup into S3, which costs only an empty backup plus the floor."""
         servers = self.bucket.others - self.empty.others
         unused = min(idle(self.rclone), idle(self.bucket) - idle(self.empty))
         return self.empty.wall + on_all_processors(self.floor.processor + servers + max(unused, 0.0))
 
 
 def one_round(stage: Stage, server: RaftCluster, source: Source, data: int, number: int) -> Round:
-    """Raises ContenderError unless each got a whole snapshot, with at least `data` bytes of entries."""
+    """Measure each contender once.
+
+    Raises ContenderError unless each one got a complete snapshot, with at least `data` bytes of entries.
+    """
     header, folder, bucket = token_header(stage, server), Folder(stage.folder / "backups"), stage.target
 
     def stored(contender: Contender, place: Bucket | Folder) -> Usage:
@@ -85,7 +88,7 @@ def one_round(stage: Stage, server: RaftCluster, source: Source, data: int, numb
 
 
 def receive(stage: Stage, server: RaftCluster, source: Source, data: int) -> Usage:
-    """`curl -o /dev/null`. Raises ContenderError unless the snapshot had at least `data` bytes."""
+    """Measure `curl -o /dev/null`. Raises ContenderError unless the snapshot had at least `data` bytes."""
     discard = ("-o", "/dev/null", "-w", "%{stderr}\n%{size_download}\n")
     received = stage.run(Contender(((*curl(source, token_header(stage, server)), *discard),), {}))
     if int(stage.log.read_text(encoding="utf-8").split()[-1]) < data:
@@ -94,7 +97,7 @@ def receive(stage: Stage, server: RaftCluster, source: Source, data: int) -> Usa
 
 
 def token_header(stage: Stage, server: RaftCluster) -> Path:
-    """A file with the header that logs `curl` in."""
+    """Write a file with the token header for `curl`, and return its path."""
     header = stage.folder / "header"
     header.write_text(f"X-Vault-Token: {server.root_token}", encoding="ascii")
     return header
@@ -107,10 +110,11 @@ def _empty(stage: Stage) -> Usage:
 
 
 def check_whole(who: str, size: int, end: bytes, data: int) -> None:
-    """Raise ContenderError unless a snapshot with `data` random bytes can have this size and this end.
+    """Raise ContenderError unless size and last bytes fit a complete snapshot with `data` random bytes.
 
-    No two snapshots are the same. But gzip ends with the size of its content, modulo 4 GiB: here that of a
-    tar, which is whole blocks, and a little more than the compressed size.
+    No two snapshots are identical, so they cannot be compared. But a gzip file ends with its uncompressed
+    size, modulo 4 GiB. Here that is the size of a tar archive: a multiple of 512, and slightly more than the
+    compressed size.
     """
     content = int.from_bytes(end, "little")
     if size < data or content % 512 or (content - data) % (1 << 32) > data // 8 + (1 << 20):

@@ -1,4 +1,4 @@
-"""Backups of real servers into a folder and into S3, beside their peers and the floor."""
+"""Measures backups of real servers into a folder and into S3, against their peers and the floor."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from bench.stage import Stage, staged
 from bench.usage.figures import Pair, idle, median, others, processor
 from tests.harness.openbao.server_program import OPENBAO
 
-#: OpenSSL (also AWS-LC) and Go compute SHA-256 without the processor's instructions for it.
+#: These make OpenSSL, AWS-LC and Go compute SHA-256 without the processor's SHA extensions.
 WITHOUT_SHA = {"OPENSSL_ia32cap": ":~0x20000000", "GODEBUG": "cpu.sha=off"}
 
 BACKUP = """\
@@ -43,33 +43,33 @@ class Measured:
 
     @property
     def name(self) -> str:
-        """For rows."""
+        """The label of this load in table rows."""
         sizes = f"{size_in_words(self.load.size)}, {size_in_words(self.load.entry)}"
         return f"{product_of(self.load)}, {sizes}{'' if self.sha else ', no SHA'}"
 
     @property
     def to_rclone(self) -> list[Pair]:
-        """Into S3."""
+        """The backups into S3, each paired with `curl | rclone`."""
         return [Pair(each.bucket, each.rclone) for each in self.rounds]
 
     @property
     def to_save(self) -> list[Pair]:
-        """Into a folder."""
+        """The backups into a folder, each paired with `snapshot save`."""
         return [Pair(each.folder, each.save) for each in self.rounds]
 
     def into_s3(self, what: str, target: float | None) -> Row:
-        """The wall time."""
+        """Return the row that compares the wall time of backups into S3."""
         least = (each.least_wall / each.rclone.wall for each in self.rounds)
         return at_least(timed(what, self.to_rclone, target), least)
 
     def against_floor(self, target: float | None) -> Row:
-        """The CPU time into S3."""
+        """Return the row that compares the CPU time of backups into S3 with the floor."""
         to_floor = [Pair(each.bucket, each.floor) for each in self.rounds]
         row = replace(timed(f"{self.name}: CPU against floor", to_floor, target, processor), for_users=False)
         return at_least(row, (1 + each.empty.processor / each.floor.processor for each in self.rounds))
 
     def note(self) -> str:
-        """Where the time goes."""
+        """Return a note that breaks down the CPU time."""
         steps = (
             f"{name} {seconds(statistics.median(each.steps[name] for each in self.rounds))}"
             for name in self.rounds[0].steps
@@ -83,7 +83,10 @@ class Measured:
 
 
 def backup(stage: Stage, plan: Plan) -> Section:
-    """The first load, on the processor as it is. The server is fast, so the client sets the pace."""
+    """Measure the first load with the processor's defaults.
+
+    Its server is fast, so the client sets the pace.
+    """
     (found,) = _measure(stage, plan.backups[0], plan.runs, [has_sha_extensions()])
     folder, s3 = timed("into a folder", found.to_save, 1.1), found.into_s3("into S3", None)
     rows = [
@@ -104,7 +107,7 @@ def backup(stage: Stage, plan: Plan) -> Section:
 
 
 def other_servers(stage: Stage, plan: Plan) -> Section:
-    """The first load without SHA extensions, and the others with and without them."""
+    """Measure the first load without SHA extensions, and the other loads with and without them."""
     first, *rest = plan.backups
     found = list(_measure(stage, first, plan.long_runs, [False]))
     modes = [True, False] if has_sha_extensions() else [False]
@@ -121,7 +124,7 @@ def other_servers(stage: Stage, plan: Plan) -> Section:
 
 
 def has_sha_extensions() -> bool:
-    """Whether the processor has those that WITHOUT_SHA switches off."""
+    """Return whether the processor has the extensions that WITHOUT_SHA switches off."""
     return bool(re.search(r"\bsha_ni\b", Path("/proc/cpuinfo").read_text(encoding="utf-8")))
 
 

@@ -1,4 +1,4 @@
-"""A control plane with many clusters in it, and what a person sees of them there."""
+"""Creates many OpenBaoClusters in a control plane, and reads their status and Jobs as a user would."""
 
 from __future__ import annotations
 
@@ -56,27 +56,27 @@ class _Status(msgspec.Struct, rename="camel"):
 
 
 class Cluster(msgspec.Struct):
-    """What is looked at of an OpenBaoCluster."""
+    """The fields of an OpenBaoCluster that the benchmark reads."""
 
     metadata: _Meta
     status: _Status = msgspec.field(default_factory=_Status)
 
     @property
     def is_right(self) -> bool:
-        """Whether its status says when its next backup is, of the document as it is now."""
+        """Whether the status is of the current generation, and gives the time of the next backup."""
         backup = self.status.backup
         current = backup.observed_generation == self.metadata.generation
         return current and backup.next_scheduled_backup is not None
 
     def was_backed_up_at(self, slot: datetime) -> bool:
-        """Whether that slot's run has ended well, and nothing is under way any more."""
+        """Return whether the run of this slot has succeeded, and the operation lock is free."""
         backup = self.status.backup
         ended = backup.last_attempt_scheduled_time == slot and backup.successful_backups == 1
         return ended and not backup.consecutive_failures and self.status.operation_lock is None
 
 
 class Job(msgspec.Struct):
-    """What is looked at of a Job."""
+    """The fields of a Job that the benchmark reads."""
 
     metadata: _Meta
 
@@ -87,11 +87,11 @@ class _Page(msgspec.Struct):
 
 
 class Clusters:
-    """Clusters by their places, in the order they are named."""
+    """The benchmark's clusters. `places` has the namespace and name of each, in the order of the names."""
 
     def __init__(self, plane: ControlPlane, count: int, namespaces: int) -> None:
         self._plane = plane
-        # The user admin is not in the audit log.
+        # The audit log leaves out requests of the user "admin".
         owner = plane.authority.issue("bench", (), user="admin", group="system:masters")
         self._context = ssl.create_default_context(cafile=str(plane.ca_file))
         self._context.load_cert_chain(owner.certificate, owner.key)
@@ -99,10 +99,10 @@ class Clusters:
         self.namespaces = [f"team-{number:03}" for number in range(namespaces)]
         self.places = [(self.namespaces[number % namespaces], f"bao-{number:05}") for number in range(count)]
 
-    # --- what is there -------------------------------------------------------------------------
+    # --- objects -------------------------------------------------------------------------------
 
     def install(self) -> None:
-        """Our CRDs from `deploy/crds`, a namespace and an account for the manager, and its rights."""
+        """Install the CRDs from `deploy/crds`, and the manager's namespace, account and permissions."""
         for file in sorted(CRDS.glob("*.yaml")):
             self._plane.apply(file.read_text(encoding="utf-8"))
         wait_until("the CRDs", lambda: self._plane.request("GET", ALL_CLUSTERS).status == 200, seconds=30)
@@ -120,7 +120,7 @@ class Clusters:
         self._plane.create(f"{RBAC}/clusterrolebindings", binding)
 
     def operator(self, log: Path) -> Operator:
-        """The manager of all namespaces, with its Lease; not yet started."""
+        """Return a manager for all namespaces that uses a Lease. It is not started yet."""
         kubeconfig = self._plane.service_account_kubeconfig("manager", HOME)
         return Operator(kubeconfig, log, lease=HOME)
 
@@ -145,12 +145,12 @@ class Clusters:
         )
 
     def all(self) -> dict[Place, Cluster]:
-        """All clusters as they are now."""
+        """Return the current state of all clusters."""
         found = (msgspec.json.decode(each, type=Cluster) for each in self._pages(ALL_CLUSTERS))
         return {(each.metadata.namespace, each.metadata.name): each for each in found}
 
     def jobs(self) -> list[Job]:
-        """All Jobs."""
+        """Return all Jobs."""
         return [msgspec.json.decode(each, type=Job) for each in self._pages(ALL_JOBS)]
 
     # --- requests ------------------------------------------------------------------------------
@@ -173,7 +173,7 @@ class Clusters:
             token = f"&continue={more}"
 
     def _send(self, method: str, path: str, body: Json) -> None:
-        """One request, over the thread's own connection."""
+        """Send one request over this thread's connection."""
         connection: HTTPConnection | None = getattr(self._connections, "own", None)
         if connection is None:
             connection = self._connections.own = client.connect(self._plane.url, self._context)
@@ -186,7 +186,7 @@ class Clusters:
 
 
 def document(namespace: str, name: str, schedule: str, *, with_retention: bool) -> Json:
-    """A cluster that nobody else manages, as people write them."""
+    """Return a typical OpenBaoCluster that no other operator manages."""
     backup: Json = {
         "schedule": schedule,
         "target": {

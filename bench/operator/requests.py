@@ -1,4 +1,4 @@
-"""What the manager asks of the API server: read from the server's own audit log, as it is written."""
+"""Reads the manager's requests from the API server's audit log, while the log is being written."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 from bench.usage.figures import ContenderError
 
-#: What costs nothing to speak of: open watches, and the Lease that is renewed.
+#: Requests whose cost is negligible: open watches, and renewals of the Lease.
 QUIET = {"watch", "leases"}
 EVERY = 0.25
 
@@ -32,11 +32,11 @@ class _Answer(msgspec.Struct):
 
 
 class Request(msgspec.Struct, rename="camel"):
-    """One request, as an audit event (audit.k8s.io/v1) tells of it."""
+    """One request, as an audit event (audit.k8s.io/v1) records it."""
 
     verb: str
     stage: str
-    #: When it came, and when it was answered.
+    #: When the request arrived, and when the server responded.
     request_received_timestamp: datetime
     stage_timestamp: datetime
     user: _User = msgspec.field(default_factory=_User)
@@ -45,24 +45,24 @@ class Request(msgspec.Struct, rename="camel"):
 
     @property
     def what(self) -> str:
-        """Such as "patch openbaoclusters/status"."""
+        """The verb and resource, such as "patch openbaoclusters/status"."""
         reference = self.object_ref
         part = f"/{reference.subresource}" if reference.subresource else ""
         return f"{self.verb} {reference.resource or '(no resource)'}{part}"
 
     @property
     def place(self) -> tuple[str, str]:
-        """Namespace and name of its object; a name that the body has is not known."""
+        """The object's namespace and name. A name that is only in the request body is not known."""
         return self.object_ref.namespace, self.object_ref.name
 
     @property
     def is_quiet(self) -> bool:
-        """Whether it belongs to rest."""
+        """Whether the request is one that an idle manager makes: a watch, or a request for the Lease."""
         return self.verb in QUIET or self.object_ref.resource in QUIET
 
 
 class Requests:
-    """One user's requests, in the order of their answers; a watch counts from its start."""
+    """One user's requests, in the order of their responses. A watch is counted when it starts."""
 
     def __init__(self, audit_log: Path, user: str) -> None:
         self._log = audit_log
@@ -76,7 +76,7 @@ class Requests:
         return len(self.read())
 
     def read(self, since: int = 0) -> list[Request]:
-        """All so far, but for the first `since`."""
+        """Return the requests so far, skipping the first `since`."""
         with self._log.open("rb") as log:
             log.seek(self._at)
             new = log.read()
@@ -90,15 +90,15 @@ class Requests:
         return self._all[since:]
 
     def wait_for(self, what: str, count: int, since: int, seconds: float) -> None:
-        """Wait until there are requests of that kind for so many objects.
+        """Wait until requests of the kind `what` have been made for `count` objects.
 
-        Any answer counts: a request that its sender gave up is logged as failed, but may have had its effect.
-        Raises ContenderError when there are not after so many seconds.
+        Any response counts, because a request that the client abandoned is logged as failed, but may have
+        taken effect. Raises ContenderError on timeout.
         """
         deadline = time.monotonic() + seconds
         while True:
             found = [each for each in self.read(since) if each.what == what]
-            # The name of an object that is created stands in the body alone.
+            # A create request has the object's name only in its body.
             if len({each.place for each in found} if not what.startswith("create") else found) >= count:
                 return
             if time.monotonic() > deadline:
@@ -109,11 +109,11 @@ class Requests:
 
 
 def succeeded(requests: Iterable[Request], what: str) -> Iterator[Request]:
-    """Those of that kind that were answered with success."""
+    """Return the requests of the kind `what` that got a 2xx response."""
     return (each for each in requests if each.what == what and 200 <= each.response_status.code < 300)
 
 
 def in_words(requests: Iterable[Request]) -> str:
-    """How many of each kind, the most frequent first."""
+    """Format the number of requests of each kind, the most frequent first."""
     counted = Counter(each.what for each in requests)
     return ", ".join(f"{count} {what}" for what, count in counted.most_common()) or "none"

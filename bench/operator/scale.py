@@ -1,4 +1,4 @@
-"""The manager on Kubernetes with thousands of clusters, on a real API server, in one run."""
+"""Measures the operator with thousands of clusters on a real API server."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ START, PEAK, STARTED = 60, 300, 30
 STATUS, JOB, TIME_TO_LIVE = "patch openbaoclusters/status", "create jobs", "patch jobs"
 WATCH = "watch openbaoclusters"
 TIMEOUT = 600.0
-#: At rest is who uses less than so much of a processor, over so many looks of so many seconds.
+#: The manager is idle if it uses less than AT_REST of a processor over LOOKS samples, LOOK seconds apart.
 AT_REST, LOOKS, LOOK = 0.1, 8, 0.25
 
 MEANING = """\
@@ -37,14 +37,14 @@ Rounds of the restart: {restarts}."""
 
 
 def operator(folder: Path, scale: Scale, say: Callable[[str], None]) -> Section:
-    """Start, restart, rest, and many slots in one minute."""
+    """Measure the first start, restarts, an idle period, and many backups that are due in the same minute."""
     plane = ControlPlane(folder / "plane", parts=(Part.CONTROLLER_MANAGER,), audit=True)
     with plane, StandInNode(plane, default=Succeeds(after=scale.run), quick=True):
         return _Round(plane, folder, scale, say).section()
 
 
 class _Round:
-    """One run of it all; rows gather as it goes on."""
+    """One pass through all phases, each of which adds its rows."""
 
     def __init__(self, plane: ControlPlane, folder: Path, scale: Scale, say: Callable[[str], None]) -> None:
         assert plane.audit_log is not None
@@ -60,10 +60,10 @@ class _Round:
         self.rows: list[Row] = []
 
     def section(self) -> Section:
-        """All of it."""
+        """Run all phases, and return their rows as a section."""
         self._say(f"creating {self._scale.clusters:,} clusters")
         self._clusters.create(_not_soon)
-        time.sleep(self._settling)  # what the API server still does with them is not the manager's
+        time.sleep(self._settling)  # the API server's remaining work must not count against the manager
         try:
             self._start()
             self._restart()
@@ -78,10 +78,10 @@ class _Round:
         meaning = MEANING.format(clusters=self._scale.clusters, restarts=self._scale.restarts)
         return Section("The manager on Kubernetes", meaning, self.rows)
 
-    # --- the parts of it -----------------------------------------------------------------------
+    # --- phases --------------------------------------------------------------------------------
 
     def _start(self) -> None:
-        """From nothing to a right status of each cluster."""
+        """Measure the first start, until each cluster has an up-to-date status."""
         mark, begun = len(self._requests), datetime.now(UTC)
         self._operator.start(wait=False)
         self._requests.wait_for(STATUS, self._scale.clusters, mark, TIMEOUT)
@@ -100,14 +100,14 @@ class _Round:
         self._note_memory()
 
     def _restart(self) -> None:
-        """With nothing to do: it lists and watches, and writes nothing."""
+        """Measure restarts with nothing to do, in which the manager should only list and watch."""
         ours: list[tuple[Usage, int]] = []
         for _ in range(self._scale.restarts):
             self._operator.stop()
             ours.append(self._time_to_rest(self._operator))
             self._note_memory()
         restart = alone("restart, until idle", [usage.wall for usage, _ in ours])
-        # On a busy machine the manager may lose its Lease, and begin again.
+        # On a busy machine the manager may lose its Lease and start over.
         self._notice = max(self._notice, 2 * restart.value)
         self.rows += [
             restart,
@@ -116,10 +116,10 @@ class _Round:
         ]
 
     def _time_to_rest(self, manager: Operator) -> tuple[Usage, int]:
-        """Start a manager; what it uses until it rests, and its writes."""
+        """Start a manager, and return its resource usage and its number of writes until it is idle."""
         mark, begun = len(self._requests), time.monotonic()
         manager.start()
-        # It may be idle while it waits for the Lease or for a list.
+        # The manager can appear idle while it waits for the Lease or for a list.
         wait_until("its watch", lambda: any(r.what == WATCH for r in self._requests.read(mark)), seconds=120)
         took = _until_at_rest(manager) - begun
         requests = self._requests.read(mark)
@@ -128,7 +128,7 @@ class _Round:
         return Usage(0, took, processor_seconds(_pid(manager)), 0), writes
 
     def _rest(self) -> None:
-        """Nothing is due."""
+        """Count the manager's requests while no backup is due."""
         mark = len(self._requests)
         time.sleep(self._scale.rest)
         loud = [each for each in self._requests.read(mark) if not each.is_quiet]
@@ -136,7 +136,7 @@ class _Round:
         self.rows.append(counted(f"requests in {self._scale.rest:g} s at rest", len(loud), 6))
 
     def _slots(self) -> None:
-        """Many slots in one minute."""
+        """Measure how long it takes to start many backups that are due in the same minute."""
         due = self._due_places()
         mark = len(self._requests)
         slot = _minute_after(datetime.now(UTC) + timedelta(seconds=self._notice))
@@ -152,7 +152,7 @@ class _Round:
         started = list(succeeded(self._requests.read(mark), JOB))
         taken = (started[-1].stage_timestamp - slot).total_seconds()
         self.rows.append(Row(f"starting {len(due):,} runs at once", seconds(taken), "", taken, STARTED, " s"))
-        time.sleep(self._settling)  # one that came twice would come late
+        time.sleep(self._settling)  # a duplicate Job would appear late
         self._count_jobs(due)
 
     def _count_jobs(self, due: list[Place]) -> None:
@@ -171,7 +171,7 @@ class _Round:
         if warnings:
             self._say(f"the first warning: {warnings[0]}")
 
-    # --- how it is done ------------------------------------------------------------------------
+    # --- helpers -------------------------------------------------------------------------------
 
     @property
     def _settling(self) -> float:
@@ -190,11 +190,11 @@ class _Round:
 
 
 def _pid(manager: Operator) -> int:
-    return manager._process.pid  # noqa: SLF001 - tests have no use for it
+    return manager._process.pid  # noqa: SLF001 - the tests need no public pid
 
 
 def _until_at_rest(manager: Operator) -> float:
-    """Wait until the manager does nothing to speak of; answers since when, on the monotonic clock."""
+    """Wait until the manager is idle, and return the monotonic time at which it became idle."""
     looks: deque[tuple[float, float]] = deque(maxlen=LOOKS + 1)
 
     def rests() -> bool:
@@ -207,7 +207,7 @@ def _until_at_rest(manager: Operator) -> float:
 
 
 def _not_soon(number: int) -> str:
-    """A time of day that does not come within the next hours, whichever of the time zones it is of."""
+    """Return a daily schedule that is not due in the next hours, in either time zone of the clusters."""
     hour = (datetime.now(UTC).hour + 4 + number // 60 % 17) % 24
     return f"{number % 60} {hour} * * *"
 

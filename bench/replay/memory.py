@@ -1,4 +1,4 @@
-"""Peak memory of a run: by the size of the snapshot, by store, and with a cloud identity."""
+"""Measures a run's peak memory: by snapshot size, by store, and with a cloud identity."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from tests.harness.storage.gcs_identities import AccountKey, GoogleMetadata
 from tests.harness.storage.identities import Temporary, TokenService
 from tests.harness.storage.minio import ROOT
 
-#: What a run with a cloud identity may need, in MiB.
+#: The memory limit of a run with a cloud identity, in MiB.
 IDENTITY_LIMIT = 130
 
 MEMORY = """\
@@ -32,7 +32,7 @@ IDENTITIES = "Such a run loads the vendor's library. The identity services are s
 
 
 def memory(stage: Stage, plan: Plan) -> Section:
-    """Rounds into S3, one backup into each emulator, which is slow, and a large one into S3."""
+    """Measure several backups into S3, one into each of the slow emulators, and a large one into S3."""
     small, large = plan.memory
     key = stage.folder / "credentials.json"
     key.write_text(AccountKey().file, encoding="utf-8")
@@ -48,7 +48,7 @@ def memory(stage: Stage, plan: Plan) -> Section:
 
 
 def _peaks(stage: Stage, size: int, places: Mapping[str, Place], limit: float, runs: int) -> list[Row]:
-    """The first place gets `runs` backups, and the others one."""
+    """Return a row of peak memory for each store. The first store gets `runs` backups, and the others one."""
     archive, rows = stage.archive(Shape(size)), []
     with stage.replay(archive) as server:
         source = stage.source(server)
@@ -60,7 +60,7 @@ def _peaks(stage: Stage, size: int, places: Mapping[str, Place], limit: float, r
 
 @contextmanager
 def _emulators(stage: Stage, authority: Authority | None) -> Iterator[tuple[FakeGcs, Container]]:
-    """With `authority`, Azurite has TLS and takes tokens."""
+    """Start the GCS and Azure emulators. With `authority`, Azurite uses TLS and accepts tokens."""
     for name in ("azurite", "gcs"):
         (stage.folder / name).mkdir()
     program = build.binary("azurite", stage.say) / build.AZURITE.program
@@ -75,7 +75,7 @@ def _emulators(stage: Stage, authority: Authority | None) -> Iterator[tuple[Fake
 
 @dataclass(frozen=True)
 class _WithIdentity:
-    """A place whose credentials are the variables of an identity."""
+    """A store whose credentials are replaced by the environment variables of a cloud identity."""
 
     place: Place
     credentials: Mapping[str, str]
@@ -85,7 +85,7 @@ class _WithIdentity:
 
 
 def identities(stage: Stage, plan: Plan) -> Section:
-    """Backups with an identity of each cloud."""
+    """Measure the peak memory of backups with an identity of each cloud."""
     with _with_identities(stage) as places:
         rows = _peaks(stage, plan.memory[0], places, IDENTITY_LIMIT, plan.runs)
     summary = f"With an identity of AWS, it needs {rows[0].ours}."

@@ -1,4 +1,4 @@
-"""The replay server as a process: started for one archive, asked when its requests came."""
+"""Runs the replay server as a subprocess for one archive, and reads when its requests arrived."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ PROGRAM = Path(__file__).with_name("replay_server.py")
 
 
 class Replay:
-    """A server that sends one prepared archive over TLS. `url` is there after the start."""
+    """A running server that sends one prepared archive over TLS, at `url`."""
 
     def __init__(self, archive: Path, issued: Certificate, log: Path) -> None:
         self._log = log
         files = [PROGRAM, archive, issued.certificate, issued.key, log]
         command = [sys.executable, "-I", "-S", *map(str, files)]
         self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        assert self._process.stdout is not None  # a pipe was asked for
+        assert self._process.stdout is not None  # stdout is a pipe
         self.url = f"https://127.0.0.1:{int(self._process.stdout.readline())}"
 
     def first_request_after(self, begun: int) -> int:
-        """When the first request after `begun` came, in nanoseconds of the monotonic clock."""
+        """Return when the first request after `begun` arrived, in nanoseconds of the monotonic clock."""
         for line in self._log.read_text(encoding="ascii").splitlines():
             came = int(line.split(" ", 1)[0])
             if came > begun:

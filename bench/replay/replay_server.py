@@ -1,11 +1,12 @@
-"""Replays a prepared archive over TLS, as cheaply as it can: the server that contenders read from.
+"""Serves a prepared archive to the contenders over TLS, as cheaply as possible.
 
     python -I -S replay_server.py FILE CERTIFICATE KEY LOG
 
-It prints its port, and then answers as a server does: its health, a login, the snapshot, the
-revocation; until its standard input ends, which it does with its parent. The log gets a line for
-each request: nanoseconds of the monotonic clock, method, path.
-Standard library only; a thread for each connection, and no byte is copied before it is encrypted.
+The program prints its port, and then answers health, login, snapshot and revocation requests as a real server
+would. It exits when its standard input is closed, which also happens when its parent exits. The log gets a
+line for each request: nanoseconds of the monotonic clock, method and path.
+
+It uses only the standard library, with a thread for each connection, and copies no byte before encrypting it.
 """
 
 from __future__ import annotations
@@ -29,12 +30,12 @@ HEALTH = {
 }
 LOGIN = {"auth": {"client_token": "token-of-the-replay", "token_type": "service"}}
 SNAPSHOT = b"HTTP/1.1 200 OK\r\nContent-Type: application/gzip\r\nTransfer-Encoding: chunked\r\n\r\n"
-#: Bytes of each write.
+#: The size of each write, in bytes.
 WRITE = 1 << 20
 
 
 def main() -> None:
-    """Serve until the standard input ends."""
+    """Serve until the standard input is closed."""
     file, certificate, key, log = sys.argv[1:]
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificate, key)
@@ -49,14 +50,14 @@ def main() -> None:
 
 
 def accept(listener: socket.socket, context: ssl.SSLContext, body: mmap.mmap, journal: int) -> None:
-    """Give each connection a thread of its own."""
+    """Accept connections, and serve each in its own thread."""
     while True:
         plain, _ = listener.accept()
         threading.Thread(target=serve, args=(plain, context, body, journal), daemon=True).start()
 
 
 def serve(plain: socket.socket, context: ssl.SSLContext, body: mmap.mmap, journal: int) -> None:
-    """Answer one connection's requests; one that breaks is the client's matter."""
+    """Answer the requests of one connection. Connection errors are left for the client to report."""
     try:
         plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         with context.wrap_socket(plain, server_side=True) as connection:
@@ -68,7 +69,7 @@ def serve(plain: socket.socket, context: ssl.SSLContext, body: mmap.mmap, journa
 
 
 def read_head(connection: ssl.SSLSocket) -> bytes:
-    """Method and path of the next request; empty when there is none. Its body is read, too."""
+    """Read the next request with its body, and return its method and path, or empty bytes at EOF."""
     head = b""
     while b"\r\n\r\n" not in head:
         received = connection.recv(1 << 16)
@@ -86,7 +87,7 @@ def read_head(connection: ssl.SSLSocket) -> bytes:
 
 
 def answer(connection: ssl.SSLSocket, line: bytes, body: mmap.mmap) -> None:
-    """Send what a server would send."""
+    """Send the response that a real server would send."""
     path = line.split(b" ")[1].removeprefix(b"/v1/").partition(b"?")[0]
     if path == b"sys/storage/raft/snapshot":
         connection.sendall(SNAPSHOT)

@@ -1,4 +1,4 @@
-"""How long a run takes to start."""
+"""Measures how long a run takes to start."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ MEANING = "The start of a run with static keys is mostly imports. Rounds: {runs}
 
 
 def start(stage: Stage, plan: Plan) -> Section:
-    """From exec to the first request."""
+    """Measure the time from exec to the first request to the server."""
     archive = stage.archive(Shape(MIB))
     with stage.replay(archive) as server:
         source = stage.source(server)

@@ -1,4 +1,4 @@
-"""What programs used while they ran: wall time, CPU time, peak memory."""
+"""Measures the resource usage of programs: wall time, CPU time and peak memory."""
 
 from __future__ import annotations
 
@@ -16,19 +16,23 @@ LAUNCHER = Path(__file__).with_name("launcher.py")
 
 
 class ContenderError(Exception):
-    """A program that was to be measured failed, so there is nothing to measure."""
+    """A measured program failed or produced a wrong result, so its figures are invalid."""
 
 
 @dataclass(frozen=True)
 class Usage:
-    """Of one run of one or more programs: seconds, bytes, and nanoseconds of the monotonic clock."""
+    """The resource usage of one run of a program or pipeline.
+
+    `begun` is in nanoseconds of the monotonic clock, `peak` is in bytes, and the other fields are in seconds.
+    """
 
     begun: int
     wall: float
     processor: float
-    #: The largest of the programs, not their sum.
+    #: The highest peak memory among the programs, not their sum.
     peak: int
-    #: CPU seconds of all else on the machine meanwhile: the servers, and the kernel's work for them.
+    #: CPU seconds of everything else on the machine during the run: the servers, and the kernel's work for
+    #: them.
     others: float = 0.0
 
 
@@ -38,13 +42,14 @@ def measure(
     log: Path,
     errors: Path | None = None,
 ) -> Usage:
-    """Run a pipeline to its end. Raises ContenderError, with the log's end, when a program failed.
+    """Run a pipeline, and return its usage. Raises ContenderError, with the log's tail, if a program fails.
 
-    What the programs say goes to `errors` where that is given, whose reader writes it to `log`.
+    The programs' stderr goes to `log`. If `errors` is given, it goes there instead, and the reader of
+    `errors` must copy it to `log`.
     """
     words = [[str(part) for part in command] for command in commands]
     order = {"commands": words, "log": str(errors or log)}
-    # Anyone who uses a program has its modules compiled; a first run that does not count may do it here.
+    # Real installations have compiled modules, so allow a first run to write the bytecode.
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
     before = busy_seconds()
     done = subprocess.run(
@@ -78,7 +83,7 @@ def measure(
 
 @dataclass(frozen=True)
 class Pair:
-    """Ours and the peer's, one right after the other."""
+    """The usage of bao-backup and of its peer, measured back to back."""
 
     ours: Usage
     peer: Usage
@@ -88,43 +93,43 @@ Figure = Callable[[Usage], float]
 
 
 def median(usages: Iterable[Usage], figure: Figure) -> float:
-    """The median of one figure."""
+    """Return the median of one figure."""
     return statistics.median(map(figure, usages))
 
 
 def wall(usage: Usage) -> float:
-    """Seconds from the start of the first program to the end of the last one."""
+    """Return the seconds from the start of the first program to the exit of the last one."""
     return usage.wall
 
 
 def processor(usage: Usage) -> float:
-    """Seconds of CPU time."""
+    """Return the programs' CPU seconds."""
     return usage.processor
 
 
 def others(usage: Usage) -> float:
-    """Seconds of CPU time of the servers."""
+    """Return the CPU seconds of everything else, which is mainly the servers."""
     return usage.others
 
 
 def idle(usage: Usage) -> float:
-    """Seconds of all processors in which no program ran."""
+    """Return the idle seconds during the run, summed over all processors."""
     return max(usage.wall * len(os.sched_getaffinity(0)) - usage.processor - usage.others, 0.0)
 
 
 def on_all_processors(seconds: float) -> float:
-    """The wall time of so much CPU time, if no processor is ever idle."""
+    """Return the wall time that this much CPU time takes if it keeps all processors busy."""
     return seconds / len(os.sched_getaffinity(0))
 
 
 def processors_busy(seconds: float) -> float:
-    """How many processors all programs of this machine keep busy, over so many seconds from now."""
+    """Return how many processors are busy on average during the next `seconds`."""
     before = busy_seconds()
     time.sleep(seconds)
     return (busy_seconds() - before) / seconds
 
 
 def busy_seconds() -> float:
-    """Of all processors since the start of the machine: programs, kernel and interrupts (proc(5))."""
+    """Return the CPU seconds of programs, kernel and interrupts on all processors since boot (proc(5))."""
     user, nice, system, _, _, irq, softirq = Path("/proc/stat").read_text(encoding="ascii").split()[1:8]
     return sum(map(int, (user, nice, system, irq, softirq))) / os.sysconf("SC_CLK_TCK")

@@ -1,9 +1,9 @@
-"""Starts a pipeline of programs, waits for them, and prints what each of them used, as JSON.
+"""Starts a pipeline of programs, waits for them, and prints the resource usage of each as JSON.
 
     python -I -S launcher.py < {"commands": [["curl", ...], ["rclone", ...]], "log": "FILE"}
 
-A program of its own, and a small one: Linux counts into a process's peak memory what its parent
-held when it was started, so a large parent would falsify small figures. Standard library only.
+This is a separate, small program that uses only the standard library. Linux includes the parent's memory at
+spawn time in a child's peak memory, so a large parent would distort small figures.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Any
 
 
 def main() -> None:
-    """Read what to start, start it, and say how it ended."""
+    """Read the commands from stdin, run them, and print their exit codes and usage."""
     order = json.load(sys.stdin)
     begun = time.monotonic_ns()
     pids = start(order["commands"], order["log"])
@@ -25,7 +25,7 @@ def main() -> None:
 
 
 def start(commands: list[list[str]], log: str) -> list[int]:
-    """Start the programs, each one's output into the next one; the last one's is thrown away."""
+    """Start the programs as a pipeline, and return their pids. The last program's output is discarded."""
     nothing = os.open(os.devnull, os.O_RDWR)
     errors = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
     pids = []
@@ -42,7 +42,7 @@ def start(commands: list[list[str]], log: str) -> list[int]:
 
 
 def wait(pid: int) -> dict[str, Any]:
-    """The exit status, seconds of CPU time and peak memory of a program and its children."""
+    """Wait for a program. Return its exit code, CPU seconds and peak memory, including its children's."""
     _, status, usage = os.wait4(pid, 0)
     return {
         "status": os.waitstatus_to_exitcode(status),

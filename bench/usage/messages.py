@@ -1,4 +1,4 @@
-"""What a program says on standard error, and when."""
+"""Records the lines that a program writes to stderr, with their arrival times."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from bench.usage.figures import ContenderError
 
 @dataclass
 class TimedLines:
-    """Lines with the nanoseconds of the monotonic clock at which they came; `pipe` is where to write them.
+    """Collects the lines written to the FIFO `pipe`, and copies them to `log`.
 
-    They go on into `log`.
+    Each line is kept with its arrival time, in nanoseconds of the monotonic clock.
     """
 
     pipe: Path
@@ -25,7 +25,10 @@ class TimedLines:
     lines: list[tuple[int, str]] = field(default_factory=list)
 
     def when(self, *words: str) -> int:
-        """When the first line with all of these came. Raises ContenderError where there is none."""
+        """Return the arrival time of the first line with all `words`.
+
+        Raises ContenderError if none has them.
+        """
         for came, line in self.lines:
             if all(word in line for word in words):
                 return came
@@ -33,7 +36,7 @@ class TimedLines:
 
     def __enter__(self) -> Self:
         os.mkfifo(self.pipe)
-        # Opened for both, so that it neither waits for a writer nor ends with the first one.
+        # With O_RDWR, opening does not wait for a writer, and a writer that closes causes no EOF.
         self._file = os.open(self.pipe, os.O_RDWR)
         self._thread = Thread(target=self._read)
         self._thread.start()

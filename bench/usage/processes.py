@@ -1,4 +1,4 @@
-"""What running processes have used so far, as Linux counts it (proc(5))."""
+"""Reads the resource usage of running processes from /proc (proc(5))."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from pathlib import Path
 
 
 def peak_memory(pid: int) -> int:
-    """The most bytes that were resident, of a process that runs."""
+    """Return the peak resident memory of a running process, in bytes."""
     lines = (line.split() for line in Path(f"/proc/{pid}/status").read_text(encoding="utf-8").splitlines())
     return next(int(words[1]) << 10 for words in lines if words[:1] == ["VmHWM:"])
 
 
 def processor_seconds(pid: int) -> float:
-    """User and system time of a process that runs."""
+    """Return the user and system CPU seconds of a running process."""
     fields = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()
     return sum(map(int, fields[11:13])) / os.sysconf("SC_CLK_TCK")

@@ -9,7 +9,7 @@ from tests.project.tree import ROOT
 
 
 def run_pytest(folder, files, *options, variables=None):
-    """Write the files, given by name and text, into the folder, and run them."""
+    """Write `files`, a mapping of name to text, into the folder, and run pytest on them."""
     for name, text in files.items():
         (folder / name).write_text(text)
     command = [sys.executable, "-m", "pytest", "-p", "tests.conftest", "-o", f"cache_dir={folder}/cache"]
@@ -19,7 +19,7 @@ def run_pytest(folder, files, *options, variables=None):
 
 
 def run_make(folder, recipes, *arguments, variables=None):
-    """Run make in the folder, with these recipes in place of the project's."""
+    """Run make in the folder, with `recipes` overriding those of the project's Makefile."""
     (folder / "Makefile").write_text(f"{(ROOT / 'Makefile').read_text()}\n{recipes}\n")
     command = ["make", "INSTALLED=", f"PYTHON={sys.executable}", *arguments]
     shell = os.environ | (variables or {})

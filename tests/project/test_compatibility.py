@@ -6,7 +6,7 @@ from tests.harness.openbao.server_program import PROGRAMS
 from tools.pages.compatibility import table, written
 
 
-def test_the_table_is_current() -> None:
-    """`python -m tools.pages.compatibility` writes it."""
+def test_the_readme_table_lists_exactly_the_servers_that_the_tests_use() -> None:
+    """Run `python -m tools.pages.compatibility` to regenerate the table."""
     assert written() == table()
     assert len(table().splitlines()) == 2 + len(PROGRAMS) + 3

@@ -1,4 +1,4 @@
-"""The drawings of the pages match their sources."""
+"""The manual's diagrams match their Graphviz sources."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ LABEL = re.compile(r'\blabel="((?:[^"\\]|\\.)*)"')
 
 
 @pytest.mark.parametrize("source", SOURCES, ids=lambda path: path.stem)
-def test_a_drawing_has_every_label_of_its_source(source: Path) -> None:
-    """After a change `make drawings` draws it again."""
+def test_each_svg_diagram_contains_all_labels_of_its_dot_source(source: Path) -> None:
+    """After changing a source, run `make drawings` to redraw the diagram."""
     drawn = unescape(source.with_suffix(".svg").read_text(encoding="utf-8")).replace(
         "\N{NO-BREAK SPACE}", " "
     )

@@ -1,4 +1,4 @@
-"""The tests see the same environment in every shell, and installers see the shell's."""
+"""The tests get the same environment from any shell, while installers get the shell's own."""
 
 import json
 import os
@@ -20,8 +20,12 @@ print(json.dumps(seen | {"store": dict(os.environ), "folder": tempfile.gettempdi
 """
 
 
-def test_a_shells_settings_reach_only_those_who_need_them(tmp_path):
-    """That includes a variable that the harness has never heard of."""
+def test_shell_settings_are_hidden_from_tests_but_network_ones_reach_installers(tmp_path):
+    """Even a variable that the harness does not know is hidden, and TMPDIR and the umask are reset.
+
+    MODEL_SEEDS, a setting of the tests, is kept. `restore_cloud_access` brings back the proxy, HOME and CA
+    file, but not the other settings.
+    """
     (tmp_path / "my files").mkdir()
     network = {"HTTPS_PROXY": "http://127.0.0.1:9", "HOME": str(tmp_path), "SSL_CERT_FILE": "/company.crt"}
     others = {"FORCE_COLOR": "1", "UNHEARD_OF": "1", "BAO_TOKEN": "token", "TMPDIR": f"{tmp_path}/my files"}
@@ -38,8 +42,8 @@ def test_a_shells_settings_reach_only_those_who_need_them(tmp_path):
     assert not others.items() & seen["store"].items()
 
 
-def test_the_path_keeps_only_folders_that_can_be_searched(tmp_path):
-    """Root can search every folder."""
+def test_usable_path_drops_relative_missing_and_unsearchable_entries(tmp_path):
+    """Root can search any folder, so for root the folder with mode 0 stays in the PATH."""
     closed, file = tmp_path / "closed", tmp_path / "file"
     closed.mkdir(mode=0)
     file.touch(mode=0o755)
@@ -48,8 +52,8 @@ def test_the_path_keeps_only_folders_that_can_be_searched(tmp_path):
     assert path == (f"{tmp_path}:{closed}" if os.geteuid() == 0 else str(tmp_path))
 
 
-def test_an_unfit_temporary_folder_is_passed_over(tmp_path):
-    """One is too long for a socket, and one is missing."""
+def test_temporary_folder_skips_too_long_or_missing_paths_and_fails_if_none_is_left(tmp_path):
+    """`tmp_path` serves as the path that is too long for a Unix socket."""
     unfit, fit = (str(tmp_path), "/no-such-folder"), tempfile.gettempdir()
     assert environment.temporary_folder(*unfit, fit) == fit
     with pytest.raises(HarnessError, match="TMPDIR"):

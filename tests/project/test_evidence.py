@@ -1,4 +1,4 @@
-"""A failed run keeps its evidence, and one failed part hides no other."""
+"""A failed test run keeps its files and logs, and a failed part of `make test-all` stops no other part."""
 
 import re
 import shutil
@@ -43,8 +43,11 @@ def test_fails(shared, tmp_path):
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("workers", ["0", "1"])
-def test_a_failed_run_keeps_its_folder_and_the_logs_of_the_failed_test(tmp_path, workers):
-    """Also those of a shared server, and of one that has ended. A file that passed leaves nothing."""
+def test_a_failed_run_keeps_its_folder_and_the_server_logs_of_the_failed_test(tmp_path, workers):
+    """The logs include those of a shared server, and of a server that the failed test already stopped.
+
+    The folders of a test file that passed are deleted.
+    """
     done = run_pytest(
         tmp_path, {"test_a.py": FAILING, "test_b.py": PASSING}, "--run-name=part", "-n", workers
     )
@@ -62,8 +65,8 @@ def test_a_failed_run_keeps_its_folder_and_the_logs_of_the_failed_test(tmp_path,
 
 
 @pytest.mark.thorough
-def test_a_run_that_passes_removes_its_folder(tmp_path):
-    """The folder is directly in the temporary one, since the path of a Unix socket must be short."""
+def test_a_passing_named_run_removes_its_temporary_folder(tmp_path):
+    """The folder must be directly below the system's temporary folder, to keep Unix socket paths short."""
     test = "def test_passes(tmp_path): print('IN', tmp_path.parent)"
     done = run_pytest(tmp_path, {"test_a.py": test}, "--run-name=part", "-s")
     folder = Path(re.search(r"IN (\S+)", done.stdout)[1])
@@ -84,8 +87,8 @@ def test_with_the_retention_policy_failed_only_a_failed_test_keeps_its_folder(tm
 
 
 @pytest.mark.parametrize("failing", [(), ("test",), ("test-node", "lint")])
-def test_every_part_runs_and_the_failed_ones_are_named(tmp_path, failing):
-    """The project's Makefile, with other recipes for the parts."""
+def test_make_test_all_runs_every_part_and_names_the_failed_ones(tmp_path, failing):
+    """The test uses the project's Makefile, with stub recipes for the parts."""
     recipes = [f"{part}:\n\t@echo ran {part}; exit {int(part in failing)}" for part in PARTS]
     recipes += ["servers packages:\n\t@true"]
     done = run_make(tmp_path, "\n".join(recipes), "test-all")

@@ -1,4 +1,4 @@
-"""The page of all fields matches the structs."""
+"""The reference page of fields matches the structs and the CRDs."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from tests.project.tree import ROOT
 from tools.pages.fields import PAGE, page
 
 
-def test_the_page_is_up_to_date() -> None:
-    """`make manifests` writes it after a change of a field or a rule."""
+def test_the_fields_page_equals_the_page_generated_from_the_structs() -> None:
+    """After changing a field or a rule, run `make manifests` to regenerate the page."""
     assert PAGE.read_text(encoding="utf-8") == page(), "run `make manifests`"
 
 
 def rows_of(kind):
-    """The page's type, default and meaning of each field of a document, by the field's whole path."""
+    """Return the type, default and meaning that the page gives for each field of `kind`, by full path."""
     found = {}
     for section in PAGE.read_text(encoding="utf-8").split("\n## "):
         if section.startswith(kind):
@@ -27,7 +27,7 @@ def rows_of(kind):
 
 
 def paths_in(schema, path):
-    """The paths of all fields below a schema."""
+    """Yield the paths of all fields below a schema."""
     for name, inner in schema.get("properties", {}).items():
         yield f"{path}.{name}"
         yield from paths_in(inner, f"{path}.{name}")
@@ -38,8 +38,8 @@ def paths_in(schema, path):
 @pytest.mark.parametrize(
     "file", sorted((ROOT / "deploy/crds").glob("*openbao*.yaml")), ids=lambda file: file.stem
 )
-def test_the_page_has_exactly_the_fields_of_the_crd(file):
-    """Each has a row, or is below a row that refers to another one."""
+def test_the_fields_page_documents_exactly_the_fields_of_the_crd(file):
+    """A field either has its own row, or is below a row that refers to a part with the same fields."""
     crd = yaml.safe_load(file.read_text(encoding="utf-8"))["spec"]
     rows, of_cluster = rows_of(crd["names"]["kind"]), rows_of("OpenBaoCluster")
     for path, (kind, _, _) in list(rows.items()):
@@ -66,6 +66,6 @@ def test_the_page_has_exactly_the_fields_of_the_crd(file):
         ("target.s3.sse", "`AES256`, `aws:kms`, `aws:kms:dsse`", "none"),
     ],
 )
-def test_types_and_defaults(path, kind, default):
-    """The length of a text is no range, and a choice that is refused is not offered."""
+def test_the_fields_page_shows_the_expected_type_and_default_of_sample_fields(path, kind, default):
+    """A string's length limit must not appear as a range, and the refused choice SSE-C is not listed."""
     assert rows_of("OpenBaoCluster")[f"spec.backup.{path}"][:2] == [kind, default]

@@ -1,4 +1,4 @@
-"""No test reaches the machine's own state, configuration or logins, and one that tries fails."""
+"""No test can access the machine's own state, configuration or logins, and a test that tries fails."""
 
 import json
 import subprocess
@@ -9,7 +9,8 @@ from tests.harness import forks, isolation
 from tests.project.nested import run_pytest
 
 WHERE = "from bao_backup.managers.folders import default_state_directory; print(default_state_directory())"
-#: Each catches its error, as the program might. They run on a "machine" whose home is a temporary folder.
+#: The offending tests swallow their errors, as the program might. They run on a simulated machine whose home
+#: is a temporary folder.
 OFFENDERS = """
 import contextlib, os, sqlite3, sys
 from tests.harness import forks
@@ -35,8 +36,8 @@ def test_innocent():
 """
 
 
-def test_a_program_with_few_variables_has_a_state_of_its_own(tmp_path):
-    """Also as root, and also behind a shell."""
+def test_a_subprocess_with_a_bare_environment_does_not_use_the_machines_state_directory(tmp_path):
+    """This must also hold for root, and for a program that is started through a shell."""
     script = tmp_path / "where.py"
     script.write_text(WHERE)
     shell = ["/bin/sh", "-c", '"$0" "$1"', sys.executable, script]
@@ -47,8 +48,8 @@ def test_a_program_with_few_variables_has_a_state_of_its_own(tmp_path):
             assert (state.is_absolute(), isolation.is_protected(state)) == (True, False)
 
 
-def test_the_guard_fails_each_test_that_tries(tmp_path):
-    """And it keeps the access from happening."""
+def test_tests_that_access_the_machines_own_logins_state_or_config_are_failed(tmp_path):
+    """The guard also blocks the access, so no database is created. An innocent test in the run passes."""
     home = tmp_path / "home"
     (home / "state").mkdir(parents=True)
     (home / ".vault-token").write_text("token")

@@ -1,4 +1,4 @@
-"""Every link from a page to another file of the project leads to something."""
+"""Every link from a Markdown page to a file or heading of the project resolves."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ BLOCK = re.compile(r"^```.*?^```$", re.MULTILINE | re.DOTALL)
 
 
 def anchors(page: Path) -> set[str]:
-    """The anchors that GitHub creates from a page's headings."""
+    """Return the anchors that GitHub creates from a page's headings."""
     headings = HEADING.findall(BLOCK.sub("", page.read_text(encoding="utf-8")))
     return {re.sub(r"[^\w\- ]", "", heading).strip().lower().replace(" ", "-") for heading in headings}
 
 
 def dead_links(page: Path, text: str) -> list[str]:
-    """Links to files and headings that are not there."""
+    """Return the links in `text` whose file or heading does not exist."""
     found = []
     for name, anchor in LINK.findall(BLOCK.sub("", text)):
         target = (page.parent / name).resolve() if name else page
@@ -30,12 +30,10 @@ def dead_links(page: Path, text: str) -> list[str]:
 
 
 @pytest.mark.parametrize("page", [path for path, _ in pages()], ids=lambda path: str(path.relative_to(ROOT)))
-def test_no_link_is_dead(page: Path) -> None:
-    """Files, folders, and headings within pages."""
+def test_each_pages_relative_links_point_to_existing_files_and_headings(page: Path) -> None:
     assert dead_links(page, page.read_text(encoding="utf-8")) == []
 
 
 @pytest.mark.parametrize("text", ["[a](gone.md)", "[a](README.md#gone)", "[a](#gone)"])
-def test_each_dead_link_is_noticed(text: str) -> None:
-    """The check above can fail."""
+def test_the_link_check_reports_a_missing_file_or_heading(text: str) -> None:
     assert dead_links(ROOT / "README.md", text)

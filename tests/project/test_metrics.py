@@ -1,4 +1,4 @@
-"""The page of all metrics matches the managers' metrics."""
+"""The reference page of metrics matches the metrics that the managers serve."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from bao_backup.managers.metrics import (
 )
 
 
-def test_the_page_is_up_to_date() -> None:
-    """`make manifests` writes it after a change of a metric."""
+def test_the_metrics_page_equals_the_page_generated_from_the_code() -> None:
+    """After changing a metric, run `make manifests` to regenerate the page."""
     assert PAGE.read_text(encoding="utf-8") == page(), "run `make manifests`"
 
 
-def test_its_alerts_name_metrics_that_exist() -> None:
-    """An alert on any other name never fires."""
+def test_the_metrics_page_names_exactly_the_metrics_that_managers_serve() -> None:
+    """The page includes the alerts' descriptions. An alert on a metric that does not exist never fires."""
     named = set(re.findall(r"openbao_[a-z_]+", page()))
     assert named == {*GAUGES, *COUNTERS, *HEALTH_GAUGES, *TARGET_GAUGES, *FINDING_GAUGES, READY_METRIC}

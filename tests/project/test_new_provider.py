@@ -1,6 +1,6 @@
-"""The recipe in CONTRIBUTING.md, tested with a provider that exists only here.
+"""Tests CONTRIBUTING.md's recipe for a new storage provider, with a provider that exists only here.
 
-It is added to a copy of the sources as the recipe says, and then used.
+The provider is added to a copy of the sources as the recipe says, and then used.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ ADAPTER = StoreAdapter(open_tray)
 """,
 }
 
-#: Module -> lines, each before another one that is there.
+#: For each module, maps an existing line to the new line that is inserted before it.
 LINES = {
     "core/storage/providers/__init__.py": {
         '__all__ = ["Provider"]': "from bao_backup.core.storage.providers.tray import TRAY",
@@ -93,8 +93,11 @@ print([make(request).subject for make in SUBJECTS.values()])
 """
 
 
-def test_a_new_provider(tmp_path: Path) -> None:
-    """With four new files and three lines in one list, documents, URLs, policies and the CRD know it."""
+def test_a_provider_added_by_the_contributing_recipe_is_usable_without_other_changes(tmp_path: Path) -> None:
+    """The recipe takes four new files and three lines in the list of providers.
+
+    After that, the provider's store opens, and documents, target URLs, policies and the CRD support it.
+    """
     copy = tmp_path / "src" / "bao_backup"
     shutil.copytree(SOURCES, copy, ignore=shutil.ignore_patterns("__pycache__"))
     for name, text in NEW.items():

@@ -1,4 +1,4 @@
-"""The parts of a run have every test once, and only `.ci/run` leaves out the repeats."""
+"""Each test is in exactly one part of a run, and only `.ci/run` leaves out the repeats."""
 
 import re
 
@@ -20,7 +20,10 @@ def test_on(server): pass
 
 
 def passed(folder, *options):
-    """The names of the tests that ran. It names the folder: pytest ignores no file that is named."""
+    """Run pytest on the sample files, and return the names of the tests that passed.
+
+    pytest is given the folder, because it never ignores a file that is named on its command line.
+    """
     for name, text in FILES.items():
         (folder / name).write_text(text)
     done = run_pytest(folder, {}, "-rp", *options, folder)
@@ -29,8 +32,8 @@ def passed(folder, *options):
 
 
 @pytest.mark.thorough
-def test_each_test_is_in_one_part(tmp_path):
-    """Also one whose file does not show that it needs a server."""
+def test_the_part_and_files_options_select_each_test_exactly_once(tmp_path):
+    """This includes a test whose file's text does not reveal that it needs a server."""
     assert passed(tmp_path, "--part=quick") == ["test_quick"]
     assert passed(tmp_path, "--part=rest", "--files=without-servers") == ["test_hidden"]
     with_servers = passed(tmp_path, "--part=rest", "--files=with-servers")
@@ -38,8 +41,8 @@ def test_each_test_is_in_one_part(tmp_path):
 
 
 @pytest.mark.thorough
-def test_repeats_are_left_out_and_counted(tmp_path):
-    """Once, though each worker deselects them."""
+def test_no_repeats_deselects_tests_marked_repeat_and_writes_their_count(tmp_path):
+    """The count is written once, although each pytest-xdist worker deselects the repeats."""
     counts = tmp_path / "counts"
     ran = passed(tmp_path, "--part=rest", f"--no-repeats={counts}", "-n", "2")
     assert (ran, counts.read_text()) == (["test_hidden", "test_on[first]", "test_slow"], "1\n")
@@ -49,8 +52,10 @@ def test_repeats_are_left_out_and_counted(tmp_path):
     ("target", "expected_stdout"),
     [("test-all", ""), ("test-ci", 'Left out 10 repeats, which "make test-all" runs.\n')],
 )
-def test_make_adds_up_the_repeats(tmp_path, target, expected_stdout):
-    """The project's Makefile, with a pytest that finds two repeats in each of the five parts."""
+def test_make_test_ci_prints_the_total_of_omitted_repeats_and_test_all_does_not(
+    tmp_path, target, expected_stdout
+):
+    """The project's Makefile runs a stub pytest that reports two repeats in each of the five parts."""
     program = tmp_path / "pytest"
     program.write_text(
         '#!/bin/sh\nfor word; do case $word in --no-repeats=*) echo 2 >> "${word#*=}";; esac; done\n'
@@ -64,8 +69,8 @@ def test_make_adds_up_the_repeats(tmp_path, target, expected_stdout):
 
 
 @pytest.mark.parametrize(("target", "demanded"), [("test", ""), ("test-all", "1"), ("test-ci", "1")])
-def test_only_the_full_runs_demand_minio(tmp_path, target, demanded):
-    """Their quick part learns it from a variable."""
+def test_make_test_all_and_test_ci_require_minio_but_make_test_does_not(tmp_path, target, demanded):
+    """The Makefile tells the quick part through the variable TESTS_DEMAND_MINIO."""
     recipes = "packages:\n\t@true\ntest:\n\t@echo $$TESTS_DEMAND_MINIO"
     done = run_make(tmp_path, recipes, target, "REST=", variables={"TESTS_DEMAND_MINIO": ""})
     assert (done.returncode, done.stdout.strip()) == (0, demanded), done.stderr

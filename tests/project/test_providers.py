@@ -1,4 +1,4 @@
-"""Every provider has a record, an adapter and policies."""
+"""Every storage provider has a record of facts, an adapter and policies."""
 
 from __future__ import annotations
 
@@ -15,8 +15,10 @@ from bao_backup.core.storage.providers import Provider
 
 
 @pytest.mark.parametrize("provider", Provider)
-def test_a_provider_is_whole(provider: Provider) -> None:
-    """Otherwise a run with it, or its policy, fails with an ImportError. Its record names existing fields."""
+def test_each_provider_has_an_adapter_policies_and_facts_that_name_existing_fields(
+    provider: Provider,
+) -> None:
+    """Without an adapter or policies, a run or a policy for the provider fails with an ImportError."""
     assert isinstance(load_adapter(provider), StoreAdapter)
     assert isinstance(load_policies(provider), StorePolicies)
     facts = provider.facts
@@ -25,13 +27,12 @@ def test_a_provider_is_whole(provider: Provider) -> None:
     assert {*facts.exclusive_fields, *facts.unsupported_fields, *by_url} <= fields
 
 
-def test_schemes_differ() -> None:
-    """A URL names one provider."""
+def test_each_provider_has_a_different_url_scheme() -> None:
+    """A target URL must identify exactly one provider."""
     assert len({provider.facts.scheme for provider in Provider}) == len(Provider)
 
 
-def test_the_page_of_options_follows_the_records() -> None:
-    """Its table has a dash for each option that a provider lacks, and for no provider that has it."""
+def test_the_options_page_shows_a_dash_exactly_for_providers_that_lack_an_option() -> None:
     page = (Path(__file__).parents[2] / "docs/reference/options.md").read_text(encoding="utf-8")
     table = page.partition("| field | S3 | Google Cloud | Azure | folder |\n")[2].partition("\n\n")[0]
     rows = [line.strip("| ").split(" | ") for line in table.splitlines()]

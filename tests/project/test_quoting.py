@@ -1,6 +1,6 @@
 """Every value that the source formats into a command, or puts after an option, passes through `core.shell`.
 
-The test reads the f-strings of the source. It does not see a command whose program's name is a variable.
+The test scans the f-strings of the source. It misses a command whose program name is a variable.
 """
 
 import ast
@@ -31,7 +31,7 @@ NOT_PASTED = ("read --", "--deadline {} is not", "a checkout of bao-backup")
 
 
 def is_quoted(value, scope):
-    """Whether an expression is a constant or quoted, as are all assignments in `scope` to its variables."""
+    """Return whether an expression is constant or quoted, following its variables' assignments in `scope`."""
     match value:
         case ast.Constant() | ast.Name(id="__version__"):
             return True
@@ -53,14 +53,14 @@ def is_quoted(value, scope):
 
 
 def assigns(node, variable):
-    """Whether the node assigns to this variable on an earlier line."""
+    """Return whether the node assigns to this variable on an earlier line."""
     targets = node.targets if isinstance(node, ast.Assign) and node.end_lineno < variable.lineno else []
     names = {getattr(part, "id", "") for target in targets for part in ast.walk(target)}
     return ast.unparse(variable) in names
 
 
 def unquoted_values(source):
-    """Yield the line and the expression of each value that reaches a command as it is."""
+    """Yield the line and the expression of each value that reaches a command unquoted."""
     for function in ast.walk(ast.parse(source)):
         if not isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef):
             continue
@@ -73,8 +73,8 @@ def unquoted_values(source):
                     yield string.lineno, ast.unparse(part.value)
 
 
-def test_every_value_in_a_command_is_quoted():
-    """Use `shell.quote`, `shell.join` or `shell.operands` at each place that this lists."""
+def test_each_value_that_the_source_formats_into_a_shell_command_is_quoted():
+    """If this fails, use `shell.quote`, `shell.join` or `shell.operands` at each place that it lists."""
     found = [
         f"{file.relative_to(SOURCE)}:{line}: {value}"
         for file in sorted(SOURCE.rglob("*.py"))
@@ -84,8 +84,11 @@ def test_every_value_in_a_command_is_quoted():
     assert found == []
 
 
-def test_only_scripts_use_plain_quotes():
-    """A script is neither shortened nor edited, and must work in every `sh`."""
+def test_only_core_shell_and_the_script_generators_use_shlex():
+    """Scripts can use plain quotes: unlike messages, they are never shortened or edited.
+
+    They must also work in every `sh`, including one without the `$'...'` that `core.shell` may produce.
+    """
     users = {str(file.relative_to(SOURCE)) for file in SOURCE.rglob("*.py") if "shlex" in file.read_text()}
 
     assert users == {
@@ -107,6 +110,6 @@ def test_only_scripts_use_plain_quotes():
         ('return f"run bao-backup list; {value} is missing"', []),
     ],
 )
-def test_the_search_finds_unquoted_values(body, found):
-    """The search follows variables, and ends with the clause."""
+def test_the_quoting_scan_reports_unquoted_values_in_commands_but_not_quoted_ones(body, found):
+    """The scan follows assignments to variables, and treats a semicolon as the end of the command."""
     assert [value for _, value in unquoted_values(f"def hint(a, value):\n {body}")] == found

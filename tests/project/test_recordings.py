@@ -1,4 +1,4 @@
-"""The recorded sessions of the pages are up to date and small, and show nothing of the machine below them."""
+"""The manual's terminal pictures are up to date and small, and reveal nothing about the recording machine."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ from tests.project.tree import pages
 
 SVG = "{http://www.w3.org/2000/svg}"
 TOKEN = re.compile(r"\b(hv[sbr]\.[\w-]{20,}|[sbr]\.[A-Za-z0-9]{20,}|eyJ[\w-]+\.)")
-#: A path from the root of the file system, also in a URL.
+#: The first component of an absolute path, including one in a file URL.
 PATH = re.compile(r"(?:(?<=[\s=\"'])|(?<=file://))/[\w.-]+")
 HOST = re.compile(r"https?://([^/:\s]+)")
-#: Pictures on a page, with their alternative texts.
+#: An image on a page, with its alt text.
 PICTURE = re.compile(r"!\[([^]]*)\]\([\w./]*images/([\w-]+)\.(?:svg|png)\)")
 LARGEST = 150_000
 
@@ -27,7 +27,7 @@ every_session = pytest.mark.parametrize("name", SESSIONS)
 
 
 def lines_of(name: str) -> list[str]:
-    """All lines that a picture shows."""
+    """Return the lines of text in a picture."""
     drawn = ET.parse(IMAGES / f"{name}.svg").getroot()
     return [
         " ".join(text.text or "" for text in line.findall(f"{SVG}text")) for line in drawn.iter(f"{SVG}g")
@@ -35,15 +35,14 @@ def lines_of(name: str) -> list[str]:
 
 
 @every_session
-def test_a_picture_shows_the_commands_of_its_session(name: str) -> None:
-    """`make picture` draws it again after a change."""
+def test_each_terminal_picture_shows_the_commands_of_its_session(name: str) -> None:
+    """After changing a session, run `make picture` to redraw the picture."""
     typed = [line.removeprefix("$ ") for line in lines_of(name) if line.startswith("$ ")]
     assert typed == [command.line.split("\n")[0] for command in SESSIONS[name].commands]
 
 
 @every_session
-def test_the_program_accepts_the_commands(name: str) -> None:
-    """With all their options."""
+def test_the_cli_accepts_the_commands_and_options_in_each_terminal_picture(name: str) -> None:
     for command in SESSIONS[name].commands:
         words = shlex.split(command.line.replace("\\\n", ""), comments=True)
         if words[:1] == ["bao-backup"]:
@@ -51,8 +50,7 @@ def test_the_program_accepts_the_commands(name: str) -> None:
 
 
 @every_session
-def test_a_picture_shows_nothing_of_the_machine(name: str) -> None:
-    """No token, and only paths and hosts that stand for the reader's own."""
+def test_terminal_pictures_show_no_token_and_only_placeholder_paths_and_hosts(name: str) -> None:
     text = "\n".join(lines_of(name))
     assert TOKEN.findall(text) == []
     assert set(PATH.findall(text)) <= {"/backups", "/etc", "/srv", "/var"}
@@ -61,15 +59,18 @@ def test_a_picture_shows_nothing_of_the_machine(name: str) -> None:
 
 
 @every_session
-def test_a_picture_is_still(name: str) -> None:
-    """Every viewer shows all of it at once. Nothing is loaded, and there is no script."""
+def test_terminal_pictures_are_small_and_have_no_animation_script_or_external_link(name: str) -> None:
+    """Every image viewer can then show the whole picture at once."""
     file = IMAGES / f"{name}.svg"
     assert not re.search(r"animat|visibility|<script|url\(|href|@import", file.read_text(encoding="utf-8"))
     assert file.stat().st_size < LARGEST
 
 
-def test_every_picture_is_on_a_page_and_is_described() -> None:
-    """People who do not see it read what is to be seen."""
+def test_pictures_appear_on_a_page_with_alt_text_and_screenshots_are_small() -> None:
+    """Readers who cannot see a picture need its description.
+
+    The test covers the terminal pictures, and the screenshots of the report and the dashboard.
+    """
     described = {name: text for _, page in pages() for text, name in PICTURE.findall(page)}
     photographs = {"report", "dashboard"}
     assert SESSIONS.keys() | photographs <= described.keys()
@@ -77,8 +78,7 @@ def test_every_picture_is_on_a_page_and_is_described() -> None:
     assert [name for name in photographs if (IMAGES / f"{name}.png").stat().st_size >= LARGEST] == []
 
 
-def test_a_recording_follows_the_terminal() -> None:
-    """A progress line that is written again is one line, whose last text stays."""
+def test_a_recording_keeps_only_the_last_text_of_a_redrawn_progress_line() -> None:
     recording = Recording()
     for written in ("\x1b[?25l10%", "\r\x1b[", "2K\x1b[32m90%\x1b[0m\r\n"):
         recording.feed(written)
@@ -87,8 +87,7 @@ def test_a_recording_follows_the_terminal() -> None:
     assert recording.lines == ["done", ""]
 
 
-def test_output_is_drawn_as_text() -> None:
-    """Markup in it stays text, and a long line is wrapped."""
+def test_drawing_output_escapes_markup_and_wraps_long_lines() -> None:
     rows = [*command_rows("count"), *output_rows(["a < b", "x" * (WIDTH + 1), ""])]
     drawn = [line.findtext(f"{SVG}text") for line in ET.fromstring(draw(rows)).iter(f"{SVG}g")]
     assert drawn == ["$ count", "a < b", "x" * WIDTH, "x"]

@@ -1,4 +1,4 @@
-"""The site builds without a warning, lists the pages for users, and loads nothing from elsewhere."""
+"""The docs site builds without warnings, lists the user pages, and loads nothing from other hosts."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ from tools.site import CONFIGURATION, PAGES, build_site, pages_for_users
 
 from bao_backup.cli.program import COMMANDS
 
-#: Whatever names another machine.
+#: Matches a URL that points outside the site.
 ELSEWHERE = re.compile(r"[a-z]+:|//")
 
 
 @dataclass
 class Read(HTMLParser):
-    """The references of a page."""
+    """The ids, links and resources of an HTML page."""
 
     ids: set[str] = field(default_factory=set)
     links: set[str] = field(default_factory=set)
-    #: What a browser loads by itself.
+    #: Resources that a browser loads automatically.
     loaded: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
@@ -43,7 +43,7 @@ class Read(HTMLParser):
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Mapping[Path, Read]:
-    """All pages of the site, built once."""
+    """Build the site once, and return its parsed pages by path."""
     folder = build_site(tmp_path_factory.mktemp("site"))
     pages = {}
     for path in folder.rglob("*.html"):
@@ -54,7 +54,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Mapping[Path, Read]:
 
 
 def dead_links(pages: Mapping[Path, Read]) -> Iterator[tuple[str, str]]:
-    """Each page with a link that leads nowhere on this site."""
+    """Yield the page name and link of each internal link whose file or anchor does not exist."""
     for page, read in pages.items():
         for link in read.links | read.loaded:
             if ELSEWHERE.match(link):
@@ -68,21 +68,22 @@ def dead_links(pages: Mapping[Path, Read]) -> Iterator[tuple[str, str]]:
 
 
 @pytest.mark.system
-def test_every_link_leads_somewhere(site: Mapping[Path, Read]) -> None:
-    """Including links to headings, and to files that are not pages."""
+def test_each_internal_link_of_the_built_site_points_to_an_existing_file_and_anchor(
+    site: Mapping[Path, Read],
+) -> None:
     assert len(site) > 30
     assert sorted(dead_links(site)) == []
 
 
 @pytest.mark.system
-def test_nothing_is_loaded_from_elsewhere(site: Mapping[Path, Read]) -> None:
-    """It works without internet access, and reveals its readers to no other site."""
+def test_the_sites_pages_load_no_resource_from_another_host(site: Mapping[Path, Read]) -> None:
+    """The site must work without internet access, and must not reveal its readers to other sites."""
     assert {each for read in site.values() for each in read.loaded if ELSEWHERE.match(each)} == set()
 
 
 @pytest.mark.system
-def test_every_command_is_explained_and_found(site: Mapping[Path, Read]) -> None:
-    """The page of commands has each, and the search finds it."""
+def test_the_sites_commands_page_has_an_anchor_for_each_command(site: Mapping[Path, Read]) -> None:
+    """The search index must also contain a sample command, `root-token`."""
     [(page, read)] = [(page, read) for page, read in site.items() if page.name == "commands.html"]
     assert set(COMMANDS) <= read.ids
     index = json.loads((page.parents[2] / "search.json").read_text(encoding="utf-8"))
@@ -90,7 +91,7 @@ def test_every_command_is_explained_and_found(site: Mapping[Path, Read]) -> None
 
 
 def in_navigation(entry: Any) -> Iterator[str]:
-    """The pages of a part of the navigation."""
+    """Yield the pages below an entry of the navigation."""
     if isinstance(entry, str):
         yield entry
     else:
@@ -98,7 +99,7 @@ def in_navigation(entry: Any) -> Iterator[str]:
             yield from in_navigation(inner)
 
 
-def test_every_page_for_users_is_in_the_navigation() -> None:
-    """Exactly once, so nobody needs to know its address."""
+def test_the_site_navigation_lists_each_user_page_exactly_once() -> None:
+    """Readers must be able to find a page without knowing its URL."""
     listed = list(in_navigation(yaml.safe_load(CONFIGURATION.read_text(encoding="utf-8"))["nav"]))
     assert sorted(listed) == sorted(pages_for_users() | set(PAGES))

@@ -1,4 +1,4 @@
-"""Files that the tour and the page of the architecture name exist."""
+"""The files that CONTRIBUTING.md and the pages on the architecture and the tests name exist."""
 
 from __future__ import annotations
 
@@ -8,35 +8,38 @@ import pytest
 from tests.project.tree import ROOT
 
 PACKAGE = ROOT / "src" / "bao_backup"
-#: A path or a module in code style: `core/errors`, `executor/backup.py`, `due_run.py`.
+#: A path or a module in backticks: `core/errors`, `executor/backup.py`, `due_run.py`.
 NAMED = re.compile(r"`(?:\.?\w[\w./-]*/[\w./-]*|\w+\.py)`")
-#: What the recipe adds.
+#: The example provider of the recipe in CONTRIBUTING.md, whose files do not exist.
 TO_BE_WRITTEN = "tray"
 
 
 def named(page: str) -> set[str]:
-    """Each path of the page."""
+    """Return the paths that the page names."""
     text = (ROOT / page).read_text(encoding="utf-8")
     return {name.strip("`") for name in NAMED.findall(text) if TO_BE_WRITTEN not in name}
 
 
 def is_there(name: str) -> bool:
-    """Below the root or the package; a bare name of a module anywhere in the package or the tests."""
+    """Return whether a path exists below the project's root or the package.
+
+    A bare module name may be anywhere in the package or the tests.
+    """
     if "/" in name:
         return (ROOT / name).exists() or (PACKAGE / name).exists()
     return any(next(folder.rglob(name), None) for folder in (PACKAGE, ROOT / "tests"))
 
 
 @pytest.mark.parametrize("page", ["CONTRIBUTING.md", "docs/explanation/architecture.md"])
-def test_every_path_is_there(page: str) -> None:
-    """A tour that leads to a wall is worse than none."""
+def test_each_path_named_in_contributing_and_the_architecture_page_exists(page: str) -> None:
+    """A tour of the code with wrong paths is worse than no tour."""
     paths = named(page)
     assert len(paths) > 20
     assert sorted(name for name in paths if not is_there(name)) == []
 
 
-def test_every_test_on_the_page_of_the_promises_is_there() -> None:
-    """A promise without its test would be unproven."""
+def test_each_test_file_or_folder_named_on_the_tests_page_exists() -> None:
+    """The page backs each of the project's promises with tests, so a missing test leaves one unproven."""
     text = (ROOT / "docs/explanation/tests.md").read_text(encoding="utf-8")
     named = set(re.findall(r"`((?:\w+/)+\w+)(?:\.py)?`", text))
     assert len(named) > 50

@@ -1,18 +1,17 @@
-"""Guards that scan the source fail when a package that they name is gone."""
+"""`source_files` fails for a missing package, so that a guard cannot pass by scanning nothing."""
 
 import pytest
 from tests.project.tree import PACKAGE, source_files
 
 
-def test_a_package_includes_its_subpackages():
-    """And no other package."""
+def test_source_files_of_a_package_include_subpackages_but_not_the_whole_source():
     files = source_files("core")
     assert PACKAGE / "core/errors/base.py" in files
     assert set(files) < set(source_files())
 
 
 @pytest.mark.parametrize("gone", ["adapters/nothing", "pages/templates"])
-def test_one_package_without_modules_is_an_error(gone):
-    """Even if its folder is still there, and the other packages have modules."""
+def test_source_files_raises_if_one_of_the_packages_has_no_modules(gone):
+    """The error is raised even if the package's folder exists, and the other packages have modules."""
     with pytest.raises(FileNotFoundError, match=gone):
         source_files("core", gone)

@@ -6,8 +6,8 @@ import pytest
 
 
 @pytest.mark.parametrize("category", [DeprecationWarning, PendingDeprecationWarning])
-def test_a_deprecation_is_an_error_only_in_our_source(category):
-    """Python attributes the warning of a compiled library's import to `importlib._bootstrap`."""
+def test_a_deprecation_warning_is_an_error_in_our_source_but_not_in_libraries(category):
+    """Python attributes a warning from the import of a compiled library to `importlib._bootstrap`."""
 
     def warn_in(module):
         warnings.warn_explicit("deprecated", category, "module.py", 1, module=module)

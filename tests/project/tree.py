@@ -1,4 +1,4 @@
-"""The text files of the tree that people write."""
+"""Finds the project's source files, pages and other text files, for tests that scan them."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "src" / "bao_backup"
-#: What people write in, at the root and below.
+#: The folders that are scanned recursively, in addition to the files at the root.
 FOLDERS = ("src", "tests", "tools", "docs", "bench", "demo", "deploy", "changes", ".github", ".devcontainer")
 KINDS = {".md", ".py", ".toml", ".yaml", ".yml", ".json", "Makefile"}
-#: Recorded from servers and from tools, word for word.
+#: Verbatim output of servers and tools, which is not scanned.
 RECORDED = (ROOT / "tests" / "data", ROOT / "tests" / "harness" / "packages")
 
 
 def source_files(*packages: str) -> list[Path]:
-    """The modules of these packages, such as "adapters/local", or of the whole source.
+    """Return the modules of these packages, such as "adapters/local", or of the whole source.
 
     Raises FileNotFoundError for a package without modules: a guard that scans nothing would always pass.
     """
@@ -29,7 +29,7 @@ def source_files(*packages: str) -> list[Path]:
 
 
 def text_files(kinds: Container[str] = KINDS) -> Iterator[tuple[Path, str]]:
-    """Each file with its text, except this folder's tests, which contain forbidden text on purpose."""
+    """Yield each file with its text, except this folder's tests, which contain forbidden text on purpose."""
     found = [*ROOT.iterdir(), *(path for folder in FOLDERS for path in (ROOT / folder).rglob("*"))]
     for path in sorted(path for path in found if (path.suffix or path.name) in kinds):
         if path.is_file() and not _is_left_out(path):
@@ -37,7 +37,7 @@ def text_files(kinds: Container[str] = KINDS) -> Iterator[tuple[Path, str]]:
 
 
 def pages() -> Iterator[tuple[Path, str]]:
-    """Each page of Markdown with its text."""
+    """Yield each Markdown page with its text."""
     return text_files({".md"})
 
 

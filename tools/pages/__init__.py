@@ -1,1 +1,1 @@
-"""The generators of pages. `make manifests` runs them."""
+"""The generators of reference pages. `make manifests` runs them."""

@@ -1,4 +1,4 @@
-"""Writes the chart's README from its values, so that nobody has to read them in YAML.
+"""Generates the chart's README from its values, so that users need not read them in YAML.
 
 python -m tools.pages.chart    rewrite deploy/chart/README.md and files/defaults.yaml (make manifests)
 """
@@ -37,18 +37,18 @@ Made by `make manifests` from `values.yaml`: change nothing here. A name that is
 
 
 def page() -> str:
-    """The whole page."""
+    """Return the Markdown of the README."""
     return HEAD + "".join(rows())
 
 
 def defaults() -> str:
-    """The values without their comments, for templates: Helm does not let them read values.yaml."""
+    """Return the default values without comments, for the templates, which cannot read values.yaml."""
     values = yaml.safe_load((CHART / "values.yaml").read_text(encoding="utf-8"))
     return "# Made by `make manifests` from values.yaml.\n" + yaml.safe_dump(values, sort_keys=False)
 
 
 def rows() -> Iterator[str]:
-    """A row for each value, in the order of the file."""
+    """Yield a table row for each value, in the order of values.yaml."""
     schema = json.loads((CHART / "values.schema.json").read_text(encoding="utf-8"))
     text = (CHART / "values.yaml").read_text(encoding="utf-8")
     values = yaml.safe_load(text)
@@ -73,14 +73,14 @@ def rows() -> Iterator[str]:
 
 
 def value_at(values: dict[str, Any], path: str) -> Any:
-    """The default of a value."""
+    """Return the value at a dotted path."""
     for name in path.split("."):
         values = values[name]
     return values
 
 
 def written(value: Any) -> str:
-    """A default as it may be written in YAML."""
+    """Format a default as inline YAML for a table cell."""
     return json.dumps(value, ensure_ascii=False).replace("|", "\\|")
 
 

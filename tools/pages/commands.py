@@ -21,7 +21,7 @@ common options. The page is generated.
 
 
 def page() -> str:
-    """The whole page."""
+    """Return the Markdown of the page."""
     context = click.Context(program, info_name=PROGRAM_NAME, terminal_width=80, **program.context_settings)
     parts = [HEAD]
     for name in COMMANDS:
@@ -32,7 +32,7 @@ def page() -> str:
 
 
 def sections(command: click.Command, context: click.Context) -> Iterator[str]:
-    """The command's part of the page, with its subcommands."""
+    """Yield the page's section for the command, and one for each of its subcommands."""
     path = context.command_path.removeprefix(f"{PROGRAM_NAME} ")
     yield f"## {path}\n\n```text\n{command.get_help(context)}\n```\n"
     if isinstance(command, click.Group):

@@ -1,6 +1,6 @@
-"""The table of servers in the README, generated from the programs that the tests use.
+"""Generates the README's table of servers from the server versions that the tests use.
 
-python -m tools.pages.compatibility      writes it
+python -m tools.pages.compatibility      rewrite the table
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ PRODUCTS = {"openbao": "OpenBao", "vault": "Vault"}
 
 
 def table() -> str:
-    """A row for each server: all tests use the first one."""
+    """Return the table, with a row for each server. All tests with a server use the first one."""
     rows = [(name, _extent(name)) for name in PROGRAMS]
     rows.append((OLDEST_VAULT, "a backup, a restore, and `secrets restore`"))
     rows += [
@@ -45,7 +45,7 @@ def _named(name: str) -> str:
 
 
 def written() -> str:
-    """The table that the README has."""
+    """Return the table that is currently in the README."""
     return README.read_text(encoding="utf-8").partition(BEGIN)[2].partition(END)[0]
 
 

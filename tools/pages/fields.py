@@ -1,4 +1,4 @@
-"""Writes the page of all fields from the structs that read documents, so that page, reader and CRD agree.
+"""Generates the page of all fields from the document structs, so that page, parser and CRD agree.
 
 python -m tools.pages.fields    rewrite docs/reference/fields.md (make manifests)
 """
@@ -48,16 +48,16 @@ gives a warning. So do a `maxAge` shorter than the schedule's period, and in a f
 (`010` is 8). Commands print warnings. Managers put them into the condition `DocumentValid`, or their log.
 """
 COLUMNS = "| field | type | default | meaning |\n|---|---|---|---|\n"
-#: The schema's types, by their names here.
+#: Maps the schema's types to their names on the page.
 TYPES = {"string": "string", "boolean": "boolean", "object": "map", None: "any"}
-#: Forms of text that the head explains -> how their rule begins.
+#: Maps each string format that HEAD explains to the start of its validation message.
 FORMS = {
     "duration": "expected a duration like",
     "schedule": "expected five fields",
     "name": "expected a Kubernetes name",
     "path": "expected an absolute path",
 }
-#: Parts that have the fields of a part of `spec.backup`, where they are listed once.
+#: Parts that have the same fields as a part of `spec.backup`. The page lists those fields only there.
 SAME_IN_BACKUP = {
     "retentionPolicy": "retention",
     "copy.target": "target",
@@ -65,7 +65,7 @@ SAME_IN_BACKUP = {
     "secondaryTargets[].retention": "retention",
 }
 SAME_IN_RESTORE = {"source.target": "target", "auth": "auth", "jobTemplate": "jobTemplate"}
-#: In the schema only so that its error can say why it is refused.
+#: These choices are in the schema only so that the error can explain why they are refused.
 REFUSED_CHOICES = (Encryption.CUSTOMER,)
 DEFAULT = re.compile(r" Default: (.*?)\.(?= [A-Z]|$)")
 MAX_INT32 = 2**31 - 1
@@ -74,7 +74,7 @@ Schema = Mapping[str, Any]
 
 
 def page() -> str:
-    """The whole page."""
+    """Return the Markdown of the page."""
     cluster = build_schema(ClusterSpec, strict=True)
     backup, connection = (cluster["properties"].pop(name) for name in ("backup", "connection"))
     tables = {
@@ -87,7 +87,7 @@ def page() -> str:
 
 
 def rows(schema: Schema, same: Mapping[str, str], prefix: str = "") -> Iterator[str]:
-    """A row for each field below a part, also for those inside its lists."""
+    """Yield a table row for each field below a schema, including the fields of list items."""
     for name, field in schema.get("properties", {}).items():
         path = f"{prefix}{name}"
         kind = f"as `spec.backup.{same[path]}`" if path in same else type_of(field)
@@ -100,7 +100,7 @@ def rows(schema: Schema, same: Mapping[str, str], prefix: str = "") -> Iterator[
 
 
 def default_of(field: Schema) -> str:
-    """The default that the API server fills in, the one that the description names, or the empty value."""
+    """Return the schema's default, or else the one in the description, or else the type's empty value."""
     if "default" in field:
         return format_size(field["default"]) if is_size(field) else json.dumps(field["default"]).strip('"')
     if described := DEFAULT.search(field["description"]):
@@ -111,12 +111,12 @@ def default_of(field: Schema) -> str:
 
 
 def is_size(field: Schema) -> bool:
-    """Whether the field takes bytes, or a number with a unit."""
+    """Return whether the field takes a size: a number of bytes, or a number with a unit."""
     return "x-kubernetes-int-or-string" in field
 
 
 def type_of(field: Schema) -> str:
-    """The type, with the range of a number and the length of a list."""
+    """Return the field's type for the page, with a number's range or a list's maximum length."""
     if "items" in field:
         limit = f"up to {field['maxItems']} " if "maxItems" in field else ""
         return f"list of {limit}{field['items']['type']}s"
@@ -136,7 +136,7 @@ def type_of(field: Schema) -> str:
 
 
 def number_type(field: Schema) -> str:
-    """An integer or a size, with its range."""
+    """Return the type of an integer or size field, with its range."""
     low, high = field["minimum"], field["maximum"]
     if is_size(field):
         return f"size, {format_size(low)} to {format_size(high)}"

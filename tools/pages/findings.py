@@ -1,4 +1,4 @@
-"""Writes the severities and remedies of docs/reference/findings.md from the code, and keeps the meanings."""
+"""Rewrites the severities and remedies in docs/reference/findings.md from the code, keeping the meanings."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tools import ROOT
 PAGE = ROOT / "docs/reference/findings.md"
 _TABLE = re.compile(r"^\| code \| severity .*\n(?:\|.*\n)+", re.MULTILINE)
 _ROW = re.compile(r"^\| `(\w+)` \| [^|]* \| ([^|]+) \|", re.MULTILINE)
-#: Commands, options and fields, which the page sets as code.
+#: Matches commands, options and fields, which the page formats as code.
 _LITERAL = re.compile(
     r"bao-backup (?:notify test|prove latest|[a-z]+)(?: --[a-z-]+| -)*"
     r"|--[a-z-]+|spec(?:\.\w+)+|\b[a-z]+(?:[A-Z][a-z]+)+\b"
@@ -18,7 +18,7 @@ _LITERAL = re.compile(
 
 
 def page() -> str:
-    """The page with a row for each code. Raises KeyError for a code whose meaning nobody has written."""
+    """Return the page with a row for each code. Raises KeyError if the page has no meaning for a code."""
     text = PAGE.read_text()
     meanings = dict(_ROW.findall(text))
     lines = ["| code | severity | meaning | remedy |", "|---|---|---|---|"]

@@ -55,7 +55,7 @@ their own: the schedule or `spec.backup.objectives` decides when a backup is ove
 
 
 def runbooks() -> str:
-    """A section for each alert, from its description."""
+    """Return a section for each alert, with the alert's description."""
     (group,) = yaml.safe_load(ALERTS.read_text(encoding="utf-8"))["groups"]
     return "".join(
         f"\n### {rule['alert']}\n\n{rule['annotations']['description']}\n" for rule in group["rules"]
@@ -63,7 +63,7 @@ def runbooks() -> str:
 
 
 def page() -> str:
-    """The whole page."""
+    """Return the Markdown of the page."""
     rows = [f"| `{name}` | gauge | {words} |" for name, words in FINDING_GAUGES.items()]
     rows += [
         f"| `{name}` | gauge | {words} |"
