@@ -17,6 +17,7 @@ from tests.managers.site import UID, Site
 from bao_backup.adapters.devserver import DevelopmentServer
 from bao_backup.adapters.local.clusters import ClusterTable
 from bao_backup.adapters.local.database import DATABASE_FILE, Database
+from bao_backup.adapters.local.requests import TriggerRequests
 from bao_backup.cli.commands.serve import serve_command
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.status import Attempt, WaitingSlot
@@ -158,6 +159,7 @@ def test_trigger_without_a_name_exits_1_and_lists_the_clusters_if_there_are_seve
 
 
 def test_trigger_exits_1_without_a_state_a_matching_cluster_or_a_running_manager(site: Site) -> None:
+    """The refused trigger must leave no request that a manager would run when it starts later."""
     nothing = run_command(site, "trigger", "bao")
     assert (nothing.returncode, "the file does not exist" in nothing.stderr) == (1, True)
     site.configure(site.document())
@@ -166,8 +168,8 @@ def test_trigger_exits_1_without_a_state_a_matching_cluster_or_a_running_manager
         assert (unknown.returncode, "choose one of default/bao" in unknown.stderr) == (1, True)
     alone = run_command(site, "trigger", "bao")
     assert (alone.returncode, "no manager is running" in alone.stderr) == (1, True)
-    row = site.row()
-    assert row is not None
+    with closing(Database(site.state / DATABASE_FILE)) as database:
+        assert TriggerRequests(database).pending_uids() == set()
 
 
 def test_status_shows_clusters_document_errors_and_whether_a_manager_is_running(site: Site) -> None:
