@@ -18,7 +18,7 @@ from bao_backup.adapters.local.documents import ClusterEntry
 from bao_backup.adapters.local.runtime import LocalRuntime
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.documents.status import LOCK_HOLDER
+from bao_backup.core.documents.status import LOCK_HOLDER, BackupStatus
 from bao_backup.core.reconcile.backup.observed import Observed
 from bao_backup.core.reconcile.backup.preflight import HEALTH_UNKNOWN, preflight
 from bao_backup.flows.manager.reconcile import reconcile
@@ -175,10 +175,13 @@ def test_a_document_that_loses_its_name_is_reported_and_its_cluster_is_kept(
     assert "no metadata.name" in runtime.database.file_problems()[0]
 
 
-def test_removing_a_document_drops_its_cluster_and_requests_until_it_is_added_again(
+def test_a_removed_cluster_loses_its_requests_but_keeps_its_history_when_added_again(
     here: Site, runtime: LocalRuntime
 ) -> None:
     runtime.apply_documents([here.document()], [])
+    row = runtime.clusters.get(UID)
+    assert row is not None
+    assert runtime.clusters.save(UID, row.version, BackupStatus(successful_backups=3), None)
     asyncio.run(reconcile(runtime, SystemClock(), UID))
     runtime.requests.submit(UID)
     runtime.apply_documents([], [])
@@ -194,6 +197,7 @@ def test_removing_a_document_drops_its_cluster_and_requests_until_it_is_added_ag
     runtime.apply_documents([here.document()], [])
     assert runtime.managed_uids() == {UID}
     assert schedule_of(runtime) == SELDOM
+    assert see(runtime).status.successful_backups == 3
 
 
 def test_a_stored_document_that_is_now_invalid_is_loaded_as_no_document(here: Site) -> None:
