@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import logging
+import time
 
 from bao_backup.managers.logs import LineLog
 
@@ -28,14 +29,17 @@ def test_a_library_error_is_logged_as_one_warning_without_its_traceback() -> Non
     assert "a secret" not in line
 
 
-def test_repeated_library_errors_with_one_format_string_are_logged_once() -> None:
+def test_repeated_library_errors_with_one_format_string_are_logged_once_a_minute() -> None:
     """A refused watch is retried every few seconds, and each attempt logs a separate error."""
     stream = io.StringIO()
     LineLog("text", stream=stream).capture("library-b")
     for attempt in range(20):
         logging.getLogger("library-b").error("attempt %d failed", attempt)
     logging.getLogger("library-b").error("another")
+    a_minute_later = {"msg": "attempt %d failed", "args": (20,), "created": time.time() + 61}
+    logging.getLogger("library-b").handle(logging.makeLogRecord(a_minute_later | {"levelno": logging.ERROR}))
     assert [line.split(": ", 1)[1] for line in stream.getvalue().splitlines()] == [
         "attempt 0 failed",
         "another",
+        "attempt 20 failed",
     ]
