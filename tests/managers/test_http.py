@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
 
@@ -66,7 +67,8 @@ def test_a_request_over_the_size_limit_gets_400_before_it_is_complete(address: t
 def test_idle_connections_over_the_limit_block_other_clients_only_briefly(
     address: tuple[str, int], capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """They also cause no output on stderr."""
+    """The excess connections get no thread, and no connection causes output on stderr."""
+    threads_before = threading.active_count()
 
     def is_answered() -> bool:
         with suppress(ConnectionError):
@@ -77,4 +79,6 @@ def test_idle_connections_over_the_limit_block_other_clients_only_briefly(
         for _ in range(MAX_CONNECTIONS * 4):
             waiting.enter_context(socket.create_connection(address, timeout=TIMEOUT))
         wait_until("an answer", is_answered, seconds=20)
+        # A thread frees its connection slot just before it exits, so allow for some overlap.
+        assert threading.active_count() - threads_before <= MAX_CONNECTIONS * 2
     assert capfd.readouterr().err == ""
