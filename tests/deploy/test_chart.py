@@ -392,7 +392,7 @@ def test_rendering_without_an_image_fails_and_names_image_repository() -> None:
 
 
 @installs
-def test_install_notes_show_the_rollout_command_for_the_installed_deployment(values: dict[str, Any]) -> None:
+def test_install_notes_name_the_managed_namespaces_and_the_rollout_command(values: dict[str, Any]) -> None:
     done = call_helm(
         *("install", "bao-backup", CHART, "--namespace", "bao-backup", "--dry-run=client", "--values", "-"),
         values=IMAGE | values,
@@ -401,4 +401,5 @@ def test_install_notes_show_the_rollout_command_for_the_installed_deployment(val
     notes = done.stdout.partition("NOTES:")[2]
     name = values.get("fullnameOverride", "bao-backup")
     assert f"kubectl -n bao-backup rollout status deployment/{name}" in notes
-    assert ("all namespaces" if values.get("allNamespaces") else "bao-backup") in notes
+    listed = ", ".join(values.get("namespaces", ["bao-backup"]))
+    assert ("all namespaces." if values.get("allNamespaces") else f"the namespaces {listed}.") in notes
