@@ -20,7 +20,7 @@ TOKEN = re.compile(r"\b(hv[sbr]\.[\w-]{20,}|[sbr]\.[A-Za-z0-9]{20,}|eyJ[\w-]+\.)
 PATH = re.compile(r"(?:(?<=[\s=\"'])|(?<=file://))/[\w.-]+")
 HOST = re.compile(r"https?://([^/:\s]+)")
 #: An image on a page, with its alt text.
-PICTURE = re.compile(r"!\[([^]]*)\]\([\w./]*images/([\w-]+)\.(?:svg|png)\)")
+PICTURE = re.compile(r"!\[([^]]*)\]\([\w./]*images/([\w-]+\.(?:svg|png))\)")
 LARGEST = 150_000
 
 every_session = pytest.mark.parametrize("name", SESSIONS)
@@ -67,15 +67,13 @@ def test_terminal_pictures_are_small_and_have_no_animation_script_or_external_li
 
 
 def test_pictures_appear_on_a_page_with_alt_text_and_screenshots_are_small() -> None:
-    """Readers who cannot see a picture need its description.
-
-    The test covers the terminal pictures, and the screenshots of the report and the dashboard.
-    """
-    described = {name: text for _, page in pages() for text, name in PICTURE.findall(page)}
-    photographs = {"report", "dashboard"}
-    assert SESSIONS.keys() | photographs <= described.keys()
-    assert [name for name, text in described.items() if len(text) < 20] == []
-    assert [name for name in photographs if (IMAGES / f"{name}.png").stat().st_size >= LARGEST] == []
+    """The test covers each SVG and PNG in docs/images. Readers who cannot see a picture need its alt text."""
+    shown = [found for _, page in pages() for found in PICTURE.findall(page)]
+    files = {file.name for file in IMAGES.iterdir() if file.suffix in (".svg", ".png")}
+    assert {f"{name}.svg" for name in SESSIONS} | {"report.png", "dashboard.png"} <= files
+    assert {name for _, name in shown} == files
+    assert [name for text, name in shown if len(text) < 20] == []
+    assert [file.name for file in IMAGES.glob("*.png") if file.stat().st_size >= LARGEST] == []
 
 
 def test_a_recording_keeps_only_the_last_text_of_a_redrawn_progress_line() -> None:
