@@ -83,11 +83,12 @@ def test_the_sites_pages_load_no_resource_from_another_host(site: Mapping[Path, 
 
 @pytest.mark.system
 def test_the_sites_commands_page_has_an_anchor_for_each_command(site: Mapping[Path, Read]) -> None:
-    """The search index must also contain a sample command, `root-token`."""
+    """The search index must also have an entry for each command."""
     [(page, read)] = [(page, read) for page, read in site.items() if page.name == "commands.html"]
     assert set(COMMANDS) <= read.ids
     index = json.loads((page.parents[2] / "search.json").read_text(encoding="utf-8"))
-    assert any("root-token" in json.dumps(entry) for entry in index["items"])
+    locations = {entry["location"] for entry in index["items"]}
+    assert {f"docs/reference/commands.html#{name}" for name in COMMANDS} <= locations
 
 
 def in_navigation(entry: Any) -> Iterator[str]:
