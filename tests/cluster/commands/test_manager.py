@@ -310,7 +310,7 @@ def test_status_as_json_has_the_clusters_status_and_its_newest_events_in_order(s
 
 
 def test_a_status_without_clusters_or_access_names_the_next_step(site: Site, tmp_path: Path) -> None:
-    """The cases are an account that is limited to one namespace, an empty namespace, and an expired token."""
+    """The cases are an account that is limited to one namespace, an empty namespace, and a rejected token."""
     limited = site.plane.service_account_kubeconfig(ACCOUNT, site.namespace)
     assert "with --namespace" in command("status", "--kubernetes", kubeconfig=limited).error_line
     empty = command("status", "--kubernetes", "--namespace", site.namespace, kubeconfig=limited)

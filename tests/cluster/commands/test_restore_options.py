@@ -61,7 +61,7 @@ def pasted(site, text, before):
 
 
 @pytest.mark.parametrize("choice", CHOICES)
-def test_each_option_that_maps_to_a_field_sets_it_in_the_stored_document(site, choice):
+def test_options_that_map_to_fields_set_them_in_the_stored_document(site, choice):
     site.node.decide(site.namespace, "bao", pod_fates.Succeeds())
     add_with_secondary(site)
     given = [name for name in OPTIONS if name in FIELD_BY_OPTION and (name == choice or name not in CHOICES)]
@@ -76,8 +76,11 @@ def test_each_option_that_maps_to_a_field_sets_it_in_the_stored_document(site, c
         assert reduce(dict.get, path.split("."), document) == expected, name
 
 
-def test_each_option_without_a_field_exits_1_with_a_reason(site, tmp_path):
-    """No option may be silently ignored."""
+def test_options_that_a_restore_document_cannot_express_exit_1_with_a_reason(site, tmp_path):
+    """No option may be silently ignored.
+
+    Those that control the command itself, such as --yes, are left out.
+    """
     add(site)
     (tmp_path / "file").touch()
     values = {"DURATION": "1m", "RECIPIENT": str(x25519.Identity.generate().to_public())}

@@ -1,4 +1,4 @@
-"""A real API server with our CRDs accepts and refuses the same documents as bao-backup's own parser."""
+"""A real API server with our CRDs validates documents as bao-backup's parser does, with few exceptions."""
 
 from __future__ import annotations
 
@@ -75,10 +75,10 @@ def _name(value: object) -> str:
 
 
 @pytest.mark.parametrize(("changes", "fields"), WRONG_CLUSTERS, ids=_name)
-def test_an_invalid_cluster_is_refused_for_the_same_fields_as_by_the_parser(
+def test_invalid_clusters_are_refused_by_field_except_for_errors_left_to_the_parser(
     server: Server, changes: dict[str, Any], fields: set[str]
 ) -> None:
-    """The exceptions are listed in LEFT_TO_THE_READER: the API server must accept those."""
+    """The API server names the same fields as our parser. It must accept the cases in LEFT_TO_THE_READER."""
     errors = server.wrong_fields(document(changes))
     if changes in LEFT_TO_THE_READER:
         assert errors == {}
@@ -89,10 +89,10 @@ def test_an_invalid_cluster_is_refused_for_the_same_fields_as_by_the_parser(
 @pytest.mark.parametrize(
     ("changes", "fields"), [(changes, set(expected)) for changes, expected in WRONG_RESTORES], ids=_name
 )
-def test_an_invalid_restore_is_refused_for_the_same_fields_as_by_the_parser(
+def test_invalid_restores_are_refused_by_field_except_for_errors_left_to_the_parser(
     server: Server, changes: dict[str, Any], fields: set[str]
 ) -> None:
-    """The exceptions are listed in LEFT_TO_THE_READER: the API server must accept those."""
+    """The API server names the same fields as our parser. It must accept the cases in LEFT_TO_THE_READER."""
     errors = server.wrong_fields(restore_document(changes))
     if changes in LEFT_TO_THE_READER:
         assert errors == {}

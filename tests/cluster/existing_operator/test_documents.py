@@ -117,7 +117,7 @@ def until_recorded(site: Site, documents: dict[str, dict[str, Any]]) -> None:
 def test_the_existing_operators_samples_are_backed_up_and_keep_their_own_fields(
     existing_site: Site, operator: Operator
 ) -> None:
-    """Each sample gets one Job, and its result is written to the status fields of the existing operator."""
+    """Each sample that configures backups gets one Job, with its result in that operator's status fields."""
     site = existing_site
     documents = create_triggered_samples(site, "sample")
     until_recorded(site, documents)

@@ -83,18 +83,24 @@ def guarded(control_plane: ControlPlane) -> Iterator[Guarded]:
 
 
 @pytest.mark.parametrize("what", [case for case, _ in REFUSED], ids=str)
-def test_the_admission_policy_refuses_a_cluster_that_exceeds_what_is_allowed(
+def test_the_admission_policy_refuses_a_cluster_that_the_allowlist_does_not_permit(
     guarded: Guarded, what: dict[str, Any]
 ) -> None:
-    """These are the same documents that the manager refuses."""
+    """Examples are a foreign image, other people's Secrets, and internal addresses.
+
+    The manager refuses the same documents.
+    """
     assert "ValidatingAdmissionPolicy" in guarded.refusal(document(what))
 
 
 @pytest.mark.parametrize("what", [case for case, _ in REFUSED_RESTORES], ids=str)
-def test_the_admission_policy_refuses_a_restore_that_exceeds_what_is_allowed(
+def test_the_admission_policy_refuses_a_restore_that_the_allowlist_does_not_permit(
     guarded: Guarded, what: dict[str, Any]
 ) -> None:
-    """These are the same documents that the manager refuses."""
+    """Examples are a foreign image, other people's Secrets, and an internal address.
+
+    The manager refuses the same documents.
+    """
     assert "ValidatingAdmissionPolicy" in guarded.refusal(restore_document(what))
 
 

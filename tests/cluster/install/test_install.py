@@ -131,10 +131,13 @@ def pod_like(objects: Sequence[Object]) -> Object:
 
 
 @pytest.mark.parametrize("values", INSTALLS.values(), ids=INSTALLS)
-def test_each_installs_objects_and_pod_are_accepted_without_a_warning(
+def test_the_api_server_accepts_each_chart_configuration_without_a_warning(
     namespaces: Namespaces, values: Values
 ) -> None:
-    """The API server validates each field, and the namespaces enforce the Pod Security level `restricted`."""
+    """The namespaces enforce the Pod Security level `restricted`, so a pod like the manager's is sent too.
+
+    The Prometheus operator's objects are left out, because this API server does not know their kinds.
+    """
     objects = [each for each in render(values) if each["kind"] not in NOT_HERE]
     namespaces.apply([*objects, pod_like(objects)], "--dry-run=server", "--force-conflicts")
 

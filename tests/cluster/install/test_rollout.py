@@ -1,4 +1,4 @@
-"""Stalled upgrades and rollbacks, starting from the last release's chart: any leading manager can work."""
+"""During stalled Helm upgrades and rollbacks, the admission policy lets the leading manager do its work."""
 
 from copy import deepcopy
 

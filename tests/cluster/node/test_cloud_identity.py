@@ -97,7 +97,10 @@ def write_files(site, endpoints):
 
 
 def try_the_restore_job(site):
-    """Run the page's trial restore, which overwrites nothing, alerts, and leaves the cluster healthy."""
+    """Run the page's trial restore.
+
+    It must fail and send an alert, but leave the data and the health intact.
+    """
     site.call_api("PUT", "secret/newer", OLD)
     done = site.terminal.paste(TRY_JOB.text, [confirmation(site)], seconds=330)
     assert done.failed == "6:bao-backup", done.printed

@@ -41,7 +41,7 @@ def commands(*headings):
     return found
 
 
-def test_the_production_pages_set_up_has_thirteen_commands():
+def test_the_production_tutorial_needs_thirteen_commands_to_set_up_backups():
     """The page's first sentence promises this number."""
     assert sum(1 + command.count("&&") for command in commands(*"123456789")) == 13
 

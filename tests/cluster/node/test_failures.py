@@ -123,7 +123,7 @@ def test_an_oom_killed_run_fails_as_out_of_memory_and_names_the_limit(site: Node
     succeeds(site, "little-memory")
 
 
-def test_a_run_against_a_silent_server_reports_no_leader_before_its_deadline(
+def test_a_run_against_an_unresponsive_server_fails_as_no_leader_before_its_deadline(
     site: NodeSite, silent_server: str
 ) -> None:
     """The executor exits before Kubernetes deletes its pod, so that it can report the reason."""
@@ -135,7 +135,7 @@ def test_a_run_against_a_silent_server_reports_no_leader_before_its_deadline(
 
 
 @pytest.mark.thorough
-def test_a_missing_image_fails_the_run_as_image_not_found_and_is_named(site: NodeSite) -> None:
+def test_a_missing_image_fails_the_run_as_image_not_found_with_the_images_name(site: NodeSite) -> None:
     """The manager gives up on the pod after two minutes. After a fix, the next run succeeds."""
     message = failed(site, "no-image", "ImageNotFound", GIVEN_UP)
     assert f'"{NO_IMAGE}"' in message
@@ -145,7 +145,7 @@ def test_a_missing_image_fails_the_run_as_image_not_found_and_is_named(site: Nod
 
 
 @pytest.mark.thorough
-def test_a_missing_secret_fails_the_run_as_secret_not_found_and_is_named(site: NodeSite) -> None:
+def test_a_missing_secret_fails_the_run_as_secret_not_found_with_the_secrets_name(site: NodeSite) -> None:
     """The manager gives up on the pod after two minutes. Once the Secret exists, the next run succeeds."""
     message = failed(site, "no-secret", "SecretNotFound", GIVEN_UP)
     assert '"forgotten"' in message

@@ -1,4 +1,4 @@
-"""Jobs on a real node fail in every way, and the manager derives the right outcomes."""
+"""Jobs on a real node succeed, fail or get stuck, and the manager derives the reason from their objects."""
 
 from __future__ import annotations
 
@@ -19,8 +19,11 @@ def seen(control_plane: ControlPlane, operator_image: str) -> dict[str, list[See
 
 
 @pytest.mark.parametrize("case", EXPECTED)
-def test_each_way_a_real_job_ends_or_gets_stuck_is_mapped_to_its_expected_outcome(
+def test_a_real_job_that_ends_or_cannot_start_gets_a_reason_that_names_the_cause(
     seen: dict[str, list[Seen]], case: str
 ) -> None:
-    """The messages that name a Secret, an image or a limit come from a live Kubernetes, not a recording."""
+    """For example, an OOM kill is OutOfMemory, and a missing image is ImageNotFound.
+
+    The messages that name a Secret, an image or a limit come from a live Kubernetes, not a recording.
+    """
     check(case, seen[case])

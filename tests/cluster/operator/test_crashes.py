@@ -37,10 +37,10 @@ def kill_at(site: Site, operator: Operator, when: str, write: str, cluster: str)
     inject_fault(that(write, cluster), lambda _: operator.kill())
 
 
-def test_a_successful_requested_run_makes_exactly_the_listed_api_writes(
+def test_a_manual_backup_makes_exactly_the_api_writes_that_the_fault_tests_cover(
     shared_site: Site, operator: Operator
 ) -> None:
-    """This shows that the tests that inject a fault at each write leave none out."""
+    """The tests that inject a crash or an error at each write use the list WRITES, so it must be complete."""
     site, cluster = shared_site, new_cluster(shared_site)
     site.until_at_rest()
     site.proxy.clear()
@@ -120,7 +120,7 @@ def test_a_restarted_manager_keeps_a_running_jobs_lock_and_records_its_result(
     assert faults_in(site, cluster) == {}
 
 
-def test_a_run_that_failed_while_the_manager_was_down_is_recorded_with_its_own_time(
+def test_a_run_that_failed_while_the_manager_was_down_is_recorded_with_its_failure_time(
     shared_site: Site, operator: Operator
 ) -> None:
     site, cluster = shared_site, new_cluster(shared_site)

@@ -16,10 +16,11 @@ from bao_backup.adapters.kubernetes.api.status_patch import status_as_json
 pytestmark = pytest.mark.servers
 
 
-def test_each_cause_of_missing_backups_shows_in_webhook_alert_health_and_status_page(site, expect):  # noqa: F811
-    """The healthy weekly cluster has no finding. Refused writes and a dead manager are reported too.
+def test_backup_problems_show_in_the_webhook_an_alert_health_and_the_status_page(site, expect):  # noqa: F811
+    """The problems include failing, overdue and misconfigured backups, and refused writes of the manager.
 
-    There is no case for a mistyped kind, because the API server itself refuses that.
+    A healthy weekly cluster has no finding. A dead manager shows in an alert and in `health`. There is no
+    case for a mistyped `kind`, because the API server itself refuses that.
     """
     clusters = situations(site.document()["spec"]["backup"]["target"] | {"bucket": "second"})
     for name, situation in clusters.items():

@@ -180,7 +180,7 @@ def test_a_backup_request_whose_event_was_lost_is_run_when_the_watch_resumes(
 
 
 @pytest.mark.parametrize("end", ["end", "expire"])
-def test_a_cluster_whose_deletion_event_was_lost_leaves_the_metrics_after_a_rewatch(
+def test_a_cluster_whose_deletion_event_was_lost_is_later_dropped_from_the_metrics(
     shared_site: Site, operator: Operator, end: str
 ) -> None:
     """The manager learns of the deletion from the resumed watch, or from a list after a 410."""

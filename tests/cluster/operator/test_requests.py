@@ -22,9 +22,10 @@ def operator(shared_site: Site) -> Iterator[Operator]:
         yield operator
 
 
-def test_any_non_empty_trigger_value_starts_one_backup_and_is_recorded_verbatim(
+def test_unusual_trigger_values_each_start_one_backup_and_are_recorded_verbatim(
     shared_site: Site, operator: Operator
 ) -> None:
+    """The values include "false", a single space, JSON, and a text of 2,000 characters."""
     site = shared_site
     clusters = {f"value-{number}": value for number, value in enumerate(VALUES)}
     for cluster, value in clusters.items():
@@ -49,7 +50,10 @@ def test_an_empty_trigger_value_starts_no_backup(shared_site: Site, operator: Op
 def test_a_request_is_recorded_in_the_status_before_its_annotation_is_cleared(
     shared_site: Site, operator: Operator
 ) -> None:
-    """The same write takes the lock and fixes the run's name and key. The Job is created last."""
+    """The same write takes the lock and fixes the run's name and key.
+
+    The Job is created after both writes.
+    """
     site, cluster = shared_site, "order"
     site.proxy.clear()
     hold = site.proxy.hold(that("tell-accepted", cluster), None)

@@ -39,7 +39,8 @@ def assert_silence(site: Site, since: float, seconds: float) -> None:
 def test_an_idle_manager_only_keeps_three_watches_and_renews_its_lease(site: Site) -> None:
     """The clusters are waiting for a slot, backed up, suspended, invalid, or without backups.
 
-    Serving the status page causes no API request either.
+    Serving the status page causes no API request either. The reads of the manager's periodic cache check are
+    tolerated.
     """
     site.add("waits")
     site.add("done", trigger="please")
@@ -66,7 +67,8 @@ def test_an_idle_manager_only_keeps_three_watches_and_renews_its_lease(site: Sit
         assert len(site.proxy.open_watches()) == 3
 
 
-def test_the_manager_makes_no_api_requests_while_a_backups_pod_is_running(site: Site) -> None:
+def test_the_manager_goes_quiet_and_writes_nothing_while_a_backups_pod_is_running(site: Site) -> None:
+    """Quiet means 7.5 seconds without an API request."""
     site.node.decide(site.namespace, "bao", Hangs())
     site.add(trigger="please")
     with site.managed():

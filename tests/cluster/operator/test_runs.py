@@ -41,7 +41,7 @@ def test_a_backup_request_yields_one_job_whose_result_is_recorded_in_the_status(
     assert job["metadata"]["ownerReferences"][0]["uid"] == site.cluster()["metadata"]["uid"]
 
 
-def test_each_scheduled_slot_promptly_gets_one_job_that_is_named_after_it(site: Site) -> None:
+def test_scheduled_jobs_are_named_after_distinct_slots_and_follow_them_within_a_minute(site: Site) -> None:
     site.add(schedule=f"@every {EVERY}s")
     with site.managed():
         site.until("two backups", lambda: site.backup().get("successfulBackups", 0) >= 2)

@@ -75,12 +75,13 @@ def until_over(site: Site, name: str) -> Json:
     return status_of_restore(site, name)
 
 
-def test_a_restore_starts_with_the_listed_writes_in_order_and_gets_one_pod(
+def test_a_restores_job_is_created_suspended_and_resumed_once_the_phase_is_running(
     shared_site: Site, operator: Operator
 ) -> None:
-    """The other tests inject their faults around these writes.
+    """The order of writes is: phase Validating, lock, suspended Job, phase Running, resumption.
 
-    A write that gets a conflict (409) changes nothing and is repeated, so it is not counted.
+    The restore gets one pod. The other tests inject their faults around these writes. A write that gets a
+    conflict (409) changes nothing and is repeated, so it is not counted.
     """
     site, name = shared_site, new_cluster(shared_site)
     site.until_at_rest()
@@ -114,7 +115,10 @@ def test_a_restore_starts_with_the_listed_writes_in_order_and_gets_one_pod(
 def test_a_deleted_restore_job_is_recreated_only_if_it_cannot_have_begun(
     shared_site: Site, operator: Operator, when: str, write: str, *, killed: bool
 ) -> None:
-    """Otherwise the restore fails as RestoreUnknown. In no case does it get a second pod."""
+    """The restore either completes or fails as RestoreUnknown, and in no case gets a second pod.
+
+    If the manager is killed too, the restore completes only if its phase was not yet Running.
+    """
     site, name = shared_site, new_cluster(shared_site)
 
     def delete(_: ApiRequest) -> None:
