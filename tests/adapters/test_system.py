@@ -23,7 +23,9 @@ from bao_backup.user_input import MAX_SMALL_FILE_BYTES
         ({"accessKeyId": " "}, "these files are empty: accessKeyId"),
     ],
 )
-def test_a_secret_without_a_known_key_is_refused(tmp_path: Path, files: dict[str, str], why: str) -> None:
+def test_a_secret_without_usable_credentials_is_refused_with_the_cause(
+    tmp_path: Path, files: dict[str, str], why: str
+) -> None:
     """Otherwise the machine's own identity would silently be used. The error shows names, but no values."""
     for name, value in files.items():
         (tmp_path / name).write_text(value)
@@ -40,7 +42,7 @@ def test_a_secret_without_a_known_key_is_refused(tmp_path: Path, files: dict[str
 def test_both_native_and_barman_key_names_are_read_from_a_secret(
     tmp_path: Path, names: tuple[str, str]
 ) -> None:
-    """The names that other tools use are listed in the providers' records."""
+    """Barman is a PostgreSQL backup tool. `core/storage/providers` lists the names that other tools use."""
     for name in names:
         (tmp_path / name).write_text("x")
     assert require_credentials(str(tmp_path)) == dict.fromkeys(names, "x")

@@ -174,7 +174,7 @@ def test_a_snapshot_with_other_keys_needs_force_and_then_seals_every_node() -> N
 
 
 @pytest.mark.parametrize("applies", [True, False])
-def test_a_lost_restore_response_raises_unknown_whether_or_not_it_is_applied(*, applies: bool) -> None:
+def test_a_lost_restore_response_leaves_the_outcome_unknown_whether_applied_or_not(*, applies: bool) -> None:
     bao, leader = restoring(BaoFault(method="restore", lost_answer=True))
     bao.cluster.applies = applies
     with pytest.raises(RestoreUnknownError):
@@ -194,7 +194,7 @@ def test_an_election_in_mid_upload_cuts_off_the_restore_and_a_retry_is_accepted(
     assert bao.cluster.submissions == 2
 
 
-def test_a_fault_after_the_last_byte_raises_unknown_and_applies_nothing() -> None:
+def test_a_restore_fault_after_the_last_byte_is_an_unknown_outcome_and_applies_nothing() -> None:
     bao, leader = restoring(BaoFault(method="restore", after=len(ARCHIVE)))
     with pytest.raises(RestoreUnknownError):
         send(bao, leader)

@@ -98,7 +98,7 @@ def test_a_response_ends_at_its_content_length_although_the_connection_stays_ope
         b"",
     ],
 )
-def test_a_truncated_response_raises_no_response_and_marks_the_request_as_sent(answer: bytes) -> None:
+def test_a_truncated_response_is_an_error_that_marks_the_request_as_sent(answer: bytes) -> None:
     """The request may have taken effect."""
     with serving(saying(answer)) as url, pytest.raises(NoResponseError) as raised:
         get_body(url)

@@ -92,7 +92,10 @@ def test_low_level_network_apis_are_used_only_by_their_designated_modules(patter
 
 @pytest.mark.parametrize("pattern", COMPANIONS)
 def test_a_module_that_uses_a_network_library_also_uses_our_guard_or_transport(pattern):
-    """The module gives the library our transport or proxy, or calls it inside `enforce_network_rules`."""
+    """The module should give the library our transport or proxy, or call it inside `enforce_network_rules`.
+
+    The test checks only which names the module imports and calls.
+    """
     subjects = {module for module in users(pattern) if not module.startswith("net/")}
     assert subjects
     assert subjects - users(COMPANIONS[pattern]) == set()

@@ -64,7 +64,7 @@ def restore(server: DevelopmentServer, archive: bytes, path: str = "snapshot") -
     return client.request("POST", url, body=archive, headers=headers).status
 
 
-def test_a_snapshot_has_the_areas_seal_term_and_version_of_a_real_one(
+def test_a_snapshot_resembles_a_real_one_in_areas_seal_barrier_term_and_version(
     server: DevelopmentServer, tmp_path: Path
 ) -> None:
     archive = b"".join(begin(server, tmp_path))
@@ -89,7 +89,9 @@ def test_a_snapshot_has_the_path_of_a_secret_but_not_its_value_in_plain_text(
 
 
 @pytest.mark.parametrize("padding", [0, 1, 64 << 10, 3 * MIB + 1])
-def test_padding_enlarges_a_snapshot_with_incompressible_data(padding: int, tmp_path: Path) -> None:
+def test_a_snapshot_grows_by_the_configured_amount_of_incompressible_padding(
+    padding: int, tmp_path: Path
+) -> None:
     with DevelopmentServer(DevelopmentCluster(padding=padding)) as server:
         archive = b"".join(begin(server, tmp_path))
     contents = prove(archive)
@@ -238,7 +240,7 @@ def test_a_forced_restore_of_another_clusters_snapshot_seals_the_server(
     assert prove(b"".join(begin(server, tmp_path))).inventory.entries > 0
 
 
-def test_a_slow_restore_returns_first_and_blocks_requests_until_it_is_applied(
+def test_a_slow_restore_returns_204_early_and_blocks_requests_until_it_is_applied(
     server: DevelopmentServer, tmp_path: Path
 ) -> None:
     cluster = server.cluster

@@ -87,7 +87,7 @@ SAVED = {
 
 @pytest.mark.parametrize("kind", ["age", "ed25519"])
 @pytest.mark.parametrize("how", SAVED)
-def test_an_identity_decrypts_despite_windows_encoding_or_extra_whitespace(tmp_path, kind, how):
+def test_an_identity_decrypts_despite_windows_encoding_a_title_or_other_whitespace(tmp_path, kind, how):
     owner = key_pair(tmp_path / "key", kind)
     owner.identity.write_bytes(SAVED[how](owner.identity.read_text()))
     assert opens(owner)

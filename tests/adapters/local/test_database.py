@@ -244,8 +244,8 @@ def test_a_run_recorded_twice_is_counted_once_and_the_history_is_limited(databas
     assert runs.add(UID, f"{NAME}-r2", NOW, 60) is None
 
 
-def test_the_dropped_counter_includes_backups_that_the_result_does_not_list(database: Database) -> None:
-    """A result has room for the names of only a few dropped backups."""
+def test_the_count_of_deleted_backups_includes_those_that_a_result_does_not_list(database: Database) -> None:
+    """A run's result has room for the names of only a few backups that retention has deleted."""
     runs = RunTable(database)
     runs.add(UID, NAME, NOW, 10.0)
     retention = RetentionOutcome(kept=1, dropped=("a", "b"), more_dropped=40)

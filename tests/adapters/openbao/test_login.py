@@ -157,10 +157,10 @@ def test_a_200_response_without_a_token_is_a_login_error(
         (AuthMethod.USERPASS, "password"),
     ],
 )
-def test_a_binary_empty_or_missing_credential_file_fails_before_any_request(
+def test_a_binary_or_empty_credential_file_fails_the_login_before_any_request(
     method: AuthMethod, name: str, folder: Path
 ) -> None:
-    """The error names the file. Only an AppRole's `secret_id` may be missing."""
+    """The error names the file. A missing file fails in the same way, except an AppRole's `secret_id`."""
     with ScriptedServer({}) as server:
         bao, leader = client(server, folder, method)
         (folder / name).write_bytes(b"\xff\xfe secret")

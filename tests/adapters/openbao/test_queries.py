@@ -206,7 +206,7 @@ WRAPPED = json_reply({"wrap_info": {"token": MARKER, "ttl": 7200}})
 
 
 def test_a_marker_is_written_with_its_ttl_and_found_without_the_login_token(tmp_path: Path) -> None:
-    """A marker is a response-wrapping token on the server."""
+    """A marker is a response-wrapping token. Its disappearance shows that a restore has been applied."""
     with ScriptedServer({WRAP: WRAPPED, UNWRAPPED: json_reply({"data": {"creation_ttl": 7200}})}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         assert bao.write_marker(leader, 7200) == 7200
@@ -224,6 +224,7 @@ def test_a_marker_is_written_with_its_ttl_and_found_without_the_login_token(tmp_
 def test_write_marker_returns_0_if_it_is_denied_or_the_response_is_invalid(
     script: Script, tmp_path: Path
 ) -> None:
+    """A marker is a token whose disappearance shows that a restore was applied. 0 means none was written."""
     with ScriptedServer({WRAP: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         assert bao.write_marker(leader, 7200) == 0
@@ -252,7 +253,10 @@ GONE = b'{"errors":["wrapping token is not valid or does not exist"]}'
 def test_a_marker_counts_as_gone_only_on_the_servers_exact_400_response(
     script: Script, found: bool | None, tmp_path: Path
 ) -> None:
-    """Any other response proves nothing and raises LeaderLostError, which does not contain the marker."""
+    """A marker is a token whose disappearance shows that a restore has been applied.
+
+    Any other response proves nothing and raises LeaderLostError, which does not contain the marker.
+    """
     with ScriptedServer({WRAP: WRAPPED, UNWRAPPED: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         bao.write_marker(leader, 7200)
@@ -354,7 +358,7 @@ def test_leadership_is_leader_address_and_start_time_or_empty_if_one_is_missing(
     assert node.leadership == leadership
 
 
-def test_nodes_are_listed_in_address_order_including_unreachable_ones(tmp_path: Path) -> None:
+def test_nodes_are_listed_in_the_configured_order_including_unreachable_ones(tmp_path: Path) -> None:
     active = {HEALTH: json_reply(health()), LEADER: json_reply({"raft_applied_index": 7})}
     with ExitStack() as stack:
         silent = stack.enter_context(ScriptedServer({HEALTH: Script((), End.HOLD)}))

@@ -162,7 +162,7 @@ def test_a_restore_error_quotes_the_server_but_not_an_echoed_token(tmp_path: Pat
 
 
 def test_a_400_hints_at_force_but_a_500_points_to_the_servers_log(tmp_path: Path) -> None:
-    """Force helps only with a snapshot under other keys, not with one that the server cannot read."""
+    """Force helps only with a snapshot sealed with other keys, not with one that the server cannot read."""
     assert "--force" in failure(reply(400, ERRORS), tmp_path).hint
     error = failure(reply(500, ERRORS), tmp_path)
     assert "--force" not in error.hint
@@ -177,7 +177,7 @@ def test_a_400_hints_at_force_but_a_500_points_to_the_servers_log(tmp_path: Path
     ],
     ids=["in its own words", "without a word"],
 )
-def test_a_server_that_stops_reading_a_long_upload_gets_a_read_timeout_hint(
+def test_a_long_upload_that_the_server_stops_reading_fails_with_a_read_timeout_hint(
     script: Script, tmp_path: Path
 ) -> None:
     """By default, Vault and OpenBao read a request for only 30 s."""

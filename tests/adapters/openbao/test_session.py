@@ -59,7 +59,11 @@ def test_product_and_version_determine_which_reads_a_standby_serves(
 
 
 def test_a_request_whose_index_header_is_rejected_is_retried_without_it(tmp_path) -> None:
-    """A later release may encode its index differently. Each new connection is then checked instead."""
+    """A later release may encode its index differently.
+
+    Without the header, a session that must not read stale data checks that each new connection reaches the
+    leader.
+    """
 
     def answer(request):
         if "x-vault-index" in request.headers:

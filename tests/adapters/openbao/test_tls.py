@@ -185,7 +185,7 @@ def test_a_missing_and_a_foreign_client_certificate_get_different_errors(
             HttpBao(settings).find_leader()
 
 
-def test_a_missing_mismatched_or_non_pem_client_certificate_error_names_the_file(
+def test_an_unusable_client_certificate_is_a_configuration_error_that_names_the_file(
     ours: Authority, strict: ScriptedServer, tmp_path: Path
 ) -> None:
     one, other = ours.issue("one", ()), ours.issue("other", ())

@@ -31,7 +31,7 @@ ARCHIVE = {"keys": [VERSION, VERSION]}
         ([], ARCHIVE, False),
     ],
 )
-def test_a_transit_key_with_malformed_or_mismatched_records_is_marked_unreadable(policy, archive, known):
+def test_a_transit_key_is_readable_unless_its_records_are_malformed_or_mismatched(policy, archive, known):
     """The key is loaded both by name and with all keys. Another key's archive must not replace its own."""
     stored = {"archive/a": ARCHIVE, "archive/b": archive, "archive/c": ARCHIVE, "policy/b": policy}
     records = {name: json.dumps(value).encode() for name, value in stored.items() if value is not None}

@@ -62,7 +62,7 @@ OTHER_NODES = {
 
 
 @pytest.mark.parametrize("other", OTHER_NODES.values(), ids=OTHER_NODES)
-def test_a_snapshot_answered_by_other_nodes_is_retried_until_the_leaders_arrives(
+def test_a_snapshot_request_is_retried_until_the_leader_and_not_another_node_answers(
     other: HttpResponse, tmp_path: Path
 ) -> None:
     with balancer(SNAPSHOT, other, other, snapshot(100)) as server:
@@ -92,7 +92,10 @@ def test_a_504_from_sys_leader_fails_the_snapshot_instead_of_skipping_the_check(
 
 
 def test_nodes_that_disagree_about_the_marker_raise_leader_lost(tmp_path: Path) -> None:
-    """A lagging node is no evidence that the marker has vanished."""
+    """A marker is a token whose disappearance shows that a restore has been applied.
+
+    A lagging node is no evidence that it has disappeared.
+    """
     gone = refusal(400, "wrapping token is not valid or does not exist")
     with balancer(LOOKUP, gone, json_response(200, {"data": {}})) as server:
         bao, leader = logged_in(server.url, tmp_path)
@@ -134,7 +137,7 @@ def test_a_rate_limited_snapshot_waits_for_retry_after_and_eventually_gives_up(t
             bao.snapshot(leader)
 
 
-def test_an_nginx_503_is_retried_briefly_for_a_snapshot_and_throttles_a_restore(tmp_path: Path) -> None:
+def test_an_nginx_503_is_retried_for_a_snapshot_and_fails_a_restore_as_throttled(tmp_path: Path) -> None:
     """This 503 is nginx's rate limit, so the restore's outcome is not in doubt: it was not applied."""
     pauses = []
     with balancer(SNAPSHOT, NGINX_503, snapshot(100), NGINX_503) as server:

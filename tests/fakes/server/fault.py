@@ -28,8 +28,8 @@ Method = Literal[
 class BaoFault:
     """A fault in a call of one method, or in the stream that the call starts.
 
-    Without `after`, the call itself fails before it has any effect. With `after`, the stream fails after that
-    many bytes.
+    Without `after` and `lost_answer`, the call itself fails before it has any effect. With `after`, the
+    stream fails after that many bytes.
     """
 
     method: Method
