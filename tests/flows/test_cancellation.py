@@ -129,8 +129,8 @@ def test_the_deadline_closes_a_blocked_stream_without_an_explicit_cancellation()
     assert isinstance(stop.error(), DeadlineError)
 
 
-def test_the_deadline_timer_thread_exits_when_the_guarded_block_is_left() -> None:
-    """A leftover timer thread would keep the program from exiting."""
+def test_the_deadline_timer_thread_exits_when_the_close_on_cancel_block_ends() -> None:
+    """Otherwise each stream would leave a thread behind until the deadline."""
     before = set(threading.enumerate())  # threads of other tests, which may exit at any time
     stop = Cancellation(SystemClock(), seconds=3600)
     with stop.close_on_cancel(lambda: None):

@@ -122,7 +122,7 @@ def test_a_report_has_the_same_totals_checks_and_rpo_after_a_prune(site, trusted
 
 
 def test_a_history_record_is_not_listed_or_counted_as_a_backup(site):
-    """Its name still matches the pattern that already installed prune policies allow."""
+    """The record's key still matches `*.snap.json`, which the existing access policies for pruning allow."""
     site.prune()
     (record,) = site.history()
     assert fnmatchcase(record, f"{PREFIX}/*.snap.json")
@@ -192,7 +192,7 @@ def test_a_report_shows_who_discarded_a_backup_and_why(site):
 
 
 def test_history_of_pruned_lost_or_unproven_backups_is_not_rejected_as_forged(site):
-    """A backup whose snapshot was lost keeps its drill. An upload without a receipt claims nothing."""
+    """The drill of a lost backup still counts, and an upload without a receipt does not count as good."""
     site.store.delete(site.keys[0])
     site.store.create(backup_key(PREFIX, site.start + 3 * DAY, "0000000b"), b"unproven")
     site.back_up(20)
@@ -202,7 +202,7 @@ def test_history_of_pruned_lost_or_unproven_backups_is_not_rejected_as_forged(si
     assert (report.totals.taken, report.totals.good, report.totals.drilled, report.rejected) == (6, 5, 1, ())
 
 
-def test_with_trusted_keys_forged_history_entries_do_not_change_the_report(site, tmp_path):
+def test_with_trusted_keys_forged_history_entries_change_no_totals_checks_or_rpo(site, tmp_path):
     """The forgeries are a backup during the outage, a drill, a damage mark, and an altered size."""
     forger = Daily(tmp_path).back_up(2, 4)
     forger.drill(4)

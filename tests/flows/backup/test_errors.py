@@ -131,7 +131,7 @@ def test_the_cleanup_of_unfinished_uploads_is_reported_only_if_it_removed_some(c
 
 
 @pytest.mark.parametrize(("times", "succeeds"), [(4, True), (1000, False)])
-def test_replacing_a_concurrently_changed_receipt_is_tried_five_times_and_then_fails(
+def test_a_run_tries_up_to_five_times_to_replace_a_receipt_that_keeps_changing(
     times: int, succeeds: bool
 ) -> None:
     site = Site()
@@ -147,7 +147,10 @@ def test_replacing_a_concurrently_changed_receipt_is_tried_five_times_and_then_f
 
 
 @pytest.mark.parametrize("unknown", [False, True])
-def test_a_denied_receipt_deletes_the_snapshot_unless_the_receipt_may_exist(unknown: bool) -> None:
+def test_a_run_denied_its_receipt_write_deletes_the_snapshot_unless_a_receipt_may_exist(
+    unknown: bool,
+) -> None:
+    """A receipt may exist if the request that looks for it fails, too."""
     site = Site()
     where = receipt_key(KEY)
     faults = [Fault("create", StorageDeniedError("create", "403"), key=where, times=9)]
@@ -176,7 +179,7 @@ def test_cleanup_after_a_denied_receipt_does_not_warn_if_the_snapshot_was_replac
         ("shamir", True, ArchiveTruncatedError),
     ],
 )
-def test_a_truncated_snapshot_is_blamed_on_the_seal_only_with_a_known_transit_seal(
+def test_a_truncated_snapshot_is_blamed_on_a_transit_seal_but_not_a_shamir_or_unknown_one(
     seal: str, answers: bool, kind: type[BaoBackupError]
 ) -> None:
     """A server whose key service is down ends the stream early, without an error.

@@ -53,7 +53,7 @@ STORE_CALLS = [call for call in CALLS if call.port == "store"]
 ids = [f"{call.method} {call.number}" for call in STORE_CALLS]
 
 
-def test_a_successful_run_makes_exactly_the_expected_store_and_server_calls() -> None:
+def test_a_fully_verified_run_makes_ten_store_calls_and_four_server_calls_in_fixed_order() -> None:
     """This test fails when the run gains a call, so that the fault tests in this file cannot overlook it."""
     assert [call.method for call in STORE_CALLS] == [
         "get",  # does the backup exist already?

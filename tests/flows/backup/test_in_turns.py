@@ -81,7 +81,7 @@ def verify(store: Store) -> object:
     return VerifyFlow("default", "prod", store, own.context).verify(KEY)
 
 
-def test_two_sequential_runs_both_succeed_and_the_first_makes_the_expected_calls() -> None:
+def test_two_sequential_runs_both_succeed_and_the_first_makes_nine_store_calls_in_order() -> None:
     """The other tests in this file interleave a second program between these store calls."""
     turns = Turns([("a", ALL), ("b", ALL)])
     ends = run_in_turns(Site(), turns, {"a": start(2), "b": start(3)})

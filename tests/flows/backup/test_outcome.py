@@ -120,7 +120,8 @@ def test_a_rerun_fails_and_keeps_a_backup_whose_receipt_has_a_newer_version() ->
     assert (site.body(KEY), site.body(where)) == (body, b'{"receipt": 2}')
 
 
-def test_a_signal_interrupts_a_run_whose_upload_hangs_after_a_grace_period() -> None:
+def test_after_a_signal_a_run_abandons_a_hanging_upload_and_fails_as_interrupted() -> None:
+    """The run waits for the store only during a short grace period."""
     site = Site()
     store = Hanging()
     flow = site.flow(store=store, retry=replace(QUICK, abort=0.5))

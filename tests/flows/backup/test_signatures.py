@@ -135,7 +135,7 @@ def test_a_receipt_signed_by_an_untrusted_key_is_rejected(site: SignedSite, tmp_
 
 
 @pytest.mark.parametrize(("days", "trusted"), [(-1, False), (1, True)])
-def test_an_expired_signing_key_is_trusted_only_for_receipts_from_before_its_expiry(
+def test_a_key_with_an_expiry_date_is_trusted_only_for_receipts_from_before_that_date(
     site: SignedSite, days: int, trusted: bool
 ) -> None:
     """A rotated key still counts for the period in which it was in use."""

@@ -126,7 +126,7 @@ def test_a_corrupted_upload_that_cannot_be_deleted_fails_the_run_with_a_warning(
 
 
 def test_an_object_that_replaced_the_upload_fails_the_run_and_is_not_deleted() -> None:
-    """It belongs to another writer, perhaps another run's complete backup."""
+    """The object belongs to another writer, and may be another run's complete backup."""
     site = Site()
 
     class Replacing(FaultyStore):

@@ -268,7 +268,7 @@ def test_a_run_whose_new_backup_is_overwritten_keeps_and_returns_the_other_recei
 def test_a_run_returns_the_receipt_of_a_faster_run_without_replacing_it(
     number: int, moment: tuple[str, str]
 ) -> None:
-    """Even a temporary replacement by a wrong receipt could outlive this run."""
+    """If the run replaced the receipt even briefly and then died, a wrong receipt would remain."""
     site, others = Site(), Site()
     others.store, others.archive = site.store, snapshot(number)
     others.clock.pass_(1)

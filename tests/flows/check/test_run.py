@@ -1,4 +1,7 @@
-"""A check tests each part of a configuration, suggests remedies, and leaves nothing behind."""
+"""A check tests each part of a configuration, suggests remedies, and leaves nothing behind.
+
+Its report has one line for each part. A probe is a test object that the check writes and then deletes.
+"""
 
 from __future__ import annotations
 
@@ -175,7 +178,7 @@ def test_a_server_error_fails_its_line_with_a_remedy_and_skips_dependent_lines(
 
 
 @pytest.mark.parametrize(("method", "mentions_use"), [(AuthMethod.APPROLE, True), (AuthMethod.JWT, False)])
-def test_the_login_line_says_that_a_secret_id_use_was_consumed_only_for_approle(
+def test_the_login_line_mentions_a_consumed_secret_id_use_for_approle_but_not_for_jwt(
     method: AuthMethod, mentions_use: bool
 ) -> None:
     """A secret ID may allow only a few uses, and the check consumes one."""
@@ -316,7 +319,9 @@ def test_invalid_store_settings_fail_only_the_write_line_and_the_check_exits_1()
         StorageError("create", "501 NotImplemented: the store does not support this"),
     ],
 )
-def test_a_rejected_write_skips_the_probe_lines_but_still_checks_listing_and_facts(error: Exception) -> None:
+def test_a_rejected_write_skips_the_probe_lines_but_checks_listing_and_bucket_settings(
+    error: Exception,
+) -> None:
     site = Checked()
     report = site.report([Fault("create", error)])
     skipped = dict.fromkeys((*PROBE_LINE_NAMES, "delete", "storeClock"), S)
@@ -428,7 +433,7 @@ def test_a_store_clock_five_minutes_off_fails_its_line_but_under_a_minute_passes
     assert states(report)["storeClock"] is state
 
 
-def test_a_failed_bucket_description_fails_the_first_fact_line_and_skips_the_rest() -> None:
+def test_unreadable_bucket_settings_fail_the_versioning_line_and_skip_the_other_settings() -> None:
     report = Checked().report([Fault("describe", StorageUnreachableError("look", "gone"))])
     fact_states = {line.name: line.state for line in report.lines if line.name in FACT_LINE_NAMES}
     assert fact_states == {FACT_LINE_NAMES[0]: F} | dict.fromkeys(FACT_LINE_NAMES[1:], S)
@@ -455,7 +460,7 @@ def test_a_check_deletes_old_leftover_probes_but_keeps_recent_ones_and_other_obj
     assert set(site.visible()) == {EARLIER, receipt_key(EARLIER), foreign, young}
 
 
-def test_backups_of_another_cluster_in_the_folder_pass_the_check_with_a_remedy() -> None:
+def test_the_list_line_passes_with_a_remedy_if_another_cluster_shares_the_folder() -> None:
     """Backups still work in a shared folder. The remedy names the clusters that should be separated."""
     site = Checked()
     site.run(key=BACKUP)

@@ -125,7 +125,8 @@ def test_status_write_conflicts_are_retried_without_error_before_the_run_starts(
     assert stage.reported_errors == []
 
 
-def test_an_idle_loop_wakes_about_once_a_second_and_neither_observes_nor_saves(stage: Stage) -> None:
+def test_an_idle_loop_does_not_spin_and_neither_observes_clusters_nor_saves_a_status(stage: Stage) -> None:
+    """The loop wakes at most three times in 1.5 seconds."""
     uids = [stage.put(f"bao-{number}") for number in range(20)]
 
     async def play(manager: Manager) -> None:
@@ -143,7 +144,7 @@ def test_an_idle_loop_wakes_about_once_a_second_and_neither_observes_nor_saves(s
     stage.run(play, *uids, rest=1.0)
 
 
-def test_an_idle_cluster_is_observed_again_after_five_minutes_without_a_status_write(stage: Stage) -> None:
+def test_after_five_minutes_an_idle_cluster_is_observed_again_but_no_status_is_saved(stage: Stage) -> None:
     uid = stage.put("bao")
 
     async def play(_: Manager) -> None:

@@ -72,7 +72,7 @@ def wait(scene, length, step=MINUTE):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_under_random_faults_receivers_learn_the_true_state_and_no_early_all_clear(seed):
+def test_under_random_faults_receivers_learn_the_true_state_and_get_no_early_all_clear(seed):
     """The scene asserts both rules at every tick. After all repairs, no finding may remain open."""
     rng, scene = random.Random(seed), Scene()
     for _ in range(STEPS):

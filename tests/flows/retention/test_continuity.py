@@ -66,10 +66,11 @@ CASES = {
 
 
 @pytest.mark.parametrize(("series", "behind"), CASES.values(), ids=CASES)
-def test_a_backup_is_a_fork_if_its_raft_index_is_below_that_of_its_predecessor(series, behind):
-    """Backups are ordered by the start of their streams.
+def test_a_backup_is_a_fork_if_its_raft_index_is_below_that_of_an_earlier_comparable_one(series, behind):
+    """Backups are ordered by the start of their streams, and runs that overlap are not compared.
 
-    Adopted backups, break-glass copies and backups of other clusters do not count as predecessors.
+    Adopted backups, break-glass copies and backups of other clusters do not count. If the previous backup was
+    never compared itself, or was relayed from a fallback, the comparison continues with older ones.
     """
     site = Site(earlier=False)
     for number, (slot, index, stream, waited, kind, relayed, changes) in enumerate(series):

@@ -124,7 +124,10 @@ SERIES = {
 
 @pytest.mark.parametrize(("series", "lost"), SERIES.values(), ids=SERIES)
 def test_a_large_loss_of_lasting_data_is_flagged_once_but_expiring_entries_are_not(series, lost):
-    """A gradual loss is flagged in the last backup, although retention deleted the earlier ones."""
+    """Secrets and roles are lasting data, unlike tokens, cubbyholes, secret IDs and certificates.
+
+    A gradual loss is flagged in the last backup, although retention deleted the earlier ones.
+    """
     site = Site(earlier=False)
     assert [back_up(site, each) for each in series] == [*[[]] * (len(series) - 1), lost]
     assert len(site.catalogue()) == (2 if lost else 1)
@@ -180,7 +183,7 @@ def as_released(inventory, passing):
 def test_after_an_old_receipt_without_mount_kinds_only_lost_lasting_data_is_flagged(
     before, passing, after, lost
 ):
-    """That release counted revocations as lasting data.
+    """The release that wrote such receipts counted revocations as lasting data.
 
     It counted certificates as transient, unless an ACME account came first.
     """

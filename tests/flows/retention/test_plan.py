@@ -204,7 +204,7 @@ def test_clock_skew_is_still_detected_on_a_full_store_that_reports_its_time(full
     assert "--max-count" in caught.value.hint
 
 
-def test_the_store_clock_check_works_although_an_object_lock_keeps_its_probe() -> None:
+def test_the_store_clock_check_detects_skew_although_an_object_lock_keeps_its_probe() -> None:
     site = crowded()
     locking = MemoryStore(now=site.clock.now, locked_for=timedelta(days=1))
     check_store_clock(locking, PREFIX, site.clock, 1, required=True)

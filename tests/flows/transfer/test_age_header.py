@@ -48,7 +48,7 @@ def test_a_file_for_the_maximum_number_of_4096_bit_rsa_recipients_can_be_decrypt
     [(b"", b"-> X25519 AAAA\n"), (b"-> x\n", b"A" * 64 + b"\n"), (b"-> ", b"a "), (b"-> x\n\n--- ", b"A")],
     ids=["stanzas", "a body", "one line", "the last line"],
 )
-def test_an_endless_age_header_is_rejected_without_reading_past_the_size_limit(anna, start, piece):
+def test_an_endless_age_header_is_rejected_at_most_one_chunk_past_the_size_limit(anna, start, piece):
     pieces = repeat(piece * 100, 10 * MAX_HEADER_BYTES)
     with pytest.raises(ArchiveError, match="header exceeds"):
         list(decrypt(chain([AGE_MAGIC + start], pieces), load_identities([anna.identity]), "it"))

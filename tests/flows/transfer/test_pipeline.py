@@ -175,6 +175,7 @@ def test_a_throttled_upload_takes_the_time_that_its_bandwidth_limit_implies(
 
 
 def test_the_initial_burst_of_a_throttled_upload_is_capped_at_one_part() -> None:
+    """The cap applies if one second's allowance is larger than a part of the multipart upload."""
     clock = HandClock()
     limit = create_throttle(10_000, 2000, clock, clock.wait)
     transfer(MemoryStore(), KEY, proven(), Cancellation(SystemClock()), limit=limit)

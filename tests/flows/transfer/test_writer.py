@@ -97,10 +97,13 @@ def test_the_settings_of_each_task_and_target_inherit_the_primary_encryption_rec
         ("file:///mnt/other", "file:///mnt/off", False),
     ],
 )
-def test_a_target_keeps_its_recipients_or_inherits_from_a_matching_or_the_source_target(
+def test_a_target_url_without_recipients_inherits_them_from_the_document_or_the_source(
     people, url, described, same
 ):
-    """The document's target at the same location as the URL takes precedence over the source target."""
+    """A target of the document at the same location takes precedence over the source target.
+
+    A target that has its own recipients keeps them.
+    """
     anna, ben = people
     target, known = parse_target_url(url), [parse_target_url(described).encrypting_to(ben)]
     origin = parse_target_url("s3://first").encrypting_to(anna)

@@ -82,7 +82,7 @@ def test_downloading_a_missing_backup_raises_object_not_found() -> None:
 
 
 @pytest.mark.parametrize("after", [0, 1])
-def test_a_store_error_in_the_middle_of_a_download_is_raised_to_the_caller(after: int) -> None:
+def test_a_store_error_while_reading_the_snapshot_fails_the_download_with_that_error(after: int) -> None:
     site = Site()
     fault = Fault("get", StorageUnavailableError("read", "503"), key=EARLIER, after=after)
     with pytest.raises(StorageUnavailableError):

@@ -69,7 +69,10 @@ def test_a_backup_with_a_malformed_receipt_can_still_be_read() -> None:
 
 
 def test_a_store_outage_during_the_follow_up_check_does_not_hide_a_wrong_keys_error() -> None:
-    """Wrong keys are still the likely cause."""
+    """After a wrong-keys error, the backup is read again to rule out damage.
+
+    If the store fails during that read, wrong keys are still the likely cause.
+    """
     site = Site()
     source = source_in(site, FaultyStore(site.store, [Fault("get", AWAY, key=EARLIER)]))
     with pytest.raises(KeysRefusedError), verify_on_error(source, KeysRefusedError):

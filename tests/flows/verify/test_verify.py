@@ -48,7 +48,7 @@ def test_verifying_a_good_backup_returns_proven_and_leaves_its_receipt_unchanged
 
 
 def test_verifying_a_backup_without_a_receipt_adopts_it_by_writing_one() -> None:
-    """The new receipt records only what can be read from the snapshot: no run times, slot or trigger."""
+    """The new receipt has no run times, slot or trigger, since the snapshot does not reveal them."""
     site = Site()
     put(site, KEY, snapshot(5))
     assert site.proven() == {EARLIER}
@@ -208,7 +208,7 @@ def test_retention_keeps_a_good_backup_in_place_of_a_damaged_one() -> None:
     assert not plan_of(site.store, one, site.clock.now() + timedelta(days=400)).dropped
 
 
-def test_a_backup_marked_damaged_is_good_again_once_its_correct_receipt_is_restored() -> None:
+def test_a_damaged_backup_verifies_as_good_again_once_its_correct_receipt_is_restored() -> None:
     site = Site()
     receipt = site.body(receipt_key(EARLIER))
     wrong = encode_receipt(replace(decode_receipt(receipt, EARLIER), sha256="0" * 64))
