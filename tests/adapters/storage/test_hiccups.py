@@ -1,4 +1,4 @@
-"""Backup, copy, restore and prune succeed on each store although each request fails at first.
+"""Backup, copy, restore and prune succeed on each store although requests fail at first.
 
 The faults are those that the vendors' SDKs retry: botocore's standard and legacy modes, azure-core's
 RetryPolicy, and Cloud Storage documentation, "Retry strategy".
@@ -152,8 +152,11 @@ def back_up(site, key):
 @pytest.mark.parametrize(
     ("name", "way"), [(name, way) for name in STORES for way in WAYS if name in WAYS[way][2]]
 )
-def test_backup_copy_restore_and_prune_succeed_when_each_request_fails_transiently(request, name, way):
-    """The default retry settings are enough, and the backup reports no warning."""
+def test_backup_copy_restore_and_prune_succeed_although_requests_fail_at_first(request, name, way):
+    """The default retry count is enough, and the backup reports no warning.
+
+    Most faults hit every request. Those with an S3 error code may hit only some kinds of request.
+    """
     service, site = request.getfixturevalue(name), RestoreSite()
     elsewhere, site.store = site.store, service.open()
     faults, calls, _ = WAYS[way]
@@ -232,8 +235,8 @@ def test_a_failed_write_does_not_mistake_an_existing_object_of_equal_size_for_it
 
 
 @pytest.mark.parametrize(("retries", "uploads"), [(5, 3), (0, 1)])
-def test_a_part_that_always_fails_ends_the_backup_after_a_limited_number_of_uploads(s3, retries, uploads):
-    """Each upload is aborted, and no object is left behind."""
+def test_a_part_that_always_fails_makes_the_backup_fail_after_a_few_upload_attempts(s3, retries, uploads):
+    """There are three attempts, or one if retries are off. Each is aborted, and leaves no object."""
     site = RestoreSite()
     site.store = s3.open(max_retries=retries)
     site.store.create(f"{PREFIX}/other", b"")

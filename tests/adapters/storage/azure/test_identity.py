@@ -189,10 +189,10 @@ def test_connection_string_fields_are_split_at_their_first_equals_sign() -> None
     ],
     ids=str,
 )
-def test_contradictory_incomplete_or_malformed_credentials_are_refused_without_a_leak(
+def test_conflicting_incomplete_or_malformed_login_settings_are_refused_without_a_leak(
     credentials: dict[str, str], environment: dict[str, str], settings: dict[str, str]
 ) -> None:
-    """The configuration error comes before any request, and its message does not quote the secret."""
+    """These are the credentials, variables, account name and endpoint. The error quotes no secret."""
     with pytest.raises(ConfigurationError) as raised:
         chosen(credentials, environment, **settings)
     assert "hush" not in raised.value.message

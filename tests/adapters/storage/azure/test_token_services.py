@@ -206,7 +206,10 @@ def test_an_entra_response_without_a_usable_token_raises_the_matching_error_type
 def test_a_metadata_service_that_is_not_ready_is_retried_a_limited_number_of_times(
     request_context: RequestContext, machine_of, response: HttpResponse
 ) -> None:
-    """Azure documents these responses as temporary. A service that recovers in time yields a token."""
+    """The service hangs up, or responds with a status that Azure documents as temporary.
+
+    If it recovers in time, the login yields a token.
+    """
     with Machine(issue=lambda _seconds: GIVEN) as machine:
         machine.override = response
         with pytest.raises(StorageError) as raised:

@@ -131,7 +131,11 @@ CASES = cases()
 def test_each_documented_store_error_code_maps_to_its_reason_and_remedy(
     server: Answering, each: Documented, act: str
 ) -> None:
-    """A response to HEAD has no code, so for `head` only the form of the error is checked."""
+    """A response to HEAD has no code, so for `head` only the form of the error is checked.
+
+    There are three exceptions: deleting a missing object succeeds, so does a sweep that gets NoSuchUpload,
+    and a failed precondition of a create means that the object exists.
+    """
     server.reply = reply_of(each)
     error = failure(each.service, act, server)
     if act == "delete" and each.reason == "ObjectNotFound":
@@ -601,10 +605,10 @@ ERROR_CASES = [
     ERROR_CASES,
     ids=[f"{case.vendor}-{case.reason}-{case.act}-{number}" for number, case in enumerate(ERROR_CASES)],
 )
-def test_realistic_vendor_error_responses_give_the_expected_reason_and_details(
+def test_realistic_vendor_errors_map_to_a_reason_and_a_message_that_names_the_cause(
     server: Answering, case: ErrorCase
 ) -> None:
-    """The details are what a user needs, such as the missing permission, the region or the clock skew."""
+    """Where the response allows, the message names the missing permission, the region or the clock skew."""
     server.reply = replace(case.reply, body=MOMENT.sub(moment, str(case.reply.body)))
     error = failure(case.vendor, case.act, server)
     assert error is not None

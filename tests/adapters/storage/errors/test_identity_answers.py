@@ -225,7 +225,7 @@ def test_a_refused_login_with_a_date_header_far_off_is_reported_as_clock_skew(
         ),
     ],
 )
-def test_common_login_refusals_give_their_own_reason_and_say_what_to_correct(
+def test_common_login_refusals_map_to_a_reason_and_a_message_with_cause_or_remedy(
     fail_login: Callable[[str], StorageError],
     server: Answering,
     service: str,

@@ -42,7 +42,7 @@ KEYS = {"accessKeyId": "id", "secretAccessKey": "secret-value"}
 
 
 def translated(text: str) -> BaoBackupError:
-    """The translated error for a general error with this text."""
+    """Translate an obstore GenericError with this text, as the failure of an upload."""
     return TRANSLATOR.translate(exceptions.GenericError(text), "upload", "key")
 
 
@@ -228,7 +228,7 @@ def test_keyboard_interrupt_system_exit_and_our_own_errors_pass_through_untransl
     assert raised.value is error
 
 
-def test_error_details_are_redacted_of_keys_signatures_and_tokens_and_truncated() -> None:
+def test_error_details_hide_keys_signatures_and_tokens_and_are_truncated() -> None:
     text = (
         "GET https://host/k?X-Amz-Credential=SECRET-KEY-ID%2F2026&X-Amz-Signature=abc123"
         "&x-amz-security-token=tok&uploadId=42 <AWSAccessKeyId>SECRET-KEY-ID</AWSAccessKeyId>"
@@ -287,7 +287,7 @@ def test_an_invalid_endpoint_is_refused_without_being_quoted(endpoint: str) -> N
 def test_the_bucket_goes_in_the_host_name_unless_path_style_is_set_or_required(
     endpoint: str, bucket: str, path_style: bool, url: str, in_host: bool
 ) -> None:
-    """Path style is required for a bucket name with a dot, an IP address and localhost."""
+    """Path style is required if the bucket's name has a dot, or the host is an IP address or localhost."""
     assert bucket_url(endpoint, bucket, path_style=path_style) == (url, in_host)
 
 

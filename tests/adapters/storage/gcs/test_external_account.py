@@ -116,7 +116,7 @@ def google(trusted: Authority) -> Iterator[Google]:
 def test_a_subject_token_in_a_json_file_field_is_reread_for_each_login(
     google: Google, tmp_path: Path
 ) -> None:
-    """A file without a usable field, or a missing file, raises a login error that says so."""
+    """An untrusted token, a file without a usable field, or a missing file raises a login error."""
     file = tmp_path / "token.json"
     source = {"file": str(file), "format": JSON}
     file.write_text(OF_JSON)

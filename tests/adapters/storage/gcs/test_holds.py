@@ -41,7 +41,7 @@ def test_only_a_permanent_pin_sets_a_hold_and_unpinning_keeps_someone_elses_hold
             assert (store.exempt("a/b.snap", until), resource["temporaryHold"]) == (exempt, holds)
 
 
-def test_deleting_a_mark_that_a_pin_holds_releases_the_hold_first():
+def test_delete_mark_releases_the_hold_that_a_pin_set_and_then_deletes_the_mark():
     """This lets `accept`, and a check that clears a damage mark, work on a pinned backup."""
     resource, deleted = {"temporaryHold": False}, []
 

@@ -51,7 +51,7 @@ class Proxied(NamedTuple):
 
 @pytest.fixture(scope="module")
 def proxied_server(servers_folder: Path) -> Iterator[tuple[FakeGcs, FaultyProxy]]:
-    """A server configured with its proxy's address, without which it would not respond through it."""
+    """A server and its proxy. The server only responds through a proxy whose address it was given."""
     (port,) = free_ports(1)
     with FaultyProxy(f"http://127.0.0.1:{port}") as proxy:
         binary, folder = build.binary("fake-gcs-server"), servers_folder / "gcs-proxied"
@@ -229,9 +229,10 @@ def test_an_upload_to_a_missing_bucket_raises_bucket_not_found_and_creates_no_bu
         (503, "ServiceUnavailable", StorageUnavailableError),
     ],
 )
-def test_a_refusal_raises_the_same_error_type_for_each_operation_without_the_token(
+def test_a_refusal_raises_one_error_type_across_operations_and_does_not_leak_the_token(
     proxied: Proxied, status: int, code: str, type_: type[StorageError]
 ) -> None:
+    """The status and error code determine the type. `head` is skipped for a missing bucket."""
     proxied.proxy.set(CallFault(CallFaultKind.ANSWER, times=ALWAYS, status=status, code=code))
     for number, act in enumerate(acts(proxied.store)):
         # A response to HEAD has no body, so a missing bucket looks like a missing object.

@@ -97,7 +97,7 @@ def test_an_upload_reconnects_without_a_retry_if_the_server_hangs_up_between_par
         assert service.connections == 3
 
 
-def test_an_upload_succeeds_with_a_part_size_that_is_no_multiple_of_256_kib() -> None:
+def test_an_upload_succeeds_with_a_part_size_that_is_not_a_multiple_of_256_kib() -> None:
     """Google requires such multiples, so the part size is rounded."""
     with ResumableService() as service:
         put(service, 12, part_size=PART + 1)
@@ -151,8 +151,11 @@ def test_an_error_in_the_source_aborts_the_upload_and_is_reraised(count: int) ->
 
 
 @pytest.mark.parametrize("at_once", [True, False])
-def test_an_upload_that_finds_another_generation_raises_changed_and_deletes_nothing(at_once: bool) -> None:
-    """The object may come from another start of the same run, and must not be deleted as if it were ours."""
+def test_an_object_overwritten_right_after_upload_raises_changed_and_is_not_deleted(at_once: bool) -> None:
+    """The final HEAD reports another generation than the upload did.
+
+    That object may come from a second start of the same run, and must not be deleted as if it were ours.
+    """
     with ResumableService() as service:
         service.there = "8"
         store = opened(service)

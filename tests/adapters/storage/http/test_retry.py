@@ -54,7 +54,10 @@ def test_the_librarys_retry_window_is_extended_by_a_request_timeout_up_to_ten_mi
 
 @pytest.mark.parametrize(("window", "pause"), [(3600, 1.0), (60, 1.0), (10, 1.0), (3, 0.3), (1, 0.1)])
 def test_patient_retries_lengthen_the_first_pause_to_a_tenth_of_the_window_up_to_1s(window, pause):
-    """This applies to the library's retries and ours. An ordinary target's first pause is 0.1 s."""
+    """A backup uses patient retries to outlast a restart of the store.
+
+    They apply to the library's requests and ours. An ordinary target's first pause is 0.1 s.
+    """
     plain = Target(retry_timeout_seconds=window)
     patient = plain.with_patient_retries()
     assert retry_options(plain)["backoff"]["init_backoff"].total_seconds() == 0.1

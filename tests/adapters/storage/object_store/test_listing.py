@@ -81,10 +81,13 @@ def test_s3_lists_10050_objects_in_order_in_11_pages_and_can_start_after_a_key(
     ],
     ids=["all", "cut", "empty", "cut silently", "from the start", "unsorted", "refused", "invalid"],
 )
-def test_listing_after_a_key_is_complete_even_if_the_short_page_is_cut_or_invalid(
+def test_listing_after_a_key_is_complete_even_if_its_first_page_is_cut_or_invalid(
     page, token, expected_starts
 ):
-    """The full listing takes over where needed. If a pin were missed, its backup would be deleted."""
+    """Such a listing fetches one short page first, and the full listing takes over where needed.
+
+    If a pin were missed, its backup would be deleted.
+    """
     count = 20 if not expected_starts else 2 * SHORT_PAGE_SIZE
     objects = [Stored(key=f"k/{number:03}", size=1, modified=datetime.now(UTC)) for number in range(count)]
     begun = []

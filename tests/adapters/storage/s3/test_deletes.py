@@ -87,7 +87,7 @@ def deleted(bucket: Bucket, keys: list[str] = KEYS) -> dict[str, type[StorageErr
 def test_a_bulk_delete_reports_errors_per_key_and_retries_throttled_keys_singly(
     bucket: Bucket, space: str
 ) -> None:
-    """The errors are those of single deletes. A missing key is not a failure."""
+    """The error types are the same as for single deletes. A missing key is not a failure."""
     bucket.many = lambda _keys: result(
         ("a/1.snap", "AccessDenied", "Access Denied because object protected by object lock."),
         ("a/2 ü&amp;.snap", "SlowDown", "later"),
@@ -151,7 +151,7 @@ def test_a_login_error_or_outage_fails_all_keys_without_falling_back_to_single_d
 @pytest.mark.parametrize(
     "answer", [(200, "<html/>"), result(("other", "AccessDenied", "")), (200, ""), (200, "no XML")]
 )
-def test_a_200_that_is_no_valid_delete_result_does_not_count_as_deleted(
+def test_a_200_without_a_valid_delete_result_does_not_count_the_keys_as_deleted(
     bucket: Bucket, answer: Answer
 ) -> None:
     """A proxy's web page, for example, does not mean that anything was deleted."""

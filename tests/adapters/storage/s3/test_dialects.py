@@ -41,7 +41,7 @@ def server() -> Iterator[Answering]:
 
 
 def in_parts(etag: str) -> Callable[[str, str], HttpResponse | None]:
-    """Return a responder that completes a multipart upload with this ETag, and quotes the ETag of HEAD."""
+    """Return a responder that completes a multipart upload with this ETag. HEAD gets a quoted ETag."""
 
     def first(method: str, path: str) -> HttpResponse | None:
         if method == "POST" and "uploads" in path:
@@ -471,7 +471,7 @@ def test_a_create_fails_and_deletes_the_object_unless_it_has_the_requested_encry
 # --- the address -------------------------------------------------------------------------------
 
 
-def test_aws_ignore_configured_endpoint_urls_keeps_requests_from_aws_endpoint_url(
+def test_aws_endpoint_url_is_not_used_if_aws_ignore_configured_endpoint_urls_is_set(
     server: Answering, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """AWS's own tools obey the same variable. The request for Amazon goes to a dead proxy here."""

@@ -49,7 +49,7 @@ def test_the_default_endpoint_of_each_aws_partition_matches_botocores(service):
         ("eu-west-1", DUAL, "s3.dualstack.eu-west-1.amazonaws.com", "sts.eu-west-1.api.aws"),
     ],
 )
-def test_region_fips_and_dual_stack_settings_select_the_expected_s3_and_sts_hosts(
+def test_region_fips_and_dual_stack_settings_determine_amazons_s3_and_sts_hosts(
     monkeypatch, region, variables, store, sts
 ):
     """A proxy that leads nowhere records the host that uploads and our own requests connect to."""

@@ -80,7 +80,7 @@ def test_a_secret_with_only_a_ca_and_region_leaves_the_role_or_pod_identity_in_u
 
 
 def test_the_documents_role_is_used_with_token_file_and_session_name_from_variables() -> None:
-    """It takes precedence over AWS_ROLE_ARN."""
+    """The document's role takes precedence over AWS_ROLE_ARN."""
     environment = {**WEB, "AWS_ROLE_SESSION_NAME": "prod"}
     assert choose(environment, role_arn=ROLE) == WebIdentity(ROLE, "/env/token", OF_AMAZON, "prod")
 
@@ -170,7 +170,7 @@ def test_an_s3_endpoint_in_china_uses_the_sts_of_the_chinese_domain() -> None:
 
 
 @pytest.mark.parametrize("region", ["evil.example/", "evil.example#", "a@evil.example:443/", "x y", "\u00fc"])
-def test_a_region_that_is_no_valid_host_label_is_refused_for_the_store_and_for_sts(region: str) -> None:
+def test_a_region_that_is_not_a_valid_host_label_is_refused_for_the_store_and_sts(region: str) -> None:
     """The region becomes part of a host name, so it could otherwise redirect requests."""
     with pytest.raises(ConfigurationError, match="not a valid region name"):
         choose_token_service(settings(), region, {})

@@ -176,7 +176,7 @@ def test_snapshot_and_receipt_are_locked_for_the_configured_days_and_resist_dele
         assert refused.status >= 400
 
 
-def test_only_our_version_is_locked_if_another_writer_overwrites_the_key_first(
+def test_only_our_version_is_locked_if_the_key_is_overwritten_between_upload_and_lock(
     locking: Minio, lockable: str
 ) -> None:
     with FaultyProxy(locking.url) as proxy, ThreadPoolExecutor(1) as pool:

@@ -140,7 +140,8 @@ DOUBTS = {
 
 
 @pytest.mark.parametrize("doubt", DOUBTS)
-def test_if_the_crc64_probe_is_inconclusive_the_upload_succeeds_with_signed_parts(recorder, put, doubt):
+def test_if_the_probe_does_not_prove_crc64_safe_the_upload_succeeds_with_signed_parts(recorder, put, doubt):
+    """The probe is a small upload that checks whether the store refuses a corrupted part."""
     recorder.set(DOUBTS[doubt])
     assert put().size == len(BODY)
     assert recorder.parts == {SIGNED}

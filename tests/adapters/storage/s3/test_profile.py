@@ -58,7 +58,7 @@ def bucket_url(target, credentials):
     ],
 )
 def test_a_profiles_endpoint_settings_give_the_same_bucket_url_as_in_botocore(profile, settings):
-    """The request of botocore is intercepted before it is sent."""
+    """The test intercepts botocore's request before it is sent."""
     profile(KEYS + settings)
 
     def stop(request, **_):
@@ -97,7 +97,10 @@ def test_a_profiles_endpoint_is_ignored_with_other_keys_or_an_explicit_endpoint(
 def test_a_profiles_region_is_tried_after_aws_region_and_before_the_crd_default(
     profile, monkeypatch, of_target, variable, of_bucket
 ):
-    """If the store refuses the first region, the listing succeeds with the other one."""
+    """The CRD fills in us-east-1 as the target's default region.
+
+    If the store refuses the first region, the listing succeeds with the other one.
+    """
 
     def answer(request):
         if f"/{of_bucket}/" in request.headers["authorization"]:
@@ -139,7 +142,7 @@ def test_a_profiles_ca_and_the_targets_proxy_apply_to_both_the_store_and_sts(pro
 
 
 def test_an_aws_login_profile_fails_with_a_hint_to_install_botocore_crt(profile):
-    """That library is not installed in the test environment."""
+    """A profile written by `aws login` needs that library, which the test environment lacks."""
     profile("login_session = arn:aws:iam::123456789012:user/me")
     store = open_store(Target(bucket="snaps", endpoint="http://127.0.0.1:9"), {})
     with pytest.raises(StorageLoginError, match=r"botocore\[crt\]"):

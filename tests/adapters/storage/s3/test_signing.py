@@ -313,10 +313,10 @@ def test_a_ca_in_ssl_cert_file_is_trusted_with_or_without_aws_ca_bundle(
     use(opened(bucket, role=ROLE, role_token_file=str(token_file)))
 
 
-def test_an_sts_with_an_unknown_ca_gets_no_token_unless_it_is_the_unverified_store(
+def test_an_sts_with_an_unknown_ca_is_untrusted_and_gets_no_token(
     bucket: Bucket, token_file: Path, variables: Set
 ) -> None:
-    """`insecureSkipVerify` covers the store's own STS, but not one that `stsEndpoint` names."""
+    """`insecureSkipVerify` lifts this for the store's own STS, but not for one that `stsEndpoint` names."""
     variables({"AWS_CA_BUNDLE": ""})
     role: dict[str, Any] = {"role": ROLE, "role_token_file": str(token_file)}
     error = refusal(opened(bucket, **role), StorageUntrustedError)

@@ -68,7 +68,7 @@ def test_the_configured_number_of_parts_is_uploaded_concurrently(
     assert proxy.count(Call.PART) == 9
 
 
-def test_object_listing_and_multipart_permissions_are_enough_for_a_runs_operations(
+def test_a_user_with_only_object_list_and_multipart_rights_can_do_a_runs_operations(
     proxy: FaultyProxy, minio: Minio, bucket: str, s3_settings: Target
 ) -> None:
     """No other kind of request is sent, such as one that creates a bucket."""
@@ -224,7 +224,7 @@ def test_a_failed_upload_step_raises_the_matching_error_and_leaves_nothing_behin
     ("kind", "error"),
     [(CallFaultKind.DROP, StorageError), (CallFaultKind.HOLD, StorageUnavailableError)],
 )
-def test_parts_that_keep_dropping_or_hanging_fail_transiently_and_leave_nothing_behind(
+def test_an_upload_whose_parts_keep_dropping_or_hanging_fails_and_leaves_nothing(
     s3_settings: Target,
     proxy: FaultyProxy,
     minio: Minio,
@@ -232,6 +232,7 @@ def test_parts_that_keep_dropping_or_hanging_fail_transiently_and_leave_nothing_
     kind: CallFaultKind,
     error: type[StorageError],
 ) -> None:
+    """The error is marked as transient."""
     proxy.set(CallFault(kind, Call.PART, nth=2, times=ALWAYS))
     if kind is CallFaultKind.HOLD:
         s3_settings = msgspec.structs.replace(s3_settings, request_timeout_seconds=7, max_retries=0)
@@ -272,10 +273,13 @@ def test_an_upload_fails_transiently_and_stores_nothing_if_the_server_is_killed(
 
 
 @pytest.mark.parametrize("lost", [CallFaultKind.LOSE, CallFaultKind.DROP])
-def test_a_create_whose_connection_always_breaks_fails_without_falsely_claiming_exists(
+def test_a_create_whose_connection_always_breaks_raises_a_storage_error(
     s3_store: Store, proxy: FaultyProxy, minio: Minio, bucket: str, lost: CallFaultKind
 ) -> None:
-    """If only the responses are lost, the object is stored although the create fails."""
+    """If the requests are lost, nothing is stored, and the error must not be ObjectExistsError.
+
+    If only the responses are lost, the object is stored although the create fails.
+    """
     proxy.set(CallFault(lost, Call.PUT, times=ALWAYS))
     with pytest.raises(StorageError) as raised:
         s3_store.create(KEY, b"body")

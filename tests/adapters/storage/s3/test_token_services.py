@@ -350,7 +350,7 @@ def test_http_proxy_variable_is_ignored_for_instance_metadata_and_the_pod_agent(
     assert fetch_container_keys(pod(agent, token_file), request_context).keys == OURS
 
 
-def test_an_instance_without_a_role_raises_a_login_error_that_no_role_is_attached(
+def test_an_instance_without_a_role_raises_a_login_error_saying_no_role_is_attached(
     request_context: RequestContext,
 ) -> None:
     with InstanceMetadata(lambda: GIVEN, role="") as service:
@@ -361,7 +361,7 @@ def test_an_instance_without_a_role_raises_a_login_error_that_no_role_is_attache
 
 
 @pytest.mark.parametrize("status", [400, 401, 403, 404, 405])
-def test_a_4xx_from_the_metadata_service_means_no_credentials_and_is_not_retried(
+def test_a_refusal_by_the_metadata_service_means_no_credentials_and_is_not_retried(
     metadata: InstanceMetadata, request_context: RequestContext, status: int
 ) -> None:
     """The service may be switched off, or belong to another cloud. The hint lists the remedies."""
