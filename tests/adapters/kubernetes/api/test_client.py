@@ -142,7 +142,8 @@ def lease(name: str = "a", **spec: Any) -> Json:
     return {"metadata": {"name": name, "namespace": "vault"}, "spec": spec}
 
 
-def test_create_get_patch_and_replace_use_the_right_methods_and_content_types() -> None:
+def test_create_get_patch_and_replace_send_post_get_a_merge_patch_and_put() -> None:
+    """POST and PUT send plain JSON. A patch of the status goes to the `status` subresource."""
     server = ApiInMemory()
 
     async def work(api: KubernetesApi) -> None:

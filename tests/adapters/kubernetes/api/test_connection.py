@@ -39,9 +39,10 @@ def _no_proxies(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize(("variables", "url", "proxy"), PROXIES)
-def test_the_proxy_is_taken_from_https_proxy_unless_no_proxy_excludes_the_host(
+def test_an_https_api_server_is_reached_through_https_proxy_unless_no_proxy_excludes_it(
     variables: dict[str, str], url: str, proxy: str | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """HTTPS_PROXY does not apply to an `http://` URL, and ALL_PROXY is ignored."""
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
     assert _select_proxy(url, None) == proxy
@@ -111,7 +112,7 @@ def test_a_netrc_password_does_not_replace_the_bearer_token(
 def test_the_api_servers_audiences_are_read_from_the_pods_own_token(
     claims: dict[str, object], expected: tuple[str, ...], tmp_path: Path
 ) -> None:
-    """The audiences must be known because no other token may have one of them."""
+    """A Job's token must not have one of these audiences, or the API server would accept it."""
     payload = urlsafe_b64encode(json.dumps(claims).encode()).decode().rstrip("=")
     (tmp_path / "token").write_text(f"e30.{payload}.c2ln")
     assert api_audiences(tmp_path) == expected

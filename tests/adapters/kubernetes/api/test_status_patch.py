@@ -76,6 +76,7 @@ def split(backup: object) -> tuple[Json, Json]:
 def test_a_patch_sets_our_status_fields_and_leaves_the_other_fields_unchanged(
     raw: Json, status: BackupStatus, lacking: frozenset[str]
 ) -> None:
+    """Those of our fields that the installed CRD lacks are left out."""
     result = after(raw, status, lacking)
     ours, others = split(result.get("backup"))
     assert ours == {name: value for name, value in status_as_json(status).items() if name not in lacking}

@@ -40,8 +40,10 @@ def document(group, version=1, *, backup=True, status=RUNNING, name="bao", **met
     ],
 )
 @pytest.mark.parametrize("order", [1, -1])
-def test_of_two_same_named_documents_the_new_groups_wins_unless_the_old_has_priority(old, new, counts, order):
-    """The old group's document has priority if it alone has a backup lock, a backup section or a phase.
+def test_two_same_named_documents_are_ranked_by_lock_backup_spec_phase_and_newer_group(
+    old, new, counts, order
+):
+    """The first criterion in which they differ decides which document takes effect.
 
     The order in which the two arrive does not matter.
     """
@@ -52,7 +54,7 @@ def test_of_two_same_named_documents_the_new_groups_wins_unless_the_old_has_prio
     assert observed.cache.find_cluster_by_name("vault", "bao").uid == counts
 
 
-def test_the_new_groups_document_takes_over_after_the_run_and_inherits_status_and_hold():
+def test_a_document_in_the_new_group_takes_over_after_a_run_and_inherits_status_and_hold():
     """The old group's document applies while it holds the lock, and again once the new one is deleted."""
     observed, done = ObservedCache(), {"backup": {"observedGeneration": 1, "successfulBackups": 5}}
     hold = {"openbao.org/restore-hold": "uid"}
@@ -68,7 +70,7 @@ def test_the_new_groups_document_takes_over_after_the_run_and_inherits_status_an
 
 
 @pytest.mark.parametrize("installed", [False, True])
-def test_a_forbidden_new_group_is_skipped_and_reported_only_if_it_is_installed(installed):
+def test_a_forbidden_new_api_group_is_skipped_and_also_reported_if_it_is_installed(installed):
     """The API server checks permissions first, so it answers 403 even if the CRD is not installed."""
     server, observed = ApiInMemory(), ObservedCache()
     server.put(CLUSTER_KINDS[0], document(OLD))

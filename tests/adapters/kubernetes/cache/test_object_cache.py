@@ -145,8 +145,12 @@ def test_a_cached_job_drops_its_pod_template_once_its_outcome_is_recorded() -> N
     assert of_others["spec"] == job(4, kept=0)["spec"]
 
 
-def test_a_forced_store_accepts_a_lower_version_that_an_event_would_not_set() -> None:
-    """After a restore of etcd, resource versions are lower. Late watch events must still be ignored."""
+def test_a_lower_resource_version_replaces_the_cached_cluster_only_if_it_is_forced() -> None:
+    """After a restore of etcd, resource versions are lower.
+
+    An object that was just read from the API server is therefore stored by force, while late watch events are
+    still ignored.
+    """
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1000))
     observed.cache.store_cluster(cluster(50))

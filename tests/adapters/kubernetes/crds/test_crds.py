@@ -101,7 +101,10 @@ def ours_at(ours: Mapping[str, dict[str, Any]], path: str) -> dict[str, Any] | N
 def test_a_field_of_the_openbao_operator_has_the_same_type_and_default_in_our_crd(
     ours: Mapping[str, dict[str, Any]], path: str, theirs: Mapping[str, Any]
 ) -> None:
-    """Our bounds, enums and required fields must also accept the values that its schema accepts."""
+    """Our bounds, enums and required fields must also accept the values that its schema accepts.
+
+    A field that our CRD only preserves as unknown must have no default in the operator's.
+    """
     found = ours_at(ours, path)
     if found is None:
         assert "default" not in theirs
@@ -278,8 +281,11 @@ TEXT_RULES = {
 PARSED = {"schedule", "time_zone", "max_age", "addresses", "key", "path_prefix"}
 
 
-def test_each_field_listed_as_parsed_has_a_text_rule() -> None:
-    """Otherwise the property test that compares patterns with parsers would silently skip the field."""
+def test_each_field_name_in_the_parsed_set_belongs_to_a_field_with_a_text_rule() -> None:
+    """`PARSED` selects the fields whose CRD patterns a property test compares with their parsers.
+
+    That test would silently skip a name that matches no field.
+    """
     assert set(TEXT_RULES.values()) >= PARSED
 
 
@@ -287,7 +293,9 @@ def test_each_field_listed_as_parsed_has_a_text_rule() -> None:
     "rule", [rule for rule, name in TEXT_RULES.items() if rule.check and name in PARSED], ids=TEXT_RULES.get
 )
 @given(text=texts)
-def test_a_rules_patterns_accept_each_text_that_its_parser_accepts(rule: TextRule, text: str) -> None:
+def test_the_crd_patterns_of_a_field_accept_each_text_that_its_parser_accepts(
+    rule: TextRule, text: str
+) -> None:
     """Otherwise the API server would refuse a valid document."""
     assert rule.check is not None
     assume(text)
@@ -299,7 +307,7 @@ def test_a_rules_patterns_accept_each_text_that_its_parser_accepts(rule: TextRul
 
 
 @pytest.mark.parametrize("rule", TEXT_RULES, ids=TEXT_RULES.get)
-def test_each_text_rule_accepts_some_samples_and_refuses_others(rule: TextRule) -> None:
+def test_the_crd_patterns_of_each_text_field_accept_some_samples_and_refuse_others(rule: TextRule) -> None:
     """Otherwise the property test that compares patterns with parsers would be vacuous."""
     assert set() < {text for text in SAMPLES if rule.matches(text)} < set(SAMPLES)
 

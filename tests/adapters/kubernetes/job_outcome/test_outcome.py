@@ -213,6 +213,7 @@ def test_an_oom_kill_without_a_memory_limit_advises_setting_requests_and_limits(
 
 
 def test_the_ended_because_annotation_gives_the_reason_unless_the_executor_left_a_result() -> None:
+    """The manager writes this annotation when it terminates a Job whose Pod cannot start."""
     annotation = {
         ENDED_BECAUSE_ANNOTATION: format_ended_because("SecretNotFound", 'there is no Secret "a"; create it')
     }

@@ -34,7 +34,7 @@ def test_each_job_failure_reason_is_documented_with_exit_code_meaning_and_advice
     assert len(advice) > 10
 
 
-def test_an_explanation_is_one_line_and_ends_with_its_own_hint_or_the_reasons() -> None:
+def test_an_explanation_is_one_line_that_ends_with_its_own_hint_or_else_the_default_hint() -> None:
     assert (
         RunExplanation(reason="NodeLost", summary="run a:\nlost").message
         == f"run a: lost; {JOB_FAILURE_REASONS['NodeLost'].hint}"
@@ -165,9 +165,12 @@ def test_a_rejected_pod_is_explained_by_the_missing_service_account_or_the_refus
         ("Error: ImagePullBackOff", None),
     ],
 )
-def test_a_container_event_maps_to_a_missing_image_or_secret_unless_it_has_no_detail(
+def test_a_container_event_with_details_is_explained_as_a_missing_image_or_secret(
     text: str, reason: str | None
 ) -> None:
-    """Once a Pod has been deleted, only its Events can explain the failure."""
+    """Once a Pod has been deleted, only its Events can explain the failure.
+
+    A bare `ErrImagePull` or `ImagePullBackOff` gives no explanation.
+    """
     explanation = event_messages.explain_container_event(text, "i", "a")
     assert (explanation.reason if explanation is not None else None) == reason

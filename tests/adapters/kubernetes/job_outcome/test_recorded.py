@@ -8,7 +8,11 @@ from tests.adapters.kubernetes.job_outcome.verdicts import check
 
 
 @pytest.mark.parametrize("case", cases())
-def test_each_recorded_job_gives_the_expected_reason_and_message(case: str) -> None:
+def test_each_job_recorded_on_a_real_cluster_is_reported_with_the_cause_of_its_end(case: str) -> None:
+    """The cases include a success, an out-of-memory kill, a missing image or Secret, and a lost node.
+
+    `EXPECTED` lists the reason and a part of the message for each.
+    """
     check(case, recorded(case))
 
 

@@ -102,7 +102,10 @@ def test_a_restore_without_a_result_exits_9_unless_its_pod_certainly_never_start
 def test_a_restore_terminated_as_stuck_exits_9_if_an_event_shows_that_it_started(
     events: tuple[Json, ...], exit_code: int
 ) -> None:
-    """The reason remains the one for which the Job was terminated."""
+    """Without such an Event, the exit code is 1.
+
+    The reason remains the one for which the Job was terminated.
+    """
     annotation = {
         ENDED_BECAUSE_ANNOTATION: format_ended_because("ImageNotFound", "there is no image; correct it")
     }
@@ -189,7 +192,7 @@ def test_the_safety_key_from_one_pod_is_kept_if_another_pod_has_no_result() -> N
     ("reason", "exit_code"),
     [("RestoreUnknown", 9), ("RestoreSealed", 4), ("InitIncomplete", 4), ("NodesNotJoined", 4)],
 )
-def test_a_result_that_the_server_may_have_the_data_wins_over_later_failures(
+def test_a_pods_report_that_the_server_may_be_restored_wins_over_failures_of_later_pods(
     reason: str, exit_code: int
 ) -> None:
     known = clean(reason, exit_code, finished=100)
@@ -198,7 +201,7 @@ def test_a_result_that_the_server_may_have_the_data_wins_over_later_failures(
         assert (run_result.reason, run_result.exit_code) == (reason, exit_code)
 
 
-def test_already_initialized_from_a_second_pod_does_not_hide_the_first_pods_outcome() -> None:
+def test_a_second_pods_already_initialized_error_does_not_hide_the_first_pods_outcome() -> None:
     """That reason implies that nothing was changed, but the first Pod may have initialised the server."""
     second = clean("AlreadyInitialized", 4)
     assert result_of(failed_job(), clean("Interrupted", 7, finished=100), second).reason == "Interrupted"
@@ -214,7 +217,7 @@ def test_a_restores_failure_message_mentions_neither_backup_fields_nor_a_retry(r
     assert "is retried" not in text
 
 
-def test_a_restore_pod_that_cannot_pull_its_image_is_fatal_and_points_at_spec_image() -> None:
+def test_a_restores_image_pull_failure_is_fatal_and_its_message_names_spec_image() -> None:
     """A restore whose Pod is running has no start failure."""
     pulling = pod(waiting("ImagePullBackOff", PULL))
     verdict = find_fatal_start_failure(of_restore(active_job()), [pulling], [], after(600))

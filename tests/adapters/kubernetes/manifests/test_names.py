@@ -71,7 +71,7 @@ def test_label_values_are_valid_and_a_job_template_cannot_override_our_labels(
 
 
 @given(run_documents())
-def test_a_jobs_annotations_hold_its_key_cluster_slot_and_try_whatever_the_template(
+def test_a_job_is_annotated_with_its_key_cluster_slot_and_attempt_whatever_the_template(
     document: OpenBaoCluster,
 ) -> None:
     """The manager reads these back. They are annotations because full names may be too long for labels."""

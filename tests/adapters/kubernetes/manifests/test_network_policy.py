@@ -202,9 +202,10 @@ def test_a_proxy_adds_egress_to_the_proxy_in_addition_to_the_store(proxy: str, e
         {"proxy": "http://proxy.tenant"},
     ],
 )
-def test_a_short_service_name_in_a_copy_or_restore_target_opens_only_its_namespace(
+def test_a_short_service_name_in_a_copy_or_restore_target_allows_egress_to_its_namespace(
     fields: dict[str, Any],
 ) -> None:
+    """No other namespace is selected."""
     target = {"bucket": "other", "credentialsSecretRef": {"name": "keys"}} | fields
     cluster, restore = yaml.safe_load_all((RESTORES / "other.documents.yaml").read_text())
     restore["spec"]["source"]["target"] = target

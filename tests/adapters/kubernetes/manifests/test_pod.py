@@ -196,7 +196,7 @@ def test_a_backup_job_runs_once_with_a_deadline_and_has_no_ttl() -> None:
 def test_the_memory_limit_grows_with_the_part_size_and_concurrency_of_uploads(
     part_size: int, concurrency: int, memory: str
 ) -> None:
-    """The limit covers all parts in flight, plus the one that is being filled."""
+    """The limit covers all parts in flight, plus the one that is being filled, and is at least 512Mi."""
     document = document_of("managed")
     assert document.spec.backup is not None
     target = replace(document.spec.backup.target, part_size=part_size * 2**20, concurrency=concurrency)

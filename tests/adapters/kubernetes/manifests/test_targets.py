@@ -86,7 +86,7 @@ def restore(secondary=SECONDARY, **source):
     [("", "first", "near"), ("near", "near-keys", "disk"), ("disk", "disk", None)],
 )
 def test_a_backup_job_mounts_only_its_own_target_and_names_the_next_fallback(target, needs, then):
-    """A dead volume then blocks no attempt on another target.
+    """A dead volume must not block an attempt on another target.
 
     The ServiceAccount and the NetworkPolicy are the same for all targets.
     """
@@ -128,7 +128,7 @@ def test_a_copy_from_a_fallback_reads_the_fallback_and_does_not_mount_the_primar
     )
 
 
-def test_a_fallback_backup_gets_the_fallbacks_name_outside_backup_config():
+def test_a_fallbacks_name_is_passed_to_the_job_outside_the_backup_config_variable():
     """`spec.backup.image` may name an older executor, which would refuse the unknown setting."""
     variables = variables_of(backup(cluster(), "near"))
     assert run_environment.from_environment(variables).fallback == "near"
@@ -147,7 +147,7 @@ def test_a_restore_of_the_latest_backup_gets_the_secondary_targets_as_other_sour
     assert (near.fallback, far.fallback) == (True, False)
 
 
-def test_a_restore_makes_a_copy_only_targets_secret_optional_and_omits_its_volume():
+def test_a_restore_job_has_an_optional_secret_and_no_volume_for_non_fallback_secondaries():
     """A target that holds only copies must not keep the restore's pod from starting."""
     objects = restore([{**each, "fallback": each["name"] == "near"} for each in SECONDARY])
     assert mounted(objects) == {"restorer", "first", "near-keys", "far-keys"}

@@ -22,7 +22,10 @@ def cluster(trigger, gate, running=""):
 
 
 def test_a_gate_counts_as_waiting_only_when_its_heartbeat_has_changed():
-    """The first heartbeat that is seen does not count, because a killed gate may have left it."""
+    """A gate is the command that waits for a pre-upgrade backup, and writes heartbeats to an annotation.
+
+    The first heartbeat that is seen does not count, because a killed gate may have left it.
+    """
     gates = GateTracker(HandClock())
     found = [
         gates.poll_pending_request(cluster(FIRST, f"{FIRST} {beat}")) for beat in (7, 8, 8, 9, GATE_ENDED)
@@ -31,15 +34,18 @@ def test_a_gate_counts_as_waiting_only_when_its_heartbeat_has_changed():
 
 
 def test_a_request_that_is_not_from_a_gate_counts_as_waiting_without_a_heartbeat():
-    """The annotation that an earlier gate left behind is ignored."""
+    """A gate is the command that waits for a pre-upgrade backup.
+
+    The annotation that an earlier gate left behind is ignored.
+    """
     assert (
         GateTracker(HandClock()).poll_pending_request(cluster("pre-upgrade-1", f"{FIRST} {GATE_ENDED}"))
         is Gate.WAITS
     )
 
 
-def test_a_silent_gates_run_is_abandoned_despite_another_gates_heartbeats():
-    """Both gates write to the same annotation."""
+def test_a_run_is_abandoned_when_its_gate_is_silent_although_another_gate_sends_heartbeats():
+    """A gate is the command that waits for a pre-upgrade backup. Both gates write to the same annotation."""
     clock = HandClock()
     gates = GateTracker(clock)
     for beat, abandoned in enumerate(("", "", "run")):

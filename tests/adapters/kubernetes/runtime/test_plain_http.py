@@ -38,7 +38,7 @@ def back_up(site):
     return with_api(site.server, lambda api: find_cluster(api, NAMESPACE, NAME)).read_document()
 
 
-def test_an_http_endpoint_on_the_plain_http_list_gets_a_backup_job_and_an_event():
+def test_an_http_endpoint_on_the_plain_http_list_gets_a_job_and_an_allow_insecure_event():
     """The run accepts the endpoint, and so do commands, although they do not have the allowlist."""
     site = site_with(["*.storage.svc"])
     assert back_up(site)[1] == ()
@@ -74,7 +74,7 @@ def test_a_restores_http_source_is_valid_only_if_its_host_is_on_the_plain_http_l
 
 
 @pytest.mark.parametrize("target", [None, [], "x", {}, {"endpoint": 1}, {"endpoint": "http://["}])
-def test_with_plain_http_leaves_a_malformed_target_unchanged(target):
+def test_applying_the_plain_http_list_leaves_a_malformed_target_unchanged(target):
     """A foreign CRD may store any value there. Reporting it is the parser's job."""
     spec = {"backup": {"target": target}}
     assert with_plain_http(spec, "backup", ["*"]) == spec

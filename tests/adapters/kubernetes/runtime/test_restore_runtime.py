@@ -85,7 +85,7 @@ def test_saving_a_status_over_an_unseen_change_is_refused_and_refreshes_the_cach
 def test_saving_the_status_of_a_restore_deleted_unseen_fails_and_forgets_the_restore(
     stage: OnApiInMemory,
 ) -> None:
-    """The cluster then stops waiting for the restore."""
+    """No watch event announced the deletion. The cluster then stops waiting for the restore."""
     _, versions = look(stage)
     stage.server.remove(RESTORES, stage.namespace, NAME)
     assert not stage.do(stage.runtime.save(stage.uid, versions, WAITS))
@@ -204,9 +204,10 @@ def test_the_last_restore_duration_is_that_of_the_newest_completed_restore() -> 
 # --- the lock ----------------------------------------------------------------------------------
 
 
-def test_saving_the_lock_over_an_unseen_lock_is_refused_until_it_has_been_observed(
+def test_saving_a_restores_lock_is_refused_while_another_holders_lock_is_not_yet_cached(
     stage: OnApiInMemory,
 ) -> None:
+    """Once the runtime has observed the other lock, the same save replaces it."""
     _, versions = look(stage)
     cluster = stage.server.find(CLUSTERS, stage.namespace, CLUSTER)
     assert cluster is not None
@@ -228,6 +229,7 @@ def test_saving_the_lock_over_an_unseen_lock_is_refused_until_it_has_been_observ
 def test_saving_the_lock_of_a_cluster_deleted_unseen_fails_and_forgets_the_cluster(
     stage: OnApiInMemory,
 ) -> None:
+    """No watch event announced the deletion."""
     _, versions = look(stage)
     stage.server.remove(CLUSTERS, stage.namespace, CLUSTER)
     assert not stage.do(stage.runtime.save_lock(stage.uid, versions, LOCK))
@@ -300,7 +302,7 @@ def test_a_restore_starts_even_if_the_clusters_backup_schedule_is_invalid(stage:
 def test_an_invalid_cluster_target_is_a_problem_only_for_a_restore_with_a_safety_backup(
     stage: OnApiInMemory,
 ) -> None:
-    """The safety backup would be stored in that target. The problem names the wrong field."""
+    """The safety backup would be stored in that target. The problem names the invalid field."""
     cluster_with(stage, {"schedule": "@daily", "target": {"provider": "s3"}})
     observed, _ = look(stage)
     assert observed.cluster_document is None
@@ -381,7 +383,10 @@ def made(stage: OnApiInMemory) -> ReleaseRun:
 
 
 def test_a_released_job_that_someone_suspends_again_does_not_count_as_held(stage: OnApiInMemory) -> None:
-    """The restore may have begun, so the runtime neither releases nor discards such a Job."""
+    """A held Job is one that was created suspended, and has never been released to run.
+
+    This restore may have begun, so the runtime neither releases nor discards its Job.
+    """
     stage.do(stage.runtime.release(stage.uid, made(stage)))
     job = stage.server.find(JOBS, stage.namespace, RUN)
     assert job is not None
@@ -404,6 +409,7 @@ def test_a_released_job_that_someone_suspends_again_does_not_count_as_held(stage
 def test_releasing_a_job_deleted_unseen_does_not_release_a_same_named_successor(
     stage: OnApiInMemory, *, again: bool
 ) -> None:
+    """A restore's Job is created suspended, and released later. No watch event announced the deletion."""
     release = made(stage)
     job = stage.server.find(JOBS, stage.namespace, RUN)
     assert job is not None
@@ -417,10 +423,10 @@ def test_releasing_a_job_deleted_unseen_does_not_release_a_same_named_successor(
 
 
 @pytest.mark.parametrize("code", [403, 409, 422, 503])
-def test_a_failed_release_raises_keeps_the_job_held_and_records_one_event(
+def test_a_failed_release_of_a_suspended_job_raises_and_leaves_it_suspended(
     stage: OnApiInMemory, code: int
 ) -> None:
-    """A conflict records no event, because it resolves by itself."""
+    """Two failures record one event in total, except that a conflict records none: it resolves by itself."""
     release = made(stage)
     failing(stage, "PATCH", "jobs", code)
     for _ in range(2):
@@ -434,8 +440,8 @@ def test_a_failed_release_raises_keeps_the_job_held_and_records_one_event(
     )
 
 
-def test_a_failed_start_and_a_failed_release_each_record_an_event(stage: OnApiInMemory) -> None:
-    """The two failures may have different reasons."""
+def test_failures_to_create_and_to_release_a_restores_job_each_record_an_event(stage: OnApiInMemory) -> None:
+    """The two failures may have different causes."""
     works = stage.server.inject_fault
     failing(stage, "POST", "jobs", 503)
     with pytest.raises(KubernetesError):
@@ -448,8 +454,11 @@ def test_a_failed_start_and_a_failed_release_each_record_an_event(stage: OnApiIn
     assert [event.reason for event in stage.recorded_events(stage.uid)] == ["RestoreStartFailed"] * 2
 
 
-def test_a_held_job_that_another_manager_has_released_is_not_discarded(stage: OnApiInMemory) -> None:
-    """A manager that was paused still sees the Job as suspended, so it has to read the Job again first."""
+def test_a_suspended_job_that_another_manager_has_just_released_is_not_deleted(stage: OnApiInMemory) -> None:
+    """A manager that was paused still sees the Job as suspended.
+
+    Its deletion is conditional on the resourceVersion that it saw, so the API server refuses it.
+    """
     made(stage)
     job = stage.server.find(JOBS, stage.namespace, RUN)
     assert job is not None
@@ -519,7 +528,7 @@ def test_a_restore_event_that_the_api_refuses_is_still_logged_with_a_warning(
 def test_without_the_restore_crd_a_clusters_restores_are_unknown_rather_than_empty(
     stage: OnApiInMemory,
 ) -> None:
-    """The manager then does not judge the locks of restores."""
+    """The manager must not conclude from an empty list that a restore's lock is stale."""
     observed, _ = stage.do(stage.clusters.observe(stage.cluster_uid))
     assert observed.restores is not None
     failing(stage, "GET", "openbaorestores", 404)

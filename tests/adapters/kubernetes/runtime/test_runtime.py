@@ -86,6 +86,8 @@ def test_saving_a_status_over_an_unseen_change_is_refused_and_refreshes_the_cach
 
 
 def test_saving_the_status_of_a_cluster_deleted_unseen_fails_and_forgets_the_cluster() -> None:
+    """No watch event announced the deletion."""
+
     async def work(site: Site) -> None:
         version = await site.version()
         site.server.remove(CLUSTERS, NAMESPACE, NAME)
@@ -98,6 +100,8 @@ def test_saving_the_status_of_a_cluster_deleted_unseen_fails_and_forgets_the_clu
 
 
 def test_a_failed_save_of_a_new_attempt_leaves_run_capacity_for_another_cluster() -> None:
+    """After the 503, the runtime reads the cluster again, and finds that the attempt was not stored."""
+
     async def work(site: Site) -> None:
         site.failing("PATCH", "openbaoclusters", 503)
         with pytest.raises(KubernetesError):

@@ -161,8 +161,11 @@ def test_a_watch_that_delivers_nothing_becomes_a_warning_even_if_nothing_changes
     scene.run(work)
 
 
-def test_a_long_list_is_compared_with_the_cache_only_while_the_watch_lags_behind(scene, monkeypatch):
-    """A proxy that delays everything still delivers bookmarks, but old ones."""
+def test_objects_that_exceed_one_page_are_relisted_only_if_their_watch_lags_behind(scene, monkeypatch):
+    """Otherwise a check only asks for the current resourceVersion.
+
+    A proxy that delays everything still delivers bookmarks, but old ones.
+    """
     monkeypatch.setattr(staleness, "PAGE_SIZE", -1)
 
     async def work():

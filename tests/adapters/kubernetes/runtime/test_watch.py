@@ -153,7 +153,7 @@ ERROR = json.dumps({"type": "ERROR", "object": failure(500)}).encode() + b"\n"
 
 
 @pytest.mark.parametrize("answer", [404, 410, [ERROR], [b"<html>\n"], [b"[" * 20_000 + b"\n"]], ids=range(5))
-def test_a_watch_that_cannot_be_resumed_relists_only_its_own_scope(scene, answer):
+def test_a_watch_that_cannot_be_resumed_relists_its_own_kind_and_namespace(scene, answer):
     """Resuming from the same version would fail again. Other watches stay open, and other objects cached.
 
     Only a 404 also requests a relist of everything.
@@ -194,7 +194,7 @@ def test_a_watch_that_cannot_be_resumed_relists_only_its_own_scope(scene, answer
 def test_a_failing_watch_recovers_and_a_persistent_failure_is_reported_once(
     scene, monkeypatch, answers, reasons, lists, lists_of_all
 ):
-    """While a failure lasts, occasional lists stand in for the watch."""
+    """During a long failure, occasional lists stand in for the watch."""
     monkeypatch.setattr(client, "MIN_WATCH_SECONDS", TIMEOUT)
     scene.run(*answers, [scene.event("MODIFIED", "200")], wait=lambda: scene.version() == "200")
     assert [each.reason for each in scene.reported] == reasons
