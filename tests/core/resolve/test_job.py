@@ -120,7 +120,7 @@ def test_the_audience_comes_from_auth_then_self_init_then_the_managers_default(
         ),
     ],
 )
-def test_each_auth_method_reads_its_credentials_from_its_mount_path_in_the_job(
+def test_kubernetes_token_approle_and_userpass_logins_read_files_mounted_in_the_job(
     auth: dict[str, Any], expected: Auth
 ) -> None:
     """The paths are those of the OpenBao operator, for the methods that it supports."""
@@ -309,7 +309,7 @@ def test_a_setting_unusable_in_a_backup_job_is_refused_with_its_field_path(
 def test_harmless_job_templates_and_mounted_folder_targets_have_no_job_problems(
     changes: dict[str, Any],
 ) -> None:
-    """Neither has a document without `spec.backup` or without a login, since preflight reports those."""
+    """A document without `spec.backup` or without a login has none either: preflight reports those."""
     assert problems(changes) == []
 
 

@@ -130,7 +130,7 @@ LOGINS: dict[str, tuple[dict[str, Any], Auth]] = {
 
 
 @pytest.mark.parametrize(("login", "expected"), LOGINS.values(), ids=LOGINS)
-def test_each_auth_method_resolves_to_its_file_or_its_secrets_folder(
+def test_a_login_reads_its_given_file_its_secrets_folder_or_the_default_jwt_file(
     login: dict[str, Any], expected: Auth
 ) -> None:
     assert auth(login) == expected
@@ -185,8 +185,11 @@ def test_a_runs_own_deadline_is_shorter_than_active_deadline_seconds(given: int,
     assert settings(activeDeadlineSeconds=given).deadline_seconds == own
 
 
-def test_a_missing_connection_and_login_or_backup_are_reported_in_one_error() -> None:
-    """Outside Kubernetes, the document itself must give the addresses and the login."""
+def test_a_missing_connection_and_a_missing_login_are_reported_in_one_error() -> None:
+    """Outside Kubernetes, the document itself must give both.
+
+    A missing `spec.backup` is reported likewise.
+    """
     with pytest.raises(DocumentError) as caught:
         settings_from_document(parse_cluster(document(), strict=True), "/secrets")
     assert [problem.path for problem in caught.value.problems] == ["spec.connection", "spec.backup.auth"]

@@ -80,7 +80,7 @@ def test_a_restores_accepted_time_is_its_documents_creation_time() -> None:
     assert found.accepted == datetime(2026, 11, 22, 3, 0, 17, tzinfo=UTC)
 
 
-def test_the_chosen_key_expectations_and_force_reach_the_executors_environment() -> None:
+def test_backup_key_expected_values_and_force_reach_the_executors_environment() -> None:
     source = {
         "key": KEY,
         "expectedDigest": "sha256:" + "ab" * 32,
@@ -165,8 +165,11 @@ def test_the_login_comes_from_the_restore_then_spec_restore_then_self_init(
     assert (found.file, found.mount, found.secret) == (expected.file, expected.mount, "")
 
 
-def test_a_restore_without_a_job_template_inherits_the_backups_except_its_account() -> None:
-    """The role of the backups' ServiceAccount may only read."""
+def test_a_restore_inherits_the_backup_job_template_but_not_its_service_account() -> None:
+    """The role of the backups' ServiceAccount may only read.
+
+    A restore that has its own `jobTemplate` uses that instead.
+    """
     borrowed = {"spec.backup.jobTemplate": MOUNTED | {"serviceAccountName": "backups"}}
     found = restore_template(*documents({}, borrowed))
     assert (found.volumes, found.service_account_name) == ((DATA,), "")

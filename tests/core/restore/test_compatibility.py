@@ -500,8 +500,8 @@ def test_a_backup_from_before_this_clusters_rekey_is_refused_unless_accepted(
     assert caught.value.exit_code == 4
 
 
-def test_another_key_generation_with_equal_shares_may_be_a_root_key_rotation() -> None:
-    """The warning says so, because nothing shows whether the unseal keys have changed."""
+def test_another_key_generation_with_equal_shares_warns_of_a_possible_root_key_rotation() -> None:
+    """Nothing shows whether the unseal keys have changed too, so the warning does not claim it."""
     (warning,) = compare_keys(CONTENTS, "other", RECEIPT, LEADER, seal=CONTENTS.inventory.seal, accepted=True)
     assert "not the current" not in warning
     assert "only if just the root key was rotated" in warning

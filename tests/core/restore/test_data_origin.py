@@ -32,10 +32,13 @@ from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordCompari
         ("sss", None, DataOrigin.UNKNOWN),
     ],
 )
-def test_a_found_marker_means_old_data_and_one_missing_on_a_leader_the_backup(
+def test_a_present_marker_proves_old_data_and_its_absence_on_a_leader_proves_a_restore(
     nodes: str, found: bool | None, origin: DataOrigin
 ) -> None:
-    """Only replaced data lacks the marker, but a standby may simply not have received it yet."""
+    """The marker is written just before the snapshot is sent, so only replaced data lacks it.
+
+    Its absence on a standby proves nothing: the standby may not have received it yet.
+    """
     evidence = evidence_from_marker(sample(nodes, led_by=D), found=found)
     assert evidence.origin is origin
     assert (evidence.basis is Basis.MARKER) == (origin is not DataOrigin.UNKNOWN)
@@ -146,7 +149,11 @@ COMBINED = {
 def test_a_missing_marker_settles_unclear_records_unless_they_are_another_backups(
     records: RecordComparison, marker: DataOrigin, settled: bool, origin: DataOrigin, final: bool
 ) -> None:
-    """A final unknown origin gives the verdict UNKNOWN."""
+    """The marker is written just before the snapshot is sent, so its absence shows that data was replaced.
+
+    Without that evidence, the comparison of records decides alone. A final unknown origin gives the verdict
+    UNKNOWN.
+    """
     found = combine_evidence(
         records, Evidence(origin=marker, basis=Basis.MARKER, text="is gone"), settled=settled
     )

@@ -28,10 +28,13 @@ ENCRYPTION = {"encryption": {"recipients": [str(x25519.Identity.generate().to_pu
         ("primary", {"latest": True, "targetName": "far"}, None, True),
     ],
 )
-def test_a_missing_identity_is_predicted_from_the_key_suffix_else_the_recipients(
+def test_a_restore_without_an_identity_is_flagged_if_its_backup_seems_encrypted(
     encrypting, source, last_key, expected
 ):
-    """A restore that names an identity Secret is never flagged."""
+    """The suffix of the backup's key decides if the key is known, and otherwise the target's recipients.
+
+    A restore that names an identity Secret is never flagged.
+    """
     primary, far = (
         {"bucket": name} | (ENCRYPTION if name == encrypting else {}) for name in ("primary", "far")
     )

@@ -75,12 +75,12 @@ def test_evidence_causes_a_warning_only_if_the_records_do_not_fully_match() -> N
         (LOST, RestoreUnknownError, "it is unknown which data it has", "its log says why; remove the cause"),
     ],
 )
-def test_a_sealed_server_is_restore_sealed_only_if_accepted_and_expected_to_seal(
+def test_a_sealed_server_gives_restore_sealed_error_only_if_the_seal_was_expected(
     submitted: SubmittedSnapshot, kind: type[Exception], why: str, hint: str
 ) -> None:
-    """Only a forced restore with other keys is expected to seal it. Otherwise the outcome is unknown.
+    """A seal is expected only after the server accepted a forced restore with other keys.
 
-    The hint depends on whose keys the server may now need.
+    Otherwise the outcome is unknown. The hint depends on whose keys the server may now need.
     """
     error = sealed_error("restore", submitted, sample("xxx"))
     assert type(error) is kind
@@ -166,7 +166,10 @@ NO_CAPABILITIES = "the token cannot look up its own capabilities"
 def test_a_token_that_may_be_unable_to_write_a_marker_gets_a_policy_warning(
     may_read: bool | None, may_mark: bool | None, why: str
 ) -> None:
-    """Without a marker, the outcome of the restore may stay unknown."""
+    """The marker, written just before the restore, shows afterwards whether the data was replaced.
+
+    Without it, the outcome of the restore may stay unknown.
+    """
     found = unverifiable_outcome_warnings(may_read=may_read, may_mark=may_mark)
     assert len(found) == bool(why)
     for doubt in found:

@@ -22,14 +22,14 @@ def options_outside_commands(message):
 
 
 @pytest.mark.parametrize("kind", errors_of(keys, restore, server, storage, verification))
-def test_a_hint_reworded_for_a_restore_document_has_no_command_line_option(kind):
+def test_a_hint_reworded_for_a_restore_document_has_no_option_outside_a_command(kind):
     """Rewording must be idempotent, because the manager rewords a Job's message a second time."""
     hint = options_to_fields(kind.default_hint)
     assert (options_outside_commands(hint), options_to_fields(hint)) == ([], hint)
 
 
 @pytest.mark.parametrize("kind", errors_of(drill, keys, server, storage, verification))
-def test_a_hint_reworded_for_a_cluster_document_has_no_command_line_option(kind):
+def test_a_hint_reworded_for_a_cluster_document_has_no_option_outside_a_command(kind):
     """Under `serve` and on Kubernetes, a scheduled run is configured only by the cluster's document."""
     assert options_outside_commands(reword_for_cluster_document(kind.default_hint)) == []
 

@@ -145,9 +145,13 @@ any_sample = st.builds(
 @example([sample("ass"), *[sample("xxx")] * SETTLED_SAMPLES], ACCEPTED)
 @example([SILENT, *[WELL] * SETTLED_SAMPLES], ACCEPTED)
 @example([sample("ass"), sample("sas")] * SETTLED_SAMPLES, ACCEPTED)
-def test_settled_needs_a_stable_leader_and_sealed_a_sealed_node_in_recent_samples(
+def test_a_settled_or_sealed_verdict_requires_the_most_recent_samples_to_agree(
     samples: list[HealthSample], submitted: SubmittedSnapshot
 ) -> None:
+    """If a cluster is settled with a visible leader, each of these samples has a leader, and it is the same.
+
+    If it is sealed, each has a sealed node and no leader.
+    """
     found, last = assess_stability(submitted, samples), samples[-SETTLED_SAMPLES:]
     if found.stability is not NOT_YET:
         assert len(last) == SETTLED_SAMPLES

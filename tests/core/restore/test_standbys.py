@@ -56,10 +56,13 @@ def test_standbys_serve_reads_only_on_openbao_2_5_and_later(product, version, se
         ("as", THREE, [B], "c"),
     ],
 )
-def test_non_forwarding_standbys_restart_in_the_order_absent_non_voters_voters(
+def test_standbys_that_serve_reads_are_restarted_absent_ones_first_and_voters_last(
     states, members, forwarding, names
 ):
-    """This includes Raft members whose addresses were not given."""
+    """A standby that forwards its reads needs no restart.
+
+    Raft members without a given address do need one.
+    """
     standbys, spare = find_standbys(members, sample(states).nodes, "https://a:8201", {})
     found = standbys_needing_restart(standbys, spare, {(address, "") for address in forwarding})
     assert "".join(each.name for each in found) == names
@@ -68,8 +71,10 @@ def test_non_forwarding_standbys_restart_in_the_order_absent_non_voters_voters(
 @pytest.mark.parametrize(
     ("states", "forwarding", "count"), [("ass", [B, C], 0), ("ass", [B], 2), ("as", [B], 2)]
 )
-def test_unmatched_members_skip_the_restart_only_if_all_candidate_nodes_forward(states, forwarding, count):
-    """The members share one host, so it is unknown which node is which member."""
+def test_members_on_one_host_skip_the_restart_only_if_all_are_seen_to_forward_reads(
+    states, forwarding, count
+):
+    """On a shared host, it is unknown which of the given addresses belongs to which Raft member."""
     members = [Server(id=str(port), address=f"host:{port}") for port in (1, 2, 3)]
     standbys, spare = find_standbys(members, sample(states).nodes, "https://host:1", {})
     assert len(standbys_needing_restart(standbys, spare, {(address, "") for address in forwarding})) == count
@@ -160,8 +165,11 @@ def test_restore_changes_list_the_differing_policies_mounts_and_cluster_identity
 @pytest.mark.parametrize(
     ("kind", "changed", "gap"), [("pki", UUID, True), ("pki", "", False), ("kv", UUID, False)]
 )
-def test_a_changed_pki_mount_is_listed_as_uncompared_but_a_kv_mount_is_not(kind, changed, gap):
-    """The PKI engine's cache cannot be read, so a standby cannot be shown to be fresh."""
+def test_a_pki_mount_changed_by_the_restore_is_reported_as_not_compared_on_standbys(kind, changed, gap):
+    """The PKI engine's cache cannot be read, so a standby cannot be shown to be up to date.
+
+    A changed KV mount and an unchanged PKI mount are not reported.
+    """
 
     def read_path(path):
         return NodeResponse(200, {"e/": {"type": kind, "uuid": UUID}} if path == "sys/mounts" else {})

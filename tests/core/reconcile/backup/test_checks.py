@@ -192,7 +192,7 @@ def test_a_check_starts_even_if_the_schedule_is_suspended() -> None:
     assert len(checking(suspend=True).checks) == 1
 
 
-def test_a_lost_check_start_is_retried_and_eventually_reported_as_run_lost() -> None:
+def test_a_lost_check_start_is_retried_and_reported_as_run_lost_if_it_never_appears() -> None:
     world = World(checkOnCreate=True)
     world.lost = (StartTask,)
     world.round()

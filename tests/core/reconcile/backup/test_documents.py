@@ -72,7 +72,10 @@ def test_a_suspiciously_short_max_age_is_reported_once_and_backups_continue() ->
 
 
 def test_an_ignored_field_is_reported_until_removed_and_backups_continue() -> None:
-    """The field belongs to a later version. It gets one event, and is named in the condition."""
+    """A `restoreTest` without `server` belongs to the OpenBao operator, and has no effect here.
+
+    It gets one event, and is named in the DocumentValid condition.
+    """
     world = World(restoreTest={"schedule": "@weekly"})
     world.until(at("01:00"))
     world.finish()

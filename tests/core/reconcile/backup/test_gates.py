@@ -1,4 +1,7 @@
-"""An upgrade gate's backup request starts a run only while the gate is still waiting."""
+"""A gate's backup request starts a run only while the gate is still waiting.
+
+A gate is the command that requests a backup before an upgrade, and waits for it.
+"""
 
 import pytest
 from msgspec.structs import replace
@@ -28,13 +31,15 @@ def test_a_waiting_gates_request_starts_a_pre_upgrade_backup():
 
 
 def test_a_silent_gates_request_is_left_pending_and_rechecked_within_5_seconds():
+    """A gate is the command that waits for a pre-upgrade backup. A silent one has sent no new heartbeat."""
     decision, now = after_the_upgrade(gate=Gate.SILENT)
     assert (decision.status.attempt, decision.actions) == (None, ())
     assert 0 < (decision.requeue_at - now).total_seconds() <= 5
 
 
 @pytest.mark.parametrize("seen", [{"gate": Gate.ENDED}, {"trigger": ""}], ids=["killed", "withdrawn"])
-def test_a_killed_or_withdrawn_gate_request_starts_no_run_and_clears_the_wait(seen):
+def test_a_killed_gate_or_a_withdrawn_request_starts_no_run_and_clears_status_waiting(seen):
+    """A gate is the command that requests a backup before an upgrade, and waits for it."""
     decision, _ = after_the_upgrade(**seen)
     assert (decision.status.attempt, decision.status.waiting) == (None, None)
     assert decision.status.condition("BackupReady").status == "Unknown"
@@ -42,8 +47,8 @@ def test_a_killed_or_withdrawn_gate_request_starts_no_run_and_clears_the_wait(se
     assert decision.actions[-1].reason == "BackupRequestEnded"
 
 
-def test_only_a_class_request_with_the_gate_suffix_is_a_gate_request():
-    """Users may choose any value that begins with the class for a manual request."""
+def test_a_gate_request_needs_both_the_pre_upgrade_prefix_and_the_gate_suffix():
+    """A user may trigger a backup with any value that starts with `pre-upgrade`, and no gate waits for it."""
     assert [is_gate_request(each) for each in (REQUEST, "pre-upgrade-gate-1", GATE_SUFFIX)] == [
         True,
         False,

@@ -115,7 +115,8 @@ def test_a_failed_scrub_sets_backups_verified_false_unless_it_was_interrupted(
     assert verdict(world) == ("True", "BackupsVerified")
 
 
-def test_backups_verified_becomes_overdue_without_a_scrub_within_every_days() -> None:
+def test_backups_verified_turns_false_as_overdue_when_the_last_scrub_is_too_old() -> None:
+    """The limit is `scrub.everyDays`."""
     world = scrubbing(suspend=True)
     world.until(at("00:30"))
     end(world)
@@ -127,7 +128,7 @@ def test_backups_verified_becomes_overdue_without_a_scrub_within_every_days() ->
     assert len(world.event_messages("ScrubOverdue")) == 1
 
 
-def test_a_scrub_waits_for_capacity_and_unpausing_then_runs_its_newest_slot() -> None:
+def test_a_scrub_waits_while_paused_or_out_of_capacity_and_then_runs_its_newest_slot() -> None:
     world = scrubbing(suspend=True)
     world.upkeep_room = False
     world.until(at("01:45"))
@@ -151,7 +152,7 @@ def test_a_scrub_does_not_start_until_the_restore_hold_is_removed() -> None:
     assert list(world.checks) == ["scrub-prod-20261122-013000"]
 
 
-def test_a_lost_scrub_start_is_retried_and_eventually_recorded_as_run_lost() -> None:
+def test_a_lost_scrub_start_is_retried_and_recorded_as_run_lost_if_it_never_appears() -> None:
     """The manager may be killed before it starts the run."""
     world = scrubbing(suspend=True)
     world.lost = (StartTask,)

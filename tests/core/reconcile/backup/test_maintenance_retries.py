@@ -63,12 +63,13 @@ def runs_a_task(world):
         ("copy", "StorageUnreachable", {"manual": True}, True),
     ],
 )
-def test_failed_maintenance_is_retried_after_a_manual_backup_or_signs_of_a_fix(
+def test_failed_maintenance_is_retried_early_only_after_a_manual_backup_or_signs_of_a_fix(
     work, reason, backup, repeated
 ):
-    """The signs come from a backup's result: the damage is gone, or a manual verify or drill has passed.
+    """The signs come from a scheduled backup's result.
 
-    The finding remains until the retry passes.
+    Either the damage that caused the failure is gone, or a manual verify or drill has passed since. The
+    finding remains until the retry passes.
     """
     world = failed(work, reason)
     back_up(world, **backup)

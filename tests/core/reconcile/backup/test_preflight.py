@@ -101,7 +101,7 @@ def test_a_manual_run_is_blocked_by_every_obstacle_except_suspend(reason: str) -
         ({"metadata.annotations": {"kubebao.org/restore-hold": "uid"}}, "RestoreHold"),
     ],
 )
-def test_blue_green_phases_break_glass_and_a_kubebao_hold_block_a_manual_run(changes, reason):
+def test_a_manual_run_is_blocked_by_a_blue_green_upgrade_break_glass_or_a_kubebao_hold(changes, reason):
     assert preflight(observed(changes), Trigger.MANUAL).reason == reason
 
 
@@ -131,7 +131,7 @@ def test_with_spec_connection_a_phase_other_than_running_still_blocks_a_run(phas
 
 
 def test_an_empty_phase_and_an_unfinished_restore_each_block_a_run() -> None:
-    """The OpenBao operator writes the phase as soon as a cluster runs, so an empty one never started."""
+    """The OpenBao operator writes the phase as soon as a cluster runs, so one without it never started."""
     blocked = preflight(observed({"status.phase": ""}), Trigger.SCHEDULED)
     assert blocked is not None
     assert (blocked.reason, blocked.message) == ("ClusterNotRunning", "status.phase is empty, not Running")

@@ -244,10 +244,10 @@ def test_the_manager_wakes_a_minute_after_a_start_unless_it_has_seen_the_run() -
         (None, None),
     ],
 )
-def test_the_keys_state_in_a_runs_result_sets_the_keys_proven_condition(
+def test_keys_proven_is_true_for_covered_keys_and_false_for_rekeyed_or_unreadable_ones(
     state: KeysState | None, expected: tuple[str, str] | None
 ) -> None:
-    """The condition is absent until a backup has been opened with its unseal keys."""
+    """A run's result gives the state. The condition is absent until unseal keys have opened a backup."""
     world = World(schedule="0 2 * * *")
     world.until(at("02:00"))
     world.finish(keys=None if state is None else KeysProof(state=state, time=at("01:00"), key="k"))
@@ -285,8 +285,11 @@ def test_shrunk_fork_and_encryption_findings_survive_a_backup_that_cannot_list()
         assert {each.code for each in backup_findings(None, world.status, at("00:00"))} == expected
 
 
-def test_encryption_stopped_is_a_finding_only_while_the_last_run_reports_it() -> None:
-    """A run reports this when it stores a plain backup after encrypted ones."""
+def test_encryption_stopped_becomes_a_finding_when_a_run_reports_it_and_later_clears() -> None:
+    """A run reports this when it stores a plain backup after encrypted ones.
+
+    The next run no longer reports it, which clears the finding.
+    """
     world = World()
     for hour, stopped in ((1, False), (2, True), (3, False)):
         world.until(at(f"0{hour}:00"))

@@ -105,10 +105,13 @@ LIST = "bao-backup list --class pre-restore"
 
 @pytest.mark.parametrize("safety", [True, False])
 @pytest.mark.parametrize(("reason", "exit_code", "condition_status", "condition_reason", "words"), ENDS)
-def test_an_unknown_outcome_explains_how_to_find_an_unreported_safety_backup(
+def test_only_an_unknown_outcome_explains_how_to_find_an_unreported_safety_backup(
     reason: str, exit_code: int, condition_status: str, condition_reason: str, words: str, safety: bool
 ) -> None:
-    """A killed run may have taken a safety backup without reporting it, unless none was requested."""
+    """A killed run may have taken a safety backup without reporting it.
+
+    With `safetyBackup: false` there is no such advice.
+    """
     del condition_reason, words
     world = RestoreWorld()
     world.request_restore({"spec.safetyBackup": safety})
@@ -162,7 +165,7 @@ def test_a_run_that_finished_while_the_manager_was_down_keeps_its_own_times() ->
 
 @pytest.mark.parametrize("phase", ["Completed", "Failed", "Unknown"])
 def test_a_restore_in_phase_completed_failed_or_unknown_is_left_untouched(phase: str) -> None:
-    """The phase Unknown is written by a later version, and is left for that version to handle."""
+    """The phase Unknown comes from later versions of the OpenBao operator, and is left to them."""
     world = RestoreWorld()
     world.request_restore({"status": {"phase": phase, "message": "as it was"}})
     before = world.status()
@@ -251,7 +254,7 @@ def test_a_restore_run_is_still_started_after_a_crash_just_before_its_creation()
 
 
 def test_a_held_run_that_is_deleted_is_created_again_and_starts_once() -> None:
-    """A held run has done nothing yet, so recreating it is safe."""
+    """A held run is still suspended and has done nothing, so recreating it is safe."""
     world = RestoreWorld()
     world.request_restore()
     for _ in range(3):
@@ -264,7 +267,10 @@ def test_a_held_run_that_is_deleted_is_created_again_and_starts_once() -> None:
 
 
 def test_a_held_run_is_still_released_after_a_crash_just_before_its_release() -> None:
-    """The status records the run before its release, so the next manager releases the same one."""
+    """A run is created suspended ("held"), and starts when the manager releases it.
+
+    The status records the run before its release, so the next manager releases the same one.
+    """
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -291,7 +297,7 @@ def test_a_second_run_created_by_a_former_leader_is_deleted_without_starting() -
 
 
 def test_a_held_run_whose_document_is_deleted_is_removed_and_the_lock_freed() -> None:
-    """Nothing would ever release the run, and backups would wait for it forever."""
+    """A held run is still suspended. Nothing would ever release it, and backups would wait for it forever."""
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -304,6 +310,7 @@ def test_a_held_run_whose_document_is_deleted_is_removed_and_the_lock_freed() ->
 
 
 def test_a_new_restore_replaces_the_held_run_of_a_deleted_one_with_the_same_name() -> None:
+    """A held run was created suspended, and has not started."""
     world = RestoreWorld()
     world.request_restore({"metadata.uid": "one"})
     world.look("one")
@@ -316,7 +323,10 @@ def test_a_new_restore_replaces_the_held_run_of_a_deleted_one_with_the_same_name
 
 
 def test_an_upgrade_before_the_release_discards_the_held_run_and_frees_the_lock() -> None:
-    """The restore waits, and starts once the upgrade is over."""
+    """A run is created suspended ("held"), and starts when the manager releases it.
+
+    The restore waits, and starts once the upgrade is over.
+    """
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -330,6 +340,7 @@ def test_an_upgrade_before_the_release_discards_the_held_run_and_frees_the_lock(
 
 
 def test_a_held_run_is_released_only_after_a_removed_lock_is_taken_again() -> None:
+    """A run is created suspended ("held"), and starts when the manager releases it."""
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -341,6 +352,7 @@ def test_a_held_run_is_released_only_after_a_removed_lock_is_taken_again() -> No
 
 
 def test_a_held_run_waits_if_another_holder_took_the_lock_during_a_crash() -> None:
+    """A held run was created suspended. It starts once the other holder has released the lock."""
     world = RestoreWorld()
     world.request_restore()
     world.look()

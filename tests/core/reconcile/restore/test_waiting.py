@@ -154,7 +154,7 @@ def test_a_restore_copied_from_a_kubernetes_backup_fails_unless_already_accepted
 
 
 def test_a_run_still_held_after_a_day_is_discarded_as_waited_too_long() -> None:
-    """This happens if the manager crashes after creating the run, and the next one starts a day later."""
+    """A run stays suspended ("held") that long if the manager crashes and is restarted a day later."""
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -281,7 +281,7 @@ def test_a_restore_being_deleted_does_not_start_and_releases_its_lock() -> None:
 # --- overriding the lock -----------------------------------------------------------------------
 
 
-def test_an_override_takes_an_upgrades_lock_and_reports_it_in_event_and_condition() -> None:
+def test_a_lock_override_takes_an_upgrades_lock_and_reports_it_in_event_and_condition() -> None:
     """The option exists for locks that a dead operation has left behind."""
     world = RestoreWorld()
     world.configure({"status.upgrade": {}})
@@ -312,7 +312,7 @@ def test_no_override_is_reported_if_the_lock_was_released_before_it_was_taken() 
     assert "OperationLockOverride" not in world.event_reasons()
 
 
-def test_an_override_still_waits_for_a_live_backup_or_restore() -> None:
+def test_a_lock_override_still_waits_for_a_live_backup_or_restore() -> None:
     """The override is only meant for locks whose holders are dead."""
     world = RestoreWorld()
     backup(world)
