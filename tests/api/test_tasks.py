@@ -44,7 +44,7 @@ def test_copy_scrub_and_prune_return_the_affected_backups_and_print_nothing(worl
 
 
 @pytest.mark.parametrize("task", ["scrub", "copy"])
-def test_a_damaged_backup_raises_exit_code_6_after_the_others_are_processed(world, task):
+def test_scrub_and_copy_finish_the_good_backups_and_raise_exit_code_6_for_a_damaged_one(world, task):
     first, second = catalogue_in(world.target), catalogue_in(world.folder / "second")
     damaged = world.target / world.keys[1]
     body = bytearray(damaged.read_bytes())
@@ -69,7 +69,7 @@ def test_a_damaged_backup_raises_exit_code_6_after_the_others_are_processed(worl
     ],
     ids=["age", "count", "zone", "days", "same target", "other cluster"],
 )
-def test_invalid_task_arguments_raise_exit_code_1_and_add_or_delete_no_file(world, call):
+def test_invalid_prune_scrub_or_copy_arguments_raise_exit_code_1_and_keep_the_files(world, call):
     before = world.files()
     with pytest.raises(BaoBackupError) as caught:
         call(catalogue_in(world.target), world.folder / "second")

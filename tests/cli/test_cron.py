@@ -133,12 +133,13 @@ def test_a_notification_names_no_cluster_when_the_cluster_cannot_be_determined(c
 
 @pytest.mark.usefixtures("server")
 @pytest.mark.parametrize("words", [("check",), ("notify", "test")])
-def test_using_the_default_receiver_folder_prints_the_notify_file_option_for_cron(
+def test_check_and_notify_test_say_that_cron_needs_notify_file_for_the_default_folder(
     command, world, hook, words
 ):
-    """The hint that suggests the folder shows the option too.
+    """`serve` finds the receivers in the default folder by itself, but cron jobs do not.
 
-    With it, a failed job notifies the receivers.
+    The advice is printed both before and after the folder is set up, unless an option names the receivers. A
+    failed job with the printed option notifies them.
     """
     (folder,) = re.findall(r"--notify-file (/\S+notify)", command(*words).err)
     Path(folder).mkdir(parents=True)

@@ -219,7 +219,7 @@ def test_a_copy_alert_stays_open_on_nights_when_the_copy_is_not_attempted(cronta
     assert ("removed", "CopyFailed", OFFSITE) in crontab.heard
 
 
-def test_a_failed_copy_is_retried_by_the_next_backup_despite_its_schedule(crontab):
+def test_a_failed_copy_is_retried_by_the_next_backup_even_if_no_copy_is_due(crontab):
     """Only a successful copy shows that the target is repaired."""
     crontab.configure(schedule="0 0 29 2 *")
     crontab.unmount(OFFSITE)

@@ -68,7 +68,7 @@ def test_a_hanging_target_makes_each_cron_command_exit_7_and_notify(world, hang)
             assert "DeadlineExceeded" in hooks[name].accepted[0].body.decode(), name
 
 
-def test_health_times_out_as_unknown_when_an_options_file_is_on_a_hanging_share(world, hang):
+def test_health_times_out_as_unknown_when_the_trusted_key_is_on_a_hanging_share(world, hang):
     """Click checks each path before the command starts, so the timeout must cover that too."""
     share = world.folder / "share"
     share.mkdir()

@@ -51,7 +51,7 @@ def test_an_unexpected_exception_prints_its_traceback_with_verbose(
 
 
 @pytest.mark.parametrize("name", ["list", "backup"])
-def test_verbose_as_option_or_variable_appends_the_cause_to_the_error_line(
+def test_verbose_as_option_or_variable_prints_the_cause_below_the_error_line(
     command: Command, world: World, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     world.config.write_text("kind: [")

@@ -17,7 +17,7 @@ def test_a_mistyped_command_gets_a_suggestion_of_the_most_similar_one(command: C
     )
 
 
-def test_version_prints_the_name_the_number_and_in_a_checkout_the_commit(command: Command) -> None:
+def test_version_prints_the_name_the_number_and_an_optional_commit(command: Command) -> None:
     out = command("--version", config=None).out
     assert re.fullmatch(rf"bao-backup, version {__version__}( \(commit [0-9a-f]{{8}}(-dirty)?\))?\n", out)
 

@@ -103,7 +103,7 @@ def test_help_groups_a_long_option_list_into_sections_but_not_a_short_one(help_o
     assert list(sections_of(help_of("crds --help")))[2:] == ["Options"]
 
 
-def test_both_program_helps_name_all_commands_and_start_with_init(help_of):
+def test_the_programs_short_and_full_help_list_all_commands_with_init_first(help_of):
     """The short help also describes the commands that are easily confused. The full help lists exit codes."""
     short, full = help_of("-h"), help_of("--help")
     assert sections_of(short)["Common commands"] == list(COMMON_COMMANDS)

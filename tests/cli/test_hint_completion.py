@@ -102,8 +102,11 @@ DOCUMENT, URL = "--config a.yaml --cluster x/y", "--target s3://b/p --credential
         (f"check {URL}", "bao-backup policy store", "bao-backup policy store --config FILE"),
     ],
 )
-def test_a_command_in_a_hint_inherits_the_options_that_select_the_cluster(ran, hint, expected):
-    """The options are inserted after the command's last word, however the sentence continues."""
+def test_a_command_in_a_hint_inherits_the_applicable_options_of_the_command_that_ran(ran, hint, expected):
+    """These are mainly the options that select the cluster, and they go inside the hint's sentence.
+
+    A placeholder stands in for a value that cannot be reused, such as a pipe or a URL with a password.
+    """
     assert HintCompleter(program, shlex.split(ran))(hint) == expected
 
 

@@ -91,7 +91,10 @@ def test_every_command_that_a_message_names_exists_with_its_options():
 
 
 def test_every_option_that_a_message_names_exists():
-    """Strings without a space are skipped: they are arguments for other programs, not sentences."""
+    """Strings without a space are skipped: they are arguments for other programs, not sentences.
+
+    The files that build or parse other programs' command lines are skipped too.
+    """
     assert list(unknown_options("add --forse, or run helm upgrade --reuse-values")) == ["--forse"]
     sentences = [
         text

@@ -86,10 +86,10 @@ def test_every_option_that_may_override_a_document_is_listed_as_tested_or_exempt
 
 
 @pytest.mark.parametrize("flag", sorted(TESTED["prune"]))
-def test_a_retention_option_overrides_the_documents_rules_but_not_other_guards(flag):
-    """Each field of a policy is a rule or a guard, and a new field counts as a guard.
+def test_a_rule_option_replaces_all_retention_rules_and_a_guard_option_only_its_guard(flag):
+    """Rules are the `max_*` and `keep_*` fields of a policy. Any other field, even a new one, is a guard.
 
-    A rule option replaces all the rules. --min-keep and --time-zone change only their own setting.
+    A rule option leaves the document's guards alone. The guard options are --min-keep and --time-zone.
     """
     values = {int: 7, bool: True, str: "Asia/Tokyo", type(None): timedelta(days=7)}
     full = {name: values[type(default)] for name, default in asdict(RetentionPolicy()).items()}

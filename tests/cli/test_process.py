@@ -150,7 +150,7 @@ def on_terminal(columns: int, *arguments: str) -> tuple[int, str]:
 
 
 @pytest.mark.parametrize("columns", [40, 80, 300])
-def test_list_at_a_narrow_terminal_omits_the_key_instead_of_truncating(world: World, columns: int) -> None:
+def test_list_shows_the_key_only_at_a_wide_terminal_and_truncates_no_cell(world: World, columns: int) -> None:
     """The ID is complete at each width, and can be copied into a command."""
     key = world.add(0)
     code, shown = on_terminal(columns, "list", "--config", str(world.config))

@@ -237,7 +237,10 @@ def test_a_secret_that_the_shell_split_into_several_arguments_is_not_leaked(leak
 
 @pytest.mark.parametrize("form", [form for form in SECRETS if form != "password"])
 def test_a_secret_as_an_extra_argument_after_a_file_option_is_not_echoed(command, world, form):
-    """A user may give a second key without its own option. The short password form would be echoed."""
+    """A user may give a second key without its own option.
+
+    The short password is not tried: it looks like an ordinary word, so it is echoed.
+    """
     answer = command("verify", "latest", "--verbose", "--identity", str(world.config), SECRETS[form])
     assert (answer.code, WITHHELD in answer.error_line, MARK in answer.err) == (1, True, False)
 

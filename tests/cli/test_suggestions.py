@@ -62,9 +62,9 @@ def test_the_value_of_an_unknown_option_is_not_echoed(command):
 
 
 def test_every_hint_for_another_tools_command_or_option_is_reachable():
-    """No command may have a hinted name.
+    """A hint is shown only for an unknown command or option, so a name that exists would hide it.
 
-    Some command must lack the foreign option but have its equivalent.
+    An option's hint also needs a command that has bao-backup's equivalent of the option.
     """
     assert COMMANDS.keys().isdisjoint(name for names in COMMAND_HINTS for name in names)
     commands = [

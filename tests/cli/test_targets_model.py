@@ -185,7 +185,7 @@ class History:
         self.world.configure(self.world.document(**self.fields, **signing(self.world, "key")))
 
     def paste(self):
-        """Run all printed commands, and those that they print, ignoring any "if" and confirming all."""
+        """Run each printed command, and those that it prints, ignoring the advice's conditions."""
         self.run("check")
         done = []
         while self.printed:
@@ -383,7 +383,7 @@ def begin(command, world, server, time_machine):
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("seed", "encrypted"), list(enumerate(("", "offsite", "primary") * 2)))
-def test_commands_lose_no_wanted_backup_in_a_random_history_of_disasters(begin, seed, encrypted):
+def test_commands_lose_no_backup_that_retention_keeps_in_a_random_series_of_disasters(begin, seed, encrypted):
     """After each step, backups with a good copy must be readable, and `health` is OK only if all is well."""
     history, take = begin(seed, encrypted)
     take(*["back_up"] * 5)

@@ -70,7 +70,10 @@ def test_a_secret_typed_as_an_argument_or_a_command_name_is_not_leaked(leaks, wo
 
 @pytest.mark.usefixtures("server")
 def test_a_secret_as_an_options_value_or_in_its_variable_is_not_leaked(leaks, world):  # noqa: F811
-    """An option that several commands share is tried once, and the forms of secret are used in rotation."""
+    """An option that several commands share is tried once, and the forms of secret are used in rotation.
+
+    Options whose value is used literally, such as --notify, are exempt.
+    """
     secrets, tried, found = cycle(SECRETS), set(), []
     for name, command in COMMANDS.items():
         arguments, options = split_example(name, world)

@@ -185,8 +185,8 @@ def test_a_foreign_document_whose_kind_ends_in_list_is_ignored(command, world):
     assert command("list").code == 0
 
 
-def test_yaml_like_json_does_not_count_mapping_keys_towards_the_value_limit(monkeypatch):
-    """Otherwise 10,000 clusters with their status would fit only as JSON."""
+def test_mapping_keys_do_not_count_towards_the_value_limit_in_yaml_or_json(monkeypatch):
+    """If they counted in YAML, 10,000 clusters with their status would fit only as JSON."""
     monkeypatch.setattr(user_input, "MAX_VALUES", 11)
     monkeypatch.setattr(user_input, "MAX_WIDTH", 10)
     fields = {f"name{number}": number for number in range(10)}

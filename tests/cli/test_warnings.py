@@ -70,7 +70,7 @@ SITUATIONS = {
 @pytest.mark.parametrize("mode", ["--quiet", "--silent", "--output=json"])
 @pytest.mark.parametrize("task", TASKS)
 def test_a_tasks_warning_reaches_stderr_the_result_file_the_ping_and_receivers(world, command, task, mode):
-    """`check` notifies nobody, and `verify` writes no result file.
+    """There are two exceptions: `check` neither notifies nor pings, and `verify` writes no result file.
 
     A new task needs an entry in SITUATIONS.
     """

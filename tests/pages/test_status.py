@@ -211,7 +211,7 @@ def test_a_backup_into_a_fallback_is_shown_per_target_on_page_status_and_metrics
 
 
 def test_pages_show_the_last_verification_and_drill_even_without_a_schedule() -> None:
-    """The status learns from the store of checks that the manager did not start."""
+    """The status gets these times from the store, so it includes checks that the manager did not start."""
     known = cluster("a/b")
     status = replace(
         known.status,

@@ -114,7 +114,7 @@ def test_a_config_with_several_clusters_lists_them_and_requires_choosing_one(
 
 
 @pytest.mark.parametrize(("name", "hint"), [("prdo", "did you mean default/prod?"), ("zzz", "--cluster")])
-def test_an_unknown_cluster_name_lists_the_clusters_and_suggests_a_similar_one(
+def test_an_unknown_cluster_name_lists_the_clusters_and_suggests_a_close_match_if_any(
     command: Command, name: str, hint: str
 ) -> None:
     answer = command("list", "--cluster", name)

@@ -39,8 +39,8 @@ def policy(tmp_path, capfd):
 
 
 @pytest.mark.system
-def test_utf16_a_list_wrapper_or_a_plus_sign_give_the_same_policy_as_a_clean_file(policy):
-    """PowerShell saves files as UTF-16 with CRLF line endings."""
+def test_a_document_reads_the_same_in_utf16_inside_a_list_or_with_a_plus_sign(policy):
+    """`policy store` prints the same for each form. PowerShell saves files as UTF-16 with CRLF."""
     expected = policy(CLEAN)
     assert (expected[0], "backups" in expected[1]) == (0, True)
     windows = subprocess.check_output(["iconv", "-t", "UTF-16"], input=CLEAN.replace("\n", "\r\n").encode())

@@ -51,7 +51,7 @@ def test_since_and_until_filter_a_late_backup_by_its_real_time_not_its_slot(
     assert late not in command(*words, "--until", BETWEEN).out
 
 
-def test_list_json_has_the_slot_as_taken_and_taken_late_only_for_late_backups(command, late):
+def test_list_json_gives_the_slot_and_adds_the_real_time_only_for_a_late_backup(command, late):
     newest, punctual = command("list", "--json").json["backups"]
     assert (newest["key"], newest["taken"], newest["takenLate"]) == (late, SLOT, REAL)
     assert "takenLate" not in punctual

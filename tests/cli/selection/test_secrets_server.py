@@ -36,7 +36,8 @@ def test_secrets_restore_uses_the_shells_token_only_for_the_server_it_is_meant_f
 ):
     """BAO_TOKEN is meant for the server in BAO_ADDR or, if that is unset, for the one that an option names.
 
-    The document's login is the last resort, and its use is announced. The CA follows the server.
+    The document's login is the last resort, and its use is announced. The document's CA is used for the
+    document's server, and the shell's CA for another one.
     """
     world.spec["connection"] = {"addresses": [OWN], "caFile": "/etc/own.crt"}
     world.configure()

@@ -17,10 +17,13 @@ def replaced(world):
     "words", [["verify"], ["inspect"], ["restore", "--dry-run"], ["restore", "--dry-run", "--from"]]
 )
 @pytest.mark.parametrize("folder", ["{target}", "target", "./link"])
-def test_a_replaced_backup_file_exits_6_by_absolute_relative_or_symlinked_path(
+def test_verify_inspect_and_restore_exit_6_when_given_the_path_of_a_replaced_backup(
     command, world, replaced, words, folder
 ):
-    """The backup is marked as damaged, except by a dry run."""
+    """The path may be absolute, relative or symlinked.
+
+    The backup is marked as damaged, except by a dry run.
+    """
     (world.folder / "link").symlink_to(world.target)
     answer = command(*words, f"{folder.format(target=world.target)}/{replaced}")
     assert (answer.code, "StoredDiffers" in answer.err or "Failed" in answer.out) == (6, True)

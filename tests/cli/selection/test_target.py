@@ -293,7 +293,8 @@ def test_listing_ten_thousand_backups_takes_at_most_21_list_requests(
 ) -> None:
     """The 20,000 objects fill 20 pages.
 
-    The backups look as if they were moved here, and still only the newest receipts are read.
+    As in a moved bucket, each backup was stored long after its slot, so only its receipt could tell whether
+    it was late. Even so, at most MAX_RECEIPTS receipts are read for each cluster.
     """
     clusters = 4 if "--all-clusters" in options else 1
     keys = [

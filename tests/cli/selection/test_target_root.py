@@ -89,7 +89,7 @@ def test_a_backups_url_needs_no_target_option_and_its_id_no_cluster_option(comma
 def test_a_backup_into_the_location_that_list_prints_joins_the_existing_backups(command, world, backup):
     """In a folder target, only a receipt reveals the path prefix.
 
-    Another cluster name, or the namespace's folder, is refused with the correct options.
+    Another cluster name, or the namespace's folder, is refused, and the error names the options to use.
     """
     first = f"file://{world.target}?pathPrefix=team"
     assert backup(first, "--cluster", "a/b").code == 0

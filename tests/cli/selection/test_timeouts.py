@@ -30,7 +30,10 @@ from bao_backup.flows.backup.run import RetryPolicy
 def test_a_job_gives_up_early_on_uninitialised_servers_only_if_it_will_be_retried(
     trigger, attempt, minutes_after_slot, seconds
 ):
-    """The next slot is after 240 minutes, and later attempts have a longer backoff."""
+    """Only a scheduled backup is retried, and only if its backoff ends before the next slot.
+
+    Here that slot is 240 minutes away. The backoff grows with each attempt.
+    """
     document = document_of("service")
     job = run_objects(document, run_of(document, trigger, attempt), OPTIONS).job
     (container,) = job["spec"]["template"]["spec"]["containers"]
@@ -58,15 +61,15 @@ def announced_wait(*arguments, **variables):
 
 
 @pytest.mark.usefixtures("empty_server")
-def test_a_backup_that_will_be_retried_waits_ten_seconds_for_initialisation(world):
-    """The Job's variable announces the retry. Giving up early frees the lock for a restore."""
+def test_a_backup_that_will_be_retried_announces_a_10_second_wait_for_initialisation(world):
+    """A variable of the Job says that it will be retried. Giving up early frees the lock for a restore."""
     tomorrow = (datetime.now(UTC) + timedelta(days=1)).isoformat()
     variables = to_environment(load_settings(world.config, None, None)) | {RETRIED_UNTIL_VARIABLE: tomorrow}
     assert "(up to 10 s)" in announced_wait("backup", **variables)
 
 
 @pytest.mark.usefixtures("empty_server")
-def test_a_restore_to_an_uninitialised_server_waits_300_seconds_and_suggests_init(world):
+def test_a_restore_to_an_uninitialised_server_announces_a_300_s_wait_and_suggests_init(world):
     """The wait is the usual one for a leader, because somebody may be about to initialise the servers."""
     line = announced_wait("restore", "latest", "--yes", "--config", str(world.config))
     assert "(up to 300 s)" in line

@@ -39,8 +39,8 @@ def test_the_token_helper_is_read_from_hcl_or_json_ignoring_comments(
     assert find_token_helper({}, tmp_path) == (helper, str(tmp_path / ".vault") if helper else "")
 
 
-def test_the_token_helper_comes_from_the_variables_file_else_dot_bao_else_dot_vault(tmp_path: Path) -> None:
-    """If the variable names a missing file, the default files are not used."""
+def test_the_token_helper_is_read_from_config_path_or_else_dot_bao_or_else_dot_vault(tmp_path: Path) -> None:
+    """If BAO_CONFIG_PATH or VAULT_CONFIG_PATH names a missing file, the default files are not used."""
     for name in (".bao", ".vault", "named"):
         (tmp_path / name).write_text(f'token_helper = "/of/{name}"', encoding="utf-8")
     assert find_token_helper({}, tmp_path)[0] == "/of/.bao"
