@@ -253,9 +253,11 @@ def test_https_to_a_plain_http_server_is_reported_as_a_failed_handshake(
 
 
 def test_a_server_limited_to_tls_1_1_fails_the_handshake(ours: Authority, tmp_path: Path) -> None:
+    """The server must enable TLS 1.1 explicitly, or the handshake would fail with any client."""
     context = ours.server_context("old")
+    context.set_ciphers("DEFAULT:@SECLEVEL=0")
     with pytest.warns(DeprecationWarning, match="TLSv1_1"):
-        context.maximum_version = ssl.TLSVersion.TLSv1_1
+        context.minimum_version = context.maximum_version = ssl.TLSVersion.TLSv1_1
     with pytest.raises(LeaderError, match="the TLS handshake failed"):
         leader_ip(tmp_path, context, ours.ca_file)
 
