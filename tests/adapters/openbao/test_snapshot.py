@@ -9,9 +9,10 @@ import time
 from pathlib import Path
 
 import pytest
-from tests.adapters.openbao.clients import TOKEN, logged_in
+from tests.adapters.openbao.clients import TOKEN, logged_in, settings_for
 from tests.adapters.scripted import CHUNKED, GZIP_HEAD, End, Script, ScriptedServer, reply
 
+from bao_backup.adapters.openbao import HttpBao
 from bao_backup.adapters.openbao.snapshot.stream import HttpSnapshot
 from bao_backup.core.errors.server import (
     LeaderLostError,
@@ -21,6 +22,7 @@ from bao_backup.core.errors.server import (
     SnapshotError,
     SnapshotStalledError,
 )
+from bao_backup.core.server.nodes import Leader
 
 PATH = "/v1/sys/storage/raft/snapshot"
 WHOLE = CHUNKED + b"5\r\nhello\r\n6;extension=1\r\n world\r\n0\r\n"
@@ -241,10 +243,15 @@ def test_a_redirect_of_the_snapshot_request_is_not_followed(tmp_path: Path) -> N
 def test_the_snapshot_request_has_the_token_no_namespace_and_ignores_http_proxy(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("http_proxy", "http://127.0.0.1:1")
-    with ScriptedServer({PATH: Script((WHOLE + b"\r\n",))}) as server:
-        bao, leader = logged_in(server.url, tmp_path)
+    """The proxy is running and the server has a host name, or the proxy would be bypassed in any case."""
+    (tmp_path / "token").write_text(TOKEN, encoding="utf-8")
+    with ScriptedServer({PATH: Script((WHOLE + b"\r\n",))}) as server, ScriptedServer({}) as proxy:
+        monkeypatch.setenv("http_proxy", proxy.url)
+        leader = Leader(address=f"http://bao.test:{server.port}", ip="127.0.0.1")
+        bao = HttpBao(settings_for(leader.address, folder=tmp_path), lambda *_: [leader.ip])
+        bao.login(leader)
         assert list(bao.snapshot(leader)) == [b"hello world"]
+    assert proxy.seen == []
     (seen,) = server.calls
     assert (seen.method, seen.path) == ("GET", PATH)
     assert seen.headers["x-vault-token"] == TOKEN
