@@ -41,7 +41,7 @@ def test_check_passes_with_a_working_server_and_folder_and_leaves_no_files(
     assert answer.err.endswith("17 passed, 0 failed, 0 not permitted, 5 skipped\n")
 
 
-def test_the_table_shows_a_remedy_below_a_failure_and_the_first_sets_the_exit_code(
+def test_check_prints_a_remedy_below_a_failure_and_exits_with_the_first_failures_code(
     command: Command, world: World
 ) -> None:
     """Both the server and the folder are missing here, and the server is checked first."""

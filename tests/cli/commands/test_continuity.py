@@ -1,4 +1,4 @@
-"""Each target holds retention after a backup has shrunk or forked, until the user runs `accept`."""
+"""Each target pauses retention after a backup has shrunk or forked, until the user runs `accept`."""
 
 import re
 import shlex
@@ -41,8 +41,11 @@ def test_secondary_targets_hold_retention_after_a_data_loss_if_the_primary_was_e
     assert (len(targets.names("offsite")), targets.findings()) == (2, set())
 
 
-def test_during_a_hold_targets_get_only_the_protected_and_the_newest_backups(targets):
-    """A new target also gets the last backups from before the loss. `health` expects no other copies."""
+def test_after_a_data_loss_secondaries_get_only_the_protected_and_the_newest_backups(targets):
+    """The hold protects the shrunk backup and the last ones before it. A new target gets them, too.
+
+    `health` expects no other copies.
+    """
     targets.configure({}, offsite=TWO)
     before = {targets.back_up(), targets.back_up()}
     targets.cluster.secrets.clear()
@@ -120,7 +123,7 @@ def test_a_fork_is_reported_and_holds_all_backups_in_all_targets_until_accepted(
 
 
 @pytest.mark.parametrize("primary_emptied", [False, True])
-def test_each_report_of_a_fork_says_to_pin_before_accepting(command, targets, primary_emptied):
+def test_backup_and_health_advise_pinning_before_accepting_a_fork(command, targets, primary_emptied):
     """If the primary target was emptied, only the copies to the other targets can report the fork."""
     if primary_emptied:
         shutil.rmtree(targets.folder("primary"))

@@ -73,7 +73,7 @@ def test_convert_refuses_to_overwrite_a_document_or_a_secret(command: Command, w
 def test_convert_annotates_unresolved_and_dropped_settings_in_the_new_document(
     command: Command, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A placeholder is in the target that it concerns.
+    """An unresolved value becomes a placeholder, with a note in the target that it belongs to.
 
     VAULT_ADDR does not override the old file's address.
     """

@@ -154,7 +154,8 @@ def test_discard_refuses_a_file_of_an_unknown_format_as_not_checked(command, wor
 
 
 @pytest.mark.parametrize("hold", ["pinned", "shrunk", "does not recognise", "locked"])
-def test_discard_refuses_a_damaged_backup_that_is_held_or_locked_even_with_good(command, world, bad, hold):
+def test_discard_refuses_a_held_or_locked_damaged_backup_even_with_the_good_option(command, world, bad, hold):
+    """A pin, a later backup's "shrunk" mark, or a companion file of an unknown kind holds the backup."""
     newer = world.add(1)
     receipt = json.loads((world.target / receipt_key(bad)).read_bytes())
     name, content = {
@@ -400,7 +401,7 @@ def test_a_dry_run_exits_1_if_a_backup_would_be_refused_and_still_lists_the_othe
     assert both(bad, last) <= world.files()
 
 
-def test_a_truncated_discard_hint_deletes_nothing_even_with_yes(command, world):
+def test_a_printed_discard_command_that_is_cut_short_deletes_nothing_even_with_yes(command, world):
     """The status stores only the beginning of a long warning."""
     keys = [world.add(day) for day in range(2)]
     words = format_discard_preview(["--class", "ordinary"], "primary").split()

@@ -73,7 +73,7 @@ def test_drill_searches_path_for_a_suitable_server_and_lists_the_rejected_ones(
 
 
 def test_a_canary_without_unseal_keys_exits_1(command: Command) -> None:
-    """Without keys the server stays sealed, so the canary cannot be read."""
+    """A canary is a secret that the drill reads back. Without keys the server stays sealed."""
     answer = command("drill", str(GENUINE), "--canary", "secret/app/db", config=None)
     assert answer.code == 1
     assert "without keys the server stays sealed; give --unseal-keys" in answer.err

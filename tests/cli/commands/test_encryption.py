@@ -209,7 +209,7 @@ def test_verify_adopts_an_encrypted_backup_without_a_receipt_only_with_an_identi
     )
 
 
-def test_a_restore_by_url_encrypts_its_safety_backup(command, world, server, anna):
+def test_restoring_an_encrypted_backup_by_url_encrypts_the_safety_backup(command, world, server, anna):
     """The printed command that undoes the restore works, too."""
     url = ("--target", world.target.as_uri())
     login = ("--token-file", str(world.folder / "secrets/token/token"))
@@ -228,7 +228,7 @@ def test_a_restore_by_url_encrypts_its_safety_backup(command, world, server, ann
 
 
 def test_a_plain_backup_restores_without_an_identity_but_its_safety_backup_is_encrypted(command, world, anna):
-    """The command warns that none of the given identities can decrypt the safety backup."""
+    """The command warns unless one of the given identities can decrypt the safety backup."""
     key = take(command)
     encrypt_to(world, anna)
     for identity, is_warned in (((), True), (anna.option, False)):
@@ -260,7 +260,11 @@ def test_a_misplaced_or_truncated_private_key_is_not_printed_in_the_error(comman
 
 
 def test_invalid_or_conflicting_encryption_settings_exit_1_and_store_nothing(command, world, anna, ben):
-    """A mistake must not store plaintext. Nor may a document require a private key for its copies."""
+    """A mistake must not lead to a plaintext backup.
+
+    If the primary target is encrypted, a secondary target cannot have other recipients, because a copy would
+    then need a private key.
+    """
     typo = anna._replace(recipient=anna.recipient[:-1] + ("q" if anna.recipient[-1] != "q" else "p"))
     for people, backup in (
         ([anna], {"secondaryTargets": [{"name": "off", "target": place(world, "off", ben)}]}),

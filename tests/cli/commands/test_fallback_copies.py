@@ -18,7 +18,10 @@ def targets(command, world, server, time_machine):
 
 
 def test_a_fallbacks_backups_are_copied_offsite_at_once_and_to_the_primary_on_return(targets):
-    """They are copied before the fallback's retention deletes them, whatever its own copy schedule is."""
+    """The offsite target gets all three, although the fallback keeps only two and its schedule is not due.
+
+    When the primary target returns, it gets the two that the fallback still has.
+    """
     targets.configure({}, spare=SPARE | {"schedule": "0 0 29 2 *"}, offsite={})
     first = targets.back_up()
     with targets.down("primary"):

@@ -64,7 +64,10 @@ def test_health_is_ok_for_a_backup_within_max_age_and_critical_for_an_older_one(
 def test_health_is_critical_if_the_only_recent_backup_is_damaged_or_incomplete(
     add, health, command, spoil, code
 ):
-    """Beside a recent good backup it is only a warning, or OK if its run may still write the receipt."""
+    """Beside a recent good backup, such a backup causes only a warning.
+
+    A missing receipt then causes none, because the run may still write it.
+    """
     add(30)
     spoiled = add(1)
     spoil(spoiled, command)
@@ -113,7 +116,7 @@ def test_health_checks_every_cluster_in_the_target_unless_one_is_named(world, ad
         "--state no|where",
     ],
 )
-def test_bad_options_or_a_missing_target_exit_3_with_one_unknown_line(command, words):
+def test_bad_options_or_a_missing_target_exit_3_and_print_status_unknown_on_one_line(command, words):
     """Monitoring would read exit code 1 as a warning, and a `|` as the start of performance data."""
     answer = command("health", *words.split(), config=None)
     assert (answer.code, answer.out[:9], answer.out.count("\n"), "|" in answer.out) == (

@@ -63,8 +63,8 @@ def report(command):
     return command("report", "--since", "2020-01-01", "-o", "json").json
 
 
-def test_show_and_report_give_the_author_and_reason_of_a_pin_and_the_loss_of_a_mark(command, keys):
-    """The backup is older than the marked one that holds it, and older than the report's period."""
+def test_show_and_report_give_a_pins_author_and_reason_and_a_shrunk_backups_data_loss(command, keys):
+    """The pinned backup is also held by its shrunk successor, and is older than the report's period."""
     command("pin", keys[0], "--reason", "audit <b>2026")
     for text in (command("show", keys[0]).out, command("report", "--since", "1h").out):
         assert f"forever, by {current_user()}, at " in text
@@ -151,7 +151,10 @@ def test_a_release_record_is_rejected_while_the_pin_itself_still_exists(command,
 
 @pytest.mark.parametrize("obstacle", ["unsigned", "denied", ""])
 def test_an_unpin_that_cannot_be_propagated_keeps_the_pin_and_warns_with_the_command(obstacle, tmp_path):
-    """With trusted keys, a release must be signed. The target must also allow the deletion."""
+    """With trusted keys, the release must be signed, and the target must allow the deletion.
+
+    If both hold, the copy's pin is removed without a warning.
+    """
     site, copies = Site(), MemoryStore()
     key, pem = make_key(tmp_path)
     pin_backup(site.store, backups_in(site.store)[0], FOREVER, b"{}")

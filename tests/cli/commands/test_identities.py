@@ -79,7 +79,7 @@ def test_check_reports_a_corrupt_age_header_as_damage_and_not_as_a_wrong_identit
     assert check(command, people[0])[1]["identity"]["reason"] == "StoredDiffers"
 
 
-def test_check_needs_an_identity_for_each_target_and_fails_for_one_that_fits_none(command, world, people):
+def test_check_fails_if_a_target_lacks_an_identity_or_an_identity_fits_no_target(command, world, people):
     anna, ben, carl = people
     others = [
         {"name": each.identity.name, "target": place(world, f"{n}", each)}
@@ -113,9 +113,9 @@ def test_check_fails_if_drills_of_encrypted_backups_lack_a_matching_identity_sec
 
 
 def test_if_a_new_drill_identity_fits_no_backup_the_hint_is_to_take_a_new_backup(command, world, people):
-    """After a host is lost, only the identity in the safe decrypts the newest backup.
+    """After a host is lost, only the identity that was kept off the host decrypts the newest backup.
 
-    No hint may suggest storing that identity on the host.
+    No hint may suggest storing that identity on the new host.
     """
     safe, lost, new = people
     encrypt_to(world, safe, lost)

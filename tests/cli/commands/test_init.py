@@ -267,9 +267,7 @@ def test_after_a_wrong_or_empty_answer_init_shows_the_reason_and_prompts_again(
         "./50% #1/backups",
     ],
 )
-def test_a_folder_typed_with_a_tilde_variable_or_relative_path_is_saved_as_absolute(
-    command, world, monkeypatch, typed
-):
+def test_init_saves_a_relative_or_home_based_folder_as_an_absolute_path(command, world, monkeypatch, typed):
     """`serve` runs in another directory, and as another user."""
     folder = world.folder / "50% #1" / "backups"
     folder.mkdir(parents=True)

@@ -321,7 +321,7 @@ def test_api_tasks_report_which_slow_store_they_are_waiting_for(world, server, t
     assert messages == [f"waiting for s3://slow to {'respond' if task == 'backup' else 'list the backups'}"]
 
 
-def test_find_reports_progress_while_it_waits_for_a_hung_fallback(world, hung):
+def test_the_apis_find_reports_progress_while_it_waits_for_a_hung_fallback(world, hung):
     """The fallback may have a newer backup. The caller cancels at the first progress message."""
     world.add(1)
     url = f"s3://hung?endpoint={hung['endpoint']}&pathStyle=true"
@@ -368,8 +368,10 @@ def test_restore_latest_with_an_empty_primary_exits_5_and_prints_a_working_comma
     assert (command(*printed(failed.err + failed.out), config=None).code, site.data["x"]) == (0, OLD)
 
 
-def test_a_restore_job_reads_a_secondary_folder_only_if_it_is_a_fallback(command, world, site, monkeypatch):
-    """Otherwise its volume is not mounted, and the error says to name it in spec.source.targetName."""
+def test_a_restore_job_uses_the_copy_in_a_fallback_folder_but_not_in_another_secondary(
+    command, world, site, monkeypatch
+):
+    """The Job does not mount that other folder, so the error says to name it in spec.source.targetName."""
     settings = replace(job(site), restore="back", choice=BackupChoice(latest=True), unattended=True)
     far = replace(settings.source, target=parse_target_url((world.folder / "far").as_uri()))
     (world.target / site.key).unlink()
@@ -405,7 +407,8 @@ def test_an_unattended_restore_of_latest_after_a_fork_exits_6_and_offers_both_si
 
 
 @pytest.mark.usefixtures("server")
-def test_without_the_primary_receipt_a_copy_is_used_only_if_it_is_signed(command, world):
+def test_if_the_primary_is_corrupt_and_has_no_receipt_only_a_signed_copy_is_used(command, world):
+    """The document has trusted keys. The signature is the only evidence that the copy is the same backup."""
     world.configure(world.document(**signing(world, "key")))
     add_target(world, place(world, "far"))
     key = command("backup", "-o", "json").json["key"]
@@ -443,7 +446,7 @@ def test_the_python_api_reads_from_a_copy_when_the_primary_snapshot_is_lost(worl
     assert "the target far has a copy" in failed.value.hint
 
 
-def test_the_python_api_restores_from_a_copy_and_passes_the_warning_to_confirm(world, site, catalogue):
+def test_the_python_api_restores_from_a_copy_and_warns_the_confirm_callback(world, site, catalogue):
     flip(world.target / site.key, -6)
     server = api.Server(addresses=(site.server.address,), token_file=site.token())
     catalogue.restore("latest", server, confirm=lambda proposal: STANDS_IN in " ".join(proposal.warnings))

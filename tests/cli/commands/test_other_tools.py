@@ -106,7 +106,7 @@ def test_the_command_printed_for_a_packed_snapshot_unpacks_it(
     assert command("prove", file, "--unseal-keys", "keys", config=None).code == 0
 
 
-def test_the_unpack_command_is_right_for_a_snapshot_larger_than_the_sniffed_head(command: Command) -> None:
+def test_the_printed_command_unpacks_a_large_base64_encoded_tarball_of_a_snapshot(command: Command) -> None:
     """Format detection reads only the start of the file, so each layer is truncated there."""
     body = b"".join(build_archive([(b"a", random.Random(1).randbytes(2 * HEAD_SIZE))], index=1, term=1))
     Path("a.snap").write_bytes(body)
@@ -160,10 +160,10 @@ def old(world: World) -> str:
     return key
 
 
-def test_list_mentions_snapshots_with_foreign_names_but_lists_them_only_with_others(
+def test_list_mentions_foreign_snapshots_but_lists_them_only_with_the_others_option(
     command: Command, world: World, old: str
 ) -> None:
-    """The message does not suggest that the prefix is wrong."""
+    """Foreign snapshots have another tool's names. The message does not suggest that the prefix is wrong."""
     target = ("--target", f"file://{world.target}")
     for answer, code in (
         (command("list"), 0),

@@ -35,19 +35,21 @@ def test_policy_prints_one_script_with_all_subjects_by_default(command: Command)
 
 
 @pytest.mark.parametrize("subject", SUBJECTS)
-def test_policy_prints_a_single_named_subject_as_text_or_json(command: Command, subject: str) -> None:
+def test_policy_store_server_or_lifecycle_prints_only_that_subject_as_text_or_json(
+    command: Command, subject: str
+) -> None:
     text = command("policy", subject)
     assert text.code == 0
     assert text.out.startswith(f"# {subject}: ")
     assert list(command("policy", subject, "--output", "json").json) == [subject]
 
 
-def test_subjects_are_deduplicated_and_printed_in_a_fixed_order(command: Command) -> None:
+def test_policy_prints_repeated_subject_arguments_once_and_in_a_fixed_order(command: Command) -> None:
     answer = command("policy", "lifecycle", "store", "lifecycle", "--output", "json")
     assert list(answer.json) == ["store", "lifecycle"]
 
 
-def test_policy_accepts_a_document_without_addresses_or_login_and_notes_the_latter(
+def test_policy_accepts_a_document_without_addresses_and_notes_a_missing_login(
     command: Command, world: World
 ) -> None:
     write(world, {"backup": {"schedule": "@daily", "target": S3}})

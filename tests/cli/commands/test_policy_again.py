@@ -44,7 +44,7 @@ def deleting(cloud):
     "case", ["aws-role", "aws-pod-identity", "aws-keys", "minio-keys", "minio-role", "gcs", "azure"]
 )
 def test_running_the_scripts_of_all_purposes_a_second_time_changes_nothing(cloud, case):
-    """The purposes share roles and identities."""
+    """The scripts for backups, restores and the other purposes share roles and identities."""
     states = []
     for _ in range(2):
         for purpose in Purpose:
@@ -168,7 +168,7 @@ def test_an_aws_user_at_the_policy_size_limit_gets_its_policy_updated_under_the_
 
 
 @pytest.mark.parametrize("case", ["aws-role", "minio-role", "gcs", "azure"])
-def test_a_script_replaces_its_own_lifecycle_rules_but_only_warns_about_anothers(cloud, case):
+def test_a_script_replaces_its_own_lifecycle_rules_but_only_warns_of_another_clusters(cloud, case):
     """A store replaces all rules at once, and a cluster of the same name may share the bucket."""
 
     def rules(**changes):

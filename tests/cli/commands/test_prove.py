@@ -125,7 +125,7 @@ def test_a_forged_snapshot_with_valid_checksums_passes_inspect_but_fails_prove(
     assert "ArchiveForged" in answer.error_line
 
 
-def test_list_keys_extends_a_proof_to_backups_of_the_same_key_generation_only(
+def test_after_prove_list_shows_which_backups_the_keys_cover_and_which_were_rekeyed(
     command: Command, world: World, keys: Path
 ) -> None:
     """Each receipt records the key generation, and a rekey changes it."""

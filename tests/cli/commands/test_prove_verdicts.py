@@ -141,7 +141,7 @@ def test_wrong_unseal_keys_are_refused_without_marking_the_backup_as_damaged(
     assert world.files() == before
 
 
-def test_prove_needs_both_static_keys_for_a_backup_taken_during_a_key_rotation(
+def test_during_a_static_key_rotation_prove_fails_with_the_old_key_and_passes_with_both(
     command: Command, world: World, tmp_path: Path
 ) -> None:
     """The new key seals the checksums, while the root key is still encrypted with the old one."""

@@ -65,7 +65,7 @@ def test_a_second_prune_deletes_nothing(command: Command, world: World, keys: li
 
 
 @pytest.mark.parametrize("dry_run", [True, False])
-def test_json_output_has_the_plan_and_the_dropped_backups_unless_it_is_a_dry_run(
+def test_json_output_has_the_plan_and_outside_a_dry_run_also_the_dropped_backups(
     command: Command, keys: list[str], *, dry_run: bool
 ) -> None:
     answer = command("prune", "--output", "json", *(["--dry-run"] if dry_run else [])).json

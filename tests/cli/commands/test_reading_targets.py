@@ -147,7 +147,9 @@ def test_a_backup_url_in_an_unconfigured_store_exits_1_and_changes_nothing(
 
 @pytest.mark.parametrize("name", ["near", "far"])
 @pytest.mark.parametrize("same", [True, False])
-def test_a_copy_replaces_a_damaged_backup_only_if_it_has_the_same_digest(command, world, targets, name, same):
+def test_a_copy_is_read_in_place_of_a_damaged_backup_only_if_it_has_the_same_digest(
+    command, world, targets, name, same
+):
     """Otherwise `latest` is the previous backup."""
     other = dict(zip(("near", "far"), targets(), strict=True))[name]
     older, key = world.add(0), world.add(1)
@@ -227,7 +229,8 @@ def test_scrub_report_and_check_give_a_result_for_each_target(command, world, ta
     assert [row.split()[0] for row in command("check").out.splitlines() if row].count("serverClock") == 1
 
 
-def test_prune_options_apply_to_the_primary_only_and_else_each_target_uses_its_policy(command, world):
+def test_prune_with_max_count_prunes_only_the_primary_and_without_it_each_target(command, world):
+    """Without the option, each target is pruned by its own retention policy."""
     far = World(world.folder / "far")
     own = {
         "name": "far",
@@ -245,7 +248,7 @@ def test_prune_options_apply_to_the_primary_only_and_else_each_target_uses_its_p
     assert (command("prune").code, counts()) == (0, [2, 3])
 
 
-def test_a_secondary_targets_policy_allows_deleting_only_if_it_has_a_retention(command, world):
+def test_a_secondary_targets_iam_policy_allows_deleting_only_if_it_has_a_retention(command, world):
     def actions(**own):
         secondary = {"name": "far", "target": {"bucket": "far"}, **own}
         world.configure(world.document(secondaryTargets=[secondary]))
@@ -308,9 +311,10 @@ def test_without_the_primary_the_html_report_shows_the_others_and_an_unknown_ver
     assert (answer.code, answer.out) == (5, "")
 
 
-def test_find_out_reads_the_backup_and_the_safety_backup_from_different_targets(
+def test_restore_find_out_reads_the_backup_and_the_safety_backup_from_different_targets(
     command, world, server, targets
 ):
+    """--find-out compares the server's data with both, to tell whether a restore took effect."""
     site = RestoreWorld(world, server, command)
     near, far = targets()
     shutil.copytree(world.target, far.target, dirs_exist_ok=True)
@@ -322,7 +326,7 @@ def test_find_out_reads_the_backup_and_the_safety_backup_from_different_targets(
     assert (answer.code, answer.json["comparison"]["withBefore"]) == (0, True)
 
 
-def test_secrets_history_reads_each_backup_once_across_all_targets(command, world, targets):
+def test_secrets_history_covers_the_backups_of_all_targets_without_duplicates(command, world, targets):
     """A copy is read in place of a damaged backup."""
     near, far = targets()
     body = altered({})

@@ -90,7 +90,7 @@ def test_an_encrypted_fallback_refills_an_empty_primary_even_without_an_identity
 ):
     """Without an identity, the backups stay encrypted. Repairing a single lost snapshot does need one.
 
-    This includes backups from 0.3.0, which have no `fallback` attestation.
+    The fallback's own backup has no `fallback` attestation here, like those made by 0.3.0.
     """
     off = {"name": "off", "fallback": True, "target": place(world, "off", anna)}
     world.configure(world.document(secondaryTargets=[off], **(signing(world, "key") if signed else {})))
@@ -113,10 +113,13 @@ def test_an_encrypted_fallback_refills_an_empty_primary_even_without_an_identity
 
 
 @pytest.mark.parametrize("signed", [False, True])
-def test_a_plaintext_backup_after_a_fallbacks_encrypted_one_is_not_encryption_stopped(
+def test_a_fallbacks_encrypted_backup_in_a_plaintext_target_causes_no_encryption_warning(
     command, world, anna, signed
 ):
-    """The fallback's backup reaches the plaintext targets still encrypted, since no run has a private key."""
+    """The next plaintext backup must not be reported as EncryptionStopped.
+
+    The fallback's backup reaches the plaintext targets still encrypted, since no run has a private key.
+    """
     others = [
         {"name": "off", "fallback": True, "target": place(world, "off", anna)},
         {"name": "plain", "target": place(world, "plain")},

@@ -35,7 +35,7 @@ def backups(world, name="target"):
     }
 
 
-def test_backup_copies_to_each_secondary_target_and_applies_its_own_retention(command, world, configure):
+def test_backup_copies_to_each_secondary_target_and_applies_that_targets_retention(command, world, configure):
     """A backup that a target's policy would delete at once is not copied there."""
     old = [world.add(day) for day in range(4)]
     configure(all={}, two={"retention": {"maxCount": 2}})
@@ -53,7 +53,10 @@ def test_backup_copies_to_each_secondary_target_and_applies_its_own_retention(co
 
 
 def test_each_target_prunes_in_batches_and_pruned_backups_are_not_copied_again(command, world, configure):
-    """The primary target still has the backups that the smaller secondary has dropped."""
+    """A target with a large maxCount exceeds it by a few backups, and then deletes those together.
+
+    The primary target still has the backups that the smaller secondary has dropped.
+    """
     for day in range(250):
         world.add(-day, body=b"".join(build_archive(RECORDS, index=1, term=1)))
     shutil.copytree(world.target, world.folder / "second")

@@ -72,6 +72,10 @@ def secrets(command: Command, world: World, tmp_path: Path) -> Secrets:
 def test_secrets_list_flags_a_missing_or_unreadable_record_and_lists_the_others(
     secrets: Secrets, changes: Changes, code: int, state: str | None, expected_text: str
 ) -> None:
+    """If the metadata is unreadable, the secret has no row, and stderr reports the record.
+
+    A value in an unencrypted seal-wrap envelope is readable, and is not flagged.
+    """
     answer = secrets(changes, "list", "secret", "--output", "json")
     states = {row["path"]: row["state"] for row in answer.json}
     assert (answer.code, states.pop("secret/app/7", None)) == (code, state)

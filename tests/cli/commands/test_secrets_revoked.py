@@ -56,7 +56,9 @@ def test_a_deleted_token_is_listed_to_revoke_and_an_unreadable_one_to_review(rev
     ],
     ids=["other cluster", "damaged cluster ID", "values", "path"],
 )
-def test_a_failed_revoked_comparison_prints_nothing_to_stdout(revoked, changes, arguments, code):
+def test_diff_revoked_fails_with_empty_stdout_for_another_cluster_damage_or_bad_options(
+    revoked, changes, arguments, code
+):
     """It must neither give an all-clear nor list another cluster's tokens."""
     answer = revoked(changes, *arguments)
     assert (answer.code, answer.out) == (code, "")
@@ -109,7 +111,10 @@ HISTORIES = {
 def test_a_warning_names_the_oldest_safety_backup_between_the_compared_backups(
     world, compare, history, named_day
 ):
-    """The restore after that safety backup undid revocations, so the newer backup cannot show them."""
+    """The restore after that safety backup undid revocations, so the newer backup cannot show them.
+
+    Safety backups of other servers are ignored. If either compared snapshot has no time, there is no warning.
+    """
     ids = {day: display_id(str(store_backup(world, day, **options))) for day, options in history.items()}
     warnings = compare(ids[2], ids[6])
     assert [day for day in ids if ids[day] in warnings] == ([named_day] if named_day else [])

@@ -148,7 +148,10 @@ def test_report_list_and_unpin_succeed_when_all_objects_of_a_backup_are_archived
 
 
 def test_prune_keeps_an_expired_backup_whose_receipt_is_archived_and_exits_5(world, bucket, command):
-    """It fails only if that backup is due for deletion. With a readable receipt, any tier is deleted."""
+    """An archived receipt fails the prune only if its backup is due for deletion.
+
+    An archived snapshot with a readable receipt is deleted as usual.
+    """
     cold, unread, new = old_backups(world, 3)
     bucket.archive(cold, unread, f"{unread}.json")
     configure(world, bucket, retention={"maxCount": 1})

@@ -196,7 +196,9 @@ def test_restore_without_a_terminal_or_yes_exits_1_and_changes_no_data(site: Res
     assert site.data == {"x": NEW, "y": NEW}
 
 
-def test_before_a_time_with_no_earlier_backup_exits_5_and_counts_the_later_ones(site: RestoreWorld) -> None:
+def test_the_before_option_exits_5_without_an_earlier_backup_and_counts_the_later_ones(
+    site: RestoreWorld,
+) -> None:
     answer = site.command("restore", "--before", "1h", "--yes")
     assert answer.code == 5
     assert "1 later one" in answer.error_line
@@ -228,7 +230,7 @@ def test_an_empty_value_for_an_expect_or_before_option_exits_1(
     assert site.data == {"x": NEW, "y": NEW}
 
 
-def test_before_a_date_excludes_a_backup_taken_on_that_date(site: RestoreWorld) -> None:
+def test_the_before_option_with_a_date_excludes_a_backup_taken_on_that_date(site: RestoreWorld) -> None:
     day = Path(site.key).name[:10]
     assert site.command("restore", "--before", day, "--yes").code == 5
 

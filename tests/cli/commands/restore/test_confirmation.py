@@ -194,10 +194,9 @@ def test_time_spent_at_the_confirmation_prompt_does_not_count_towards_the_deadli
 
 
 @pytest.mark.parametrize("answer", ["\n", "y\n", "default/other\n", "\x04"])
-def test_any_other_answer_at_the_prompt_exits_1_and_changes_nothing(
+def test_an_answer_other_than_yes_or_the_clusters_name_exits_1_and_changes_nothing(
     site: RestoreWorld, terminal: Terminal, answer: str
 ) -> None:
-    """Only "yes" and the cluster's name confirm the restore."""
     terminal.until(QUESTION)
     terminal.type(answer)
     assert terminal.end() == 1

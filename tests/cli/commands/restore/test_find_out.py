@@ -8,7 +8,9 @@ import pytest
 from tests.cli.commands.restore.world import RestoreWorld
 
 
-def test_find_out_after_a_restore_reports_the_backups_data_and_sends_no_snapshot(site: RestoreWorld) -> None:
+def test_find_out_confirms_that_a_restored_server_has_the_data_and_sends_no_snapshot(
+    site: RestoreWorld,
+) -> None:
     assert site.command("restore", "--latest", "--yes").code == 0
     (safety,) = site.safety_keys()
     sent = site.cluster.submissions
@@ -31,6 +33,7 @@ def test_find_out_accepts_short_ids_for_key_and_former_without_a_document(site: 
 
 
 def test_the_json_of_find_out_counts_the_backups_witness_records_on_the_server(site: RestoreWorld) -> None:
+    """A witness is a record that is in the backup, but not in the data from before the restore."""
     assert site.command("restore", "--latest", "--yes").code == 0
     (safety,) = site.safety_keys()
     answer = site.command("restore", "--find-out", "--key", site.key, "--former", safety, "--output", "json")

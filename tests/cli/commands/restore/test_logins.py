@@ -30,7 +30,7 @@ from bao_backup.cli.commands.restore.messages import CHECK_NEEDS_LOGIN, CHECK_PR
         ("deleted", "root", "", 0, True),
     ],
 )
-def test_at_a_terminal_restore_falls_back_to_bao_token_if_the_documents_login_cannot(
+def test_at_a_terminal_restore_uses_bao_token_if_the_documents_login_may_not_restore(
     site: RestoreWorld, user: str, shell: str, options: str, code: int, uses_shell: bool
 ) -> None:
     """The shell's token is used only for the server at BAO_ADDR, and not with --yes or --token-file."""
@@ -88,7 +88,10 @@ def test_if_the_restore_erases_the_given_token_the_documents_login_compares_the_
 def test_the_documents_login_is_not_used_for_the_comparison_at_another_address(
     site: RestoreWorld, *, by_path: bool
 ) -> None:
-    """No login is left then, so the printed check asks for one instead of naming the erased token."""
+    """The restore erases the given token, so no login is left to compare the data.
+
+    The printed --find-out command asks for a login instead of naming the erased token.
+    """
     token = new_token(site)
     site.world.spec["connection"] = {"addresses": [f"http://127.0.0.1:{free_ports(1)[0]}"]}
     site.login("backup")

@@ -27,8 +27,11 @@ def add_safety_backup(world, day, node):
     (world.target / receipt_key(key)).write_bytes(receipt_of(key, body, taken))
 
 
-def test_without_former_the_standby_check_uses_the_newest_safety_backup_of_its_servers(world):
-    """Safety backups of other servers are skipped. If the members are unknown, the newest one is used."""
+def test_find_out_without_former_compares_with_the_newest_safety_backup_of_the_same_nodes(world):
+    """The comparison gives the policies that the restore changed, which are used to check the standbys.
+
+    Safety backups of other nodes are skipped. If the Raft members are unknown, the newest one is used.
+    """
     key = world.add(0)
     add_safety_backup(world, 1, "own")
     add_safety_backup(world, 2, "trial")

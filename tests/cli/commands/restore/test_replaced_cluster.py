@@ -67,7 +67,7 @@ def test_key_latest_refuses_a_new_empty_clusters_backup_like_the_latest_option(s
     assert (full in again, site.command(*again, config=None).code, "s7" in site.data) == (True, 0, True)
 
 
-def test_latest_is_refused_if_only_a_secondary_target_has_the_full_earlier_backup(site, full):
+def test_an_empty_clusters_backup_is_refused_even_if_only_a_secondary_has_the_full_one(site, full):
     """The primary target was lost too. It has only the empty server's backup, and therefore no mark."""
     shutil.rmtree(site.world.target / "default")
     lose_all(site, "new")
@@ -95,8 +95,12 @@ def test_a_job_and_the_python_api_refuse_a_new_empty_clusters_backup_as_latest(s
 
 @pytest.mark.parametrize("way", ["accept", "expected id", "same id", "restored"])
 @pytest.mark.usefixtures("full")
-def test_latest_is_restored_if_the_loss_is_accepted_expected_undone_or_in_one_cluster(site, way):
-    """The refusal is only for a new cluster's backup that lacks the old cluster's data."""
+def test_restore_latest_succeeds_unless_a_new_cluster_unexpectedly_lacks_the_old_data(site, way):
+    """The server was emptied and backed up, but one of four conditions lifts the refusal.
+
+    The loss was accepted, --expect-cluster-id names the new cluster, the cluster id is unchanged, or the data
+    is back.
+    """
     empty = lose_all(site, site.cluster.id if way == "same id" else "new")
     if way == "accept":  # `far` keeps its mark until the next copy
         assert site.command("accept", empty).code == 0
@@ -108,7 +112,7 @@ def test_latest_is_restored_if_the_loss_is_accepted_expected_undone_or_in_one_cl
 
 
 @pytest.mark.usefixtures("full")
-def test_after_several_disasters_the_refusal_names_the_last_full_backup(site):
+def test_after_several_rebuilds_the_refusal_of_latest_names_the_last_full_backup(site):
     """It names neither the backup before the first disaster, nor that of a partly refilled new cluster."""
     lose_all(site, "second")
     last_full = fill(site)
@@ -118,7 +122,8 @@ def test_after_several_disasters_the_refusal_names_the_last_full_backup(site):
     assert printed(site.command("restore", "--latest", "--yes").error_line)[-1] == last_full
 
 
-def test_latest_is_still_refused_after_more_empty_backups_than_retention_keeps(site, full):
+def test_an_empty_new_clusters_backup_is_still_refused_after_retention_has_run(site, full):
+    """The empty server makes more backups than retention keeps. The refusal still names the full backup."""
     document = yaml.safe_load(site.world.config.read_text())
     document["spec"]["backup"]["retention"] = {"maxCount": 1}
     site.world.configure(document)
