@@ -97,6 +97,8 @@ def test_the_snapshot_version_is_the_receipts_if_newer_and_else_the_inventorys()
     receipt = replace(RECEIPT, cluster=replace(RECEIPT.cluster, server_version="2.10.0"))
     assert snapshot_version(CONTENTS, receipt) == "2.10.0"
     assert snapshot_version(CONTENTS, None) == CONTENTS.inventory.server_version
+    older = replace(RECEIPT, cluster=replace(RECEIPT.cluster, server_version="1.14.8"))
+    assert snapshot_version(CONTENTS, older) == CONTENTS.inventory.server_version
 
 
 # --- versions -----------------------------------------------------------------------------------
