@@ -26,7 +26,7 @@ from tests.harness.storage.minio import Minio
 from bao_backup.adapters.storage import open_store
 from bao_backup.core.documents.provider_options import AzureOptions, Checksum, S3Options
 from bao_backup.core.documents.target import Target
-from bao_backup.core.errors.storage import StorageError, StorageUnavailableError
+from bao_backup.core.errors.storage import StorageError, StorageUnavailableError, StorageUntrustedError
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.storage.providers import Provider
 
@@ -170,7 +170,7 @@ def test_https_is_tunnelled_through_the_proxy_and_the_certificate_is_still_verif
         settings = Target(bucket="proxied", endpoint=minio_tls.url, proxy=proxy.url, max_retries=0)
         use_all(settings, credentials)
         assert set(proxy.destinations) == {("CONNECT", f"127.0.0.1:{minio_tls.port}")}
-        with pytest.raises(StorageError):
+        with pytest.raises(StorageUntrustedError):
             use_all(settings, s3_credentials(minio_tls))
     minio_tls.root.remove_bucket("proxied")
 
