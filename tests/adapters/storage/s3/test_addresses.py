@@ -161,9 +161,8 @@ def test_a_wrong_region_fails_each_operation_with_a_region_error_except_for_head
     store = site.opened(lockable, region="us-east-1", use_path_style=path_style)
     for name, act in operations(store, site, lockable).items():
         if name == "delete_many":
-            assert all(
-                isinstance(each, StorageRegionError) for each in store.delete_many(["a", "b"]).values()
-            )
+            refused = {key: type(error) for key, error in store.delete_many(["a", "b"]).items()}
+            assert refused == {"a": StorageRegionError, "b": StorageRegionError}
             continue
         with pytest.raises(StorageError) as raised:
             act()
