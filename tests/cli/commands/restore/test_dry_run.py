@@ -59,7 +59,8 @@ def test_a_dry_run_fails_with_the_same_exit_code_and_reason_as_the_real_restore(
     assert everything(site) == before
     assert (dry.json["dryRun"], dry.json["plan"], dry.json["outcome"]) == (True, None, "Failed")
     real = site.command("restore", "latest", "--yes", "--json", *words)
-    assert (dry.code, dry.json["reason"]) == (real.code, reason or real.json["reason"])
+    assert (dry.code, dry.json["reason"]) == (real.code, real.json["reason"])
+    assert reason in {None, dry.json["reason"]}
     assert dry.code != 0
 
 
