@@ -81,7 +81,7 @@ def test_the_error_for_mistyped_keys_does_not_repeat_the_input(texts: list[str])
 
 
 def test_decrypt_returns_none_for_a_key_of_the_wrong_size_or_a_truncated_value() -> None:
-    """The crypto library's own exception must not escape. The values are too short to hold a nonce."""
+    """The crypto library's own exception must not escape. The truncated values have no room for a nonce."""
     assert AES.decrypt(b"short", bytes(60)) is None
     assert AES.decrypt(KEY, b"") is None
     assert keyring().decrypt(b"core/x", b"\0\0\0\1\2") is None

@@ -55,7 +55,7 @@ COPY = {"schedule": "@weekly", "maxAge": "2d", "target": {"bucket": "second"}}
     ids=str,
 )
 def test_a_misspelled_or_misplaced_field_or_a_very_short_max_age_gives_a_warning(changes, path, part):
-    """The document stays valid."""
+    """The document stays valid. A `maxAge` is too short if it is less than the schedule's interval."""
     [warning] = parsed({f"{B}.schedule": "@daily", **changes}).warnings
     assert warning.path == path
     assert part in warning.expected

@@ -1,4 +1,7 @@
-"""Lists of encryption recipients: every key is used or the input is refused. A document gets a warning."""
+"""Parsing lists of encryption recipients: no key is dropped silently.
+
+An invalid list is refused. In a document, an unusable or misplaced key gives a warning or an error.
+"""
 
 from copy import deepcopy
 

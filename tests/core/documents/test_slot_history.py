@@ -15,7 +15,7 @@ DONE = PastSlot(SLOT, SlotState.DONE, size=1 << 30, duration=timedelta(seconds=7
 
 
 def test_the_history_keeps_only_the_newest_slots_and_stays_under_1_kib() -> None:
-    """The size applies to backups of 100 MiB."""
+    """Each slot records a backup of 100 MiB. Larger sizes need more digits."""
     slots = [DONE._replace(slot=SLOT + timedelta(days=day), size=100 << 20) for day in range(100)]
     history = ""
     for each in slots:

@@ -277,7 +277,10 @@ def read_backup(text: str, number: int) -> StoredBackup:
 def test_each_policy_keeps_or_drops_each_backup_for_the_reason_in_the_table(
     name: str, policy: str, lines: list[str]
 ) -> None:
-    """The result is the same when the backups are given in reverse order."""
+    """`TABLE` covers limits of count and age, keep rules, locks, classes, and unproven or lost backups.
+
+    The result is the same when the backups are given in reverse order.
+    """
     backups, wanted = [], {}
     for number, line in enumerate(lines):
         sign, what, why = line[0], *line[1:].split(" : ")
@@ -322,8 +325,14 @@ def test_planning_with_a_time_without_a_zone_raises_an_internal_error() -> None:
         ("max_count=1 max_age=480h", True),
     ],
 )
-def test_a_plan_depends_on_the_clock_only_if_it_deletes_under_a_max_age(policy: str, expected: bool) -> None:
-    """A fast clock makes backups look older, but does not change which ones a count keeps."""
+def test_a_plan_that_deletes_under_a_policy_with_max_age_depends_on_the_clock(
+    policy: str, expected: bool
+) -> None:
+    """A fast clock makes backups look older.
+
+    A plan that deletes nothing, or whose policy has no `max_age`, does not depend on the clock here: the
+    clock does not change which backups a count keeps.
+    """
     rules = read_policy(policy)
     backups = [read_backup(f"{age}h", age) for age in (1, 100, 200)]
     assert depends_on_time(plan_retention(backups, rules, NOW), rules) == expected

@@ -79,7 +79,10 @@ def test_a_plan_has_exactly_one_decision_with_a_reason_for_each_backup(
 def test_the_newest_good_backup_is_never_dropped(
     backups: list[StoredBackup], policy: RetentionPolicy
 ) -> None:
-    """For ordinary and for pre-upgrade backups, the newest one that is not in the future is kept too."""
+    """This holds for ordinary and for pre-upgrade backups.
+
+    If the newest one is dated in the future, the newest one that is not is kept too.
+    """
     stays = kept(plan_retention(backups, policy, NOW))
     for kind in ("", "pre-upgrade"):
         good = proven_of(backups, kind)
@@ -127,7 +130,7 @@ def test_adding_older_backups_never_causes_a_newer_good_backup_to_be_dropped(
 
 
 @given(backups_strategy, policies)
-def test_an_unproven_backup_is_dropped_only_when_older_than_max_age_and_a_day(
+def test_an_unproven_backup_is_dropped_only_if_older_than_both_max_age_and_24_hours(
     backups: list[StoredBackup], policy: RetentionPolicy
 ) -> None:
     """Both its slot and its modification time must be that old, and enough good backups must exist."""

@@ -53,7 +53,8 @@ def series(count, hours, kind=""):
 def test_a_few_deletions_are_deferred_when_hourly_runs_keep_over_200_backups(count, hours, rules, waiting):
     """A prune first reads the receipts of the kept backups, which is costly for only a few deletions.
 
-    Nothing is deferred if a backup is older than `max_age`.
+    Nothing is deferred once there is one deletion per 50 kept backups, if a backup is older than `max_age`,
+    or if the schedule is daily.
     """
     assert count_deferred_deletions(series(count, hours), RetentionPolicy(**rules), NOW) == waiting
 

@@ -98,7 +98,11 @@ TOKENS = {
 
 @pytest.mark.parametrize("case", TOKENS)
 def test_a_tokens_expiry_warning_stops_only_on_evidence_of_automatic_renewal(case):
-    """Replacement by a script counts as renewal, but not by a person. The next slot is at hour 24."""
+    """A replacement alone is no evidence, because a person may have made it.
+
+    Evidence is that the token is extended between runs, is an agent's, or is replaced repeatedly. The next
+    slot is at hour 24.
+    """
     runs, expected = TOKENS[case]
     kind = case.partition(":")[0]
     known, due = (), ""
@@ -134,7 +138,7 @@ def test_an_expiry_in_the_year_9999_is_treated_as_no_expiry():
 
 @pytest.mark.parametrize("days", [2, 365 * 60], ids=["UTCTime", "GeneralizedTime"])
 def test_the_validity_period_of_each_certificate_in_a_pem_text_is_parsed(tmp_path, days):
-    """A truncated or corrupted certificate raises no exception, and does not hide the next one."""
+    """A truncated or corrupted certificate raises no exception. A corrupted one does not hide the next."""
     pem = Authority(tmp_path, days=days).ca_file.read_text()
     real = x509.load_pem_x509_certificate(pem.encode())
     assert (

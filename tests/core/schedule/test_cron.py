@@ -84,10 +84,13 @@ def cases(table: str) -> list[tuple[str, ...]]:
 
 
 @pytest.mark.parametrize(("expression", "zone", "span", "expected"), cases(CHANGES_OF_THE_CLOCKS))
-def test_a_daylight_saving_change_neither_skips_nor_repeats_a_fixed_time_slot(
+def test_a_fixed_time_that_daylight_saving_skips_or_repeats_gives_one_slot(
     expression: str, zone: str, span: str, expected: str
 ) -> None:
-    """A schedule with a wildcard hour or minute runs at each matching time that the clock really shows."""
+    """Skipped times share one slot at the moment of the change, and a repeated time runs the first time.
+
+    A schedule with a wildcard hour or minute runs at each matching time that the clock really shows.
+    """
     after, until = instants(span.replace(">", ""))
     schedule = Schedule.parse(expression, zone)
     wanted = instants(expected)
@@ -124,10 +127,10 @@ TZ=UTC 0 9 * * *             | 2026-01-01T00:00 | 2026-01-01T09:00
 
 
 @pytest.mark.parametrize(("expression", "moment", "expected"), cases(EXPRESSIONS))
-def test_each_supported_expression_gives_its_expected_next_slot(
+def test_cron_macros_intervals_and_special_fields_give_the_next_matching_time(
     expression: str, moment: str, expected: str
 ) -> None:
-    """The cases cover names, Go's extensions such as `@every`, and Debian's rule for the two day fields."""
+    """The cases include `@daily`, Go's `@every`, `CRON_TZ`, and Debian's rule for the two day fields."""
     assert Schedule.parse(expression).next_after(at(moment)) == at(expected)
 
 

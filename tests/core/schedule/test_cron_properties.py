@@ -151,7 +151,7 @@ def test_a_fixed_time_slot_is_due_when_the_wall_clock_first_reaches_or_passes_it
 
 
 @given(schedules, moments | edges, st.integers(0, 400 * 86400))
-def test_latest_between_returns_the_last_slot_in_the_span_or_none_if_it_is_empty(
+def test_latest_between_returns_a_spans_last_slot_or_none_if_the_span_has_no_slot(
     schedule: Schedule, until: datetime, seconds: int
 ) -> None:
     after = until - timedelta(seconds=seconds)

@@ -34,6 +34,7 @@ def test_written_records_are_read_back_however_the_input_is_split(
 def test_spans_hold_all_records_and_name_their_first_and_last_key(
     records: list[Entry], sizes: list[int]
 ) -> None:
+    """A span is a run of consecutive records that are not yet parsed."""
     reader, records = SpanReader(), [(b"long", bytes(20_000)), *records]
     for piece in cut(state_of(records), sizes):
         reader.feed(piece)

@@ -87,7 +87,10 @@ def test_a_real_snapshots_inventory_matches_the_data_written_to_its_server() -> 
 
 
 def test_the_key_generation_is_the_sha256_of_the_seal_blob_however_input_is_split() -> None:
-    """A record with a similar key is ignored. A missing or oversized blob gives no key generation."""
+    """The key generation identifies the unseal keys that open the snapshot.
+
+    A record with a similar key is ignored. A missing or oversized blob gives no key generation.
+    """
     blob = bytes(range(200))
     state = state_of(
         [(b"core/a", b"v"), (SEAL_BLOB_KEY, blob), (SEAL_BLOB_KEY + b"x", b"another"), (b"core/z", b"")]
@@ -170,8 +173,11 @@ def test_namespaces_with_their_own_seal_are_counted_and_each_namespace_is_one_ar
         ("\0", "other"),
     ],
 )
-def test_each_key_maps_to_a_known_area_a_mounts_uuid_or_other(key: str, area: str) -> None:
-    """Only a well-formed, lower-case UUID names a mount or a namespace."""
+def test_a_record_is_counted_in_the_area_of_its_known_folder_mount_or_namespace(key: str, area: str) -> None:
+    """Any other record is counted in the area "other".
+
+    Only a well-formed, lower-case UUID names a mount or a namespace.
+    """
     state = state_of([(key.encode(), b"v")])
     assert read(state).areas == (Area(name=area, entries=1, size=len(state)),)
 

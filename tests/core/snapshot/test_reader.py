@@ -109,7 +109,8 @@ def test_the_truncation_error_says_where_the_archive_ends(size: int, place: str)
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("part", range(4))
-def test_a_snapshot_with_any_byte_inverted_is_refused_except_in_gzip_mtime_xfl_os(part: int) -> None:
+def test_inverting_any_snapshot_byte_is_detected_except_in_three_gzip_header_fields(part: int) -> None:
+    """The reader refuses the snapshot, unless the byte is in MTIME, XFL or OS, which no checksum covers."""
     for offset in range(part, len(SNAPSHOT), 4):
         error = flipped(offset, 0xFF)
         if offset in UNPROTECTED:

@@ -61,7 +61,7 @@ def compare(streams):
     return verdicts
 
 
-def test_the_stored_sample_streams_select_isa_l_and_the_compressed_one_zlib():
+def test_uncompressed_sample_streams_select_isa_l_and_the_compressed_one_selects_zlib():
     """This ensures that the tests in this file cover both inflate libraries."""
     assert [bool(UNCOMPRESSED_GZIP_PATTERN.match(data)) for data in STREAMS.values()] == [True, True, False]
 

@@ -162,7 +162,8 @@ WRONG: dict[str, tuple[bytes, str]] = {
 
 
 @pytest.mark.parametrize("name", WRONG)
-def test_an_archive_with_bad_gzip_members_sums_or_meta_is_refused_with_the_reason(name: str) -> None:
+def test_an_invalid_archive_is_refused_with_an_error_that_names_the_fault(name: str) -> None:
+    """The faults are in the gzip layer, the list of members, the checksum files, or `meta.json`."""
     data, why = WRONG[name]
     error = refusal(data)
     assert re.fullmatch(why, error.why), error.why

@@ -55,6 +55,7 @@ def test_a_key_id_with_control_characters_or_excessive_length_is_dropped() -> No
 @example(field(1, b"") + field(2, b""))
 @example(b"\x0a\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01")
 def test_arbitrary_bytes_raise_no_error_and_give_only_blobs_with_a_ciphertext(value: bytes) -> None:
+    """This applies to `read_seal_blobs`. The protobuf parser below it may raise only NotProtobufError."""
     assert all(blob.ciphertext for blob in read_seal_blobs(value))
     with suppress(NotProtobufError):
         read_message(value)
