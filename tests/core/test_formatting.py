@@ -90,7 +90,10 @@ def test_durations_show_the_two_largest_units_and_omit_a_zero_unit(seconds: floa
         (datetime(2026, 11, 22, 4, tzinfo=timezone(timedelta(hours=3))), "1h ago"),
     ],
 )
-def test_ages_read_ago_for_past_times_and_in_for_future_times(moment: datetime | None, words: str) -> None:
+def test_an_age_is_shown_as_x_ago_for_a_past_time_and_as_in_x_for_a_future_one(
+    moment: datetime | None, words: str
+) -> None:
+    """An age under a second is shown as "now", and a missing time as a dash."""
     assert format_age(moment, NOW) == words
 
 

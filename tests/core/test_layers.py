@@ -60,7 +60,7 @@ def impurities(source: str) -> list[str]:
 
 
 def test_importing_the_core_loads_the_standard_library_msgspec_cronsim_and_isal_only() -> None:
-    """Every module of the core is imported in a fresh interpreter."""
+    """Every core module is imported in a fresh interpreter. msgspec may also load typing_extensions."""
     answer = subprocess.run(
         [sys.executable, "-c", LOAD, *(module_name(path) for path in MODULES)],
         check=True,

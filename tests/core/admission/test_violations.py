@@ -53,6 +53,7 @@ def test_an_ordinary_cluster_document_passes_the_default_allowlist(changes: dict
 
 
 def test_allowing_everything_still_refuses_cluster_secrets_api_tokens_and_code_mounts() -> None:
+    """No allowlist permits a cluster's key Secrets, tokens for the API server, or mounts over the code."""
     refused = [field for changes, _ in REFUSED for field in violations_of(changes, EVERYTHING)]
     assert {field.rpartition(".")[2] for field in refused} == {"name", "secretName", "audience", "mountPath"}
     api = replace(EVERYTHING, api_audiences=("https://issuer.example",))

@@ -87,8 +87,8 @@ def test_a_document_and_its_status_map_to_passed_skipped_warning_or_failed_lines
 ) -> None:
     """A missing spec.backup is skipped, and a document that the manager refused fails.
 
-    A cluster that is not being backed up, an image that may not be allowed, a misspelt field and an ignored
-    field each give a warning.
+    A cluster that is not being backed up, a misspelt field and an ignored field each give a warning. So does
+    an image outside the default allowlist, until the manager has seen the document.
     """
     found = lines(parse_cluster(document(READY | changes), strict=False), status)
     assert [line[: len(start)] for line, start in zip(found, expected, strict=True)] == expected

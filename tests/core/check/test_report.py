@@ -241,9 +241,9 @@ def test_the_lock_line_reports_the_stores_default_lock() -> None:
     ],
 )
 def test_a_default_lock_passes_unless_it_is_declared_but_not_seen_on_the_probe(expected, remedy):
-    """Runs detect a bucket's default lock without any option.
+    """Setting `s3.objectLock` is a mistake if the check's test object is not locked.
 
-    Setting the option without a lock is a mistake.
+    Runs detect a bucket's default lock without that option.
     """
     line = line_of("lock", StoreFacts(lock=True, lock_default="GOVERNANCE for 3 days"), **expected)
     assert (line.state is P, remedy in line.remedy) == (not remedy, True)
@@ -274,7 +274,10 @@ WEEK = RetentionPolicy(max_age=7 * DAY)
     ],
 )
 def test_max_retention_days_is_how_long_the_policys_rules_keep_a_backup(policy, interval_days, days):
-    """The longest keep rule decides. A count gives no duration unless the backup interval is known."""
+    """The longest keep rule counts, or the tighter of maxAge and maxCount if that is longer.
+
+    maxCount gives no duration unless the backup interval is known.
+    """
     assert max_retention_days(policy, interval_days * DAY) == days
 
 

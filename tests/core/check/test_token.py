@@ -29,6 +29,7 @@ DAY = 24 * 3600
 def test_the_token_line_shows_remaining_time_or_uses_with_a_remedy_if_limited(
     facts: TokenInfo, words: str, remedy: str
 ) -> None:
+    """For a token that the server does not recognise, the line refers to the next line of the check."""
     line = evaluate_token(facts, Lifetimes())
     assert words in line.words
     assert remedy in line.remedy

@@ -132,6 +132,7 @@ def test_agent_chart_values_convert_with_the_charts_defaults_and_the_pods_variab
     ],
 )
 def test_the_agent_charts_persistent_volume_becomes_a_secondary_target_with_a_note(local, names):
+    """If the agent's local storage is disabled, there is neither a target nor a note."""
     conversion = converted(agent({"gcp": {"bucket": "vaults"}, "local": local}))
     (document,) = conversion.documents
     assert [each["name"] for each in document["spec"]["backup"].get("secondaryTargets", ())] == names

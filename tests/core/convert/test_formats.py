@@ -174,7 +174,7 @@ AGENT = {"vault": {"url": SERVER}, "snapshots": {"storages": {"local": {"path": 
     ],
     ids=["token", "approle", "userpass", "ldap", "kubernetes", "aws", "aws-ec2", "azure", "gcp"],
 )
-def test_each_auth_method_of_the_agent_converts_to_auth_fields_and_a_login_secret(
+def test_the_snapshot_agents_auth_converts_to_auth_fields_and_any_credentials_to_a_secret(
     auth: dict[str, Any], fields: dict[str, Any], secrets: dict[str, SecretValue]
 ) -> None:
     """References to variables and files are not resolved here, but later, when the Secrets are written."""
@@ -240,7 +240,7 @@ def test_the_agents_most_frequent_storage_becomes_primary_and_the_others_fallbac
 def test_the_older_agents_config_converts_with_a_note_about_tls_verification(
     login: dict[str, str], auth: dict[str, Any]
 ) -> None:
-    """That agent never verified the server's certificate, and users must know that bao-backup does."""
+    """vault_raft_snapshot_agent never verified the server's certificate, but bao-backup does."""
     storage = {
         "s3_bucket": "b",
         "s3_region": "r",

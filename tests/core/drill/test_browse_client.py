@@ -41,6 +41,8 @@ def test_other_variables_are_inherited_and_both_clients_point_to_the_browse_serv
         (["bao"], "/bin/zsh", None),
     ],
 )
-def test_the_shell_is_started_with_options_that_skip_its_startup_files(command, login_shell, expected):
-    """If the options of the login shell are unknown, /bin/sh is used instead."""
+def test_a_known_interactive_shell_is_started_with_options_that_skip_its_startup_files(
+    command, login_shell, expected
+):
+    """An unknown login shell is replaced by /bin/sh. Any other command gets no such options."""
     assert shell_command(command, login_shell) == expected

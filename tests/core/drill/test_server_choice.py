@@ -32,12 +32,12 @@ def release(text: str) -> Release:
         ("OpenBao 2.7.2", "OpenBao ", True, True, False),
     ],
 )
-def test_an_older_series_cannot_drill_a_backup_and_another_product_only_if_named(
+def test_a_drill_server_must_not_be_an_older_series_nor_another_product_unless_named(
     server: str, backup: str, *, found: bool, named: bool, peer: bool
 ) -> None:
-    """The columns say whether the server is picked from the PATH, may be named, and is of the same series.
+    """The columns: the server may be picked from the PATH, may be named, and is of the same series.
 
-    A server of the same series must be able to restore the backup.
+    Only a server of the backup's product, edition and series is expected to restore it without fail.
     """
     pair = release(server), release(backup)
     assert (can_drill(*pair, explicit=False), can_drill(*pair, explicit=True), is_same_series(*pair)) == (
@@ -51,9 +51,10 @@ def test_an_older_series_cannot_drill_a_backup_and_another_product_only_if_named
     ("in_data", "in_receipt", "expected"),
     [("2.0.0", "2.4.4", "2.4.4"), ("2.7.2", "", "2.7.2"), ("1.21.2", "1.21.2+ent", "1.21.2+ent")],
 )
-def test_a_backups_release_prefers_the_receipts_version_to_that_in_the_data(
+def test_a_backups_version_is_the_higher_of_those_in_its_receipt_and_its_data(
     in_data: str, in_receipt: str, expected: str
 ) -> None:
+    """Older releases of OpenBao write "2.0.0" into their data."""
     assert (
         detect_release(Inventory(entries=0, size=0, server_version=in_data), in_receipt).version == expected
     )

@@ -132,7 +132,8 @@ def reasons_of_the_manager() -> list[str]:
 
 
 @pytest.mark.parametrize("reason", reasons_of_the_manager())
-def test_each_reason_event_and_condition_of_the_manager_is_on_the_errors_page(reason: str) -> None:
+def test_each_reason_found_in_the_managers_decision_modules_is_on_the_errors_page(reason: str) -> None:
+    """The names of events and conditions count as reasons here."""
     assert f"`{reason}`" in PAGE.partition("## Why no run starts")[2]
 
 

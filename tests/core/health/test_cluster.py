@@ -116,7 +116,7 @@ def test_a_stopped_hourly_cluster_is_overdue_within_three_hours_and_stays_overdu
         assert "BackupOverdue!" in codes(world)
 
 
-def test_a_schedule_change_is_not_overdue_but_resuming_with_an_old_backup_is():
+def test_backups_are_not_overdue_after_a_schedule_change_but_are_after_a_long_suspension():
     """Slots of the new schedule that lie before the change do not count as missed."""
     world = back_up(World(schedule="0 2 * * MON"))
     world.until(world.now + 2 * DAY)
@@ -279,6 +279,7 @@ def test_a_scrub_that_finds_damage_is_critical_until_a_later_scrub_passes():
 
 
 def test_a_credential_warns_14_days_before_expiry_and_is_critical_from_its_last_slot():
+    """The finding turns critical at the last scheduled backup before the credential expires."""
     ends = MIDNIGHT + 20 * DAY + HOUR
     expiries = (Expiry(subject="CA", time=ends), Expiry(subject="Token", time=ends + 99 * DAY))
     world = back_up(World(schedule="@daily", objectives={"maxAge": "999d"}), expiries=expiries)
@@ -288,8 +289,8 @@ def test_a_credential_warns_14_days_before_expiry_and_is_critical_from_its_last_
     assert [each.subject for each in assessed(world, ends + 90 * DAY).findings] == ["CA", "Token"]
 
 
-def test_a_tokens_finding_is_critical_when_its_ttl_ends_before_its_maximum_lifetime():
-    """The maximum lifetime alone would still be only a warning at that time."""
+def test_a_tokens_expiry_finding_is_critical_once_its_granted_ttl_has_run_out():
+    """The token's maximum lifetime ends later, and alone would give only a warning at that time."""
     world = back_up(World(schedule="@daily", objectives={"maxAge": "999d"}))
     granted = Expiry(subject="Token", time=world.now + 2 * DAY, renewed=world.now)
     limit = Expiry(subject="Token", time=world.now + 6 * DAY)

@@ -66,8 +66,11 @@ def judge(installation, *, has_status=True, options=()):
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_leases_and_deployments_map_to_good_manager_down_unreadable_or_not_checked(case):
-    """Both an alarm and an all-clear need evidence. Without it, the manager is reported as not checked."""
+def test_a_manager_is_judged_good_down_or_denied_from_its_leases_and_deployments(case):
+    """Both an alarm and an all-clear need evidence. Without it, the manager is reported as not checked.
+
+    A manager that is denied access to the documents is reported as DocumentsUnreadable.
+    """
     installation, expected = CASES[case]
     fleet = judge(installation)
     verdicts = [finding.code for finding in fleet.findings] + ["not checked"] * len(fleet.unchecked)

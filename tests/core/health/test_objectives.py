@@ -68,8 +68,8 @@ def test_verifications_and_drills_reported_by_a_backup_count_for_the_objectives(
     ("age", "after_next", "needed"),
     [(None, 2, True), (1, None, True), (1, 2, False), (4, 0.1, True), (1, 7, True), (0, 14, True)],
 )
-def test_a_scrub_must_verify_if_half_the_max_age_passed_or_a_failure_would_miss_it(age, after_next, needed):
-    """The objective must hold even if the next scrub fails. An unknown time also requires a verification.
+def test_a_scrub_must_verify_a_backup_if_max_verify_age_is_half_used_up_or_at_risk(age, after_next, needed):
+    """The objective is at risk if it would be missed should the next scrub fail, or if a time is unknown.
 
     `age` is the days since the last verification, and `after_next` the days until the second scrub from now.
     """
@@ -91,6 +91,9 @@ def test_a_scrub_must_verify_if_half_the_max_age_passed_or_a_failure_would_miss_
     ],
 )
 def test_a_scrub_that_must_read_picks_a_due_then_newest_unread_then_stalest_backup(stored, read):
-    """The stalest backup is the one that was read longest ago. `read` lists backups by age in days."""
+    """If no backup is due, the scrub reads the newest unread one, or else the one that was read longest ago.
+
+    `read` lists backups by age in days.
+    """
     plan = plan_scrub(stored, ScrubPolicy(), NOW + HOUR, at_least_one=True)
     assert [(NOW - each.taken).days for each in plan.chosen] == read

@@ -70,8 +70,8 @@ def test_every_failure_reason_on_the_errors_page_has_a_remedy():
 
 
 @pytest.mark.parametrize("limit", [10, 160, 400, 1000, 2000])
-def test_a_message_shortened_to_a_limit_drops_details_rather_than_the_remedy(limit):
-    """All clusters are named if there is room."""
+def test_a_shortened_message_fits_its_limit_and_keeps_the_remedy_if_there_is_room(limit):
+    """Details are dropped first: the remedy fits into 400 characters, and all six clusters into 1,000."""
     _, text = message(*[SEALED] * 6).render(fits=lambda _, text: len(text) <= limit)
     assert 0 < len(text) <= limit
     assert (SEALED.remedy in text) == (limit >= 400)

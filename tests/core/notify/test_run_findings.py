@@ -13,9 +13,9 @@ from bao_backup.core.schedule.cron import Schedule
     ("schedule", "codes"), [("0 2 * * *", ["CredentialExpiring"]), ("0 * * * *", []), (None, [])]
 )
 def test_a_renewed_token_that_expires_before_the_next_slot_is_a_finding(schedule, codes):
-    """The server granted ten hours after the backup finished.
+    """The server granted ten hours just after the backup finished.
 
-    Without a document, the next slot is unknown.
+    Without a schedule, the next slot is unknown, so there is no finding.
     """
     now = at("02:01")
     result = Result(

@@ -214,11 +214,8 @@ def test_a_policy_from_a_copy_jobs_settings_deletes_only_if_the_copy_applies_ret
 
 @pytest.mark.parametrize("fallback", [False, True])
 @pytest.mark.parametrize(("more", "deletes"), SECONDARY_RETENTION)
-def test_copies_may_delete_backups_only_if_they_apply_the_retention(more, deletes, fallback):
-    """This is checked for AWS, MinIO and Azure.
-
-    On GCS, replacing a damaged copy needs the same permission, so only a prune Secret removes it.
-    """
+def test_on_s3_and_azure_copies_may_delete_backups_only_if_they_apply_the_retention(more, deletes, fallback):
+    """On GCS, copies may delete unless there is a prune Secret: replacing a damaged copy requires it."""
     more = more | {"fallback": fallback}
     for policy in (s3_policy.aws_policy, s3_policy.minio_policy):
         found = statements(policy(secondary({"bucket": "b"}, **more)))
@@ -543,7 +540,10 @@ def test_the_server_policy_for_verification_has_a_note_and_no_steps() -> None:
 def test_only_max_age_becomes_a_lifecycle_rule_and_other_retention_gets_a_note(
     retention: dict[str, Any] | None, rules: dict[str, int], expected_notes: list[str]
 ) -> None:
-    """The age is rounded up to whole days, and each rule covers only its own class of backups."""
+    """The age is rounded up to whole days, and each rule covers only its own class of backups.
+
+    Beside a keep rule such as keepDaily, maxAge gets no lifecycle rule either.
+    """
     backup = {} if retention is None else {"retention": retention}
     expiries, words = lifecycle.plan_expiries(policy_request(cluster({"bucket": "b"}, **backup)))
     assert {each.prefix.removeprefix("openbao/prod/"): each.days for each in expiries} == rules
@@ -559,7 +559,7 @@ def test_an_expiry_rule_comes_with_a_note_that_it_can_delete_the_last_good_backu
 
 
 @pytest.mark.parametrize(("seconds", "days"), [(60, 1), (86_400, 1), (86_401, 2), (10**6, 7)])
-def test_abandoned_uploads_expire_after_the_run_deadline_within_one_to_seven_days(
+def test_abandoned_uploads_expire_after_the_run_deadline_clamped_to_one_to_seven_days(
     seconds: float, days: int
 ) -> None:
     """The deadline is rounded up to whole days, so that the rule does not abort a running upload."""
@@ -598,10 +598,10 @@ def literal(pattern: str) -> re.Pattern[str]:
 
 
 @given(path_prefixes, st.sampled_from(Purpose))
-def test_the_s3_policy_matches_keys_under_any_prefix_and_none_outside_it(
+def test_the_s3_policy_is_limited_to_the_clusters_prefix_whatever_characters_it_has(
     path_prefix: str, purpose: Purpose
 ) -> None:
-    """The prefix may contain any printable characters, including wildcards."""
+    """A wildcard in the prefix must not widen the policy."""
     found = policy_request(cluster({"bucket": "b", "pathPrefix": path_prefix}), purpose)
     for each in s3_policy.aws_policy(found)["Statement"]:
         if each["Sid"] in {"Backups", "Receipts"}:
@@ -690,8 +690,8 @@ def test_without_a_configured_login_the_server_script_says_no_role_is_printed() 
     assert "no role is printed" in to_script((openbao.server_bundle(bare),))
 
 
-def test_store_scripts_for_a_workload_identity_point_to_the_policy_for_restores() -> None:
-    """Restores run under another ServiceAccount.
+def test_a_store_script_for_the_backups_service_account_points_to_the_restore_script() -> None:
+    """Restores run under another ServiceAccount, so a note points to `policy store --for restore`.
 
     Static keys serve both, so their scripts have no such note.
     """

@@ -1,4 +1,7 @@
-"""Which aliases and MFA rules are rebound to a new accessor, and who could log in without restrictions."""
+"""Which aliases and MFA rules are rebound to a new accessor, and who could log in without restrictions.
+
+A *loss* is a restriction, such as a deny policy or an MFA rule, that would not apply after the restore.
+"""
 
 import pytest
 
@@ -84,6 +87,10 @@ def plan(backup, aliases=(), rules=(), method=METHOD, denied="", live=None):
 def test_a_restricted_alias_is_either_rebound_or_reported_as_a_loss_with_the_reason(
     alias, server, method, why
 ):
+    """A re-enabled auth method has a new accessor.
+
+    A loss means that a login would escape its restrictions.
+    """
     found = plan(stored([alias]), server, method=method)
     assert [bound.id for bound in found.aliases] == ([] if why else [alias.id])
     assert [why in loss for loss in found.losses] == ([True] if why else [])
@@ -100,8 +107,11 @@ def test_a_restricted_alias_is_either_rebound_or_reported_as_a_loss_with_the_rea
         ({"has_metadata": True}, "the templates of the policy by-team"),
     ],
 )
-def test_an_unbindable_alias_is_a_loss_only_if_its_entity_has_a_restriction(entity, lost):
-    """An alias that would lose only grants is merely counted as unbound."""
+def test_an_alias_that_cannot_be_rebound_is_a_loss_only_if_its_entity_is_restricted(entity, lost):
+    """A loss warns that a login would escape a restriction.
+
+    An alias that would lose only grants is merely counted as unbound.
+    """
     method = METHOD._replace(role_policies=[frozenset({"staff", "by-team"})])
     found = plan(stored([EVE], **entity), [EVE], method=method, denied="denied")
     assert found.losses == ([f"eve (entity eve) could log in without {lost}: denied"] if lost else [])
@@ -122,10 +132,10 @@ def test_an_unbindable_alias_is_a_loss_only_if_its_entity_has_a_restriction(enti
         (EVE, {"policies": ("more",)}, [], "denied", False),
     ],
 )
-def test_an_alias_with_grants_that_the_token_may_not_bind_sets_needs_permissions(
+def test_a_plan_needs_more_permissions_if_the_token_cannot_rebind_an_alias_with_grants(
     alias, entity, server, denied, needed
 ):
-    """An entity without policies or groups only records logins, so it does not set the flag."""
+    """An entity without policies or groups only records logins, so it does not set `needs_permissions`."""
     found = plan(stored([alias], **entity), server, denied=denied)
     assert (found.needs_permissions, found.losses) == (needed, [])
 
@@ -144,8 +154,8 @@ def test_an_alias_with_grants_that_the_token_may_not_bind_sets_needs_permissions
         (["staff reads-prod"], "lists-prod", False),
     ],
 )
-def test_a_narrow_policy_path_is_a_loss_only_if_it_limits_a_grant_of_the_same_token(roles, of_entity, lost):
-    """A token has the policies of one role, plus those of its entity."""
+def test_a_narrow_policy_path_is_a_lost_restriction_only_if_it_limits_the_same_token(roles, of_entity, lost):
+    """The user's alias cannot be rebound. A token has the policies of one role, plus those of its entity."""
     method = METHOD._replace(role_policies=[frozenset(role.split()) for role in roles])
     found = plan(stored([EVE], policies=(of_entity,)), [EVE], method=method, denied="denied")
     assert bool(found.losses) == lost
@@ -168,8 +178,11 @@ BY_ACCESSOR, BY_TYPE = MfaRule("all", ("old",)), MfaRule("all", types=("jwt",))
         ([BY_TYPE], [], "lost"),
     ],
 )
-def test_an_mfa_rule_of_the_method_is_rebound_or_lost_unless_it_still_applies(backup, server, outcome):
-    """The rules apply to all logins of the method. A rule is lost if it is gone or cannot be read."""
+def test_an_mfa_rule_that_no_longer_covers_a_restored_auth_method_is_rebound_or_lost(backup, server, outcome):
+    """The rules applied to all logins of the method.
+
+    One is reported as lost if it is gone or cannot be read.
+    """
     found = plan(stored([], backup), rules=server)
     assert (len(found.mfa_rules), len(found.losses)) == (outcome == "bound", outcome == "lost")
 
@@ -187,7 +200,8 @@ def test_an_mfa_rule_of_the_method_is_rebound_or_lost_unless_it_still_applies(ba
 def test_aliases_and_rules_of_a_later_disabled_accessor_are_reported_but_not_bound(accessor, lost):
     """The accessor belongs to a method of the same type that was enabled after the backup, then disabled.
 
-    That method may have been this one, or may have trusted other users.
+    That method may have been this one, or may have trusted other users. An accessor is not reported if it is
+    of another type, still enabled, or known from the backup.
     """
     method, rule = METHOD._replace(backup_accessors={"auth_jwt_other"}), MfaRule("all", (accessor,))
     found = plan(stored([]), [EVE._replace(accessor=accessor)], [rule], method)
@@ -233,12 +247,13 @@ OF_EVE, OF_GROUP = MfaRule("otp", identities=("e1",)), MfaRule("otp", identities
         ({"groups": ()}, {"groups": ()}, [], ([OF_EVE], [BY_TYPE]), ""),
     ],
 )
-def test_deleting_an_entitys_restricting_group_policy_or_mfa_rule_is_a_loss(
+def test_a_restricting_group_policy_or_mfa_rule_deleted_since_the_backup_is_reported(
     before, now, deleted, rules, lost, bound
 ):
-    """`terraform destroy` does this, and leaves the entities that logins created.
+    """`terraform destroy` deletes these, and leaves the entities that logins created.
 
-    A second restore, which finds the alias already bound, still reports the loss.
+    A second restore, which finds the alias already bound, still reports the loss. A restriction that was
+    replaced, or lifted by leaving the group, is not reported.
     """
     found = plan(
         stored([EVE], rules[0], **before), [EVE, *bound], rules[1], live=Live(stored(**now), deleted)
@@ -256,7 +271,9 @@ def test_deleting_an_entitys_restricting_group_policy_or_mfa_rule_is_a_loss(
         (["staff", "more"], ["more"], []),
     ],
 )
-def test_a_deleted_policy_is_a_loss_only_if_it_restricted_a_remaining_policy(policies, deleted, lost):
+def test_a_deleted_policy_is_a_lost_restriction_only_if_it_limited_a_remaining_policy(
+    policies, deleted, lost
+):
     """This allows roles to be restored before their policies."""
     assert deleted_restricting_policies(policies, Live(stored(), deleted)) == lost
 
@@ -269,8 +286,7 @@ def test_an_entity_that_is_neither_bound_nor_readable_is_reported_as_unchecked()
     assert plan(backup, [EVE], live=live, denied="denied").unchecked_reason == "no read on entities"
 
 
-def test_an_unreadable_identity_record_is_reported_as_a_loss():
-    """The record may contain a restriction."""
+def test_an_unreadable_identity_record_is_reported_as_a_possibly_lost_restriction():
     assert plan(StoredIdentities(unreadable=1)).losses
 
 

@@ -56,7 +56,7 @@ def test_a_secret_is_changed_by_a_new_write_and_deleted_once_its_version_expires
     assert (found, note in ", ".join(notes)) == (kind, True)
 
 
-def test_a_secret_never_seen_live_has_a_restore_source_only_if_its_value_remains() -> None:
+def test_a_secret_deleted_before_any_backup_has_a_restore_source_only_if_its_value_remains() -> None:
     """A soft-deleted version still has its value, so the last backup can restore it."""
     assert choose_restore_source(state(3, ends=2), "last", None) == "last"
     assert choose_restore_source(state(3, fields=None), "last", None) is None

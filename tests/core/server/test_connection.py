@@ -52,9 +52,10 @@ def test_a_unix_address_without_an_absolute_file_path_is_refused_with_an_example
         (AuthMethod.JWT, "/k8s/prod/", "k8s/prod"),
     ],
 )
-def test_each_auth_method_has_a_default_mount_that_a_configured_one_overrides(
+def test_the_auth_mount_is_the_configured_path_or_else_the_methods_default(
     method: AuthMethod, mount: str, path: str
 ) -> None:
+    """A token needs no mount. Slashes around a configured path are removed."""
     assert Auth(method=method, mount_path=mount).mount == path
 
 

@@ -56,8 +56,11 @@ def test_if_a_majority_names_an_unreachable_leader_the_hint_has_its_address():
         (LOST_QUORUM_HINT, 52, 76, LOST_QUORUM_HINT),
     ],
 )
-def test_a_growing_raft_log_means_cannot_start_and_a_static_one_lost_quorum(hint, first, now, decided):
-    """The indexes come from real servers: one set without its audit folder, and one without a quorum."""
+def test_the_no_leader_hint_is_cannot_start_if_the_raft_log_grows_else_lost_quorum(hint, first, now, decided):
+    """The log decides only if the cause was unknown, and if the first index is known.
+
+    The indexes come from real servers: one set without its audit folder, and one without a quorum.
+    """
     assert refine_no_leader_hint(hint, first, now) == decided
 
 

@@ -42,7 +42,7 @@ def script_for(target, *, with_keys=True):
 
 
 @pytest.mark.parametrize(("target", "variables"), [(AMAZON, []), (MINIO, ["MC_ALIAS"]), (GOOGLE, [])])
-def test_with_known_keys_the_script_has_no_placeholders_and_a_section_for_each_user(target, variables):
+def test_with_known_keys_s3_and_gcs_scripts_have_no_placeholders_and_a_section_per_user(target, variables):
     script = script_for(target)
     assert (list(script.variables), script.placeholders) == (variables, ())
     assert script.text.rindex("maker") < script.text.index("for prune") < script.text.index("pruner")

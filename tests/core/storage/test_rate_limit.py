@@ -16,7 +16,10 @@ TRANSFERS = st.lists(st.tuples(st.floats(0, 100), st.integers(0, 5000)), max_siz
 def test_the_bytes_sent_in_any_period_stay_within_the_rate_plus_one_burst(
     transfers: list[tuple[float, int]], rate: int, burst: int
 ) -> None:
-    """Bytes are counted at the end of their wait. A chunk larger than the burst counts as the burst."""
+    """Bytes are counted at the end of their wait.
+
+    If a period begins with a chunk that is larger than the burst, that chunk's size is allowed in its place.
+    """
     pace, now, gone = RateLimit(rate, burst), 0.0, [(0.0, 0)]
     for passed, size in transfers:
         now += passed

@@ -127,7 +127,7 @@ def test_a_scrub_plans_due_backups_longest_unread_first_and_postpones_over_budge
         assert plan.overdue == overdue
 
 
-def test_a_backup_is_due_if_the_checked_times_do_not_confirm_its_listed_verification() -> None:
+def test_a_backup_is_due_for_a_scrub_if_its_listed_verification_is_not_confirmed() -> None:
     """The listing shows a recent verification, but that record may be forged."""
     forged = backup(90, 1)
     assert plan_scrub([forged], MONTH, NOW).chosen == ()
@@ -137,7 +137,7 @@ def test_a_backup_is_due_if_the_checked_times_do_not_confirm_its_listed_verifica
 
 
 @given(st.lists(st.integers(1, 50), min_size=1, max_size=12), st.integers(2, 20), st.integers(50, 200))
-def test_daily_scrubs_with_enough_budget_read_every_backup_within_every_days(
+def test_daily_scrubs_with_enough_budget_read_every_backup_within_the_set_interval(
     sizes: list[int], every: int, budget: int
 ) -> None:
     stored = {backup(age, size=size): NOW - age * DAY for age, size in enumerate(sizes, 1)}
