@@ -69,15 +69,17 @@ def test_arbitrary_bytes_in_mount_namespace_and_kv_records_raise_no_exception(te
 
 
 @given(texts=st.lists(st.text(max_size=80) | st.binary(min_size=32, max_size=33).map(bytes.hex), max_size=5))
+@example(texts=[KEY.hex()[:-1]])
 def test_the_error_for_mistyped_keys_does_not_repeat_the_input(texts: list[str]) -> None:
-    """Any exception other than a BaoBackupError fails the test."""
+    """This covers unseal keys and a static key. Any exception other than a BaoBackupError fails the test."""
     typed = [text for text in texts if len(text) > 20]
-    try:
-        find_seal_key(read_shares("\n".join(texts).encode(errors="replace")), SEAL, KEY.__eq__)
-        parse_static_key("\n".join(texts).encode(errors="replace"))
-    except BaoBackupError as error:
-        shown = f"{error.message}{error.details}{error.__cause__!r}"
-        assert not [text for text in typed if text in shown]
+    raw = "\n".join(texts).encode(errors="replace")
+    for parse in (lambda raw: find_seal_key(read_shares(raw), SEAL, KEY.__eq__), parse_static_key):
+        try:
+            parse(raw)
+        except BaoBackupError as error:
+            shown = f"{error.message}{error.details}{error.__cause__!r}"
+            assert not [text for text in typed if text in shown]
 
 
 def test_decrypt_returns_none_for_a_key_of_the_wrong_size_or_a_truncated_value() -> None:
