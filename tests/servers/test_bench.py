@@ -70,7 +70,7 @@ def targets(section: dict[str, Any]) -> list[float | None]:
     return [row["target"] for row in section["rows"].values()]
 
 
-def test_backup_and_restore_benchmarks_run_on_real_servers_and_report_targets(tmp_path: Path) -> None:
+def test_benchmarks_on_real_servers_run_and_report_their_performance_targets(tmp_path: Path) -> None:
     """The cases themselves check that each contender stored a whole snapshot and restored the data."""
     found = measured(tmp_path, "real")
     assert targets(found["backup"]) == [1.1, None, None, None, 1.25, 90]
@@ -82,7 +82,7 @@ def test_backup_and_restore_benchmarks_run_on_real_servers_and_report_targets(tm
     assert found["restore"]["rows"]["OpenBao, 4 MiB: confirmed / data back"]["least"] > 1
 
 
-def test_the_disaster_benchmark_runs_and_reports_its_targets(tmp_path: Path) -> None:
+def test_the_disaster_benchmark_runs_and_reports_its_performance_targets(tmp_path: Path) -> None:
     """The case itself reads an old secret from each node after each contender has recovered the cluster."""
     assert targets(measured(tmp_path, "disaster")["disaster"]) == [None, 60]
 

@@ -18,7 +18,7 @@ from tests.servers.program import LeakChecker, Site
         "jwt=eyJhbGciOiJSUzI1NiJ9.eyJpc3MiOiJ4In0.c2ln",
     ],
 )
-def test_leak_checker_reports_known_secrets_and_tokens_without_the_secret(log_line: str) -> None:
+def test_leak_checker_reports_secrets_and_tokens_without_repeating_their_values(log_line: str) -> None:
     leak_checker = LeakChecker()
     leak_checker.secret("a key", "known-secret-value")
     leak_checker.saw("a log", f"2026-11-22 02:00:00 {log_line}\n")

@@ -55,7 +55,7 @@ def by_token(site, cluster, in_bucket, schedule="@daily", path="auth/token/creat
     ],
     ids=["short", "periodic", "periodic with a limit"],
 )
-def test_backup_and_check_warn_of_a_tokens_expiry_unless_runs_can_renew_it(
+def test_backup_and_check_warn_of_a_tokens_expiry_unless_it_renews_indefinitely(
     site, openbao, in_bucket, properties, hours, warns
 ):
     """A periodic token without `explicit_max_ttl` is renewed by each run, and so causes no warning."""
@@ -136,10 +136,10 @@ def test_a_token_is_still_renewed_after_its_roles_period_was_lowered(site, openb
     assert ends[0] < ends[1]
 
 
-def test_a_replaced_periodic_token_still_warns_of_its_explicit_max_ttl(site, openbao, in_bucket):
-    """A user replaces the token, and tries it with a backup before the manager's next run.
+def test_an_expiry_warning_is_due_for_the_explicit_max_ttl_of_a_replacement_token(site, openbao, in_bucket):
+    """A user replaces an expired token with a periodic one, and runs a backup before the manager does.
 
-    The renewal by that backup must not hide the token's limit.
+    The renewal by that backup must not hide the new token's limit.
     """
     name = uuid4().hex
     user = {
@@ -198,8 +198,8 @@ def test_a_refused_token_renewal_warns_with_its_cause_and_the_backup_succeeds(
         assert "revoke" not in warning
 
 
-def test_a_token_denied_lookup_self_still_backs_up_and_warns_of_unknown_expiry(site, openbao, in_bucket):
-    """Earlier releases printed a policy without this permission."""
+def test_without_the_lookup_self_permission_a_backup_succeeds_with_a_warning(site, openbao, in_bucket):
+    """The token's expiry is then unknown. Earlier releases printed a policy without this permission."""
     by_token(site, openbao, in_bucket, ttl="2h", no_default_policy=True)
     ended = site.backup("prod")
     assert ended.code == 0

@@ -65,7 +65,7 @@ def accessors(cluster: RaftCluster) -> set[str]:
 
 
 @pytest.mark.parametrize("login", EACH, ids=lambda login: str(login.__name__))
-def test_each_login_method_backs_up_and_revokes_its_token_afterwards(
+def test_a_jwt_kubernetes_approle_or_userpass_login_backs_up_and_revokes_its_token(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace, login: Login
 ) -> None:
     auth = login(full_openbao, site, [logins.allow_snapshots(full_openbao)])
@@ -177,12 +177,13 @@ WRONG = [
 
 
 @pytest.mark.parametrize("wrong", WRONG, ids=lambda wrong: str(wrong.__name__))
-def test_wrong_or_missing_credentials_exit_2_with_login_failed_and_store_nothing(
+def test_a_login_with_wrong_credentials_role_or_mount_exits_2_and_stores_nothing(
     full_openbao: RaftCluster,
     site: Site,
     in_bucket: BucketPlace,
     wrong: Callable[[RaftCluster, Site], dict[str, Any]],
 ) -> None:
+    """An empty token file and a missing Secret fail in the same way, with the reason LoginFailed."""
     site.describe("wrong", full_openbao, in_bucket.target(site), auth=wrong(full_openbao, site))
     ended = site.begin_job(site.job("wrong")).wait(20)
     assert_failed(ended, 2, "LoginFailed")

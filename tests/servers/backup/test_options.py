@@ -38,10 +38,13 @@ def locking(servers_folder: Path, authority: Authority) -> Iterator[Minio]:
         yield server
 
 
-def test_backups_get_the_targets_kms_key_metadata_and_lock_and_prune_keeps_them(
+def test_a_target_with_object_lock_stores_locked_backups_that_retention_keeps(
     full_openbao: RaftCluster, site: Site, locking: Minio
 ) -> None:
-    """`show` prints the end of the lock, and each run warns of `insecureSkipVerify`."""
+    """Each object also gets the configured KMS key and metadata.
+
+    `show` prints the end of the lock, and each run warns of `insecureSkipVerify`.
+    """
     place = BucketPlace(locking, "lockable")
     site.describe(
         "stored", full_openbao, place.target(site, region="us-east-1", **OPTIONS), retention={"maxCount": 1}

@@ -68,9 +68,10 @@ def test_sigterm_or_sigint_mid_upload_exits_7_and_aborts_the_upload(
         assert_untouched(place)
 
 
-def test_sigkill_mid_upload_leaves_only_an_upload_that_the_next_run_removes(
+def test_sigkill_mid_upload_leaves_only_an_unfinished_upload_that_a_later_run_removes(
     full_openbao: RaftCluster, proxy: TcpProxy, site: Site, places: dict[str, Place]
 ) -> None:
+    """The later run is configured to treat an unfinished upload of any age as abandoned."""
     for name, place in places.items():
         again(proxy)
         run = begin(site, full_openbao, proxy, place, name)

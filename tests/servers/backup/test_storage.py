@@ -50,7 +50,7 @@ def assert_recovers(site: Site, place: BucketPlace, **job: Any) -> None:
         (Call.PART, 507, "XMinioStorageFull", "StorageFull"),
     ],
 )
-def test_a_persistent_s3_error_exits_5_with_its_reason_and_aborts_the_upload(
+def test_a_persistent_s3_error_exits_5_with_its_reason_and_leaves_nothing_behind(
     full_openbao: RaftCluster,
     proxy: FaultyProxy,
     site: Site,
@@ -137,6 +137,7 @@ def test_a_part_upload_that_never_gets_a_response_times_out_and_exits_5(
 def test_a_store_outage_mid_upload_exits_5_and_the_next_run_removes_the_upload(
     full_openbao: RaftCluster, minio: Minio, site: Site, in_bucket: BucketPlace
 ) -> None:
+    """The next run is configured to treat an unfinished upload of any age as abandoned."""
     with TcpProxy(minio.url) as proxy:
         proxy.set(ByteFault(ByteFaultKind.STALL, 2 << 20, Way.UP))
         site.describe("stored", full_openbao, in_bucket.target(site, endpoint=proxy.url))

@@ -114,12 +114,12 @@ def cases():
 
 
 @pytest.mark.parametrize("case", list(cases()))
-def test_a_failing_bucket_loses_no_slot_and_keeps_its_last_backup(
+def test_backups_succeed_while_one_bucket_fails_and_the_bucket_is_never_emptied(
     openbao, site, in_bucket, in_folder, spare, proxy, case
 ):
-    """The bucket fails at each step of a run, as the primary target or as a target that gets copies.
+    """The bucket is the primary target or gets copies, and it fails at one or more steps of a run.
 
-    Another target holds the new backup, and the bucket receives backups again once it recovers.
+    If it cannot store the new backup, another target holds it. Once it recovers, it receives backups again.
     """
     driver, role, fault, steps = case
     targets = [in_bucket.target(site, endpoint=proxy.url, **HASTY), in_folder.target(site)]

@@ -46,12 +46,12 @@ def commands_with_a_server(group: click.Group, above: str = "") -> Iterator[str]
             yield above + name
 
 
-def test_each_command_sends_headers_that_stop_a_standby_answering_with_old_data(
+def test_commands_send_headers_that_stop_a_standby_from_answering_with_old_data(
     openbao, shell_of, authority, tmp_path, monkeypatch, capsys
 ):
-    """Nginx logs each request that a standby could answer from its own data.
+    """Each command that connects to a server runs through nginx, which logs requests without such a header.
 
-    Only `OF_ONE_NODE` may appear.
+    Only the health, leader, seal status and snapshot paths may appear in that log.
     """
     assert set(commands_with_a_server(program)) == LINES.keys()
     shell, own, log = shell_of(openbao), openbao.leader().url, tmp_path / "plain.log"
@@ -75,7 +75,7 @@ def test_each_command_sends_headers_that_stop_a_standby_answering_with_old_data(
 
 
 @pytest.mark.parametrize("name", PROGRAMS)
-def test_secrets_restore_past_a_stale_standby_restores_all_secrets_or_exits_4(
+def test_secrets_restore_via_a_balancer_with_a_stale_standby_restores_all_or_exits_4(
     name: str, cluster_of, authority, tmp_path, capfd
 ) -> None:
     """The standby still has the secrets that were deleted on the leader.

@@ -97,7 +97,7 @@ def test_pruning_one_cluster_leaves_the_other_clusters_backups_alone(filled: Buc
 
 
 @pytest.mark.parametrize("allowed", ["nothing", "receipts"])
-def test_a_prune_denied_deletion_exits_5_and_leaves_backups_and_receipts_intact(
+def test_prune_without_permission_to_delete_snapshots_exits_5_and_changes_no_backup(
     filled: Bucket, allowed: str
 ) -> None:
     """If the user may delete only receipts, each receipt is written back because its snapshot remains."""

@@ -53,7 +53,10 @@ def lines(ended: Ended) -> dict[str, dict[str, Any]]:
 
 
 def not_passed(ended: Ended) -> dict[str, str]:
-    """Return the states of lines that did not pass, except dependent ones and facts the store omits."""
+    """Return the state of each line that did not pass, by name.
+
+    A line is omitted if it depends on another one, or is about a fact that the store does not report.
+    """
     return {
         name: line["state"]
         for name, line in lines(ended).items()
@@ -135,7 +138,7 @@ def test_check_of_a_target_with_object_lock_passes_without_locking_its_probes(
         locking.root.call_api("DELETE", f"/lockable/{key}", {"versionId": version})
 
 
-def test_check_passes_with_the_store_and_server_policies_that_policy_prints(
+def test_check_passes_with_the_permissions_that_the_policy_command_prints(
     world: World, tmp_path: Path
 ) -> None:
     keys = world.user("check-printed", ("s3:GetObject",))

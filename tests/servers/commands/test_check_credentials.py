@@ -90,7 +90,7 @@ def test_check_warns_unless_the_prune_secret_can_delete_and_backup_keys_cannot(
 def test_check_passes_the_restore_login_only_with_a_role_that_may_restore(
     site, openbao, in_folder, issuer, authority, tmp_path
 ):
-    """The printed role passes, and its login leaves no token behind.
+    """The role from `policy server --for restore` passes, and its login leaves no token behind.
 
     A missing role warns. The line is skipped if the role is bound to another identity, or if backups log in
     by token.

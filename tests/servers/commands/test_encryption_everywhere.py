@@ -150,8 +150,12 @@ def supported(command, options):
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_each_command_accepts_an_encrypted_backup_and_writes_no_plain_snapshot(name, past, world, capfd):
-    """Only commands with `--encrypt-to` write snapshots, so the next test covers all that do."""
+def test_commands_accept_an_encrypted_backup_and_put_no_plain_snapshot_in_a_target(name, past, world, capfd):
+    """Each command that takes both `--config` and `--target` is run.
+
+    `unpin`, `accept` and `discard` refuse, because the backup is not pinned, shrunk or damaged. Only commands
+    with `--encrypt-to` store snapshots, so the next test covers all that do.
+    """
     program_to_run = ("--", "true") if name == "browse" else ()
     code = main(
         [*words_for(name, past, world, past.encrypted), "--config", str(world.config), *program_to_run]
@@ -168,10 +172,13 @@ def test_each_command_accepts_an_encrypted_backup_and_writes_no_plain_snapshot(n
 
 @pytest.mark.parametrize("how", ["document", "target name", "option", "variable"])
 @pytest.mark.parametrize("name", [name for name in WRITERS if name != "check"])
-def test_with_encryption_on_commands_encrypt_even_when_given_a_plain_backup(
+def test_commands_store_only_encrypted_snapshots_once_encryption_is_turned_on(
     name, how, past, world, capfd, monkeypatch
 ):
-    """Encryption may be set by the document, an option or a variable. No age identity is needed."""
+    """This holds even if the backup that they copy, restore or reseal is a plain one.
+
+    Encryption may be set by the document, an option or a variable. No age identity is needed.
+    """
     words = words_for(name, past, world, past.plain)
     at = words.index("--identity") if "--identity" in words else len(words)
     del words[at : at + 2]
@@ -236,7 +243,7 @@ def test_the_api_exports_only_the_four_operations_that_these_tests_cover():
 @pytest.mark.parametrize(
     ("name", "kind"), [*((name, "encrypted") for name in methods_of(api.Catalogue)), ("restore", "plain")]
 )
-def test_each_catalogue_method_works_with_encryption_and_writes_no_plain_snapshot(
+def test_catalogue_methods_succeed_with_encryption_and_put_no_plain_snapshot_in_a_target(
     name, kind, past, world, authority
 ):
     """The destination catalogue of `copy` names no recipients, and the copy must still be encrypted."""
@@ -260,7 +267,7 @@ def test_each_catalogue_method_works_with_encryption_and_writes_no_plain_snapsho
     ("name", "opener"),
     [*((name, "open_backup") for name in methods_of(api.OpenBackup)), ("get", "open_snapshot")],
 )
-def test_each_open_backup_method_reads_an_encrypted_backup_without_warnings(name, opener, past, world):
+def test_each_api_method_of_an_opened_encrypted_backup_succeeds_without_warnings(name, opener, past, world):
     """The backup is opened from a target, or from the file that a store's own tool would download."""
     catalogue = call(api.open_catalogue, past, world, "")
     opening = api.open_snapshot if opener == "open_snapshot" else catalogue.open_backup

@@ -97,7 +97,7 @@ def test_verify_all_reports_intact_backups_as_proven_and_exits_0(kept: Kept) -> 
 
 
 @pytest.mark.smoke
-def test_verify_exits_6_for_a_flipped_bit_and_still_proves_the_other_backups(kept: Kept) -> None:
+def test_verify_exits_6_for_a_flipped_bit_and_still_passes_the_other_backups(kept: Kept) -> None:
     body = bytearray(kept.place.read(kept.keys[1]))
     body[len(body) // 2] ^= 1
     kept.replace(kept.keys[1], bytes(body))
@@ -199,7 +199,7 @@ def test_download_of_a_truncated_backup_exits_6_and_leaves_no_file(kept: Kept, t
     assert list(folder.iterdir()) == []
 
 
-def test_verify_full_reads_the_backup_back_and_records_that_in_the_receipt(
+def test_a_backup_with_full_verification_is_read_back_and_its_receipt_records_that(
     openbao: RaftCluster, site: Site, in_bucket: BucketPlace
 ) -> None:
     site.describe("full", openbao, in_bucket.target(site), verify="Full")

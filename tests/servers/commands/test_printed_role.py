@@ -15,10 +15,10 @@ pytestmark = pytest.mark.servers
 BUCKET = "copies-by-a-role"
 
 
-def test_the_discard_printed_by_a_copy_under_a_pod_role_works_with_access_keys(
+def test_a_discard_command_printed_in_a_pod_with_a_role_succeeds_with_access_keys(
     command, world, minio_roles, issuer, monkeypatch
 ):
-    """An encrypted copy cannot replace a damaged plain one, so a user has to discard the plain copy."""
+    """An encrypted copy cannot replace a damaged plain one, so `copy` tells the user to discard that one."""
     store, token = minio_roles.root, world.folder / "token"
     minio_roles.add_policy(minio_roles.openid.policy, ["s3:*"], [BUCKET])
     store.make_bucket(BUCKET)

@@ -1,4 +1,4 @@
-"""Commands that connect to a server work in any shell that is set up for `bao`."""
+"""Commands that connect to a server work in a shell that is set up for `bao`."""
 
 from __future__ import annotations
 

@@ -60,8 +60,10 @@ def test_a_killed_leader_is_replaced_and_rejoins_as_a_standby(openbao_cluster: R
 
 
 @every_server
-def test_after_settle_the_leader_survives_the_loss_of_the_other_standby(openbao_cluster: RaftCluster) -> None:
-    """The quorum then depends on the standby that `settle` has just revived, so that must have caught up."""
+def test_settle_waits_until_a_revived_standby_has_caught_up_with_the_leader(
+    openbao_cluster: RaftCluster,
+) -> None:
+    """When the other standby is then killed, the leader keeps its role with the revived one's vote."""
     leader = openbao_cluster.leader()
     gone, other = openbao_cluster.standbys()
     openbao_cluster.kill(gone)

@@ -75,7 +75,7 @@ def test_a_test_hit_by_vaults_deadlock_is_retried_once_and_other_failures_are_no
 
 
 def test_a_goroutine_dump_is_a_deadlock_only_if_stop_and_autopilot_both_wait():
-    """A stop that is merely slow must not count as a deadlock."""
+    """`StopAutopilot` waits for an autopilot round, which waits for a lock. A slow stop is no deadlock."""
     assert is_deadlocked(f"{TRACKER}\n\n{ROUND}\n\n{STOP}")
     assert not is_deadlocked(f"{TRACKER}\n\n{ROUND.replace('sync.RWMutex.RLock', 'runnable')}\n\n{STOP}")
     assert not is_deadlocked(f"{TRACKER}\n\n{ROUND}")

@@ -41,7 +41,7 @@ def both(words, folder):
     ("end", "code"),
     [("", 0), ("sys.exit(5)", 5), ("sys.exit()", 0), ("os.kill(os.getpid(), signal.SIGTERM)", -15)],
 )
-def test_a_forked_script_has_the_same_process_state_and_exit_as_a_started_one(tmp_path, end, code):
+def test_a_forked_script_has_the_same_process_state_and_exit_as_a_new_process(tmp_path, end, code):
     (tmp_path / "script.py").write_text(f"{REPORT}\nsys.stderr.flush()\n{end}")
     forked, started = both([tmp_path / "script.py", "a word"], tmp_path)
     assert (forked.returncode, started.returncode, forked.stdout) == (code, code, started.stdout)
@@ -56,7 +56,7 @@ def test_an_uncaught_exception_in_a_forked_script_is_printed_and_exits_1(tmp_pat
 
 
 @pytest.mark.parametrize("line", ["--version", "list --help", "nonsense", "status --kubeconfig none"])
-def test_forked_bao_backup_has_the_same_output_and_exit_code_as_a_started_one(tmp_path, line):
+def test_forked_bao_backup_has_the_same_output_and_exit_code_as_a_new_process(tmp_path, line):
     forked, started = both(["-m", "bao_backup", *line.split()], tmp_path)
     assert vars(forked) == vars(started)
 

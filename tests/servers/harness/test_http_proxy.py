@@ -97,7 +97,7 @@ def test_an_answer_fault_fails_the_nth_put_without_forwarding_it(
 
 
 @pytest.mark.servers
-def test_a_fault_without_a_count_hits_every_matching_request_until_cleared(
+def test_a_fault_with_unlimited_repeats_hits_every_matching_request_until_cleared(
     store: S3, store_proxy: FaultyProxy, bucket: str
 ) -> None:
     store_proxy.set(CallFault(CallFaultKind.ANSWER, Call.HEAD, times=None, status=503))

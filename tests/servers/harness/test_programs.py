@@ -66,9 +66,10 @@ def test_no_server_version_logs_a_warning_about_an_unknown_setting(
     ("name", "without_token", "status"),
     [(OPENBAO, False, 405), (OPENBAO, True, 200), (OPENBAO_BEFORE, True, 200), (VAULT, False, 403)],
 )
-def test_generate_root_is_served_unauthenticated_only_with_without_token(
+def test_generate_root_answers_without_a_token_only_if_the_cluster_is_set_up_for_it(
     tmp_path: Path, name: str, without_token: bool, status: int
 ) -> None:
+    """The harness's option for this is `without_token`. Otherwise OpenBao answers 405, and Vault 403."""
     with RaftCluster(tmp_path, program(name), tls=False, without_token=without_token) as cluster:
         url = f"{cluster.addresses[0]}/v1/sys/generate-root/attempt"
         assert client.request("GET", url).status == status

@@ -13,7 +13,7 @@ pytestmark = pytest.mark.servers
 def test_check_warns_if_the_document_lists_only_one_of_three_nodes(
     openbao_cluster: RaftCluster, site: Site, in_folder: FolderPlace
 ) -> None:
-    """The token may not list the cluster's members, but the snapshot contains them."""
+    """The token has no permission to list the cluster's members, but the snapshot contains them."""
     site.describe("nodes", openbao_cluster, in_folder.target(site), addresses=[openbao_cluster.leader().url])
     ended = site.run("check", "nodes", "--output", "json")
     [line] = [line for line in ended.json["lines"] if line["name"] == "nodes"]

@@ -213,7 +213,10 @@ def test_a_locked_out_approle_gets_a_hint_whose_command_unlocks_it(client: Clien
 
 
 def test_a_locked_out_user_with_the_right_password_gets_a_lockout_hint(client: Client) -> None:
-    """After repeated wrong passwords the right one is refused too. Role and audience are not to blame."""
+    """After repeated wrong passwords, the server refuses the right one too.
+
+    A hint about the role or the audience, as for other logins, would mislead.
+    """
     enable_userpass(client.cluster, [allow_snapshots(client.cluster)], name="locked", password="right")
     for _ in range(6):
         error = client.refusal(client.open(AuthMethod.USERPASS, username="locked", password="wrong"))

@@ -64,10 +64,12 @@ def test_the_unseal_key_generates_a_root_token_and_leaves_no_attempt_open(cluste
 
 
 @every_server
-def test_a_server_that_refuses_generate_root_gets_a_hint_for_its_own_product(openbao: RaftCluster) -> None:
-    """By default, every version requires a token.
+def test_a_refused_generate_root_raises_with_the_setting_for_that_server_product(
+    openbao: RaftCluster,
+) -> None:
+    """By default, each tested version requires a token.
 
-    OpenBao's setting is in the listener, and Vault's is at the top level of the configuration.
+    The hint places OpenBao's setting in the listener, and Vault's at the top level of the configuration.
     """
     with pytest.raises(ConfigurationError) as caught:
         make(openbao, lambda _number, _required: bytes(32))
@@ -108,7 +110,9 @@ def test_another_open_attempt_is_cancelled_only_with_cancel_open(cluster: RaftCl
     assert attempt(cluster)["started"] is False
 
 
-def test_ctrl_c_at_the_key_prompt_cancels_the_attempt_and_reports_no_token(cluster: RaftCluster) -> None:
+def test_ctrl_c_at_the_key_prompt_cancels_the_attempt_and_says_no_token_was_generated(
+    cluster: RaftCluster,
+) -> None:
     """While the command waits for the key, no progress line is drawn over the prompt."""
     ours, theirs = pty.openpty()
     command = [sys.executable, "-m", "bao_backup", "root-token", "--to", cluster.addresses[0]]

@@ -30,7 +30,7 @@ def inventory_of(cluster: RaftCluster) -> Inventory:
 
 
 @pytest.mark.parametrize("name", [OPENBAO, OPENBAO_BEFORE])
-def test_the_inventory_shows_the_static_key_id_and_counts_sealed_namespaces(
+def test_the_inventory_shows_the_static_key_id_and_counts_namespaces_with_own_seals(
     tmp_path: Path, name: str
 ) -> None:
     """No key is needed to read either from the snapshot."""
