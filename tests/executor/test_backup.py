@@ -60,8 +60,8 @@ def test_retention_keeps_the_runs_own_backup_when_another_has_the_same_time(run)
 
 
 @pytest.mark.parametrize("is_lost", [True, False])
-def test_a_target_with_receipts_but_no_snapshots_is_reported_as_empty(run, is_lost):
-    """This happens after `rm *.snap`, or under a lifecycle rule that spares small objects."""
+def test_a_target_with_receipts_is_reported_as_empty_only_if_its_snapshots_are_gone(run, is_lost):
+    """Only receipts are left after `rm *.snap`, or under a lifecycle rule that spares small objects."""
     if is_lost:
         run.site.store.delete(EARLIER)
     assert run.end().result.holdings.was_empty == is_lost
@@ -229,7 +229,7 @@ def test_a_retention_failure_leaves_the_backup_successful_with_a_warning(
 
 
 @pytest.mark.parametrize(("percent", "marked"), [(50, True), (95, False)])
-def test_a_backup_that_shrank_beyond_the_limit_is_marked_and_suspends_retention(
+def test_only_a_backup_that_shrank_beyond_the_limit_is_marked_and_suspends_retention(
     run: Run, percent: int, marked: bool
 ) -> None:
     """The limit is `inventory_drop_percent`. The result names the marked backup for the manager."""
@@ -292,7 +292,7 @@ def test_sigterm_during_retention_stops_deletions_but_the_backup_succeeds(run: R
 
     class Signalled(FaultyStore):
         def list(self, prefix: str, *, after: str = "") -> Iterator[Stored]:
-            if [method for method, _ in self.calls].count("list"):  # the first looks for other backups
+            if [method for method, _ in self.calls].count("list"):  # the first precedes the backup
                 signal_run()
             return super().list(prefix, after=after)
 

@@ -206,8 +206,8 @@ def refuse_keys(_backup):
         ),
     ],
 )
-def test_a_failed_precondition_refuses_init_before_any_server_is_changed(run, prepare, reason):
-    """This includes a former server that comes back while the user is asked to confirm."""
+def test_a_failed_precondition_or_early_signal_stops_init_before_any_server_changes(run, prepare, reason):
+    """The signal arrives at the confirmation prompt. A former server that comes back then also stops it."""
     prepare(run)
     result = run.end(former_addresses=("https://old:8200",))
     assert (result.reason, result.tries, run.servers.calls, run.former.calls) == (reason, 0, [], [])
@@ -258,10 +258,13 @@ def test_a_node_that_cannot_join_fails_the_run_and_gets_no_key(run):
 
 
 @pytest.mark.parametrize(("failing", "reason"), [(True, "RestoreSucceeded"), (False, "NodesNotJoined")])
-def test_a_node_that_is_failing_after_its_join_still_counts_as_joined(tmp_path, failing, reason):
-    """With an automatic seal, such a node unsealed itself just before the restore, and only needs a restart.
+def test_a_joining_node_that_reports_errors_counts_as_joined_only_if_they_are_its_own(
+    tmp_path, failing, reason
+):
+    """With an automatic seal, a node's own internal error means that it only needs a restart.
 
-    Any other error, such as a proxy's, does not show that the node has joined, and fails the run.
+    It unsealed itself just before the restore, and the run succeeds. Any other error, such as a proxy's, does
+    not show that the node has joined, and fails the run.
     """
     run = InitRun(tmp_path, "static")
     node = run.servers.nodes[1]

@@ -117,8 +117,8 @@ def test_a_drill_passes_if_the_server_drops_token_and_lease_records() -> None:
     assert result.records_held < result.records
 
 
-def test_a_drill_that_reads_its_canaries_reaches_answered_and_attests_them() -> None:
-    """A canary is given by its path alone, or with the digest of its fields."""
+def test_a_drill_that_reads_its_canaries_reaches_the_level_answered_and_attests_them() -> None:
+    """A canary is a secret to read back, given by its path alone or with the digest of its fields."""
     bench = Bench()
     result = bench.run(Canary(path=CANARY), GOOD)
     assert (result.level, result.canaries) == (DrillLevel.ANSWERED, (CANARY, CANARY))
@@ -145,7 +145,10 @@ def test_a_drill_that_reads_its_canaries_reaches_answered_and_attests_them() -> 
 def test_a_wrong_or_missing_canary_exits_1_without_showing_the_real_digest(
     canary: Canary, error: type[BaoBackupError]
 ) -> None:
-    """A canary is user input, hence exit 1. A path that names no KV secret fails before a server starts."""
+    """A canary is a secret that the user names for the drill to read back, hence exit 1.
+
+    A path that is not inside a KV engine fails before a server starts.
+    """
     bench = Bench()
     with pytest.raises(error) as raised:
         bench.run(GOOD, canary)

@@ -51,8 +51,8 @@ def test_a_restore_succeeds_if_the_response_is_lost_but_the_snapshot_is_applied(
     )
 
 
-def test_a_lost_response_without_an_applied_snapshot_is_unknown_and_not_resent() -> None:
-    """The message says that the server still has the marker from before the submission."""
+def test_a_restore_with_no_response_and_no_effect_is_reported_unknown_and_not_resent() -> None:
+    """The message says that the server still has the marker that was written before the submission."""
     site = RestoreSite()
     error = unknown(site, BaoFault(method="restore", after=len(site.old)))
     assert "the server's response was lost, and after 60 s the outcome is still unknown" in error.why
@@ -61,7 +61,10 @@ def test_a_lost_response_without_an_applied_snapshot_is_unknown_and_not_resent()
 
 
 def test_a_rising_raft_index_does_not_confirm_a_restore_whose_response_was_lost() -> None:
-    """Other writes raise the index too. Without a marker, only the records show the data's origin."""
+    """Other writes raise the index too, so the outcome is unknown.
+
+    The login may not write a marker here, so only the records show where the server's data came from.
+    """
     site = RestoreSite()
     assert site.cluster.capabilities is not None
     del site.cluster.capabilities[MARKER_PATH]
@@ -85,9 +88,9 @@ def test_a_rising_raft_index_does_not_confirm_a_restore_whose_response_was_lost(
 
 
 def test_a_new_leader_that_still_has_the_marker_fails_the_restore_as_not_applied() -> None:
-    """The old leader accepted the snapshot, but never applied it.
+    """The marker is written just before the snapshot is sent, and applying the snapshot removes it.
 
-    The restore does not wait for its timeout.
+    The old leader accepted the snapshot, but never applied it. The restore does not wait for its timeout.
     """
     site = RestoreSite()
     site.cluster.applies = False
@@ -278,7 +281,7 @@ def test_a_cluster_that_seals_although_the_keys_match_has_an_unknown_outcome(
     assert (site.data(), site.cluster.submissions) == ("old" if applied else "new", 1)
 
 
-def test_a_seal_after_a_forced_restore_with_a_lost_response_is_unknown() -> None:
+def test_the_outcome_is_unknown_if_a_forced_restore_gets_no_response_and_the_server_seals() -> None:
     """The hint names both the backup's and the former unseal keys, since either may be right."""
     site = RestoreSite()
     site.of_other_keys()
@@ -305,7 +308,7 @@ PHASES: dict[str, tuple[str, type[BaoBackupError], str, int, bool]] = {
 
 @pytest.mark.parametrize(("words", "kind", "data", "submissions", "safety"), PHASES.values(), ids=PHASES)
 @pytest.mark.parametrize("how", ["a signal", "the deadline"])
-def test_a_cancelled_restore_changes_nothing_or_is_unknown_once_it_is_accepted(
+def test_a_cancelled_restore_leaves_the_data_unchanged_or_reports_an_unknown_outcome(
     words: str, kind: type[BaoBackupError], data: str, submissions: int, safety: bool, how: str
 ) -> None:
     """A signal or the deadline cancels the restore in each phase.

@@ -159,7 +159,10 @@ def test_a_damage_mark_or_an_unreadable_mark_only_warns_in_a_restore_by_key() ->
 def test_a_store_error_in_the_safety_backup_exits_4_unless_it_is_a_sweep_or_list(
     call: Call, lost_answer: bool
 ) -> None:
-    """Nothing is sent without a safety backup. A failed sweep only warns, and a denied listing is ignored."""
+    """Nothing is sent without a safety backup.
+
+    A failed sweep of unfinished uploads only warns, and a denied listing is ignored.
+    """
     site = RestoreSite()
     error = StorageDeniedError("try", "told to fail")
     fault = Fault(cast("StoreMethod", call.method), error, call=call.number, lost_answer=lost_answer)
@@ -272,9 +275,10 @@ BAO_FAULTS: dict[str, tuple[BaoMethod, int, BaoBackupError, type[BaoBackupError]
 def test_a_restore_survives_one_transient_server_error_except_in_the_submission(
     method: BaoMethod, call: int, error: BaoBackupError, kind: type[BaoBackupError] | None
 ) -> None:
-    """Calls without an effect are retried, but the submission is not.
+    """Only calls without an effect are safe to retry, so the submission is never repeated.
 
-    A refusal or an untrusted certificate before the server has the snapshot fails with the data unchanged.
+    A refusal or an untrusted certificate before the server has the snapshot fails the restore, with the data
+    unchanged.
     """
     site = RestoreSite()
     fault = BaoFault(method=method, call=call, error=error)
@@ -467,7 +471,7 @@ def test_a_restore_fails_after_losing_the_leader_three_times() -> None:
 
 
 @pytest.mark.parametrize("whole", [False, True])
-def test_an_unexpected_exception_in_the_upload_is_unknown_only_after_the_last_byte(whole: bool) -> None:
+def test_an_exception_in_the_upload_makes_the_outcome_unknown_only_after_the_last_byte(whole: bool) -> None:
     """Before the last byte the server cannot have applied the snapshot, so the exception propagates."""
     site = RestoreSite()
 

@@ -108,7 +108,10 @@ def test_find_out_warns_about_a_neighbouring_backup_that_cannot_be_read():
 
 
 def test_the_marker_confirms_a_restore_although_clients_rewrite_many_records():
-    """The restore warns of the changes. A later `--find-out` has no marker, so its outcome is unknown."""
+    """The marker is written just before the snapshot is sent, and applying the snapshot removes it.
+
+    The restore warns of the changed records. A later `--find-out` has no marker, so its outcome is unknown.
+    """
     site = History()
     hot = " ".join(f"hot{number}" for number in range(30))
     site.write(hot)
@@ -155,7 +158,7 @@ def test_unrelated_data_on_the_server_is_reported_as_unknown_before_the_timeout(
     assert restore_followed_by(site, snapshot(9))[1] < most
 
 
-def test_refused_logins_without_a_marker_are_unknown_once_the_server_has_settled():
+def test_with_logins_refused_and_no_marker_the_outcome_is_unknown_once_the_server_settles():
     """No other evidence can be obtained, so the restore does not wait for its timeout."""
     site = History()
     del site.cluster.capabilities[MARKER_PATH]

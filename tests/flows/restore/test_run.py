@@ -104,7 +104,7 @@ def test_latest_skips_backups_without_a_receipt_and_safety_backups() -> None:
     assert site.data() == "old"
 
 
-def test_before_skips_a_backup_with_an_earlier_slot_that_was_taken_too_late() -> None:
+def test_restoring_to_before_a_time_skips_a_backup_due_earlier_but_taken_later() -> None:
     """A run that caught up two hours late may contain data from after the incident."""
     site = RestoreSite()
     late = f"{PREFIX}/2020-11-22T01-30-00Z-00000004.snap"
@@ -433,7 +433,7 @@ def test_forcing_a_backup_from_before_a_rekey_needs_accept_other_keys() -> None:
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_a_forced_restore_with_the_same_keys_adds_no_warning_or_next_step() -> None:
+def test_a_forced_restore_with_the_same_keys_adds_no_warning_or_extra_next_step() -> None:
     """The keys are compared using the start of a server snapshot, whose stream must then be closed."""
     site = RestoreSite()
     restored = site.run(force=True)

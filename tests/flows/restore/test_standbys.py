@@ -71,7 +71,7 @@ def states(bao, undone=NOTHING):
         ({(each, MOUNTS): NodeResponse(403, {}) for each in (A, B, C)}, "not checked", "not checked"),
     ],
 )
-def test_a_standby_with_a_missing_or_failed_response_is_not_checked(special, of_b, of_c):
+def test_a_standby_with_a_missing_or_failed_response_is_reported_as_not_checked(special, of_b, of_c):
     """Equal 403 responses are no evidence either. A redirect or a higher Raft index counts as fresh."""
     assert states(TwoStandbys(special)) == {A: "fresh", B: of_b, C: of_c}
 
@@ -83,12 +83,12 @@ def test_a_standby_whose_raft_index_stays_behind_the_leaders_is_stale():
     assert states(TwoStandbys(special)) == {A: "fresh", B: "stale", C: "stale"}
 
 
-def test_standbys_are_not_checked_if_the_data_before_the_restore_is_unknown():
+def test_standbys_are_reported_as_not_checked_if_the_pre_restore_data_is_unknown():
     """A standby could still have cached a policy that the restore removed."""
     assert states(TwoStandbys({}), None) == {A: "fresh", B: "not checked", C: "not checked"}
 
 
-def test_standbys_are_not_checked_if_they_or_the_leader_are_behind_a_balancer():
+def test_standbys_are_reported_as_not_checked_if_they_or_the_leader_are_load_balanced():
     """Through a load balancer, another node could respond in place of the intended one."""
     assert states(TwoStandbys({}, Balancing.PER_CONNECTION)) == {"2": "not checked", "3": "not checked"}
     found = states(TwoStandbys({(B, "sys/leader"): NodeResponse(200, {"is_self": True})}))

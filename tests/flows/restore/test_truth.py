@@ -329,7 +329,7 @@ def _other_keys(world: World) -> None:
 
 
 def _older_keys(world: World) -> None:
-    """Use a backup of another cluster, whose unseal keys merely have the same name."""
+    """Use a backup with other unseal keys, after whose restore the server does not seal itself."""
     world.back_up_anew(snapshot(5, keys=2))
 
 

@@ -75,7 +75,10 @@ def test_health_checks_that_keep_failing_leave_the_restores_outcome_unknown(erro
 
 @pytest.mark.parametrize(("method", "doubts"), [("look_up_token", 1), ("has_marker", 0)])
 def test_either_the_records_or_the_marker_alone_confirm_a_restore(method: str, doubts: int) -> None:
-    """With only the marker, a warning says that the records were not compared."""
+    """The marker is written just before the snapshot is sent, and applying the snapshot removes it.
+
+    If that is the only evidence, a warning says that the records were not compared.
+    """
     site = RestoreSite()
     restored = site.run(bao=Failing(site, method, FAILURES["a defect"], 1000))
     assert len([warning for warning in restored.warnings if "were not compared" in warning]) == doubts
