@@ -6,7 +6,7 @@ import signal
 from pathlib import Path
 
 import pytest
-from tests.servers.program import LeakChecker, Site
+from tests.servers.program import TOKENS, LeakChecker, Site
 
 
 @pytest.mark.parametrize(
@@ -25,6 +25,7 @@ def test_leak_checker_reports_secrets_and_tokens_without_repeating_their_values(
     [leak] = leak_checker.leaks()
     assert leak.endswith(" in a log")
     assert "known-secret-value" not in leak
+    assert not TOKENS.search(leak)
 
 
 def test_leak_checker_ignores_digests_backup_keys_and_file_names() -> None:
