@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -15,7 +16,7 @@ from tests.core.documents.samples import document, restore_document
 from bao_backup.core.admission.allowlist import Allowlist, matches_any, parse_allowlist
 from bao_backup.core.admission.violations import cluster_violations, restore_violations
 from bao_backup.core.documents.cluster import ClusterSpec, parse_cluster
-from bao_backup.core.documents.connection import CaSecret
+from bao_backup.core.documents.connection import CaSecret, ClientCertificateSecret
 from bao_backup.core.documents.restore import parse_restore
 from bao_backup.core.documents.target import SecretName
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -103,7 +104,9 @@ def references(kind: inspect.Type, path: str) -> Iterator[str]:
             yield from references(each, path)
     elif isinstance(kind, inspect.Metadata):
         yield from references(kind.type, path)
-    elif isinstance(kind, inspect.StructType) and kind.cls in {SecretName, CaSecret}:
+    elif isinstance(kind, inspect.CollectionType):
+        yield from references(kind.item_type, f"{path}[]")
+    elif isinstance(kind, inspect.StructType) and kind.cls in {SecretName, CaSecret, ClientCertificateSecret}:
         yield f"{path}.name"
     elif isinstance(kind, inspect.StructType):
         for field in kind.fields:
@@ -114,4 +117,4 @@ def test_every_secret_reference_in_the_cluster_spec_has_a_refused_test_case() ->
     """The chart's admission policy is tested with the same cases, so it cannot miss a field either."""
     named = set(references(inspect.type_info(ClusterSpec), "spec"))
     assert len(named) > 5
-    assert named - {field for _, field in REFUSED} == set()
+    assert named - {re.sub(r"\[\d+\]", "[]", field) for _, field in REFUSED} == set()
