@@ -227,7 +227,7 @@ def test_history_follows_a_secret_in_a_namespace_and_reports_a_sealed_namespace(
     assert (code, "may be in the 2 backups that could not be opened" in err) == (1, True)
 
 
-def test_history_lists_the_backups_that_the_given_keys_cannot_open_even_with_quiet(
+def test_history_with_quiet_still_lists_the_backups_that_the_given_keys_cannot_open(
     past: Past, history: History
 ) -> None:
     code, out, err = history("kv/app/new", "-o", "json", "--quiet", keys=("new",))

@@ -58,8 +58,11 @@ def test_keys_parsed_from_the_json_or_yaml_output_of_init_unseal_the_server(fres
     assert unseals(fresh, shares)
 
 
-def test_working_keys_are_parsed_from_the_text_of_init_and_from_each_rekey_format(fresh):
-    """The keys of each rekey authorise the next one. The parsed output includes the progress messages."""
+def test_keys_are_parsed_from_the_text_output_of_init_and_from_each_rekey_format(fresh):
+    """The keys of `init` unseal the server, and each rekey is authorised with the keys parsed before it.
+
+    The output of a rekey also contains its progress messages.
+    """
     printed = in_terminal(fresh, "init", *SHARES)
     shares = read_shares(printed)
     assert unseals(fresh, shares)

@@ -79,12 +79,12 @@ def test_secrets_get_reads_the_secrets_of_local_moved_and_upgraded_engines(
     assert [row["state"] for row in listed] == ["there", "deleted", "destroyed", "no value"]
 
 
-def test_secrets_list_diff_and_get_ask_for_the_keys_of_a_sealed_namespace(
+def test_secrets_list_diff_and_get_name_the_option_that_opens_a_sealed_namespace(
     populated_snapshot_of: Callable[[str], PopulatedSnapshot], run: Run
 ) -> None:
-    """With those keys, `get` reads a path that starts with the namespace.
+    """With --namespace-keys, `get` reads a path that starts with the namespace.
 
-    `prove` exits 1 if --namespace-keys names an unknown namespace.
+    `prove` exits 1 if that option names an unknown namespace.
     """
     populated_snapshot = populated_snapshot_of(OPENBAO)
     file = populated_snapshot.snapshot

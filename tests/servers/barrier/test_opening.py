@@ -35,8 +35,11 @@ def run(filled: Filled, capfd: pytest.CaptureFixture[str]) -> Any:
     return run
 
 
-def test_prove_decrypts_all_records_after_key_rotations_and_a_rekey(filled: Filled, run: Any) -> None:
-    """The records of a sealed namespace count as closed without its keys, and are opened with them."""
+def test_prove_decrypts_all_records_after_key_rotations(filled: Filled, run: Any) -> None:
+    """A Shamir seal was also rekeyed.
+
+    The records of a sealed namespace count as closed without its keys, and are opened with them.
+    """
     code, out, _ = run("prove", str(filled.snapshot), "--output", "json")
     records = json.loads(out)["records"]
     assert (code, records["unreadable"]) == (0, 0)
@@ -51,7 +54,11 @@ def test_prove_decrypts_all_records_after_key_rotations_and_a_rekey(filled: Fill
 def test_secrets_get_returns_the_same_data_from_the_backup_as_the_servers_api(
     filled: Filled, run: Any
 ) -> None:
-    """The secrets cover KV v1 and v2, old, deleted and destroyed versions, Unicode and namespaces."""
+    """The secrets cover KV v1 and v2, old versions, Unicode, and OpenBao's namespaces.
+
+    A destroyed version is reported as such. For a deleted one, the backup also has the value that the API
+    hides.
+    """
     for (namespace, path, version), expected in filled.secrets.items():
         options = ["--namespace", namespace] if namespace else []
         options += ["--version", str(version)] if version else []

@@ -25,7 +25,10 @@ EXACT = {
 def test_secrets_get_prints_the_same_output_as_kv_get_and_policy_read(
     openbao: RaftCluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """The table, a single field and the JSON data are compared, for KV v1 and v2."""
+    """The table, a single field and the JSON data are compared, for KV v1 and v2.
+
+    Unlike `kv get`, the command keeps an escape sequence in a field.
+    """
     openbao.call_api("PUT", "sys/mounts/printed", {"type": "kv", "options": {"version": "2"}})
     wait_for_kv(openbao, "printed/data/app", DATA)
     openbao.call_api("PUT", "printed/metadata/app", {"custom_metadata": {"owner": "team"}})

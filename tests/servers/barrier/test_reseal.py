@@ -1,4 +1,4 @@
-"""Resealed copies, restored into new servers: the new keys unseal them, and every secret is there."""
+"""Resealed copies, restored into new servers, which unseal with the new keys and serve the secrets."""
 
 from __future__ import annotations
 

@@ -60,8 +60,8 @@ def test_a_role_that_sets_a_field_the_other_product_lacks_is_refused(site, other
     assert statuses == [200, 400]
 
 
-def test_auth_configs_with_default_product_specific_fields_restore_across_products(site, other):
-    """Vault stores a size for its role cache even if nobody has set one. A second run changes nothing."""
+def test_auth_configs_are_restored_across_products_if_unshared_fields_have_defaults(site, other):
+    """Vault stores its default `role_cache_size` even if nobody has set it. A second run changes nothing."""
     cluster = {"kubernetes_host": "https://127.0.0.1:9", "kubernetes_ca_cert": ISSUER.certificate}
     configs = {"cert": {"disable_binding": True, "role_cache_size": 200}, "kubernetes": cluster}
     for kind, config in configs.items():
@@ -122,7 +122,7 @@ def test_an_ssh_ca_restored_into_the_other_product_signs_with_the_same_key(site,
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
-def test_a_secret_over_vaults_json_array_limit_is_refused_and_the_other_is_restored(site, other):
+def test_a_secret_over_vaults_json_array_limit_is_refused_and_a_smaller_one_is_restored(site, other):
     """OpenBao has no such limit. Vault responds to the write with a 500."""
     site.enable("one", 1)
     site.call_api("PUT", "one/long", {"list": [1] * 20_000})

@@ -65,7 +65,7 @@ def test_the_api_lists_diffs_reads_and_restores_a_lost_folder_of_secrets(
     assert (capfd.readouterr(), old.warnings) == (("", ""), [])
 
 
-def test_a_write_by_another_client_after_the_plan_fails_the_restore_and_is_kept(
+def test_a_restore_fails_and_keeps_what_another_client_wrote_after_the_plan_was_made(
     secrets_site: SecretsSite,
 ) -> None:
     """The cases are those that check-and-set does not cover: KV v1, a policy, and KV v2 metadata."""

@@ -9,7 +9,7 @@ pytestmark = pytest.mark.servers
 LOGINS = 20
 
 
-def test_the_default_plan_summarises_aliases_and_warnings_that_verbose_lists_in_full(site):
+def test_the_default_plan_summarises_aliases_and_omits_minor_warnings_unlike_verbose(site):
     """The lost mounts are an auth method with many aliases, and a PKI engine. JSON has everything too."""
     site.call_api("PUT", "sys/auth/people", {"type": "userpass"})
     accessor = site.read("sys/auth")["people/"]["accessor"]

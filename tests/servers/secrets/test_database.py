@@ -70,7 +70,7 @@ def db(site, postgres):
 def test_a_disabled_database_engine_is_restored_and_issues_working_credentials(db, postgres):
     """The plan announces the rotation of the static role's password, and a dry run does not rotate it.
 
-    The password of a connection is not rotated, and no password is printed.
+    The password of a connection is not rotated, and neither password is printed.
     """
     inline = new_user(postgres)
     connect(db, "inline", connection_url=postgres.url(f"{inline}:{PASSWORD}"))
@@ -250,7 +250,7 @@ def test_missing_password_policies_are_restored_with_their_connection_or_role(db
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
-def test_a_password_policy_follows_its_engine_into_a_namespace(site, postgres):
+def test_restoring_an_engine_into_a_namespace_creates_its_password_policy_there(site, postgres):
     """The printed follow-up command has both the path in the backup and the path on the server."""
     rules = 'length = 35\nrule "charset" { charset = "abcdefgh" }'
     site.call_api("PUT", "sys/policies/password/long", {"policy": rules})

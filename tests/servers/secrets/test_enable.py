@@ -148,7 +148,10 @@ def test_enable_recreates_deleted_auth_methods_with_their_tuning_and_config(site
 def test_a_mount_with_unrestorable_items_fails_the_restore_only_while_they_are_missing(
     site, path, call, kind, item, body
 ):
-    """This lets a second run confirm a manual repair."""
+    """Userpass users and TOTP keys cannot be restored.
+
+    A second run confirms that they were recreated by hand.
+    """
 
     def outcome():
         answer = site.restore(path, *WHOLE)
@@ -169,7 +172,7 @@ def test_a_mount_with_unrestorable_items_fails_the_restore_only_while_they_are_m
     ("path", "call", "kind"), [("ca/", "sys/mounts/ca", "pki"), ("auth/apps/", "sys/auth/apps", "approle")]
 )
 def test_the_plan_warns_if_a_manually_enabled_mount_lacks_the_backups_max_lease_ttl(site, path, call, kind):
-    """Such a mount keeps its own tuning, so the restored roles would issue credentials for 32 days."""
+    """Such a mount keeps its own tuning, so the restored roles could issue credentials that last 32 days."""
     site.call_api("PUT", call, {"type": kind, "config": {"max_lease_ttl": "1h"}})
     site.back_up()
     assert "max_lease_ttl" not in site.restore(path, *WHOLE).err

@@ -137,8 +137,8 @@ def test_a_backup_taken_while_an_engine_was_being_disabled_restores_partly_and_e
     assert 0 < len(secrets_site.call_api("LIST", "one/")["data"]["keys"]) < count
 
 
-def test_the_plan_warns_that_a_max_versions_below_the_engines_may_destroy_versions(secrets_site):
-    """Whether the secret's current version survives the write depends on the server's release."""
+def test_the_plan_warns_of_version_loss_if_a_secret_has_a_lower_limit_than_its_engine(secrets_site):
+    """The limit is `max_versions`. Whether the current version survives depends on the server's release."""
     secrets_site.call_api("PUT", "two/config", {"max_versions": 20})
     secrets_site.put("db", {"v": 1}, {"max_versions": 1})
     secrets_site.back_up()
@@ -151,7 +151,7 @@ def test_the_plan_warns_that_a_max_versions_below_the_engines_may_destroy_versio
 
 
 def test_restoring_a_lower_max_versions_destroys_no_existing_version(secrets_site: SecretsSite) -> None:
-    """A restore must not delete data, even indirectly."""
+    """The value is written before the metadata, while the server's higher limit still applies."""
     secrets_site.put("db", {"v": 0}, {"max_versions": 1})
     secrets_site.back_up()
     secrets_site.call_api("PUT", "two/metadata/db", {"max_versions": 10})
@@ -187,7 +187,7 @@ def test_a_secret_that_expired_after_the_backup_is_restored_only_by_its_own_path
 
 
 @every_server
-def test_a_single_secret_is_restored_with_metadata_but_keeps_the_servers_by_default(
+def test_restoring_a_single_secret_restores_its_metadata_unless_the_server_has_its_own(
     secrets_site: SecretsSite,
 ) -> None:
     """Existing metadata is kept with a warning, unless --overwrite is given.
@@ -211,10 +211,13 @@ def test_a_single_secret_is_restored_with_metadata_but_keeps_the_servers_by_defa
 
 
 @every_server
-def test_secrets_restore_to_kv_v1_and_with_into_to_other_paths_and_kv_versions(
+def test_restore_recreates_kv_v1_secrets_and_can_copy_to_another_path_or_kv_version(
     secrets_site: SecretsSite,
 ) -> None:
-    """Across KV versions, the output warns that API paths change, and that v1 cannot hold the metadata."""
+    """The copies are made with --into.
+
+    Across KV versions, the output warns that API paths change, and that v1 cannot hold the metadata.
+    """
     secrets_site.put("app/db", VALUE, SETTINGS)
     for name in (*ODD, "app/changed"):
         secrets_site.call_api("PUT", f"one/{name}", VALUE | {"name": name})
@@ -245,7 +248,7 @@ def test_secrets_restore_to_kv_v1_and_with_into_to_other_paths_and_kv_versions(
     assert "must use two/data/PATH instead of two/PATH" in json.loads(single.out)["note"]
 
 
-def test_secrets_restore_within_and_across_namespaces_and_from_openbao_into_vault(
+def test_secrets_are_restored_within_and_across_namespaces_and_from_openbao_into_vault(
     secrets_site: SecretsSite, cluster_of
 ) -> None:
     """The namespace is given with --namespace or as the start of the path. Policies are covered too."""
@@ -298,7 +301,9 @@ def test_secrets_restore_within_and_across_namespaces_and_from_openbao_into_vaul
         wait_until("the namespaces to go", lambda: not names & _namespaces(secrets_site), seconds=30)
 
 
-def test_into_restores_to_an_engine_in_a_child_of_the_selected_namespace(secrets_site: SecretsSite) -> None:
+def test_secrets_are_restored_into_an_engine_in_a_child_of_the_selected_namespace(
+    secrets_site: SecretsSite,
+) -> None:
     """The server reports such an engine by its full path.
 
     After the namespace is deleted, the error says that there is no such engine or namespace.
@@ -329,10 +334,13 @@ def _namespaces(secrets_site: SecretsSite, above: str = "") -> set[str]:
 
 
 @every_server
-def test_lost_policies_are_restored_and_a_changed_one_is_overwritten_only_by_path(
+def test_restoring_all_policies_recreates_the_lost_ones_and_keeps_a_changed_one(
     secrets_site: SecretsSite,
 ) -> None:
-    """A policy that exists only on the server is left alone. --into restores one under another name."""
+    """A policy that exists only on the server is left alone.
+
+    Restoring the changed policy by its own path overwrites it, and --into restores it under another name.
+    """
     for name in ("lost", "changed", "team/lost"):
         secrets_site.cluster.policy(name, f"# {name}\n{RULES}")
     secrets_site.back_up()

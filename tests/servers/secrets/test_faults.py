@@ -84,7 +84,10 @@ def test_a_secret_written_concurrently_is_kept_and_the_others_are_restored(secre
 def test_the_documented_capabilities_suffice_and_a_missing_one_fails_before_any_write(
     secrets_site: SecretsSite,
 ) -> None:
-    """The error names the missing capability, and a dry run warns that the restore would fail."""
+    """Each capability that a KV v2 restore needs is removed in turn, and the error names it.
+
+    A dry run only warns that the restore would fail.
+    """
     secrets_site.put("a", {"v": 1})
     secrets_site.put("b", {"v": 1}, SETTINGS)
     secrets_site.put("c", {"v": 1})
@@ -108,7 +111,7 @@ def test_the_documented_capabilities_suffice_and_a_missing_one_fails_before_any_
         assert (answer.code, answer.out.endswith(" restored\n")) == (0, True), answer.err
 
 
-def test_without_metadata_permission_a_single_secrets_value_is_restored_with_a_warning(
+def test_restoring_one_secret_without_metadata_write_access_writes_its_value_and_warns(
     secrets_site: SecretsSite,
 ) -> None:
     secrets_site.put("db", {"v": 1}, SETTINGS)

@@ -434,7 +434,7 @@ def test_a_role_is_held_back_until_its_deleted_deny_policy_is_restored(sso_site)
 
 
 @only_openbao
-def test_into_rebinds_aliases_only_to_a_method_that_trusts_the_same_issuer(sso_site):
+def test_restoring_into_another_method_rebinds_aliases_only_if_it_trusts_the_same_issuer(sso_site):
     """Otherwise another issuer's users would get these entities.
 
     A group alias stays with the original method while that exists, so the restore also needs

@@ -29,7 +29,7 @@ MOUNTS = {
 }
 
 
-def test_list_history_and_diff_name_keys_and_roles_by_api_path_without_their_content(site, tmp_path, capfd):
+def test_keys_and_roles_appear_by_api_path_without_content_in_list_history_and_diff(site, tmp_path, capfd):
     """The history names the backup that has a lost key. Even --values shows no fields of these records."""
     target, keys = f"--target=file://{tmp_path}/target", f"--unseal-keys={site.keys}"
     server = (f"--address={site.cluster.leader().url}", f"--ca-file={site.cluster.ca_file}")

@@ -13,7 +13,7 @@ pytestmark = pytest.mark.servers
 WHOLE = ("-r", "--enable", "-o", "json")
 
 
-def test_a_replaced_or_cleared_reviewer_jwt_is_restored_only_by_its_config_path(site):
+def test_restoring_the_config_path_brings_back_a_replaced_or_cleared_reviewer_jwt(site):
     """The test checks which token a mock Kubernetes API receives during a login.
 
     A recursive restore keeps a replaced token even with --overwrite, and prints the command that restores it.

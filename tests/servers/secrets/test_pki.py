@@ -187,8 +187,11 @@ def test_restoring_one_issuer_brings_its_key_revocations_and_roles_and_keeps_the
         assert (ca.read("ca/roles/edited")["ttl"], ca.read("ca/roles/web")) == (300, None)
 
 
-def test_a_failed_pki_restore_imports_no_key_and_the_next_run_finishes(ca):
-    """Keys are imported only after the revocations. A missing permission is reported before any write."""
+def test_a_pki_restore_that_fails_on_an_issuer_or_a_revocation_imports_no_key(ca):
+    """A CA must not sign before its revocations are back. The next run finishes the restore.
+
+    A missing permission is reported before any write.
+    """
     put(ca, "config/crl", CONFIG["crl"])
     serials = {issue(ca, "web", revoked=True).serial_number for _ in range(3)}
     authority, before = certificate_of(ca, "main"), everything(ca)
@@ -218,8 +221,8 @@ def test_a_failed_pki_restore_imports_no_key_and_the_next_run_finishes(ca):
     assert listed(ca, "main", authority) == serials
 
 
-def test_a_different_ca_with_the_same_name_is_kept_and_into_restores_beside_it(ca):
-    """The restore fails even with --overwrite."""
+def test_restore_refuses_to_replace_a_different_ca_that_has_the_same_name(ca):
+    """It fails even with --overwrite. With --into, the backup's CA is restored under another name."""
     old = certificate_of(ca, "main")
     ca.back_up()
     ca.call_api("DELETE", "ca/root")
@@ -359,7 +362,7 @@ def test_restoring_a_root_or_its_cross_signed_form_brings_the_shared_revocations
 
 
 def test_an_intermediate_that_was_revoked_before_its_import_is_restored_as_revoked(ca):
-    """Such a CA is revoked only as a certificate, not as an issuer, and the restore keeps that order."""
+    """A server refuses to revoke its own issuer's certificate, so the restore revokes before it imports."""
     request = put(ca, "intermediate/generate/internal", {"common_name": "child", "key_type": "ec"})["csr"]
     signed = put(ca, "root/sign-intermediate", {"csr": request, "ttl": "100h"})
     put(ca, "revoke", {"serial_number": signed["serial_number"]})
@@ -374,7 +377,10 @@ def test_an_intermediate_that_was_revoked_before_its_import_is_restored_as_revok
 
 
 def test_the_plan_warns_that_restoring_a_ca_undoes_revocations_made_after_the_backup(ca):
-    """Restoring only a role gives no such warning. The suggested command revokes a certificate again."""
+    """Restoring only a role gives no such warning.
+
+    The request that the warning suggests puts a certificate on the restored CA's CRL.
+    """
     later, authority = issue(ca, "web"), certificate_of(ca, "main")
     ca.back_up()
     ca.call_api("DELETE", "ca/roles/web")
@@ -392,7 +398,7 @@ def test_the_plan_warns_that_restoring_a_ca_undoes_revocations_made_after_the_ba
 
 
 @pytest.mark.parametrize("refused", ["revocation", "settings"])
-def test_a_refused_write_holds_back_only_the_key_of_the_affected_ca(ca, refused):
+def test_a_refused_write_holds_back_the_key_of_the_affected_ca_but_not_of_the_other(ca, refused):
     """The other CA and the roles are restored, and the next run finishes the restore."""
     put(ca, "roles/of-second", WEB | {"issuer_ref": "second"})
     second = certificate_of(ca, root(ca, "second"))

@@ -12,8 +12,13 @@ from bao_backup.core.catalog.names import attestation_key
 pytestmark = pytest.mark.servers
 
 
-def test_a_restore_suggests_accept_only_if_a_backup_is_marked_as_shrunk(secrets_site, tmp_path, capfd):
-    """The reminder follows the restore of a secret, a policy or a folder, but not a dry run."""
+def test_a_restore_from_a_target_suggests_accept_only_if_a_backup_is_marked_as_shrunk(
+    secrets_site, tmp_path, capfd
+):
+    """Such a mark pauses retention until the user runs `bao-backup accept`.
+
+    The reminder follows the restore of a secret, a policy or a folder, but not a dry run.
+    """
     folder, url = tmp_path / "target", secrets_site.cluster.leader().url
     folder.mkdir()
     access = (

@@ -161,8 +161,8 @@ def test_restoring_a_role_into_an_unsuitable_path_fails_with_the_reason(site, mo
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
-def test_the_api_restores_a_role_over_another_name_in_a_namespace_without_its_role_id(site):
-    """A role restored by its path replaces the destination, but a copy cannot have the same role ID."""
+def test_api_restore_into_another_approle_overwrites_it_but_does_not_copy_the_role_id(site):
+    """Two roles cannot have the same role ID. Both are in a namespace, and the original is left alone."""
     site.call_api("PUT", "sys/namespaces/roles", {})
     site.call_api("PUT", "roles/sys/auth/apps", {"type": "approle"})
     path = "roles/auth/apps/role/web"

@@ -70,7 +70,8 @@ def test_an_encrypt_request_during_the_restore_cannot_create_a_new_transit_key(s
 def test_a_second_run_resets_disable_upsert_after_a_kill_or_ctrl_c(site):
     """The writes are the marker, the mount, the flag, two keys, and the flag again.
 
-    The first run is killed after each of them except the first key. In the last case it gets Ctrl-C instead.
+    The first run is killed after each of them except the first key. In a further case, it gets Ctrl-C once
+    the flag is set.
     """
     old = fill(site)
     files = ("--token-file", site.token, "--unseal-keys", site.keys)

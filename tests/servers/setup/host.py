@@ -14,7 +14,7 @@ def contents(folder):
 
 
 class Host:
-    """A host. Hosts in one folder share a safe, a target, and their own roles on the server."""
+    """A host. Hosts in one folder share a safe, a target, and a role prefix that is unique to the folder."""
 
     def __init__(self, folder, cluster, name="host"):
         self.cluster = cluster

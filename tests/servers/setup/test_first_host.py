@@ -21,7 +21,7 @@ pytestmark = pytest.mark.servers
 
 @pytest.mark.smoke
 def test_after_init_the_host_backs_up_and_a_dry_run_restore_from_the_safe_passes(host, tmp_path):
-    """The administrator's token is stored nowhere, and the host has none of the safe's secrets.
+    """The administrator's token is stored nowhere, and the host lacks the safe's identity and restore login.
 
     The safe and the host's secrets are accessible only to their owner.
     """

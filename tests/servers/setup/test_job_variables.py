@@ -48,8 +48,8 @@ def test_the_printed_command_passes_the_shells_http_proxy_to_the_cron_job(host, 
         assert proxy.accepted[-1].headers["proxy-authorization"] == test.headers["proxy-authorization"]
 
 
-def test_init_does_not_mention_a_proxy_that_no_proxy_bypasses(host):
-    """Many shells have a proxy that is only for the internet."""
+def test_init_does_not_mention_the_shells_proxy_if_all_its_requests_bypass_it(host):
+    """Many shells have a proxy that is only for the internet, and exempt local hosts with `no_proxy`."""
     host.variables |= {"http_proxy": "http://127.0.0.1:9", "no_proxy": "127.0.0.1"}
     with Hook() as hook:
         stderr = host.init(*notifying(host, hook.address)).stderr
@@ -66,7 +66,7 @@ def test_a_new_host_with_a_proxy_is_told_to_pass_it_on_for_the_safes_receivers(h
     assert 'HTTP_PROXY "$HTTP_PROXY"' in new.init().stderr
 
 
-def test_an_unreadable_ssl_cert_file_is_reported_and_not_passed_to_the_jobs(host, authority):
+def test_an_ssl_cert_file_that_the_service_cannot_read_is_reported_and_not_passed_on(host, authority):
     """The service can read SSL_CERT_DIR, so that variable is passed on."""
     host.variables |= {"SSL_CERT_FILE": str(authority.ca_file), "SSL_CERT_DIR": "/etc"}
     assert "the jobs do not get SSL_CERT_FILE" in host.init().stderr

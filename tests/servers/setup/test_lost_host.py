@@ -37,7 +37,9 @@ def test_a_new_host_continues_the_backups_with_the_safes_identity_and_retention(
     assert len(list(host.target.glob("team/prod/*.snap.age"))) == 2
 
 
-def test_the_commands_that_a_new_host_must_run_before_its_first_backup_succeed(new, tmp_path, server_binary):
+def test_the_commands_that_init_lists_for_a_new_host_before_its_first_backup_exit_0(
+    new, tmp_path, server_binary
+):
     """No backup is encrypted to the new drill identity yet, which `check` would report."""
     (tmp_path / "bao").symlink_to(server_binary)
     new.variables["PATH"] = str(tmp_path)
@@ -104,7 +106,7 @@ def test_init_fails_and_creates_nothing_if_options_or_files_contradict_the_safe(
 
 
 def test_a_new_safe_takes_over_backups_only_with_accept_existing_backups(new, tmp_path):
-    """If production's playbook ran without its safe, the default retention would delete six years."""
+    """If production's playbook ran without its safe, the default retention would delete years of backups."""
     options = ("--safe", tmp_path / "second", "--cluster", "team/prod")
     assert "--accept-existing-backups" in new.init(*options, code=1).stderr
     assert (new.folder.exists(), len(new.secret_ids())) == (False, 1)

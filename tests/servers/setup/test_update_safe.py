@@ -93,7 +93,7 @@ def change_several_files(site):
 
 
 def test_update_safe_copies_the_hosts_changes_and_archives_the_replaced_files(site):
-    """A new host that is set up from the safe then gets the current retention."""
+    """Otherwise a new host that is set up from the safe would get an outdated retention."""
     change_several_files(site)
     before = contents(site.safe)
     assert "keepMonthly: 12 -> 84" in update(site).stderr
@@ -108,7 +108,7 @@ def test_update_safe_copies_the_hosts_changes_and_archives_the_replaced_files(si
     try_the_safe(site)
 
 
-def test_killing_update_safe_at_any_file_operation_loses_no_file(site, tmp_path):
+def test_killing_update_safe_before_any_rename_link_or_removal_loses_no_file(site, tmp_path):
     """The safe's README and documents exist after each kill, and the same command finishes the update."""
     change_several_files(site)
     (site.safe / "secrets/restore-login/role_id").write_text("purged")
@@ -161,9 +161,9 @@ def test_a_restore_with_the_safes_revoked_login_exits_2_and_suggests_token_file(
 
 
 def test_update_safe_accepts_a_new_identity_only_if_it_is_first_and_a_recipient(site, tmp_path):
-    """Safety backups are then encrypted to the new identity.
+    """The new key must come first in `identity.txt`, and be a recipient in the host's document.
 
-    An identity file without the old key is refused.
+    Safety backups are then encrypted to the new identity. An identity file without the old key is refused.
     """
     new, file = key_pair(tmp_path / "new"), site.safe / "identity.txt"
     old = file.read_text()
