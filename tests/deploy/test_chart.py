@@ -111,7 +111,7 @@ def test_the_manager_pod_meets_pod_security_restricted_with_a_read_only_root(val
     assert ("runAsUser" in pod["securityContext"]) == (not values.get("openshift"))
 
 
-def test_by_default_the_manager_has_roles_in_and_watches_only_its_own_namespace() -> None:
+def test_by_default_the_managers_roles_and_watches_cover_only_its_own_namespace() -> None:
     objects = render({})
     assert of_kind(objects, "ClusterRole") == []
     assert {role["metadata"]["namespace"] for role in of_kind(objects, "Role")} == {"bao-backup"}
@@ -346,7 +346,7 @@ def test_custom_pod_labels_do_not_stop_the_selectors_from_matching_the_pods() ->
 
 
 def test_a_disruption_budget_is_rendered_for_two_replicas_but_not_for_one() -> None:
-    """A budget for a single replica could block a node drain."""
+    """With a single replica, a budget would protect nothing."""
     assert of_kind(render({"replicas": 1}), "PodDisruptionBudget") == []
     assert the_only(render({}), "PodDisruptionBudget")["spec"]["maxUnavailable"] == 1
 

@@ -45,7 +45,7 @@ def of(word: str, instructions: list[Instruction] | None = None) -> list[str]:
 
 
 def copied() -> list[str]:
-    """The files and folders of the repository that the image contains."""
+    """The files and folders of the repository that the Containerfile copies, in any stage."""
     local = [shlex.split(rest) for rest in of("COPY") if "--from" not in rest]
     sources = [source for words in local for source in words[:-1]]
     return [each.replace("${LOCK}", lock) for each in sources for lock in (LOCKS if "$" in each else [""])]

@@ -198,9 +198,10 @@ def test_the_error_in_another_users_folder_does_not_suggest_chown(theirs):
 @as_root
 @pytest.mark.parametrize(("mode", "named"), [(0o770, True), (0o1777, False)])
 def test_chown_is_suggested_in_roots_group_folder_but_not_a_world_writable_one(theirs, mode, named):
-    """Files that root creates in its own folder stay root's, so the user's write fails.
+    """Root owns the folder, and shares it either with the service user's group or with everybody.
 
-    In a world-writable folder, the user has no claim to them.
+    Files that root creates in its own folder stay root's, so the user's write fails. In a world-writable
+    folder, the user has no claim to them.
     """
     os.chown(theirs, 0, GROUP if named else 0)
     theirs.chmod(mode)
@@ -250,7 +251,7 @@ def test_init_as_root_lets_the_service_read_the_document(command, world, server,
 @pytest.mark.system
 @as_root
 @pytest.mark.parametrize(("owner", "mode"), [(USER, 0o700), (0, 0o750)])
-def test_root_check_warns_if_the_service_cannot_read_a_secret(command, world, server, theirs, owner, mode):  # noqa: F811
+def test_check_as_root_warns_if_the_service_cannot_read_a_secret(command, world, server, theirs, owner, mode):  # noqa: F811
     """Running the command in the warning makes the secret readable."""
     assert server.address
     os.chown(theirs, owner, GROUP)

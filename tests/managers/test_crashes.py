@@ -167,10 +167,13 @@ def test_a_run_that_finished_while_the_manager_was_down_keeps_its_own_timestamps
 
 
 @pytest.mark.parametrize("both", [False, True], ids=["run", "run-and-manager"])
-def test_a_killed_run_fails_as_no_result_leaves_no_backup_and_schedules_a_retry(
+def test_a_killed_run_leaves_no_backup_counts_as_a_failure_and_has_a_retry_scheduled(
     site: Site, server: DevelopmentServer, both: bool
 ) -> None:
-    """The outcome is the same if the manager is killed with it. The event quotes the run's last output."""
+    """The failure's reason is `NoResult`, and its event quotes the run's last output.
+
+    The outcome is the same if the manager is killed together with the run.
+    """
     server.rate = 1
     site.let_a_slot_be_due()
     site.configure(site.document())

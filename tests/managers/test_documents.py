@@ -306,7 +306,7 @@ def test_a_folder_with_only_hidden_and_non_yaml_files_has_no_documents_or_errors
     assert (changes.contents, changes.errors) == ([], [])
 
 
-def test_another_holders_lock_blocks_backups_until_it_leaves_the_document(
+def test_another_holders_lock_blocks_backups_until_it_is_removed_from_the_document(
     here: Site, runtime: LocalRuntime
 ) -> None:
     """The manager neither treats the lock as its own nor remembers it afterwards."""

@@ -136,6 +136,7 @@ def says_its_default(file: Path, path: str, field: inspect.Field) -> None:
 
 @pytest.mark.parametrize("path", [path for path in ALL_FIELDS if path not in LEFT_OUT])
 def test_example_clusters_state_each_fields_default_in_a_comment(path: str) -> None:
+    """A field whose default is absent or empty needs no such comment."""
     says_its_default(CLUSTERS, path, ALL_FIELDS[path])
 
 

@@ -74,8 +74,12 @@ def test_a_manager_finding_that_is_reported_again_keeps_its_first_since_time():
     assert decode_findings(f"{text.replace('ReceiverFailing', 'Newer')}\n[\n{text}") == [finding]
 
 
-def test_a_refused_write_is_a_finding_at_once_and_an_outage_after_a_grace_period():
-    """A denial gets the same grace period as an outage. A later successful write clears `all_writes_fail`."""
+def test_a_refused_status_write_is_reported_at_once_but_an_outage_after_a_grace_period():
+    """A refusal means that the Kubernetes API server rejects the object as invalid.
+
+    A permission denial gets the same grace period as an outage, because an API server that has just started
+    denies requests. A later successful write clears `all_writes_fail`.
+    """
     world = World()
     refusals = WriteFailures(_Clock(world))
     refusals.record_failure("a", KubernetesUnreachableError("write", "no answer"))

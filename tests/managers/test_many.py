@@ -66,7 +66,7 @@ def test_thirty_due_clusters_each_get_one_backup_with_at_most_three_runs_at_once
         assert row.status.waiting is None
 
 
-def test_runs_that_survive_a_killed_manager_count_towards_the_next_ones_run_limit(
+def test_runs_that_survive_a_killed_manager_count_towards_the_new_managers_run_limit(
     site: Site, server: DevelopmentServer
 ) -> None:
     server.rate = 1

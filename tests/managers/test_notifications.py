@@ -24,7 +24,8 @@ def test_firing_and_resolved_notifications_are_delivered_across_manager_kills(si
     """The manager is killed while a webhook request hangs, and again before the finding is resolved.
 
     The repeated notification has the same webhook ID, and the hanging receiver does not hold up backups. The
-    secret in the receivers' URLs appears in no output.
+    secret in the receivers' URLs is not in the first manager's log, page or metrics, nor in `status` or the
+    file of notifications.
     """
     site.configure(site.document(suspend=True), site.document("other"))
     with Hook(None) as hook, Mailbox() as mailbox, Hook() as ping:
@@ -94,7 +95,7 @@ def test_cron_backups_notify_of_a_failure_and_then_of_its_resolution(site):
 
 
 @pytest.mark.parametrize("name", ["scrub", "drill", "copy", "prune", "verify --all"])
-def test_a_maintenance_command_with_a_missing_target_notifies_and_pings_fail(site, name):
+def test_a_maintenance_command_with_a_missing_target_notifies_and_sends_a_failure_ping(site, name):
     site.configure(site.document())
     site.store.rmdir()
     with Hook() as hook, Hook() as ping:

@@ -118,7 +118,7 @@ def test_a_size_too_large_for_a_float_is_omitted_and_spares_other_clusters_metri
 
 
 def test_restore_metrics_count_each_outcome_and_are_absent_without_restore_data() -> None:
-    """Unknown and sealed outcomes have their own counters beside the failures."""
+    """Unknown and sealed outcomes are included in the failures, and also have counters of their own."""
     without = ClusterMetrics(
         namespace="a", name="without", status=BackupStatus(), succeeded=0, failed=0, dropped=0
     )

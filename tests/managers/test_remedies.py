@@ -451,7 +451,11 @@ def a_failing_receiver(user):
 @pytest.mark.usefixtures("forked_runs")
 @pytest.mark.parametrize(("code", "story"), SCENARIOS)
 def test_running_the_commands_in_a_findings_remedy_resolves_the_finding(code, story, site, request):
-    """The commands are run as the notification gives them, without the manager's folder or environment."""
+    """Each scenario causes a finding, and fixes any cause that the commands cannot, such as a missing disk.
+
+    The commands are taken from the notification, and run without the manager's folder or environment. A
+    scenario skips those that it does not need, such as `discard` when a copy repairs the backup.
+    """
     with ExitStack() as stack:
         user = OnCall(code, site, request, stack)
         story(user)

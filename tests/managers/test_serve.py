@@ -48,7 +48,7 @@ def test_serve_without_documents_is_alive_and_ready_and_picks_up_a_new_one(site:
         assert manager.end() == 0
 
 
-def test_backup_metrics_track_a_new_running_successful_and_failed_backup(
+def test_backup_metrics_reflect_a_new_cluster_a_running_backup_a_success_and_a_failure(
     site: Site, server: DevelopmentServer
 ) -> None:
     server.rate = 1
@@ -158,7 +158,7 @@ def test_trigger_without_a_name_exits_1_and_lists_the_clusters_if_there_are_seve
     assert "default/bao, default/other" in answer.stderr
 
 
-def test_trigger_exits_1_without_a_state_a_matching_cluster_or_a_running_manager(site: Site) -> None:
+def test_trigger_exits_1_if_the_state_database_the_cluster_or_the_manager_is_missing(site: Site) -> None:
     """The refused trigger must leave no request that a manager would run when it starts later."""
     nothing = run_command(site, "trigger", "bao")
     assert (nothing.returncode, "the file does not exist" in nothing.stderr) == (1, True)

@@ -37,7 +37,7 @@ def test_check_on_create_proves_a_new_document_once_without_storing_a_backup(sit
         assert manager.end() == 0
 
 
-def test_a_broken_target_fails_the_check_with_a_remedy_and_a_fix_passes_it_again(site: Site) -> None:
+def test_the_check_fails_with_a_remedy_for_a_missing_target_and_passes_after_the_fix(site: Site) -> None:
     site.configure(site.document(checkOnCreate=True))
     with serving(site):
         site.until("the verdict", lambda: verdict(site) == "True")

@@ -76,8 +76,8 @@ def test_the_pre_run_probe_reports_not_ready_if_reading_the_secrets_hangs(site, 
     assert (health.ready, f"{site.secrets}: no response" in health.message) == (False, True)
 
 
-def test_an_https_address_for_a_plain_http_server_blocks_the_backup_with_a_fix(site):
-    """No run starts, so the `BackupBlocked` event is the only place that can give the corrected address."""
+def test_an_https_address_for_a_plain_http_server_blocks_the_backup_and_suggests_http(site):
+    """No run starts that could report the mistake, so the `BackupBlocked` event gives the right address."""
     document = site.document()
     document["spec"]["connection"]["addresses"] = [site.server.address.replace("http:", "https:")]
     site.configure(document)

@@ -14,7 +14,7 @@ from bao_backup.core.errors.base import InternalError
 pytestmark = pytest.mark.servers
 
 
-def test_a_lost_state_directory_is_recreated_with_its_status_and_lock_and_notified(site):
+def test_serve_recreates_a_lost_state_directory_with_status_and_lock_and_reports_the_loss(site):
     """While a foreign file replaces the database, the manager reports `WritesRefused` and is not ready.
 
     It leaves that file alone, and recovers once the file is deleted.
@@ -52,6 +52,7 @@ def test_health_reports_a_document_that_was_removed_while_the_manager_was_down(s
 
 
 def test_a_document_added_while_the_state_is_unwritable_is_stored_after_recovery(site):
+    """The failed write must not make the document look unchanged when it is applied again."""
     runtime = site.runtime()
     try:
         runtime.database.displaced_error = InternalError("write", "it is gone")

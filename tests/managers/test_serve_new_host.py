@@ -55,6 +55,7 @@ def test_a_new_manager_reports_overdue_backups_that_it_finds_in_the_target(site,
 
 
 def test_a_hanging_first_listing_shows_as_unchecked_and_then_as_a_failing_target(site, monkeypatch):
+    """A manager with an empty state first lists the target. Here the store hangs until the timeout."""
     (site.secrets / "store").mkdir()
     for key in ("accessKeyId", "secretAccessKey"):
         (site.secrets / "store" / key).write_text("x")
