@@ -37,17 +37,20 @@ def metadata_of(wheel: ZipFile) -> Message:
     return message_from_bytes(wheel.read(name))
 
 
-def test_the_wheel_has_no_test_code_and_a_release_has_versioned_readme_links(wheel: ZipFile) -> None:
+def test_the_wheel_has_no_test_code_and_a_release_has_versioned_readme_links(
+    wheel: ZipFile, request: pytest.FixtureRequest
+) -> None:
     """A development build keeps the README's relative links."""
     metadata = metadata_of(wheel)
     text = str(metadata.get_payload())
     links = re.findall(r"\]\(([^)\s]+)\)", text)
     urls = metadata.get_all("Project-URL") or []
-    if urls:
+    if request.node.callspec.params["wheel"] == HOME:
         assert f"Homepage, {HOME}" in urls
         assert [link for link in links if not re.match(r"https?://|#", link)] == []
         assert f"{HOME}/blob/v{metadata['Version']}/docs/how-to/disaster-recovery.md" in links
     else:
+        assert urls == []
         assert "docs/how-to/disaster-recovery.md" in links
     assert [name for name in wheel.namelist() if re.search("^tests/|/(testing|fakes)/", name)] == []
     assert "bao_backup/api/__init__.py" in wheel.namelist()
