@@ -171,6 +171,7 @@ def test_a_connection_that_cannot_be_compared_is_restored_by_the_printed_command
     connect(db, "pg", max_connection_lifetime="1h")
     assert "different max_connection_lifetime" in db.restore("db/", "-r", *JSON).notes["db/config/pg"]
     assert db.restore("db/config/pg").code == 0
+    assert not db.read("db/config/pg")["connection_details"].get("max_connection_lifetime")
     assert logs_in(db, postgres, "creds/app")
 
 
