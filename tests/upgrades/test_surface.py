@@ -54,5 +54,8 @@ BEFORE = {"pin: command", "pin: needs argument 1", "pin --until: value"}
     ids=["additions", "a demand less", "a change", "a demand more"],
 )
 def test_a_changed_option_or_a_new_requirement_is_a_break_but_an_addition_is_not(added, removed, expected):
-    """A break is any change that makes a working call fail, so dropping a requirement is not one."""
+    """A break is any change that makes a working call fail.
+
+    Dropping a requirement is therefore not a break, nor is a new command that has a required option.
+    """
     assert breaks(BEFORE, BEFORE - removed | added) == expected

@@ -206,8 +206,12 @@ UUID = "5f1b2c3d-1111-4222-8333-444455556666"
         ("Ping", f"https://hooks.example/#whsec_{'A' * 32}", ""),
     ],
 )
-def test_a_receiver_is_recognised_as_a_ping_by_its_url_or_its_name(name, url, watches):
-    """Treated as a webhook, a check's bare URL would get failures too, and count them as successes."""
+def test_a_receivers_url_and_name_decide_whether_it_is_a_ping_and_what_it_watches(name, url, watches):
+    """A ping watches backups, unless its name contains another command.
+
+    Lookalike URLs and names are not pings, nor is a Slack or signed webhook that is named "Ping". Treated as
+    a webhook, a Healthchecks URL would get failures too, and count them as successes.
+    """
     assert open_notifier(Receiver(name, url)).role.watches == watches
 
 

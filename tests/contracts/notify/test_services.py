@@ -182,7 +182,7 @@ def test_an_https_url_uses_its_apprise_service_if_any_and_otherwise_a_plain_webh
     ],
 )
 def test_a_summary_is_refused_for_an_unknown_period_a_pager_or_a_ping(url):
-    """A summary would page somebody, or count as a sign of life."""
+    """A summary sent to a pager would page somebody, and one sent to a ping would count as a success."""
     with pytest.raises(ConfigurationError, match=r"#summary=|do not support summaries"):
         open_notifier(Receiver("ops", url))
 

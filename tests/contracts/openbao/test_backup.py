@@ -96,7 +96,7 @@ class BaoContract:
     # in tests/adapters/openbao. Certificate logins need a listener that requests client certificates, and are
     # tested in tests/servers/policies/test_server.py.
     @pytest.mark.parametrize("method", [AuthMethod.TOKEN, *TRADED])
-    def test_a_valid_login_by_each_auth_method_can_take_a_complete_snapshot(
+    def test_a_token_jwt_kubernetes_approle_or_userpass_login_can_take_a_full_snapshot(
         self, cluster: Cluster, method: AuthMethod
     ) -> None:
         bao = cluster.open(method)
@@ -151,8 +151,13 @@ class BaoContract:
         with pytest.raises(LeaderLostError):
             bao.snapshot(leader)
 
-    def test_a_snapshot_is_checked_against_at_least_the_leaders_applied_index(self, cluster: Cluster) -> None:
-        """No snapshot is dropped on the way, and the leader's address is detected as a single node."""
+    def test_a_snapshot_from_the_leader_has_reached_the_leaders_applied_raft_index(
+        self, cluster: Cluster
+    ) -> None:
+        """This check detects a standby's older snapshot, which would be dropped and requested again.
+
+        Here none is dropped, and the leader's address is detected as a single node, not a load balancer.
+        """
         bao = cluster.open()
         leader = bao.find_leader()
         bao.login(leader)
@@ -258,6 +263,10 @@ class BaoContract:
             assert bao.has_marker(bao.find_leader()) is True
 
     def test_write_marker_without_permission_returns_0_and_records_no_marker(self, cluster: Cluster) -> None:
+        """`write_marker` returns the marker's lifetime in seconds.
+
+        A restore is detected by the marker's loss.
+        """
         bao = cluster.open(AuthMethod.TOKEN, Rights.BARE)
         leader = bao.find_leader()
         bao.login(leader)
@@ -280,7 +289,7 @@ class BaoContract:
             bao.write_marker(leader, 7200)
 
     def test_a_failed_login_keeps_the_token_of_the_earlier_login(self, cluster: Cluster) -> None:
-        """The earlier token may be the only evidence of what the server did."""
+        """A restore needs a token to check its outcome, and the server may refuse new logins by then."""
         bao = cluster.open()
         leader = bao.find_leader()
         bao.login(leader)

@@ -78,7 +78,10 @@ class RestoreContract:
     def test_a_restore_brings_back_the_old_value_and_drops_the_later_token_and_marker(
         self, cluster: Cluster
     ) -> None:
-        """The Raft index advances, and a new login can take snapshots again."""
+        """The marker is an entry that is written before a restore, so that its loss reveals the restore.
+
+        The Raft index advances, and a new login can take snapshots again.
+        """
         cluster.write("old")
         bao, leader = open_and_log_in(cluster)
         archive = b"".join(bao.snapshot(leader))
@@ -200,7 +203,10 @@ class RestoreContract:
         assert len(set(members)) == len(cluster.addresses)
         assert all(members)
 
-    def test_a_denied_read_without_forwarding_returns_its_status_and_no_data(self, cluster: Cluster) -> None:
+    def test_read_without_forwarding_returns_a_denial_as_a_status_instead_of_raising(
+        self, cluster: Cluster
+    ) -> None:
+        """The status is 403 or 404 and the data is empty, both with and without the login's token."""
         bao, leader = open_and_log_in(cluster)
         for login in (True, False):
             answer = bao.read_without_forwarding(leader, "sys/policies/acl/default", login=login)

@@ -300,7 +300,7 @@ def test_deleting_or_discarding_a_nonexistent_restore_run_is_not_an_error(stage:
 
 
 def test_a_restore_run_starts_suspended_and_is_released_only_by_its_own_uid(stage: RestoreStage) -> None:
-    """Releasing is idempotent. A later run of the same name has a new uid, so the old uid leaves it held."""
+    """Releasing is idempotent. The old uid does not release a later run of the same name."""
     stage.do(stage.runtime.start(stage.uid, START))
     run = own_run(stage)
     assert (run.state, run.held, bool(run.uid)) == (RunState.UNFINISHED, True, True)

@@ -41,8 +41,8 @@ def test_describe_on_a_fresh_store_reports_no_versioning_and_adds_or_deletes_no_
     assert keys(store) == [KEY]
 
 
-def test_the_stores_clock_is_not_behind_its_last_write_and_is_read_without_writing(store):
-    """Folders and S3 must report their time, and without a write, because they can be full.
+def test_the_stores_clock_is_not_behind_its_last_write_and_reading_it_adds_no_key(store):
+    """Folders and S3 can be full, so they must report their time without storing an object.
 
     Other stores may return None.
     """
@@ -274,7 +274,7 @@ def test_describe_on_azure_reads_lock_and_encryption_scope_from_container_header
     )
 
 
-def test_describe_on_azure_reports_facts_as_not_permitted_after_a_403() -> None:
+def test_describe_on_azure_reports_lock_and_encryption_as_not_permitted_after_a_403() -> None:
     """A SAS token that covers only blobs may not read the container's properties."""
     body = "<Error><Code>AuthorizationPermissionMismatch</Code></Error>"
     with Answering() as server:

@@ -49,8 +49,11 @@ def test_a_killed_upload_is_not_listed_and_its_key_can_be_written_again(killed: 
     assert read(killed.store) == b"".join(blocks(6))
 
 
-def test_sweep_removes_a_killed_upload_once_and_only_below_its_own_prefix(killed: Place) -> None:
-    """A store that removes abandoned uploads by itself sweeps nothing."""
+def test_sweep_removes_a_killed_upload_below_its_prefix_unless_the_store_expires_it(killed: Place) -> None:
+    """A sweep of another prefix, or a second sweep, removes nothing.
+
+    Azure and GCS expire abandoned uploads themselves, so a sweep finds none there.
+    """
     assert killed.settings is not None
     time.sleep(1.1)
     store = open_store(killed.settings, killed.credentials)
