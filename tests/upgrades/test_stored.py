@@ -82,6 +82,7 @@ def test_verify_prove_and_secrets_get_work_on_old_backups_without_changing_them(
         assert answer.json["data"]["data"] == fields
     changed = [n for n in world.files() & before.keys() if (world.target / n).read_bytes() != before[n]]
     assert changed == []
+    assert [name for name in before.keys() - world.files() if name.endswith((".snap", ".snap.json"))] == []
 
 
 @every_target
