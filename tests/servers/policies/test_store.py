@@ -73,7 +73,7 @@ class Least:
         self.place.minio.root.begin_upload(self.place.bucket, ABANDONED)
         return self.site.begin_job(self.site.job(CLUSTER, dead_after=0.0)).wait()
 
-    def as_owner(self, policy: Policy) -> Ended:
+    def back_up_with(self, policy: Policy) -> Ended:
         """Apply this policy and take a backup that must succeed. A later run's retention can delete it."""
         self.allow(policy)
         ended = self.back_up()
@@ -116,7 +116,7 @@ def least(openbao: RaftCluster, site: Site, in_bucket: BucketPlace) -> Iterator[
 def test_the_backup_policy_allows_backup_retention_list_show_verify_and_prune(least: Least) -> None:
     """The backup also sweeps an abandoned upload and deletes the older backup, without a warning."""
     policy = least.printed()
-    first = least.as_owner(policy).result
+    first = least.back_up_with(policy).result
     second = least.back_up()
     assert second.code == 0, second.err
     assert second.result["warnings"] == []
@@ -132,7 +132,7 @@ def test_the_backup_policy_allows_backup_retention_list_show_verify_and_prune(le
 
 def test_the_backup_policy_denies_access_outside_the_clusters_prefix(least: Least) -> None:
     """Other objects cannot be read, written, deleted or listed, and the bucket cannot be removed."""
-    least.as_owner(least.printed())
+    least.back_up_with(least.printed())
     bucket, user = least.place.bucket, least.user
     assert user.request("GET", f"/{bucket}/{FOREIGN}").status == 403
     assert user.request("PUT", f"/{bucket}/{FOREIGN}", body=b"x").status == 403
@@ -205,7 +205,7 @@ def check_lines(site: Site, *options: str) -> dict[str, dict[str, str]]:
 def test_check_reports_unreadable_bucket_settings_as_not_permitted_but_passes(least):
     """The policies that earlier releases printed cannot read these settings. `pin` and `unpin` still work."""
     policy, expected = least.printed(), set()
-    least.as_owner(policy)
+    least.back_up_with(policy)
     assert "NotPermitted" not in {line["state"] for line in check_lines(least.site).values()}
     for action, names in READ_SETTINGS.items():
         policy = without(policy, action)
@@ -228,7 +228,7 @@ def test_removing_a_needed_action_from_the_backup_policy_breaks_part_of_a_run(
 ) -> None:
     """Depending on the action, the backup is denied, or its retention or its sweep of uploads fails."""
     policy = least.printed()
-    least.as_owner(policy)
+    least.back_up_with(policy)
     least.allow(without(policy, action))
     NEEDED[action](least.back_up(), least)
 
@@ -303,7 +303,7 @@ def counts_again(least: Least) -> bool:
 
 
 def test_the_verify_policy_may_adopt_and_mark_backups_but_not_write_or_delete_them(least: Least) -> None:
-    least.as_owner(least.printed())
+    least.back_up_with(least.printed())
     least.allow(least.printed("verify"))
     assert adopted(least).code == 0
     assert counts_again(least)
@@ -317,7 +317,7 @@ def test_removing_an_action_from_the_verify_policy_breaks_adoption_or_unmarking(
     least: Least, action: str
 ) -> None:
     """Adopting a backup needs read, list and write. Removing a "damaged" mark needs delete."""
-    least.as_owner(least.printed())
+    least.back_up_with(least.printed())
     policy = least.printed("verify")
     assert actions_of(policy) == {"s3:GetObject", "s3:ListBucket", "s3:PutObject", "s3:DeleteObject"}
     least.allow(without(policy, action))
@@ -333,7 +333,7 @@ def test_the_printed_policies_allow_prune_verify_and_drill_of_encrypted_backups(
     owner = key_pair(tmp_path / "identity")
     encryption = {"recipients": [owner.recipient]}
     least.describe(retention={"maxCount": 2}, encryption=encryption)
-    old, new = (least.as_owner(least.printed()).result["key"] for _ in range(2))
+    old, new = (least.back_up_with(least.printed()).result["key"] for _ in range(2))
     assert age("-d", "-i", owner.identity, data=least.place.read(new)).startswith(b"\x1f\x8b")
     least.describe(retention={"maxAge": "1s"}, encryption=encryption)
     least.allow(least.printed("prune"))
@@ -363,7 +363,7 @@ def test_the_printed_policies_allow_prune_verify_and_drill_of_encrypted_backups(
 def old_and_new(least: Least) -> tuple[str, str]:
     """Take two backups and return their keys. The document's `maxAge` then makes the older one expire."""
     least.describe(retention={"maxCount": 2})
-    old, new = (least.as_owner(least.printed()).result["key"] for _ in range(2))
+    old, new = (least.back_up_with(least.printed()).result["key"] for _ in range(2))
     least.describe(retention={"maxAge": "1s"})
     return old, new
 
@@ -499,7 +499,7 @@ def test_a_prune_lacking_a_needed_action_is_denied_and_keeps_backups_and_receipt
 def test_the_restore_policy_allows_download_and_backup_but_not_deletion(least: Least) -> None:
     """A restore takes a safety backup, so its policy is the backup policy minus what retention needs."""
     policy = least.printed()
-    first = least.as_owner(policy).result["key"]
+    first = least.back_up_with(policy).result["key"]
     restoring = least.printed("restore")
     assert actions_of(restoring) == actions_of(policy) - {"s3:DeleteObject", *READ_LOCKS}
     least.allow(restoring)
@@ -555,7 +555,7 @@ def test_pin_changes_the_expiry_tag_or_names_the_missing_tagging_permission(leas
     """The printed policy is enough for this, and the backup keeps its other tags."""
     least.describe(tags={"team": "blue", "bao-backup-expires": "true"})
     policy = least.printed()
-    key = least.as_owner(policy).result["key"]
+    key = least.back_up_with(policy).result["key"]
     for action in ("s3:GetObjectTagging", "s3:PutObjectTagging"):
         least.allow(without(policy, action))
         ended = least.site.run("pin", CLUSTER, key)
@@ -620,7 +620,7 @@ def test_retention_keeps_a_backup_whose_lock_it_may_not_read(openbao, site, lock
     least = Least(site, BucketPlace(locking, "by-default"), openbao, user)
     least.describe(s3={"objectLock": True})
     blind = without(least.printed(), "s3:GetObjectRetention")
-    first, second = least.as_owner(blind).result, least.back_up().result
+    first, second = least.back_up_with(blind).result, least.back_up().result
     assert "s3:GetObjectRetention" in first["warnings"][0]
     assert "is kept because its lock status is unknown" in second["retention"]["failed"][0]
     least.allow(least.printed("prune"))
@@ -647,8 +647,8 @@ def test_backups_locked_by_a_bucket_default_are_kept_without_an_option_or_failur
     """With the printed policy, no delete marker hides a locked backup, even if its receipt has no lock."""
     least = locking_by_default(openbao, site, locking, "no-option")
     policy = least.printed()
-    first = least.as_owner(without(policy, "s3:GetObjectRetention")).result
-    second, third = least.as_owner(policy).result, least.back_up().result
+    first = least.back_up_with(without(policy, "s3:GetObjectRetention")).result
+    second, third = least.back_up_with(policy).result, least.back_up().result
     assert (second["warnings"], third["warnings"]) == ([], [])
     assert b"lockedUntil" in locking.root.get("no-option", f"{second['key']}.json")
     assert lock_line(least)["state"] != "Warning"
@@ -661,7 +661,7 @@ def test_if_locks_cannot_be_read_at_all_retention_deletes_and_check_warns(openba
     """The bucket locks by default, but the policy may read neither locks nor the bucket's lock settings."""
     least = locking_by_default(openbao, site, locking, "blind")
     blind = without(without(least.printed(), "s3:GetObjectRetention"), "s3:GetBucketObjectLockConfiguration")
-    first = least.as_owner(blind).result
+    first = least.back_up_with(blind).result
     assert least.back_up().result["retention"]["dropped"] == [first["key"]]
     line = lock_line(least)
     assert (line["state"], "s3:GetObjectRetention" in line["remedy"]) == ("Warning", True)
@@ -674,7 +674,7 @@ def test_a_store_that_demands_checksums_is_treated_as_locking_and_keeps_backups(
     """
     with StrictS3(locking.url, locks=True, once=False) as proxy:
         least = locking_by_default(openbao, site, locking, "demands", proxy)
-        first = least.as_owner(without(least.printed(), "s3:GetObjectRetention")).result
+        first = least.back_up_with(without(least.printed(), "s3:GetObjectRetention")).result
         second = least.back_up().result
         assert "is kept because its lock status is unknown" in second["retention"]["failed"][0]
         assert site.run("prune", CLUSTER).code == 5
@@ -688,7 +688,7 @@ def test_retention_keeps_a_backup_under_legal_hold_and_deletes_the_next_one(open
     user = locking.add_user(USER, "the-secret-key-of-lesser-rights", ["s3:GetObject"], ["no-such-bucket"])
     least = Least(site, BucketPlace(locking, "held"), openbao, user)
     least.describe()
-    held = least.as_owner(least.printed()).result["key"]
+    held = least.back_up_with(least.printed()).result["key"]
     hold = b"<LegalHold><Status>ON</Status></LegalHold>"
     digest = base64.b64encode(hashlib.md5(hold, usedforsecurity=False).digest()).decode()
     locking.root.call_api("PUT", f"/held/{held}", {"legal-hold": ""}, hold, {"content-md5": digest})
@@ -703,7 +703,7 @@ def test_discard_with_the_prune_policy_is_refused_until_a_legal_hold_is_lifted(o
     user = locking.add_user(USER, "the-secret-key-of-lesser-rights", ["s3:GetObject"], ["no-such-bucket"])
     least = Least(site, BucketPlace(locking, "bad"), openbao, user)
     least.describe()
-    bad = least.as_owner(least.printed()).result["key"]
+    bad = least.back_up_with(least.printed()).result["key"]
     locking.root.call_api("PUT", f"/bad/{bad}", {}, b"overwritten", {})
     least.allow(least.printed("prune"))
     for status, code, left in (("ON", 5, {bad}), ("OFF", 0, set())):
@@ -776,7 +776,7 @@ def test_a_secondary_targets_policy_allows_check_copy_scrub_and_fallback_backups
 
 def test_the_remedy_for_a_denied_read_does_not_advise_permission_to_delete(least):
     """A notification's remedy is chosen by the reason alone, without knowing which request was denied."""
-    least.as_owner(policy := least.printed())
+    least.back_up_with(policy := least.printed())
     least.allow(without(policy, "s3:GetObject"))
     with Hook() as hook:
         assert least.site.run("scrub", CLUSTER, "--notify", hook.address).code == 5
