@@ -23,7 +23,7 @@ def programs():
     return forks.INSTALLED
 
 
-def test_the_production_page_has_six_commands_and_none_chains_another():
+def test_the_production_pages_numbered_steps_are_six_commands_without_chaining():
     commands = [step.text for step in production_steps()]
     assert len(commands) == 6
     assert [command for command in commands if re.search(r"[;&|\n]", command)] == []
@@ -36,7 +36,8 @@ def test_the_safes_instructions_recover_a_lost_three_node_cluster_and_its_host(r
     """After the recovery, every other section of the safe's README also works on the new host.
 
     These sections test the safe, roll back, restore a single secret and revoke the generated root token.
-    Finally the host is replaced once more, by the manual, and a prune keeps the restored backup.
+    Finally the host is lost again and replaced as the manual describes, and a prune keeps the restored
+    backup.
     """
     site = reader.site
     walk(reader, production_steps())

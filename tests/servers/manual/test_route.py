@@ -12,18 +12,18 @@ PASTED = [step for step in ON_ROUTE if not is_left_out(step)]
 
 @pytest.mark.parametrize("page", how_to_pages())
 def test_each_how_to_page_is_either_on_the_route_or_left_out_with_a_reason(page):
-    """Add a new page to either `ORDER` or `LEFT_OUT`."""
+    """The route lists the pages whose commands the tests paste. Add a new page to `ORDER` or `LEFT_OUT`."""
     assert (page in ORDER) != (page in LEFT_OUT)
 
 
-def test_every_pasted_block_is_in_a_language_that_has_an_action():
+def test_every_block_pasted_from_the_manual_is_in_a_language_that_tests_can_run():
     """A block in a new language needs an entry in `ACTIONS` or in `LEFT_OUT`."""
     assert [str(step) for step in PASTED if step.language not in ACTIONS] == []
 
 
 @pytest.mark.parametrize("words", [entry for entry in ORDER if isinstance(entry, tuple)], ids=str)
 def test_each_page_section_named_in_the_route_matches_a_pasted_step(words):
-    """Otherwise a renamed or moved heading would silently drop out of the route."""
+    """Otherwise the steps under a renamed or moved heading would silently lose their place in the order."""
     assert any(step.matches(words) for step in PASTED)
 
 

@@ -26,7 +26,7 @@ class Printed:
     mount: str
 
     def describe(self, auth: dict[str, Any]) -> None:
-        """Write the document, with an invalid token if the method has none."""
+        """Write the document with these `auth` settings."""
         self.site.describe(CLUSTER, self.openbao, self.place.target(self.site), auth=auth)
 
     def script(self, *options: str) -> str:

@@ -192,7 +192,10 @@ def test_the_printed_azure_role_accepts_its_managed_identity_and_refuses_another
 def test_the_script_configures_an_unconfigured_auth_method_but_does_not_overwrite(
     vault, site, in_folder, tmp_path, auth, endpoint, field
 ):
-    """A second script with other values only warns. An unconfigured ldap method reports its defaults."""
+    """The script is from `policy server`. A second run with other values only warns.
+
+    An unconfigured ldap method reports default values, which the script must not take for a configuration.
+    """
     printed = Printed(site, in_folder, vault, f"bare-{auth['method']}")
     vault.call_api("POST", f"sys/auth/{printed.mount}", {"type": auth["method"]})
     printed.describe(auth | {"mountPath": printed.mount})

@@ -71,8 +71,8 @@ def store(tmp_path):
         yield Store(minio, tmp_path)
 
 
-def test_a_same_named_sites_script_keeps_the_policy_that_0_6_gave_the_first_site(store):
-    """The first site's own current script then replaces that policy.
+def test_setting_up_a_second_site_of_the_same_name_keeps_the_first_sites_0_6_policy(store):
+    """Running the current script for the first site then replaces the policy that release 0.6.0 gave it.
 
     With a separate Secret for prunes, that removes the first site's permission to delete.
     """

@@ -104,7 +104,10 @@ def test_the_printed_token_is_periodic_without_max_ttl_and_a_backup_renews_it(
 def test_the_full_policy_script_can_run_twice_and_its_second_login_backs_up(
     printed: Printed, tmp_path: Path
 ) -> None:
-    """The store's part works without the service's user, and the second run finds the auth method enabled."""
+    """The script also creates the backup folder, which must work without a `bao-backup` system user.
+
+    The second run finds the auth method already enabled.
+    """
     printed.describe(by_secret("approle", printed.mount))
     script = printed.site.run("policy", CLUSTER).out
     assert "mkdir" in script
@@ -385,9 +388,9 @@ def test_removing_one_capability_from_the_policy_breaks_exactly_its_operation(
 def test_snapshot_rules_plus_the_default_policy_allow_all_but_reading_raft_members(
     printed: Printed, rights: Rights
 ) -> None:
-    """The default policy has the other rules for a restore.
+    """The server's default policy grants the other capabilities that a restore uses.
 
-    Without the members, a restore just reports less.
+    Without the list of members, a restore just reports less.
     """
     rules = rules_of(printed, "--for", "restore", "--force")
     bao = rights.bao({path: rules[path] for path in (SNAPSHOT_PATH, SNAPSHOT_FORCE_PATH)}, default=True)

@@ -394,10 +394,11 @@ def pruner(least: Least) -> Iterator[Least]:
 
 
 @pytest.mark.parametrize("name", ["primary", "far"])
-def test_check_accept_unpin_verify_and_discard_delete_with_the_prune_secret(least, pruner, tmp_path, name):
-    """Both users have their printed policies, so the keys for backups may not delete.
+def test_commands_that_delete_objects_use_the_keys_of_the_prune_secret(least, pruner, tmp_path, name):
+    """The commands are `check`, `accept`, `unpin`, `verify` and `discard`.
 
-    Neither `check` nor a refused `discard` advises granting those keys the permission to delete.
+    Both store users have their printed policies, so the keys for backups may not delete. Neither `check` nor
+    a refused `discard` advises granting those keys the permission to delete.
     """
     site, place, chosen = least.site, least.place, ("--target-name", name)
     target = place.target(site, keys=least.user.keys)
@@ -643,8 +644,11 @@ def lock_line(least: Least) -> dict[str, str]:
     return check_lines(least.site)["lock"]
 
 
-def test_backups_locked_by_a_bucket_default_are_kept_without_an_option_or_failure(openbao, site, locking):
-    """With the printed policy, no delete marker hides a locked backup, even if its receipt has no lock."""
+def test_retention_keeps_backups_locked_by_a_bucket_default_and_reports_no_failure(openbao, site, locking):
+    """The document does not mention locks.
+
+    With the printed policy, no delete marker hides a locked backup, even if its receipt records no lock.
+    """
     least = locking_by_default(openbao, site, locking, "no-option")
     policy = least.printed()
     first = least.back_up_with(without(policy, "s3:GetObjectRetention")).result

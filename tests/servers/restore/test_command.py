@@ -111,7 +111,7 @@ def restore_site(own: RaftCluster, site: Site, in_folder: FolderPlace) -> Restor
 
 
 @pytest.mark.smoke
-def test_restore_brings_back_the_old_data_and_the_printed_undo_command_the_new(
+def test_restore_brings_back_the_old_data_and_the_printed_undo_command_reverts_it(
     own: RaftCluster, site: Site, in_bucket: BucketPlace
 ) -> None:
     own.settle()

@@ -347,7 +347,10 @@ def change_keys(user: User, command: str) -> None:
 
 
 def test_the_disaster_pages_have_exactly_the_command_blocks_that_tests_paste() -> None:
-    """If you add a block to a page, paste it in a test and count it here."""
+    """If you add a block to a page, paste it in a test and count it here.
+
+    The lost-quorum page's sections "With systemd" and "On Kubernetes" are not counted.
+    """
     pasted = {FILL_IN: 1, CHOOSE: 1, RESTORE: 1, LOOK: 2, BACK_UP: 1, AUTOMATIC: 1, NO_CONFIGURATION: 4}
     pasted |= {NO_LOGIN: 3, NO_BUCKET: 2, BY_HAND: 5, UNPROVEN: 1, ROLL_BACK_CHOOSE: 1, ROLL_BACK: 3}
     pasted |= {PIN_LAST_BACKUP: 1, COMPARE_SURVIVOR: 1}  # by `test_standbys`
@@ -393,7 +396,7 @@ def test_blocks_of_pairs_each_command_block_with_its_output_under_the_same_headi
         ("opened 12s ago", "opened never", ["opened 12s ago"]),
     ],
 )
-def test_page_output_matches_real_output_with_wildcards_for_numbers_and_ages(
+def test_a_line_that_a_page_shows_must_match_the_output_except_for_numbers_and_ages(
     says: str, printed: str, missing: list[str]
 ) -> None:
     """A word with a digit matches any word, and "..." matches any text. Other words must be equal."""

@@ -356,7 +356,7 @@ def test_a_static_seal_backup_restores_only_into_a_server_with_the_same_key(
                 assert_serves(cluster, lost)
 
 
-def test_a_server_without_disk_space_fails_as_sealed_with_a_hint_to_check_its_id(authority, tmp_path_factory):
+def test_a_server_that_cannot_store_the_snapshot_fails_the_restore_as_sealed(authority, tmp_path_factory):
     """The server seals itself as it would with a wrong key, but after a restart it lacks the backup.
 
     So the hint must not claim that it has the backup, and gives the cluster id to compare.

@@ -111,6 +111,7 @@ def pieces(archive: bytes) -> Iterator[bytes]:
 
 
 def test_a_restore_reaches_all_three_nodes_keeps_the_leader_and_erases_the_login(site: Site) -> None:
+    """The client's token was created after the snapshot, so the restored data does not contain it."""
     site.write("old")
     archive = site.snapshot()
     site.write("new")
@@ -162,7 +163,10 @@ def test_a_restore_addressed_to_a_standby_is_refused_and_changes_no_data(site: S
 
 
 def test_a_server_applies_a_snapshot_that_lacks_its_last_eight_bytes(site: Site) -> None:
-    """A server does not read past the archive's last member. That is why a restore holds back the end."""
+    """A server does not read past the archive's last member.
+
+    That is why a restore holds back the end of the upload until the whole snapshot is known to be intact.
+    """
     site.write("old")
     archive = site.snapshot()
     site.write("new")

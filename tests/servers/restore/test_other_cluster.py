@@ -61,7 +61,7 @@ def assert_healed(cluster: RaftCluster) -> None:
         wait_until(f"{node.name} to have the write", reads_it, seconds=20, log=node.process.log)
 
 
-def test_the_printed_restarts_heal_a_transit_cluster_after_another_clusters_backup(
+def test_the_printed_restarts_heal_a_transit_cluster_restored_from_another_cluster(
     tmp_path: Path, server: ServerProgram
 ) -> None:
     """Every node is restarted, the leader last.
@@ -105,10 +105,10 @@ def test_the_printed_restarts_heal_a_transit_cluster_after_another_clusters_back
         assert "another cluster" not in checked.printed
 
 
-def test_restarting_with_the_old_key_heals_a_cluster_after_a_forced_foreign_backup(
+def test_nodes_force_restored_from_another_cluster_work_after_restart_with_its_key(
     tmp_path: Path, server: ServerProgram
 ) -> None:
-    """The restore leaves the nodes sealed, and advises these restarts.
+    """The restore leaves the nodes sealed, and advises restarting them and using the backup's unseal keys.
 
     It warns that the backup's cluster must be gone, even though only one address is given.
     """

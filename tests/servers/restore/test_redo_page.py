@@ -191,7 +191,7 @@ def write_document(site, cluster, place):
 
 
 def revoke_all_but_the_last(admin, tokens, secret_ids):
-    """Revoke credentials in each possible way, because each leaves a different entry in the audit log."""
+    """Revoke credentials in several ways, because each leaves a different entry in the audit log."""
     # Vault logs the hash of a token's public form only when the token is used.
     admin.cluster.call_api("GET", "auth/token/lookup-self", token=tokens[0]["client_token"])
     admin.write("auth/token/revoke", token=tokens[0]["client_token"])

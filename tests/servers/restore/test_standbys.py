@@ -257,7 +257,7 @@ def test_a_command_sent_to_a_standby_exits_3_and_prints_a_working_one_for_the_le
 def test_a_restore_reports_only_the_follower_that_failed_to_store_the_snapshot(cluster, console, tmp_path):
     """A client keeps writing, which must not make a healthy follower look behind.
 
-    The advice is to wait for the stuck follower before restarting any node.
+    With OpenBao, whose standbys need a restart, the advice is to wait for the stuck follower first.
     """
     target = f"--target file://{tmp_path}/backups"
     everywhere = " ".join(f"--to {each}" for each in cluster.addresses)
@@ -316,9 +316,9 @@ def test_the_lost_quorum_page_recovers_a_cluster_from_one_survivor_without_loss(
 def test_the_lost_quorum_page_finds_and_restores_a_secret_that_the_survivor_missed(
     cluster, console, tmp_path, missed_writes
 ):
-    """A survivor that missed only one write usually overtakes the backup's Raft index.
+    """After 200 missed writes the survivor is behind the backup's Raft index, which is marked as a fork.
 
-    In that case no backup is marked as forked.
+    A survivor that missed only one write usually overtakes that index, and then there is no mark.
     """
     config = set_up_backups(tmp_path, cluster, console)
     cluster.settle()

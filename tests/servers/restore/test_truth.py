@@ -50,10 +50,14 @@ LOGINS: dict[str, Callable[[RestoreSite], Auth]] = {
         (VAULT, 1, "few uses"),
     ],
 )
-def test_a_restore_without_faults_is_confirmed_by_records_with_each_kind_of_login(
+def test_a_restore_without_faults_is_confirmed_by_comparing_server_and_backup_records(
     restore_site_of: Callable[[str, int], RestoreSite], name: str, count: int, login: str
 ) -> None:
-    """The only warnings are for a token without the default policy, which cannot look up or revoke itself."""
+    """This holds for periodic, batch and limited-use tokens, and for one that is revoked after the upload.
+
+    The only warnings allowed are for a token without the default policy, which cannot look up or revoke
+    itself.
+    """
     restore_site = restore_site_of(name, count)
     auth = restore_site.prepare(LOGINS[login])
     restored = restore_site.restore(auth)
@@ -203,7 +207,11 @@ def test_a_restore_via_one_openbao_address_succeeds_after_that_leader_steps_down
 def test_the_outcome_is_unknown_if_a_vault_standby_redirects_to_an_unlisted_address(
     restore_site_of: Callable[[str, int], RestoreSite],
 ) -> None:
-    """No token is sent to an address that was not given. With all addresses, `find_out` succeeds."""
+    """The only node whose address was given steps down after the upload.
+
+    The client follows no redirect to another address, since that would send the token there. With all
+    addresses, `find_out` confirms the restore.
+    """
     restore_site = restore_site_of(VAULT, 3)
     auth = restore_site.prepare(LOGINS["approle"])
     given = (restore_site.cluster.leader().url,)

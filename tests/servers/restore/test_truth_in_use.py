@@ -46,7 +46,10 @@ def issue_what_expires(cluster, namespace):
 
 @each_product
 def test_a_backup_with_expired_tokens_and_leases_is_restored_without_warnings(restore_site_of, name):
-    """Most records that only the backup has expire during the restore, which must not put it in doubt."""
+    """The server deletes the expired records right after the restore.
+
+    They are most of what sets the backup apart from the former data, yet the restore must be confirmed.
+    """
     restore_site = restore_site_of(name, 1)
     cluster, auth = restore_site.cluster, restore_site.root()
     cluster.write_secret("value", {"value": "old"})
@@ -107,9 +110,10 @@ def test_the_outcome_matches_the_data_if_clients_write_and_the_leader_dies(resto
 
 @each_product
 def test_find_out_confirms_the_restored_backup_but_not_its_near_identical_neighbours(restore_site_of, name):
-    """Successive backups differ by one deleted, created or updated secret, all lost before the restore.
+    """Each backup differs from the next by one secret that was deleted, created or updated.
 
-    Once many records have changed, the outcome is unknown for the restored backup too.
+    The whole engine is deleted before the restore. For each neighbour, `find_out` reports an unknown outcome.
+    Once many records have changed, it does so for the restored backup too.
     """
     restore_site = restore_site_of(name, 1)
     cluster, auth = restore_site.cluster, restore_site.root()

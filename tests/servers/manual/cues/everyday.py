@@ -84,7 +84,7 @@ def a_backup_is_marked(reader):
 
 @cue("bao-backup discard")
 def a_safety_backup_is_not_needed(reader):
-    """Choose a safety backup, the only kind that can be discarded without an earlier alarm."""
+    """Choose a safety backup, which can be discarded without --good even though it is not damaged."""
     reader.choose(reader.site.backups(kind="pre-restore-")[-1])
     yield
 
