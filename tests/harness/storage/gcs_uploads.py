@@ -57,9 +57,9 @@ class Upload:
 class ResumableService(HttpServer):
     """The stub service. It supports only uploads, deletions, and `head` of an object through the XML API."""
 
-    def __init__(self, *befalls: UploadFault, context: ssl.SSLContext | None = None) -> None:
+    def __init__(self, *faults: UploadFault, context: ssl.SSLContext | None = None) -> None:
         """`befalls` holds one fault for each request that uploads data, in order. Later requests get none."""
-        self.faults = list(befalls)
+        self.faults = list(faults)
         self.uploads: dict[str, Upload] = {}
         self.objects: dict[str, bytes] = {}
         #: The metadata and the query parameters with which each object was uploaded.
