@@ -32,7 +32,7 @@ class Tab:
     """The browser's only tab.
 
     Attributes:
-        events: the DevTools events received since the last `open`.
+        events: the DevTools events received since the last `open` or `loading` began.
     """
 
     def __init__(self, process: subprocess.Popen[bytes]) -> None:

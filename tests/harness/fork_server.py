@@ -167,7 +167,7 @@ if __name__ == "__main__":
     gc.disable()
     prepare()
     if measurement := coverage.Coverage.current():
-        measurement.switch_context("fork server")  # or each fork would record the imports again
+        measurement.switch_context("fork server")  # otherwise each fork records the imports again
     gc.freeze()
     gc.enable()
     if sys.argv[3:]:

@@ -132,7 +132,7 @@ class Forked:
             if time.monotonic() > deadline:
                 raise subprocess.TimeoutExpired(self.args, timeout)
             # Wait without the lock, so that another thread can kill the process.
-            with suppress(OSError, ValueError):  # another thread has read the code and closed the line
+            with suppress(OSError, ValueError):  # another thread read the code and disconnected
                 self._line.poll(0.1)
         return self.returncode
 

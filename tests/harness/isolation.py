@@ -1,7 +1,8 @@
 """Keeps tests away from the machine's own state, configuration and logins.
 
-Tests get their own home and state directory, and none of the variables that point to credentials. A guard
-blocks every access to the real files, in this process and in forked programs, and fails the test.
+Tests get their own home and state directory, and none of the variables that point to credentials. In this
+process and in forked programs, an audit hook blocks Python's attempts to open, list or change the real files,
+and the test then fails.
 """
 
 import atexit
@@ -85,7 +86,7 @@ def remove_unless_forked(folder: Path, pid: int) -> None:
 
 
 def guard(log: str, *paths: str) -> None:
-    """Block every access to these paths from now on, and record it in the file `log`."""
+    """From now on, block attempts to open, list or change these paths, and record them in `log`."""
     _log.append(log)
     _protected.extend(paths)
     sys.addaudithook(_audit)

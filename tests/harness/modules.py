@@ -22,7 +22,10 @@ def record():
 
 
 class ModuleRecorder:
-    """Records `sys.modules` at the exit of each process started with `variables`. It must not be a fork."""
+    """Records `sys.modules` at the exit of each process that is started with `variables`.
+
+    This does not work for processes started through `forks`, which skip Python's start-up.
+    """
 
     def __init__(self, folder: Path) -> None:
         folder.mkdir()

@@ -32,7 +32,8 @@ def _own_ports() -> Iterator[int]:
         with socket.socket() as claim:
             if not _bind(claim, first):
                 continue
-            # Keeping the first port bound reserves the block until this process exits, even if it is killed.
+            # Keeping the first port bound reserves the block. The kernel releases it when this process exits
+            # or is killed.
             claim.detach()
         yield from filter(_is_free, range(first + 1, first + BLOCKS.step))
 

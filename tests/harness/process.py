@@ -1,4 +1,7 @@
-"""Server processes that run in their own sessions, are awaited and stopped by pid, and are never orphaned."""
+"""Runs server processes in their own sessions, waits until they are ready, and stops them by pid.
+
+On Linux, a server is killed when the tests exit, so none is orphaned.
+"""
 
 from __future__ import annotations
 
@@ -105,7 +108,7 @@ def kill_group(leader: int) -> None:
 
 
 def children_of(pid: int) -> list[int]:
-    """Return the pids of a process's running children."""
+    """Return the pids of a process's children, including those that have exited but are not reaped yet."""
     found: list[int] = []
     for thread in Path(f"/proc/{pid}/task").glob("*"):
         with contextlib.suppress(OSError):  # the thread has just exited

@@ -12,7 +12,7 @@ VARIABLE = "TESTS_QUICK_PART"
 
 
 def demands_minio() -> bool:
-    """Whether a missing MinIO is an error: in a full run, and in CI, where nobody reads the last line."""
+    """Whether a missing MinIO is an error: in a full run, and in CI, where a notice would go unread."""
     return bool(os.environ.get("TESTS_DEMAND_MINIO") or os.environ.get("CI"))
 
 

@@ -11,7 +11,7 @@ class Running(ABC):
     """A context manager that calls `start` on entry and `stop` on exit, or when `start` fails halfway."""
 
     def start(self) -> None:  # noqa: B027 - optional for subclasses
-        """Start; objects that run as soon as they are created need not implement it."""
+        """Start the object. A subclass that runs as soon as it is created need not override this."""
 
     @abstractmethod
     def stop(self) -> None:

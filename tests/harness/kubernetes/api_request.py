@@ -42,7 +42,8 @@ class ApiRequest:
     watch: bool
     #: The time of arrival, from time.monotonic().
     at: float = field(default_factory=time.monotonic)
-    #: The status that the server or the proxy responded with. None until then, and for a dropped request.
+    #: The status that the server or the proxy responded with, or None if neither has responded. An `After`
+    #: rule drops the connection, but the server's status is still recorded.
     status: int | None = None
     #: Whether the request was sent to the server, which may therefore have executed it.
     forwarded: bool = False

@@ -1,6 +1,6 @@
 """A Kubernetes control plane on this machine: etcd, API server, controller manager and scheduler.
 
-It uses TLS everywhere, with RBAC and Node authorization. The API server issues ServiceAccount tokens and
+All clients use TLS, and authorization is by RBAC and Node. The API server issues ServiceAccount tokens and
 publishes the keys that verify them (OpenID Connect discovery), so OpenBao and MinIO can trust it. There is no
 kube-proxy and no DNS, so Services have neither a working address nor a name.
 """
@@ -62,8 +62,9 @@ class ControlPlane(Running):
         """Configure the control plane without starting it.
 
         With `network`, it can have a node, which forwards its pods' connections to the API server. With
-        `audit`, every request is recorded for `requests`, except those of Kubernetes' own components. With
-        `private_issuer`, only pods can fetch the issuer's keys, and they need a token, as with kubeadm.
+        `audit`, requests are recorded for `requests`, except anonymous ones and those of the administrator
+        and of Kubernetes' own components. With `private_issuer`, only pods can fetch the issuer's keys, and
+        they need a token, as with kubeadm.
         """
         self.folder = folder
         self.authority = authority or Authority(folder / "authority", "test cluster")
@@ -113,7 +114,7 @@ class ControlPlane(Running):
             else control_plane_commands.scheduler(path)
         )
         if part is Part.CONTROLLER_MANAGER and self.network is None:
-            # No test simulates a lost node here, and a busy machine must not make the stand-in look lost.
+            # No test simulates a lost node here, and a busy machine must not make `StandInNode` look lost.
             command += ["--node-monitor-grace-period", "1h"]
         return self._process(f"kube-{part}", command)
 

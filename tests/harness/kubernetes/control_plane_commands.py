@@ -13,7 +13,8 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 from tests.harness.certificates import Authority
 
-#: Kubernetes' own components, whose requests are not audited because no test inspects them.
+#: The callers that are not audited, because no test inspects their requests: the administrator, anonymous
+#: clients and Kubernetes' own components.
 _OWN_PARTS = {
     "users": ["admin", "system:apiserver", "system:kube-controller-manager", "system:kube-scheduler"],
     "userGroups": ["system:nodes", "system:serviceaccounts:kube-system", "system:unauthenticated"],

@@ -2,7 +2,8 @@
 
 The control plane needs only its binaries. Without root, the tests that need a node are skipped, and the
 summary gives the reason. A missing Debian package is an error. The shared fixtures last for the whole test
-run, and whatever a test breaks is repaired before the next one.
+run. If a test leaves the control plane, the node or OpenBao stopped, it is restarted for the next test that
+uses it.
 """
 
 from __future__ import annotations
@@ -76,7 +77,7 @@ def control_plane(
 def plane_of_file(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
     """A control plane for one file outside `tests/cluster`.
 
-    Left running idle, it would cost 5 % of a core.
+    It is stopped after that file, because even an idle control plane costs 5 % of a core.
     """
     with ControlPlane(tmp_path_factory.mktemp("plane"), parts=(Part.CONTROLLER_MANAGER,)) as plane:
         yield plane

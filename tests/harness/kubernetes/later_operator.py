@@ -1,8 +1,8 @@
 """Additions in later versions of the OpenBao operator.
 
 Version 0.6 adds status fields and an admission policy on documents, and 0.7 adds another API group. The
-schemas were written independently, from a list of names, types and bounds. The fields of `spec` are those of
-January 2026, which `existing_operator` defines.
+schemas were written independently, from a list of names, types and bounds. Apart from `breakGlassAck`, the
+fields of `spec` are those of January 2026, which `existing_operator` defines.
 """
 
 from __future__ import annotations

@@ -46,7 +46,10 @@ class StandInNode(Running):
     def __init__(
         self, plane: ControlPlane, *, name: str = "stand-in", default: Fate | None = None, quick: bool = False
     ) -> None:
-        """With `quick`, pods skip the Running phase, so that each costs only one request."""
+        """With `quick`, no Node object is registered, pods are not bound, and only hanging pods show Running.
+
+        A pod that just succeeds or fails then costs a single request.
+        """
         self.name = name
         self.default: Fate = default or Succeeds()
         #: The pods that this node has finished, in order, as "namespace/name".
@@ -57,7 +60,7 @@ class StandInNode(Running):
         owner = plane.authority.issue(f"{name}-of-tests", (), group="system:masters")
         self._context = ssl.create_default_context(cafile=str(plane.ca_file))
         self._context.load_cert_chain(owner.certificate, owner.key)
-        #: Maps the uid of each pod to the task that manages it.
+        #: The node's tasks: one for each pod, keyed by its uid, plus "beat" and "watch".
         self._tasks: dict[str, asyncio.Task[None]] = {}
         #: The uids of the pods that are being deleted.
         self._leaving: set[str] = set()

@@ -40,7 +40,7 @@ class Network:
 
     @property
     def state(self) -> Path:
-        """The folder for the node's sockets. It is short, as a socket path is limited to 107 characters."""
+        """The folder for the node's sockets. Its path is short: a socket path is limited to 107 bytes."""
         return Path("/run") / self.bridge
 
 

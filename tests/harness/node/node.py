@@ -1,8 +1,8 @@
 """A Kubernetes node with containerd, a kubelet and a bridge, so that pods really run on this machine.
 
 Pods reach the host only at the network's address. They can resolve no name except localhost, unless a test
-starts `ClusterDns`. A NetworkPolicy has no effect, because the bridge does not implement them. `kubectl logs`
-and `exec` work.
+starts `ClusterDns`. NetworkPolicies have no effect, because the bridge does not implement them. The commands
+`kubectl logs` and `kubectl exec` work.
 """
 
 from __future__ import annotations

@@ -25,7 +25,7 @@ _CGROUP = "k8s.io"
 
 
 def clear(network: Network) -> None:
-    """Remove everything that a node left on this network, except its logs. There may be nothing to remove."""
+    """Remove whatever a node left on this network, if anything. Its logs and configuration are kept."""
     owner = network.state / OWNER
     folder = Path(owner.read_text(encoding="utf-8")) if owner.exists() else None
     kill_containers(network)

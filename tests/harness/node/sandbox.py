@@ -1,4 +1,7 @@
-"""A mount namespace that keeps the writes of a node's programs off the machine, even if they are killed."""
+"""A mount namespace that keeps a node's programs from changing the machine, even if they are killed.
+
+Their writes to /etc, /run, /var/lib, /var/log and some kernel settings stay in memory: see `sandbox.sh`.
+"""
 
 from __future__ import annotations
 

@@ -18,7 +18,7 @@ from tests.harness.openbao.features import NOWHERE, wait_for, write_all
 from tests.harness.openbao.server_program import program
 from tests.harness.process import wait_until
 
-#: The number of entries of each kind. At least ten must disappear for it to count as a loss.
+#: The number of entries of each kind. bao-backup reports a loss only if at least ten disappear.
 COUNT = 12
 
 

@@ -41,9 +41,9 @@ def is_deadlocked(dump: str) -> bool:
 
 
 def _hangs(server: ServerProcess) -> bool:
-    """Whether the server's last dump shows the deadlock.
+    """Whether the server's last goroutine dump shows the deadlock.
 
-    While it is stopping autopilot, request a new dump.
+    If it does not, but the server is still stepping down, request a new dump for the next call.
     """
     _, stopping, since = server.log.read_text(encoding="utf-8", errors="replace").rpartition(_STOPPING)
     if not stopping or any(line in since for line in _NO_LONGER_STOPPING):
@@ -93,14 +93,14 @@ _met_deadlock = pytest.StashKey[bool]()
 
 
 def watch(servers: Iterable[ServerProcess]) -> None:
-    """Watch these Vault servers until the running test ends. Outside a test's body, nothing happens."""
+    """Watch these Vault servers until the test ends. This works only in the body of a `servers` test."""
     for watchdog in _watchdogs:
         watchdog.watch(servers)
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
-    """Give the test a watchdog, whose signal interrupts whatever the test waits for."""
+    """Give a `servers` test a watchdog, whose signal interrupts whatever the test is waiting for."""
     if item.get_closest_marker("servers") is None:
         return (yield)
     watchdog = _Watchdog()

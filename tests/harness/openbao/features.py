@@ -52,7 +52,10 @@ def wait_for(cluster: RaftCluster, method: str, path: str, body: Any = None) -> 
 
 
 def add_kv(cluster: RaftCluster) -> None:
-    """Add KV v1 and v2 engines, including local, moved and upgraded ones, with versions in every state."""
+    """Add KV v1 and v2 engines, including local, moved and upgraded ones.
+
+    KV v2 also gets a deleted version, a destroyed version, and metadata without any version.
+    """
     versioned = {"type": "kv", "options": {"version": "2"}}
     write_all(
         cluster,
@@ -118,7 +121,7 @@ def add_engines(cluster: RaftCluster) -> None:
 
 
 def add_logins(cluster: RaftCluster) -> None:
-    """Add auth methods, tokens of every kind, a wrapped response and a locked-out user."""
+    """Add auth methods, tokens (periodic, use-limited and wrapped), and a locked-out user."""
     cluster.policy("app", 'path "kv/data/app/*" { capabilities = ["read"] }')
     issuer = TokenIssuer()
     role = enable_approle(cluster, ["app"])

@@ -1,4 +1,4 @@
-"""Snapshots of a populated OpenBao and Vault cluster, with all features enabled and new unseal keys."""
+"""Snapshots of populated OpenBao and Vault clusters, with everything in `features` and new unseal keys."""
 
 from __future__ import annotations
 
@@ -33,8 +33,8 @@ class PopulatedSnapshot:
     root_token: str = field(repr=False)
     #: Command-line options that supply all five keys.
     options: tuple[str, ...]
-    #: Command-line options that supply the keys of the sealed namespace `tenant`. Empty for Vault, which has
-    #: no namespaces.
+    #: Command-line options that supply the keys of the sealed namespace `tenant`. Empty for Vault, whose free
+    #: edition has no namespaces.
     namespace_options: tuple[str, ...]
     #: Maps the path of each KV secret to its fields. OpenBao also has `secret/app` in the namespaces `team`
     #: and `tenant`.

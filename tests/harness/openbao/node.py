@@ -107,7 +107,8 @@ class RaftNode:
         ]
         (self.folder / "server.hcl").write_text("\n".join(lines) + "\n", encoding="utf-8")
         if others and self._program.is_openbao:
-            # With one thread, `sys/init` can deadlock with the node's own `retry_join`: see decision 11.
+            # With one thread, `sys/init` can deadlock with the node's own `retry_join`: see
+            # docs/decisions/0011-how-a-restore-ends.md.
             threads = int(os.environ.get("GOMAXPROCS") or os.cpu_count() or 1)
             self.process.variables["GOMAXPROCS"] = str(max(threads, 2))
 

@@ -23,7 +23,7 @@ def static_seal(folder: Path, key_id: str) -> str:
 def transit_seal(keeper: RaftCluster, token: str = "") -> str:
     """Return a transit seal stanza whose key is in the cluster `keeper`.
 
-    `token` defaults to its root token.
+    `token` defaults to that cluster's root token.
     """
     if "transit/" not in keeper.call_api("GET", "sys/mounts")["data"]:
         keeper.call_api("PUT", "sys/mounts/transit", {"type": "transit"})

@@ -44,7 +44,7 @@ class CallFaultKind(StrEnum):
     WATCH = "watch"  # no fault, but `reached` is set before the response is forwarded
     # After the fraction `at` of the response body:
     RESET = "reset"  # "connection reset by peer"
-    CLOSE = "close"  # close the connection cleanly, but without the body's final chunk
+    CLOSE = "close"  # close the connection cleanly, leaving the body incomplete
     END_EARLY = "end early"  # end the body cleanly, as a Go server does when it fails in mid-stream
     FLIP = "flip"  # flip one bit of the byte at that position
     STALL = "stall"  # send nothing until `release`
@@ -68,7 +68,7 @@ class CallFault:
     kind: CallFaultKind
     #: None matches any call.
     call: Call | None = None
-    #: The first matching call that gets the fault, counted from 1 from the moment when the fault is set.
+    #: The first matching call that gets the fault. The first one after the fault was set is number 1.
     nth: int = 1
     #: How many matching calls get the fault from then on. None means all.
     times: int | None = 1

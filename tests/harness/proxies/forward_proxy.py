@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 
 from tests.harness.running import Running
 
-#: A request body larger than this is part of a backup.
+#: A request body larger than this is assumed to be part of a backup.
 LARGE = 100_000
 _CONNECTION_HEADERS = {"connection", "transfer-encoding", "keep-alive", "proxy-connection", "content-length"}
 
@@ -31,7 +31,7 @@ class ForwardProxy(Running):
         """
         parts = urlsplit(server)
         self._server_address = (parts.hostname or "", parts.port or 80)
-        #: Whether the proxy flips one bit of each large request body.
+        #: Whether the proxy flips one bit of each large request body. CONNECT tunnels are not affected.
         self.spoils = False
         #: The method and the "host:port" of each request received.
         self.destinations: list[tuple[str, str]] = []

@@ -1,4 +1,4 @@
-"""Makes every request to a store fail once, and lets its retry succeed."""
+"""Makes the first attempts of each request to a store fail, and then lets a retry succeed."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
 """An HTTP proxy that classifies calls, injects the configured faults, and forwards all other calls.
 
-It terminates TLS with a certificate from the private CA, and opens a new TLS connection to the server. A
-fault can therefore occur anywhere in a body, or between the server's action and its response.
+In front of an https server, it terminates TLS with a certificate from the private CA, and opens a new TLS
+connection to the server. A fault can therefore occur anywhere in a body, or between the server's action and
+its response.
 """
 
 from __future__ import annotations
@@ -119,7 +120,7 @@ class ProxyServer(ThreadingHTTPServer):
             end_connection(sock, reset=reset)
 
     def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002 - as in the base
-        """Record the current exception, since client behaviour does not explain it."""
+        """Record the current exception as a bug in the proxy. Client errors are caught before this."""
         error = sys.exc_info()[1]
         if error is not None:
             self.proxy.defects.append(error)

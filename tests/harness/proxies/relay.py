@@ -39,8 +39,8 @@ class Seen:
 class Round:
     """The faults that were set together, and the number of calls that each has matched."""
 
-    #: Whether a connection to the server is reused for several calls. MinIO resets the connection after a
-    #: failed precondition.
+    #: Whether a connection to the server is reused for several calls. Reuse can fail, because MinIO resets
+    #: the connection after a failed precondition.
     reuses = True
 
     def __init__(self, faults: tuple[CallFault, ...] = ()) -> None:

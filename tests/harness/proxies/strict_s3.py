@@ -25,7 +25,10 @@ class StrictS3(FaultyProxy):
     """Rejects requests that Amazon would reject, and unconditional writes to a key that was used before."""
 
     def __init__(self, target: str, *, locks: bool, region: str = REGION, once: bool = True) -> None:
-        """With `locks`, the bucket locks objects by default. With `once`, reusing a key is rejected."""
+        """With `locks`, the bucket locks objects by default.
+
+        With `once`, an unconditional write to a key that was used before is rejected.
+        """
         self._once = once
         super().__init__(target)
         self._locks = locks

@@ -44,7 +44,7 @@ class ByteFaultKind(StrEnum):
 
 @dataclass(frozen=True)
 class ByteFault:
-    """A fault for each connection that transfers more than `at` bytes in one direction."""
+    """A fault that takes effect once a connection has sent `at` bytes in one direction and has more."""
 
     kind: ByteFaultKind
     at: int
@@ -90,7 +90,7 @@ class TcpProxy(Running):
         self.reached = PatientEvent()
         #: The number of connections so far.
         self.connections = 0
-        #: The number of bytes forwarded in each direction.
+        #: The number of bytes forwarded or discarded in each direction.
         self.passed = dict.fromkeys(Way, 0)
         self.host = host
         self.port = port if port or path else free_ports(1)[0]
@@ -117,7 +117,7 @@ class TcpProxy(Running):
         self._released.set()
 
     def clear(self) -> None:
-        """Remove all faults and rate limits, and release the stalled connections."""
+        """Remove all faults and rate limits, and let stalled and paused connections continue."""
         self.set()
         self._rates.clear()
         self.resume()
@@ -321,7 +321,7 @@ class _Pair:
         """
         if self.ended.is_set():
             return
-        if reset:  # first, because another thread may close the sockets as soon as `ended` is set
+        if reset:  # do this first: once `ended` is set, another thread may close the sockets
             for each in (self.client, self.server):
                 with contextlib.suppress(OSError):
                     each.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))

@@ -175,11 +175,11 @@ class Caller(NamedTuple):
 
 
 def signed_caller(token: str, secrets: Mapping[str, str]) -> Caller | None:
-    """Return the signer of a GetCallerIdentity request, which is how Google has AWS verify a token.
+    """Return the signer of the GetCallerIdentity request in `token`.
 
-    Returns None if the token is not such a request, is not signed with one of the keys in `secrets`, or has
-    the wrong audience or time. Sources: AIP-4117; AWS Identity and Access Management User Guide, "Create a
-    signed AWS API request".
+    Google verifies an AWS identity by forwarding such a request to AWS. Returns None if the token is not such
+    a request, is not signed with one of the keys in `secrets`, or has the wrong audience or time. Sources:
+    AIP-4117; AWS Identity and Access Management User Guide, "Create a signed AWS API request".
     """
     request = json.loads(unquote(token))
     headers = {each["key"].lower(): each["value"] for each in request["headers"]}

@@ -58,14 +58,17 @@ class ResumableService(HttpServer):
     """The stub service. It supports only uploads, deletions, and `head` of an object through the XML API."""
 
     def __init__(self, *faults: UploadFault, context: ssl.SSLContext | None = None) -> None:
-        """`befalls` holds one fault for each request that uploads data, in order. Later requests get none."""
+        """`faults` holds one fault for each request that uploads a part, in order.
+
+        Later requests get none.
+        """
         self.faults = list(faults)
         self.uploads: dict[str, Upload] = {}
         self.objects: dict[str, bytes] = {}
         #: The metadata and the query parameters with which each object was uploaded.
         self.object_metadata: dict[str, dict[str, Any]] = {}
         self.queries: dict[str, dict[str, list[str]]] = {}
-        #: Whether responses confirm an object's metadata. If False, all of it is dropped.
+        #: Whether responses confirm an object's metadata. If False, they omit all of it.
         self.heeds = True
         #: Whether the service stores different bytes than it was sent.
         self.spoils = False

@@ -138,7 +138,7 @@ class Minio(Running):
     def answers(self) -> bool:
         """Whether the server is ready. Its own health check passes before users and buckets are loaded."""
         try:
-            # Listing users blocks until the initial load of policies, which drops any policy added meanwhile.
+            # Listing users blocks until MinIO has loaded its policies. A policy added before that is lost.
             paths = ("/", f"{ADMIN}/list-users")
             return all(self.root.request("GET", path).status == 200 for path in paths)
         except HarnessError:
