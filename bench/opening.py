@@ -27,7 +27,7 @@ from bench.usage.figures import Pair, processor
 MEANING = """\
 `prove` decrypts every entry of 1 KiB in {size}. The peer, `inspect`, reads the file without keys.
 Rounds: {runs}."""
-#: In MiB. A higher peak would mean that larger snapshots need larger machines.
+#: The limit of the peak memory, in MiB. A higher peak would mean that larger snapshots need larger machines.
 PEAK_LIMIT = 120
 _AES = load_aes_gcm()
 _MOUNT_PATH = b"core/mounts/1"

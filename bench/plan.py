@@ -21,8 +21,8 @@ Result = TypeVar("Result")
 def in_turn(number: int, *contenders: Callable[[], Result]) -> list[Result]:
     """Run one round, in reverse order if `number` is odd, and return the results in argument order.
 
-    Each contender deletes its own output. Without the sync, the next contender would wait for those deletions
-    to reach the disk.
+    The disk is synced before each contender, which would otherwise wait for the previous one's deletions to
+    reach the disk.
     """
     step, results = -1 if number % 2 else 1, []
     for contender in contenders[::step]:

@@ -19,11 +19,11 @@ from bench.plan import Plan, in_turn
 from bench.report import Section
 from bench.usage.figures import ContenderError, Pair, Usage, measure
 
-#: In MiB.
+#: The limit of the peak memory, in MiB.
 PEAK_LIMIT = 150
 RATIO_LIMIT = 0.1
 ENGINE = "restored"
-#: The peer writes one secret for every this many that bao-backup restores.
+#: The peer writes only one in this many secrets, and its time is scaled up.
 SAMPLE = 100
 MEANING = """\
 `secrets restore` writes a whole KV engine into OpenBao. The peer is a loop of `bao kv put`, timed on one

@@ -22,8 +22,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Switch to the test's label, except in the quick part.
 
-    The quick tests share one label, because none of them is a repeat, and a label for each would cost
-    minutes.
+    The quick tests share one label, because none of them has the mark `repeat`, and a label for each would
+    cost minutes.
     """
     if item.config.option.label_coverage and item.config.option.part != "quick":
         # A test id may contain characters that environment variables or coverage.py's settings do not allow.

@@ -1,7 +1,8 @@
 """Splits the tests in two: `--part quick` is what `make test` runs, and `--part rest` is all the others.
 
 Only marks and `slow_tests.txt` decide, so a commit runs the same tests on every machine that can get MinIO.
-`--files` splits the rest further, before any test module is imported.
+`--files` splits the rest further, before any test module is imported. `--no-repeats` leaves out the repeats,
+which are the tests with the mark `repeat`.
 """
 
 from __future__ import annotations

@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-#: These files take longest, so they start first. Otherwise one worker would still be busy with them at the
-#: end of a run, while the others wait.
+#: Among the tests with servers, these take longest, so they start first. Otherwise one worker would still be
+#: busy with them at the end of a run, while the others wait.
 _FIRST = (
     "tests/servers/manual/",
     *("tests/servers/restore/", "tests/servers/balancers/", "tests/servers/barrier/", "tests/managers/"),

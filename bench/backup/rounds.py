@@ -113,8 +113,8 @@ def check_whole(who: str, size: int, end: bytes, data: int) -> None:
     """Raise ContenderError unless size and last bytes fit a complete snapshot with `data` random bytes.
 
     No two snapshots are identical, so they cannot be compared. But a gzip file ends with its uncompressed
-    size, modulo 4 GiB. Here that is the size of a tar archive: a multiple of 512, and slightly more than the
-    compressed size.
+    size, modulo 4 GiB. Here that is the size of a tar archive: a multiple of 512, and slightly more than
+    `data`.
     """
     content = int.from_bytes(end, "little")
     if size < data or content % 512 or (content - data) % (1 << 32) > data // 8 + (1 << 20):

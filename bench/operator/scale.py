@@ -55,7 +55,7 @@ class _Round:
         self._requests = Requests(plane.audit_log, USER)
         self._operator = self._clusters.operator(folder / "manager.log")
         self._peak = 0
-        #: Seconds from a change of schedules to their slot.
+        #: The minimum number of seconds between changing the schedules and their first slot.
         self._notice = 30 + scale.due / 100
         self.rows: list[Row] = []
 

@@ -39,7 +39,7 @@ def paths_in(schema, path):
     "file", sorted((ROOT / "deploy/crds").glob("*openbao*.yaml")), ids=lambda file: file.stem
 )
 def test_the_fields_page_documents_exactly_the_fields_of_the_crd(file):
-    """A field either has its own row, or is below a row that refers to a part with the same fields."""
+    """A field has its own row, or is covered by a parent's row: a Secret, or a part described elsewhere."""
     crd = yaml.safe_load(file.read_text(encoding="utf-8"))["spec"]
     rows, of_cluster = rows_of(crd["names"]["kind"]), rows_of("OpenBaoCluster")
     for path, (kind, _, _) in list(rows.items()):
@@ -66,6 +66,6 @@ def test_the_fields_page_documents_exactly_the_fields_of_the_crd(file):
         ("target.s3.sse", "`AES256`, `aws:kms`, `aws:kms:dsse`", "none"),
     ],
 )
-def test_the_fields_page_shows_the_expected_type_and_default_of_sample_fields(path, kind, default):
+def test_the_fields_page_shows_types_and_defaults_of_sample_fields_in_plain_words(path, kind, default):
     """A string's length limit must not appear as a range, and the refused choice SSE-C is not listed."""
     assert rows_of("OpenBaoCluster")[f"spec.backup.{path}"][:2] == [kind, default]

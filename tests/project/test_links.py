@@ -30,7 +30,7 @@ def dead_links(page: Path, text: str) -> list[str]:
 
 
 @pytest.mark.parametrize("page", [path for path, _ in pages()], ids=lambda path: str(path.relative_to(ROOT)))
-def test_each_pages_relative_links_point_to_existing_files_and_headings(page: Path) -> None:
+def test_relative_links_in_markdown_pages_point_to_existing_files_and_headings(page: Path) -> None:
     assert dead_links(page, page.read_text(encoding="utf-8")) == []
 
 

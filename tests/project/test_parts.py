@@ -1,4 +1,7 @@
-"""Each test is in exactly one part of a run, and only `.ci/run` leaves out the repeats."""
+"""Each test is in exactly one part of a run, and only `make test-ci` leaves out the repeats.
+
+A repeat is a test with the mark `repeat`, such as the same check on a further server version or store.
+"""
 
 import re
 
@@ -41,7 +44,7 @@ def test_the_part_and_files_options_select_each_test_exactly_once(tmp_path):
 
 
 @pytest.mark.thorough
-def test_no_repeats_deselects_tests_marked_repeat_and_writes_their_count(tmp_path):
+def test_the_no_repeats_option_deselects_tests_marked_repeat_and_writes_their_count(tmp_path):
     """The count is written once, although each pytest-xdist worker deselects the repeats."""
     counts = tmp_path / "counts"
     ran = passed(tmp_path, "--part=rest", f"--no-repeats={counts}", "-n", "2")
@@ -55,7 +58,10 @@ def test_no_repeats_deselects_tests_marked_repeat_and_writes_their_count(tmp_pat
 def test_make_test_ci_prints_the_total_of_omitted_repeats_and_test_all_does_not(
     tmp_path, target, expected_stdout
 ):
-    """The project's Makefile runs a stub pytest that reports two repeats in each of the five parts."""
+    """CI leaves out the tests with the mark `repeat`, such as the same check on a further server version.
+
+    The project's Makefile runs a stub pytest that reports two such tests in each of the five parts.
+    """
     program = tmp_path / "pytest"
     program.write_text(
         '#!/bin/sh\nfor word; do case $word in --no-repeats=*) echo 2 >> "${word#*=}";; esac; done\n'

@@ -18,7 +18,10 @@ from bao_backup.core.storage.providers import Provider
 def test_each_provider_has_an_adapter_policies_and_facts_that_name_existing_fields(
     provider: Provider,
 ) -> None:
-    """Without an adapter or policies, a run or a policy for the provider fails with an ImportError."""
+    """Without an adapter or policies, a run or a policy for the provider fails with an ImportError.
+
+    A storage provider's facts list the target fields that only it has, that it lacks, and that its URL sets.
+    """
     assert isinstance(load_adapter(provider), StoreAdapter)
     assert isinstance(load_policies(provider), StorePolicies)
     facts = provider.facts
@@ -33,6 +36,7 @@ def test_each_provider_has_a_different_url_scheme() -> None:
 
 
 def test_the_options_page_shows_a_dash_exactly_for_providers_that_lack_an_option() -> None:
+    """The test covers the rows of the target options that at least one storage provider does not support."""
     page = (Path(__file__).parents[2] / "docs/reference/options.md").read_text(encoding="utf-8")
     table = page.partition("| field | S3 | Google Cloud | Azure | folder |\n")[2].partition("\n\n")[0]
     rows = [line.strip("| ").split(" | ") for line in table.splitlines()]

@@ -73,8 +73,11 @@ def unquoted_values(source):
                     yield string.lineno, ast.unparse(part.value)
 
 
-def test_each_value_that_the_source_formats_into_a_shell_command_is_quoted():
-    """If this fails, use `shell.quote`, `shell.join` or `shell.operands` at each place that it lists."""
+def test_a_source_scan_finds_no_unquoted_value_in_f_strings_that_build_shell_commands():
+    """Users paste these commands into a shell, and a value may come from an attacker.
+
+    If this test fails, use `shell.quote`, `shell.join` or `shell.operands` at each place that it lists.
+    """
     found = [
         f"{file.relative_to(SOURCE)}:{line}: {value}"
         for file in sorted(SOURCE.rglob("*.py"))

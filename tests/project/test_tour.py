@@ -1,4 +1,4 @@
-"""The files that CONTRIBUTING.md and the pages on the architecture and the tests name exist."""
+"""Checks that the paths in CONTRIBUTING.md, the architecture page and the tests page exist."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def is_there(name: str) -> bool:
 
 @pytest.mark.parametrize("page", ["CONTRIBUTING.md", "docs/explanation/architecture.md"])
 def test_each_path_named_in_contributing_and_the_architecture_page_exists(page: str) -> None:
-    """A tour of the code with wrong paths is worse than no tour."""
+    """Wrong paths would mislead a new contributor. The files of the recipe's example provider are exempt."""
     paths = named(page)
     assert len(paths) > 20
     assert sorted(name for name in paths if not is_there(name)) == []
