@@ -103,7 +103,7 @@ def test_300_requests_can_be_in_flight_at_once_and_all_succeed(proxy: ApiProxy, 
     rule = proxy.hold(Match(), None, times=None)
     with ThreadPoolExecutor(300) as pool:
         futures = [pool.submit(call, proxy, "GET", f"{JOB}-{n}") for n in range(300)]
-        wait_until("all to be under way", lambda: len(rule.befallen), equals=300, seconds=30)
+        wait_until("all to be under way", lambda: len(rule.affected), equals=300, seconds=30)
         assert stand_in.seen == []
         rule.remove()
         assert {each.result()[0] for each in futures} == {200}
@@ -225,7 +225,7 @@ def test_removing_a_hold_rule_releases_the_held_request(proxy: ApiProxy) -> None
         rule.remove()
         assert held.result()[0] == 200
     assert call(proxy, "GET", JOB)[0] == 200
-    assert len(rule.befallen) == 1
+    assert len(rule.affected) == 1
 
 
 @pytest.mark.parametrize(

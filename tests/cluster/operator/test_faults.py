@@ -76,7 +76,7 @@ def inject_fault_into_each(
         site.until("the request to be forgotten", rules[forgetting].reached.is_set)
     for cluster in clusters:
         site.until_settled(cluster)
-    assert [cluster for cluster, rule in rules.items() if not rule.befallen] == []
+    assert [cluster for cluster, rule in rules.items() if not rule.affected] == []
     wrong = {cluster: found for cluster in clusters if (found := faults_in(site, cluster))}
     assert wrong == {}
     assert operator.running

@@ -59,10 +59,10 @@ def test_the_next_slot_is_strictly_later_and_none_is_skipped(schedule: Schedule,
 
 @given(schedules, st.lists(moments | edges, min_size=1, max_size=3), st.data())
 def test_cached_next_slots_equal_an_uncached_search_in_any_order_of_calls(
-    schedule: Schedule, asked: list[datetime], data: st.DataObject
+    schedule: Schedule, anchors: list[datetime], data: st.DataObject
 ) -> None:
     for _ in range(8):
-        near = data.draw(st.sampled_from(asked)) + timedelta(minutes=data.draw(st.integers(-3000, 3000)))
+        near = data.draw(st.sampled_from(anchors)) + timedelta(minutes=data.draw(st.integers(-3000, 3000)))
         slot = schedule.next_after(near)
         assert slot == schedule.find_next(near)
         assert schedule.next_after(slot) == schedule.find_next(slot)

@@ -242,7 +242,7 @@ class Receiver:
         #: "", "dead", or "mute". A mute receiver accepts messages, but its responses are lost.
         self.fault, self.changed = "", scene.now
         #: By (cluster, code): the notices since the finding began, and the tick of the last one.
-        self.believes, self.told_at = {}, {}
+        self.believes, self.notified_at = {}, {}
         self.arrived = []
 
     def send(self, message):
@@ -353,7 +353,7 @@ class Scene(MemoryLedgerStore):
         key = (notice.cluster or notice.subject, code)
         if not notice.has_ended:
             receiver.believes.setdefault(key, []).append(notice)
-            receiver.told_at[key] = self.moment
+            receiver.notified_at[key] = self.moment
             return
         receiver.believes.pop(key, None)
         cluster = next((each for each in self.clusters if each.place == notice.cluster), None)
@@ -364,7 +364,7 @@ class Scene(MemoryLedgerStore):
             proof = cluster.disproven.get(code, -1)
         else:
             proof = max(cluster.unwatched.get(each, -1) for each in ("*", code))
-        assert proof > receiver.told_at.get(key, -1), f"{notice.heading} came before its repair"
+        assert proof > receiver.notified_at.get(key, -1), f"{notice.heading} came before its repair"
         self.checked[notice.state, notice.code] += 1
 
     def _check_beliefs(self, receiver):

@@ -105,7 +105,7 @@ def test_a_failed_slot_is_notified_only_if_the_fault_lasts_about_two_minutes(fau
     cluster.switch(fault)
     wait(scene, 4 * MINUTE, 10 * SECOND)
     assert cluster.world.status.successful_backups
-    assert (team.believes, bool(team.told_at)) == ({}, notifies)
+    assert (team.believes, bool(team.notified_at)) == ({}, notifies)
 
 
 def test_a_failed_manually_triggered_backup_is_notified_within_20_seconds():
@@ -149,7 +149,7 @@ def test_a_document_that_is_absent_for_two_seconds_causes_no_notification():
         wait(scene, 2 * SECOND, SECOND)
         scene.clusters[0].switch("gone")
     wait(scene, MINUTE, 10 * SECOND)
-    assert scene.receivers["team"].told_at == {}
+    assert scene.receivers["team"].notified_at == {}
 
 
 def alone(*faults, **settings):
@@ -265,7 +265,7 @@ def test_a_server_unsealed_just_in_time_for_its_slot_is_backed_up_without_an_ale
     wait(scene, (min(deadline, 120) - before) * SECOND, SECOND)
     cluster.faults.remove("sealed")
     wait(scene, MINUTE, SECOND)
-    assert (team.told_at, cluster.world.status.successful_backups) == ({}, 1)
+    assert (team.notified_at, cluster.world.status.successful_backups) == ({}, 1)
 
 
 @pytest.mark.parametrize("restarts", [False, True])

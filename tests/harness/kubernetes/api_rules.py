@@ -98,7 +98,7 @@ class Rule:
     #: How many requests matched.
     matched: int = 0
     #: The requests that got the fault.
-    befallen: list[ApiRequest] = field(default_factory=list)
+    affected: list[ApiRequest] = field(default_factory=list)
 
     def remove(self) -> None:
         """Deactivate the rule, and release the requests that it holds."""
@@ -143,7 +143,7 @@ class Rules:
             due = [rule for rule in self._rules if rule.due(request)]
             if not due:
                 return None
-            due[0].befallen.append(request)
+            due[0].affected.append(request)
         return due[0]
 
 
