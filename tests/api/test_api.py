@@ -84,7 +84,7 @@ def test_an_exception_in_confirm_becomes_the_cause_of_an_interrupted_run_error(
     assert len(catalogue.backups()) == 1
 
 
-def test_check_passes_with_a_server_and_skips_the_leader_line_without_one(
+def test_catalogue_check_passes_with_a_server_and_skips_the_leader_check_without_one(
     catalogue: Catalogue, server: Server
 ) -> None:
     report = catalogue.check(server)

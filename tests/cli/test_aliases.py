@@ -76,7 +76,10 @@ def test_an_alias_expands_to_the_native_spelling_which_is_left_unchanged(typed, 
     ],
 )
 def test_alias_expansion_leaves_a_command_line_without_aliases_unchanged(typed):
-    """The cases are option values, arguments for another program, a command's own options, and mistakes."""
+    """Words that look like aliases stay if they are option values or arguments for another program.
+
+    So do a command's own options, and mistakes.
+    """
     assert expand_aliases(program, shlex.split(typed)) == shlex.split(typed)
 
 

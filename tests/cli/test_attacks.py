@@ -91,10 +91,13 @@ ATTACKS: dict[str, Callable[[World, str], None]] = {
 
 
 @pytest.mark.parametrize("attack", ATTACKS)
-def test_hostile_objects_in_the_target_crash_no_command_and_cost_no_real_backup(
+def test_hostile_objects_in_the_target_crash_no_listed_command_and_cost_no_real_backup(
     command: Command, world: World, attack: str
 ) -> None:
-    """The commands also print no control characters and no private data."""
+    """Each of `COMMANDS` also prints no control characters and no private data.
+
+    A consistent forgery counts towards maxCount, so that case gets one spare place.
+    """
     world.configure(world.document(retention={"maxCount": 3 if attack == CONSISTENT else 2}))
     real = [world.add(0), world.add(1)]
     ATTACKS[attack](world, real[-1])

@@ -75,7 +75,7 @@ def test_prune_writes_a_started_and_a_done_audit_record_that_name_the_user(
 def test_a_failed_secrets_get_is_audited_with_its_reason_but_not_the_key_file(
     command: Command, trail: Path
 ) -> None:
-    """Options that name keys or URLs are left out of the record."""
+    """The record has the snapshot and the secret's path, but not the value of `--unseal-keys`."""
     answer = command("secrets", "get", "/nowhere.snap", "secret/app/db", "--unseal-keys", "/keys.txt")
     assert answer.code != 0
     first, last = records(trail)
@@ -97,7 +97,7 @@ def test_prune_exits_1_and_deletes_nothing_if_the_audit_trail_is_unwritable(
 
 
 def test_list_writes_no_audit_record(command: Command, world: World, trail: Path) -> None:
-    """Only commands that change something or read a secret are recorded."""
+    """The audit trail is enabled, but `list` neither changes anything nor reads a secret."""
     world.add(0)
     assert command("list").code == 0
     assert not trail.exists()

@@ -24,7 +24,7 @@ def hook(world, monkeypatch):
     "line", ["backup", "verify --all", "scrub --every-days 1", "prune --max-count 1", "copy --into"]
 )
 def test_silent_prints_nothing_on_success_whereas_quiet_prints_the_result(command, world, line):
-    """Cron mails any output, so a successful job must be able to print nothing."""
+    """Cron mails any output, so backup, verify, scrub, prune and copy must be able to print nothing."""
     world.add(0)
     world.add(1)
     (world.folder / "second").mkdir()
@@ -101,6 +101,7 @@ def test_a_good_copy_in_the_fallback_does_not_resolve_the_primarys_verify_alert(
 
 @pytest.mark.parametrize("line", ["backup", "verify latest", "scrub", "prune", "drill", "copy"])
 def test_an_invalid_document_notifies_its_chosen_receiver_under_its_cluster_name(command, world, hook, line):
+    """The command exits 1 because of a misspelt field. The document's `notify` field chooses the receiver."""
     world.configure(world.document("payments", retenton={"maxCount": 3}, notify=["team"]))
     receivers = (f"--notify=team={hook.address}", "--notify=http://127.0.0.1:1/")
     assert command(*line.split(), *receivers).code == 1

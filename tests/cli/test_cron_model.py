@@ -188,7 +188,7 @@ def happen(crontab, rng):
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_open_alerts_match_random_target_and_login_faults_night_after_night(crontab, seed):
-    """After everything is repaired at the end, no alert remains open."""
+    """Backup and scrub run as cron jobs. After everything is repaired at the end, no alert remains open."""
     rng = random.Random(seed)
     for _ in range(NIGHTS):
         print(happen(crontab, rng))
@@ -357,7 +357,10 @@ def test_a_copy_jobs_alert_is_resolved_when_a_backup_copies_to_the_same_target(c
 
 
 def test_the_ping_fails_once_an_alert_has_been_undeliverable_for_too_long(crontab, time_machine):
-    """A short outage of the receiver is tolerated. A successful backup does not hide a long one."""
+    """The ping of the backup job tolerates a short outage of the alert's receiver.
+
+    After a long one, it reports a failure although the backup succeeds.
+    """
     crontab.unmount(OFFSITE)
     crontab.hook.status = 500
     fails = []

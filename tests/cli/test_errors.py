@@ -54,6 +54,7 @@ def test_an_unexpected_exception_prints_its_traceback_with_verbose(
 def test_verbose_as_option_or_variable_prints_the_cause_below_the_error_line(
     command: Command, world: World, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The error is a configuration file with invalid YAML, and the variable is BAO_BACKUP_VERBOSE."""
     world.config.write_text("kind: [")
     plain = command(name)
     assert plain.err.splitlines() == [plain.error_line]
@@ -67,7 +68,7 @@ def test_verbose_as_option_or_variable_prints_the_cause_below_the_error_line(
 
 
 @pytest.mark.parametrize("arguments", ["list", "show latest", "verify --all", "prune", "inspect latest"])
-def test_with_json_an_error_leaves_standard_output_empty(
+def test_with_json_a_missing_target_folder_exits_5_and_leaves_standard_output_empty(
     command: Command, world: World, arguments: str
 ) -> None:
     """A script must get either a complete document or nothing."""

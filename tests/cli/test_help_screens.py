@@ -62,7 +62,10 @@ def test_the_short_help_fits_32_lines_with_usage_purpose_and_whole_examples(help
 
 @pytest.mark.parametrize("path", TREE)
 def test_the_full_help_has_examples_first_and_all_options_and_descriptions(help_of, path):
-    """No visible option is missing, nor any word of the docstring or the epilog."""
+    """The examples directly follow the usage and the purpose.
+
+    No visible option is missing, nor any word of the docstring or the epilog.
+    """
     text = help_of(f"{path} --help")
     assert help_of(f"help {path}") == text
     assert text.split("\n\n")[2].startswith("Examples:\n")

@@ -135,7 +135,7 @@ def test_a_command_in_a_hint_inherits_the_applicable_options_of_the_command_that
     ],
 )
 def test_hint_completion_leaves_a_text_unchanged_if_there_is_nothing_to_add(ran, text):
-    """The text suggests no command or a complete one, or the command that ran selected no cluster."""
+    """The text suggests no command or a complete one, or the command that ran has no option to pass on."""
     assert HintCompleter(program, shlex.split(ran))(text) == text
 
 

@@ -117,7 +117,10 @@ def test_a_misspelled_variable_causes_a_warning_that_suggests_the_right_name(
 
 
 def test_variables_of_other_commands_kubernetes_or_scripts_cause_no_warning(by_url, recipient, monkeypatch):
-    """A script may keep a recipient in a variable of its own, and pass it on as an option."""
+    """`backup` does not take them for misspellings of its own variables.
+
+    A script may keep a recipient in a variable of its own, and pass it on as an option.
+    """
     for name, value in {
         "BAO_BACKUP_RESTORE_DEADLINE": "1h",
         "BAO_BACKUP_PRUNE_MAX_AGE": "1h",
@@ -141,7 +144,7 @@ def test_the_list_of_shared_variables_matches_those_used_in_the_source():
 def test_the_json_result_of_a_backup_has_the_warnings_about_ignored_settings(
     command, world, recipient, monkeypatch
 ):
-    """Warnings in the result reach pings and receivers, instead of only cron's log."""
+    """This matters because pings and receivers get the result, whereas only cron's log gets stderr."""
     world.spec["encryption"] = {"recipients": [recipient]}
     world.configure()
     monkeypatch.setenv("BAO_BACKUP_RECIPIENT", recipient)

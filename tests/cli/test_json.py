@@ -53,7 +53,7 @@ def test_pin_and_unpin_json_have_the_same_pinned_until_field_as_list(command, wo
 
 
 def test_accept_json_names_the_backups_that_are_still_marked_as_shrunk(command, world):
-    """Retention keeps waiting for these backups to be accepted."""
+    """Of two marked backups, one is accepted. The other is named, since retention still waits for it."""
     keys = [world.add(0), world.add(1)]
     for key in keys:
         (world.target / attestation_key(key, AttestationKind.SHRUNK, FIRST + DAY)).write_text("{}")

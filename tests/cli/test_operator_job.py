@@ -22,7 +22,8 @@ def test_a_start_without_a_command_exits_1_and_an_operators_job_is_refused(
 ):
     """The OpenBao operator would report exit code 0 as a successful backup or restore.
 
-    Its Jobs are recognised by their variables and by having no arguments. Any other start prints the usage.
+    Its Jobs are recognised by their variables and by having no arguments. Any other start without a complete
+    command prints the usage.
     """
     for name, value in variables.items():
         monkeypatch.setenv(name, value)

@@ -187,7 +187,10 @@ def words_for(name, option, world, server):
 
 @pytest.mark.parametrize("flag", sorted({option.opts[0] for _, option in TRIED}))
 def test_a_secret_given_for_a_file_option_or_its_variable_is_not_leaked(leaks, world, server, flag):
-    """The first command with the option is tried with every form of secret, and the others with one each."""
+    """The first command with the option is tried with every form of secret, and the others with one each.
+
+    `serve` and `operator` are left out, as are `--from`, `--server-binary` and `--issuer-ca`.
+    """
     forms, found = list(SECRETS.values()), []
     commands = [(name, option) for name, option in TRIED if option.opts[0] == flag]
     for number, (name, option) in enumerate(commands):
@@ -482,7 +485,7 @@ def call_with(argument, file, world, server):
 )
 @pytest.mark.usefixtures("leaks")
 def test_a_secret_given_as_a_path_to_the_api_is_not_in_the_error_or_traceback(world, server, argument):
-    """A calling program may log the whole traceback."""
+    """A calling program may log the whole traceback. `file` and `server_binary` are not tried."""
     for secret in SECRETS.values():
         with pytest.raises(api.BaoBackupError) as raised:
             call_with(argument, Path(secret), world, server)

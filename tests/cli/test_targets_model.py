@@ -384,7 +384,10 @@ def begin(command, world, server, time_machine):
 @pytest.mark.thorough
 @pytest.mark.parametrize(("seed", "encrypted"), list(enumerate(("", "offsite", "primary") * 2)))
 def test_commands_lose_no_backup_that_retention_keeps_in_a_random_series_of_disasters(begin, seed, encrypted):
-    """After each step, backups with a good copy must be readable, and `health` is OK only if all is well."""
+    """After each step, `health` may be OK only if all is well, and backups with a good copy must download.
+
+    Once signing keys are trusted, the download may fail for an unsigned backup that also has a bad copy.
+    """
     history, take = begin(seed, encrypted)
     take(*["back_up"] * 5)
     assert (history.healthy, history.deletions) == (True, 1), "the checks must not pass idly"

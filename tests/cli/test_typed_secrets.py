@@ -55,7 +55,10 @@ def split_example(name, world):
 
 @pytest.mark.usefixtures("server")
 def test_a_secret_typed_as_an_argument_or_a_command_name_is_not_leaked(leaks, world):  # noqa: F811
-    """Each argument position is tried, and one extra. Arguments that name a file to create are exempt."""
+    """Each argument position is tried, and one extra. Arguments that name a file to create are exempt.
+
+    `serve`, `operator` and `dev-server` are left out, since they run until they get a signal.
+    """
     found = [line for secret in SECRETS for line in leaks(secret) + leaks("secrets", secret)]
     for name, command in COMMANDS.items():
         arguments, options = split_example(name, world)
@@ -72,7 +75,9 @@ def test_a_secret_typed_as_an_argument_or_a_command_name_is_not_leaked(leaks, wo
 def test_a_secret_as_an_options_value_or_in_its_variable_is_not_leaked(leaks, world):  # noqa: F811
     """An option that several commands share is tried once, and the forms of secret are used in rotation.
 
-    Options whose value is used literally, such as --notify, are exempt.
+    Options whose value is used literally, such as --notify, are exempt. Options that name a file to read are
+    left out, except --from. So are `serve`, `operator`, `dev-server`, and the options that a command needs in
+    order to start.
     """
     secrets, tried, found = cycle(SECRETS), set(), []
     for name, command in COMMANDS.items():

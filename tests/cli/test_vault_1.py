@@ -107,9 +107,10 @@ def test_a_backup_of_vault_1_21_stores_the_snapshot_and_revokes_its_token(comman
         ("snapshot with a token that may not", 4, "SnapshotDenied"),
     ],
 )
-def test_a_vault_login_or_token_refusal_fails_with_its_reason_and_stores_nothing(
+def test_a_backup_whose_login_or_token_vault_refuses_fails_and_stores_nothing(
     command, world, name, code, reason
 ):
+    """Each recorded refusal gives the matching exit code and reason."""
     with vault(world, name):
         answer = command("backup", "--output", "json")
     assert (answer.code, answer.json["reason"], world.files()) == (code, reason, set())

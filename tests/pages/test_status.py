@@ -211,7 +211,7 @@ def test_a_backup_into_a_fallback_is_shown_per_target_on_page_status_and_metrics
 
 
 def test_pages_show_the_last_verification_and_drill_even_without_a_schedule() -> None:
-    """The status gets these times from the store, so it includes checks that the manager did not start."""
+    """The times matter without a schedule too, since the manager is not the only one to verify and drill."""
     known = cluster("a/b")
     status = replace(
         known.status,

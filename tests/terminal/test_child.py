@@ -45,7 +45,7 @@ def test_run_child_returns_a_shell_style_exit_code_and_restores_the_sigterm_hand
 
 
 @pytest.mark.system
-def test_a_script_without_a_shebang_raises_a_configuration_error(tmp_path):
+def test_run_child_raises_a_configuration_error_for_a_script_without_a_shebang(tmp_path):
     file = tmp_path / "script"
     file.write_text("true")
     file.chmod(0o700)
@@ -64,6 +64,7 @@ def test_a_script_without_a_shebang_raises_a_configuration_error(tmp_path):
     ids=["passed on", "killed after the grace", "with its parent"],
 )
 def test_a_signal_to_the_parent_terminates_the_child_even_if_it_ignores_sigterm(trap, sent, code):
+    """The parent has started the child with `run_child`, and gets SIGINT, SIGTERM or SIGKILL."""
     command = parent("command", "sh", "-c", f"{trap} echo $$; exec sleep 3600")
     with subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True) as process:
         child = int(process.stdout.readline())
@@ -75,7 +76,7 @@ def test_a_signal_to_the_parent_terminates_the_child_even_if_it_ignores_sigterm(
 
 @pytest.mark.system
 def test_ctrl_c_goes_to_the_child_which_may_survive_it_and_set_the_exit_code():
-    """A pager is an example of such a child."""
+    """The child is started with `run_child`, on a terminal. A pager is an example of such a child."""
     script = "import os, signal as s; s.signal(2, lambda *_: os.write(1, b'caught')); os.write(1, b'ready')"
     script += "\nimport select\nwhile not select.select([0], [], [], 0.1)[0]: pass\nraise SystemExit(5)"
     with Keyboard(parent("command", sys.executable, "-ISc", script), os.environ) as user:
@@ -88,6 +89,7 @@ def test_ctrl_c_goes_to_the_child_which_may_survive_it_and_set_the_exit_code():
 
 @pytest.mark.system
 def test_a_killed_child_shell_returns_the_terminal_with_echo_to_the_calling_script():
+    """The shell is started with `run_child`, and turns echo off before it is killed."""
     script = '"$@"; echo "code $?"; read -r line; echo "read $line"; read -r line'
     variables = os.environ | {"PS1": "ready> ", "HISTFILE": "", "TERM": "dumb"}
     with Keyboard(["sh", "-c", script, "sh", *parent("shell", "bash", "--norc")], variables) as user:

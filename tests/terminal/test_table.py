@@ -98,7 +98,7 @@ def test_states_are_coloured_without_breaking_the_column_alignment(state: str, c
 
 
 @given(st.integers(0, 200), st.text(max_size=200))
-def test_lines_fit_the_terminal_down_to_the_text_columns_minimum_width(width: int, text: str) -> None:
+def test_table_lines_fit_the_terminal_down_to_the_text_columns_minimum_width(width: int, text: str) -> None:
     lines = plain(format_table(("STATE", "WHY"), [("keep", text)], Layout(text="WHY"), width))
     assert max(map(len, lines)) <= max(width, len("STATE  ") + MIN_TEXT_WIDTH)
 

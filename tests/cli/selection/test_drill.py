@@ -41,5 +41,5 @@ def test_the_file_names_in_a_drills_secret_select_the_kind_of_key_source(
 
 
 def test_an_empty_secret_path_gives_no_key_source() -> None:
-    """Without keys, a drill finishes once a server has loaded the backup."""
+    """A missing key source is allowed, since a drill can run without keys."""
     assert key_source_from_secret("") is None

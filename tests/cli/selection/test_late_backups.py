@@ -58,7 +58,10 @@ def test_list_json_gives_the_slot_and_adds_the_real_time_only_for_a_late_backup(
 
 
 def test_list_does_not_consult_the_receipt_of_a_backup_stored_at_its_slot_time(command, world, late):
-    """This keeps an ordinary `list` at one request."""
+    """The receipt says that the backup was late, but `list` does not show that.
+
+    Going by the file's time saves requests in an ordinary `list`.
+    """
     stored = datetime.fromisoformat(SLOT).timestamp() + 60
     os.utime(world.target / late, (stored, stored))
     assert "takenLate" not in command("list", "--json").json["backups"][0]

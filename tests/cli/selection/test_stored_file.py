@@ -20,7 +20,9 @@ def replaced(world):
 def test_verify_inspect_and_restore_exit_6_when_given_the_path_of_a_replaced_backup(
     command, world, replaced, words, folder
 ):
-    """The path may be absolute, relative or symlinked.
+    """The backup's file was replaced by another valid snapshot.
+
+    The path may be absolute, relative or symlinked.
 
     The backup is marked as damaged, except by a dry run.
     """

@@ -177,7 +177,10 @@ def test_a_secret_with_unrecognised_keys_exits_1_instead_of_using_aws_variables(
 def test_list_all_clusters_sorts_by_cluster_and_mentions_longer_prefixes(
     command: Command, world: World, target: list[str]
 ) -> None:
-    """With --latest, only the newest backup of each cluster is listed and counted."""
+    """Backups below a longer path prefix are not listed, but a note gives the --target that lists them.
+
+    With --latest, only the newest backup of each cluster is listed and counted.
+    """
     keys = [moved(world, "b/x", 0), moved(world, "a/y", 1), moved(world, "a/y", 2), moved(world, "a/x", 3)]
     moved(world, "team/c/z", 4)
     (world.target / "a/y/notes.txt").write_text("mine")
