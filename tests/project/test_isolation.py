@@ -37,7 +37,10 @@ def test_innocent():
 
 
 def test_a_subprocess_with_a_bare_environment_does_not_use_the_machines_state_directory(tmp_path):
-    """This must also hold for root, and for a program that is started through a shell."""
+    """This includes a program started through a shell.
+
+    Root's default is covered only if root runs the tests.
+    """
     script = tmp_path / "where.py"
     script.write_text(WHERE)
     shell = ["/bin/sh", "-c", '"$0" "$1"', sys.executable, script]

@@ -36,7 +36,10 @@ def passed(folder, *options):
 
 @pytest.mark.thorough
 def test_the_part_and_files_options_select_each_test_exactly_once(tmp_path):
-    """This includes a test whose file's text does not reveal that it needs a server."""
+    """`--part` and `--files` are the project's pytest options that split the suite.
+
+    The sample includes a test whose file's text does not reveal that it needs a server.
+    """
     assert passed(tmp_path, "--part=quick") == ["test_quick"]
     assert passed(tmp_path, "--part=rest", "--files=without-servers") == ["test_hidden"]
     with_servers = passed(tmp_path, "--part=rest", "--files=with-servers")

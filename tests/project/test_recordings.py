@@ -36,7 +36,7 @@ def lines_of(name: str) -> list[str]:
 
 @every_session
 def test_each_terminal_picture_shows_the_commands_of_its_session(name: str) -> None:
-    """After changing a session, run `make picture` to redraw the picture."""
+    """A session lists the commands to record for a picture. After changing one, run `make picture`."""
     typed = [line.removeprefix("$ ") for line in lines_of(name) if line.startswith("$ ")]
     assert typed == [command.line.split("\n")[0] for command in SESSIONS[name].commands]
 
@@ -51,6 +51,7 @@ def test_the_cli_accepts_the_commands_and_options_in_each_terminal_picture(name:
 
 @every_session
 def test_terminal_pictures_show_no_token_and_only_placeholder_paths_and_hosts(name: str) -> None:
+    """Absolute paths must start with /backups, /etc, /srv or /var, and hosts must end in `.example`."""
     text = "\n".join(lines_of(name))
     assert TOKEN.findall(text) == []
     assert set(PATH.findall(text)) <= {"/backups", "/etc", "/srv", "/var"}
