@@ -88,7 +88,7 @@ BODIES: list[tuple[bytes | str | None, str | None]] = [
 
 
 @pytest.mark.parametrize(("code", "kind", "transient"), CODES)
-def test_each_status_code_maps_to_its_error_type_whatever_the_body(
+def test_kubernetes_api_status_codes_map_to_error_types_whatever_the_body(
     code: int, kind: type[KubernetesError], transient: bool
 ) -> None:
     """The message quotes the API server's text, or gives the status code if the body has none."""
@@ -121,15 +121,16 @@ def test_a_long_message_from_the_api_server_is_truncated() -> None:
         (LEASES, "/apis/coordination.k8s.io/v1/namespaces/vault/leases/a"),
     ],
 )
-def test_each_kind_maps_to_its_api_path_for_an_object_a_namespace_and_all_namespaces(
+def test_a_kind_maps_to_its_api_path_for_an_object_a_namespace_and_all_namespaces(
     kind: Kind, path: str
 ) -> None:
+    """Eight Kubernetes kinds are checked, including OpenBaoClusters, Jobs, Pods and Leases."""
     assert resource_path(kind, "vault", "a") == path
     assert resource_path(kind, "vault") == path.removesuffix("/a")
     assert resource_path(kind) == path.removesuffix("/a").replace("/namespaces/vault", "")
 
 
-def test_special_characters_in_names_are_escaped_in_the_path() -> None:
+def test_special_characters_in_names_are_escaped_in_kubernetes_api_paths() -> None:
     assert resource_path(PODS, "a?b", "c d#e") == "/api/v1/namespaces/a%3Fb/pods/c%20d%23e"
     assert resource_path(PODS, "../x", "a/b") == "/api/v1/namespaces/..%2Fx/pods/a%2Fb"
 
@@ -143,7 +144,10 @@ def lease(name: str = "a", **spec: Any) -> Json:
 
 
 def test_create_get_patch_and_replace_send_post_get_a_merge_patch_and_put() -> None:
-    """POST and PUT send plain JSON. A patch of the status goes to the `status` subresource."""
+    """The Kubernetes client sends plain JSON with POST and PUT.
+
+    A patch of the status goes to the `status` subresource.
+    """
     server = ApiInMemory()
 
     async def work(api: KubernetesApi) -> None:
@@ -194,7 +198,7 @@ def test_a_patch_with_a_stale_resource_version_raises_a_conflict() -> None:
 
 
 @pytest.mark.parametrize("count", [0, 1, PAGE_SIZE, PAGE_SIZE + 1])
-def test_list_reads_all_pages_and_sends_non_empty_selectors_with_each(count: int) -> None:
+def test_a_kubernetes_list_reads_all_pages_and_sends_non_empty_selectors_with_each(count: int) -> None:
     server = ApiInMemory()
     for number in range(count):
         server.put(LEASES, {"metadata": {"name": f"a-{number}", "namespace": "vault", "labels": {"x": "y"}}})

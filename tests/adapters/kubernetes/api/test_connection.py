@@ -62,6 +62,7 @@ def test_an_unusable_proxy_url_is_refused_without_showing_its_password(url):
 def test_the_proxy_in_the_kubeconfig_takes_precedence_over_the_environment(
     named: str, used: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """If the kubeconfig names no proxy, HTTPS_PROXY is used."""
     monkeypatch.setenv("HTTPS_PROXY", "http://proxy.example:3128")
     cluster = {"server": "https://api.example:6443"} | ({"proxy-url": named} if named else {})
     kubeconfig = tmp_path / "kubeconfig"
@@ -78,7 +79,7 @@ def test_the_proxy_in_the_kubeconfig_takes_precedence_over_the_environment(
     assert asyncio.run(connect(str(kubeconfig))).proxy == used
 
 
-def test_a_netrc_password_does_not_replace_the_bearer_token(
+def test_a_netrc_password_does_not_replace_the_kubernetes_bearer_token(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     netrc = tmp_path / "netrc"

@@ -52,6 +52,7 @@ async def error_of(api: KubernetesApi) -> KubernetesError:
 
 
 def test_the_token_is_sent_but_is_not_in_the_error_when_a_response_header_echoes_it() -> None:
+    """The Kubernetes API server refuses the request with 403, and repeats the bearer token in a header."""
     seen: list[str] = []
 
     async def refuse(request: web.BaseRequest) -> web.StreamResponse:
@@ -68,7 +69,7 @@ def test_the_token_is_sent_but_is_not_in_the_error_when_a_response_header_echoes
 
 @pytest.mark.parametrize("status", [200, 502])
 def test_a_response_over_the_size_limit_fails_both_a_call_and_a_watch(monkeypatch, status):
-    """Without the limit, an endless response would use up all memory."""
+    """Without the limit, an endless response from the Kubernetes API would use up all memory."""
     monkeypatch.setattr(transport, "MAX_RESPONSE_BYTES", 100_000)
 
     async def endless(request):
@@ -86,7 +87,7 @@ def test_a_response_over_the_size_limit_fails_both_a_call_and_a_watch(monkeypatc
         asyncio.run(watch())
 
 
-def test_a_hanging_call_fails_as_unreachable_and_names_the_timeout() -> None:
+def test_a_hanging_kubernetes_api_call_fails_as_unreachable_and_names_the_timeout() -> None:
     async def hang(_: web.BaseRequest) -> web.StreamResponse:
         await asyncio.sleep(30)
         raise AssertionError("it was waited for")
@@ -96,7 +97,7 @@ def test_a_hanging_call_fails_as_unreachable_and_names_the_timeout() -> None:
     assert error.why == "no response within 0.2 s"
 
 
-def test_a_truncated_response_fails_as_unreachable() -> None:
+def test_a_truncated_kubernetes_api_response_fails_as_unreachable() -> None:
     async def half(request: web.BaseRequest) -> web.StreamResponse:
         response = web.StreamResponse(headers={"Content-Length": "100"})
         await response.prepare(request)
@@ -110,7 +111,7 @@ def test_a_truncated_response_fails_as_unreachable() -> None:
 
 @pytest.mark.parametrize("body", [b"", b"{", b"[]", b"null", b"<html></html>", b"\xff", b'"text"'])
 def test_a_response_that_is_not_a_json_object_fails_as_unreachable(body: bytes) -> None:
-    """Such a server is either broken or not an API server."""
+    """Such a server is either broken or not a Kubernetes API server."""
 
     async def broken(_: web.BaseRequest) -> web.StreamResponse:
         return web.Response(body=body)
@@ -120,7 +121,7 @@ def test_a_response_that_is_not_a_json_object_fails_as_unreachable(body: bytes) 
 
 @pytest.mark.skipif(sys.version_info[:2] == (3, 12), reason="Python 3.12 reads nothing deeper than 1,500")
 def test_a_response_nested_9000_levels_deep_is_parsed() -> None:
-    """Documents may be nested as deeply as the API server accepts."""
+    """Documents may be nested as deeply as the Kubernetes API server accepts."""
 
     async def nested(_: web.BaseRequest) -> web.StreamResponse:
         return web.Response(body=b'{"spec": ' + b'{"a":' * 9_000 + b"1" + b"}" * 9_001)
@@ -133,6 +134,8 @@ def test_a_response_nested_9000_levels_deep_is_parsed() -> None:
 
 
 def test_a_response_nested_too_deeply_fails_as_unreachable_instead_of_crashing() -> None:
+    """The Kubernetes API client receives JSON that is nested 50,000 levels deep."""
+
     async def nested(_: web.BaseRequest) -> web.StreamResponse:
         return web.Response(body=b'{"spec": ' + b'{"a":' * 50_000 + b"1" + b"}" * 50_001)
 
@@ -140,7 +143,7 @@ def test_a_response_nested_too_deeply_fails_as_unreachable_instead_of_crashing()
     assert (type(error), error.why) == (KubernetesUnreachableError, "the response is nested too deeply")
 
 
-def test_a_connection_dropped_before_the_response_fails_as_unreachable() -> None:
+def test_a_kubernetes_api_connection_dropped_before_the_response_fails_as_unreachable() -> None:
     async def drop(request: web.BaseRequest) -> web.StreamResponse:
         if request.transport is not None:
             request.transport.abort()
@@ -149,7 +152,7 @@ def test_a_connection_dropped_before_the_response_fails_as_unreachable() -> None
     assert type(failing(drop)) is KubernetesUnreachableError
 
 
-def test_a_refused_connection_fails_as_unreachable() -> None:
+def test_a_refused_connection_to_the_kubernetes_api_fails_as_unreachable() -> None:
     async def whole() -> KubernetesError:
         (port,) = free_ports(1)
         async with client_of(f"http://127.0.0.1:{port}", token=TOKEN) as api:
@@ -160,7 +163,7 @@ def test_a_refused_connection_fails_as_unreachable() -> None:
     assert "connect" in error.why
 
 
-def test_a_server_that_does_not_speak_http_fails_as_unreachable() -> None:
+def test_a_kubernetes_api_call_to_a_non_http_server_fails_as_unreachable() -> None:
     async def whole() -> KubernetesError:
         async def speak(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             writer.write(b"SSH-2.0-OpenSSH\r\n")

@@ -130,7 +130,7 @@ def test_the_error_for_a_missing_login_program_names_the_program(tmp_path):
 
 
 def test_a_renewed_openid_token_is_used_and_the_new_refresh_token_is_saved(tmp_path):
-    """The issuer may accept each refresh token only once."""
+    """The kubeconfig is updated, because the issuer may accept each refresh token only once."""
 
     async def issuer(request):
         tokens = {"id_token": "a.b.c", "refresh_token": "next"}

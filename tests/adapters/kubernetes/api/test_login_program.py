@@ -28,7 +28,10 @@ def credential(status, version=VERSION):
 
 
 def test_a_login_programs_prompt_reaches_the_terminal_before_it_waits_for_input():
-    """The test types its answer only after it has read the prompt from the terminal."""
+    """The login program is a kubeconfig's `exec` plugin.
+
+    The test types its answer only after it has read the prompt from the terminal.
+    """
     answer = credential({"token": "%s"})
     asking = program(f"echo \"$PROMPT $KUBERNETES_EXEC_INFO\" >&2; read code; printf '{answer}' $code")
     asking["env"] = [{"name": "PROMPT", "value": "Enter the code"}]
@@ -65,7 +68,7 @@ def test_a_login_programs_prompt_reaches_the_terminal_before_it_waits_for_input(
     ],
 )
 def test_a_failed_login_program_raises_an_error_with_the_cause_but_not_its_output(section, why):
-    """The output may contain a token."""
+    """The login program is a kubeconfig's `exec` plugin, whose output may contain a token."""
     with pytest.raises(ConfigException, match=why) as raised:
         asyncio.run(run_exec_plugin(section))
     assert SECRET not in str(raised.value)

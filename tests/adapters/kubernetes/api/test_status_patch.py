@@ -76,7 +76,10 @@ def split(backup: object) -> tuple[Json, Json]:
 def test_a_patch_sets_our_status_fields_and_leaves_the_other_fields_unchanged(
     raw: Json, status: BackupStatus, lacking: frozenset[str]
 ) -> None:
-    """Those of our fields that the installed CRD lacks are left out."""
+    """Those of our fields that the installed CRD lacks are left out.
+
+    The old status has no `restoreTest` here, since that field is shared with the OpenBao operator.
+    """
     result = after(raw, status, lacking)
     ours, others = split(result.get("backup"))
     assert ours == {name: value for name, value in status_as_json(status).items() if name not in lacking}
@@ -105,6 +108,7 @@ def test_a_patch_sets_no_value_for_a_field_that_the_installed_crd_lacks(
 def test_fields_missing_from_the_response_count_as_pruned_and_are_not_sent_again(
     status: BackupStatus, pruned: frozenset[str]
 ) -> None:
+    """If the response to a status patch lacks fields that were sent, the installed CRD has dropped them."""
     sent = status_as_json(status)
     raw = {"backup": {name: value for name, value in sent.items() if name not in pruned}, "phase": "Running"}
     assert pruned_backup_fields(raw, status) == pruned & set(sent)
@@ -118,7 +122,7 @@ def test_all_sent_fields_count_as_pruned_if_the_response_has_no_backup_status(ra
     assert pruned_backup_fields(raw, status) == {"consecutiveFailures", "lastAttemptTime"}
 
 
-def test_a_patch_contains_only_changed_fields_with_null_for_removed_ones() -> None:
+def test_a_status_patch_contains_only_changed_fields_with_null_for_removed_ones() -> None:
     attempt = Attempt(
         name="a", key="k", slot=NOW, trigger=Trigger.SCHEDULED, accepted=NOW, retry_at=NOW, counted=True
     )
@@ -141,7 +145,7 @@ def test_status_times_are_written_in_utc_to_the_second(moment: datetime) -> None
     assert written["lastAttemptTime"] == written["attempt"]["slot"] == "2026-11-22T02:00:05Z"
 
 
-def test_the_failure_count_is_written_even_when_it_is_zero() -> None:
+def test_the_status_includes_the_failure_count_even_when_it_is_zero() -> None:
     """Tables should show 0 instead of an empty cell."""
     assert status_as_json(BackupStatus()) == {"consecutiveFailures": 0}
     assert status_as_json(BackupStatus(consecutive_failures=2)) == {"consecutiveFailures": 2}

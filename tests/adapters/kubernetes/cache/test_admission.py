@@ -29,6 +29,7 @@ def test_a_changed_spec_is_checked_against_the_allowlist_again():
 
 
 def test_preload_parses_each_newly_listed_cluster_once_and_skips_those_already_cached():
+    """The operator parses clusters and applies the allowlist while their list is still arriving."""
     allowed, clusters = AllowedDocuments(Allowlist()), {"old": _cached(1, "old")}
 
     async def list_pages():

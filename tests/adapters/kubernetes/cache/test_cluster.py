@@ -151,6 +151,7 @@ def test_a_malformed_state_annotation_is_ignored_in_favour_of_the_status(memory:
 def test_an_out_of_range_number_or_time_is_ignored_and_the_other_fields_are_kept(
     field: str, value: object
 ) -> None:
+    """The value is in the annotation in which the operator saves a cluster's backup status."""
     status = json.dumps({field: value, "consecutiveFailures": 2})
     there = known(status={}, annotations={STATE_ANNOTATION: f'{{"uid": "u-1", "status": {status}}}'})
     assert there.read_status() == BackupStatus(consecutive_failures=2)
@@ -176,14 +177,14 @@ def test_a_written_lock_is_read_back_unchanged_with_times_to_the_second(lock: Op
         True,
     ],
 )
-def test_an_unreadable_lock_counts_as_held_by_an_unknown_holder(lock: Any) -> None:
+def test_an_unreadable_operation_lock_counts_as_held_by_an_unknown_holder(lock: Any) -> None:
     found = known(status={"operationLock": lock}).read_lock()
     assert found is not None
     assert (found.operation, found.holder) == ("unknown", "unknown")
 
 
 @pytest.mark.parametrize("lock", [None, {}, ""])
-def test_a_null_or_empty_lock_counts_as_no_lock(lock: Any) -> None:
+def test_a_null_or_empty_operation_lock_counts_as_no_lock(lock: Any) -> None:
     assert known(status={"operationLock": lock}).read_lock() is None
 
 
@@ -226,8 +227,9 @@ def test_a_spec_of_the_wrong_type_gives_problems_instead_of_an_exception(spec: A
 def test_numeric_versions_compare_as_numbers_and_other_versions_are_newer_if_different(
     version: str, other: str, newer: bool
 ) -> None:
+    """The versions are the resourceVersions of Kubernetes objects."""
     assert is_newer_version(version, other) is newer
 
 
-def test_a_non_numeric_version_is_not_newer_than_itself() -> None:
+def test_a_non_numeric_resource_version_is_not_newer_than_itself() -> None:
     assert not is_newer_version("a", "a")

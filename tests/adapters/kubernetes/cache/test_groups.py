@@ -43,9 +43,10 @@ def document(group, version=1, *, backup=True, status=RUNNING, name="bao", **met
 def test_two_same_named_documents_are_ranked_by_lock_backup_spec_phase_and_newer_group(
     old, new, counts, order
 ):
-    """The first criterion in which they differ decides which document takes effect.
+    """Of two OpenBaoClusters with one name in the old and the new API group, only one takes effect.
 
-    The order in which the two arrive does not matter.
+    In these cases the cache prefers the one with our backup's lock, then the one with a backup section, then
+    the one that has a phase, and then the new group's. The order in which the two arrive does not matter.
     """
     observed = ObservedCache()
     for body in [document(OLD, **old), document(NEW, **new)][::order]:
@@ -55,7 +56,10 @@ def test_two_same_named_documents_are_ranked_by_lock_backup_spec_phase_and_newer
 
 
 def test_a_document_in_the_new_group_takes_over_after_a_run_and_inherits_status_and_hold():
-    """The old group's document applies while it holds the lock, and again once the new one is deleted."""
+    """The old API group's document applies while it holds the lock, and again if the new one is deleted.
+
+    When the lock is released, the new document inherits the backup status and the restore hold.
+    """
     observed, done = ObservedCache(), {"backup": {"observedGeneration": 1, "successfulBackups": 5}}
     hold = {"openbao.org/restore-hold": "uid"}
     observed.cache.store_cluster(document(OLD, status=LOCKED))

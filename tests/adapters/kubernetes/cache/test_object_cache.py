@@ -24,7 +24,7 @@ def in_any_order(events: list[Json]) -> st.SearchStrategy[list[Json]]:
 # --- clusters ----------------------------------------------------------------------------------
 
 
-def test_getting_an_unknown_or_deleted_cluster_raises_an_internal_error() -> None:
+def test_getting_an_unknown_or_deleted_cluster_from_the_cache_raises_an_internal_error() -> None:
     observed = ObservedCache()
     with pytest.raises(InternalError):
         observed.cache.get_cluster("u-1")
@@ -62,7 +62,7 @@ def test_late_events_of_a_deleted_cluster_do_not_affect_its_same_named_successor
     assert set(observed.gone) <= {"u-1"}
 
 
-def test_our_own_write_and_its_watch_event_are_not_reported_as_changes() -> None:
+def test_the_cache_reports_neither_our_own_write_nor_its_watch_event_as_a_change() -> None:
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))
     observed.cache.store_cluster(cluster(2), own_write=True)
@@ -179,7 +179,7 @@ def test_a_finished_restore_does_not_block_its_cluster_whatever_the_order_of_eve
 
 @pytest.mark.parametrize("phase", [None, "Pending", "Validating", "Running", "Unknown", "Later"])
 @pytest.mark.parametrize("end", ["Completed", "Failed", "deleted"])
-def test_a_restore_reports_a_change_of_its_cluster_when_it_appears_and_when_it_ends(
+def test_the_cache_reports_a_cluster_as_changed_when_its_restore_appears_or_ends(
     phase: str | None, end: str
 ) -> None:
     observed = ObservedCache()

@@ -104,6 +104,10 @@ def test_a_field_of_the_openbao_operator_has_the_same_type_and_default_in_our_cr
     """Our bounds, enums and required fields must also accept the values that its schema accepts.
 
     A field that our CRD only preserves as unknown must have no default in the operator's.
+
+    `spec.tls`, `spec.storage` and `spec.unseal` are not compared, nor are the enums of the phase, profile and
+    deletion policy, or the minimum of `spec.replicas`. We may also require `storageAccount`, and accept any
+    type for a preserved field.
     """
     found = ours_at(ours, path)
     if found is None:
@@ -126,16 +130,23 @@ def test_a_field_of_the_openbao_operator_has_the_same_type_and_default_in_our_cr
     assert set(found.get("required", ())) - NEEDED <= set(theirs.get("required", ()))
 
 
-def test_our_crds_define_each_backup_and_restore_field_of_the_openbao_operator() -> None:
-    """None of these fields is merely preserved as an unknown field."""
+def test_our_crds_define_the_openbao_operators_backup_lock_source_and_snapshot_fields() -> None:
+    """None of these fields is merely preserved as an unknown field.
+
+    They are those in `spec.backup`, `status.backup`, `status.operationLock`, `spec.source` and
+    `status.snapshot`.
+    """
     parts = ("spec.backup", "status.backup", "status.operationLock", "spec.source", "status.snapshot")
     known = [path for ours, path, _ in THEIRS if path.startswith(parts) and ours_at(ours, path) is not None]
     assert known == [path for _, path, _ in THEIRS if path.startswith(parts)]
     assert len(known) > 50
 
 
-def test_defaults_that_the_openbao_operator_lacks_appear_only_in_descriptions() -> None:
-    """The API server would store a schema default, and documents should stay as their authors wrote them."""
+def test_the_crds_have_schema_defaults_for_only_nine_field_names() -> None:
+    """The API server would store a schema default, and documents should stay as their authors wrote them.
+
+    Five other fields, such as `timeZone`, are checked to state their default in their description instead.
+    """
     stored = {path.rpartition(".")[2] for path, part in BOTH if "default" in part}
     assert stored == {
         "provider", "partSize", "concurrency", "region", "usePathStyle", "name", "force",
@@ -155,7 +166,7 @@ def test_the_crds_have_the_openbao_operators_names_and_a_status_subresource() ->
         assert (version["name"], version["subresources"]) == ("v1alpha1", {"status": {}})
 
 
-def test_printer_columns_refer_to_existing_fields() -> None:
+def test_the_crds_printer_columns_refer_to_existing_fields() -> None:
     """The columns of restores are also the same as the OpenBao operator's."""
     for ours, crd in ((CLUSTER, cluster_crd()), (RESTORE, restore_crd())):
         for column in crd["spec"]["versions"][0]["additionalPrinterColumns"]:
@@ -173,12 +184,12 @@ def test_printer_columns_refer_to_existing_fields() -> None:
     ["spec", "spec.network", "spec.selfInit", "spec.selfInit.oidc", "spec.upgrade", "spec.upgrade.blueGreen",
      "spec.restore", "spec.backup.restoreTest", "status", "status.backup", "status.operationLock"],
 )  # fmt: skip
-def test_sections_shared_with_the_openbao_operator_preserve_unknown_fields(path: str) -> None:
+def test_crd_sections_shared_with_the_openbao_operator_preserve_unknown_fields(path: str) -> None:
     assert CLUSTER[path][KEPT] is True
 
 
 @pytest.mark.parametrize("path", ["spec.backup", "spec.backup.target", "spec.connection", "spec.backup.auth"])
-def test_our_own_sections_do_not_preserve_unknown_fields(path: str) -> None:
+def test_our_own_crd_sections_do_not_preserve_unknown_fields(path: str) -> None:
     """The API server then reports unknown fields there, which reveals typos."""
     assert KEPT not in CLUSTER[path]
     assert KEPT not in RESTORE["spec"]
@@ -296,7 +307,10 @@ def test_each_field_name_in_the_parsed_set_belongs_to_a_field_with_a_text_rule()
 def test_the_crd_patterns_of_a_field_accept_each_text_that_its_parser_accepts(
     rule: TextRule, text: str
 ) -> None:
-    """Otherwise the API server would refuse a valid document."""
+    """Otherwise the API server would refuse a valid document.
+
+    Generated texts are tried on the fields in `PARSED`, such as the schedule and the time zone.
+    """
     assert rule.check is not None
     assume(text)
     try:
@@ -315,7 +329,7 @@ def test_the_crd_patterns_of_each_text_field_accept_some_samples_and_refuse_othe
 # --- messages and descriptions -----------------------------------------------------------------
 
 
-def test_each_validation_rule_says_what_is_expected_and_points_at_an_existing_field() -> None:
+def test_each_crd_validation_rule_says_what_is_expected_and_names_no_unknown_field() -> None:
     """Users need a message that they can act on, attached to the field that is wrong."""
     rules = [(part, rule) for _, part in BOTH for rule in part.get("x-kubernetes-validations", ())]
     assert len(rules) > 40
@@ -325,7 +339,10 @@ def test_each_validation_rule_says_what_is_expected_and_points_at_an_existing_fi
 
 
 def test_the_backup_connection_and_restore_spec_fields_have_descriptions() -> None:
-    """`kubectl explain` shows these descriptions."""
+    """`kubectl explain` shows these descriptions from the CRDs.
+
+    List items, map values and the names of environment variables are exempt.
+    """
     parts = ("cluster: spec.backup", "cluster: spec.connection", "restore: spec.")
     silent = [
         path

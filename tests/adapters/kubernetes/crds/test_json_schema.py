@@ -30,7 +30,7 @@ def test_the_editor_schema_is_valid_json_schema_2020_12() -> None:
 
 
 @pytest.mark.parametrize("document", examples(), ids=lambda document: document["metadata"]["name"])
-def test_the_example_documents_pass_the_schema_in_both_api_groups(document: dict[str, Any]) -> None:
+def test_the_example_documents_pass_the_editor_schema_in_both_api_groups(document: dict[str, Any]) -> None:
     assert best_match(VALIDATOR.iter_errors(document)) is None
     assert VALIDATOR.is_valid(document | {"apiVersion": "kubebao.org/v1alpha1"})
 
@@ -45,7 +45,7 @@ def test_the_example_documents_pass_the_schema_in_both_api_groups(document: dict
         (("apiVersion",), "example.org/v1alpha1"),
     ],
 )
-def test_the_schema_rejects_unknown_fields_bad_values_and_wrong_kinds(
+def test_the_editor_schema_rejects_unknown_fields_bad_values_and_wrong_kinds(
     path: tuple[str, ...], value: object
 ) -> None:
     document = examples()[0]

@@ -30,7 +30,7 @@ def is_read(text):
 
 
 @pytest.mark.parametrize("field", range(5))
-def test_the_pattern_accepts_what_the_parser_accepts_in_each_cron_field(field):
+def test_the_crds_schedule_pattern_accepts_what_the_parser_accepts_in_each_cron_field(field):
     """For single values the two agree exactly. For ranges, lists and steps the pattern may accept more."""
     for form, value in product(FORMS, VALUES):
         fields = ["*"] * 5
@@ -41,6 +41,6 @@ def test_the_pattern_accepts_what_the_parser_accepts_in_each_cron_field(field):
 
 
 @pytest.mark.parametrize("text", OTHERS)
-def test_the_pattern_and_the_parser_accept_aliases_intervals_and_time_zones(text):
+def test_the_crd_pattern_and_schedule_parser_accept_aliases_intervals_and_time_zones(text):
     assert is_read(text)
     assert PATTERN.search(text)

@@ -137,7 +137,10 @@ NO_SECRET = pod(waiting(CONFIG, 'secret "a" not found'), conditions=(READY,))
 def test_a_pod_that_cannot_start_is_a_fatal_failure_after_the_start_timeout(
     of: Json, pods: list[Json], events: list[Json], first: float, reason: str, words: str
 ) -> None:
-    """The timeout of two minutes runs from the first sign of trouble. The message names the cause."""
+    """The Pod lacks a Secret, key, volume, image or ServiceAccount, or it or its container is refused.
+
+    The timeout of two minutes runs from the first sign of trouble. The message names the cause.
+    """
     assert (
         find_fatal_start_failure(of, pods, events, after(first) + START_TIMEOUT - timedelta(seconds=1))
         is None
@@ -170,10 +173,13 @@ def test_a_pod_that_cannot_start_is_a_fatal_failure_after_the_start_timeout(
         ),
     ],
 )
-def test_a_job_that_ran_or_may_still_start_has_no_fatal_start_failure(
+def test_a_job_that_ran_has_ended_or_may_still_start_has_no_fatal_start_failure(
     of: Json, pods: list[Json], events: list[Json]
 ) -> None:
-    """For example, the Pod is running, has run, has got past its problem, or is waiting for a node."""
+    """For example, the Pod is running, has run, has got past its problem, or is waiting for a node.
+
+    The same holds if the Pod is being deleted, or the Job has already failed.
+    """
     assert find_fatal_start_failure(of, pods, events, NOW) is None
 
 

@@ -69,7 +69,7 @@ def test_of_two_failed_pods_the_later_result_is_reported() -> None:
     assert result_of(failed_job(), *pods) == late
 
 
-def test_a_sidecars_termination_message_is_ignored() -> None:
+def test_a_sidecars_termination_message_does_not_affect_the_runs_result() -> None:
     ended = pod(terminated(5, message=message(result(Outcome.FAILED))))
     beside = {"name": "proxy", "state": terminated(0, message="bye"), "lastState": {}}
     ended["status"]["containerStatuses"].insert(0, beside)
@@ -234,6 +234,7 @@ def test_an_ended_because_annotation_that_is_malformed_or_unknown_is_ignored(val
 
 
 def test_an_inferred_result_takes_its_key_slot_and_trigger_from_the_job() -> None:
+    """The Pod was killed without reporting a result, so the manager infers one."""
     run_result = result_of(failed_job(), KILLED)
     assert (run_result.key, run_result.slot, run_result.trigger) == (KEY, after(-1), Trigger.MANUAL)
 
@@ -260,7 +261,7 @@ def test_an_invalid_slot_annotation_gives_a_result_without_a_slot(slot: str) -> 
 def test_an_inferred_result_takes_its_times_from_the_container_pod_or_job(
     of: Json, pods: list[Json], started: float, finished: float
 ) -> None:
-    """The manager's own clock is not used."""
+    """If a Job's Pod reported no result, the manager infers one, without using its own clock."""
     run_result = result_of(of, *pods)
     assert (run_result.started, run_result.finished) == (after(started), after(finished))
 
@@ -331,6 +332,7 @@ def test_a_job_is_ours_only_if_its_managed_by_label_names_bao_backup() -> None:
 
 
 def test_a_drill_whose_image_has_no_server_program_fails_and_names_the_image() -> None:
+    """The init container that should copy the server program has exited with code 1."""
     first = {"name": "server", "image": "nginx", "lastState": {}, "restartCount": 0, "state": terminated(1)}
     ended = pod({"waiting": {"reason": "PodInitializing"}}, phase="Failed", initContainerStatuses=[first])
     ended["spec"]["initContainers"] = [{"name": "server", "image": "nginx"}]

@@ -34,7 +34,7 @@ def test_each_job_failure_reason_is_documented_with_exit_code_meaning_and_advice
     assert len(advice) > 10
 
 
-def test_an_explanation_is_one_line_that_ends_with_its_own_hint_or_else_the_default_hint() -> None:
+def test_a_job_failure_message_is_one_line_ending_in_its_own_or_the_default_hint() -> None:
     assert (
         RunExplanation(reason="NodeLost", summary="run a:\nlost").message
         == f"run a: lost; {JOB_FAILURE_REASONS['NodeLost'].hint}"
@@ -59,11 +59,12 @@ def test_an_explanation_is_one_line_that_ends_with_its_own_hint_or_else_the_defa
 def test_sanitizing_strips_control_characters_url_credentials_and_queries_and_truncates(
     text: str, expected: str
 ) -> None:
+    """Messages from Kubernetes are sanitized before they are quoted in a run's result."""
     assert sanitize_message(text) == expected
 
 
 @given(st.text())
-def test_any_sanitized_text_is_short_and_printable(text: str) -> None:
+def test_a_sanitized_kubernetes_message_is_short_and_printable_for_arbitrary_text(text: str) -> None:
     assert len(sanitize_message(text)) <= MAX_QUOTE_LENGTH
     assert sanitize_message(text).isprintable()
 

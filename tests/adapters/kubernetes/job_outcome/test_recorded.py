@@ -16,5 +16,5 @@ def test_each_job_recorded_on_a_real_cluster_is_reported_with_the_cause_of_its_e
     check(case, recorded(case))
 
 
-def test_the_recorded_cases_are_exactly_those_with_an_expected_outcome() -> None:
+def test_every_recorded_job_has_an_expected_outcome_and_vice_versa() -> None:
     assert cases() == sorted(EXPECTED)

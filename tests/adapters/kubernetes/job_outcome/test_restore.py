@@ -171,7 +171,7 @@ GONE = (
 def test_a_restore_exits_9_if_one_pod_ran_without_a_result_and_another_failed_cleanly(
     pods: list[Json], events: tuple[Json, ...], reason: str
 ) -> None:
-    """The second Pod cannot know whether the first one sent the snapshot.
+    """The second Pod failed with a result of its own, but cannot know whether the first sent the snapshot.
 
     If no other Pod started, the second Pod's own result is reported.
     """
@@ -183,7 +183,7 @@ def test_a_restore_exits_9_if_one_pod_ran_without_a_result_and_another_failed_cl
     assert "another pod of this run ended with StorageDenied" in run_result.message
 
 
-def test_the_safety_key_from_one_pod_is_kept_if_another_pod_has_no_result() -> None:
+def test_a_restore_keeps_one_pods_safety_backup_key_if_another_pod_has_no_result() -> None:
     there = clean(safety_key="a/pre-restore.snap")
     assert result_of(failed_job(), KILLED, there).safety_key == "a/pre-restore.snap"
 
@@ -202,7 +202,7 @@ def test_a_pods_report_that_the_server_may_be_restored_wins_over_failures_of_lat
 
 
 def test_a_second_pods_already_initialized_error_does_not_hide_the_first_pods_outcome() -> None:
-    """That reason implies that nothing was changed, but the first Pod may have initialised the server."""
+    """That reason implies that a restore changed nothing, but the first Pod may have set up the server."""
     second = clean("AlreadyInitialized", 4)
     assert result_of(failed_job(), clean("Interrupted", 7, finished=100), second).reason == "Interrupted"
     assert result_of(failed_job(), KILLED, second).exit_code == 9
@@ -239,7 +239,7 @@ def restoring_job(version: int, of: str = "r-1", **more: Any) -> Json:
     return made
 
 
-def test_a_restore_is_reported_as_changed_when_its_cluster_or_a_job_changes() -> None:
+def test_the_cache_reports_a_restore_as_changed_when_its_cluster_or_a_job_changes() -> None:
     """Our own writes to the cluster count too, because the restore may be waiting for the lock.
 
     Our own writes to the restore do not count.
@@ -267,8 +267,11 @@ def test_a_restore_is_reported_as_changed_when_its_cluster_or_a_job_changes() ->
     assert observed.restores_changed == []
 
 
-def test_a_finished_restore_is_reported_as_changed_only_for_its_own_job() -> None:
-    """The Job still has to be cleaned up."""
+def test_the_cache_reports_a_finished_restore_for_its_own_job_but_not_its_cluster() -> None:
+    """A change of the restore's Job counts as a change of the restore, since the Job must be cleaned up.
+
+    Changes of the cluster or of a backup Job do not.
+    """
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))
     observed.cache.store_restore(restore(2, "Completed"))
@@ -281,6 +284,7 @@ def test_a_finished_restore_is_reported_as_changed_only_for_its_own_job() -> Non
 
 
 def test_finishing_a_restore_reports_its_cluster_and_the_next_restore_as_changed() -> None:
+    """The operator's cache reports these changes. It also reports a deleted restore as gone."""
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))
     observed.cache.store_restore(restore(2, name="a", uid="r-1"))
@@ -304,7 +308,7 @@ def test_a_late_response_to_our_write_does_not_revive_a_deleted_restore() -> Non
 
 
 def test_deleting_the_job_of_a_same_named_predecessor_reports_the_new_cluster_as_changed() -> None:
-    """The new cluster waits until that Job has been deleted."""
+    """The cache reports this change because the new cluster waits until that Job has been deleted."""
     observed = ObservedCache()
     observed.cache.store_job(job_of(1, of="u-1"))
     observed.cache.store_cluster(cluster(2, "u-2"))

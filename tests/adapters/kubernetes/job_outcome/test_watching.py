@@ -44,6 +44,7 @@ NOW = after(700)
 def test_pods_are_needed_only_for_jobs_that_are_finished_or_slow_to_start_or_stop(
     of: Json, needed: float | None
 ) -> None:
+    """The manager must read a Job's Pods if it has finished, or takes two minutes to start or stop."""
     for seconds in (0, 60, 119, 120, 150, 419, 420, 1000):
         assert needs_pods(of, after(seconds)) is (needed is not None and seconds >= needed)
 

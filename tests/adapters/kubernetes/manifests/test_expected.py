@@ -26,11 +26,15 @@ from bao_backup.core.errors.base import InternalError
 
 @pytest.mark.parametrize("case", CASES)
 def test_the_objects_built_for_each_sample_document_match_its_expected_file(case: str) -> None:
-    """After an intended change, run `python -m tests.adapters.kubernetes.manifests.expected`."""
+    """These are the Kubernetes objects of a run, such as its Job.
+
+    After an intended change, run `python -m tests.adapters.kubernetes.manifests.expected`.
+    """
     assert made(objects_of(case)) == expected(case)
 
 
 def test_the_manifests_folder_holds_exactly_the_files_of_the_listed_cases() -> None:
+    """`tests/data/manifests` has one document and one file of expected Kubernetes objects for each case."""
     files = {file.name for file in FOLDER.iterdir()}
     assert files == {f"{case}.{kind}.yaml" for case in CASES for kind in ("document", "objects")}
 

@@ -87,8 +87,10 @@ def test_a_job_is_annotated_with_its_key_cluster_slot_and_attempt_whatever_the_t
 
 
 @given(object_names, object_names)
-def test_different_clusters_get_different_object_names_and_label_values(one: str, other: str) -> None:
-    """This also holds for names that have to be shortened."""
+def test_different_clusters_get_different_account_and_policy_names_and_label_values(
+    one: str, other: str
+) -> None:
+    """The ServiceAccounts and NetworkPolicies of backups and of restores also have different names."""
     for name in (service_account_name, network_policy_name):
         for component in COMPONENTS:
             assert (name(one, component) == name(other, component)) == (one == other)
@@ -101,7 +103,7 @@ def test_different_clusters_get_different_object_names_and_label_values(one: str
 def test_a_name_is_shortened_only_above_253_characters_and_keeps_its_suffix(
     length: int, component: str
 ) -> None:
-    """Users find the object by its suffix."""
+    """Users find a run's ServiceAccount or NetworkPolicy by the suffix of its name."""
     cluster = "a" * length
     account = service_account_name(cluster, component)
     policy = network_policy_name(cluster, component)

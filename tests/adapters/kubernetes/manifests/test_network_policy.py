@@ -69,7 +69,7 @@ def changed(case: str, **changes: Any) -> OpenBaoCluster:
 def test_the_policy_selects_the_runs_pod_denies_ingress_and_has_no_allow_all_rule(
     document: OpenBaoCluster,
 ) -> None:
-    """An empty egress rule would allow all outgoing connections."""
+    """An empty egress rule in a run's NetworkPolicy would allow all outgoing connections."""
     policy = policy_of(document)
     assert policy["policyTypes"] == ["Ingress", "Egress"]
     assert policy["ingress"] == []
@@ -81,7 +81,7 @@ def test_the_policy_selects_the_runs_pod_denies_ingress_and_has_no_allow_all_rul
 
 
 @given(run_documents())
-def test_the_policy_allows_dns_over_udp_and_tcp_to_any_address(document: OpenBaoCluster) -> None:
+def test_a_runs_network_policy_allows_dns_over_udp_and_tcp_to_any_address(document: OpenBaoCluster) -> None:
     assert policy_of(document)["egress"][0] == {
         "ports": [{"protocol": "UDP", "port": 53}, {"protocol": "TCP", "port": 53}]
     }
@@ -105,6 +105,7 @@ def test_the_policy_allows_dns_over_udp_and_tcp_to_any_address(document: OpenBao
 def test_egress_to_servers_is_limited_by_port_and_for_ip_addresses_also_by_address(
     connection: dict[str, Any] | None, expected: set[str]
 ) -> None:
+    """A run's NetworkPolicy also opens port 8200 if the servers are behind a Service on another port."""
     store = {"endpoint": "https://s3.example.com:1"}
     found = ways_out(changed("managed", connection=connection, target=store))
     assert found == expected | {"*:1"}
@@ -138,7 +139,7 @@ def test_egress_to_servers_is_limited_by_port_and_for_ip_addresses_also_by_addre
 def test_egress_to_the_store_follows_the_endpoints_port_ip_address_or_namespace(
     endpoint: str, expected: set[str]
 ) -> None:
-    """With keys from a Secret, the run needs to reach only the store and the servers."""
+    """With keys from a Secret, a run's NetworkPolicy needs to allow only DNS, the store and the servers."""
     assert ways_out(changed("managed", target={"endpoint": endpoint, "allowInsecure": True})) == expected | {
         "*:8200"
     }
@@ -232,7 +233,7 @@ def test_a_folder_target_needs_no_egress_besides_dns_and_the_servers() -> None:
     assert ways_out(document_of("everything")) == {"*:8200"}
 
 
-def test_the_documents_egress_rules_are_appended_unchanged() -> None:
+def test_the_documents_egress_rules_are_appended_unchanged_to_the_network_policy() -> None:
     rules = [{"to": [{"podSelector": {}}], "ports": [{"port": "named", "protocol": "SCTP"}]}]
     egress = policy_of(changed("managed", network={"egressRules": rules}))["egress"]
     assert egress[-1:] == rules

@@ -157,7 +157,7 @@ def test_secrets_reach_the_pod_only_as_volumes_with_mode_0400(document: OpenBaoC
 
 
 @pytest.mark.parametrize("case", ["managed", "role", "ambient", "azure"])
-def test_only_the_needed_key_of_the_ca_and_token_secrets_is_mounted(case: str) -> None:
+def test_a_runs_pod_mounts_only_one_key_of_its_ca_and_token_secrets(case: str) -> None:
     """A TLS Secret may contain a private key as well as the CA."""
     volumes = objects_of(case).job["spec"]["template"]["spec"]["volumes"]
     secrets = {volume["name"]: volume["secret"] for volume in volumes if "secret" in volume}
@@ -196,7 +196,7 @@ def test_a_backup_job_runs_once_with_a_deadline_and_has_no_ttl() -> None:
 def test_the_memory_limit_grows_with_the_part_size_and_concurrency_of_uploads(
     part_size: int, concurrency: int, memory: str
 ) -> None:
-    """The limit covers all parts in flight, plus the one that is being filled, and is at least 512Mi."""
+    """A backup Pod's limit covers all parts in flight, plus the one being filled, and is at least 512Mi."""
     document = document_of("managed")
     assert document.spec.backup is not None
     target = replace(document.spec.backup.target, part_size=part_size * 2**20, concurrency=concurrency)

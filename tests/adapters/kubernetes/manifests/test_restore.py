@@ -41,6 +41,7 @@ def test_the_objects_built_for_each_sample_restore_match_its_expected_file(case:
 
 
 def test_the_restore_manifests_folder_holds_exactly_the_files_of_the_listed_cases() -> None:
+    """`tests/data/restore-manifests` has one file of documents and one of expected objects for each case."""
     files = {file.name for file in RESTORES.iterdir()}
     assert files == {f"{case}.{kind}.yaml" for case in RESTORE_CASES for kind in ("documents", "objects")}
 

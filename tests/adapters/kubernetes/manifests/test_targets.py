@@ -109,7 +109,7 @@ def test_a_backup_job_mounts_only_its_own_target_and_names_the_next_fallback(tar
     ],
 )
 def test_a_task_job_mounts_only_the_targets_that_it_works_on(task, target, needs):
-    """Only a prune gets the keys that may delete."""
+    """The tasks are copies, scrubs, a prune and a check. Only the prune gets its target's prune Secret."""
     objects = task_objects(cluster(), task_run_name(task, "prod", SLOT, target), OPTIONS, target=target)
     assert mounted(objects) - {"login"} == needs
     assert objects._replace(job=None) == backup(cluster())._replace(job=None)
@@ -136,7 +136,7 @@ def test_a_fallbacks_name_is_passed_to_the_job_outside_the_backup_config_variabl
 
 
 def test_a_restore_of_the_latest_backup_gets_the_secondary_targets_as_other_sources():
-    """Their Secrets and volumes are mounted, and the settings say which of them are fallbacks."""
+    """Their Secrets and a fallback's volume are mounted, and the settings say which are fallbacks."""
     objects = restore()
     assert mounted(objects) == {"restorer", "first", "near-keys", "disk", "far-keys"}
     (container,) = objects.job["spec"]["template"]["spec"]["containers"]
@@ -156,7 +156,7 @@ def test_a_restore_job_has_an_optional_secret_and_no_volume_for_non_fallback_sec
 
 
 def test_a_restore_with_a_target_name_mounts_only_that_target():
-    """The safety backup is stored in that target, too. An unknown name is refused."""
+    """No other target is needed, since the safety backup goes there too. An unknown name is refused."""
     assert mounted(restore(targetName="far")) == {"restorer", "far-keys"}
     assert mounted(restore(targetName="primary")) == {"restorer", "first"}
     with pytest.raises(DocumentError, match=r"source\.targetName.*primary, near, disk, far"):

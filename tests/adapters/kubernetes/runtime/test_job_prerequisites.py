@@ -91,6 +91,7 @@ def changed() -> RunObjects:
 
 
 def test_account_and_policy_are_created_once_and_later_runs_only_read_the_policy() -> None:
+    """These are the ServiceAccount and the NetworkPolicy that a cluster's Jobs need."""
     site = Site()
     assert site.ensure(of(), of(), of()) == [*MADE, READ, READ]
     assert ACCOUNT is not None
@@ -98,11 +99,15 @@ def test_account_and_policy_are_created_once_and_later_runs_only_read_the_policy
 
 
 def test_account_and_policy_are_checked_separately_for_each_cluster() -> None:
+    """Having checked one cluster's ServiceAccount and NetworkPolicy, the manager still checks another's."""
     assert Site().ensure(of(uid="u-1"), of(uid="u-2"), of(uid="u-1")) == [*MADE, *LOOKED_AT, READ]
 
 
 def test_a_restarted_manager_reads_correct_objects_without_patching_them() -> None:
-    """Labels and annotations that others added do not count as differences."""
+    """The objects are a run's ServiceAccount and NetworkPolicy.
+
+    Labels and annotations that others added do not count as differences.
+    """
     site = Site()
     site.ensure(of())
     labels = site.account()["metadata"]["labels"] | {"team": "a"}
@@ -111,7 +116,7 @@ def test_a_restarted_manager_reads_correct_objects_without_patching_them() -> No
 
 
 def test_a_stored_policy_without_ingress_matches_but_one_with_a_rule_is_patched() -> None:
-    """The API server does not store empty fields, such as an empty list of ingress rules."""
+    """The API server does not store empty fields, such as a NetworkPolicy's empty list of ingress rules."""
     site = Site()
     site.ensure(of())
     assert POLICY is not None
@@ -135,7 +140,7 @@ def test_a_stored_policy_without_ingress_matches_but_one_with_a_rule_is_patched(
     ],
 )
 def test_a_loosened_or_deleted_policy_is_restored_before_the_next_job(opened: Json | None) -> None:
-    """An allow-all rule loosens the policy, and so does a selector that the run's pod does not match."""
+    """An allow-all rule loosens a NetworkPolicy, and so does a selector that misses the run's pod."""
     site = Site()
     assert POLICY is not None
     name, wanted = POLICY["metadata"]["name"], POLICY["spec"]
@@ -160,6 +165,7 @@ def test_a_loosened_or_deleted_policy_is_restored_before_the_next_job(opened: Js
 
 
 def test_a_new_annotation_is_patched_onto_the_account_and_others_annotations_stay() -> None:
+    """A run needs a further annotation on its ServiceAccount, which another program has annotated too."""
     site = Site()
     site.ensure(of())
     site.change_account(annotations={"note": "b"})
@@ -175,7 +181,7 @@ def test_a_new_annotation_is_patched_onto_the_account_and_others_annotations_sta
 
 
 def test_an_identity_annotation_that_is_not_wanted_is_removed_from_the_account() -> None:
-    """Otherwise runs would use the old cloud role instead of the current one."""
+    """Otherwise runs with this ServiceAccount would use the old cloud role instead of the current one."""
     site = Site()
     site.ensure(of())
     site.change_account(annotations={"note": "b", "eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/old"})
@@ -185,7 +191,7 @@ def test_an_identity_annotation_that_is_not_wanted_is_removed_from_the_account()
 
 @pytest.mark.parametrize("labels", [{}, {MANAGED_BY: "other"}, None])
 def test_an_account_without_our_managed_by_label_is_not_patched(labels: Json | None) -> None:
-    """Runs use the account as it is."""
+    """The ServiceAccount belongs to someone else, so it does not get the annotation that the run wants."""
     site = Site()
     site.ensure(of())
     site.change_account(labels=labels)
@@ -193,7 +199,7 @@ def test_an_account_without_our_managed_by_label_is_not_patched(labels: Json | N
     assert site.account()["metadata"].get("annotations") is None
 
 
-def test_an_account_taken_over_between_the_read_and_the_patch_is_left_unchanged() -> None:
+def test_a_service_account_taken_over_between_our_read_and_patch_is_left_unchanged() -> None:
     site = Site()
     site.ensure(of())
 
@@ -212,7 +218,9 @@ def test_an_account_taken_over_between_the_read_and_the_patch_is_left_unchanged(
 @pytest.mark.parametrize(
     ("changes", "fails"), [(MAX_UPDATE_ATTEMPTS - 1, False), (MAX_UPDATE_ATTEMPTS, True)]
 )
-def test_a_policy_patch_is_retried_on_conflict_until_the_attempt_limit(changes: int, fails: bool) -> None:
+def test_a_network_policy_patch_is_retried_on_conflict_until_the_attempt_limit(
+    changes: int, fails: bool
+) -> None:
     """A selector that someone adds during the correction is removed, too. At the limit, the call raises."""
     site = Site()
     site.ensure(of())
@@ -252,7 +260,7 @@ def test_an_account_or_policy_that_the_run_does_not_have_is_not_created() -> Non
     assert Site().ensure(of(RunObjects(None, None, OBJECTS.job))) == []
 
 
-def test_a_deleted_account_is_recreated_after_the_resync_interval() -> None:
+def test_a_deleted_service_account_is_recreated_for_a_run_after_the_resync_interval() -> None:
     site = Site()
 
     async def later(_: JobPrerequisites) -> None:
@@ -265,7 +273,10 @@ def test_a_deleted_account_is_recreated_after_the_resync_interval() -> None:
 
 
 def test_account_and_policy_are_checked_again_after_they_are_invalidated() -> None:
-    """They are invalidated after a failure, because one of them may have caused it."""
+    """A failed run invalidates its ServiceAccount and NetworkPolicy, since either may be the cause.
+
+    Here they are invalidated directly.
+    """
 
     async def failed(parts: JobPrerequisites) -> None:
         parts.invalidate("u-1")
@@ -273,7 +284,7 @@ def test_account_and_policy_are_checked_again_after_they_are_invalidated() -> No
     assert Site().ensure(of(), failed, of()) == [*MADE, *LOOKED_AT]
 
 
-def test_a_refused_policy_creation_raises_and_is_retried_by_the_next_call() -> None:
+def test_a_refused_network_policy_creation_raises_and_is_retried_by_the_next_call() -> None:
     site = Site()
 
     async def refused(parts: JobPrerequisites) -> None:

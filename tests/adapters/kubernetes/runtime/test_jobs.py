@@ -22,7 +22,10 @@ from bao_backup.core.run.outcome import RetentionOutcome
 )
 @pytest.mark.parametrize("resource", ["jobs", "serviceaccounts", "networkpolicies"])
 def test_a_refused_job_account_or_policy_becomes_a_failed_run(resource: str, code: int, reason: str) -> None:
-    """The refusal is the run's result. The failure is counted when the run is deleted."""
+    """The API server refuses to create a backup's Job, ServiceAccount or NetworkPolicy.
+
+    The refusal is the run's result. The failure is counted when the run is deleted.
+    """
 
     async def work(site: Site) -> None:
         site.failing("POST", resource, code)
@@ -40,7 +43,7 @@ def test_a_refused_job_account_or_policy_becomes_a_failed_run(resource: str, cod
 
 
 @pytest.mark.parametrize("code", [429, 500, 503])
-def test_a_transient_api_error_at_the_start_raises_and_the_next_start_succeeds(code: int) -> None:
+def test_a_transient_api_error_creating_a_backup_job_raises_and_the_next_start_succeeds(code: int) -> None:
     async def work(site: Site) -> None:
         site.failing("POST", "jobs", code)
         with pytest.raises(KubernetesError):
@@ -59,7 +62,10 @@ def test_a_transient_api_error_at_the_start_raises_and_the_next_start_succeeds(c
 
 
 def test_a_start_in_a_terminating_namespace_fails_and_marks_it_as_terminating() -> None:
-    """The API server names this cause in its response. The manager then starts no further run."""
+    """The API server names this cause when it refuses the backup's Job.
+
+    The runtime reports it, since the manager should start no further run there.
+    """
 
     async def terminating(request: ApiRequest) -> Answer | None:
         causes = [{"reason": "NamespaceTerminating", "message": f"namespace {NAMESPACE} is being terminated"}]
@@ -130,7 +136,7 @@ def test_a_finished_runs_pods_are_read_once_and_the_run_is_counted_once_on_delet
 
 @pytest.mark.parametrize(("limit", "kept"), [(0, 0), (2, 2), (5, 5), (100, 6)])
 def test_only_the_newest_jobs_within_the_history_limit_get_a_nonzero_ttl(limit: int, kept: int) -> None:
-    """Kubernetes deletes the other Jobs at once."""
+    """The other Jobs get a TTL of zero, so that Kubernetes deletes them at once."""
     site = Site(cluster(historyLimit=limit))
     names = [f"backup-prod-{number}" for number in range(6)]
     for number, name in enumerate(names):

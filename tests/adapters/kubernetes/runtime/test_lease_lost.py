@@ -100,7 +100,7 @@ def test_a_leader_gives_up_at_once_when_the_lease_names_another_holder() -> None
 
 
 def test_a_leader_recreates_a_deleted_lease_and_keeps_leading() -> None:
-    """The first replica that notices the deletion gets the new Lease."""
+    """No other replica competes for the new Lease here."""
 
     async def work(site: Site) -> None:
         async with site.replica("a") as lease:
@@ -151,7 +151,10 @@ def test_a_release_of_the_lease_is_retried_after_a_conflict() -> None:
 
 
 def test_a_failed_release_records_the_error_instead_of_raising() -> None:
-    """The Lease keeps its holder, and expires by itself."""
+    """The Lease is missing, or the API server returns 503.
+
+    In the second case the Lease keeps its holder, which is harmless since it expires by itself.
+    """
 
     async def work(site: Site) -> None:
         async with site.replica("a") as lease:
@@ -167,6 +170,8 @@ def test_a_failed_release_records_the_error_instead_of_raising() -> None:
 
 
 def test_a_waiting_replica_exposes_the_api_error_until_its_requests_succeed_again() -> None:
+    """While a replica waits for the leader's Lease, its `last_error` shows a 403, and is then cleared."""
+
     async def work(site: Site) -> None:
         site.server.inject_fault = answering(403)
         async with site.replica("a") as lease:

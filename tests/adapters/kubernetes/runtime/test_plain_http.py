@@ -39,7 +39,10 @@ def back_up(site):
 
 
 def test_an_http_endpoint_on_the_plain_http_list_gets_a_job_and_an_allow_insecure_event():
-    """The run accepts the endpoint, and so do commands, although they do not have the allowlist."""
+    """The Job's settings have `allowInsecure`, and commands read the document without any problem.
+
+    They do so although they do not have the allowlist.
+    """
     site = site_with(["*.storage.svc"])
     assert back_up(site)[1] == ()
     (job,) = site.server.all(JOBS)

@@ -70,7 +70,7 @@ def failing(stage: OnApiInMemory, method: str, resource: str, code: int) -> None
 # --- save --------------------------------------------------------------------------------------
 
 
-def test_saving_a_status_over_an_unseen_change_is_refused_and_refreshes_the_cache(
+def test_saving_a_restores_status_over_an_unseen_change_is_refused_and_refreshes_the_cache(
     stage: OnApiInMemory,
 ) -> None:
     _, versions = look(stage)
@@ -109,7 +109,10 @@ def test_saving_a_restores_status_keeps_status_fields_that_we_do_not_know(stage:
 
 
 def test_status_fields_that_the_crd_prunes_are_remembered_and_not_sent_again(stage: OnApiInMemory) -> None:
-    """The OpenBao operator's CRD drops our fields. A later status from another writer still takes effect."""
+    """The OpenBao operator's CRD drops our fields from a restore's status.
+
+    A later status from another writer still takes effect.
+    """
 
     async def prune(request: ApiRequest) -> Answer | None:
         if (request.method, request.resource) != ("PATCH", "openbaorestores"):
@@ -328,7 +331,10 @@ def test_a_503_at_the_start_of_a_restore_raises_and_warns_once_without_failing_t
 def test_a_foreign_job_with_the_runs_name_is_reported_as_a_conflict_and_not_deleted(
     stage: OnApiInMemory, component: str | None
 ) -> None:
-    """The conflict clears once the Job is gone, even for an unlabelled Job, which causes no watch event."""
+    """The run is a restore's.
+
+    The conflict clears once the Job is gone, even for an unlabelled Job, which causes no watch event.
+    """
     labels = {"openbao.org/component": component} if component else {}
     names = {"name": RUN, "namespace": stage.namespace, "labels": labels}
     stage.server.put(JOBS, {"metadata": names, "spec": {}, "status": {}})
@@ -348,7 +354,9 @@ def test_a_foreign_job_with_the_runs_name_is_reported_as_a_conflict_and_not_dele
     assert look(stage)[0].conflicting_run is None
 
 
-def test_discarding_a_run_does_not_delete_another_job_that_took_its_name(stage: OnApiInMemory) -> None:
+def test_discarding_a_restores_run_does_not_delete_another_job_that_took_its_name(
+    stage: OnApiInMemory,
+) -> None:
     stage.do(stage.runtime.start(stage.uid, START))
     stage.end(well=True)
     stage.remove_document(stage.uid)
@@ -361,7 +369,9 @@ def test_discarding_a_run_does_not_delete_another_job_that_took_its_name(stage: 
     assert stage.server.find(JOBS, stage.namespace, RUN) is not None
 
 
-def test_deleting_a_recorded_run_does_not_change_another_job_that_took_its_name(stage: OnApiInMemory) -> None:
+def test_deleting_a_restores_finished_run_does_not_change_another_job_that_took_its_name(
+    stage: OnApiInMemory,
+) -> None:
     """That Job may belong to a new restore with the same name."""
     stage.do(stage.runtime.start(stage.uid, START))
     stage.end(well=True)
@@ -426,7 +436,10 @@ def test_releasing_a_job_deleted_unseen_does_not_release_a_same_named_successor(
 def test_a_failed_release_of_a_suspended_job_raises_and_leaves_it_suspended(
     stage: OnApiInMemory, code: int
 ) -> None:
-    """Two failures record one event in total, except that a conflict records none: it resolves by itself."""
+    """A restore's Job is created suspended, and is released by a patch, which fails twice here.
+
+    The two failures record one event in total, except that a conflict records none: it resolves by itself.
+    """
     release = made(stage)
     failing(stage, "PATCH", "jobs", code)
     for _ in range(2):
@@ -455,7 +468,7 @@ def test_failures_to_create_and_to_release_a_restores_job_each_record_an_event(s
 
 
 def test_a_suspended_job_that_another_manager_has_just_released_is_not_deleted(stage: OnApiInMemory) -> None:
-    """A manager that was paused still sees the Job as suspended.
+    """A restore's Job is created suspended, and a manager that was paused still sees it that way.
 
     Its deletion is conditional on the resourceVersion that it saw, so the API server refuses it.
     """
@@ -493,6 +506,7 @@ def test_a_running_restores_job_missing_from_the_cache_is_looked_up_in_the_api(s
 def test_the_restore_loop_is_notified_of_edits_refusals_and_deletion_but_not_own_saves(
     stage: OnApiInMemory,
 ) -> None:
+    """The refusal is the API server's, when the runtime tries to create the restore's Job."""
     stage.changed.clear()
     assert stage.do(stage.runtime.save(stage.uid, look(stage)[1], WAITS))
     stage._see()
@@ -552,7 +566,7 @@ def test_a_restores_job_is_owned_by_the_cluster_and_annotated_with_the_restores_
 
 
 def test_a_restores_job_recreated_by_another_manager_has_the_same_settings(stage: OnApiInMemory) -> None:
-    """The second Job can then find the safety backup that the first one made."""
+    """This matters because the second Job must be able to find the first one's safety backup."""
     settings = []
     for _ in range(2):
         stage.do(stage.runtime.start(stage.uid, START))
@@ -597,7 +611,7 @@ def test_a_same_named_restore_in_the_other_api_group_is_a_copy_without_cluster_o
 def test_the_restore_hold_is_the_only_annotation_passed_on_in_the_clusters_document(
     stage: OnApiInMemory,
 ) -> None:
-    """Both the document for backups and the one for restores have it."""
+    """The runtime reads a cluster once for backups and once for restores. Both documents have the hold."""
     hold, cluster = {"openbao.org/restore-hold": "1"}, stage.server.find(CLUSTERS, stage.namespace, CLUSTER)
     stage.server.put(
         CLUSTERS, cluster | {"metadata": cluster["metadata"] | {"annotations": hold | {"a": "b"}}}

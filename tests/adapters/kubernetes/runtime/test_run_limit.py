@@ -40,7 +40,11 @@ async def has_room(site, uid):
 
 @pytest.mark.parametrize(("before", "after", "room"), [(WAITS, UNDER_WAY, False), (UNDER_WAY, OVER, True)])
 def test_a_relist_during_a_status_write_neither_frees_nor_uses_up_run_capacity(before, after, room):
-    """The relist still shows the older status."""
+    """The relist still shows the older status, but the status that is being written decides.
+
+    With a limit of one run, a second cluster must wait if that status starts a run, and may start if it ends
+    one.
+    """
 
     async def work(site):
         assert await save(site, before)

@@ -119,7 +119,7 @@ def test_a_failed_save_of_a_new_attempt_leaves_run_capacity_for_another_cluster(
 
 
 def test_a_trigger_that_changed_meanwhile_is_not_cleared_and_is_then_observed() -> None:
-    """The runtime notices the new value without a watch event."""
+    """The trigger is the annotation that requests a backup. Its new value is seen without a watch event."""
     document = cluster()
     document["metadata"]["annotations"] = {TRIGGER_ANNOTATION: "first"}
     newer = cluster()
@@ -135,7 +135,7 @@ def test_a_trigger_that_changed_meanwhile_is_not_cleared_and_is_then_observed() 
 
 
 def test_an_event_that_the_api_refuses_is_still_logged_and_followed_by_a_warning() -> None:
-    """The next Event is written normally, with its message truncated to 1,024 characters."""
+    """The next Event is written normally, with its message truncated to at most 1,024 characters."""
 
     async def work(site: Site) -> None:
         site.failing("POST", "events", 403)

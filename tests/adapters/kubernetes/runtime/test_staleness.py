@@ -112,7 +112,10 @@ CHANGES = {
 @pytest.mark.parametrize("bookmarks", [False, True])
 @pytest.mark.parametrize("what", CHANGES)
 def test_a_change_that_the_watch_missed_reaches_the_cache_after_the_first_check(scene, what, bookmarks):
-    """A single missed change is logged, but is not a finding."""
+    """A periodic check compares the operator's cache with the Kubernetes API.
+
+    A single missed change is logged, but is not a finding.
+    """
     change, seen = CHANGES[what]
 
     async def work():
@@ -129,7 +132,10 @@ def test_a_change_that_the_watch_missed_reaches_the_cache_after_the_first_check(
 
 
 def test_quiet_watches_without_bookmarks_cause_no_finding_and_three_lists_per_check(scene):
-    """An API server need not send bookmarks. Each check lists the versions of each of the three kinds."""
+    """An API server need not send bookmarks.
+
+    Each check for a stale cache lists the versions of clusters, restores and Jobs.
+    """
 
     async def work():
         scene.server.requests.clear()
@@ -162,7 +168,7 @@ def test_a_watch_that_delivers_nothing_becomes_a_warning_even_if_nothing_changes
 
 
 def test_objects_that_exceed_one_page_are_relisted_only_if_their_watch_lags_behind(scene, monkeypatch):
-    """Otherwise a check only asks for the current resourceVersion.
+    """Otherwise the check for a stale cache only asks for the current resourceVersion.
 
     A proxy that delays everything still delivers bookmarks, but old ones.
     """

@@ -89,7 +89,10 @@ def seen(site):
     ids=["nothing", "a policy", "a policy that forbids", "a webhook that is down", "an older Role"],
 )
 def test_a_pruned_status_survives_if_either_the_annotation_or_the_lease_is_writable(refusals):
-    """A stale annotation is ignored."""
+    """If another program's CRD drops status fields, the manager saves them in an annotation and a Lease.
+
+    A stale annotation is ignored.
+    """
     site = foreign(Site(), **refusals)
     annotate(site, {STATE_ANNOTATION: encode_saved_state(site.uid, BackupStatus(successful_backups=1))})
     save(site, UNDER_WAY)
@@ -98,7 +101,10 @@ def test_a_pruned_status_survives_if_either_the_annotation_or_the_lease_is_writa
 
 
 def test_a_state_annotation_written_after_the_lease_wins_over_the_lease():
-    """An earlier release writes only the annotation, so this happens after a rollback and a new upgrade."""
+    """Both hold the saved backup status, but an earlier release writes only the annotation.
+
+    This therefore happens after a rollback and a new upgrade.
+    """
     site = foreign(Site())
     save(site, UNDER_WAY)
     annotate(site, {STATE_ANNOTATION: encode_saved_state(site.uid, LATER)})
@@ -115,6 +121,7 @@ def test_the_saved_state_is_read_from_the_lease_after_the_annotation_was_replace
 
 
 def test_a_deleted_state_lease_is_recreated_by_the_next_save():
+    """The Lease holds the backup status if the installed CRD drops some of its fields."""
     site = foreign(Site(), document=422)
 
     async def work(site):
@@ -126,7 +133,7 @@ def test_a_deleted_state_lease_is_recreated_by_the_next_save():
     assert seen(site) == [LATER] * 3
 
 
-def test_with_our_crd_a_save_creates_neither_a_lease_nor_an_annotation():
+def test_with_our_crd_saving_a_status_creates_neither_a_lease_nor_an_annotation():
     """Our CRD's status has all the fields."""
     site = Site()
     save(site, LATER)
@@ -134,7 +141,10 @@ def test_with_our_crd_a_save_creates_neither_a_lease_nor_an_annotation():
 
 
 def test_a_save_refused_for_both_annotation_and_lease_leaves_no_lock_and_records_an_event():
-    """A lock without a Job would also block the OpenBao operator."""
+    """The CRD drops status fields, and neither of the two other places for the status can be written.
+
+    A lock without a Job would also block the OpenBao operator.
+    """
     site = foreign(Site(), document=422, leases=403)
     with pytest.raises(KubernetesDeniedError):
         save(site, UNDER_WAY, OUR_LOCK)

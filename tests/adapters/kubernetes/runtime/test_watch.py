@@ -194,7 +194,7 @@ def test_a_watch_that_cannot_be_resumed_relists_its_own_kind_and_namespace(scene
 def test_a_failing_watch_recovers_and_a_persistent_failure_is_reported_once(
     scene, monkeypatch, answers, reasons, lists, lists_of_all
 ):
-    """During a long failure, occasional lists stand in for the watch."""
+    """A short failure is not reported. During a long one, occasional lists stand in for the watch."""
     monkeypatch.setattr(client, "MIN_WATCH_SECONDS", TIMEOUT)
     scene.run(*answers, [scene.event("MODIFIED", "200")], wait=lambda: scene.version() == "200")
     assert [each.reason for each in scene.reported] == reasons
@@ -220,6 +220,7 @@ def test_a_restore_crd_installed_during_the_list_is_watched_in_earlier_namespace
 
 @pytest.mark.parametrize("resource", ["jobs", CLUSTERS[1], RESTORES[1]])
 def test_a_permission_granted_later_is_noticed_by_polling_and_requests_one_relist(scene, resource):
+    """One kind in one namespace is forbidden at first, and can be listed after four refusals."""
     denials = [403] * 4
 
     async def inject_fault(request):
