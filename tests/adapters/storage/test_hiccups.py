@@ -185,7 +185,7 @@ def test_backup_copy_restore_and_prune_succeed_although_requests_fail_at_first(r
 
 
 @pytest.mark.parametrize("name", STORES)
-def test_store_operations_succeed_when_each_request_times_out_once(request, name):
+def test_eight_store_operations_succeed_when_each_request_times_out_once(request, name):
     """The operations run concurrently, because each request waits for a whole timeout."""
     service = request.getfixturevalue(name)
     # Allow many retries: on a busy machine, more requests time out than intended.
@@ -211,6 +211,7 @@ def test_store_operations_succeed_when_each_request_times_out_once(request, name
 
 
 def test_uploads_whose_responses_are_lost_are_locked_and_stored_only_once(s3, minio):
+    """On S3 with object lock, the response to each request of a `put` and a `create` is lost once."""
     lockable = s3._replace(make_bucket=minio.root.make_lockable)
     store = lockable.open(object_lock=ObjectLock(mode=LockMode.GOVERNANCE, days=1))
     s3.proxy.round = Hiccups(CallFault(Kind.LOSE))
@@ -224,6 +225,10 @@ def test_uploads_whose_responses_are_lost_are_locked_and_stored_only_once(s3, mi
 
 
 def test_a_failed_write_does_not_mistake_an_existing_object_of_equal_size_for_its_own(s3):
+    """On S3, a `create` whose request is dropped raises ObjectExistsError.
+
+    A `put` whose completion keeps failing raises StorageUnavailableError.
+    """
     store = s3.open()
     store.put(KEY, blocks(1, 100, seed=1))
     s3.proxy.set(CallFault(Kind.DROP, Call.PUT), CallFault(Kind.ANSWER, Call.COMPLETE, times=None))

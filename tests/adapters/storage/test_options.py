@@ -53,6 +53,7 @@ def document_of(provider: str) -> dict[str, Any]:
 
 @pytest.mark.parametrize("provider", Provider)
 def test_each_field_that_a_provider_lists_as_unsupported_is_a_known_option(provider: Provider) -> None:
+    """Each such field must be in OPTIONS, the table of target options that the next test tries."""
     assert set(provider.facts.unsupported_fields) <= {field for field, *_ in OPTIONS}
 
 
@@ -61,9 +62,9 @@ def test_each_field_that_a_provider_lists_as_unsupported_is_a_known_option(provi
 def test_an_unsupported_option_is_refused_with_a_reason_and_a_supported_one_opens(
     provider: Provider, field: str, value: object, options: dict[str, Any], tmp_path: Path
 ) -> None:
-    """Validation reports an option that the provider lacks under its path in the document.
+    """Validation reports a target option that the storage provider lacks under its path in the document.
 
-    With any other option, the document is valid and the store can be opened.
+    With any other option in the table, the document is valid and the store can be opened.
     """
     problems = problems_of(document({**document_of(provider), f"{TARGET}.{field}": value}))
     why = provider.facts.unsupported_fields.get(field)

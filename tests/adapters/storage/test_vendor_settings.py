@@ -55,8 +55,11 @@ def of_vendors():
         yield from [named] if isinstance(named, str) else named or ()
 
 
-def test_each_cloud_sdk_variable_is_read_by_the_adapters_or_listed_with_a_reason():
-    """Each pattern in the list of reasons must also still match a variable."""
+def test_each_cloud_sdk_variable_is_named_in_the_adapters_or_listed_with_a_reason():
+    """The variables come from the Azure, Google and AWS libraries' own tables of environment variables.
+
+    Each pattern in the list of reasons for not reading one must also still match a variable.
+    """
     source = "".join(file.read_text() for file in Path(storage.__file__).parent.rglob("*.py"))
     unread = set(of_vendors()) - set(re.findall(r'"([A-Z][A-Z0-9_]+)"', source))
     patterns = " ".join(NOT_READ.values()).split()

@@ -88,7 +88,10 @@ def chosen(
 def test_explicit_credentials_take_precedence_over_the_identity_of_the_environment(
     credentials: dict[str, str], environment: dict[str, str], identity: Identity
 ) -> None:
-    """The Secret also takes precedence over variables. With neither, the managed identity is used."""
+    """For Azure, the Secret also takes precedence over variables.
+
+    If neither holds a complete login, the managed identity is used.
+    """
     assert chosen(credentials, environment).identity == identity
 
 
@@ -116,6 +119,7 @@ def test_azure_token_credentials_restricts_which_kind_of_identity_is_chosen(
 
 
 def test_without_an_authority_variable_the_public_cloud_authority_is_used() -> None:
+    """Without AZURE_AUTHORITY_HOST, an Azure workload identity gets the default Entra ID host."""
     of_pod = {name: value for name, value in POD.items() if name != "AZURE_AUTHORITY_HOST"}
     assert chosen({}, of_pod).identity == FederatedToken(DEFAULT_AUTHORITY, "tenant", "client", "/token")
 
@@ -146,6 +150,7 @@ def test_without_an_authority_variable_the_public_cloud_authority_is_used() -> N
 def test_account_url_comes_from_the_endpoint_then_the_connection_string_then_the_default(
     credentials: dict[str, str], settings: dict[str, str], url: str
 ) -> None:
+    """For an Azure storage account, the default is https://ACCOUNT.blob.core.windows.net."""
     account = chosen(credentials, {}, **settings)
     assert (account.name, account.url) == ("acme", url)
 
@@ -155,7 +160,7 @@ def test_azure_storage_account_variable_names_the_account_if_the_target_does_not
 
 
 def test_connection_string_fields_are_split_at_their_first_equals_sign() -> None:
-    """Keys and signatures contain further "=" characters."""
+    """Azure's account keys and signatures contain further "=" characters."""
     assert parse_connection_string(f"{STRING};;", "open") == {
         "defaultendpointsprotocol": "https",
         "accountname": "acme",
@@ -192,7 +197,7 @@ def test_connection_string_fields_are_split_at_their_first_equals_sign() -> None
 def test_conflicting_incomplete_or_malformed_login_settings_are_refused_without_a_leak(
     credentials: dict[str, str], environment: dict[str, str], settings: dict[str, str]
 ) -> None:
-    """These are the credentials, variables, account name and endpoint. The error quotes no secret."""
+    """These are Azure's credentials, variables, account name and endpoint. The message quotes no secret."""
     with pytest.raises(ConfigurationError) as raised:
         chosen(credentials, environment, **settings)
     assert "hush" not in raised.value.message

@@ -91,7 +91,7 @@ def test_snapshot_and_receipt_are_locked_in_the_configured_mode_for_the_configur
     word: str,
     credentials: Callable[[Azurite], dict[str, str]],
 ) -> None:
-    """The period counts from the start of each upload."""
+    """On Azure, each upload sets an immutability policy whose period counts from the time of the upload."""
     with Immutable(azurite) as site:
         store = opened(site.url, container, credentials(azurite), object_lock=ObjectLock(mode=mode, days=3))
         before = datetime.now(UTC).replace(microsecond=0)
@@ -108,7 +108,7 @@ def test_snapshot_and_receipt_are_locked_in_the_configured_mode_for_the_configur
 def test_an_upload_fails_and_leaves_no_blob_if_the_service_refuses_or_ignores_the_lock(
     azurite: Azurite, container: str, heeds: bool | None
 ) -> None:
-    """The hint says that version-level immutability is needed."""
+    """The hint says that Azure's version-level immutability is needed."""
     with Immutable(azurite, heeds=False) as site:
         url = azurite.url if heeds is None else site.url
         store = opened(url, container, object_lock=ObjectLock(mode=LockMode.COMPLIANCE, days=1))
@@ -149,7 +149,7 @@ def test_archived_blobs_are_listed_as_archived_and_a_read_fails_with_rehydrate_c
 
 @pytest.mark.servers
 def test_pinning_and_unpinning_change_the_expiry_tag_and_keep_other_tags(azurite, container):
-    """A blob without the expiry tag cannot be exempted from expiry."""
+    """On Azure, `exempt` sets the tag to "pinned" and back. It returns False for a blob without the tag."""
     store = opened(azurite.url, container, tags={"team": "a", EXPIRY_TAG: EXPIRY_TAG_EXPIRES})
     store.create(NAME, b"x")
     for until, value in ((FOREVER, "pinned"), (None, EXPIRY_TAG_EXPIRES)):

@@ -112,6 +112,7 @@ def acts(store: Store) -> list[Callable[[], object]]:
 def test_a_connection_string_with_account_endpoint_and_key_is_enough_to_use_the_store(
     secure: Azurite, authorities: dict[str, str]
 ) -> None:
+    """An Azure store opened with it can upload, read, list and delete."""
     text = f"DefaultEndpointsProtocol=https;AccountName={ACCOUNT};AccountKey={KEY};BlobEndpoint={secure.url};"
     does_all(opened("", authorities | {"connectionString": text}))
 
@@ -143,6 +144,7 @@ def test_a_connection_string_with_a_sas_token_instead_of_a_key_authenticates(
 def test_a_client_secret_is_exchanged_once_for_a_token_that_all_operations_use(
     secure: Azurite, authorities: dict[str, str], authority: Authority, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """On Azure, one token from Entra ID serves an upload, a create, a read, a head, a listing and deletes."""
     with Entra(authority.server_context("entra")) as entra:
         monkeypatch.setenv("AZURE_AUTHORITY_HOST", entra.url)
         application = {"tenantId": TENANT, "clientId": CLIENT, "clientSecret": SECRET}
@@ -157,6 +159,7 @@ def test_workload_identity_variables_alone_authenticate_with_one_token_request(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    """On Azure, the Secret holds only a CA, and the AZURE_* variables name the pod's token file."""
     (tmp_path / "token").write_text("token.of.pod\n")
     with Entra(authority.server_context("entra"), lambda proof: proof == "token.of.pod") as entra:
         variables = {
@@ -199,6 +202,7 @@ def test_client_id_in_the_secret_selects_the_managed_identity_on_a_vm_and_app_se
 def test_without_any_identity_operations_fail_with_a_login_error_that_suggests_a_key(
     secure: Azurite, authorities: dict[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The Azure metadata service has no matching managed identity. The hint names accountKey."""
     with Machine(client="another") as machine:
         monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
         for act in acts(opened(secure.url, authorities)):
@@ -210,6 +214,8 @@ def test_without_any_identity_operations_fail_with_a_login_error_that_suggests_a
 def test_a_token_near_expiry_is_renewed_during_an_upload_without_restarting_it(
     secure: Azurite, authorities: dict[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The Azure store fetches a second managed identity token halfway, and the blob is complete."""
+
     def source() -> Iterator[bytes]:
         yield from blocks(11)
         wait_until("a first block", lambda: NAME in secure.root.unfinished(CONTAINER), seconds=30)
@@ -228,6 +234,7 @@ def test_a_token_near_expiry_is_renewed_during_an_upload_without_restarting_it(
 
 
 def test_a_missing_container_raises_bucket_not_found_and_is_not_created(azurite: Azurite) -> None:
+    """On Azure, this holds for put, create, list, get and delete. A response to HEAD has no error code."""
     store = opened(azurite.url, {"accountKey": KEY}, "missing")
     for act in (acts(store)[index] for index in (0, 1, 2, 4, 5)):
         with pytest.raises(BucketNotFoundError):
@@ -238,7 +245,7 @@ def test_a_missing_container_raises_bucket_not_found_and_is_not_created(azurite:
 def test_a_wrong_account_key_raises_a_login_error_that_does_not_contain_the_key(
     azurite: Azurite, container: str
 ) -> None:
-    """`head` raises StorageDeniedError instead, because a response to HEAD has no details."""
+    """On Azure, `head` raises StorageDeniedError instead, because a response to HEAD has no details."""
     wrong = base64.b64encode(b"another account's key, as long as the right one is, to the byte..").decode()
     for number, act in enumerate(acts(opened(azurite.url, {"accountKey": wrong}, container))):
         with pytest.raises(StorageDeniedError if number == 3 else StorageLoginError) as raised:
@@ -275,6 +282,7 @@ def test_an_expired_sas_token_raises_a_login_error_or_for_head_a_denial(
 def test_a_private_ca_is_untrusted_unless_it_is_given_or_verification_is_off(
     secure: Azurite, authorities: dict[str, str]
 ) -> None:
+    """The CA signed the Azure store's certificate, and is given as caCert in the Secret."""
     does_all(opened(secure.url, authorities | {"accountKey": KEY}))
     does_all(opened(secure.url, {"accountKey": KEY}, insecure_skip_verify=True))
     for act in acts(opened(secure.url, {"accountKey": KEY})):
@@ -286,7 +294,7 @@ def test_a_private_ca_is_untrusted_unless_it_is_given_or_verification_is_off(
 
 
 def test_put_get_delete_and_head_succeed_after_a_single_503(through_proxy: Store, proxy: FaultyProxy) -> None:
-    """The adapter sends deletes itself, without the library, and must retry those too."""
+    """The Azure adapter sends deletes itself, without the library, and must retry those too."""
     for call in (Call.PUT, Call.GET, Call.DELETE, Call.HEAD):
         proxy.set(CallFault(CallFaultKind.ANSWER, call, status=503, code="ServerBusy"))
         does_all(through_proxy)
@@ -298,6 +306,7 @@ def test_put_get_delete_and_head_succeed_after_a_single_503(through_proxy: Store
 def test_a_store_that_keeps_responding_503_raises_storage_unavailable(
     through_proxy: Store, proxy: FaultyProxy
 ) -> None:
+    """On Azure, this holds for put, create, list, head, get and delete."""
     proxy.set(CallFault(CallFaultKind.ANSWER, times=ALWAYS, status=503, code="ServerBusy"))
     for act in acts(through_proxy):
         with pytest.raises(StorageUnavailableError):
@@ -331,6 +340,7 @@ def test_a_resumed_download_raises_object_changed_if_the_blob_was_replaced(
 def test_errors_do_not_contain_the_account_key_even_if_the_response_does(
     through_proxy: Store, proxy: FaultyProxy
 ) -> None:
+    """The Azure store gets a 403 whose body repeats the key."""
     proxy.set(CallFault(CallFaultKind.ANSWER, times=ALWAYS, status=403, code=f"X</Code>{KEY}<Code>"))
     for act in acts(through_proxy):
         with pytest.raises(StorageError) as raised:

@@ -120,7 +120,7 @@ def failure(identity: Fetched, request_context: RequestContext, type_: type[Stor
 def test_a_client_secret_is_exchanged_for_a_token_in_the_body_of_one_post(
     entra: Entra, request_context: RequestContext
 ) -> None:
-    """The first request looks up the token endpoint. The secret must not be in the URL."""
+    """The first request to Entra ID looks up the token endpoint. The secret must not be in the URL."""
     granted = fetch_token(ClientSecret(entra.url, TENANT, CLIENT, SECRET), request_context)
     assert granted.access == Bearer(GIVEN)
     assert in_an_hour(granted)
@@ -139,7 +139,7 @@ def test_a_client_secret_is_exchanged_for_a_token_in_the_body_of_one_post(
 def test_the_federated_token_file_is_reread_and_sent_as_assertion_for_each_login(
     entra: Entra, request_context: RequestContext, token_file: Path
 ) -> None:
-    """An untrusted token or a missing file raises a login error."""
+    """The login is at Entra ID. An untrusted token or a missing file raises a login error."""
     identity = FederatedToken(entra.url, TENANT, CLIENT, str(token_file))
     assert fetch_token(identity, request_context).access == Bearer(GIVEN)
     assert parse_qs(entra.requests[0].text) == {
@@ -203,12 +203,13 @@ def test_an_entra_response_without_a_usable_token_raises_the_matching_error_type
 @pytest.mark.parametrize(
     "response", [HANG_UP, *(HttpResponse(status, "{}") for status in (404, 410, 429, 500))], ids=str
 )
-def test_a_metadata_service_that_is_not_ready_is_retried_a_limited_number_of_times(
+def test_an_unready_azure_metadata_service_fails_the_login_unless_it_recovers_in_time(
     request_context: RequestContext, machine_of, response: HttpResponse
 ) -> None:
     """The service hangs up, or responds with a status that Azure documents as temporary.
 
-    If it recovers in time, the login yields a token.
+    If it keeps doing so, the error is transient for 410, 429 and 500. If it recovers before a retry, the
+    login yields a token.
     """
     with Machine(issue=lambda _seconds: GIVEN) as machine:
         machine.override = response
@@ -247,7 +248,10 @@ def test_an_unreachable_or_untrusted_token_service_raises_the_matching_error(
 def test_a_client_certificate_in_pem_or_pkcs12_signs_the_token_request(
     form, trusted, request_context, tmp_path
 ):
-    """The authority host is given without a scheme. A wrong password or a missing file is a login error."""
+    """The request goes to Entra ID, whose host is given without a scheme.
+
+    A wrong password or a missing file is a login error.
+    """
     key, name = rsa.generate_private_key(65537, 2048), x509.Name.from_rfc4514_string("CN=app")
     period = datetime(2026, 1, 1, tzinfo=UTC), datetime(2099, 1, 1, tzinfo=UTC)
     certificate = x509.CertificateBuilder(name, name, key.public_key(), 1, *period).sign(key, hashes.SHA256())

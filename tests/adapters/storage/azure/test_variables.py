@@ -61,6 +61,7 @@ def opened(url: str) -> Store:
 def test_library_variables_do_not_override_the_targets_account_container_or_key(
     empty: Empty, name: str, value: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The variables are AZURE_* environment variables that the storage library would read itself."""
     monkeypatch.setenv(name, value)
     with pytest.raises(ObjectNotFoundError):
         opened(empty.url).head("key")
@@ -73,6 +74,7 @@ def test_library_variables_do_not_override_the_targets_account_container_or_key(
 def test_a_variable_that_cannot_be_overridden_is_refused_without_showing_its_value(
     name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Opening an Azure store fails if an environment variable is set that the library would obey anyway."""
     monkeypatch.setenv(name, "hush")
     with pytest.raises(ConfigurationError, match=f"{name} is set") as raised:
         opened("http://127.0.0.1:9")

@@ -52,6 +52,7 @@ def test_credentials_without_a_reload_function_are_kept_and_have_no_reload_time(
 
 
 def test_changed_credentials_are_returned_at_once_and_are_due_for_reload_soon() -> None:
+    """A store's Secret changes between two calls. The next reload is due within RELOAD_INTERVAL."""
     there = pair("a")
     fresh = ReloadedCredentials(chosen(there), chosen, lambda: dict(there), there)
     assert fresh() == ("key-a", "secret-a")
@@ -63,6 +64,8 @@ def test_changed_credentials_are_returned_at_once_and_are_due_for_reload_soon() 
 
 
 def test_a_missing_incomplete_or_half_replaced_secret_keeps_the_old_credentials() -> None:
+    """This applies when a store reloads its credentials. A half-replaced Secret differs between two reads."""
+
     def gone() -> Mapping[str, str]:
         raise ConfigurationError("read", "gone")
 
@@ -77,6 +80,7 @@ def test_a_missing_incomplete_or_half_replaced_secret_keeps_the_old_credentials(
 
 
 def test_reloaded_credentials_of_another_identity_type_are_ignored() -> None:
+    """If a store was opened with keys and a reload yields a role, it keeps the keys."""
     fresh: ReloadedCredentials[object] = ReloadedCredentials(
         ("key", "secret"), lambda _given: "a role", dict, {}
     )

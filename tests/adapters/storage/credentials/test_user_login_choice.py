@@ -49,7 +49,7 @@ def test_an_aws_profile_is_chosen_only_if_allowed_and_no_keys_or_pod_token_are_s
 
 
 def test_a_role_without_a_token_file_or_an_allowed_profile_is_refused() -> None:
-    """There are no credentials with which to assume the role."""
+    """An S3 target names an AWS role, but there are no credentials with which to assume it."""
     with pytest.raises(ConfigurationError, match="without a token file"):
         choose({"AWS_PROFILE": "team-a"}, ROLE)
 

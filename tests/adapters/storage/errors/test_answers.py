@@ -131,10 +131,13 @@ CASES = cases()
 def test_each_documented_store_error_code_maps_to_its_reason_and_remedy(
     server: Answering, each: Documented, act: str
 ) -> None:
-    """A response to HEAD has no code, so for `head` only the form of the error is checked.
+    """Every code is tried for an upload; other operations get one code for each meaning and status.
+
+    A response to HEAD has no code, so where a HEAD fails, only the form of the error is checked.
 
     There are three exceptions: deleting a missing object succeeds, so does a sweep that gets NoSuchUpload,
-    and a failed precondition of a create means that the object exists.
+    and a failed precondition of a create means that the object exists. A denied delete has its own hint,
+    about the prune Secret.
     """
     server.reply = reply_of(each)
     error = failure(each.service, act, server)
@@ -174,6 +177,7 @@ def test_the_rows_of_a_vendors_error_table_match_its_documented_responses(vendor
 
 @pytest.mark.parametrize("vendor", VENDORS)
 def test_an_error_code_matches_a_vendors_table_only_if_that_vendor_documents_it(vendor: str) -> None:
+    """Google's table is also expected to match the codes that Amazon documents."""
     own = {each.code for each in documented_for(vendor)}
     for each in STORES:
         assert (find_row(TABLES[vendor].codes, each.code, each.message) is None) == (each.code not in own)
@@ -608,7 +612,7 @@ ERROR_CASES = [
 def test_realistic_vendor_errors_map_to_a_reason_and_a_message_that_names_the_cause(
     server: Answering, case: ErrorCase
 ) -> None:
-    """Where the response allows, the message names the missing permission, the region or the clock skew."""
+    """Where a store's response allows, the message names the missing permission, region or clock skew."""
     server.reply = replace(case.reply, body=MOMENT.sub(moment, str(case.reply.body)))
     error = failure(case.vendor, case.act, server)
     assert error is not None
@@ -620,6 +624,10 @@ def test_realistic_vendor_errors_map_to_a_reason_and_a_message_that_names_the_ca
 
 
 def test_the_table_of_error_cases_covers_each_main_failure_reason_for_each_vendor() -> None:
+    """This checks the test table ERROR_CASES: nine reasons must occur for S3, Google and Azure alike.
+
+    A wrong region is required only for S3, and a reached quota for S3 and Google.
+    """
     covered = {(each.vendor, each.reason) for each in ERROR_CASES}
     of_all = [
         "BucketNotFound",
@@ -642,6 +650,7 @@ def test_the_table_of_error_cases_covers_each_main_failure_reason_for_each_vendo
 def test_a_bare_403_raises_denied_with_a_hint_that_names_the_needed_permission(
     server: Answering, vendor: str, act: str
 ) -> None:
+    """Each operation of an S3, Google or Azure store gets a 403 without a body."""
     server.reply = HttpResponse(403)
     error = failure(vendor, act, server)
     assert type(error) is storage_errors.StorageDeniedError
@@ -724,6 +733,7 @@ BEGUN = HttpResponse(
 def test_an_error_in_a_part_or_at_completion_keeps_its_reason_and_aborts_the_upload(
     server: Answering, stage: str, reply: HttpResponse, reason: str
 ) -> None:
+    """The upload is a multipart upload to S3. A 200 that carries an error is tried only at completion."""
     if (stage, reply.status) == ("part", 200):
         return  # only the completion request can get a 200 that carries an error
 
@@ -752,6 +762,7 @@ def test_an_error_in_a_part_or_at_completion_keeps_its_reason_and_aborts_the_upl
 
 @pytest.mark.parametrize(("vendor", "act"), [(vendor, act) for vendor in VENDORS for act in acts_of(vendor)])
 def test_a_closed_port_raises_a_transient_unreachable_error(vendor: str, act: str) -> None:
+    """This holds for uploads, reads, listings and deletes on S3, Google and Azure, and for sweeps on S3."""
     with pytest.raises(storage_errors.StorageUnreachableError) as raised:
         ACTS[act][1](open_vendor(vendor, "http://127.0.0.1:9"))
     check_form(raised.value, vendor, act)
@@ -762,7 +773,7 @@ def test_a_closed_port_raises_a_transient_unreachable_error(vendor: str, act: st
 def test_a_certificate_from_an_unknown_ca_raises_untrusted_before_any_request(
     authority: Authority, vendor: str, act: str
 ) -> None:
-    """The hint mentions caCert."""
+    """The certificate is that of an S3, Google or Azure store. The hint mentions caCert."""
     with ScriptedServer({}, authority.server_context(f"store-{vendor}")) as server:
         with pytest.raises(storage_errors.StorageUntrustedError) as raised:
             ACTS[act][1](open_vendor(vendor, server.url))

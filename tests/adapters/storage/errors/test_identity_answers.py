@@ -181,6 +181,7 @@ def test_an_identity_response_without_a_code_maps_its_status_to_an_error_type(
 def test_a_refused_login_with_a_date_header_far_off_is_reported_as_clock_skew(
     fail_login: Callable[[str], StorageError], server: Answering, service: str, code: str
 ) -> None:
+    """The Date header comes from AWS STS, the EKS Pod Identity agent, Entra ID or Google's STS."""
     server.reply = replace(reply_of(service, code), headers=LONG_AGO)
     error = fail_login(service)
     assert type(error) is storage_errors.StorageClockError
@@ -233,6 +234,7 @@ def test_common_login_refusals_map_to_a_reason_and_a_message_with_cause_or_remed
     reason: str,
     words: str,
 ) -> None:
+    """The refusals come from AWS STS, the EKS Pod Identity agent, Entra ID and Google's STS."""
     server.reply = reply
     error = fail_login(service)
     assert error.reason == reason

@@ -125,6 +125,7 @@ AZURE_ACTS = [act for act in ACTS if act not in ("sweep", "head")]
 
 @pytest.mark.parametrize("act", AZURE_ACTS)
 def test_a_missing_azure_container_is_reported_as_bucket_not_found(azurite: Azurite, act: str) -> None:
+    """This holds for uploads, reads, listings and deletes. `head` is left out: it gets no error code."""
     assert failure(in_azurite(azurite, "missing", {"accountKey": KEY}), act).reason == "BucketNotFound"
 
 
@@ -132,7 +133,10 @@ def test_a_missing_azure_container_is_reported_as_bucket_not_found(azurite: Azur
 def test_a_wrong_azure_key_or_expired_sas_token_is_reported_as_a_failed_login(
     azurite: Azurite, container: str, act: str
 ) -> None:
-    """Azurite responds to both in the same way, so the error mentions expiry as a possible cause."""
+    """Azurite responds to both in the same way, so the error mentions expiry as a possible cause.
+
+    `head` is left out, because its response has no error code.
+    """
     wrong = base64.b64encode(b"another account's key, as long as the right one is, to the byte..").decode()
     old = azurite.root.shared_access(seconds=-60)
     for credentials in ({"accountKey": wrong}, {"sasToken": old}):

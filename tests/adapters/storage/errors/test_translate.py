@@ -72,7 +72,10 @@ def translated(text: str) -> BaoBackupError:
 def test_an_http_status_without_an_error_code_maps_to_its_reason_and_hint(
     status: int, reason: str, words: str
 ) -> None:
-    """For an upload, 404 means that no bucket is at this address, not that an object is missing."""
+    """The status is that of a failed S3 upload.
+
+    There, 404 means that no bucket is at this address, not that an object is missing.
+    """
     error = translated(f"Server returned non-2xx status code: {status} Words: ")
     assert error.reason == reason
     assert words in error.message
@@ -81,7 +84,7 @@ def test_an_http_status_without_an_error_code_maps_to_its_reason_and_hint(
 @pytest.mark.parametrize("act", ["get", "delete"])
 @pytest.mark.parametrize("vendor", ["s3", "gs", "azure"])
 def test_an_unknown_error_code_is_quoted_in_a_generic_failure_or_denial(vendor: str, act: str) -> None:
-    """The status alone must not make the error claim that the object exists, has changed or is gone."""
+    """A store's status alone must not make the error claim that the object exists, has changed or is gone."""
     reasons = {403: "StorageDenied", **dict.fromkeys([400, 404, 409, 412, 416], "StorageFailed")}
     with Answering() as server:
         store = open_vendor(vendor, server.url)
@@ -146,6 +149,7 @@ FAULTS = {
 
 @pytest.mark.parametrize("words", FAULTS)
 def test_each_transport_error_phrase_in_the_debug_text_maps_to_its_reason_and_message(words: str) -> None:
+    """The debug text is part of the storage library's exception."""
     reason, message = FAULTS[words]
     error = translated(f"HTTP error\n\nDebug source:\n kind: {words} }}")
     assert error.reason == reason
@@ -153,10 +157,11 @@ def test_each_transport_error_phrase_in_the_debug_text_maps_to_its_reason_and_me
 
 
 def test_the_tested_transport_phrases_are_exactly_those_of_the_translation_table() -> None:
+    """The test table FAULTS must list each phrase by which the storage library's errors are recognized."""
     assert [words for words, _ in BY_PHRASE] == list(FAULTS)
 
 
-def test_an_unknown_5xx_is_unavailable_and_other_unknown_errors_are_generic() -> None:
+def test_an_unknown_5xx_from_a_store_is_unavailable_and_a_418_or_unknown_text_is_generic() -> None:
     """Only the 5xx can be retried."""
     assert isinstance(translated("status code: 599 Odd"), StorageUnavailableError)
     assert type(translated("status code: 418 Odd")) is StorageError
@@ -193,7 +198,10 @@ def test_every_exception_class_of_obstore_is_in_the_translation_table() -> None:
 def test_an_exception_without_status_or_code_maps_to_a_reason_by_its_class(
     type_: type[Exception], reason: str
 ) -> None:
-    """Programming errors become InternalError, so that they are not blamed on the store."""
+    """The exception comes from the storage library, during an upload.
+
+    Programming errors become InternalError, so that they are not blamed on the store.
+    """
     error = TRANSLATOR.translate(type_("no status, no code"), "upload", "key")
     assert error.reason == reason
     assert error.doing == "upload s3://bucket/key"
@@ -213,7 +221,10 @@ class PanicException(BaseException):
 def test_a_panic_memory_error_or_type_error_becomes_an_internal_error_naming_its_type(
     error: BaseException,
 ) -> None:
-    """A panic is not an Exception, so it would otherwise bypass every error handler."""
+    """The error is raised during a call of the storage library.
+
+    A panic is not an Exception, so it would otherwise bypass every error handler.
+    """
     with pytest.raises(InternalError) as raised, TRANSLATOR.translate_errors("upload", "key"):
         raise error
     assert type(error).__name__ in raised.value.why
@@ -223,12 +234,14 @@ def test_a_panic_memory_error_or_type_error_becomes_an_internal_error_naming_its
 def test_keyboard_interrupt_system_exit_and_our_own_errors_pass_through_untranslated(
     error: BaseException,
 ) -> None:
+    """They are raised inside `translate_errors`, which wraps the calls of the storage library."""
     with pytest.raises(type(error)) as raised, TRANSLATOR.translate_errors("upload"):
         raise error
     assert raised.value is error
 
 
 def test_error_details_hide_keys_signatures_and_tokens_and_are_truncated() -> None:
+    """The details are the storage library's own error text, which here quotes a signed S3 request."""
     text = (
         "GET https://host/k?X-Amz-Credential=SECRET-KEY-ID%2F2026&X-Amz-Signature=abc123"
         "&x-amz-security-token=tok&uploadId=42 <AWSAccessKeyId>SECRET-KEY-ID</AWSAccessKeyId>"
@@ -265,7 +278,7 @@ def test_a_real_panic_in_obstore_becomes_an_internal_error() -> None:
     ],
 )
 def test_an_invalid_endpoint_is_refused_without_being_quoted(endpoint: str) -> None:
-    """The endpoint may contain a password."""
+    """Opening an S3 store fails. The message must not repeat a password that the endpoint contains."""
     settings = Target(bucket="bucket", endpoint=endpoint)
     with pytest.raises(ConfigurationError) as raised:
         open_store(settings, KEYS)
@@ -315,12 +328,13 @@ def test_unusable_s3_settings_or_credentials_are_refused_on_opening_without_a_le
 
 
 def test_opening_without_credentials_fails_when_the_metadata_service_is_disabled() -> None:
+    """The store is S3, and the tests' environment switches off EC2's instance metadata service."""
     with pytest.raises(ConfigurationError, match="no credentials were found"):
         open_store(SETTINGS, {})
 
 
 def test_a_role_whose_token_file_is_missing_fails_with_an_error_about_that_file() -> None:
-    """The store must not fall back to another identity."""
+    """The S3 store must not fall back to another identity."""
     settings = msgspec.structs.replace(
         SETTINGS,
         s3=S3Options(sts_endpoint="https://127.0.0.1:9"),
@@ -336,7 +350,10 @@ def _attempts(settings: Target) -> list[Callable[[], object]]:
 
 
 def test_a_refused_connection_or_unknown_host_quickly_raises_unreachable() -> None:
-    """For an unknown host, the error names the host with the bucket in it, and suggests usePathStyle."""
+    """The S3 store's head, list and sweep all fail, within 20 seconds in total.
+
+    For an unknown host, the error names the host with the bucket in it, and suggests usePathStyle.
+    """
     begun = time.monotonic()
     for endpoint in ("http://127.0.0.1:9", "http://nowhere.invalid"):
         settings = Target(
@@ -402,7 +419,10 @@ def of_kind(provider: str, url: str) -> Store:
 def test_a_redirect_to_another_host_raises_a_region_error_and_is_not_followed(
     provider: str, act: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The library would otherwise send the session token and, as `referer`, the signed URL there."""
+    """The redirect comes from an S3 or Azure store.
+
+    The library would otherwise send the session token and, as `referer`, the signed URL to that host.
+    """
     for name in ("http_proxy", "https_proxy", "all_proxy"):
         monkeypatch.delenv(name, raising=False)
         monkeypatch.delenv(name.upper(), raising=False)

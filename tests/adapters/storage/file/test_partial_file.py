@@ -58,13 +58,14 @@ def failing(*_values: object, **_options: object) -> None:
 
 
 def test_an_upload_is_complete_even_if_write_calls_write_only_part_of_a_chunk(tmp_path: Path) -> None:
+    """In the folder store, each write(2) here takes at most 100,000 bytes."""
     store = opened(tmp_path, write=lambda file, body: os.write(file, body[:100_000]))
     store.put(KEY, blocks(2))
     assert read(store) == b"".join(blocks(2))
 
 
 def test_an_io_error_from_link_fails_the_create_and_keeps_conditional_writes_on(tmp_path: Path) -> None:
-    """The fallback without hard links is only for file systems that do not support them."""
+    """The folder store's fallback without hard links is only for file systems that do not support them."""
     store = opened(tmp_path, link=failing)
     with pytest.raises(StorageError):
         store.create(KEY, b"x")
@@ -74,7 +75,10 @@ def test_an_io_error_from_link_fails_the_create_and_keeps_conditional_writes_on(
 def test_a_failed_cleanup_of_the_partial_file_does_not_mask_the_sources_error(
     store: Store, tmp_path: Path
 ) -> None:
-    """A later sweep removes the partial file."""
+    """The source of an upload to a folder store fails, and so does unlink(2).
+
+    A later sweep removes the partial file.
+    """
 
     def source() -> Iterator[bytes]:
         yield b"x"
@@ -87,7 +91,7 @@ def test_a_failed_cleanup_of_the_partial_file_does_not_mask_the_sources_error(
 
 @pytest.mark.system
 def test_writes_deletes_and_sweeps_leak_no_file_descriptors(store: Store, tmp_path: Path) -> None:
-    """A manager runs for months, and would eventually run out of them."""
+    """A manager with a folder store runs for months, and would eventually run out of them."""
     store.create("a", b"x")
     before = os.listdir("/proc/self/fd")
     store.put("b", blocks(1))
@@ -109,6 +113,7 @@ def test_an_upload_succeeds_if_a_sweep_removes_its_partial_file_before_it_is_loc
 def test_a_sweep_ignores_and_does_not_count_a_file_that_another_sweep_just_removed(
     tmp_path: Path, before: str
 ) -> None:
+    """The file is a leftover partial file in a folder store. It vanishes just before open(2) or flock(2)."""
     left_over = tmp_path / LEFT_OVER
     left_over.touch()
 
@@ -133,6 +138,7 @@ def change(store: Store, method: str) -> None:
 def test_replacing_or_deleting_a_file_locked_by_another_program_raises_object_changed(
     store: Store, tmp_path: Path, method: str
 ) -> None:
+    """The folder store's conditional replace and delete need the file's flock. The file is unchanged."""
     store.create("name", b"first")
     with (tmp_path / "name").open("rb") as other:
         fcntl.flock(other, fcntl.LOCK_EX)
@@ -144,7 +150,7 @@ def test_replacing_or_deleting_a_file_locked_by_another_program_raises_object_ch
 def test_a_conditional_delete_fails_if_the_file_is_replaced_just_before_the_lock(
     store: Store, tmp_path: Path
 ) -> None:
-    """The lock is then held on the old file, and the new file must be kept."""
+    """The folder store's flock is then held on the old file, and the new file must be kept."""
     store.create("name", b"first")
     seen = store.head("name")
     (tmp_path / "new").write_bytes(b"other")

@@ -67,7 +67,7 @@ def calls_of(names: set[str], act: Any) -> list[str]:
 
 
 def test_writes_and_deletes_fsync_new_folders_the_file_and_its_folder_in_order(store: Store) -> None:
-    """New folders are synced first, then the file before its rename or link, then its folder."""
+    """A folder store syncs new folders first, then the file before its rename or link, then its folder."""
     watched = {"mkdir", "fsync", "rename", "link", "unlink"}
     made = ["mkdir", "fsync"] * 2
     assert calls_of(watched, lambda: store.put("a/b/c", blocks(2))) == [*made, "fsync", "rename", "fsync"]
@@ -91,6 +91,7 @@ def test_an_upload_in_progress_is_one_hidden_file_that_gets_its_name_at_the_end(
 
 
 def test_new_folders_get_mode_750_and_files_640_even_with_umask_0(store: Store, folder: Path) -> None:
+    """They are created by a folder store's `put` and `create`."""
     before = os.umask(0)
     try:
         store.put("a/b", blocks(1))
@@ -169,6 +170,7 @@ def test_an_io_error_from_flock_fails_the_upload(folder: Path) -> None:
 
 
 def test_a_relative_target_path_is_refused() -> None:
+    """Opening a folder store with such a path raises ConfigurationError."""
     with pytest.raises(ConfigurationError):
         open_store(Target(provider=Provider.FILE, path="backups"), {})
 
@@ -177,6 +179,7 @@ def test_a_relative_target_path_is_refused() -> None:
 def test_a_symlinked_folder_is_not_followed_by_writes_reads_listings_or_deletes(
     store: Store, folder: Path, key: str
 ) -> None:
+    """The link is inside a folder store, and points to a folder outside it."""
     outside = folder.parent / "outside"
     (outside / "deeper").mkdir(parents=True)
     for secret in (outside / "file", outside / "deeper" / "file"):
@@ -224,6 +227,7 @@ def test_named_pipes_and_non_utf8_names_are_not_listed_and_a_pipe_reads_as_missi
 
 
 def test_writing_fails_and_changes_nothing_if_a_file_and_a_folder_would_share_a_path(store: Store) -> None:
+    """A folder store holds a/b, so the keys a and a/b/c cannot be written."""
     store.create("a/b", b"x")
     for key in ("a", "a/b/c"):
         with pytest.raises(StorageError):
@@ -234,6 +238,7 @@ def test_writing_fails_and_changes_nothing_if_a_file_and_a_folder_would_share_a_
 
 
 def test_a_key_named_like_a_partial_file_is_refused(store: Store) -> None:
+    """The folder store reserves such names for its unfinished uploads."""
     with pytest.raises(ConfigurationError):
         store.put("a/.bao-backup-0123456789abcdef.partial", blocks(1))
 
@@ -274,6 +279,7 @@ REASONS = {
 
 @pytest.mark.parametrize("number", sorted(errno.errorcode))
 def test_each_errno_maps_to_its_reason_with_the_path_and_the_systems_message(number: int) -> None:
+    """The folder store translates an OSError in this way. An errno without a reason is StorageFailed."""
     with pytest.raises(StorageError) as raised, Disk("/target").translate_errors("write", "key"):
         raise OSError(number, os.strerror(number))
     expected = next((reason for reason, numbers in REASONS.items() if number in numbers), "StorageFailed")
@@ -285,7 +291,7 @@ def test_each_errno_maps_to_its_reason_with_the_path_and_the_systems_message(num
 def test_an_upload_succeeds_if_a_sweep_locks_and_removes_its_new_partial_file(
     store: Store, folder: Path
 ) -> None:
-    """The sweep takes the lock between the file's creation and the writer's own flock."""
+    """The sweep of a folder store takes the lock between the file's creation and the writer's own flock."""
     locked: list[tuple[Path, int]] = []
 
     def be_faster(_frame: FrameType, event: str, function: Any) -> None:
@@ -394,10 +400,10 @@ def test_listing_succeeds_with_folders_nested_deeper_than_the_recursion_limit(
 
 
 @pytest.mark.parametrize("number", [errno.EPERM, errno.ENOTSUP, errno.ENOSYS, errno.EMLINK])
-def test_without_hard_links_create_still_refuses_an_existing_key_but_is_not_atomic(
+def test_without_hard_links_create_refuses_an_existing_key_but_is_not_conditional(
     tmp_path: Path, number: int
 ) -> None:
-    """The store checks for the object first, and reports that its writes are not conditional."""
+    """The folder store can only check for the file first, so it reports `conditional` as False."""
 
     def refuse(*_names: object, **_folders: object) -> None:
         raise OSError(number, os.strerror(number))

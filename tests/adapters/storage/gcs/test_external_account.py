@@ -116,7 +116,10 @@ def google(trusted: Authority) -> Iterator[Google]:
 def test_a_subject_token_in_a_json_file_field_is_reread_for_each_login(
     google: Google, tmp_path: Path
 ) -> None:
-    """An untrusted token, a file without a usable field, or a missing file raises a login error."""
+    """The login is that of a Google external account.
+
+    An untrusted token, a file without a usable field, or a missing file raises a login error.
+    """
     file = tmp_path / "token.json"
     source = {"file": str(file), "format": JSON}
     file.write_text(OF_JSON)
@@ -142,7 +145,10 @@ def test_a_subject_token_in_a_json_file_field_is_reread_for_each_login(
 def test_a_subject_token_is_fetched_from_a_url_with_the_given_headers_for_each_login(
     google: Google, trusted: Authority, tls: bool, body: str, form: dict[str, Any]
 ) -> None:
-    """The URL may use HTTPS, or plain HTTP on this machine. The token may be plain text or a JSON field."""
+    """The login is that of a Google external account.
+
+    The URL may use HTTPS, or plain HTTP on this machine. The token may be plain text or a JSON field.
+    """
     with TokenGiver(body, trusted.server_context("giver") if tls else None) as giver:
         source = {"url": f"{giver.url}/token?resource=hush", "headers": giver.HEADERS, **form}
         assert google.log_in(source) == "ya29.hush-federated"
@@ -177,6 +183,7 @@ def test_a_token_url_that_returns_no_usable_token_fails_before_google_is_contact
 def test_a_token_url_that_is_down_or_has_an_unknown_ca_raises_unreachable_or_untrusted(
     google: Google, tmp_path: Path
 ) -> None:
+    """The URL is where a Google external account gets its subject token."""
     google.refused({"url": "http://127.0.0.1:9/token"}, StorageUnreachableError)
     stranger = Authority(tmp_path / "stranger")
     with TokenGiver("hush.of.pod", stranger.server_context("giver")) as giver:
@@ -215,7 +222,7 @@ def test_a_local_token_url_bypasses_the_proxy_that_the_exchange_with_google_uses
 def test_an_executable_insecure_or_malformed_credential_source_is_refused(
     source: dict[str, Any], words: str
 ) -> None:
-    """The error says why, and does not quote the source's secrets."""
+    """The source is that of a Google external account. The error says why, and quotes none of its secrets."""
     given = {"credentials.json": external_account("https://sts.example", "", source=source)}
     with pytest.raises(ConfigurationError) as raised:
         choose_identity(given, {"AWS_EC2_METADATA_DISABLED": "true"}, "open gs://bucket")

@@ -19,6 +19,7 @@ from bao_backup.flows.retention.pins import delete_mark
 
 @pytest.mark.parametrize("held", [False, True], ids=["free", "held by somebody"])
 def test_only_a_permanent_pin_sets_a_hold_and_unpinning_keeps_someone_elses_hold(held):
+    """On Google Cloud Storage, `exempt` implements a pin as the object's temporary hold."""
     resource, key = {"temporaryHold": held}, AccountKey()
 
     def answer(request):
@@ -42,7 +43,10 @@ def test_only_a_permanent_pin_sets_a_hold_and_unpinning_keeps_someone_elses_hold
 
 
 def test_delete_mark_releases_the_hold_that_a_pin_set_and_then_deletes_the_mark():
-    """This lets `accept`, and a check that clears a damage mark, work on a pinned backup."""
+    """On Google Cloud Storage, a pin sets a temporary hold, which blocks deletion.
+
+    `accept`, and a check that clears a damage mark, must still work on a pinned backup.
+    """
     resource, deleted = {"temporaryHold": False}, []
 
     def answer(request):
@@ -64,7 +68,10 @@ def test_delete_mark_releases_the_hold_that_a_pin_set_and_then_deletes_the_mark(
 
 @pytest.mark.parametrize("failing_method", ["GET", "PATCH"])
 def test_holding_a_missing_object_raises_object_not_found_rather_than_bucket_not_found(failing_method):
-    """`pin` skips a receipt that does not exist, but fails for a missing bucket."""
+    """The hold is a temporary hold on Google Cloud Storage.
+
+    The difference matters, since `pin` skips a receipt that does not exist but fails for a missing bucket.
+    """
 
     def respond(request):
         if request.method != failing_method:

@@ -138,7 +138,7 @@ def test_a_service_account_key_comes_from_the_secret_or_else_from_googles_variab
     ids=["base64", "base64 in lines", "broken lines", "escaped twice", "one line", "wrapped"],
 )
 def test_a_key_file_that_is_base64_encoded_or_has_mangled_line_breaks_is_accepted(text: str) -> None:
-    """Pasting a key often changes it in these ways."""
+    """Pasting a Google service account key often changes it in these ways."""
     found, whole = chosen(text), chosen(KEY.file)
     assert isinstance(found, ServiceAccount)
     assert isinstance(whole, ServiceAccount)
@@ -151,6 +151,7 @@ def test_a_key_file_that_is_base64_encoded_or_has_mangled_line_breaks_is_accepte
     ids=["PEM alone", "PEM as base64", "cut", "no key"],
 )
 def test_an_incomplete_key_file_is_refused_with_a_hint_to_use_the_whole_json_file(text: str) -> None:
+    """The file is a Google service account key: only the PEM, cut short, or without a valid private key."""
     with pytest.raises(ConfigurationError) as raised:
         chosen(text)
     assert raised.value.hint == (
@@ -160,7 +161,7 @@ def test_an_incomplete_key_file_is_refused_with_a_hint_to_use_the_whole_json_fil
 
 @pytest.mark.parametrize("account", [False, True])
 def test_an_external_account_file_is_parsed_with_or_without_impersonation(account: bool) -> None:
-    """Such a file configures workload identity federation."""
+    """Such a file configures Google's workload identity federation."""
     info = {"token_url": f"{STS}/v1/token", "audience": AUDIENCE, "subject_token_type": SUBJECT_TYPE}
     if account:
         info["service_account_impersonation_url"] = STS + IMPERSONATION
@@ -175,6 +176,7 @@ def test_an_external_account_file_is_parsed_with_or_without_impersonation(accoun
 def test_without_credentials_the_machine_identity_at_the_metadata_host_is_chosen(
     environment: dict[str, str], host: str
 ) -> None:
+    """For Google, the host is metadata.google.internal unless GCE_METADATA_HOST names another."""
     assert chosen("", environment) == MachineIdentity(f"http://{host}")
 
 
@@ -220,6 +222,7 @@ def test_incomplete_unknown_or_insecure_google_credentials_are_refused_without_a
 
 @pytest.mark.parametrize("cut", range(0, 1600, 97))
 def test_a_truncated_private_key_is_refused_as_a_configuration_error(cut: int) -> None:
+    """The key is in a Google service account's key file."""
     head, _, rest = KEY.pem.partition("\n")
     body = rest.partition("\n-----END")[0].replace("\n", "")[: cut // 4 * 4]
     with pytest.raises(ConfigurationError, match="private key"):
@@ -232,7 +235,7 @@ def test_a_truncated_private_key_is_refused_as_a_configuration_error(cut: int) -
 def test_a_service_account_key_signs_its_own_one_hour_token_scoped_to_storage(
     request_context: RequestContext,
 ) -> None:
-    """No token service is involved."""
+    """For Google Cloud Storage, no token service is involved."""
     token = fetch_token(chosen(KEY.file), request_context)
     begin = KEY.claims(token.token)["iat"]
     assert abs(begin - time.time()) < 60
@@ -249,6 +252,7 @@ def test_a_service_account_key_signs_its_own_one_hour_token_scoped_to_storage(
 def test_a_machine_identity_gets_a_storage_scoped_token_from_the_metadata_service(
     request_context: RequestContext,
 ) -> None:
+    """The service is Google's. At a wrong URL, the login fails."""
     with GoogleMetadata() as metadata:
         token = fetch_token(MachineIdentity(metadata.url), request_context)
         assert token.token == "ya29.hush-1"
@@ -280,6 +284,8 @@ def test_a_metadata_service_that_hangs_up_for_ten_seconds_is_retried_until_it_re
 def test_a_metadata_response_slower_than_the_connect_timeout_is_still_accepted(
     request_context: RequestContext,
 ) -> None:
+    """Google's metadata service accepts the connection at once, but is slow to issue the token."""
+
     class Slow(GoogleMetadata):
         def answer(self, request):
             time.sleep(METADATA_CONNECT_TIMEOUT + 0.5 if request.path.endswith("/token") else 0)
@@ -292,7 +298,7 @@ def test_a_metadata_response_slower_than_the_connect_timeout_is_still_accepted(
 def test_the_token_file_is_reread_and_exchanged_in_one_sts_request_for_each_login(
     exchange: TokenExchange, request_context: RequestContext, token_file: Path
 ) -> None:
-    """An untrusted token or a missing file raises a login error."""
+    """The file is that of a Google external account. An untrusted or missing token raises a login error."""
     identity = chosen(external_account(exchange.url, str(token_file)))
     assert fetch_token(identity, request_context).token == "ya29.hush-federated"
     (request,) = exchange.requests
@@ -313,6 +319,7 @@ def test_the_token_file_is_reread_and_exchanged_in_one_sts_request_for_each_logi
 def test_impersonation_trades_the_federated_token_for_a_storage_scoped_account_token(
     exchange: TokenExchange, request_context: RequestContext, token_file: Path
 ) -> None:
+    """A Google external account logs in with two requests: one to STS, and one to impersonate."""
     token = fetch_token(
         chosen(external_account(exchange.url, str(token_file), account=True)), request_context
     )
@@ -344,7 +351,7 @@ def test_an_sts_response_without_a_usable_token_raises_the_matching_error_type(
     response: HttpResponse,
     type_: type[StorageError],
 ) -> None:
-    """429 means throttled and 503 unavailable, so both can be retried. The others are login errors."""
+    """The STS is Google's. 429 means throttled and 503 unavailable; the others are login errors."""
     exchange.override = response
     failure(chosen(external_account(exchange.url, str(token_file))), request_context, type_)
 
@@ -352,6 +359,7 @@ def test_an_sts_response_without_a_usable_token_raises_the_matching_error_type(
 def test_a_dead_sts_is_unreachable_and_a_dead_metadata_service_means_no_credentials(
     request_context: RequestContext, token_file: Path
 ) -> None:
+    """Both are Google's, and their ports are closed. The second error's hint names credentials.json."""
     failure(
         chosen(external_account("https://127.0.0.1:9", str(token_file))),
         request_context,

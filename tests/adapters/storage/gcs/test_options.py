@@ -45,6 +45,7 @@ def put_both(store: Store) -> None:
 
 @pytest.mark.parametrize("key", ["body", "receipt"])
 def test_snapshot_and_receipt_get_the_targets_storage_class_metadata_and_kms_key(key: str) -> None:
+    """The uploads go to Google Cloud Storage."""
     with ResumableService() as service:
         put_both(opened(service, storage_class="NEARLINE", metadata={"team": "a b"}, kms_key_name=KMS_KEY))
         assert service.object_metadata[key]["storageClass"] == "NEARLINE"
@@ -53,7 +54,7 @@ def test_snapshot_and_receipt_get_the_targets_storage_class_metadata_and_kms_key
 
 
 def test_without_options_uploads_send_no_storage_class_metadata_or_kms_key() -> None:
-    """The bucket's defaults then apply."""
+    """The defaults of the Google Cloud Storage bucket then apply."""
     with ResumableService() as service:
         put_both(opened(service))
         assert service.object_metadata["body"] == {}
@@ -67,7 +68,7 @@ def test_without_options_uploads_send_no_storage_class_metadata_or_kms_key() -> 
 def test_uploads_set_the_configured_retention_mode_and_period_on_snapshot_and_receipt(
     mode: LockMode, word: str
 ) -> None:
-    """The lock is part of the upload, so the object never exists without it."""
+    """On Google Cloud Storage the lock is part of the upload, so the object never exists without it."""
     with ResumableService() as service:
         store = opened(service, object_lock=ObjectLock(mode=mode, days=3))
         before = datetime.now(UTC).replace(microsecond=0)
@@ -80,6 +81,7 @@ def test_uploads_set_the_configured_retention_mode_and_period_on_snapshot_and_re
 
 @pytest.mark.parametrize("key", ["body", "receipt"])
 def test_an_upload_fails_and_deletes_the_object_if_the_service_ignores_the_lock(key: str) -> None:
+    """The service is Google Cloud Storage. The hint names storage.objects.setRetention."""
     with ResumableService() as service:
         service.heeds = False
         store = opened(service, object_lock=ObjectLock(mode=LockMode.COMPLIANCE, days=3))
@@ -90,6 +92,7 @@ def test_an_upload_fails_and_deletes_the_object_if_the_service_ignores_the_lock(
 
 
 def test_an_upload_fails_and_deletes_the_object_if_the_services_md5_differs() -> None:
+    """Google Cloud Storage reports another MD5 than that of the data sent: StoredDiffersError is raised."""
     with ResumableService() as service:
         service.spoils = True
         with pytest.raises(StoredDiffersError):

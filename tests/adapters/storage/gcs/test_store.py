@@ -103,6 +103,7 @@ def shown(credentials: Mapping[str, str]) -> set[str]:
 
 
 def test_a_service_account_key_signs_one_token_for_all_requests_of_an_upload() -> None:
+    """The upload goes to Google Cloud Storage. Our own requests and the library's carry the same token."""
     (header,) = shown(BY_KEY)
     assert ACCOUNT.claims(header.removeprefix("Bearer "))["exp"] > time.time() + 3000
 
@@ -110,6 +111,7 @@ def test_a_service_account_key_signs_one_token_for_all_requests_of_an_upload() -
 def test_without_a_secret_the_key_file_in_google_application_credentials_is_used(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """An upload to Google Cloud Storage succeeds, with one token for all its requests."""
     (tmp_path / "key.json").write_text(ACCOUNT.file)
     monkeypatch.setenv("GOOGLE_APPLICATION_CREDENTIALS", str(tmp_path / "key.json"))
     assert len(shown({})) == 1
@@ -118,6 +120,7 @@ def test_without_a_secret_the_key_file_in_google_application_credentials_is_used
 def test_workload_identity_fetches_one_metadata_token_for_a_whole_upload(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    """The upload goes to Google Cloud Storage, and GCE_METADATA_HOST names the metadata service."""
     with GoogleMetadata() as metadata:
         monkeypatch.setenv("GCE_METADATA_HOST", metadata.host)
         assert shown({}) == {"Bearer ya29.hush-1"}
@@ -128,6 +131,7 @@ def test_workload_identity_fetches_one_metadata_token_for_a_whole_upload(
 def test_an_upload_uses_the_federated_token_or_that_of_the_impersonated_account(
     authority: Authority, tmp_path: Path, account: bool, token: str
 ) -> None:
+    """The upload goes to Google Cloud Storage, and the credentials are those of an external account."""
     (tmp_path / "token").write_text("of.pod")
     ca = authority.ca_file.read_text()
     with TokenExchange(authority.server_context("sts"), lambda token: token == "of.pod") as exchange:
@@ -148,6 +152,7 @@ def test_an_upload_uses_the_federated_token_or_that_of_the_impersonated_account(
 def test_library_variables_do_not_override_the_targets_endpoint_or_key(
     name: str, value: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The variables are GOOGLE_* environment variables that the storage library would read itself."""
     monkeypatch.setenv(name, value)
     (header,) = shown(BY_KEY)
     assert ACCOUNT.claims(header.removeprefix("Bearer "))
@@ -157,6 +162,7 @@ def test_library_variables_do_not_override_the_targets_endpoint_or_key(
 def test_a_variable_that_cannot_be_overridden_is_refused_without_showing_its_value(
     name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Opening a GCS store fails if an environment variable is set that the library would obey anyway."""
     monkeypatch.setenv(name, "hush")
     with pytest.raises(ConfigurationError, match=f"{name} is set") as raised:
         opened("http://127.0.0.1:9", BY_KEY)
@@ -164,6 +170,7 @@ def test_a_variable_that_cannot_be_overridden_is_refused_without_showing_its_val
 
 
 def test_a_private_ca_is_untrusted_unless_it_is_given_or_verification_is_off(authority: Authority) -> None:
+    """The CA signed the GCS store's certificate, and is given as caCert in the Secret."""
     with ResumableService(context=authority.server_context("gcs")) as service:
         opened(service.url, {**BY_KEY, "caCert": authority.ca_file.read_text()}).put("key", blocks(6))
         opened(service.url, BY_KEY, insecure_skip_verify=True).put("key", blocks(6))
@@ -175,6 +182,8 @@ def test_a_private_ca_is_untrusted_unless_it_is_given_or_verification_is_off(aut
 def test_a_token_near_expiry_is_renewed_during_an_upload_without_restarting_it(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    """The GCS store uses two tokens from the metadata service, and the object is complete."""
+
     def source() -> Iterator[bytes]:
         yield from blocks(11)
         time.sleep(3.2)  # less than a quarter of the token's lifetime is left
@@ -190,6 +199,7 @@ def test_a_token_near_expiry_is_renewed_during_an_upload_without_restarting_it(
 def test_without_any_identity_operations_fail_with_a_login_error_that_suggests_a_key(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    """Google's metadata service responds with 404. The hint names credentials.json."""
     with GoogleMetadata() as metadata, ResumableService() as service:
         metadata.override = HttpResponse(404)
         monkeypatch.setenv("GCE_METADATA_HOST", metadata.host)
@@ -232,7 +242,7 @@ def test_an_upload_to_a_missing_bucket_raises_bucket_not_found_and_creates_no_bu
 def test_a_refusal_raises_one_error_type_across_operations_and_does_not_leak_the_token(
     proxied: Proxied, status: int, code: str, type_: type[StorageError]
 ) -> None:
-    """The status and error code determine the type. `head` is skipped for a missing bucket."""
+    """On GCS, the status and error code determine the type. `head` is skipped for a missing bucket."""
     proxied.proxy.set(CallFault(CallFaultKind.ANSWER, times=ALWAYS, status=status, code=code))
     for number, act in enumerate(acts(proxied.store)):
         # A response to HEAD has no body, so a missing bucket looks like a missing object.
@@ -254,6 +264,7 @@ def test_a_refusal_raises_one_error_type_across_operations_and_does_not_leak_the
 def test_a_download_that_breaks_off_twice_resumes_and_returns_the_whole_object(
     proxied: Proxied, kind: CallFaultKind
 ) -> None:
+    """The download is from Google Cloud Storage."""
     proxied.store.put(KEY, blocks(40))
     proxied.proxy.set(CallFault(kind, Call.GET, times=2, at=0.4))
     assert read(proxied.store) == b"".join(blocks(40))
@@ -262,7 +273,7 @@ def test_a_download_that_breaks_off_twice_resumes_and_returns_the_whole_object(
 
 @pytest.mark.servers
 def test_a_resumed_download_raises_object_changed_if_the_object_was_replaced(proxied: Proxied) -> None:
-    """The rest of the download must not come from another object."""
+    """The rest of a download from Google Cloud Storage must not come from another object."""
     proxied.store.put(KEY, blocks(40, seed=1))
     proxied.proxy.set(CallFault(CallFaultKind.CLOSE, Call.GET, at=0.5))
     chunks = proxied.store.get(KEY)
@@ -275,6 +286,7 @@ def test_a_resumed_download_raises_object_changed_if_the_object_was_replaced(pro
 
 @pytest.mark.servers
 def test_get_head_list_and_delete_succeed_after_a_single_503(proxied: Proxied) -> None:
+    """The store is Google Cloud Storage."""
     proxied.store.create(KEY, b"body")
     for call, act in (
         (Call.GET, lambda: read(proxied.store)),
@@ -289,6 +301,7 @@ def test_get_head_list_and_delete_succeed_after_a_single_503(proxied: Proxied) -
 
 @pytest.mark.servers
 def test_a_create_whose_response_is_lost_succeeds_by_recognizing_its_own_object(proxied: Proxied) -> None:
+    """The store is Google Cloud Storage."""
     proxied.proxy.set(CallFault(CallFaultKind.LOSE, nth=1))
     assert proxied.store.create(KEY, b"body").etag == proxied.store.head(KEY).etag
     assert proxied.proxy.reached.is_set()

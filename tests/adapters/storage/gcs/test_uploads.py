@@ -65,6 +65,7 @@ def put(service: ResumableService, count: int, size: int = MIB, **changes: Any) 
 def test_an_upload_is_split_into_parts_of_the_set_size_without_an_empty_last_part(
     count: int, extents: list[str]
 ) -> None:
+    """It is a resumable upload to GCS. An empty object is sent as a single empty part."""
     with ResumableService() as service:
         put(service, count)
         assert service.request_summaries == ["POST", *(f"PUT {extent}" for extent in extents), "HEAD"]
@@ -73,7 +74,7 @@ def test_an_upload_is_split_into_parts_of_the_set_size_without_an_empty_last_par
 
 @pytest.mark.parametrize("tls", [False, True])
 def test_all_parts_of_an_upload_share_one_connection(tmp_path: Path, tls: bool) -> None:
-    """A connection for each part would cost a handshake each time."""
+    """On Google Cloud Storage, a connection for each part would cost a handshake each time."""
     authority = Authority(tmp_path)
     with ResumableService(context=authority.server_context("gcs") if tls else None) as service:
         credentials = {"credentials.json": ACCOUNT, "caCert": authority.ca_file.read_text()}
@@ -84,7 +85,7 @@ def test_all_parts_of_an_upload_share_one_connection(tmp_path: Path, tls: bool) 
 
 
 def test_an_upload_reconnects_without_a_retry_if_the_server_hangs_up_between_parts() -> None:
-    """A snapshot can pause for longer than a server's idle timeout."""
+    """The upload goes to GCS with retries off. A snapshot can pause for longer than an idle timeout."""
 
     def source() -> Iterator[bytes]:
         yield from blocks(6)
@@ -109,7 +110,7 @@ def test_an_upload_succeeds_with_a_part_size_that_is_not_a_multiple_of_256_kib()
 def test_an_upload_resumes_after_a_transient_fault_and_stores_the_exact_bytes(
     fault: UploadFault, nth: int
 ) -> None:
-    """The upload continues from the offset that the service reports."""
+    """The upload to Google Cloud Storage must continue from the offset that the service reports."""
     with ResumableService(*[UploadFault.NOTHING] * nth, fault) as service:
         put(service, 18)
 
@@ -122,6 +123,7 @@ def test_an_upload_resumes_after_a_transient_fault_and_stores_the_exact_bytes(
 def test_an_upload_stores_the_exact_bytes_for_random_transient_faults_and_chunk_sizes(
     faults: list[UploadFault], sizes: list[int]
 ) -> None:
+    """It is a resumable upload to Google Cloud Storage, with at most four faults."""
     chunks = [next(blocks(1, size, seed)) for seed, size in enumerate(sizes)]
     with ResumableService(*faults) as service:
         opened(service, max_retries=6).put("key", iter(chunks))
@@ -130,7 +132,7 @@ def test_an_upload_stores_the_exact_bytes_for_random_transient_faults_and_chunk_
 
 @pytest.mark.parametrize("fault", [UploadFault.BUSY, UploadFault.FORGETS, UploadFault.STANDS_STILL])
 def test_an_upload_fails_as_unavailable_and_stores_nothing_if_a_fault_persists(fault: UploadFault) -> None:
-    """The service stays busy, loses the upload, or accepts no more bytes."""
+    """Google Cloud Storage stays busy, loses the upload, or accepts no more bytes."""
     with ResumableService(UploadFault.NOTHING, *[fault] * 20) as service:
         with pytest.raises(StorageUnavailableError):
             opened(service, max_retries=2, retry_timeout_seconds=1).put("key", blocks(12))
@@ -139,6 +141,8 @@ def test_an_upload_fails_as_unavailable_and_stores_nothing_if_a_fault_persists(f
 
 @pytest.mark.parametrize("count", [0, 4, 5, 6, 11])
 def test_an_error_in_the_source_aborts_the_upload_and_is_reraised(count: int) -> None:
+    """The source is the iterator that supplies the data for an upload to Google Cloud Storage."""
+
     def source() -> Iterator[bytes]:
         yield from blocks(count)
         raise StopError
@@ -152,7 +156,7 @@ def test_an_error_in_the_source_aborts_the_upload_and_is_reraised(count: int) ->
 
 @pytest.mark.parametrize("at_once", [True, False])
 def test_an_object_overwritten_right_after_upload_raises_changed_and_is_not_deleted(at_once: bool) -> None:
-    """The final HEAD reports another generation than the upload did.
+    """On Google Cloud Storage, the final HEAD reports another generation than the upload did.
 
     That object may come from a second start of the same run, and must not be deleted as if it were ours.
     """
@@ -165,7 +169,7 @@ def test_an_object_overwritten_right_after_upload_raises_changed_and_is_not_dele
 
 
 def test_parts_go_to_the_configured_endpoint_even_if_the_session_url_names_another_host() -> None:
-    """The requests contain a token. The stand-in always returns a session URL on another host."""
+    """The requests of a GCS upload contain a token. The stand-in's session URL always names another host."""
     with ResumableService() as service:
         put(service, 6)
         assert len(service.request_summaries) == 4
@@ -194,6 +198,7 @@ PATIENT = Target(provider=Provider.GCS, max_retries=4, retry_timeout_seconds=60)
 
 
 def test_transient_errors_are_retried_with_exponential_backoff_until_success() -> None:
+    """`call_with_retries`, which wraps requests to a store, doubles the range of its pause each time."""
     waited: list[float] = []
     flaky = Flaky(BUSY, BUSY, BUSY, BUSY)
     assert call_with_retries(flaky, PATIENT, waited.append) == "done"
@@ -213,6 +218,7 @@ def test_transient_errors_are_retried_with_exponential_backoff_until_success() -
 def test_retries_stop_at_the_count_or_time_limit_and_a_denial_is_not_retried(
     errors: list[StorageError], target: Target, expected_calls: int
 ) -> None:
+    """`call_with_retries`, which wraps requests to a store, takes both limits from the target."""
     flaky = Flaky(*errors)
     with pytest.raises(type(errors[0])):
         call_with_retries(flaky, target, lambda _seconds: None)

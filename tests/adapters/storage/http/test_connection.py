@@ -110,7 +110,7 @@ def use_all(settings: Target, credentials: Mapping[str, str]) -> None:
 def test_plain_http_requests_of_all_operations_go_through_the_targets_proxy(
     reached: tuple[Reached, ForwardProxy],
 ) -> None:
-    """This covers both the library's requests and our own."""
+    """This covers both the storage library's requests and our own, on S3, Azure and GCS."""
     place, proxy = reached
     use_all(replace(place.settings, proxy=proxy.url), place.credentials)
     host = place.settings.endpoint.split("/")[2]
@@ -122,6 +122,7 @@ def test_plain_http_requests_of_all_operations_go_through_the_targets_proxy(
 def test_http_proxy_variable_is_used_if_the_target_has_no_proxy(
     reached: tuple[Reached, ForwardProxy], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The requests of an S3, Azure or GCS store go through the proxy that http_proxy names."""
     place, proxy = reached
     monkeypatch.setenv("http_proxy", proxy.url)
     use_all(place.settings, place.credentials)
@@ -133,7 +134,7 @@ def test_http_proxy_variable_is_used_if_the_target_has_no_proxy(
 def test_no_proxy_bypasses_both_the_targets_proxy_and_that_of_the_environment(
     minio: Minio, bucket: str, monkeypatch: pytest.MonkeyPatch, of_the_target: bool
 ) -> None:
-    """Nothing listens at the proxy's address, so a request through it would fail."""
+    """Nothing listens at the proxy's address, so a request of the S3 store through it would fail."""
     nowhere = f"http://127.0.0.1:{free_ports(1)[0]}"
     monkeypatch.setenv("no_proxy", "127.0.0.1")
     if not of_the_target:
@@ -163,6 +164,7 @@ def test_no_proxy_is_matched_against_the_buckets_virtual_host_name(monkeypatch, 
 
 @pytest.mark.servers
 def test_https_is_tunnelled_through_the_proxy_and_the_certificate_is_still_verified(minio_tls: Minio) -> None:
+    """The S3 store works through CONNECT if it is given the CA, and fails as untrusted otherwise."""
     minio_tls.root.make_bucket("proxied")
     assert minio_tls.ca_file is not None
     credentials = {**s3_credentials(minio_tls), "caCert": minio_tls.ca_file.read_text()}
@@ -218,6 +220,7 @@ def test_a_gcs_upload_corrupted_in_transit_fails_and_the_object_is_deleted(
 def test_the_library_retries_a_failing_request_max_retries_times(
     s3_settings: Target, minio: Minio, proxy: FaultyProxy, retries: int
 ) -> None:
+    """The storage library sends the HEAD request of an S3 store, which always gets 503."""
     store = open_store(
         replace(s3_settings, max_retries=retries, retry_timeout_seconds=30), s3_credentials(minio)
     )

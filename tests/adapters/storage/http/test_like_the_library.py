@@ -57,6 +57,7 @@ def test_a_private_root_or_intermediate_ca_without_key_usage_is_trusted_by_both_
 
 
 def test_library_and_own_requests_use_an_https_proxy_and_send_its_password_over_tls(tmp_path, monkeypatch):
+    """An S3 listing is a request of the storage library, and a sweep is one of our own."""
     monkeypatch.setenv("no_proxy", "")
     authority = Authority(tmp_path, "ours")
     with HttpServer(lambda _: HttpResponse(200, LISTING), context=authority.server_context("s3")) as proxy:
@@ -86,7 +87,7 @@ def test_s3_and_azure_listings_clamp_an_extreme_year_to_1970_or_2200(year, liste
 def test_a_connection_error_names_the_proxy_but_not_its_password(
     monkeypatch: pytest.MonkeyPatch, act: str
 ) -> None:
-    """`head` is a request of the library, and `sweep` one of our own."""
+    """On S3, `head` is a request of the storage library, and `sweep` one of our own."""
     proxy = f"127.0.0.1:{free_ports(1)[0]}"
     monkeypatch.setenv("no_proxy", "")
     monkeypatch.setenv("http_proxy", f"http://user:password@{proxy}")
@@ -99,7 +100,7 @@ def test_a_connection_error_names_the_proxy_but_not_its_password(
 
 
 def test_a_socks_proxy_is_refused_as_a_configuration_error(monkeypatch):
-    """The library would fail as if the proxy were down."""
+    """Opening a store fails if https_proxy names one. The library would fail as if the proxy were down."""
     monkeypatch.setenv("no_proxy", "")
     monkeypatch.setenv("https_proxy", "socks5://127.0.0.1:9")
     with pytest.raises(ConfigurationError, match=r"https_proxy.*SOCKS"):

@@ -23,7 +23,7 @@ from bao_backup.core.errors.storage import StorageUnavailableError
 def test_retries_of_a_failing_request_stop_at_the_count_or_time_limit(
     target, seconds, of_library, calls, retries
 ):
-    """The library's own retries and time count towards both limits.
+    """In `call_with_retries`, the storage library's own retries and time count towards both limits.
 
     Each call takes `seconds`, during which the library retries `of_library` times.
     """
@@ -44,7 +44,7 @@ def test_retries_of_a_failing_request_stop_at_the_count_or_time_limit(
 def test_the_librarys_retry_window_is_extended_by_a_request_timeout_up_to_ten_minutes(
     timeout, window, seconds
 ):
-    """The limit exists because the library does not sign a request again when it retries.
+    """The limit exists because the storage library does not sign a request again when it retries.
 
     A longer window that the target itself sets is kept.
     """

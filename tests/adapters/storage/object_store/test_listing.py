@@ -156,6 +156,8 @@ def test_gcs_lists_10050_objects_in_order_in_11_pages() -> None:
 
 
 def test_a_failing_page_raises_an_error_instead_of_ending_the_listing_early() -> None:
+    """The third page of a listing from Google Cloud Storage gets a 503."""
+
     def third_fails(method: str, path: str) -> HttpResponse | None:
         return google_page(method, path) if "continuation-token=2000" not in path else HttpResponse(503)
 
@@ -210,6 +212,7 @@ def one_of_each(vendor: str) -> Callable[[str, str], HttpResponse | None]:
 
 @pytest.mark.parametrize("vendor", ["s3", "gs", "azure"])
 def test_keys_that_are_invalid_paths_are_skipped_and_all_others_are_listed_once(vendor: str) -> None:
+    """An S3, GCS or Azure listing has keys such as a//b or a/../b, which the library cannot represent."""
     with Answering() as server:
         server.first = one_of_each(vendor)
         listed = list(open_vendor(vendor, server.url).list("many"))
@@ -231,6 +234,7 @@ def test_keys_that_are_invalid_paths_are_skipped_and_all_others_are_listed_once(
     ],
 )
 def test_a_page_that_is_invalid_or_does_not_lead_to_the_next_fails_the_listing(page: str, why: str) -> None:
+    """The adapter lists an S3 bucket with its own requests, since the library failed at a key with "//"."""
     facts = "<Size>7</Size><LastModified>2026-11-22T02:00:00Z</LastModified>"
     foreign = f"<Contents><Key>many//1</Key>{facts}</Contents>"
 

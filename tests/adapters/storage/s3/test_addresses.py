@@ -108,7 +108,7 @@ def operations(store: Store, site: Site, bucket: str) -> dict[str, Callable[[], 
 
 
 @pytest.mark.parametrize("path_style", [False, True])
-def test_all_operations_succeed_over_tls_in_the_configured_addressing_style_and_region(
+def test_nine_s3_operations_succeed_over_tls_in_the_configured_addressing_style_and_region(
     site: Site, lockable: str, path_style: bool
 ) -> None:
     site.proxy.destinations.clear()
@@ -140,6 +140,7 @@ def test_a_bucket_name_with_dots_is_addressed_in_path_style(site: Site) -> None:
 def test_the_region_in_the_secret_is_used_if_the_document_has_none(
     site: Site, lockable: str, path_style: bool
 ) -> None:
+    """A create and a sweep succeed on an S3 server that accepts only its own region."""
     settings = Target(
         bucket=lockable,
         endpoint=f"https://{site.host}",
@@ -154,10 +155,13 @@ def test_the_region_in_the_secret_is_used_if_the_document_has_none(
 
 
 @pytest.mark.parametrize("path_style", [False, True])
-def test_a_wrong_region_fails_each_operation_with_a_region_error_except_for_head(
+def test_a_wrong_s3_region_fails_nine_operations_with_a_region_error_except_for_head(
     site: Site, lockable: str, path_style: bool
 ) -> None:
-    """The error names the right region. `head` fails too, but without these details."""
+    """`head` fails too, but without details. `delete_many` returns the error for each key.
+
+    The errors that the others raise name the right region.
+    """
     store = site.opened(lockable, region="us-east-1", use_path_style=path_style)
     for name, act in operations(store, site, lockable).items():
         if name == "delete_many":
@@ -172,7 +176,7 @@ def test_a_wrong_region_fails_each_operation_with_a_region_error_except_for_head
 
 
 @pytest.mark.parametrize("path_style", [False, True])
-def test_a_certificate_from_an_unknown_ca_fails_each_operation_as_untrusted(
+def test_a_certificate_from_an_unknown_ca_fails_nine_s3_operations_as_untrusted(
     site: Site, lockable: str, path_style: bool
 ) -> None:
     store = site.opened(lockable, trusted=False, use_path_style=path_style)

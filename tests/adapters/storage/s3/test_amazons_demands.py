@@ -53,7 +53,10 @@ def live(store: Store, key: str) -> None:
 
 
 def test_a_backups_life_cycle_breaks_none_of_the_enforced_amazon_rules(locking: Minio) -> None:
-    """Every request is signed for the region, and no key is written twice without a condition."""
+    """A proxy in front of MinIO enforces rules of Amazon S3, and refuses none of the store's requests.
+
+    For example, every request must be signed for the region, and no key written twice without a condition.
+    """
     with StrictS3(locking.url, locks=False) as proxy:
         store = open_store(Target(bucket="plain", endpoint=proxy.url), s3_credentials(locking))
         live(store, KEY)
@@ -89,7 +92,10 @@ def test_with_a_lock_or_checksum_option_uploads_carry_the_checksum_amazon_requir
 def test_without_options_checksums_are_sent_after_a_locking_bucket_refuses_one_upload(
     locking: Minio, first: str
 ) -> None:
-    """A small first upload is retried at once. A large one fails as restartable."""
+    """A bucket with object lock on Amazon S3 refuses an upload without a checksum.
+
+    A small first upload is retried at once. A large one fails as restartable.
+    """
     key = f"{KEY}-{first}"
     with StrictS3(locking.url, locks=True, once=False) as proxy:
         store = open_store(Target(bucket="locking", endpoint=proxy.url), s3_credentials(locking))
@@ -110,7 +116,7 @@ def test_without_options_checksums_are_sent_after_a_locking_bucket_refuses_one_u
 
 
 def test_a_large_copy_into_a_bucket_with_a_default_lock_restarts_and_succeeds(locking, tmp_path):
-    """The upload is the store's first write, so it has no checksum and is refused once."""
+    """The upload is the S3 store's first write, so it has no checksum and is refused at first."""
     world = World(tmp_path)
     key = world.add(0, body=b"".join(build_archive([(b"logical/a", Random(0).randbytes(9 * MIB))])))
     credentials = s3_credentials(locking)

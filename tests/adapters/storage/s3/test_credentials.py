@@ -57,10 +57,12 @@ def keys_at(source: Source, moments: Sequence[float]) -> list[str]:
 
 
 def test_creating_the_credential_provider_fetches_no_keys() -> None:
+    """The provider is the object that supplies an S3 store with temporary keys."""
     assert Source(3600).fetches == 0
 
 
 def test_keys_without_an_expiry_are_fetched_only_once() -> None:
+    """The S3 credential provider caches them, and tells the library that they do not expire."""
     source = Source(None)
     assert keys_at(source, [0, 1e6]) == ["key-1", "key-1"]
     assert source.login()["expires_at"] is None
@@ -68,7 +70,7 @@ def test_keys_without_an_expiry_are_fetched_only_once() -> None:
 
 @pytest.mark.parametrize("lasting", [3600, 1200, 900, 60, 1])
 def test_keys_are_renewed_shortly_before_they_expire(lasting: float) -> None:
-    """The margin is five minutes or a quarter of their lifetime, whichever is shorter."""
+    """For temporary S3 keys, the margin is five minutes or a quarter of their lifetime, if that is less."""
     source = Source(lasting)
     early = min(RENEWAL_MARGIN.total_seconds(), lasting / 4)
     moments = [0, lasting - early - 0.01, lasting - early, 2 * lasting]
@@ -76,7 +78,7 @@ def test_keys_are_renewed_shortly_before_they_expire(lasting: float) -> None:
 
 
 def test_the_provider_gives_the_library_and_our_own_signer_the_same_keys() -> None:
-    """The library also gets their expiry."""
+    """The S3 credential provider also gives the storage library their expiry."""
     source = Source(900)
     assert source.login() == {
         "access_key_id": "key-1",
@@ -88,6 +90,7 @@ def test_the_provider_gives_the_library_and_our_own_signer_the_same_keys() -> No
 
 
 def test_after_a_failed_renewal_the_valid_old_keys_are_used_during_a_backoff() -> None:
+    """The S3 credential provider does not ask for new keys again until RENEWAL_BACKOFF has passed."""
     source = Source(900, REFUSED, REFUSED, 900)
     pause = RENEWAL_BACKOFF.total_seconds()
     assert keys_at(source, [0, 700, 701, 700 + pause - 1]) == ["key-1"] * 4
@@ -96,12 +99,13 @@ def test_after_a_failed_renewal_the_valid_old_keys_are_used_during_a_backoff() -
 
 
 def test_the_backoff_after_a_failed_renewal_ends_when_the_old_keys_expire() -> None:
+    """The S3 credential provider then asks for new keys at once."""
     source = Source(900, REFUSED, 900)
     assert keys_at(source, [0, 899, 900]) == ["key-1", "key-1", "key-3"]
 
 
 def test_expired_keys_that_cannot_be_renewed_raise_the_login_error_until_renewed() -> None:
-    """Meanwhile, the library's own error is translated into that login error."""
+    """The keys are temporary S3 keys. Meanwhile, the library's error is translated into that login error."""
     source = Source(900, REFUSED, 900)
     source.after(0)
     with pytest.raises(StorageLoginError):
@@ -113,6 +117,7 @@ def test_expired_keys_that_cannot_be_renewed_raise_the_login_error_until_renewed
 
 
 def test_a_busy_key_service_is_retried_with_backoff_but_a_refusal_is_not() -> None:
+    """The service issues temporary S3 keys. The attempts end at MAX_ATTEMPTS."""
     source = Source(BUSY, BUSY, 900)
     assert source.after(0) == "key-3"
     source = Source(BUSY)
@@ -127,6 +132,7 @@ def test_a_busy_key_service_is_retried_with_backoff_but_a_refusal_is_not() -> No
 
 
 def test_current_and_previous_keys_and_the_session_token_are_redacted() -> None:
+    """After a renewal of temporary S3 keys, the error translator hides both sets of keys in a text."""
     source = Source(1)
     keys_at(source, [0, 2])
     redacted = source.translator.redact("key-1 hush-1 key-2 hush-2 token")

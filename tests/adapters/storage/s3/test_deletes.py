@@ -101,7 +101,10 @@ def test_a_bulk_delete_reports_errors_per_key_and_retries_throttled_keys_singly(
 
 
 def test_a_vendors_lock_code_maps_to_locked_and_an_unknown_code_to_a_generic_error(bucket: Bucket) -> None:
-    """A per-key error has no HTTP status, so the message quotes the unknown code without inventing one."""
+    """The codes are per-key errors of an S3 bulk delete.
+
+    They have no HTTP status, so the message quotes the unknown code without inventing one.
+    """
     bucket.many = lambda _keys: result(
         ("a/1.snap", "ObjectLockedByBucketPolicy", ""), ("a/3.snap", "Odd", "")
     )
@@ -125,7 +128,9 @@ def test_2001_keys_are_deleted_in_two_batches_of_1000_and_one_single_delete(buck
         refusal(403, "AccessDenied"),
     ],
 )
-def test_a_refused_bulk_delete_falls_back_to_one_delete_per_key(bucket: Bucket, answer: Answer) -> None:
+def test_a_denied_or_unsupported_s3_bulk_delete_falls_back_to_one_delete_per_key(
+    bucket: Bucket, answer: Answer
+) -> None:
     bucket.many = lambda _keys: answer
     bucket.one = lambda path: refusal(403, "AccessDenied") if path.endswith("3.snap") else (204, "")
     assert deleted(bucket) == {"a/3.snap": StorageDeniedError}
@@ -142,7 +147,7 @@ def test_a_refused_bulk_delete_falls_back_to_one_delete_per_key(bucket: Bucket, 
 def test_a_login_error_or_outage_fails_all_keys_without_falling_back_to_single_deletes(
     bucket: Bucket, answer: Answer, kind: type[StorageError], requests: int
 ) -> None:
-    """Both would affect every key. Only the outage is retried."""
+    """Either failure of an S3 bulk delete would affect every key. Only the outage is retried."""
     bucket.many = lambda _keys: answer
     assert deleted(bucket) == dict.fromkeys(KEYS, kind)
     assert bucket.requests == ["many 3"] * requests

@@ -74,6 +74,7 @@ def in_parts(etag: str) -> Callable[[str, str], HttpResponse | None]:
 def test_an_unquoted_or_weak_etag_is_normalized_and_an_empty_one_becomes_none(
     server: Answering, etag: str, expected: str | None
 ) -> None:
+    """The ETag is the one with which an S3-compatible store completes a multipart upload."""
     server.first = in_parts(etag)
     store = open_vendor("s3", server.url)
     assert store.put(KEY, blocks(12)).etag == expected
@@ -258,7 +259,10 @@ def test_a_sweep_keeps_an_old_upload_that_gains_a_part_between_two_checks(server
 def test_a_bad_response_at_any_step_of_a_sweep_raises_at_most_a_storage_error(
     server: Answering, step: str, reply: HttpResponse
 ) -> None:
-    """A backup run treats such an error of its sweep as a warning."""
+    """Whether an S3 sweep lists uploads, lists parts or aborts, no other kind of exception escapes.
+
+    This matters because a backup run treats a StorageError of its sweep as a warning.
+    """
     usual = with_uploads(uploads(DEAD), parts(0, LONG_AGO))
 
     def first(method: str, path: str) -> HttpResponse | None:
@@ -298,7 +302,10 @@ UNKNOWN_404 = [
 def test_an_unrecognized_404_means_a_missing_object_only_for_reads_without_a_code(
     server: Answering, reply: HttpResponse
 ) -> None:
-    """For writes, listings and sweeps it is a region error, whose hint points to the endpoint."""
+    """On S3, `head` always reports a missing object, and `get` does unless the 404 has an unknown code.
+
+    For uploads, listings and sweeps it is a region error, whose hint points to the endpoint.
+    """
     server.reply = reply
     store = open_vendor("s3", server.url)
     with pytest.raises(ObjectNotFoundError):
@@ -367,7 +374,10 @@ def test_a_501_response_to_head_is_a_permanent_error(server: Answering) -> None:
 def test_describe_reports_facts_as_not_offered_if_the_store_rejects_the_requests(
     server: Answering, status: int, body: str
 ) -> None:
-    """The facts are versioning, object lock and lifecycle rules."""
+    """The facts are an S3 bucket's versioning, object lock and lifecycle rules.
+
+    The store responds with 400, 404, 405 or 501.
+    """
     server.reply = HttpResponse(status, body)
     facts = open_vendor("s3", server.url).describe()
     assert facts.versioning is facts.lock is facts.lifecycle is UnknownFact.NOT_OFFERED
@@ -455,6 +465,7 @@ def test_a_create_is_retried_after_a_conditional_request_conflict(server: Answer
 def test_a_create_fails_and_deletes_the_object_unless_it_has_the_requested_encryption(
     server: Answering, found: str, works: bool
 ) -> None:
+    """S3's response names the server-side encryption that it applied. Here AES256 is requested."""
     headers = {"ETag": '"1"', **({"x-amz-server-side-encryption": found} if found else {})}
     server.first = lambda method, _path: (
         HttpResponse(204) if method == "DELETE" else HttpResponse(200, "", headers)
@@ -500,7 +511,10 @@ def test_a_plain_http_endpoint_in_aws_variables_is_used_by_library_and_own_reque
 
 
 def test_the_region_of_an_unreachable_endpoint_is_probed_only_once(server, monkeypatch):
-    """Each probe waits through all its retries, and a second one would go to the same host."""
+    """An S3 store with two candidate regions sends a request to find the right one; a proxy returns 502.
+
+    Each such probe waits through all its retries, and a second one would go to the same host.
+    """
     monkeypatch.setenv("AWS_REGION", "eu-west-1")
     server.reply = HttpResponse(502)
     with pytest.raises(StorageError):

@@ -65,10 +65,12 @@ def choose(
 def test_identity_precedence_is_keys_then_web_identity_then_container_then_instance(
     environment: dict[str, str], expected: Identity
 ) -> None:
+    """This is the order in which an S3 store chooses among the identities in AWS_* variables."""
     assert choose(environment) == expected
 
 
 def test_keys_in_the_secret_take_precedence_over_identities_of_the_environment() -> None:
+    """For S3, they win over keys, a web identity role and a container identity in AWS_* variables."""
     assert choose(KEYS | WEB | POD, SECRET) == Keys("id", "hush", None)
 
 
@@ -80,7 +82,7 @@ def test_a_secret_with_only_a_ca_and_region_leaves_the_role_or_pod_identity_in_u
 
 
 def test_the_documents_role_is_used_with_token_file_and_session_name_from_variables() -> None:
-    """The document's role takes precedence over AWS_ROLE_ARN."""
+    """For S3, the document's role takes precedence over AWS_ROLE_ARN."""
     environment = {**WEB, "AWS_ROLE_SESSION_NAME": "prod"}
     assert choose(environment, role_arn=ROLE) == WebIdentity(ROLE, "/env/token", OF_AMAZON, "prod")
 
@@ -111,6 +113,7 @@ def test_a_relative_container_uri_gives_a_container_identity_with_or_without_a_t
 def test_an_incomplete_conflicting_or_insecure_identity_is_refused_without_a_leak(
     environment: dict[str, str], credentials: dict[str, str], role: str, expected_text: str
 ) -> None:
+    """The identity is that of an S3 store. The message says why, and quotes no secret."""
     with pytest.raises(ConfigurationError, match=expected_text) as raised:
         choose(environment, credentials, role_arn=role)
     assert "hush" not in raised.value.message

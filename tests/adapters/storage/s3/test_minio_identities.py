@@ -151,6 +151,7 @@ def exchange(server: Minio, openid: OpenId, token: str) -> Temporary:
 def test_a_role_assumed_at_the_stores_own_sts_can_do_all_operations_of_a_run(
     roles: Minio, openid: OpenId, token_file: Path, authorities: dict[str, str]
 ) -> None:
+    """On MinIO, a web identity role can upload, create, read, head, list, delete and sweep."""
     role = {"role_arn": openid.role, "role_token_file": str(token_file)}
     does_all(opened(roles, authorities, **role), roles)
 
@@ -167,7 +168,7 @@ def test_eks_variables_for_role_token_and_ca_are_enough_without_a_secret(
 def test_a_role_login_with_an_unknown_ca_fails_unless_verification_is_off(
     roles: Minio, openid: OpenId, token_file: Path
 ) -> None:
-    """The hint asks for caCert."""
+    """The CA signed the certificate of MinIO, which is also the STS. The hint asks for caCert."""
     role = {"role_arn": openid.role, "role_token_file": str(token_file)}
     with pytest.raises(StorageUntrustedError) as raised:
         opened(roles, {}, **role).head(KEY)
@@ -218,7 +219,10 @@ def test_an_expired_or_foreign_token_or_an_unknown_role_raises_a_login_error(
     authorities: dict[str, str],
     wrong: Wrong,
 ) -> None:
-    """A foreign token has another audience or is signed by another key."""
+    """The token is a web identity token for MinIO's STS.
+
+    A foreign one has another audience or is signed by another key.
+    """
     issuing = TokenIssuer(issuer.url) if wrong.foreign else issuer.tokens
     token = issuing.issue(audience=wrong.audience, seconds=wrong.seconds)
     token_file.write_text(token)
@@ -276,6 +280,7 @@ def test_keys_fetched_once_from_instance_metadata_serve_all_operations_of_a_run(
 def test_an_upload_continues_with_renewed_keys_after_the_old_ones_are_revoked(
     minio: Minio, bucket: str, token_file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The S3 keys come from the EKS Pod Identity agent, and near their expiry halfway through the upload."""
     users = [minio.add_user(f"rotated-{number}", "secret-of-rotated", RIGHTS, [bucket]) for number in (1, 2)]
     given = iter([Temporary(users[0].keys, seconds=240), Temporary(users[1].keys)])
 

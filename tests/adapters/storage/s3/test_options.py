@@ -163,7 +163,7 @@ def test_the_store_keeps_a_composite_sha256_or_a_full_object_crc64_as_configured
 def test_snapshot_and_receipt_are_locked_for_the_configured_days_and_resist_deletion(
     locking: Minio, lockable: str, mode: LockMode
 ) -> None:
-    """The period counts from the start of each upload."""
+    """On S3, the period counts from the time of each upload, and the locked version cannot be deleted."""
     store = opened(locking, lockable, object_lock=ObjectLock(mode=mode, days=3))
     before = datetime.now(UTC).replace(microsecond=0)
     sent = [store.put(KEY, blocks(6)), store.create(RECEIPT, b"{}")]
@@ -179,6 +179,7 @@ def test_snapshot_and_receipt_are_locked_for_the_configured_days_and_resist_dele
 def test_only_our_version_is_locked_if_the_key_is_overwritten_between_upload_and_lock(
     locking: Minio, lockable: str
 ) -> None:
+    """On S3, the object lock is set by a separate request after the upload."""
     with FaultyProxy(locking.url) as proxy, ThreadPoolExecutor(1) as pool:
         settings = Target(
             bucket=lockable, endpoint=proxy.url, object_lock=ObjectLock(mode=LockMode.GOVERNANCE, days=1)
@@ -223,7 +224,7 @@ def test_with_s3_object_lock_an_upload_reports_the_end_of_the_buckets_default_lo
 
 
 def test_reading_the_end_of_the_default_lock_is_retried_after_a_503(locking: Minio, lockable: str) -> None:
-    """The receipt needs the end of the lock."""
+    """After a create, the S3 store reads when the bucket's default lock ends, since the receipt needs it."""
     lock_by_default(locking, lockable)
     with FaultyProxy(locking.url) as proxy:
         proxy.set(CallFault(CallFaultKind.ANSWER, Call.GET, status=503, code="SlowDown"))
@@ -239,7 +240,7 @@ def test_reading_the_end_of_the_default_lock_is_retried_after_a_503(locking: Min
 
 
 def test_delete_many_keeps_locked_and_held_objects_visible_and_deletes_the_others(locking, lockable):
-    """A delete marker would hide an object on which somebody later set a lock or a legal hold."""
+    """An S3 delete marker would hide an object on which somebody later set a lock or a legal hold."""
     store = opened(locking, lockable, s3=S3Options(object_lock=True))
     for key in ("free", "held", "locked"):
         store.create(key, b"x")
@@ -266,6 +267,7 @@ def test_deletes_succeed_if_the_target_expects_object_lock_but_the_bucket_has_no
 
 
 def test_a_longer_default_lock_of_the_bucket_is_kept_and_reported(locking: Minio, lockable: str) -> None:
+    """The S3 bucket locks new objects for ten days, and the target asks for three."""
     lock_by_default(locking, lockable)
     store = opened(locking, lockable, object_lock=ObjectLock(mode=LockMode.GOVERNANCE, days=3))
     sent = store.put(KEY, blocks(1))
@@ -308,7 +310,7 @@ def test_without_permission_to_lock_an_upload_fails_and_leaves_no_unlocked_objec
 
 
 def test_pinning_and_unpinning_change_the_expiry_tag_and_keep_other_tags(locking, lockable):
-    """An object without the expiry tag cannot be exempted from expiry."""
+    """On S3, `exempt` sets the tag to "pinned" and back. It returns False for an object without the tag."""
     store = opened(locking, lockable, tags={"team": "a", EXPIRY_TAG: EXPIRY_TAG_EXPIRES})
     store.create(KEY, b"x")
     for until, value in ((FOREVER, "pinned"), (None, EXPIRY_TAG_EXPIRES)):

@@ -95,13 +95,20 @@ def put(recorder, minio_tls):
 def test_large_tls_uploads_use_crc64_unless_sha256_is_set_or_verification_is_off(
     recorder, put, minio_tls, options, parts
 ):
-    """In those two cases the payload is signed. The object is complete either way."""
+    """In those two cases, the payload of each S3 part is signed instead.
+
+    The object is complete either way.
+    """
     put(**options)
     assert recorder.parts == {parts}
     assert minio_tls.root.get(BUCKET, KEY) == BODY
 
 
 def test_an_object_at_the_size_threshold_is_uploaded_signed_without_a_probe(recorder, put):
+    """Only a larger S3 upload first sends a probe: a small upload that checks whether CRC-64 is enforced.
+
+    Here the payload of each part is signed instead.
+    """
     assert put([BODY[:PROBE_THRESHOLD_BYTES]]).size == PROBE_THRESHOLD_BYTES
     assert (recorder.parts, recorder.count(Call.INITIATE), recorder.count(Call.HEAD)) == ({SIGNED}, 1, 0)
 
@@ -141,7 +148,7 @@ DOUBTS = {
 
 @pytest.mark.parametrize("doubt", DOUBTS)
 def test_if_the_probe_does_not_prove_crc64_safe_the_upload_succeeds_with_signed_parts(recorder, put, doubt):
-    """The probe is a small upload that checks whether the store refuses a corrupted part."""
+    """The probe is a small upload that checks whether an S3 store refuses a corrupted part."""
     recorder.set(DOUBTS[doubt])
     assert put().size == len(BODY)
     assert recorder.parts == {SIGNED}
@@ -149,7 +156,10 @@ def test_if_the_probe_does_not_prove_crc64_safe_the_upload_succeeds_with_signed_
 
 
 def test_a_source_that_fails_before_the_first_request_is_not_retried(recorder, put):
-    """Its error is raised unchanged. A second attempt would store only a part of the data."""
+    """The source supplies the data of an S3 upload, and its error is raised unchanged.
+
+    A second attempt would store only a part of the data.
+    """
     error = StorageUnavailableError("read", "the other store broke off")
 
     def chunks():
@@ -164,7 +174,10 @@ def test_a_source_that_fails_before_the_first_request_is_not_retried(recorder, p
 
 @pytest.mark.parametrize("token", [None, "of-a-session"])
 def test_signing_keeps_the_probes_payload_unsigned_with_or_without_a_session_token(token):
-    """Otherwise the probe would not detect a policy that forbids unsigned payloads."""
+    """The probe is a small upload that checks whether an S3 store accepts parts protected by CRC-64 alone.
+
+    If its payload were signed, it would not detect a policy that forbids unsigned payloads.
+    """
     request = SignableRequest(
         "PUT", "https://s3.test/b/k?partNumber=1", b"1", {PAYLOAD_HASH_HEADER: UNSIGNED_PAYLOAD}
     )

@@ -97,9 +97,10 @@ def test_a_profiles_endpoint_is_ignored_with_other_keys_or_an_explicit_endpoint(
 def test_a_profiles_region_is_tried_after_aws_region_and_before_the_crd_default(
     profile, monkeypatch, of_target, variable, of_bucket
 ):
-    """The CRD fills in us-east-1 as the target's default region.
+    """The first request is signed for AWS_REGION if that is set, or else for the AWS profile's region.
 
-    If the store refuses the first region, the listing succeeds with the other one.
+    If the store refuses it, the listing succeeds with the next region: the profile's, or us-east-1, which the
+    CRD fills in as the target's default.
     """
 
     def answer(request):
@@ -115,7 +116,7 @@ def test_a_profiles_region_is_tried_after_aws_region_and_before_the_crd_default(
 
 
 def test_a_remote_http_endpoint_in_a_profile_is_refused_without_allow_insecure(profile):
-    """Only the target can allow plain HTTP."""
+    """The profile is an AWS profile. Only the target can allow plain HTTP."""
     profile(f"{KEYS}endpoint_url = http://store.invalid")
     with pytest.raises(ConfigurationError, match="plain HTTP"):
         open_store(Target(bucket="snaps", region=""), {})

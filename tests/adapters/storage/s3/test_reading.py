@@ -35,6 +35,7 @@ ALWAYS = None
 def test_a_download_that_breaks_off_or_stalls_twice_resumes_and_returns_all_bytes(
     s3_store: Store, s3_settings: Target, minio: Minio, proxy: FaultyProxy, kind: CallFaultKind
 ) -> None:
+    """The download is from S3."""
     s3_store.put(KEY, blocks(40))
     if kind is CallFaultKind.STALL:  # on a busy machine, more requests time out than intended
         hasty = msgspec.structs.replace(s3_settings, request_timeout_seconds=2, max_retries=20)
@@ -44,9 +45,10 @@ def test_a_download_that_breaks_off_or_stalls_twice_resumes_and_returns_all_byte
     assert proxy.count(Call.GET) > 2
 
 
-def test_a_broken_download_raises_unavailable_if_resuming_keeps_failing(
+def test_a_broken_s3_download_raises_unavailable_if_it_cannot_be_resumed(
     s3_settings: Target, proxy: FaultyProxy, minio: Minio
 ) -> None:
+    """The connection is reset halfway, retries are off, and any further GET would get a 503."""
     store = open_store(msgspec.structs.replace(s3_settings, max_retries=0), s3_credentials(minio))
     store.put(KEY, blocks(10))
     chunks = store.get(KEY)
@@ -61,7 +63,7 @@ def test_a_broken_download_raises_unavailable_if_resuming_keeps_failing(
 def test_a_resumed_download_raises_object_changed_if_the_object_was_replaced(
     s3_settings: Target, proxy: FaultyProxy, minio: Minio, bucket: str
 ) -> None:
-    """The rest of the download must not come from another object."""
+    """The rest of a download from S3 must not come from another object."""
     store = open_store(s3_settings, s3_credentials(minio))
     store.put(KEY, blocks(40, seed=1))
     proxy.set(CallFault(CallFaultKind.CLOSE, Call.GET, at=0.5))
@@ -77,6 +79,7 @@ def test_a_resumed_download_raises_object_changed_if_the_object_was_replaced(
 
 
 def test_a_private_ca_is_untrusted_unless_it_is_given_or_verification_is_off(minio_tls: Minio) -> None:
+    """The CA signed the S3 store's certificate, and is given as caCert in the Secret."""
     assert minio_tls.ca_file is not None
     settings = Target(bucket="tls-bucket", endpoint=minio_tls.url, max_retries=1)
     credentials = s3_credentials(minio_tls)
@@ -97,6 +100,7 @@ def test_a_private_ca_is_untrusted_unless_it_is_given_or_verification_is_off(min
 def test_a_missing_bucket_raises_bucket_not_found_and_is_not_created(
     s3_settings: Target, minio: Minio
 ) -> None:
+    """On S3, this is checked for put, create, list, get and sweep."""
     store = open_store(msgspec.structs.replace(s3_settings, bucket="missing"), s3_credentials(minio))
     acts: list[Callable[[], object]] = [
         lambda: store.put(KEY, blocks(1)),

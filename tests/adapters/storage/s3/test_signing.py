@@ -173,7 +173,7 @@ def test_static_keys_sign_requests_without_contacting_the_metadata_service(
 def test_a_web_identity_token_is_exchanged_on_first_use_and_its_keys_are_reused(
     bucket: Bucket, variables: Set, token_file: Path
 ) -> None:
-    """Opening the store sends no request."""
+    """Opening the S3 store sends no request."""
     variables({"AWS_WEB_IDENTITY_TOKEN_FILE": str(token_file)})
     store = opened(bucket, role=ROLE)
     assert bucket.requests == []
@@ -205,6 +205,7 @@ def test_aws_endpoint_url_sts_takes_precedence_over_the_documents_sts_endpoint(
 def test_without_keys_or_a_role_requests_are_signed_with_the_pod_identitys_keys(
     bucket: Bucket, variables: Set, issuer: Issuer, token_file: Path
 ) -> None:
+    """The S3 store gets these keys from the EKS Pod Identity agent."""
     with PodIdentityAgent(issuer, token_file) as agent:
         variables(agent.variables)
         use(opened(bucket))
@@ -215,6 +216,7 @@ def test_without_keys_or_a_role_requests_are_signed_with_the_pod_identitys_keys(
 def test_without_any_other_identity_requests_are_signed_with_the_instances_keys(
     bucket: Bucket, variables: Set, issuer: Issuer
 ) -> None:
+    """The S3 store gets these keys from EC2's instance metadata service."""
     with InstanceMetadata(issuer) as metadata:
         variables({"AWS_EC2_METADATA_DISABLED": "", "AWS_EC2_METADATA_SERVICE_ENDPOINT": metadata.url})
         use(opened(bucket))
@@ -222,7 +224,7 @@ def test_without_any_other_identity_requests_are_signed_with_the_instances_keys(
     assert bucket.signers == [("ASIA1", "hush-session-1")]
 
 
-def test_without_any_identity_each_operation_fails_with_no_credentials_and_a_hint(
+def test_without_any_identity_seven_s3_operations_fail_with_no_credentials_and_a_hint(
     bucket: Bucket, variables: Set
 ) -> None:
     nobody = {"AWS_EC2_METADATA_DISABLED": "", "AWS_EC2_METADATA_SERVICE_ENDPOINT": "http://127.0.0.1:9"}
@@ -242,6 +244,7 @@ def test_without_any_identity_each_operation_fails_with_no_credentials_and_a_hin
 def test_role_keys_are_renewed_before_expiry_with_the_current_token_file(
     bucket: Bucket, issuer: Issuer, token_file: Path, variables: Set
 ) -> None:
+    """The S3 store rereads the web identity token file, which has changed since the first login."""
     variables({})
     issuer.seconds = 240  # renewal is due after 180 s
     store = opened(bucket, role=ROLE, role_token_file=str(token_file))
@@ -257,7 +260,7 @@ def test_role_keys_are_renewed_before_expiry_with_the_current_token_file(
     assert tokens == [[TOKEN], [TOKEN + "-rotated"]]
 
 
-def test_if_expired_keys_cannot_be_renewed_each_operation_fails_with_the_sts_error(
+def test_if_expired_keys_cannot_be_renewed_seven_s3_operations_fail_with_the_sts_error(
     bucket: Bucket, issuer: Issuer, token_file: Path, variables: Set
 ) -> None:
     variables({})
@@ -271,7 +274,7 @@ def test_if_expired_keys_cannot_be_renewed_each_operation_fails_with_the_sts_err
     assert "the token was rejected (400 InvalidIdentityToken)" in error.why
 
 
-def test_an_sts_refusal_fails_each_operation_and_names_the_role_and_the_sts_url(
+def test_an_sts_refusal_fails_seven_s3_operations_and_names_the_role_and_the_sts_url(
     bucket: Bucket, token_file: Path, variables: Set
 ) -> None:
     variables({})

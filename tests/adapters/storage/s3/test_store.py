@@ -44,7 +44,7 @@ FOLDER = KEY.rpartition("/")[0]
 def test_an_upload_is_split_into_parts_of_the_configured_size(
     s3_settings: Target, minio: Minio, part_size: int
 ) -> None:
-    """The ETag ends with the number of parts."""
+    """The ETag of an S3 multipart upload ends with the number of parts."""
     store = open_store(msgspec.structs.replace(s3_settings, part_size=part_size), s3_credentials(minio))
     etag = store.put(KEY, blocks(33, 700_000)).etag
     parts = -(-33 * 700_000 // part_size)
@@ -71,7 +71,10 @@ def test_the_configured_number_of_parts_is_uploaded_concurrently(
 def test_a_user_with_only_object_list_and_multipart_rights_can_do_a_runs_operations(
     proxy: FaultyProxy, minio: Minio, bucket: str, s3_settings: Target
 ) -> None:
-    """No other kind of request is sent, such as one that creates a bucket."""
+    """On S3, these are put, create, get, list, sweep and delete.
+
+    No other kind of request is sent, such as one that creates a bucket.
+    """
     rights = ["PutObject", "GetObject", "DeleteObject", "AbortMultipartUpload"]
     lists = ["ListBucket", "ListBucketMultipartUploads", "ListMultipartUploadParts"]
     user = minio.add_user("writer", "secret-of-writer", [f"s3:{right}" for right in rights + lists], [bucket])
@@ -204,7 +207,10 @@ def test_a_failed_upload_step_raises_the_matching_error_and_leaves_nothing_behin
     code: str,
     error: type[StorageError],
 ) -> None:
-    """The source is closed, and the next upload succeeds."""
+    """The steps are the start, a part and the completion of an S3 multipart upload.
+
+    The source of the data is closed, and the next upload succeeds.
+    """
     proxy.set(CallFault(CallFaultKind.ANSWER, call, nth=1, times=ALWAYS, status=status, code=code))
     source = Watched()
     begun = time.monotonic()
@@ -247,6 +253,7 @@ def test_an_upload_whose_parts_keep_dropping_or_hanging_fails_and_leaves_nothing
 def test_an_upload_succeeds_after_a_single_503_at_any_step(
     s3_store: Store, proxy: FaultyProxy, call: Call
 ) -> None:
+    """The steps are the start, a part and the completion of an S3 multipart upload."""
     proxy.set(CallFault(CallFaultKind.ANSWER, call, status=503, code="SlowDown"))
     s3_store.put(KEY, blocks(11))
     assert proxy.reached.is_set()

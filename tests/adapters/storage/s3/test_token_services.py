@@ -186,10 +186,10 @@ def test_an_unknown_or_invalid_sts_response_raises_the_error_type_of_its_status(
 
 
 @pytest.mark.parametrize("code", ["InvalidParameterValue", "AccessDenied"])
-def test_a_refused_token_is_reported_as_expired_only_if_its_expiry_has_passed(
+def test_a_generic_sts_refusal_is_reported_as_expired_only_if_the_tokens_expiry_has_passed(
     sts: TokenService, request_context: RequestContext, token_file: Path, code: str
 ) -> None:
-    """The service's error code does not say so, so the token itself is inspected."""
+    """The service's error code does not say so, so the web identity token itself is inspected."""
     sts.override = refused(code, 400)
     issuer = TokenIssuer()
     token_file.write_text(issuer.issue(seconds=-60))
@@ -208,6 +208,7 @@ def test_a_refused_token_is_reported_as_expired_only_if_its_expiry_has_passed(
 def test_a_missing_empty_or_malformed_token_file_raises_a_login_error_naming_it(
     request_context: RequestContext, tmp_path: Path, content: bytes | None
 ) -> None:
+    """The file holds the token of an AWS web identity or container identity."""
     file = tmp_path / "token-file"
     if content is not None:
         file.write_bytes(content)
@@ -314,6 +315,7 @@ def test_a_bad_response_of_the_pod_identity_agent_raises_the_error_type_of_its_s
 
 
 def test_an_unreachable_agent_error_names_its_url_without_the_query(request_context: RequestContext) -> None:
+    """The agent is that of EKS Pod Identity, and the hint names it."""
     identity = ContainerIdentity(f"{NOWHERE}/v1/credentials?hush", "", "")
     error = failure(lambda: fetch_container_keys(identity, request_context), StorageUnreachableError)
     assert f"{NOWHERE}/v1/credentials" in error.doing
@@ -364,7 +366,10 @@ def test_an_instance_without_a_role_raises_a_login_error_saying_no_role_is_attac
 def test_a_refusal_by_the_metadata_service_means_no_credentials_and_is_not_retried(
     metadata: InstanceMetadata, request_context: RequestContext, status: int
 ) -> None:
-    """The service may be switched off, or belong to another cloud. The hint lists the remedies."""
+    """EC2's metadata service responds with 400, 401, 403, 404 or 405.
+
+    It may be switched off, or belong to another cloud. The hint lists the remedies.
+    """
     metadata.override = HttpResponse(status, "hush")
     error = failure(
         lambda: fetch_instance_keys(InstanceIdentity(metadata.url), request_context), StorageLoginError
@@ -381,6 +386,7 @@ def test_a_refusal_by_the_metadata_service_means_no_credentials_and_is_not_retri
 def test_a_503_from_the_metadata_service_raises_storage_unavailable(
     metadata: InstanceMetadata, request_context: RequestContext
 ) -> None:
+    """The service is EC2's, and is asked for the instance's keys."""
     metadata.override = HttpResponse(503)
     failure(
         lambda: fetch_instance_keys(InstanceIdentity(metadata.url), request_context), StorageUnavailableError
@@ -423,6 +429,7 @@ def test_an_absent_or_silent_metadata_service_raises_a_login_error_not_unreachab
 def test_a_metadata_request_is_retried_after_the_service_hangs_up(
     metadata: InstanceMetadata, request_context: RequestContext
 ) -> None:
+    """The service is EC2's. It recovers before the retry, which returns the instance's keys."""
     metadata.override = HANG_UP
 
     def recover(_seconds: float) -> None:
