@@ -199,6 +199,7 @@ def test_a_stand_in_node_that_is_marked_as_lost_becomes_ready_again(plane: Contr
 
 
 def test_claimed_networks_differ_and_a_released_one_is_claimed_again() -> None:
+    """The test harness claims a separate subnet for each Kubernetes cluster that it starts."""
     with network.claimed() as first, network.claimed() as second:
         assert first.subnet != second.subnet
     with network.claimed() as again:

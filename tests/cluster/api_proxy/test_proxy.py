@@ -50,6 +50,7 @@ def proxy(stand_in: StandIn, authority: Authority) -> Iterator[ApiProxy]:
     ],
 )
 def test_a_path_is_parsed_into_group_resource_subresource_namespace_and_name(path: str, place: Place) -> None:
+    """The harness's proxy parses paths of the Kubernetes API. Parts that a path lacks are left empty."""
     assert place_of(path) == place
 
 
@@ -72,6 +73,7 @@ def test_method_path_headers_and_body_are_forwarded_unchanged(
 
 
 def test_a_gzipped_response_is_forwarded_compressed_with_its_headers(proxy: ApiProxy) -> None:
+    """The harness's API proxy does not decompress the server's response."""
     status, body, headers = call(proxy, "GET", PACKED, headers={"Accept-Encoding": "gzip"})
     assert (status, gzip.decompress(body)) == (200, PACKED_CONTENT)
     assert (headers["content-encoding"], headers["x-of-server"]) == ("gzip", "yes")
@@ -89,6 +91,7 @@ def test_the_proxy_adds_its_token_unless_the_client_sends_its_own(
 
 
 def test_a_clients_connection_is_kept_alive_between_requests(proxy: ApiProxy) -> None:
+    """Three requests to the harness's API proxy use the same socket."""
     connection = HTTPConnection("127.0.0.1", proxy.port, timeout=240)
     connection.connect()
     first = connection.sock
@@ -100,6 +103,7 @@ def test_a_clients_connection_is_kept_alive_between_requests(proxy: ApiProxy) ->
 
 
 def test_300_requests_can_be_in_flight_at_once_and_all_succeed(proxy: ApiProxy, stand_in: StandIn) -> None:
+    """The harness's API proxy holds all of them, and forwards them once its hold rule is removed."""
     rule = proxy.hold(Match(), None, times=None)
     with ThreadPoolExecutor(300) as pool:
         futures = [pool.submit(call, proxy, "GET", f"{JOB}-{n}") for n in range(300)]
@@ -111,6 +115,7 @@ def test_300_requests_can_be_in_flight_at_once_and_all_succeed(proxy: ApiProxy, 
 
 
 def test_requests_are_recorded_and_can_be_filtered_by_time_resource_and_writes(proxy: ApiProxy) -> None:
+    """The harness's API proxy keeps this record, and `clear` empties it."""
     call(proxy, "GET", JOBS)
     moment = time.monotonic()
     call(proxy, "PATCH", f"{JOB}/status", b'{"a": 1}', {"Content-Type": "application/json-patch+json"})
@@ -134,6 +139,7 @@ def test_requests_are_recorded_and_can_be_filtered_by_time_resource_and_writes(p
 def test_a_before_rule_runs_its_action_first_and_then_forwards_or_drops_the_request(
     proxy: ApiProxy, stand_in: StandIn, forward: bool
 ) -> None:
+    """A rule injects a fault into the harness's API proxy. Its `forward` option decides between the two."""
     seen_by_then: list[int] = []
 
     def action(request: ApiRequest) -> None:
@@ -155,7 +161,10 @@ def test_a_before_rule_runs_its_action_first_and_then_forwards_or_drops_the_requ
 def test_a_before_rule_forwards_the_request_although_the_client_has_disconnected(
     proxy: ApiProxy, stand_in: StandIn
 ) -> None:
-    """On a real network, too, the request of a killed client still reaches the server."""
+    """The rule's action disconnects the client from the harness's API proxy.
+
+    On a real network, too, the request of a killed client still reaches the server.
+    """
     connection = HTTPConnection("127.0.0.1", proxy.port, timeout=240)
     rule = proxy.before(POST_JOB, lambda _: connection.close(), forward=True)
     connection.request("POST", JOBS, b"{}")
@@ -166,6 +175,7 @@ def test_a_before_rule_forwards_the_request_although_the_client_has_disconnected
 def test_an_after_rule_runs_its_action_after_forwarding_and_drops_the_response(
     proxy: ApiProxy, stand_in: StandIn
 ) -> None:
+    """The rule applies once, so the harness's API proxy answers the next request normally."""
     seen_by_then: list[int] = []
     rule = proxy.after(POST_JOB, lambda _: seen_by_then.append(len(stand_in.seen)))
     with pytest.raises(LOST):
@@ -176,7 +186,10 @@ def test_an_after_rule_runs_its_action_after_forwarding_and_drops_the_response(
 
 
 def test_an_answer_rule_responds_without_contacting_the_server(proxy: ApiProxy, stand_in: StandIn) -> None:
-    """The response is a Kubernetes Status for the code, unless the rule gives a body and headers."""
+    """The harness's API proxy sends a Kubernetes Status for the code, unless the rule gives a body.
+
+    Headers that the rule gives are sent too.
+    """
     proxy.answer(Match(method="PATCH"), 409)
     proxy.answer(Match(method="GET"), 429, failure(429, message="slowly"), headers={"Retry-After": "7"})
     proxy.answer(Match(method="PUT"), 500, b"no JSON", headers={"Content-Type": "text/plain"})
@@ -203,6 +216,7 @@ def test_an_answer_rule_responds_without_contacting_the_server(proxy: ApiProxy, 
 def test_a_drop_rule_closes_the_connection_without_forwarding_the_request(
     proxy: ApiProxy, stand_in: StandIn
 ) -> None:
+    """The harness's API proxy records the request without a status."""
     proxy.drop(Match())
     with pytest.raises(LOST):
         call(proxy, "GET", JOB)
@@ -211,6 +225,7 @@ def test_a_drop_rule_closes_the_connection_without_forwarding_the_request(
 
 
 def test_a_hold_rule_delays_the_request_by_the_given_time(proxy: ApiProxy) -> None:
+    """The harness's API proxy holds the request for 0.3 seconds, and then forwards it."""
     proxy.hold(Match(), 0.3)
     started = time.monotonic()
     assert call(proxy, "GET", JOB)[0] == 200
@@ -218,6 +233,7 @@ def test_a_hold_rule_delays_the_request_by_the_given_time(proxy: ApiProxy) -> No
 
 
 def test_removing_a_hold_rule_releases_the_held_request(proxy: ApiProxy) -> None:
+    """The harness's API proxy then forwards that request, and does not hold the next one."""
     rule = proxy.hold(Match(), None, times=None)
     with ThreadPoolExecutor(1) as pool:
         held = pool.submit(call, proxy, "GET", JOB)
@@ -246,13 +262,17 @@ def test_removing_a_hold_rule_releases_the_held_request(proxy: ApiProxy) -> None
 def test_a_rule_applies_only_if_all_fields_of_its_match_fit_the_request(
     proxy: ApiProxy, match: Match, applies: bool
 ) -> None:
+    """The rule makes the harness's API proxy answer 500. A request that does not match is forwarded."""
     proxy.answer(match, 500)
     status = call(proxy, "PATCH", f"{JOB}/status", b'{"phase": 1}')[0]
     assert status == (500 if applies else 200)
 
 
 def test_a_rule_applies_from_its_nth_match_for_the_given_number_of_times(proxy: ApiProxy) -> None:
-    """Each rule counts its matches separately. If several rules are due, the first takes effect."""
+    """Each fault rule of the harness's API proxy counts its matches separately.
+
+    If several rules are due, the first takes effect.
+    """
     proxy.answer(Match(), 409, nth=2, times=2)
     proxy.answer(Match(), 500, nth=3, times=2)
     statuses = [call(proxy, "GET", JOB)[0] for _ in range(5)]
@@ -260,6 +280,7 @@ def test_a_rule_applies_from_its_nth_match_for_the_given_number_of_times(proxy: 
 
 
 def test_requests_get_502_or_are_dropped_until_the_server_is_back(proxy: ApiProxy, stand_in: StandIn) -> None:
+    """The server behind the harness's API proxy is stopped. With `drops_when_down`, no 502 is sent."""
     assert call(proxy, "GET", JOB)[0] == 200
     stand_in.go_away()
     status, body, _ = call(proxy, "POST", JOBS, b"{}")
@@ -273,6 +294,7 @@ def test_requests_get_502_or_are_dropped_until_the_server_is_back(proxy: ApiProx
 
 
 def test_a_response_that_the_server_cuts_off_is_cut_off_for_the_client_too(proxy: ApiProxy) -> None:
+    """The client of the harness's API proxy gets an incomplete read or loses the connection."""
     with pytest.raises((IncompleteRead, *LOST)):
         call(proxy, "GET", BROKEN)
 

@@ -86,6 +86,7 @@ def test_a_proxy_with_an_unprivileged_accounts_token_gets_403_as_that_account(
 def test_a_create_whose_response_is_lost_takes_effect_and_its_retry_gets_409(
     control_plane: ControlPlane, proxy: ApiProxy, maps: str
 ) -> None:
+    """The harness's proxy forwards the request to a real API server, and drops the response."""
     proxy.after(CREATE, lambda _: None)
     with pytest.raises((RemoteDisconnected, ConnectionResetError)):
         call(proxy, "POST", maps, config_map("one"))
@@ -96,6 +97,7 @@ def test_a_create_whose_response_is_lost_takes_effect_and_its_retry_gets_409(
 def test_a_change_injected_between_a_read_and_a_write_causes_a_real_conflict(
     control_plane: ControlPlane, proxy: ApiProxy, maps: str
 ) -> None:
+    """The harness's proxy changes a ConfigMap just before it forwards the client's update, which gets 409."""
     stored = json.loads(call(proxy, "POST", maps, config_map("one", a="1"))[1])
     path = f"{maps}/one"
     proxy.before(
@@ -111,6 +113,7 @@ def test_a_change_injected_between_a_read_and_a_write_causes_a_real_conflict(
 def test_a_real_watch_delivers_events_drops_selected_ones_and_can_be_expired(
     control_plane: ControlPlane, proxy: ApiProxy, maps: str
 ) -> None:
+    """The watch on a real API server goes through the harness's proxy, which injects both faults."""
     with contextlib.closing(Watching(proxy, f"{maps}?watch=true")) as watching:
         assert names(watching, 1) == [("ADDED", "kube-root-ca.crt")], "each namespace gets it"
         control_plane.create(maps, json.loads(config_map("one")))
@@ -128,6 +131,7 @@ def test_a_real_watch_delivers_events_drops_selected_ones_and_can_be_expired(
 def test_a_killed_api_server_breaks_watches_and_gives_502_until_it_restarts(
     control_plane: ControlPlane, proxy: ApiProxy, maps: str
 ) -> None:
+    """The client reaches a real API server through the harness's proxy, which sends the 502."""
     with contextlib.closing(Watching(proxy, f"{maps}?watch=true")) as watching:
         control_plane.kill_api_server()
         with pytest.raises((IncompleteRead, ConnectionResetError)):

@@ -47,14 +47,17 @@ def jobs(proxy: ApiProxy) -> Iterator[Watching]:
 def test_a_request_counts_as_a_watch_if_its_watch_parameter_is_set_and_not_false(
     query: str, watch: bool
 ) -> None:
-    """The query is read as the API server reads it, since clients differ in how they write it."""
+    """The harness's proxy treats `watch=0` as false, too.
+
+    It reads the query as the API server does, since clients differ in how they write it.
+    """
     assert is_watch(f"/api/v1/pods?{query}") == watch
 
 
 def test_each_watch_event_is_forwarded_as_soon_as_it_is_complete(
     proxy: ApiProxy, stand_in: StandIn, jobs: Watching
 ) -> None:
-    """The response headers arrive before the first event."""
+    """The harness's API proxy forwards the response headers before the first event."""
     (request,) = proxy.requests()
     assert (request.resource, request.watch, request.status) == ("jobs", True, 200)
     stand_in.feed(event("ADDED", "a"))
@@ -71,7 +74,7 @@ def test_each_watch_event_is_forwarded_as_soon_as_it_is_complete(
 def test_a_watch_is_listed_as_open_until_its_client_disconnects(
     proxy: ApiProxy, stand_in: StandIn, jobs: Watching
 ) -> None:
-    """The proxy then closes its own connection to the server."""
+    """The harness's API proxy keeps the list, and then closes its own connection to the server."""
     with contextlib.closing(Watching(proxy, WATCH_PODS)):
         assert [each.resource for each in proxy.open_watches()] == ["jobs", "pods"]
         assert [each.resource for each in proxy.open_watches(OF_JOBS)] == ["jobs"]
@@ -81,6 +84,7 @@ def test_a_watch_is_listed_as_open_until_its_client_disconnects(
 
 
 def test_each_of_200_open_watches_receives_an_event(proxy: ApiProxy, stand_in: StandIn) -> None:
+    """The server sends one event to all watches, which go through the harness's API proxy."""
     with contextlib.ExitStack() as stack:
         watches = [stack.enter_context(contextlib.closing(Watching(proxy, WATCH_PODS))) for _ in range(200)]
         stand_in.feed(event("ADDED", "a"))
@@ -90,6 +94,7 @@ def test_each_of_200_open_watches_receives_an_event(proxy: ApiProxy, stand_in: S
 def test_expired_watches_end_with_a_410_event_while_other_watches_continue(
     proxy: ApiProxy, stand_in: StandIn, jobs: Watching
 ) -> None:
+    """The harness's API proxy is told to expire the watches of Jobs, while one of pods is open too."""
     with contextlib.closing(Watching(proxy, WATCH_PODS)) as pods:
         stand_in.feed(event("ADDED", "a"))
         assert jobs.event()["type"] == "ADDED"
@@ -106,12 +111,13 @@ def test_expired_watches_end_with_a_410_event_while_other_watches_continue(
 
 
 def test_end_watches_closes_a_watch_cleanly(proxy: ApiProxy, jobs: Watching) -> None:
-    """A real watch ends this way after its timeout."""
+    """The harness's API proxy ends the watch as a real API server does after the watch's timeout."""
     assert proxy.end_watches() == 1
     assert jobs.rest() == b""
 
 
 def test_end_watches_with_cut_breaks_the_connection_in_mid_response(proxy: ApiProxy, jobs: Watching) -> None:
+    """The client of the harness's API proxy gets an incomplete read or a connection reset."""
     assert proxy.end_watches(cut=True) == 1
     with pytest.raises((IncompleteRead, ConnectionResetError)):
         jobs.rest()
@@ -120,6 +126,7 @@ def test_end_watches_with_cut_breaks_the_connection_in_mid_response(proxy: ApiPr
 def test_a_watch_breaks_when_the_server_stops_and_a_new_one_works_after_a_restart(
     proxy: ApiProxy, stand_in: StandIn, jobs: Watching
 ) -> None:
+    """The watches go through the harness's API proxy, which answers 502 while the server is down."""
     stand_in.go_away()
     with pytest.raises((IncompleteRead, ConnectionResetError)):
         jobs.rest()
@@ -133,6 +140,7 @@ def test_a_watch_breaks_when_the_server_stops_and_a_new_one_works_after_a_restar
 def test_lose_events_drops_the_selected_events_of_one_resource_and_forwards_the_rest(
     proxy: ApiProxy, stand_in: StandIn, jobs: Watching
 ) -> None:
+    """The harness's API proxy records the dropped events, and stops dropping when the rule is removed."""
     with contextlib.closing(Watching(proxy, WATCH_PODS)) as pods:
         loss = proxy.lose_events(lambda each: each["type"] == "MODIFIED", OF_JOBS)
         events = [event("ADDED", "a"), event("MODIFIED", "a"), event("MODIFIED", "b"), event("DELETED", "a")]
@@ -147,7 +155,7 @@ def test_lose_events_drops_the_selected_events_of_one_resource_and_forwards_the_
 
 
 def test_an_answer_rule_can_refuse_a_new_watch_with_410_expired(proxy: ApiProxy) -> None:
-    """An API server does this if the resource version is too old."""
+    """The harness's proxy thus imitates an API server for which the resource version is too old."""
     proxy.answer(Match(resource="jobs", watch=True), 410)
     status, body, _ = call(proxy, "GET", WATCH_JOBS)
     assert (status, json.loads(body)["reason"]) == (410, "Expired")

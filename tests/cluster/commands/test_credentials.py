@@ -92,6 +92,8 @@ def credentials(plane, tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("form", ["token", "tokenFile", "certificate", "program", "program's certificate"])
 def test_after_a_401_the_client_reloads_rotated_credentials_and_succeeds(credentials, form):
+    """The Kubernetes client then authenticates as the same user as kubectl."""
+
     async def work(api):
         with pytest.raises(KubernetesDeniedError, match="Unauthorized"):
             await anext(api.watch(JOBS, "default", ""))
@@ -103,7 +105,7 @@ def test_after_a_401_the_client_reloads_rotated_credentials_and_succeeds(credent
 
 
 def test_the_token_file_is_reloaded_periodically_without_waiting_for_a_401(credentials, monkeypatch):
-    """While the file is missing, the client keeps its current token."""
+    """The Kubernetes client's reload interval is set to 0. While the file is missing, it keeps its token."""
 
     async def work(api):
         monkeypatch.setattr(transport, "RELOAD_INTERVAL_SECONDS", 0)
@@ -135,7 +137,10 @@ def test_with_impersonation_or_several_credentials_the_user_is_the_same_as_kubec
 
 
 def test_impersonating_groups_without_a_user_is_a_configuration_error(credentials):
-    """Ignoring the groups would give the client more permissions than intended."""
+    """The kubeconfig has `as-groups` but no `as`.
+
+    Ignoring the groups would give the client more permissions than intended.
+    """
     credentials.write("certificate", "somebody", **{"as-groups": ["readers"]})
     with pytest.raises(ConfigurationError, match="require a user"):
         credentials.run(who)

@@ -33,7 +33,10 @@ def add_deep(site: Site, name: str) -> None:
 
 
 def test_a_deeply_nested_document_is_backed_up_and_listed_like_any_other(site: Site) -> None:
-    """One is created before the manager starts, and one while it runs."""
+    """The operator backs up two clusters whose documents nest 2,000 levels deep, and `status` lists them.
+
+    One is created before the operator starts, and one while it runs.
+    """
     add_deep(site, "before")
     with site.managed():
         site.until("the first backup", lambda: b"lastSuccessfulBackup" in status_of(site, "before"))

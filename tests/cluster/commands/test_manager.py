@@ -171,7 +171,8 @@ def test_a_pre_upgrade_request_is_cancelled_when_its_command_times_out_or_is_kil
 def test_a_pre_upgrade_trigger_that_times_out_removes_its_own_annotation(site: Site) -> None:
     """No manager runs here.
 
-    Managers of earlier releases do not know gates, and would run the request later.
+    Managers of earlier releases do not know that such a request ends with its command, and would run it
+    later.
     """
     site.add()
     answer = trigger(site, "--wait", "--class", "pre-upgrade", "--timeout", "2")
@@ -195,7 +196,10 @@ def test_trigger_for_an_unknown_cluster_exits_1_and_shows_how_to_list_clusters(s
 
 
 def test_a_bare_cluster_name_resolves_to_the_contexts_namespace_unless_default_has_it(site: Site) -> None:
-    """If the namespace `default` has a cluster of that name, that one wins, because scripts rely on it."""
+    """This holds for `trigger` and `health`.
+
+    If the namespace `default` has a cluster of that name, that one wins, because scripts rely on it.
+    """
     name, document = site.namespace, site.document(site.namespace)
     site.create(document)
     admin = site.plane.authority.issue(name, (), group="system:masters")
@@ -262,8 +266,11 @@ def test_trigger_and_status_without_permission_exit_1_and_name_the_denied_user(s
 # --- status ------------------------------------------------------------------------------------
 
 
-def test_the_status_table_shows_each_clusters_state_reason_and_events(site: Site) -> None:
-    """The four clusters are backed up, failing, blocked by a lock, and new."""
+def test_the_status_table_shows_each_clusters_state_and_the_reason_for_a_problem(site: Site) -> None:
+    """The four clusters are backed up, failing, blocked by a lock, and new.
+
+    The failing and the blocked cluster show their reasons, and `--events` adds lines for events.
+    """
     site.node.decide(site.namespace, "failed", Fails())
     for name in ("done", "failed", "blocked"):
         site.add(name, trigger="now")
@@ -309,8 +316,14 @@ def test_status_as_json_has_the_clusters_status_and_its_newest_events_in_order(s
     assert [event["message"] for event in seen["events"]] == [each["message"] for each in events[-2:]]
 
 
-def test_a_status_without_clusters_or_access_names_the_next_step(site: Site, tmp_path: Path) -> None:
-    """The cases are an account that is limited to one namespace, an empty namespace, and a rejected token."""
+def test_a_status_without_clusters_or_access_says_so_or_names_the_next_step(
+    site: Site, tmp_path: Path
+) -> None:
+    """`status --kubernetes` gives advice in three situations.
+
+    An account that is limited to one namespace is told to use --namespace, and a rejected token leads to "log
+    in again". For an empty namespace, the command exits 0 and says that no clusters were found.
+    """
     limited = site.plane.service_account_kubeconfig(ACCOUNT, site.namespace)
     assert "with --namespace" in command("status", "--kubernetes", kubeconfig=limited).error_line
     empty = command("status", "--kubernetes", "--namespace", site.namespace, kubeconfig=limited)

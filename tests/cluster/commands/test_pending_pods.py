@@ -15,9 +15,9 @@ WHY = "minimum memory usage per Container is 64Gi"
 
 
 def test_pods_that_a_limit_range_rejects_are_reported_with_the_reason(site):
-    """The reason appears in events, in `status` and in `trigger --wait`.
+    """The pods of a backup, a check and a restore are refused. Events and `status` give the reason for each.
 
-    Once the LimitRange is deleted, the waiting backup succeeds.
+    `trigger --wait` prints it for the backup, which succeeds once the LimitRange is deleted.
     """
     path = f"/api/v1/namespaces/{site.namespace}/limitranges"
     limits = [{"type": "Container", "min": {"memory": "64Gi"}}]

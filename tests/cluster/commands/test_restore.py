@@ -71,7 +71,7 @@ def test_restore_creates_a_document_waits_for_success_and_prints_the_undo_comman
 
 
 def test_a_dry_run_prints_the_document_without_creating_it(site: Site) -> None:
-    """A dry run needs no --yes, and lists the things that only a Job can check."""
+    """`restore --kubernetes --dry-run` needs no --yes, and lists the things that only a Job can check."""
     add(site)
     with site.managed():
         answer = restore(site, "--latest", "--dry-run", "--output", "json")
@@ -81,7 +81,7 @@ def test_a_dry_run_prints_the_document_without_creating_it(site: Site) -> None:
 
 
 def test_the_plan_warns_if_an_encrypted_backup_is_restored_without_an_identity(site):
-    """The warning comes before the document is created, and does not change the exit code."""
+    """`restore --kubernetes` warns before it creates the document, and still exits 0."""
     site.node.decide(site.namespace, "bao", pod_fates.Succeeds())
     add(site)
     with site.managed():
@@ -132,6 +132,10 @@ REFUSED = {
 
 
 def test_bad_options_or_an_unusable_cluster_exit_1_without_creating_a_document(site: Site) -> None:
+    """The command is `restore --kubernetes`.
+
+    An unusable cluster does not exist, or has no role for restores.
+    """
     add(site)
     for options, why in REFUSED.values():
         answer = restore(site, *(word.replace("NAMESPACE", site.namespace) for word in options))
@@ -193,7 +197,7 @@ def test_a_login_that_expires_while_following_a_restore_exits_9_for_unknown_outc
 
 
 def test_a_kubeconfigs_exec_plugin_runs_once_for_each_command(site: Site, tmp_path: Path) -> None:
-    """The plugin may prompt for a code each time it runs."""
+    """`status` and a dry run of `restore` each run it once, since it may prompt for a code each time."""
     add(site)
     credentials = Kubeconfig(site.plane, tmp_path)
     credentials.write("program's certificate", "somebody")

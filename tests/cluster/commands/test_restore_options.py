@@ -62,6 +62,7 @@ def pasted(site, text, before):
 
 @pytest.mark.parametrize("choice", CHOICES)
 def test_options_that_map_to_fields_set_them_in_the_stored_document(site, choice):
+    """The options of `restore --kubernetes`, except for --init, are found in the OpenBaoRestore."""
     site.node.decide(site.namespace, "bao", pod_fates.Succeeds())
     add_with_secondary(site)
     given = [name for name in OPTIONS if name in FIELD_BY_OPTION and (name == choice or name not in CHOICES)]

@@ -50,6 +50,7 @@ def server(control_plane: ControlPlane) -> Server:
 
 
 def test_the_existing_operators_sample_documents_are_stored_without_losing_a_field(server: Server) -> None:
+    """A real API server with our CRDs stores the specs of the OpenBao operator's samples."""
     for what in sample_documents():
         assert server.create(what, strict=True).status == 201
         assert missing(what["spec"], server.stored(what)["spec"]) == []
@@ -85,7 +86,7 @@ def missing(written: Any, stored: Any, path: str = "spec") -> list[str]:
 def test_a_misspelt_field_is_refused_by_strict_validation_and_otherwise_dropped(
     server: Server, path: str
 ) -> None:
-    """Strict validation is kubectl's default."""
+    """An API server with our CRDs is sent the cluster document. Strict validation is kubectl's default."""
     what = document({"spec.connection.addresses": ["https://bao:8200"], path: "x"})
     answer = server.create(what, strict=True)
     assert answer.status == 400
@@ -194,6 +195,7 @@ OUR_STATUS = BackupStatus(
 
 
 def test_every_field_of_our_status_and_lock_is_stored_unchanged(server: Server) -> None:
+    """A real API server with our CRDs stores a backup status with all top-level fields set, and a lock."""
     assert [name for name in BackupStatus.__struct_fields__ if not getattr(OUR_STATUS, name)] == []
     lock = OperationLock(operation="Backup", holder="x", message="y", acquired_at=MOMENT, renewed_at=MOMENT)
     written = json.loads(msgspec.json.encode({"backup": OUR_STATUS, "operationLock": lock}))
@@ -203,7 +205,7 @@ def test_every_field_of_our_status_and_lock_is_stored_unchanged(server: Server) 
 
 
 def test_a_lock_with_an_unknown_operation_is_refused_with_422(server: Server) -> None:
-    """As in the existing operator, the operation must be Backup, Restore or Upgrade."""
+    """Like the OpenBao operator's, our CRD requires a lock's operation to be Backup, Restore or Upgrade."""
     what = document({"metadata.name": "wrong-lock"})
     answer = with_status(server, what, {"operationLock": {"operation": "Dance", "holder": "x"}})
     assert answer.status == 422

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.servers
 
 
 def test_an_invalid_schedule_or_time_zone_is_refused_with_the_expected_format(control_plane):
-    """Unusual but valid schedules and time zones are accepted."""
+    """The API server's message names the format. Unusual but valid schedules and time zones are accepted."""
     server = with_our_crds(control_plane)
     for path, value, words in (
         ("spec.backup.schedule", "0 25 * * *", "hour 0-23"),

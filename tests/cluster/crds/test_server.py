@@ -78,7 +78,10 @@ def _name(value: object) -> str:
 def test_invalid_clusters_are_refused_by_field_except_for_errors_left_to_the_parser(
     server: Server, changes: dict[str, Any], fields: set[str]
 ) -> None:
-    """The API server names the same fields as our parser. It must accept the cases in LEFT_TO_THE_READER."""
+    """The API server names at least the fields that our parser names.
+
+    It must accept the few documents whose errors only the parser can detect, or that it must not refuse.
+    """
     errors = server.wrong_fields(document(changes))
     if changes in LEFT_TO_THE_READER:
         assert errors == {}
@@ -92,7 +95,10 @@ def test_invalid_clusters_are_refused_by_field_except_for_errors_left_to_the_par
 def test_invalid_restores_are_refused_by_field_except_for_errors_left_to_the_parser(
     server: Server, changes: dict[str, Any], fields: set[str]
 ) -> None:
-    """The API server names the same fields as our parser. It must accept the cases in LEFT_TO_THE_READER."""
+    """The API server names at least the fields that our parser names.
+
+    It must accept the few documents whose errors only the parser can detect, or that it must not refuse.
+    """
     errors = server.wrong_fields(restore_document(changes))
     if changes in LEFT_TO_THE_READER:
         assert errors == {}
@@ -108,6 +114,7 @@ def test_invalid_restores_are_refused_by_field_except_for_errors_left_to_the_par
 def test_a_number_is_accepted_at_the_parsers_bounds_and_refused_beyond_them(
     server: Server, path: str, least: int, most: int
 ) -> None:
+    """A real API server with our CRDs checks the numeric fields of cluster and restore documents."""
     make = restore_document if (path, least, most) in RESTORE_NUMBERS else None
     for value, right in ((least, True), (most, True), (least - 1, False), (most + 1, False)):
         what = make({path: value}) if make else with_service(path, value)
@@ -115,7 +122,7 @@ def test_a_number_is_accepted_at_the_parsers_bounds_and_refused_beyond_them(
 
 
 def test_validation_messages_say_in_words_what_is_expected(server: Server) -> None:
-    """A message must not be the rule's expression."""
+    """The API server's messages for four invalid fields of a cluster are prose, not the CRD's expressions."""
     changes = {
         "spec.backup.schedule": "0 0 2 * * *",
         "spec.backup.target.bucket": "a/b",
@@ -171,6 +178,7 @@ def test_patching_a_restores_spec_is_refused_but_labels_and_status_can_change(
 def test_a_valid_cluster_is_accepted_and_parses_the_same_after_defaulting(
     server: Server, changes: dict[str, Any]
 ) -> None:
+    """A real API server with our CRDs accepts the document, and fills in the defaults."""
     what = document({**changes, "metadata.namespace": "default"})
     assert server.create(what, strict=True).status == 201
     assert parse_cluster(server.stored(what), strict=True).spec == parse_cluster(what, strict=True).spec
@@ -180,12 +188,14 @@ def test_a_valid_cluster_is_accepted_and_parses_the_same_after_defaulting(
 def test_a_valid_restore_is_accepted_and_parses_the_same_after_defaulting(
     server: Server, changes: dict[str, Any]
 ) -> None:
+    """A real API server with our CRDs accepts the document, and fills in the defaults."""
     what = restore_document(changes)
     assert server.create(what, strict=True).status == 201
     assert parse_restore(server.stored(what), strict=True).spec == parse_restore(what, strict=True).spec
 
 
 def test_the_manuals_example_clusters_are_accepted_and_lose_no_field(server: Server) -> None:
+    """A real API server validates them strictly, and the stored specs parse like the originals."""
     for example in read_documents(EXAMPLES):
         what = {**example.content, "metadata": {"name": example.content["metadata"]["name"]}}
         answer = server.create(what, strict=True)
@@ -194,7 +204,7 @@ def test_the_manuals_example_clusters_are_accepted_and_lose_no_field(server: Ser
 
 
 def test_a_null_field_is_stored_as_if_it_were_absent(server: Server) -> None:
-    """The parser treats null in the same way."""
+    """The API server drops six optional fields of a cluster that are null. The parser treats null alike."""
     names = ("auth", "retention", "timeZone", "target.gcs", "target.partSize", "target.credentialsSecretRef")
     what = document({f"spec.backup.{name}": None for name in names})
     assert server.stored(what)["spec"] == server.stored(document())["spec"]

@@ -117,7 +117,10 @@ def until_recorded(site: Site, documents: dict[str, dict[str, Any]]) -> None:
 def test_the_existing_operators_samples_are_backed_up_and_keep_their_own_fields(
     existing_site: Site, operator: Operator
 ) -> None:
-    """Each sample that configures backups gets one Job, with its result in that operator's status fields."""
+    """Each of the OpenBao operator's sample clusters that configures backups gets one Job.
+
+    The result is recorded in that operator's status fields.
+    """
     site = existing_site
     documents = create_triggered_samples(site, "sample")
     until_recorded(site, documents)
@@ -178,7 +181,7 @@ def test_an_idle_manager_writes_nothing_for_ten_seconds_even_after_a_restart(
 def test_the_failure_count_survives_a_manager_crash_with_the_existing_crds(
     existing_site: Site, operator: Operator
 ) -> None:
-    """An annotation keeps the fields that the existing operator's status lacks."""
+    """The OpenBao operator's CRDs lack some of our status fields, so an annotation keeps them."""
     site, name = existing_site, "remembers"
     site.node.decide(site.namespace, name, pod_fates.Fails())
     document = site.document(name)
@@ -210,7 +213,10 @@ WRONG: dict[str, tuple[str, Any]] = {
 def test_an_invalid_document_that_the_crds_accept_gets_an_event_and_no_job(
     existing_site: Site, operator: Operator, name: str
 ) -> None:
-    """The event names the field. Ready becomes False, and the existing operator's conditions are kept."""
+    """The OpenBao operator's CRDs accept the cluster. The manager's event names the invalid field.
+
+    Ready becomes False, and that operator's conditions are kept.
+    """
     site, (field, value) = existing_site, WRONG[name]
     document = site.document(name, trigger="please")
     backup_of(document)[field] = value

@@ -110,7 +110,10 @@ def test_if_a_policy_forbids_annotating_clusters_backups_continue_with_state_in_
 
 
 def test_both_api_groups_are_managed_and_a_cluster_in_both_is_backed_up_once(site):
-    """Backups, restores and commands use the document's group. For a cluster in both, the new group wins."""
+    """The OpenBao operator's old and new API groups are both installed.
+
+    Backups, restores and commands use the document's group. For a cluster in both, the new group wins.
+    """
     existing_operator.install(site.plane)
     with new_group(site.plane):
         add(site, OLD, "old", annotations={TRIGGER_ANNOTATION: "please"})

@@ -168,7 +168,10 @@ def test_the_stand_in_crds_have_the_existing_operators_types_defaults_and_bounds
 def test_the_stand_in_crds_backup_parts_have_exactly_the_existing_operators_fields(
     definition: dict[str, Any], part: str, wanted: dict[str, dict[str, Any]]
 ) -> None:
-    """None of them preserves unknown fields, so the API server prunes all others."""
+    """The parts are `spec.backup`, `status.backup`, the operation lock, and a restore's source.
+
+    None of their fields preserves unknown fields, so the API server prunes all others.
+    """
     found = dict(fields(dict(fields(schema_of(definition)))[part]))
     assert found.keys() == wanted.keys()
     assert differences(found, wanted) == {}
@@ -220,7 +223,10 @@ def test_our_parser_accepts_each_sample_cluster_of_the_existing_operator(
 
 
 def test_the_sample_documents_have_the_requested_namespace_and_unique_names() -> None:
-    """The names must be unique so that all documents can be applied together."""
+    """These are the harness's samples of the OpenBao operator's documents.
+
+    Within a kind, the names must be unique so that all documents can be applied together.
+    """
     documents = sample_documents("security")
     assert {document["metadata"]["namespace"] for document in documents} == {"security"}
     assert len({(document["kind"], document["metadata"]["name"]) for document in documents}) == len(documents)

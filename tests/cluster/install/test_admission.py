@@ -88,7 +88,7 @@ def test_the_admission_policy_refuses_a_cluster_that_the_allowlist_does_not_perm
 ) -> None:
     """Examples are a foreign image, other people's Secrets, and internal addresses.
 
-    The manager refuses the same documents.
+    The documents are shared with the tests of the manager's own allowlist.
     """
     assert "ValidatingAdmissionPolicy" in guarded.refusal(document(what))
 
@@ -99,7 +99,7 @@ def test_the_admission_policy_refuses_a_restore_that_the_allowlist_does_not_perm
 ) -> None:
     """Examples are a foreign image, other people's Secrets, and an internal address.
 
-    The manager refuses the same documents.
+    The documents are shared with the tests of the manager's own allowlist.
     """
     assert "ValidatingAdmissionPolicy" in guarded.refusal(restore_document(what))
 
@@ -111,7 +111,7 @@ def test_the_admission_policy_accepts_an_ordinary_cluster(guarded: Guarded, what
 
 
 def test_metadata_updates_are_admitted_but_forbidden_spec_updates_are_refused(guarded: Guarded) -> None:
-    """Nobody may set an image that is not allowed.
+    """The chart's admission policies refuse a cluster's forbidden image even from an administrator.
 
     The manager may annotate a cluster, but not edit its spec.
     """
@@ -131,7 +131,10 @@ def test_metadata_updates_are_admitted_but_forbidden_spec_updates_are_refused(gu
 
 
 def test_a_forbidden_cluster_from_before_the_policies_can_still_be_labelled(guarded: Guarded) -> None:
-    """Its finalizers can change too. A change of its spec is checked against the policies in full."""
+    """The chart's admission policies let its finalizers change too.
+
+    A change of its spec is checked in full, and is refused because of the image that it already had.
+    """
     patch = ("patch", "openbaoclusters", EARLIER, "-n", TEAM, "--type=merge", "--dry-run=server", "-p")
     guarded.plane.kubectl(*patch, '{"metadata": {"labels": {"a": "b"}, "finalizers": ["example.com/a"]}}')
     with pytest.raises(HarnessError, match=r"allowed\.images"):
@@ -140,6 +143,7 @@ def test_a_forbidden_cluster_from_before_the_policies_can_still_be_labelled(guar
 
 @pytest.mark.parametrize("body", [ACCOUNT, POLICY, JOB, MEMORY], ids=["account", "policy", "job", "memory"])
 def test_the_manager_may_create_the_unmodified_objects_of_a_backup(guarded: Guarded, body: Object) -> None:
+    """The chart's admission policies admit its ServiceAccount, NetworkPolicy, Job and state Lease."""
     assert guarded.refusal(body, user=guarded.manager) == ""
 
 
@@ -148,16 +152,21 @@ def test_the_manager_may_create_the_unmodified_objects_of_a_backup(guarded: Guar
     [(body, change) for body, _, change in ESCALATIONS],
     ids=[what for _, what, _ in ESCALATIONS],
 )
-def test_the_policies_refuse_each_privilege_escalation_by_the_managers_account(
+def test_the_policies_refuse_each_privilege_escalation_that_is_tried_as_the_manager(
     guarded: Guarded, body: Object, change: Change
 ) -> None:
-    """The policies limit only that account: they do not refuse the same object from an administrator."""
+    """The chart's admission policies limit only the manager's account.
+
+    They do not refuse the same object from an administrator. Examples are a Job with another image, with the
+    node's network, or with the root token's Secret.
+    """
     wanted = changed(body, change)
     assert "ValidatingAdmissionPolicy" in guarded.refusal(wanted, user=guarded.manager)
     assert "ValidatingAdmissionPolicy" not in guarded.refusal(wanted)
 
 
 def test_the_manager_may_create_release_cancel_and_delete_a_restores_job(guarded: Guarded) -> None:
+    """The chart's admission policies admit each step. To release a Job is to unsuspend it."""
     plane = guarded.plane
     cluster = document({"metadata.name": "restored", "metadata.namespace": TEAM})
     plane.apply(cluster)

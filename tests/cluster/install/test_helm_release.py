@@ -58,7 +58,10 @@ def release(control_plane: ControlPlane) -> Iterator[Release]:
 
 
 def test_install_upgrade_and_uninstall_adjust_the_roles_and_keep_the_crds(release: Release) -> None:
-    """The CRDs must survive an uninstall, because deleting them would delete every document."""
+    """The Helm upgrade narrows the manager from all namespaces to one: a Role replaces the ClusterRole.
+
+    The CRDs must survive an uninstall, because deleting them would delete every document.
+    """
     code, output = release.install("bao-backup", NO_PODS, *TAKE_OVER)
     assert code == 0, output
     assert release.has("deployment", "bao-backup")
@@ -113,7 +116,10 @@ UPGRADES = {
 
 @pytest.mark.parametrize("case", UPGRADES)
 def test_an_upgrade_keeps_the_managed_namespaces_unless_its_values_name_others(release, case):
-    """The upgrades start from the charts of earlier commits. The first managed all namespaces by default."""
+    """The Helm upgrades start from the charts of earlier commits.
+
+    The older of the two managed all namespaces by default. `allNamespaces: false` narrows it to its own.
+    """
     (commit, values), upgrades = UPGRADES[case]
     earlier = str(RELEASES / commit / "chart.tgz")
     code, output = release.call("install", "bao-backup", earlier, *TAKE_OVER, values=values)
@@ -128,7 +134,7 @@ def test_an_upgrade_keeps_the_managed_namespaces_unless_its_values_name_others(r
 
 
 def test_an_upgrade_that_cannot_detect_the_managed_namespaces_fails_and_asks_for_them(release):
-    """The Deployment, which shows the current namespaces, has been deleted."""
+    """Before the Helm upgrade, the Deployment, which shows the current namespaces, is deleted."""
     assert release.install("bao-backup", LEAST | {"allNamespaces": True})[0] == 0
     release.plane.kubectl("delete", "deployment", "bao-backup", "--namespace", NAMESPACE)
     code, output = release.call("upgrade", "bao-backup", str(CHART), values=LEAST)

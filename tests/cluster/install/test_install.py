@@ -134,9 +134,10 @@ def pod_like(objects: Sequence[Object]) -> Object:
 def test_the_api_server_accepts_each_chart_configuration_without_a_warning(
     namespaces: Namespaces, values: Values
 ) -> None:
-    """The namespaces enforce the Pod Security level `restricted`, so a pod like the manager's is sent too.
+    """The configurations are the tests' sample sets of Helm values, applied as a dry run.
 
-    The Prometheus operator's objects are left out, because this API server does not know their kinds.
+    The namespaces enforce the Pod Security level `restricted`, so a pod like the manager's is sent too. The
+    Prometheus operator's objects are left out, because this API server does not know their kinds.
     """
     objects = [each for each in render(values) if each["kind"] not in NOT_HERE]
     namespaces.apply([*objects, pod_like(objects)], "--dry-run=server", "--force-conflicts")
@@ -179,6 +180,7 @@ def test_the_manager_has_no_access_to_secrets(namespaces: Namespaces, installed:
 def test_the_manager_may_update_its_own_lease_but_not_other_leases(
     namespaces: Namespaces, installed: list[Object]
 ) -> None:
+    """Another Lease in its namespace, and one of the same name in another namespace, are denied."""
     manager = manager_of(installed)
     update = ("coordination.k8s.io", "leases", "update")
     own = the_only(installed, "Deployment")["metadata"]["name"]
@@ -188,7 +190,7 @@ def test_the_manager_may_update_its_own_lease_but_not_other_leases(
 
 
 def test_an_install_for_named_namespaces_grants_no_cluster_wide_permissions(namespaces: Namespaces) -> None:
-    """No ClusterRoleBinding names the manager, and it has no permissions in a namespace that is not named."""
+    """No ClusterRoleBinding names the manager, and it has no added permissions in an unlisted namespace."""
     values = {"namespaces": [LOOKED_AFTER, "team-b"], "crds": {"install": False}, "replicas": 0}
     objects = render(values, release="several")
     namespaces.install(objects)

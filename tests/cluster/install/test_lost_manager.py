@@ -75,9 +75,10 @@ def test_if_the_managers_role_is_deleted_commands_print_a_helm_upgrade_that_fixe
 
 
 def test_after_an_uninstall_health_exits_2_and_restore_is_refused(installed):
-    """The uninstall leaves no Lease. A user who may only read clusters cannot tell whether a manager runs.
+    """The chart is uninstalled, and `health` says so. `restore` exits 1 without creating a document.
 
-    For that user `health` exits 3, which is neither an alarm nor an OK.
+    A user who may only read clusters cannot tell whether a manager runs. For that user `health` exits 3,
+    which is neither an alarm nor an OK.
     """
     plane = installed.plane
     assert installed.call("uninstall", "bao-backup")[0] == 0

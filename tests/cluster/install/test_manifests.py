@@ -88,7 +88,7 @@ def test_a_runs_pod_with_privilege_escalation_allowed_is_refused(
 
 
 def test_a_job_with_a_misspelt_field_is_refused_with_400(submit: Submit) -> None:
-    """This shows that a misspelt field in our own objects would be caught too."""
+    """The API server validates strictly, so a misspelt field in our own objects would be caught too."""
     job = objects("managed")[-1]
     job["spec"]["template"]["spec"]["enableServiceLink"] = False
     answer = submit(job)
@@ -97,7 +97,10 @@ def test_a_job_with_a_misspelt_field_is_refused_with_400(submit: Submit) -> None
 
 
 def test_each_field_of_a_job_is_stored_as_it_was_sent(submit: Submit) -> None:
-    """The API server may add defaults. An empty string counts as an absent field."""
+    """A real API server gets a backup's Job as a dry run, and may add defaults.
+
+    An empty string counts as an absent field.
+    """
     job = objects("everything")[-1]
     stored = submit(job).json()
     assert _missing(job, stored) == []

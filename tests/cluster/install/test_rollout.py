@@ -109,8 +109,8 @@ def rollout(site):
 def test_across_helm_upgrades_and_rollbacks_each_manager_starts_and_finishes_runs(site, rollout):
     """Two upgrades stall, the first of them to another image repository. Then each is rolled back.
 
-    Whichever manager runs must start Jobs with an admitted image, and finish the runs that another one
-    started.
+    Each of the three managers starts Jobs with an admitted image. The second and the third also finish runs
+    that their predecessor started.
     """
     with site.managed(options=rollout.upgrade(RELEASES / "3053ac73/chart.tgz", V1)):
         assert rollout.begin("before") == {V1}
@@ -132,7 +132,10 @@ def test_across_helm_upgrades_and_rollbacks_each_manager_starts_and_finishes_run
 
 
 def test_exact_images_makes_the_policy_refuse_other_tags_and_digests_of_the_repository(site, rollout):
-    """The image from before the upgrade stays allowed, because its managers work until they are replaced."""
+    """A Helm upgrade sets `admission.exactImages`, which limits the images of the manager's Jobs.
+
+    The image from before the upgrade stays allowed, because its managers work until they are replaced.
+    """
     repository, digest = V2.rpartition(":")[0], "sha256:" + "a" * 64
     others = (V3, f"{repository}@sha256:{'b' * 64}")
     rollout.upgrade(CHART, V2)

@@ -137,7 +137,10 @@ def test_a_backup_with_a_role_succeeds_if_the_credentials_secret_has_only_a_ca(s
 
 @pytest.mark.parametrize("method", LOGINS)
 def test_a_backup_succeeds_with_each_login_method(site: NodeSite, method: str) -> None:
-    """The other tests cover JWT. With the Kubernetes method, OpenBao checks the token by a TokenReview."""
+    """The methods are Kubernetes, AppRole, userpass and token. The other tests cover JWT.
+
+    With the Kubernetes method, OpenBao checks the token by a TokenReview.
+    """
     site.until_over(method)
     site.proven(method)
 
@@ -213,6 +216,7 @@ def test_the_accounts_of_runs_have_no_extra_permissions_and_make_no_api_requests
 def test_the_manager_makes_no_forbidden_request_and_none_for_a_secret(
     site: NodeSite, release: Release
 ) -> None:
+    """The audit log is read after a manual backup. The manager has exactly the chart's permissions."""
     requests = [each for each in site.plane.requests(release.user) if "objectRef" in each]
     assert "jobs" in {each["objectRef"]["resource"] for each in requests}
     assert [each["requestURI"] for each in requests if each["responseStatus"]["code"] == 403] == []

@@ -50,7 +50,10 @@ def with_role(text):
 def test_the_cloud_identity_guide_backs_up_restores_and_pins_without_access_keys(
     tmp_path, authority, image_archive
 ):
-    """This is one long test, because each step depends on the previous one."""
+    """The Jobs assume a role. Only the step for the reader's own machine uses an AWS profile with keys.
+
+    This is one long test, because each step depends on the previous one.
+    """
     with (
         ProductionSite(tmp_path, authority, image_archive, program(OPENBAO)) as site,
         aws_account(tmp_path / "aws", tmp_path / "bin") as cloud,
@@ -134,9 +137,10 @@ def restore_into_an_empty_server(site):
 
 
 def test_the_guides_aws_commands_set_the_trust_policy_and_the_lifecycle_rule(tmp_path):
-    """Without an issuer, no role is created. Without retention, the role gets no permission to delete.
+    """These are the commands of the guide to cloud identities, run against a fake AWS account.
 
-    A second issuer causes warnings, and is trusted only after the command that replaces the trust policy.
+    Without an issuer, no role is created. Without retention, the role gets no permission to delete. A second
+    issuer causes warnings, and is trusted only after the command that replaces the trust policy.
     """
     document = with_role(DOCUMENT)
     backup = document["spec"]["backup"]

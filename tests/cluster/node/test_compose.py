@@ -135,7 +135,11 @@ def reader(project, docker, server_binary, authority, pod_minio, tmp_path):
 
 
 def test_the_pages_compose_file_is_valid_and_hides_admin_token_and_safe_from_the_service(project):
-    """The service's `stop_grace_period` is also well above the program's own `--grace`."""
+    """The service of the Docker Compose page mounts only /config and /state.
+
+    It gets neither the administrator's token nor the safe, the folder with the files for a recovery. Its
+    `stop_grace_period` is also well above the program's own `--grace`.
+    """
     command = [build.binary("docker-compose"), "config", "--format", "json"]
     variables = {"HOME": str(project), "BAO_TOKEN": "of-the-administrator"}
     done = subprocess.run(command, cwd=project, env=variables, capture_output=True, text=True, check=False)
@@ -150,7 +154,10 @@ def test_the_pages_compose_file_is_valid_and_hides_admin_token_and_safe_from_the
 
 
 def test_the_compose_page_leads_from_an_empty_folder_to_backups_and_restores(reader, tmp_path):
-    """Then a failed backup fails the health check, and the safe sets up a replacement host."""
+    """Then a failed backup fails the health check, and a replacement host is set up.
+
+    That set-up uses the safe, the folder with the files for a recovery.
+    """
     reader.cluster.write_secret("app/db", RIGHT)
     with Hook() as hook:
         set_up(reader, hook)

@@ -50,7 +50,7 @@ def test_the_production_tutorial_needs_thirteen_commands_to_set_up_backups():
 def test_the_production_page_sets_up_backups_that_restore_on_a_new_kubernetes(
     tmp_path, authority, image_archive, server
 ):
-    """Every command succeeds, and those of the set-up print no warning.
+    """The pasted commands succeed, and those of the set-up print no warning.
 
     The steps are set-up, scrub and prune, recovery of one secret, a rollback, and recovery after Kubernetes
     is lost. This is one long test, because each step depends on the previous one.

@@ -188,7 +188,10 @@ def out_of_service(site: NodeSite, node: Node) -> Iterator[None]:
 def test_a_run_on_a_lost_node_fails_as_node_lost_and_releases_the_lock(
     site: NodeSite, real_node: Node, silent_server: str
 ) -> None:
-    """The lock is released while the node is still lost. After it returns, the next run succeeds."""
+    """The lost node is tainted as out of service, and the lock is released while it is still lost.
+
+    After the node returns, the next run succeeds.
+    """
     name = "on-lost-node"
     site.add(name, trigger="please", spec={"connection": to(silent_server)})
 

@@ -66,6 +66,7 @@ def test_the_image_adds_only_the_program_without_installers_tests_or_build_files
 
 
 def test_the_image_contains_no_private_key_and_no_path_of_the_build_machine(built: Image) -> None:
+    """The layers above the base image are searched for PEM private keys and for the project's folder."""
     folder = str(PROJECT).encode()
     found = [
         name
@@ -76,6 +77,7 @@ def test_the_image_contains_no_private_key_and_no_path_of_the_build_machine(buil
 
 
 def test_the_programs_files_belong_to_root_and_are_not_writable_by_others_or_setuid(built: Image) -> None:
+    """This holds for the container image's layers above the base image."""
     for name, (entry, _) in built.entries.items():
         assert entry.uid == entry.gid == 0, name
         assert entry.issym() or not entry.mode & 0o6022, name
@@ -90,7 +92,10 @@ def test_the_image_runs_bao_backup_as_user_1000_and_has_a_title_label(built: Ima
 
 
 def test_the_image_has_a_compiled_file_for_each_module(built: Image) -> None:
-    """The file system is read-only at run time, so an uncompiled module would be compiled at each start."""
+    """The numbers of bao_backup's .py and .pyc files are equal.
+
+    The file system is read-only at run time, so an uncompiled module would be compiled at each start.
+    """
     sources = {name for name in built.entries if re.search(r"/site-packages/bao_backup/.*\.py$", name)}
     compiled = {name for name in built.entries if re.search(r"/site-packages/bao_backup/.*\.pyc$", name)}
     assert sources

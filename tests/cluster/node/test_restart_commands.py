@@ -73,7 +73,10 @@ def plane(control_plane: ControlPlane, real_node: Node, tmp_path_factory) -> Con
 def test_the_printed_restart_commands_replace_the_pod_and_leave_it_unsealed(
     plane: ControlPlane, tmp_path: Path, seal: str
 ) -> None:
-    """No command may run before the pod is ready for it, and the block must ask for just enough keys."""
+    """The commands that a restore prints for a stale standby are pasted as one block.
+
+    None may run before the server's pod is ready for it, and the block must ask for just enough keys.
+    """
     namespace, data = plane.create_namespace(f"restart-{seal}"), tmp_path / "data"
     data.mkdir()
     data.chmod(0o777)

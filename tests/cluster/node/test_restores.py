@@ -153,7 +153,7 @@ def test_a_restore_passes_its_phases_in_order_and_holds_the_lock_while_running(
 def test_a_restores_job_has_its_own_service_account_and_openbao_role(
     site: RestoreSite, back: Restored
 ) -> None:
-    """This keeps backups from restoring, because their token lacks the permission."""
+    """The role is bound to that account. The accounts differ so that backups need no right to restore."""
     (job,) = restore_jobs(site, "back")
     assert job["metadata"]["name"] == "restore-back"
     (backup,) = [each for each in site.on.jobs("bao") if each["metadata"]["name"] != "restore-back"]
@@ -233,7 +233,10 @@ KILLS: dict[str, tuple[Callable[[RestoreSite, str], None], dict[str, tuple[str, 
 def test_a_restore_killed_during_its_upload_fails_is_not_resent_and_frees_the_lock(
     site: RestoreSite, stalling_way: TcpProxy, back: Restored, how: str
 ) -> None:
-    """If the outcome is unknown, the status says so and warns against restoring again."""
+    """The restore's pod is deleted, or its process is killed.
+
+    If the outcome is unknown, the status says so and warns against restoring again.
+    """
     kill, ends = KILLS[how]
     site.openbao.write_secret("added", NEW)
     sent = site.submissions("cut")

@@ -78,6 +78,7 @@ def test_a_crash_at_any_write_of_a_requested_backup_still_yields_exactly_one_job
 def test_a_crash_during_a_scheduled_backup_still_yields_exactly_one_job(
     shared_site: Site, operator: Operator, when: str, write: str
 ) -> None:
+    """The manager is killed after creating the Job, or just before or after recording the result."""
     site, cluster = shared_site, new_cluster(shared_site)
     kill_at(site, operator, when, write, cluster)
     slot = site.let_a_slot_be_due(cluster)
@@ -92,6 +93,7 @@ def test_a_crash_during_a_scheduled_backup_still_yields_exactly_one_job(
 def test_after_a_crash_at_a_new_clusters_first_write_a_requested_backup_succeeds(
     shared_site: Site, operator: Operator
 ) -> None:
+    """The manager is killed at its first write for the cluster, and is restarted before the request."""
     site, cluster = shared_site, f"c{next(_numbers)}"
     match = that("", cluster)
     site.proxy.after(match, lambda _: operator.kill())
@@ -123,6 +125,7 @@ def test_a_restarted_manager_keeps_a_running_jobs_lock_and_records_its_result(
 def test_a_run_that_failed_while_the_manager_was_down_is_recorded_with_its_failure_time(
     shared_site: Site, operator: Operator
 ) -> None:
+    """The recorded time is no later than the Job's own failure, and the lock is released."""
     site, cluster = shared_site, new_cluster(shared_site)
     site.node.decide(site.namespace, cluster, pod_fates.Hangs())
     site.trigger_backup("please", cluster)

@@ -49,14 +49,20 @@ EVENTS = tuple(write for write in WRITES if write.startswith("tell-"))
 def test_an_api_error_or_lost_response_at_any_write_still_yields_exactly_one_backup(
     shared_site: Site, operator: Operator, fault: str
 ) -> None:
-    """Each write gets its own cluster, which ends with one Job, a correct status, and no lock or request."""
+    """The fault hits each of the manager's writes for a requested backup, in a cluster of its own.
+
+    Each cluster ends with one Job, a correct status, and no lock or request.
+    """
     inject_fault_into_each(shared_site, operator, fault, FAULTS[fault], WRITES)
 
 
 def test_a_concurrent_edit_of_the_cluster_before_any_patch_still_yields_one_backup(
     shared_site: Site, operator: Operator
 ) -> None:
-    """Each patch of the cluster gets a conflict (409). The patch of the Job does not."""
+    """During a requested backup, each of the manager's patches of the cluster gets a conflict (409).
+
+    The patch of the Job does not.
+    """
     inject_fault_into_each(shared_site, operator, "conflict", _changed_before, PATCHES)
     refused = [each for each in shared_site.proxy.requests() if each.status == 409]
     assert len({each.name for each in refused}) == len(PATCHES) - 1, "Jobs are patched whatever their version"

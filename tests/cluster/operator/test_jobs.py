@@ -246,7 +246,10 @@ def test_a_manager_of_two_named_namespaces_backs_up_both_and_ignores_a_third(sit
 
 
 def test_a_missing_or_forbidden_namespace_does_not_stop_backups_in_the_others(sites: Sites) -> None:
-    """A namespace in which the manager lost its permissions is managed again once they are restored."""
+    """The manager also loses its permissions in one namespace, and is restarted.
+
+    Once the permissions are restored, that namespace is backed up again.
+    """
     site, second = sites.make(), sites.make()
     rights = site.bind(second.namespace, RIGHTS)
     namespaces = (site.namespace, second.namespace, "not-there")

@@ -66,7 +66,10 @@ def reads_until_taken(proxy: ApiProxy, since: float) -> int:
 
 
 def test_the_standby_only_reads_the_lease_and_takes_over_promptly_after_sigterm(site: Site) -> None:
-    """The leader releases the Lease when it stops, and the standby finishes the run that was under way."""
+    """Of two managers, the leader gets SIGTERM and releases the Lease.
+
+    The standby then finishes the run that was under way.
+    """
     (pair,) = begin(site)
     site.until("the second to be ready", pair.second.is_ready)
     for name in ("a", "b", "c"):
@@ -121,9 +124,10 @@ ENDS: dict[str, tuple[Callable[[Pair], None], bool]] = {
 
 
 def test_if_the_leader_dies_or_loses_the_lease_a_single_successor_finishes_its_run(sites: Sites) -> None:
-    """There must never be two leaders at the same time.
+    """The leading manager is killed, its requests for the Lease fail or hang, or the Lease is taken.
 
-    All cases run at once, because each takes as long as a Lease lasts.
+    The next leader may be the same manager, if it survives. If it is the other one, the two must not lead at
+    the same time. All cases run at once, because each takes as long as a Lease lasts.
     """
     pairs = dict(zip(ENDS, begin(*(sites.make() for _ in ENDS)), strict=True))
     for name, pair in pairs.items():

@@ -21,7 +21,11 @@ def recorded(site, path):
 
 
 def test_a_new_leader_sends_the_resolution_without_repeating_earlier_notifications(site):
-    """The managers have only the permissions on the ledger's ConfigMap that the chart grants."""
+    """One manager reports two suspended clusters and stops. One of the clusters is then resumed.
+
+    The next manager sends only "resolved" for it. The managers have only the chart's permissions on the
+    ConfigMap that records which notifications were sent.
+    """
     path = f"/api/v1/namespaces/{site.namespace}/configmaps"
     site.plane.create(path, {"metadata": {"name": "told"}})
     site.bind(site.namespace, {("", "configmaps", "get"), ("", "configmaps", "patch")}, ["told"])

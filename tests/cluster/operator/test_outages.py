@@ -125,6 +125,7 @@ def test_a_run_under_way_during_an_api_server_restart_is_recorded_and_not_repeat
 def test_after_a_watch_expires_with_410_changes_are_seen_and_no_run_is_repeated(
     shared_site: Site, operator: Operator, kind: str
 ) -> None:
+    """The manager's watch of clusters, restores or Jobs expires while a backup is running."""
     site, cluster = shared_site, f"expired-{kind}"
     site.node.decide(site.namespace, cluster, pod_fates.Hangs())
     site.add(cluster, trigger="please")

@@ -15,6 +15,8 @@ ORDER = ("c", "e", "a", "d", "b")
 
 
 def test_with_max_runs_1_clusters_start_one_by_one_in_the_order_they_began_to_wait(site: Site) -> None:
+    """Backups of five clusters are requested from an operator that runs with `--max-runs 1`."""
+
     def started() -> set[str]:
         return {name for name in ORDER if site.jobs(name)}
 

@@ -17,7 +17,10 @@ LONGEST = 4 * 60
 
 
 def test_a_stuck_image_pull_fails_after_two_minutes_and_a_failed_slot_is_retried(site: Site) -> None:
-    """The two cases run at once, because each takes minutes. Neither leaves a lock."""
+    """One backup's pod never starts. Another cluster's scheduled backup fails, and succeeds on retry.
+
+    The two cases run at once, because each takes minutes. Neither leaves a lock.
+    """
     stuck, again = "stuck", "again"
     for cluster in (stuck, again):
         site.add(cluster)

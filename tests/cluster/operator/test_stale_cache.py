@@ -16,7 +16,10 @@ pytestmark = pytest.mark.servers
 
 
 def test_if_watches_deliver_no_events_the_cache_is_refreshed_and_a_finding_is_raised(site, monkeypatch):
-    """The finding is WatchStalled, and clears when events flow again. The chart's permissions suffice."""
+    """The operator's staleness check raises WatchStalled, which clears when events flow again.
+
+    The chart's permissions suffice.
+    """
     site.add()
     cache, clock, errors = ObjectCache(lambda _: None, lambda _: None), HandClock(), []
     monkeypatch.setattr(staleness, "EVENT_GRACE_SECONDS", 0)

@@ -52,7 +52,7 @@ def test_restore_init_succeeds_for_a_cluster_without_a_restore_role(site):
 def test_with_an_old_crd_that_prunes_initialize_an_init_restore_is_refused(site):
     """The cluster has a role for restores, so the pruned document could overwrite its data.
 
-    The command creates no document, and one that is applied directly fails as FieldPruned.
+    `restore --kubernetes --init` creates no document, and one that is applied directly fails as FieldPruned.
     """
     add(site)
     install_crd_without_the_field(site)

@@ -270,7 +270,10 @@ def test_a_restore_document_that_is_deleted_and_recreated_gets_a_new_job(site: S
 
 
 def test_a_restore_document_recreated_by_velero_fails_without_a_job(site: Site) -> None:
-    """The copy has no status, so running it would overwrite everything written since the original restore."""
+    """The document has the labels that Velero sets, and fails as DocumentCopied.
+
+    Such a copy has no status, so running it would overwrite everything written since the original restore.
+    """
     site.add()
     document = restore_document(site, "back")
     document["metadata"]["labels"] = {"velero.io/backup-name": "daily", "velero.io/restore-name": "daily-1"}

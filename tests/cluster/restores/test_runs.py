@@ -112,10 +112,10 @@ def test_a_restores_job_is_created_suspended_and_resumed_once_the_phase_is_runni
 
 @pytest.mark.parametrize("killed", [False, True], ids=["lives", "killed"])
 @pytest.mark.parametrize(("when", "write"), POINTS, ids=lambda word: word)
-def test_a_deleted_restore_job_is_recreated_only_if_it_cannot_have_begun(
+def test_a_deleted_restore_job_is_recreated_or_given_up_but_gets_no_second_pod(
     shared_site: Site, operator: Operator, when: str, write: str, *, killed: bool
 ) -> None:
-    """The restore either completes or fails as RestoreUnknown, and in no case gets a second pod.
+    """The Job is deleted while the restore starts, which then completes or fails as RestoreUnknown.
 
     If the manager is killed too, the restore completes only if its phase was not yet Running.
     """
@@ -149,7 +149,7 @@ def test_a_deleted_restore_job_is_recreated_only_if_it_cannot_have_begun(
 def test_deleting_a_restore_before_its_job_is_released_removes_the_suspended_job(
     shared_site: Site, operator: Operator
 ) -> None:
-    """Nothing would ever release that Job, and backups would wait for it."""
+    """To release a Job is to unsuspend it. Nothing would ever do so, and backups would wait for the Job."""
     site, name = shared_site, new_cluster(shared_site)
     site.proxy.before(that(site, "running"), lambda _: site.delete(path_of_restore(site, name)), forward=True)
     request_restore(site, name, name)
