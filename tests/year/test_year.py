@@ -174,7 +174,10 @@ def loss(year, day):
 
 
 def test_a_year_with_four_faults_raises_exactly_their_findings_on_the_right_days(begin):
-    """Each finding lasts from the day on which the fault can be detected to the day of its repair."""
+    """The simulated faults are a login outage, a corrupt backup, a failed drill and a data loss.
+
+    Each finding lasts from the day on which the fault can be detected to the day of its repair.
+    """
     year = begin(2, keepDaily=7, keepWeekly=4, keepMonthly=12)
     faults = [outage, rot, failed_drill]
     year.rng.shuffle(faults)

@@ -258,7 +258,10 @@ def test_a_history_record_holds_pruned_receipts_and_attestations_byte_for_byte(s
 def test_a_history_record_is_kept_for_the_longer_of_its_own_and_the_current_period(
     site, written, now, age, stays
 ):
-    """The record's name holds the evidence period under which it was written."""
+    """A prune deletes the record once it is older than both evidence periods.
+
+    One is the prune's own setting. The other applied when the record was written, and is part of its name.
+    """
     site.prune(evidence_days=written)
     (record,) = site.history()
     site.back_up(7 + age).prune(evidence_days=now)
@@ -306,8 +309,8 @@ def test_a_prune_that_is_denied_deletion_writes_no_history_record(site):
 
 
 @pytest.mark.parametrize("method", ["get", "create", "list"])
-def test_a_transient_store_error_during_a_prune_loses_no_evidence_for_reports(tmp_path, method):
-    """The affected backup is left for the next prune."""
+def test_a_report_keeps_its_checks_rpo_and_rto_after_a_transient_store_error_in_a_prune(tmp_path, method):
+    """Each `get`, `create` or `list` call fails in turn, and a second prune runs before the report."""
     for call in range(1, 99):
         site = Daily(tmp_path).back_up(0, 1, 3)
         site.drill(0)

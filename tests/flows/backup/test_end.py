@@ -131,6 +131,7 @@ def test_a_deadline_between_two_attempts_fails_the_run_without_a_second_snapshot
 
 
 def test_a_signal_after_a_leader_change_revokes_the_token_at_the_new_leader() -> None:
+    """The backup run is interrupted between two attempts, after its first leader has stepped down."""
     site = Site()
     site.reporter.at_words = ("attempt 1 failed", lambda: site.stop.cancel("ended by SIGTERM"))
     ended(site, STEPS_DOWN)
@@ -142,7 +143,7 @@ def test_a_signal_after_a_leader_change_revokes_the_token_at_the_new_leader() ->
 def test_a_deadline_while_waiting_for_a_leader_fails_with_the_no_leader_exit_code(
     lookup_seconds: float,
 ) -> None:
-    """Exit code 3 names the cause, whereas the deadline's exit code 7 would not."""
+    """The backup run reports exit code 3, which names the cause, and not the deadline's exit code 7."""
     site = Site()
     site.stop = Cancellation(site.clock, seconds=100)
     site.cluster.set_all(NodeState.UNREACHABLE)

@@ -72,6 +72,7 @@ class Passes(Waits):
 def test_a_retry_waits_for_retry_after_or_15_s_if_throttled_and_briefly_otherwise(
     error: BaoBackupError, seconds: float
 ) -> None:
+    """A backup run's first snapshot request fails, with status 429 or because the leader was lost."""
     site = Site()
     site.stop = waits = Waits(site)
     assert site.flow(bao_faults=[BaoFault(method="snapshot", error=error)]).take().attempts == 2
@@ -92,7 +93,10 @@ def test_a_login_that_keeps_being_throttled_or_failing_reports_that_error_after_
 
 
 def test_a_wrong_server_address_fails_after_about_10_s_instead_of_the_full_leader_wait() -> None:
-    """Ten seconds allow for a late DNS record. Waiting longer cannot fix a wrong host or protocol."""
+    """A backup run allows ten seconds for a late DNS record.
+
+    Waiting longer cannot fix a wrong host or protocol.
+    """
     site = Site()
     wrong = BaoFault(method="find_leader", error=ServerAddressError("find", "unknown host"), times=999)
     site.stop = waits = Passes(site)
@@ -259,7 +263,7 @@ def test_a_signal_interrupts_a_snapshot_request_that_is_waiting_for_its_response
 
 
 def test_a_refused_second_login_fails_the_run_without_a_revoke_call() -> None:
-    """The run has no valid token left to revoke."""
+    """A backup run logs in again after its token is rejected on a retry, so it has no token to revoke."""
     site = Site()
     faults = [
         BaoFault(method="snapshot", after=1000, error=LeaderLostError("read", "it stepped down")),

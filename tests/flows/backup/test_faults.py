@@ -145,6 +145,10 @@ BAO: dict[str, tuple[BaoMethod, BaoBackupError, int, str]] = {
 def test_a_transient_server_error_is_retried_and_a_permanent_one_fails_with_its_reason(
     method: BaoMethod, error: BaoBackupError, code: int, reason: str, lost_answer: bool
 ) -> None:
+    """A backup run meets one error while it looks for the leader, logs in, or requests the snapshot.
+
+    An election, a lost leader and status 500 are transient. A bad certificate and status 403 are permanent.
+    """
     site = Site()
     flow = site.flow((), [BaoFault(method=method, error=error, lost_answer=lost_answer)])
     if code:
@@ -171,7 +175,7 @@ def test_a_transient_server_error_is_retried_and_a_permanent_one_fails_with_its_
 def test_a_persistent_server_error_fails_the_run_after_3_attempts_or_the_leader_wait(
     method: BaoMethod, error: BaoBackupError, kind: type[BaoBackupError]
 ) -> None:
-    """A leader that keeps refusing logins is reported as a failed login."""
+    """If the leader keeps answering logins with status 503, the backup run reports a failed login."""
     site = Site()
 
     class Slow(MemoryBao):
@@ -211,7 +215,7 @@ def test_a_failed_token_revocation_warns_and_does_not_change_the_result_of_the_r
 
 
 def test_a_run_does_not_revoke_a_configured_token() -> None:
-    """A run revokes only a token that it obtained itself."""
+    """A backup run revokes only a token that it obtained itself."""
     site = Site()
     token = site.cluster.grant()
     site.run(bao=MemoryBao(site.cluster, token=token))

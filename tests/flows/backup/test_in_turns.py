@@ -94,7 +94,7 @@ def test_two_sequential_runs_both_succeed_and_the_first_makes_nine_store_calls_i
 def test_two_concurrent_runs_for_one_key_leave_a_snapshot_with_a_matching_receipt(
     first: int, stale: bool
 ) -> None:
-    """At least one run succeeds in each interleaving, and neither deletes anything."""
+    """In each interleaving that is tried, at least one backup run succeeds, and neither deletes anything."""
     for second, third in product(range(3, len(ALONE) + 3), (1, 3)):
         site = Site()
         if stale:

@@ -91,19 +91,22 @@ def test_an_upload_replaced_by_other_bytes_fails_the_run_and_the_replacement_is_
     assert b"".join(store.get(KEY)).startswith(b"xxx")
 
 
-def test_the_first_run_succeeds_with_a_warning_if_the_store_ignores_conditional_writes() -> None:
+def test_the_first_backup_succeeds_with_a_warning_if_the_store_ignores_conditional_writes() -> None:
     taken = Site().flow(store=OverwritingStore()).take()
     assert any("ignores conditional writes" in warning for warning in taken.warnings)
 
 
-def test_the_first_run_succeeds_with_a_warning_if_the_store_rejects_conditional_writes() -> None:
+def test_the_first_backup_succeeds_with_a_warning_if_the_store_rejects_conditional_writes() -> None:
     taken = Site().flow(store=UnconditionalStore()).take()
     assert any("rejects conditional writes" in warning for warning in taken.warnings)
 
 
 @pytest.mark.parametrize("kind", [OverwritingStore, UnconditionalStore])
-def test_later_runs_do_not_repeat_the_warning_about_conditional_writes(kind) -> None:
-    """The user cannot change how the store behaves, and `check` still reports it."""
+def test_a_backup_does_not_warn_about_conditional_writes_if_an_earlier_snapshot_exists(kind) -> None:
+    """The store ignores or rejects conditional writes.
+
+    One warning is enough, since the user cannot change how the store behaves, and `check` still reports it.
+    """
     store = kind()
     store.put(f"{KEY.rpartition('/')[0]}/2020-01-01T00-00-00Z-00000000.snap", iter([b"earlier"]))
     assert not Site().flow(store=store).take().warnings

@@ -59,7 +59,7 @@ def test_retention_keeps_a_locked_backup_without_error_and_deletes_it_after_expi
 
 
 def test_a_prune_keeps_and_reports_a_locked_backup_although_the_policy_has_no_lock() -> None:
-    """The lock was removed from the document, but the receipt still records it."""
+    """The receipt records the lock, which matters if the lock was since removed from the document."""
     site = LockingSite()
     assert site.pruned(RetentionPolicy(max_count=1)) == ((), ())
     (message,) = site.locked

@@ -64,8 +64,10 @@ def test_a_snapshot_replaced_just_before_the_receipt_gets_a_receipt_that_matches
 
 
 @pytest.mark.parametrize("error", [SnapshotDeniedError("read", "403"), UnknownTokenError("read", "403")])
-def test_a_token_that_the_new_leader_rejects_on_retry_leads_to_a_second_login(error: BaoBackupError) -> None:
-    """The leader steps down during the stream, and its successor does not know the token."""
+def test_a_backup_run_logs_in_again_if_its_token_is_rejected_on_the_second_attempt(
+    error: BaoBackupError,
+) -> None:
+    """The first stream breaks off with a lost leader, and a new leader may not know the token."""
     site = Site()
     lost = BaoFault(method="snapshot", after=1000, error=LeaderLostError("read", "it stepped down"))
     ended = BaoFault(method="snapshot", call=2, error=error)

@@ -85,7 +85,7 @@ def test_the_receipt_dates_the_data_from_the_start_of_the_successful_stream() ->
 
 @pytest.mark.parametrize("offset", OFFSETS)
 def test_a_stream_cut_off_once_is_retried_and_the_second_attempt_stores_the_backup(offset: int) -> None:
-    """The cut may come at any offset, even after the last byte."""
+    """The cuts are spread over the whole snapshot, from before its first byte to after its last."""
     site = Site()
     taken = site.flow((), [BaoFault(method="snapshot", after=offset, error=CUT)]).take()
     assert taken.attempts == 2
@@ -117,6 +117,10 @@ def test_a_stream_that_closes_early_without_an_error_fails_as_a_truncated_archiv
 
 @pytest.mark.parametrize("offset", [0, 1, 3, *range(10, SIZE, SIZE // 50), SIZE - 8, SIZE - 1])
 def test_a_snapshot_with_one_corrupt_byte_fails_the_run_and_stores_nothing(offset: int) -> None:
+    """The offsets are spread over the snapshot, but omit bytes 4 to 9 of the gzip header.
+
+    No checksum covers those bytes.
+    """
     site = Site()
     spoilt = bytearray(site.archive)
     spoilt[offset] ^= 0x20
@@ -205,6 +209,7 @@ def test_sealing_all_nodes_in_mid_stream_fails_as_no_leader_with_the_node_state(
 
 @pytest.mark.parametrize("tries", [1, 2, 3])
 def test_a_run_survives_two_different_failures_and_after_three_reports_the_last(tries: int) -> None:
+    """A backup run has three attempts. Its snapshot is cut off, then stalls, and then the leader is lost."""
     site = Site()
     faults = [
         BaoFault(method="snapshot", call=1, after=100, error=CUT),

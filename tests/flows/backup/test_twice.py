@@ -128,6 +128,7 @@ def test_a_run_stops_reading_an_endless_receipt_and_takes_a_new_backup() -> None
 
 
 def test_a_run_overtaken_in_mid_stream_returns_the_other_backup_without_overwriting() -> None:
+    """A second start of the same backup run finishes while the first is still streaming."""
     site = Site()
     site.archive = snapshot(2)
     other: list[CompletedBackup] = []
@@ -146,6 +147,7 @@ def test_a_run_overtaken_in_mid_stream_returns_the_other_backup_without_overwrit
 
 
 def test_an_overtaken_run_still_warns_that_its_token_was_not_revoked() -> None:
+    """A second start of the same backup run finishes first, and a leader change prevents the revocation."""
     site = Site()
 
     def be_faster() -> None:
@@ -339,8 +341,11 @@ def test_a_run_fails_and_keeps_a_receipt_that_a_newer_version_wrote_just_before(
     assert site.body(where) == b'{"receipt": 2}'
 
 
-def test_a_normal_run_passes_all_the_pause_points_of_the_overlap_tests() -> None:
-    """The tests of overlapping runs would prove nothing at a point that a run never reaches."""
+def test_a_normal_backup_run_makes_the_store_calls_at_which_the_overlap_tests_pause() -> None:
+    """These calls are `put`, `head` and `create`.
+
+    The tests of overlapping runs would prove nothing at a point that a run never reaches.
+    """
     site = Site()
     passed: list[tuple[str, str]] = []
     site.run(store=Gated(site, lambda *point: passed.append(point)))

@@ -170,7 +170,10 @@ def test_without_a_leader_the_check_exits_3_skips_server_lines_and_tests_the_sto
 def test_a_server_error_fails_its_line_with_a_remedy_and_skips_dependent_lines(
     fault: BaoFault, expected: dict[str, LineState], exit_code: int
 ) -> None:
-    """The check exits with the error's exit code, and still runs all independent lines."""
+    """The report of `check` has one line for each step, such as finding the leader or logging in.
+
+    The check exits with the error's exit code, and still runs all independent steps.
+    """
     report = Checked().report(bao_faults=[fault])
     assert not_passed(report) == expected
     assert report.exit_code == exit_code
@@ -181,7 +184,7 @@ def test_a_server_error_fails_its_line_with_a_remedy_and_skips_dependent_lines(
 def test_the_login_line_mentions_a_consumed_secret_id_use_for_approle_but_not_for_jwt(
     method: AuthMethod, mentions_use: bool
 ) -> None:
-    """A secret ID may allow only a few uses, and the check consumes one."""
+    """A secret ID may allow only a few uses, and the login of `check` consumes one."""
     report = Checked().report(method=method)
     [line] = [line for line in report.lines if line.name == "login"]
     assert ("this check consumed one" in line.words) == mentions_use
@@ -197,16 +200,19 @@ def test_a_denied_token_revocation_shows_as_not_permitted_and_the_check_exits_0(
 
 
 @pytest.mark.parametrize("rights", [None, {}, {"sys/storage/raft/snapshot": frozenset({"root"})}])
-def test_the_check_passes_if_a_snapshot_starts_whatever_the_capabilities_lookup_says(
+def test_the_check_passes_if_a_snapshot_starts_although_capabilities_do_not_list_read(
     rights: dict[str, frozenset[str]] | None,
 ) -> None:
-    """A snapshot that starts proves the permission, even if the token may not query its capabilities."""
+    """The token may not query its capabilities, has none on the snapshot path, or has `root`.
+
+    A snapshot that starts proves the permission.
+    """
     site = Checked()
     site.cluster.capabilities = rights
     assert not_passed(site.report()) == {}
 
 
-def test_a_missing_snapshot_permission_exits_4_with_the_policy_path_as_remedy() -> None:
+def test_check_exits_4_with_the_policy_path_as_remedy_if_snapshots_are_not_permitted() -> None:
     site = Checked()
     site.cluster.allows_snapshot = False
     report = site.report()
@@ -218,7 +224,7 @@ def test_a_missing_snapshot_permission_exits_4_with_the_policy_path_as_remedy() 
 @pytest.mark.parametrize(
     ("method", "remedy"), [(AuthMethod.TOKEN, "mistyped"), (AuthMethod.JWT, "token_bound_cidrs")]
 )
-def test_an_unknown_token_exits_2_with_a_remedy_that_depends_on_the_auth_method(
+def test_check_exits_2_on_an_unknown_token_with_a_remedy_that_depends_on_the_auth_method(
     method: AuthMethod, remedy: str
 ) -> None:
     """A configured token is probably mistyped. A newly issued one is bound to other addresses."""
@@ -230,7 +236,7 @@ def test_an_unknown_token_exits_2_with_a_remedy_that_depends_on_the_auth_method(
     assert remedy in report.failed[0].remedy
 
 
-def test_a_truncated_snapshot_is_blamed_on_a_transit_seal_but_not_on_a_shamir_seal() -> None:
+def test_check_blames_a_truncated_snapshot_on_a_transit_seal_but_not_on_a_shamir_seal() -> None:
     """A server whose key service is down ends its snapshots early, without an error."""
     site = Checked()
     site.cluster.seal = Seal(type="transit", shares=3, threshold=2)
@@ -244,7 +250,7 @@ def test_a_truncated_snapshot_is_blamed_on_a_transit_seal_but_not_on_a_shamir_se
     assert site.report().failed[0].reason == "ArchiveTruncated"
 
 
-def test_a_skewed_server_clock_fails_its_line_and_a_missing_server_time_skips_it() -> None:
+def test_check_fails_a_skewed_server_clock_and_skips_that_step_without_a_server_time() -> None:
     site = Checked()
     site.cluster.now = lambda: site.clock.now() + timedelta(minutes=5)
     report = site.report()
@@ -289,7 +295,7 @@ def test_a_check_without_a_configured_server_skips_the_server_lines_and_exits_0(
     ],
 )
 def test_an_unusable_store_fails_the_write_line_and_skips_the_other_store_lines(error: Exception) -> None:
-    """The other lines would only repeat the same error."""
+    """The other lines in the report of `check` would only repeat the same error."""
     site = Checked()
     report = site.report([Fault("create", error)])
     assert states(report)["write"] is F
@@ -322,6 +328,7 @@ def test_invalid_store_settings_fail_only_the_write_line_and_the_check_exits_1()
 def test_a_rejected_write_skips_the_probe_lines_but_checks_listing_and_bucket_settings(
     error: Exception,
 ) -> None:
+    """If `check` cannot write its test object, the probe, it skips the steps that need that object."""
     site = Checked()
     report = site.report([Fault("create", error)])
     skipped = dict.fromkeys((*PROBE_LINE_NAMES, "delete", "storeClock"), S)
@@ -343,6 +350,11 @@ def test_a_rejected_write_skips_the_probe_lines_but_checks_listing_and_bucket_se
 def test_a_missing_store_permission_fails_only_its_own_line_and_leaves_no_probe(
     fault: Fault, name: str
 ) -> None:
+    """The report of `check` has one line for each store operation, and a probe is its test object.
+
+    The denied operation is the second create, the streamed upload, the metadata lookup, the read or the
+    listing.
+    """
     site = Checked()
     report = site.report([fault])
     assert not_passed(report) == {name: F}
@@ -397,6 +409,7 @@ class Strange(MemoryStore):
 
 @pytest.mark.parametrize("what", ["describe", "read", "list", "delete"])
 def test_a_store_operation_that_silently_misbehaves_fails_its_line_with_a_remedy(what: str) -> None:
+    """`check` finds a wrong size, wrong contents, an empty listing, or a deletion that had no effect."""
     site = Checked()
     report = site.report(store=Strange(what, site))
     assert what in not_passed(report)
@@ -415,6 +428,7 @@ def test_a_store_operation_that_silently_misbehaves_fails_its_line_with_a_remedy
 def test_a_usable_store_with_a_limitation_passes_and_its_line_names_the_limitation(
     kind: type[MemoryStore], line: str, words: str
 ) -> None:
+    """`check` meets a store that ignores or rejects conditional writes, or changes an upload's ETag."""
     report = Checked().report(store=kind())
     (found,) = (each for each in report.lines if each.name == line)
     assert found.state is P
@@ -423,7 +437,7 @@ def test_a_usable_store_with_a_limitation_passes_and_its_line_names_the_limitati
 
 
 @pytest.mark.parametrize(("minutes", "state"), [(0, P), (0.9, P), (5, F), (-5, F)])
-def test_a_store_clock_five_minutes_off_fails_its_line_but_under_a_minute_passes(
+def test_check_fails_a_store_clock_five_minutes_off_but_not_one_under_a_minute_off(
     minutes: float, state: LineState
 ) -> None:
     """The store's time is read from the probe object."""
@@ -434,6 +448,7 @@ def test_a_store_clock_five_minutes_off_fails_its_line_but_under_a_minute_passes
 
 
 def test_unreadable_bucket_settings_fail_the_versioning_line_and_skip_the_other_settings() -> None:
+    """`check` reports one line for each bucket setting, and versioning comes first."""
     report = Checked().report([Fault("describe", StorageUnreachableError("look", "gone"))])
     fact_states = {line.name: line.state for line in report.lines if line.name in FACT_LINE_NAMES}
     assert fact_states == {FACT_LINE_NAMES[0]: F} | dict.fromkeys(FACT_LINE_NAMES[1:], S)
@@ -461,7 +476,10 @@ def test_a_check_deletes_old_leftover_probes_but_keeps_recent_ones_and_other_obj
 
 
 def test_the_list_line_passes_with_a_remedy_if_another_cluster_shares_the_folder() -> None:
-    """Backups still work in a shared folder. The remedy names the clusters that should be separated."""
+    """`check` passes the listing, since backups still work in a shared folder.
+
+    The remedy names the other cluster, so that the two can be separated.
+    """
     site = Checked()
     site.run(key=BACKUP)
     rewrite(site, BACKUP, cluster=ClusterIdentity(namespace="default", name="prod", id="another"))
@@ -474,7 +492,7 @@ def test_the_list_line_passes_with_a_remedy_if_another_cluster_shares_the_folder
     assert "share this folder" in line.remedy
 
 
-def test_a_safety_backup_with_another_cluster_id_is_not_reported_as_a_foreign_cluster() -> None:
+def test_check_does_not_report_a_safety_backup_with_another_cluster_id_as_foreign() -> None:
     """After a recovery, the safety backup has the ID of the empty server that the restore overwrote."""
     site = Checked()
     site.run(key=BACKUP)
@@ -485,7 +503,7 @@ def test_a_safety_backup_with_another_cluster_id_is_not_reported_as_a_foreign_cl
     assert not any("another" in line.remedy for line in lines)
 
 
-def test_a_receipt_without_its_snapshot_fails_the_list_line_as_a_lost_backup() -> None:
+def test_check_fails_its_list_line_and_reports_a_lost_backup_if_only_the_receipt_exists() -> None:
     site = Checked()
     site.store.delete(EARLIER)
     (line,) = (line for line in site.report().lines if line.name == "list")
@@ -521,7 +539,7 @@ def test_a_signal_at_a_store_call_interrupts_the_check_and_leaves_no_probe_or_to
 
 
 @pytest.mark.parametrize("method", ["create", "put"])
-def test_a_probe_whose_write_response_was_lost_is_still_deleted(method: str) -> None:
+def test_check_deletes_its_test_object_even_if_the_response_to_the_write_was_lost(method: str) -> None:
     site = Checked()
     error = StorageUnreachableError(method, "gone")
     report = site.report([Fault(method, error, lost_answer=True)])  # type: ignore[arg-type]

@@ -23,6 +23,7 @@ def stage(tmp_path: Path) -> Stage:
 
 
 def test_a_cluster_that_cannot_be_observed_is_reported_while_another_is_backed_up(stage: Stage) -> None:
+    """The manager cannot read the first cluster's state, and reports the error again on its retry."""
     bad, good = stage.put("bad"), stage.put("good")
     stage.runtime.unobservable = {bad: InternalError("read", "it is broken")}
     stage.runtime.trigger_backup(good, "please")
@@ -39,7 +40,10 @@ def test_a_cluster_that_cannot_be_observed_is_reported_while_another_is_backed_u
 
 
 def test_an_unexpected_exception_is_reported_by_its_type_without_its_message(stage: Stage) -> None:
-    """The message might contain a secret."""
+    """The manager meets the exception while it reads a cluster's state.
+
+    The message might contain a secret.
+    """
     uid = stage.put("bao")
     stage.runtime.unobservable = {uid: RuntimeError("s3cret")}
 
@@ -54,6 +58,7 @@ def test_an_unexpected_exception_is_reported_by_its_type_without_its_message(sta
 
 
 def test_a_trigger_that_cannot_be_cleared_still_starts_its_run_and_reports_the_error(stage: Stage) -> None:
+    """A trigger is a request for a backup, and Kubernetes denies the manager the removal of this one."""
     uid = stage.put("one")
     stage.runtime.trigger_backup(uid, "now")
     stage.runtime.unclearable = True
@@ -67,7 +72,7 @@ def test_a_trigger_that_cannot_be_cleared_still_starts_its_run_and_reports_the_e
 
 
 def test_a_failing_cluster_is_retried_with_exponential_backoff_from_1_to_60_seconds(stage: Stage) -> None:
-    """Once the error is gone, the cluster is scheduled normally."""
+    """The manager cannot read the cluster's state. Once the error is gone, it schedules the next backup."""
     uid = stage.put("bao")
     stage.runtime.unobservable = {uid: InternalError("read", "it is broken")}
     pauses = [1, 2, 4, 8, 16, 32, 60, 60]
@@ -126,7 +131,7 @@ def test_status_write_conflicts_are_retried_without_error_before_the_run_starts(
 
 
 def test_an_idle_loop_does_not_spin_and_neither_observes_clusters_nor_saves_a_status(stage: Stage) -> None:
-    """The loop wakes at most three times in 1.5 seconds."""
+    """With 20 clusters and no backup due, the manager's loop wakes at most three times in 1.5 seconds."""
     uids = [stage.put(f"bao-{number}") for number in range(20)]
 
     async def play(manager: Manager) -> None:
@@ -145,6 +150,7 @@ def test_an_idle_loop_does_not_spin_and_neither_observes_clusters_nor_saves_a_st
 
 
 def test_after_five_minutes_an_idle_cluster_is_observed_again_but_no_status_is_saved(stage: Stage) -> None:
+    """The manager reads the cluster's state again, although no backup is due and nothing has changed."""
     uid = stage.put("bao")
 
     async def play(_: Manager) -> None:
@@ -158,7 +164,7 @@ def test_after_five_minutes_an_idle_cluster_is_observed_again_but_no_status_is_s
 
 
 def test_a_slot_that_recurs_after_the_clock_is_set_back_runs_again_as_number_2(stage: Stage) -> None:
-    """The number keeps the name of the second run unique."""
+    """The manager starts a second backup for the same scheduled time. The number keeps its name unique."""
     uid = stage.put("bao", "0 * * * *")
 
     async def play(_manager: Manager) -> None:
@@ -177,7 +183,7 @@ def test_a_slot_that_recurs_after_the_clock_is_set_back_runs_again_as_number_2(s
     stage.run(play, uid)
 
 
-def test_requeueing_a_cluster_that_was_removed_reports_no_error(stage: Stage) -> None:
+def test_the_manager_reports_no_error_when_a_removed_cluster_is_requeued(stage: Stage) -> None:
     uid = stage.put("bao")
 
     async def play(manager: Manager) -> None:
@@ -193,6 +199,7 @@ def test_requeueing_a_cluster_that_was_removed_reports_no_error(stage: Stage) ->
 
 
 def test_stopping_the_loop_during_a_hanging_probe_starts_no_run_and_leaks_no_thread(stage: Stage) -> None:
+    """The manager is stopped while a requested backup waits for the health probe of its cluster."""
     before = set(threading.enumerate())  # threads of other tests
     uid = stage.put("bao")
     stage.runtime.slow = {uid: asyncio.Event()}

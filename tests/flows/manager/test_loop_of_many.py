@@ -20,6 +20,7 @@ def stage(tmp_path: Path) -> Stage:
 
 
 def test_idle_clusters_are_all_observed_within_five_minutes_but_not_in_one_burst(stage: Stage) -> None:
+    """The manager rereads the state of 40 clusters, at most ten of them in each 15-second step."""
     uids = [stage.put(f"bao-{number:02}") for number in range(40)]
     bursts = []
 
@@ -38,7 +39,7 @@ def test_idle_clusters_are_all_observed_within_five_minutes_but_not_in_one_burst
     assert max(bursts) <= len(uids) / 4
 
 
-def test_wait_until_idle_returns_after_all_clusters_were_observed_and_scheduled(stage: Stage) -> None:
+def test_manager_wait_until_idle_returns_after_all_clusters_were_observed_and_scheduled(stage: Stage) -> None:
     uids = [stage.put(f"bao-{number:02}") for number in range(40)]
 
     async def play(manager: Manager) -> None:
@@ -49,7 +50,7 @@ def test_wait_until_idle_returns_after_all_clusters_were_observed_and_scheduled(
     stage.run(play, *uids)
 
 
-def test_wait_until_idle_returns_although_the_health_probe_of_one_cluster_hangs(stage: Stage) -> None:
+def test_manager_wait_until_idle_returns_although_the_health_probe_of_one_cluster_hangs(stage: Stage) -> None:
     uids = [stage.put(f"bao-{number:02}") for number in range(4)]
     stage.runtime.slow = {uids[0]: asyncio.Event()}
     stage.runtime.trigger_backup(uids[0], "please")

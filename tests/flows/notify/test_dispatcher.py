@@ -132,7 +132,11 @@ def unreadable(*files):
     ids=["another reason", "another backup", "more backups", "another file"],
 )
 def test_an_open_finding_is_notified_again_once_for_new_facts_but_not_for_new_wording(first, same, worse):
-    """A return to facts that were already notified sends nothing either."""
+    """New facts are another failure reason, further damaged backups, or another unreadable file.
+
+    Nothing is sent for a higher count of failed runs, fewer unreadable files, or facts that were already
+    notified.
+    """
     scene, counts = Scene("ops"), []
     for finding in (first, same, worse, first, worse):
         scene.restart()
@@ -162,7 +166,11 @@ def test_a_misconfigured_receiver_counts_as_repaired_only_after_a_successful_del
 @pytest.mark.parametrize("crash", [(when, count) for when in ("before", "after") for count in (1, 2, 3, 4)])
 @pytest.mark.parametrize("then", [(), (CRITICAL,)], ids=["healthy", "failing"])
 def test_after_a_crash_around_a_ledger_write_the_last_notice_matches_the_current_state(crash, then):
-    """The finding may have resolved, or fired again, while the manager was down."""
+    """The ledger records which notifications the manager has sent.
+
+    The finding may have resolved, or fired again, while the manager was down. If it resolved after a crash
+    before the first write, nothing is sent.
+    """
     scene = Scene("ops")
     scene.crash = crash
     with pytest.raises(Crash):  # noqa: PT012 - either round may crash
@@ -243,7 +251,10 @@ def test_a_finding_from_a_format_1_ledger_is_notified_as_resolved_once_it_has_en
 
 
 def test_the_ping_fails_on_a_critical_finding_and_stops_when_the_loop_is_stuck():
-    """A warning still pings success. Pings never write the ledger."""
+    """The manager pings a dead man's switch, and a mere warning still pings success.
+
+    Pings do not write the ledger of sent notifications.
+    """
     scene = Scene("ping")
     scene.run({"a": (WARNING,)})
     for _ in range(3):

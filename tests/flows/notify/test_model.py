@@ -73,7 +73,10 @@ def wait(scene, length, step=MINUTE):
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_under_random_faults_receivers_learn_the_true_state_and_get_no_early_all_clear(seed):
-    """The scene asserts both rules at every tick. After all repairs, no finding may remain open."""
+    """Each all-clear must follow its repair, and receivers must know a state that has lasted 16 minutes.
+
+    After all repairs, no finding may remain open.
+    """
     rng, scene = random.Random(seed), Scene()
     for _ in range(STEPS):
         print(f"{scene.now:%H:%M:%S} {happen(scene, rng)}")
@@ -94,7 +97,9 @@ def test_under_random_faults_receivers_learn_the_true_state_and_get_no_early_all
 
 @pytest.mark.parametrize("fault", ["sealed", "denied"])
 @pytest.mark.parametrize(("lasts", "notifies"), [(30 * SECOND, False), (130 * SECOND, True)])
-def test_a_failed_slot_is_notified_only_if_the_fault_lasts_about_two_minutes(fault, lasts, notifies):
+def test_a_failing_scheduled_backup_is_notified_if_the_fault_lasts_130_seconds_but_not_30(
+    fault, lasts, notifies
+):
     """The slot is at 00:05. A fault that its retry overcomes should page nobody."""
     scene = Scene()
     cluster, team = scene.clusters[0], scene.receivers["team"]
@@ -194,7 +199,7 @@ def test_damage_on_a_secondary_target_is_notified_for_that_target_until_repaired
 
 
 def test_a_data_loss_caused_by_a_restore_is_notified_with_its_own_remedy_until_accepted():
-    """The finding ends with the first backup after `accept`."""
+    """The finding ends with the first backup that reports no loss, as a backup does after `accept`."""
     scene, cluster, team = alone()
     cluster.traces = {"shrunk": "b.snap", "loss": f"b.snap has shrunk; {RESTORE_CAUSE_PHRASE} of a.snap"}
     wait(scene, 12 * MINUTE)

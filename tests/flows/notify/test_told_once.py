@@ -14,7 +14,10 @@ STALE = (("ns/a", build_finding(Code.STALE_STANDBYS, START, "restart the standby
 
 
 def test_a_one_time_finding_is_notified_once_without_reminder_or_all_clear():
-    """It goes only to its cluster's receivers, waits for one that is down, and survives restarts."""
+    """A one-time finding is one whose end the manager cannot observe, such as stale standby servers.
+
+    It goes only to its cluster's receivers, waits for one that is down, and survives restarts.
+    """
     scene = Scene("ops", "team")
     cluster = ClusterHealth("ns", "a", "a", BACKED_UP, (), None, lambda: DOCUMENT, ("team",))
     for down, once in ((True, STALE), (False, STALE), (False, STALE), (False, ())):

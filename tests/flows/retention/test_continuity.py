@@ -66,7 +66,7 @@ CASES = {
 
 
 @pytest.mark.parametrize(("series", "behind"), CASES.values(), ids=CASES)
-def test_a_backup_is_a_fork_if_its_raft_index_is_below_that_of_an_earlier_comparable_one(series, behind):
+def test_a_backup_is_a_fork_if_its_raft_index_is_below_that_of_its_comparable_predecessor(series, behind):
     """Backups are ordered by the start of their streams, and runs that overlap are not compared.
 
     Adopted backups, break-glass copies and backups of other clusters do not count. If the previous backup was

@@ -46,7 +46,10 @@ def dropped(site: Site) -> set[str]:
 
 
 def test_retention_deletes_nothing_after_a_data_loss_until_the_shrunk_mark_is_removed() -> None:
-    """This holds even after later backups of the same small size."""
+    """The mark is written beside the backup that lost most of a mount.
+
+    It still applies after a later backup of the same small size.
+    """
     site = Site()
     site.run()
     rewrite(site, EARLIER, inventory=holding(40))
@@ -114,7 +117,7 @@ def test_a_nearly_empty_backup_of_a_reinitialized_cluster_is_reported_as_data_lo
 
 
 def test_a_backup_is_compared_with_its_own_cluster_when_two_clusters_share_a_folder() -> None:
-    """This holds even if the other cluster is backed up ten times as often."""
+    """A small backup is not reported as data loss, even after ten larger backups of the other cluster."""
     site = Site()
     rewrite(site, EARLIER, inventory=holding(3), compared=True)
     for number in range(10):
@@ -130,7 +133,7 @@ def test_a_backup_is_compared_with_its_own_cluster_when_two_clusters_share_a_fol
 
 
 def test_the_missing_data_warning_clears_once_the_newest_backup_has_the_data_again() -> None:
-    """After a restore, the shrunk mark still exists, but the newest backup is complete."""
+    """The shrunk mark still exists, but the newest backup is complete, as it would be after a restore."""
     site = Site()
     site.run()
     rewrite(site, EARLIER, inventory=holding(40))

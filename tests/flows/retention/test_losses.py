@@ -152,7 +152,10 @@ def test_a_slow_decline_is_not_flagged_once_the_peak_is_forgotten_after_a_stable
     ids=["the same", "some deleted", "all destroyed", "removed"],
 )
 def test_after_an_old_receipt_without_inventory_parts_only_a_large_loss_is_flagged(after, lost):
-    """An upgrade of bao-backup must neither raise a false alarm nor hide a loss."""
+    """Earlier releases did not count the names and values of a KV engine separately.
+
+    An upgrade of bao-backup must neither raise a false alarm nor hide a loss in the next backup.
+    """
     site = Site(earlier=False)
     back_up(site, OTHERS + kv2(100, 100), earlier_version=True)
     assert back_up(site, OTHERS + after) == lost
@@ -183,9 +186,10 @@ def as_released(inventory, passing):
 def test_after_an_old_receipt_without_mount_kinds_only_lost_lasting_data_is_flagged(
     before, passing, after, lost
 ):
-    """The release that wrote such receipts counted revocations as lasting data.
+    """Lost roles and removed engines are flagged, but tidied certificates and expired cubbyholes are not.
 
-    It counted certificates as transient, unless an ACME account came first.
+    The release that wrote such receipts counted revocations as lasting data. It counted certificates as
+    transient, unless an ACME account came first.
     """
     site = Site(earlier=False)
     back_up(site, before)

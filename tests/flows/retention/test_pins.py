@@ -29,10 +29,11 @@ KEY = "default/prod/2026-01-01T00-00-00Z-0a1b2c3d.snap"
 def test_a_denied_lifecycle_exemption_leaves_a_pin_unsafe_and_a_granted_one_makes_it_safe(
     provider, rules, tags, warns
 ):
-    """The denial gives a warning that names the missing permission, except in two cases.
+    """A pinned backup is safe if the bucket's lifecycle rules cannot delete it.
 
-    These are an Azure target known to have no expiry tag, and credentials that may not read the rules.
-    `tags=None` stands for a target given as a URL, whose tags are unknown.
+    The denial gives a warning that names the missing permission, except in two cases. These are an Azure
+    target known to have no expiry tag, and credentials that may not read the rules. `tags=None` stands for a
+    target given as a URL, whose tags are unknown.
     """
     memory = MemoryStore()
     memory.facts = StoreFacts(lifecycle=rules)

@@ -138,10 +138,13 @@ def test_keep_daily_groups_backups_by_days_in_the_time_zone_of_the_policy() -> N
 
 
 @pytest.mark.parametrize(("seconds", "refused"), [(0, False), (60, False), (-61, True), (3600, True)])
-def test_a_store_clock_that_differs_by_more_than_60_seconds_blocks_deletion(
+def test_the_clock_check_of_retention_raises_an_error_for_a_skew_of_more_than_60_seconds(
     seconds: int, refused: bool
 ) -> None:
-    """If the local clock is ahead, every backup looks old."""
+    """The error says that nothing was deleted.
+
+    If the local clock is ahead of the store's, every backup looks old.
+    """
     offset = timedelta(seconds=seconds)
     if not refused:
         check_clock_skew(offset, "store")
@@ -174,10 +177,13 @@ def test_the_store_clock_check_detects_skew_with_a_probe_object_and_deletes_the_
 
 
 @pytest.mark.parametrize("method", ["create", "head"])
-def test_a_denied_clock_probe_is_an_error_only_if_retention_deletes_by_age(
+def test_a_denied_probe_fails_the_store_clock_check_only_if_that_check_is_required(
     method: Literal["create", "head"],
 ) -> None:
-    """The hint names the missing permission. Other retention rules do not need the clock."""
+    """The probe is a test object that shows the store's time, and the hint names the missing permission.
+
+    Retention requires the check to delete by age, since its other rules do not need the clock.
+    """
     site = crowded()
     denied = Fault(method, StorageDeniedError("write the probe", "no such right"), times=2)
     store = FaultyStore(site.store, [denied])

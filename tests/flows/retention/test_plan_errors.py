@@ -96,7 +96,7 @@ def test_a_failed_deletion_writes_back_no_receipt_if_another_prune_deleted_it_fi
 def test_a_failure_to_write_back_one_receipt_does_not_stop_writing_back_the_others() -> None:
     """A prune writes receipts back when it cannot delete their snapshots.
 
-    Only a cancelled prune gives up after the first failure.
+    This prune is not cancelled, so it has no reason to give up after the first failure.
     """
     site = Site()
     site.clock.pass_(timedelta(hours=2).total_seconds())

@@ -217,7 +217,9 @@ def test_a_snapshot_that_cannot_be_deleted_gets_its_receipt_written_back_unchang
 
 
 @pytest.mark.parametrize("bodies_alone", [False, True])
-def test_a_deletion_that_the_store_silently_ignores_is_reported_by_every_prune(bodies_alone: bool) -> None:
+def test_a_deletion_that_the_store_silently_ignores_is_reported_by_two_prunes_in_a_row(
+    bodies_alone: bool,
+) -> None:
     """The backup does not count as deleted, and stays good."""
     site = crowded()
 
@@ -470,7 +472,10 @@ def test_retention_keeps_the_receipt_of_a_lost_backup_that_is_pinned_or_marked_s
 
 @pytest.mark.parametrize(("kind", "moment"), [("pinned", FOREVER), ("shrunk", SLOT)])
 def test_a_lost_backup_keeps_its_pin_or_mark_when_others_are_deleted(kind, moment):
-    """Otherwise the next prune would delete the backups that the pin or mark protects."""
+    """A lost backup has a receipt, but no snapshot, and the mark is a `shrunk` mark for a data loss.
+
+    Without the pin or mark, the next prune would delete the backups that it protects.
+    """
     site = with_a_lost_backup()
     hold = attestation_key(EARLIER, kind, moment)
     site.store.create(hold, b"{}")
@@ -480,7 +485,7 @@ def test_a_lost_backup_keeps_its_pin_or_mark_when_others_are_deleted(kind, momen
 
 
 def test_a_prune_keeps_the_receipt_of_a_lost_backup_of_another_cluster():
-    """This cluster's backups are no replacement for that backup."""
+    """A lost backup has a receipt, but no snapshot. This cluster's backups are no replacement for it."""
     site = with_a_lost_backup()
     receipt = json.loads(site.body(receipt_key(EARLIER)))
     receipt["cluster"]["id"] = "another"

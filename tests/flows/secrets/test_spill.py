@@ -32,7 +32,11 @@ def unnamed_files() -> set[Path]:
     "held", [0, 1000, 100_000, 1 << 20], ids=["merged twice", "merged", "files", "memory"]
 )
 def test_the_sorter_sorts_stably_and_the_spill_keeps_its_order_in_memory_and_on_disk(held: int) -> None:
-    """Items may be added after an iteration, and two simultaneous iterations are independent."""
+    """The spill is a list that, like the sorter, moves to temporary files when it outgrows its buffer.
+
+    Items may be added to the sorter after an iteration, and two simultaneous iterations of it are
+    independent.
+    """
     rng, sorter, spill = random.Random(held), Sorter(AES, held), Spill(AES, held)
     pairs = [(b"%d" % rng.randrange(300), b"%d" % number) for number in range(1100)]
     for number, (key, value) in enumerate(pairs):

@@ -80,10 +80,13 @@ def calls_of_a_copy() -> list[tuple[str, str]]:
 
 @pytest.mark.parametrize("lost_answer", [False, True])
 @pytest.mark.parametrize("number", range(len(calls_of_a_copy())))
-def test_after_an_error_at_any_call_to_the_second_store_the_next_run_completes_the_copy(
+def test_after_a_failed_call_to_the_second_store_the_next_run_completes_the_copy(
     number: int, lost_answer: bool
 ) -> None:
-    """In between, the second store never has a receipt without the complete snapshot."""
+    """The first call with each method and key fails in turn, before or after it takes effect.
+
+    The failed run leaves no receipt without the complete snapshot.
+    """
     site, inner = Site(), MemoryStore()
     method, key = calls_of_a_copy()[number]
     faulty = FaultyStore(inner, [Fault(method, AWAY, key=key, lost_answer=lost_answer)])  # type: ignore[arg-type]

@@ -31,7 +31,10 @@ def rsa_recipient(bits, number=0):
 
 
 def test_a_file_for_the_maximum_number_of_4096_bit_rsa_recipients_can_be_decrypted(tmp_path):
-    """This is the largest accepted header. Files from bao-backup and from `age` are read in tiny chunks."""
+    """A larger RSA key is refused as a recipient, so bao-backup writes no larger header.
+
+    Files from bao-backup and from `age` are read in tiny chunks.
+    """
     with pytest.raises(ValueError, match="recipient"):
         parse_recipient(rsa_recipient(4104))
     run("openssh-client", "ssh-keygen", "-t", "rsa", "-b", "4096", "-N", "", "-f", key := tmp_path / "key")

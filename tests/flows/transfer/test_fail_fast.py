@@ -23,7 +23,7 @@ def test_the_fail_fast_wrapper_passes_through_results_and_errors_of_the_store():
 
 @pytest.mark.parametrize("after", [0, 1])
 def test_a_timed_out_upload_does_not_complete_even_if_the_store_responds_later(after):
-    """The next call also fails as unreachable."""
+    """The fail-fast wrapper reports the store as unreachable, both for the upload and for the next call."""
     awake, ended = threading.Event(), threading.Event()
 
     class Hanging(MemoryStore):
@@ -51,7 +51,7 @@ def test_a_timed_out_upload_does_not_complete_even_if_the_store_responds_later(a
 
 
 def test_an_upload_from_a_source_slower_than_the_store_timeout_still_succeeds():
-    """A server may take minutes to send its first byte."""
+    """The fail-fast wrapper must allow this, since a server may take minutes to send its first byte."""
 
     def slow():
         time.sleep(2.5)

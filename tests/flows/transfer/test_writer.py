@@ -40,10 +40,11 @@ def callers():
     return found
 
 
-def test_in_the_source_code_only_the_writer_encrypts_snapshots_and_starts_transfers():
-    """`Store.put` is the only way to store a stream.
+def test_only_the_snapshot_writer_encrypts_snapshots_and_calls_the_transfer_pipeline():
+    """The test scans the modules outside the storage adapters that mention `put(` or `transfer`.
 
-    Apart from the pipeline, only the check's probe and the fail-fast wrapper may call it.
+    `Store.put` is the only way to store a stream. Apart from the pipeline, only the check's probe and the
+    fail-fast wrapper may call it.
     """
     calls = callers()
     pipeline, writer = "flows/transfer/pipeline.py", "flows/transfer/writer.py"

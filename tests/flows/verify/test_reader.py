@@ -151,7 +151,7 @@ def write_again(site, store, body):
 
 
 @pytest.mark.parametrize("error", [FORGED, ArchiveError("read it", "a wrong bit")])
-def test_a_damage_mark_survives_a_rewrite_of_the_object_until_its_own_check_passes(error):
+def test_a_damage_mark_survives_a_rewrite_until_a_check_for_that_kind_of_damage_passes(error):
     """`verify` clears a mark for corruption, but not one for a forgery."""
     site = Site()
     verifier = VerifyFlow("default", "prod", site.store, site.context)
@@ -183,8 +183,8 @@ def test_copy_repairs_a_damaged_copy_without_permission_to_delete():
     assert not is_damaged(copies)
 
 
-def test_one_verify_run_makes_a_backup_good_after_its_wrong_receipt_was_deleted():
-    """The damage mark was about that receipt, not about the snapshot."""
+def test_one_verify_run_makes_a_backup_marked_as_mismatched_good_if_its_receipt_is_deleted():
+    """The damage mark says that the digest differs from the receipt's, so the snapshot may be intact."""
     site = Site()
     record_damage(source_in(site, site.store), StoredDiffersError("compare it", "another SHA-256"))
     site.store.delete(receipt_key(EARLIER))

@@ -149,7 +149,7 @@ def test_a_backup_that_is_replaced_during_verification_gets_no_receipt() -> None
 
 
 def test_adopting_a_backup_succeeds_if_a_concurrent_verify_writes_the_receipt_first() -> None:
-    """The slower one finds the other's receipt, and compares it with its own result."""
+    """The slower `verify` finds the other's receipt, and still reports the backup as adopted."""
     site = Site()
     put(site, KEY, snapshot(5))
     other = verifier(site)
@@ -223,7 +223,7 @@ def test_a_damaged_backup_verifies_as_good_again_once_its_correct_receipt_is_res
 
 
 def test_a_corrupt_object_without_a_receipt_fails_verification_but_gets_no_damage_mark() -> None:
-    """Retention deletes it by age, like any other unproven object."""
+    """No mark is needed, since retention already treats an object without a receipt as unproven."""
     site = Site()
     put(site, KEY, b"junk")
     with pytest.raises(ArchiveError):
