@@ -73,6 +73,10 @@ def test_random_assignment_lines_parse_to_the_same_values_as_in_real_sh():
     ],
 )
 def test_docker_systemd_dotenv_cmd_and_powershell_lines_yield_the_literal_value(line, expected):
+    """The lines assign a variable in these tools' syntaxes.
+
+    The parser flags no substitution in any of them.
+    """
     assert values(line)["A"] == expected
     assert not any(each.has_substitution for each in parse_assignments(line))
 

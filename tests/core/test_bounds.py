@@ -91,9 +91,10 @@ def test_control_characters_are_removed_from_the_texts_of_a_decoded_result() -> 
 
 
 def test_an_out_of_range_time_does_not_discard_a_restore_status_or_a_lock() -> None:
-    """Other programs write the status too.
+    """Parsing tolerates a time in the year 9999, since other programs write the status too.
 
-    The remaining fields of the status are kept, and the lock counts as held by an unknown holder.
+    The restore status keeps its phase and message, and the operation lock counts as held by an unknown
+    holder.
     """
     status = parse_restore_status({"phase": "Running", "startTime": LATE, "message": "as it was"})
     assert (status.phase, status.message) == (RestorePhase.RUNNING, "as it was")

@@ -23,13 +23,13 @@ def test_utf8_and_utf16_with_or_without_bom_and_any_line_ending_decode_alike(mar
 
 @pytest.mark.system
 def test_a_terminal_recording_decodes_to_its_plain_text(tmp_path):
-    """Colours, the window title and the header and footer that `script` adds are removed."""
+    """The file is recorded with `script`. Its colours and window title are removed when it is decoded."""
     command = r"printf '\033]0;title\007\033[1;32mfirst\033(B\033[m\nsecond\n'"
     subprocess.check_output(["script", "-qec", command, tmp_path / "saved"], stdin=subprocess.DEVNULL)
     assert decode_text((tmp_path / "saved").read_bytes()).split() == ["first", "second"]
 
 
-def test_the_byte_order_mark_of_each_concatenated_file_is_removed():
+def test_decoding_concatenated_files_removes_the_byte_order_mark_of_each():
     assert decode_text(TEXT.encode("utf-8-sig") * 2) == TEXT * 2
 
 

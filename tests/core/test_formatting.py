@@ -75,7 +75,10 @@ def test_sizes_are_rounded_and_shown_in_the_largest_fitting_binary_unit(size: in
         (-72, "-1m 12s"),
     ],
 )
-def test_durations_show_the_two_largest_units_and_omit_a_zero_unit(seconds: float, words: str) -> None:
+def test_a_duration_is_shown_in_its_largest_unit_and_the_next_one_unless_that_is_zero(
+    seconds: float, words: str
+) -> None:
+    """A duration under a minute is shown in seconds or milliseconds alone."""
     assert humanize_duration(timedelta(seconds=seconds)) == words
 
 

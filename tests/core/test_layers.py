@@ -79,7 +79,10 @@ def test_importing_the_core_loads_the_standard_library_msgspec_cronsim_and_isal_
 
 @pytest.mark.parametrize("path", MODULES, ids=module_name)
 def test_no_core_module_uses_the_clock_randomness_io_or_async(path: Path) -> None:
-    """The core receives times, random numbers and data as arguments."""
+    """The source is scanned for async syntax and for a list of imports and calls.
+
+    The core receives times, random numbers and data as arguments instead.
+    """
     assert impurities(path.read_text(encoding="utf-8")) == []
 
 

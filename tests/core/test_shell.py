@@ -70,5 +70,8 @@ def test_a_truncated_quoted_value_pasted_into_bash_runs_no_injected_command(tmp_
     ],
 )
 def test_operands_are_quoted_only_if_needed_and_protected_from_option_parsing(values, printed):
-    """Ordinary values get single quotes at most. If a value starts with a dash, `--` is put first."""
+    """These are the operands of a shell command that is printed for the user to copy.
+
+    Ordinary values get single quotes at most. If a value starts with a dash, `--` is put first.
+    """
     assert shell.operands(*values) == printed

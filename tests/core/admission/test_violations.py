@@ -54,7 +54,7 @@ def test_an_ordinary_cluster_document_passes_the_default_allowlist(changes: dict
 
 
 def test_allowing_everything_still_refuses_cluster_secrets_api_tokens_and_code_mounts() -> None:
-    """No allowlist permits a cluster's key Secrets, tokens for the API server, or mounts over the code."""
+    """An allowlist of wildcards does not permit a cluster's key Secrets, API server tokens or code mounts."""
     refused = [field for changes, _ in REFUSED for field in violations_of(changes, EVERYTHING)]
     assert {field.rpartition(".")[2] for field in refused} == {"name", "secretName", "audience", "mountPath"}
     api = replace(EVERYTHING, api_audiences=("https://issuer.example",))
@@ -63,6 +63,10 @@ def test_allowing_everything_still_refuses_cluster_secrets_api_tokens_and_code_m
 
 
 def test_a_secret_that_matches_a_refused_secrets_pattern_is_refused() -> None:
+    """The document names the Secret, and the installer's allowlist has the pattern.
+
+    By default it is admitted.
+    """
     changes = {"spec.backup.tokenSecretRef.name": "payments-db"}
     assert violations_of(changes, Allowlist(refused_secrets=("payments-*",)))
     assert not violations_of(changes)
@@ -114,7 +118,10 @@ def references(kind: inspect.Type, path: str) -> Iterator[str]:
 
 
 def test_every_secret_reference_in_the_cluster_spec_has_a_refused_test_case() -> None:
-    """The chart's admission policy is tested with the same cases, so it cannot miss a field either."""
+    """Each field that names a Secret must appear in `REFUSED`, the documents that admission must refuse.
+
+    The chart's admission policy is tested with the same documents, so it cannot miss a field either.
+    """
     named = set(references(inspect.type_info(ClusterSpec), "spec"))
     assert len(named) > 5
     assert named - {re.sub(r"\[\d+\]", "[]", field) for _, field in REFUSED} == set()

@@ -85,7 +85,7 @@ def lines(cluster, status=UNSEEN, groups=("openbao.org",), problems=()):
 def test_a_document_and_its_status_map_to_passed_skipped_warning_or_failed_lines(
     changes, status, expected
 ) -> None:
-    """A missing spec.backup is skipped, and a document that the manager refused fails.
+    """`check --kubernetes` skips a document without spec.backup, and fails one that the manager refused.
 
     A cluster that is not being backed up, a misspelt field and an ignored field each give a warning. So does
     an image outside the default allowlist, until the manager has seen the document.

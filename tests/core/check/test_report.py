@@ -82,7 +82,10 @@ def test_clock_offset_discounts_the_request_duration_and_one_second_of_truncatio
 def test_clock_skew_gets_a_remedy_above_30_seconds_and_fails_above_a_minute(
     offset: float | None, state: LineState, words: str, remedy: bool
 ) -> None:
-    """A skew of more than a minute breaks logins. The server's and the store's clocks are judged alike."""
+    """`check` judges the server's and the store's clocks alike.
+
+    A skew of more than a minute breaks logins.
+    """
     apart = None if offset is None else seconds(offset)
     line = evaluate_server_clock(apart)
     assert (line.name, line.state, bool(line.remedy)) == ("serverClock", state, remedy)
@@ -97,7 +100,7 @@ def test_clock_skew_gets_a_remedy_above_30_seconds_and_fails_above_a_minute(
 
 
 def test_the_schedule_line_shows_five_slots_or_that_backups_are_suspended() -> None:
-    """Without a schedule the line is skipped."""
+    """The line of `check` lists the next five backup times. Without a schedule it is skipped."""
     hourly = Schedule.parse("0 * * * *")
     line = evaluate_schedule(hourly, NOW)
     assert line.words == (
@@ -123,7 +126,7 @@ def test_the_schedule_line_shows_five_slots_or_that_backups_are_suspended() -> N
     ],
 )
 def test_a_schedule_with_more_than_24_backups_a_day_gets_a_remedy(expression: str, many: bool) -> None:
-    """The usual cause is a star in the minute field, which the remedy explains."""
+    """`check` gives this advice. The usual cause is a star in the minute field."""
     assert ("more than 24 backups a day" in evaluate_schedule(Schedule.parse(expression), NOW).remedy) == many
 
 
@@ -132,6 +135,7 @@ def test_a_schedule_with_more_than_24_backups_a_day_gets_a_remedy(expression: st
 
 @given(number=st.integers(0, 2**32 - 1), prefix=st.sampled_from(["default/prod", "a b/ü/default/prod"]))
 def test_probe_keys_are_valid_keys_that_do_not_parse_as_backups_or_receipts(number: int, prefix: str) -> None:
+    """Probes are the test objects that `check` writes to the store."""
     keys = probe_keys(prefix, number)
     assert len(set(keys)) == 2
     for key in keys:
@@ -154,7 +158,7 @@ def test_probe_keys_are_valid_keys_that_do_not_parse_as_backups_or_receipts(numb
     ],
 )
 def test_a_near_miss_name_or_a_key_in_a_subfolder_is_not_a_probe(name: str) -> None:
-    """Leftover probes are deleted, so only the exact name, directly in the folder, may match."""
+    """Probes are the test objects of `check`. Leftover ones are deleted, so only the exact name may match."""
     assert not is_probe(f"default/prod/{name}", "default/prod")
 
 
@@ -173,6 +177,10 @@ DROPS = RetentionPolicy(max_count=3)
 
 @pytest.mark.parametrize("name", FACT_LINE_NAMES)
 def test_an_unknown_store_setting_is_skipped_or_not_permitted_but_does_not_fail(name: str) -> None:
+    """The line of `check` is "skipped" if the store does not report the setting.
+
+    It is "not permitted" if reading the setting was denied.
+    """
     assert line_of(name, StoreFacts()).state is S
     unseen = UnknownFact.NOT_PERMITTED
     facts = StoreFacts(versioning=unseen, lock=unseen, lifecycle=unseen, abandoned=unseen, encryption=unseen)
@@ -192,13 +200,14 @@ def test_an_unknown_store_setting_is_skipped_or_not_permitted_but_does_not_fail(
 def test_the_versioning_line_has_a_remedy_only_if_deleted_backups_stay_as_versions(
     versioning: bool, retention: RetentionPolicy | None, words: str, remedy: bool
 ) -> None:
-    """Old versions cost money only if retention deletes backups."""
+    """`check` advises on a bucket's versioning, since old versions of deleted backups cost money."""
     line = line_of("versioning", StoreFacts(versioning=versioning), retention=retention)
     assert (line.state, bool(line.remedy)) == (P, remedy)
     assert words in line.words
 
 
 def test_with_soft_delete_the_versioning_line_does_not_call_deletions_unrecoverable():
+    """For an unversioned bucket with soft delete, the line of `check` passes and just says "off"."""
     line = line_of("versioning", StoreFacts(versioning=False, soft_deletes_by_default=True))
     assert (line.state, line.words) == (P, "off")
 
@@ -218,14 +227,14 @@ def test_with_soft_delete_the_versioning_line_does_not_call_deletions_unrecovera
 def test_the_lock_line_fails_only_if_a_lock_is_requested_and_the_store_has_it_off(
     lock: bool | UnknownFact, days: int, state: LineState, words: str
 ) -> None:
-    """If the store's lock setting cannot be read, the line reports that instead."""
+    """This is the object lock line of `check`. If the store's setting is unknown, it reports that instead."""
     line = line_of("lock", StoreFacts(lock=lock), lock_days=days)
     assert line.state is state
     assert words in line.words
     assert bool(line.remedy) or state in (P, S)
 
 
-def test_the_lock_line_reports_the_stores_default_lock() -> None:
+def test_the_object_lock_line_of_check_reports_the_stores_default_lock() -> None:
     facts = StoreFacts(lock=True, lock_default="GOVERNANCE for 3 days")
     assert (
         "the store also locks each object by default: GOVERNANCE for 3 days" in line_of("lock", facts).words
@@ -241,7 +250,7 @@ def test_the_lock_line_reports_the_stores_default_lock() -> None:
     ],
 )
 def test_a_default_lock_passes_unless_it_is_declared_but_not_seen_on_the_probe(expected, remedy):
-    """Setting `s3.objectLock` is a mistake if the check's test object is not locked.
+    """`check` does not pass the lock line if `s3.objectLock` is set but its test object is not locked.
 
     Runs detect a bucket's default lock without that option.
     """
@@ -312,6 +321,7 @@ def test_max_retention_days_is_how_long_the_policys_rules_keep_a_backup(policy, 
     ],
 )
 def test_a_lifecycle_rule_that_deletes_backups_before_retention_does_is_a_warning(rule, retention, warns):
+    """`check` compares the bucket's lifecycle rules with the retention policy."""
     line = line_of("lifecycle", StoreFacts(lifecycle=(rule,)), retention=retention, backup_interval=DAY)
     assert (line.state, line.exit_code) == (LineState.WARNING if warns else P, 0)
     assert line.remedy or not warns
@@ -329,13 +339,17 @@ def test_a_lifecycle_rule_that_deletes_backups_before_retention_does_is_a_warnin
 def test_the_uploads_line_reports_the_earliest_cleanup_rule_for_the_folder(
     rules: tuple[ExpiryRule, ...], words: str, remedy: bool
 ) -> None:
-    """The line has a remedy if that rule could abort an upload before the run's deadline."""
+    """`check` shows after how many days a lifecycle rule removes abandoned uploads in the backup folder.
+
+    The line has a remedy if that rule could abort an upload before the run's deadline.
+    """
     line = line_of("uploads", StoreFacts(abandoned=rules), deadline_seconds=100_000)
     assert (line.state, bool(line.remedy)) == (P, remedy)
     assert words in line.words
 
 
 def test_the_encryption_line_prefers_the_requested_encryption_to_the_bucket_default() -> None:
+    """The line of `check` shows the bucket's own encryption only if the target requests none for uploads."""
     facts = StoreFacts(encryption="AES256")
     assert line_of("encryption", facts).words == "the bucket's own encryption: AES256"
     assert line_of("encryption", facts, encryption="aws:kms").words.endswith("each upload: aws:kms")
@@ -343,7 +357,7 @@ def test_the_encryption_line_prefers_the_requested_encryption_to_the_bucket_defa
 
 
 def test_the_space_line_has_a_remedy_if_the_largest_backup_would_not_fit() -> None:
-    """The line also shows the free space and the folder's owner."""
+    """This line of `check` also shows the free space and the owner of the backup folder."""
     facts = StoreFacts(free=2 << 30, access="owner 0")
     assert line_of("space", facts).words == "2.0 GiB free; owner 0"
     assert not line_of("space", facts, largest_size=2 << 30).remedy
@@ -361,7 +375,7 @@ LINES = (
 )
 
 
-def test_a_failed_report_takes_its_exit_code_and_reason_from_the_first_failed_line() -> None:
+def test_a_failed_check_takes_its_exit_code_and_reason_from_the_first_failed_line() -> None:
     """The message lists every failed line with its remedy."""
     report = CheckReport(namespace="default", name="prod", lines=LINES)
     assert report.exit_code == 2
@@ -373,15 +387,15 @@ def test_a_failed_report_takes_its_exit_code_and_reason_from_the_first_failed_li
     )
 
 
-def test_a_report_with_skipped_and_not_permitted_lines_but_no_failure_succeeds() -> None:
-    """The message counts the lines, and names the skipped checks."""
+def test_a_check_with_skipped_and_not_permitted_lines_but_no_failure_succeeds() -> None:
+    """The message counts the passed and the not permitted lines, and names the skipped one."""
     report = CheckReport(namespace="default", name="prod", lines=(LINES[0], LINES[2], LINES[3]))
     result = report_to_result(report, started=NOW, finished=NOW)
     assert (report.exit_code, result.outcome, result.reason) == (0, "Succeeded", "ConfigurationProven")
     assert result.message.endswith("passed the check: 1 passed, 1 not permitted; not checked: snapshot")
 
 
-def test_a_result_with_many_long_failures_is_truncated_to_fit_a_termination_message() -> None:
+def test_a_check_result_with_many_long_failures_is_cut_to_fit_a_termination_message() -> None:
     long = tuple(
         failed_line("write", StorageDeniedError("ü" * 800, "denied", hint="x" * 800)) for _ in range(9)
     )
@@ -398,5 +412,6 @@ def test_a_result_with_many_long_failures_is_truncated_to_fit_a_termination_mess
     ("prefixes", "advises"), [(("",), False), (("logs/",), True), (("logs/", ""), False)]
 )
 def test_a_rule_to_expire_old_versions_is_advised_only_if_none_covers_the_folder(prefixes, advises) -> None:
+    """`check` gives this advice for a versioned bucket from whose backup folder retention deletes."""
     facts = StoreFacts(versioning=True, version_expiry_prefixes=prefixes)
     assert bool(line_of("versioning", facts, retention=DROPS).remedy) == advises

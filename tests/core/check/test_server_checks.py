@@ -37,7 +37,7 @@ STATIC = Seal(type="static", shares=3, threshold=2)
 def test_the_capabilities_line_passes_with_a_remedy_for_excess_permissions(
     found: Capabilities, more: str
 ) -> None:
-    """A snapshot has already started, so the permissions are known to suffice.
+    """`check` has already started a snapshot with the token, so its permissions are known to suffice.
 
     A Raft index that could not be read also gives a remedy.
     """
@@ -63,7 +63,7 @@ def test_the_capabilities_line_passes_with_a_remedy_for_excess_permissions(
 def test_the_seal_line_names_the_shares_or_the_key_that_will_open_the_backup(
     seal: Seal, keys: tuple[str, ...], whole: bool, words: str, remedy: str
 ) -> None:
-    """Recovery shares are not named, because they cannot open a backup."""
+    """For an automatic seal, `check` names the key, since recovery shares cannot open a backup."""
     line = evaluate_seal(seal, keys, is_complete=whole)
     assert (line.state, words in line.words) == (LineState.PASSED, True)
     assert (remedy in line.remedy) if remedy else not line.remedy
@@ -88,7 +88,7 @@ def test_the_seal_line_names_the_shares_or_the_key_that_will_open_the_backup(
     ],
 )
 def test_a_lagging_sealed_unjoined_or_unreachable_node_passes_with_a_remedy(other: Node, remedy: str) -> None:
-    """One faulty standby does not stop backups."""
+    """The nodes line of `check` passes, since one faulty standby does not stop backups."""
     line = evaluate_nodes((ACTIVE, other), ("a", "b"), LEADER, Route())
     assert line.state is LineState.PASSED
     assert line.words == "2 nodes queried, the leader is https://bao-0:8200; that address is one node"
@@ -125,7 +125,7 @@ ADDRESSES = {
 def test_a_single_address_warns_if_it_is_tied_to_one_of_several_voters(
     address, ip, route, voters, warns
 ) -> None:
-    """Backups then stop at the next election.
+    """`check` warns if the only address is one node's, since backups would stop at the next election.
 
     A Service, a virtual IP or a balancer can reach the new leader.
     """
@@ -136,7 +136,7 @@ def test_a_single_address_warns_if_it_is_tied_to_one_of_several_voters(
 
 @pytest.mark.parametrize(("count", "state"), [(2, LineState.WARNING), (3, LineState.PASSED)])
 def test_a_node_with_two_ip_addresses_counts_as_one_voter(count, state) -> None:
-    """Addresses for two of three voters give four responses, and must still cause a warning."""
+    """If the addresses reach two of three voters, `check` gets four responses, and must still warn."""
     nodes = [replace(STANDBY, ip=f"{net}{n}") for n in range(count) for net in ("10.0.0.", "fd00::")]
     assert evaluate_nodes(nodes, None, LEADER, SAME, BY_NAME).state is state
 
@@ -152,7 +152,10 @@ def test_a_node_with_two_ip_addresses_counts_as_one_voter(count, state) -> None:
     ],
 )
 def test_a_dead_address_does_not_count_as_a_voter_so_the_nodes_line_warns(others, state, route) -> None:
-    """The address may belong to a replaced node. It causes no warning if the others cover all voters."""
+    """`check` warns if the configured addresses do not reach all of the cluster's voters.
+
+    A dead address may belong to a replaced node. It causes no warning if the others cover all voters.
+    """
     nodes = [ACTIVE, *(replace(STANDBY, state=other) for other in others)]
     assert evaluate_nodes(nodes, None, LEADER, route, BY_NAME).state is state
 
@@ -161,7 +164,10 @@ def test_a_dead_address_does_not_count_as_a_voter_so_the_nodes_line_warns(others
     ("follows", "state"), [(LEADER.address, LineState.PASSED), ("https://gone", LineState.WARNING)]
 )
 def test_a_standby_that_follows_a_former_leader_does_not_count_as_a_voter(follows, state) -> None:
-    """Such a node was removed from the cluster but is still running, so the nodes line warns."""
+    """Such a node was removed from the cluster but is still running.
+
+    `check` warns, because the other addresses reach only two of three voters.
+    """
     nodes = [
         replace(ACTIVE, leader_address=LEADER.address),
         STANDBY,

@@ -29,7 +29,7 @@ DAY = 24 * 3600
 def test_the_token_line_shows_remaining_time_or_uses_with_a_remedy_if_limited(
     facts: TokenInfo, words: str, remedy: str
 ) -> None:
-    """For a token that the server does not recognise, the line refers to the next line of the check."""
+    """For a token that the server does not recognise, this line of `check` refers to the next line."""
     line = evaluate_token(facts, Lifetimes())
     assert words in line.words
     assert remedy in line.remedy
@@ -37,7 +37,7 @@ def test_the_token_line_shows_remaining_time_or_uses_with_a_remedy_if_limited(
 
 
 def test_a_renewed_token_is_reported_with_the_expiry_from_its_renewal() -> None:
-    """The lookup came before the renewal, so its TTL is outdated."""
+    """`check` looks the token up before it is renewed, so the TTL from the lookup is outdated."""
     now = datetime(2026, 11, 22, tzinfo=UTC)
     renewed = Expiry(subject=Credential.TOKEN, time=now + timedelta(days=3), renewed=now)
     line = evaluate_token(TokenInfo(valid=True, seconds_left=DAY), Lifetimes(expiries=(renewed,)))

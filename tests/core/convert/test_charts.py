@@ -57,6 +57,7 @@ def test_openbao_chart_values_convert_to_a_document_with_their_service_and_secre
     ],
 )
 def test_s3cmd_host_bucket_and_flags_map_to_the_targets_endpoint_and_region(config, fields):
+    """The settings come from the snapshot agent's values in the OpenBao Helm chart, which `convert` reads."""
     assert backup_of(converted(openbao(config)))["target"] == {"provider": "s3", "bucket": "vaults", **fields}
 
 
@@ -72,7 +73,7 @@ def test_unset_openbao_chart_values_convert_to_the_charts_schedule_and_retention
 
 
 def test_environment_variables_in_the_openbao_chart_override_its_config():
-    """A value from a Secret is not known, so it is marked to be filled in, or its source is named."""
+    """`convert` cannot know a value from a Secret, so it marks it to be filled in, or names its source."""
     names = ("S3_HOST", "AWS_ACCESS_KEY_ID")
     values = openbao(
         {"s3Host": "unused.example"},
@@ -132,7 +133,10 @@ def test_agent_chart_values_convert_with_the_charts_defaults_and_the_pods_variab
     ],
 )
 def test_the_agent_charts_persistent_volume_becomes_a_secondary_target_with_a_note(local, names):
-    """If the agent's local storage is disabled, there is neither a target nor a note."""
+    """This is `convert` on the Helm values of vault-raft-snapshot-agent.
+
+    If the agent's local storage is disabled, there is neither a secondary target nor a note about the volume.
+    """
     conversion = converted(agent({"gcp": {"bucket": "vaults"}, "local": local}))
     (document,) = conversion.documents
     assert [each["name"] for each in document["spec"]["backup"].get("secondaryTargets", ())] == names

@@ -186,7 +186,10 @@ def test_the_snapshot_agents_auth_converts_to_auth_fields_and_any_credentials_to
 
 
 def test_the_agents_most_frequent_storage_becomes_primary_and_the_others_fallbacks() -> None:
-    """Each target keeps its backups as long as the agent did. Settings that cannot be converted get notes."""
+    """Converting a snapshot agent's configuration carries over each storage's retention.
+
+    Settings that cannot be converted get notes.
+    """
     storages = {
         "local": {"path": "/snapshots"},
         "aws": {
@@ -269,8 +272,8 @@ def test_the_older_agents_config_converts_with_a_note_about_tls_verification(
     ],
     ids=["vault", "agent", "older agent"],
 )
-def test_an_unknown_setting_is_named_in_a_note_without_its_value(content: dict[str, Any]) -> None:
-    """The value may be a secret."""
+def test_converting_an_unknown_setting_gives_a_note_that_omits_its_value(content: dict[str, Any]) -> None:
+    """The note names the setting, or its section if that is unknown too. The value may be a secret."""
     notes = converted(content, SERVER).notes
     assert any(
         "not carried over: bao-backup has no such setting" in note
@@ -307,7 +310,7 @@ def agent_with(**storages: Any) -> dict[str, Any]:
 def test_an_undeterminable_bucket_path_or_endpoint_is_marked_to_be_filled_in(
     content: dict[str, Any], field: str, expected: str
 ) -> None:
-    """The conversion completes, but the document is refused until the marked field is filled in."""
+    """`convert` completes, but the document with the marked field is refused as invalid."""
     conversion = convert(content, "vault", (SERVER,))
     path = f"spec.backup.target.{field}"
     (mark,) = (each for each in conversion.field_notes if each.field == path)
@@ -319,14 +322,14 @@ def test_an_undeterminable_bucket_path_or_endpoint_is_marked_to_be_filled_in(
 
 
 def test_invalid_interval_and_retain_values_get_notes_and_no_retention_is_set() -> None:
-    """Falling back to Vault's own default would keep only one backup."""
+    """When Vault's automated snapshot settings are converted, its default would keep only one backup."""
     conversion = converted({**LOCAL, "interval": "1y", "retain": "${KEEP}"}, SERVER)
     assert "retention" not in backup_of(conversion)
     assert {"interval", "retain"} <= {note.partition(":")[0] for note in conversion.notes}
 
 
 def test_notes_name_the_aws_variables_that_the_agent_read_for_unset_settings() -> None:
-    """Without these settings, the agent's environment decided where the backups went."""
+    """The converted snapshot agent's configuration names only a bucket. Its environment set the rest."""
     notes = "\n".join(converted(agent_with(aws={"bucket": "b"})).notes)
     for variable in ("AWS_ENDPOINT_URL", "AWS_DEFAULT_REGION", "AWS_ACCESS_KEY_ID"):
         assert variable in notes
@@ -351,14 +354,17 @@ SHELL, GIVEN = "https://shell.example:8200", "https://given.example:8200"
 def test_the_server_address_comes_from_the_option_then_the_file_then_the_shell(
     content, given, shell, expected, note
 ) -> None:
-    """Any source other than the file gets a note."""
+    """`convert` prefers --address to the converted file, and the file to the shell's environment.
+
+    Any source other than the file gets a note.
+    """
     conversion = convert(content, "vault", given, shell)
     assert conversion.documents[0]["spec"]["connection"]["addresses"] == [expected]
     marks = [each.message for each in conversion.field_notes if each.field == "spec.connection.addresses"]
     assert [note in each for each in marks] == ([True] if note else [])
 
 
-def test_an_unknown_format_raises_an_error_that_names_the_known_formats() -> None:
+def test_converting_an_unknown_format_raises_an_error_that_names_the_known_formats() -> None:
     with pytest.raises(ConfigurationError, match="expected a configuration of") as raised:
         convert({"kind": "Deployment"}, "vault")
     for known in ("automated snapshots", "vault-raft-snapshot-agent", "vault_raft_snapshot_agent", "Helm"):
@@ -366,7 +372,10 @@ def test_an_unknown_format_raises_an_error_that_names_the_known_formats() -> Non
 
 
 def test_the_older_agents_second_storage_becomes_a_secondary_target_with_a_note():
-    """The note explains that copies keep their keys, since a copy cannot have a prefix of its own."""
+    """The configuration of vault_raft_snapshot_agent is converted.
+
+    The note explains that copies keep their keys, since a copy cannot have a prefix of its own.
+    """
     stores = {"aws_storage": {"s3_bucket": "b", "s3_key_prefix": "vault"}, "local_storage": {"path": "/a"}}
     conversion = converted({"addr": SERVER, "retain": 3, **stores})
     (local,) = backup_of(conversion)["secondaryTargets"]

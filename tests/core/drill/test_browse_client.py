@@ -15,12 +15,15 @@ from bao_backup.core.drill.browse_client import client_environment, shell_comman
     ],
 )
 def test_the_users_client_settings_and_shell_startup_variables_are_not_inherited(name):
-    """A shell's startup code could set a client setting again."""
+    """`browse` keeps them from its child process. A shell's startup code could set a client setting again."""
     assert "production" not in client_environment({name: "production"}, "unix:///s", "t", "/f/c").values()
 
 
 def test_other_variables_are_inherited_and_both_clients_point_to_the_browse_server():
-    """The audit file is inherited too, so that a nested command is audited."""
+    """The child process of `browse` keeps HOME and PATH, and gets the settings for `bao` and `vault`.
+
+    The audit file is inherited too, so that a nested command is audited.
+    """
     own = dict.fromkeys(("HOME", "PATH", "VAULT_FORMAT", "BAO_BACKUP_AUDIT_FILE", "MY_VAULT_X"), "mine")
     found = client_environment(own, "unix:///s", "t", "/f/c")
     assert found.items() >= own.items()
@@ -44,5 +47,5 @@ def test_other_variables_are_inherited_and_both_clients_point_to_the_browse_serv
 def test_a_known_interactive_shell_is_started_with_options_that_skip_its_startup_files(
     command, login_shell, expected
 ):
-    """An unknown login shell is replaced by /bin/sh. Any other command gets no such options."""
+    """`browse` replaces an unknown login shell by /bin/sh. Any other command gets no such options."""
     assert shell_command(command, login_shell) == expected

@@ -25,6 +25,7 @@ DIGEST = "ab" * 32
 def test_a_canary_is_parsed_with_outer_slashes_stripped_and_its_digest_lowercased(
     text: str, canary: Canary
 ) -> None:
+    """A canary is a secret that a drill reads back, given as PATH or PATH=SHA256."""
     assert parse_canary(text) == canary
 
 
@@ -32,7 +33,7 @@ def test_a_canary_is_parsed_with_outer_slashes_stripped_and_its_digest_lowercase
     "text", ["", "/", f"={DIGEST}", "secret/app=", "secret/app=abc", f"secret/app={DIGEST}0"]
 )
 def test_a_canary_with_an_empty_path_or_a_malformed_digest_is_rejected(text: str) -> None:
-    """A truncated digest must not be treated as if no digest had been given."""
+    """A drill's canary is given as PATH or PATH=SHA256. A truncated digest must not count as no digest."""
     with pytest.raises(ConfigurationError, match="parse a canary"):
         parse_canary(text)
 

@@ -32,12 +32,13 @@ def release(text: str) -> Release:
         ("OpenBao 2.7.2", "OpenBao ", True, True, False),
     ],
 )
-def test_a_drill_server_must_not_be_an_older_series_nor_another_product_unless_named(
+def test_a_drill_refuses_an_older_server_series_and_uses_another_product_only_if_named(
     server: str, backup: str, *, found: bool, named: bool, peer: bool
 ) -> None:
-    """The columns: the server may be picked from the PATH, may be named, and is of the same series.
+    """Series are compared within one product. Another product is never picked from the PATH.
 
-    Only a server of the backup's product, edition and series is expected to restore it without fail.
+    The columns: the server may be picked from the PATH, may be named, and is of the same series. Only a
+    server of the backup's product, edition and series is expected to restore it without fail.
     """
     pair = release(server), release(backup)
     assert (can_drill(*pair, explicit=False), can_drill(*pair, explicit=True), is_same_series(*pair)) == (

@@ -28,8 +28,11 @@ def mount(name: str, **more: str) -> dict[str, str]:
     return {"path": f"{name}/", "type": name, "uuid": name, **more}
 
 
-def test_the_survey_omits_audit_devices_and_quotas_and_lists_the_unchecked_parts() -> None:
-    """An empty audit table is not omitted. A locked namespace is checked, because the drill unlocks it."""
+def test_a_drill_survey_omits_audit_devices_and_quotas_and_lists_the_unchecked_parts() -> None:
+    """The survey picks the records of a backup that a drill leaves out. An empty audit table is not one.
+
+    A locked namespace is not listed as unchecked, since the drill unlocks it.
+    """
     survey = survey_of(
         {
             "core/audit": {"entries": [mount("file"), mount("syslog")]},

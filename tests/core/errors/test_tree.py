@@ -68,7 +68,7 @@ def drawn() -> list[tuple[str, str, str | None]]:
     return found
 
 
-def test_the_tree_in_the_package_docstring_lists_each_type_with_parent_and_reason() -> None:
+def test_the_error_tree_in_the_docstring_lists_each_type_with_its_parent_and_reason() -> None:
     defined = [(kind.__name__, kind.__bases__[0].__name__, kind.reason) for kind in TYPES]
     assert sorted(drawn()) == sorted(defined)
 
@@ -138,6 +138,7 @@ def test_each_reason_found_in_the_managers_decision_modules_is_on_the_errors_pag
 
 
 def test_the_source_scan_for_manager_reasons_finds_the_known_ones() -> None:
+    """The scan collects the reasons that the errors page must list. Five known ones show that it works."""
     assert {"SlotMissed", "NoResult", "RunLost", "TooManyRuns", "BackupReady"} <= set(
         reasons_of_the_manager()
     )

@@ -105,7 +105,7 @@ def test_without_a_manager_a_backup_becomes_overdue_by_its_schedule_or_max_age(c
     "before", [back_up, lambda world: world.until(at("00:30"))], ids=["after one", "never"]
 )
 def test_a_stopped_hourly_cluster_is_overdue_within_three_hours_and_stays_overdue(change, found, before):
-    """The causes are a suspension, an invalid document, a missing login and a failed cluster."""
+    """The causes are a suspension, a pause, an invalid document, a missing login and a failed cluster."""
     world = World()
     before(world)
     world.edit(**change)
@@ -132,7 +132,10 @@ def test_backups_are_not_overdue_after_a_schedule_change_but_are_after_a_long_su
 
 
 def test_a_blocked_slot_warns_at_once_turns_critical_and_is_cleared_by_a_backup():
-    """BackupFailing becomes critical after three failed slots, and keeps its start time."""
+    """A sealed server blocks the scheduled backup, which gives the finding BackupFailing.
+
+    It becomes critical after three failed slots, and keeps its start time.
+    """
     world = back_up(World(objectives={"maxAge": "1d"}))
     world.health = Health(ready=False, reason="ServerSealed", message="it is\nsealed")
     world.until(at("02:00"))
@@ -194,7 +197,7 @@ def test_backup_failing_keeps_its_reason_and_start_while_no_backup_has_succeeded
     ids=str,
 )
 def test_a_faulty_document_has_the_same_findings_before_and_after_reconciliation(changes, found):
-    """The cases are a missing spec.backup, a misspelt field and an invalid value."""
+    """The document lacks spec.backup, or has a misspelt field or an invalid value."""
     world = World()
     world.edit(**changes)
     assert codes(world) == found
@@ -234,7 +237,7 @@ def test_a_scrub_copy_or_drill_that_never_ran_is_overdue_by_schedule_or_objectiv
 
 
 def test_a_copy_after_every_backup_is_overdue_only_when_a_backup_is_uncopied():
-    """The backup schedule is irrelevant: a missed backup needs no copy, and a manual backup needs one."""
+    """The backup schedule is irrelevant: a missed backup needs no copy, and an extra backup needs one."""
     backup = {"schedule": "@yearly", "secondaryTargets": [{"name": "second", "target": {"bucket": "second"}}]}
     world = World(**backup)
     world.settle()

@@ -4,5 +4,8 @@ from tools.pages.findings import PAGE, page
 
 
 def test_the_findings_page_matches_the_page_generated_from_the_codes():
-    """For a new code, add a row with its meaning, then run `make manifests` for its severities and remedy."""
+    """docs/reference/findings.md must match the finding codes that the program defines.
+
+    For a new code, add a row with its meaning, then run `make manifests` for its severities and remedy.
+    """
     assert PAGE.read_text() == page()

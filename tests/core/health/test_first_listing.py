@@ -62,7 +62,10 @@ def holding(hours, *, good=True, **marks):
 def test_the_first_listing_reports_overdue_backups_holds_and_unlistable_targets(
     tmp_path, listings, backup, codes
 ):
-    """The listing is repeated only if it failed, or if the document has changed."""
+    """`serve` lists the targets of a cluster for which it has no state, and derives findings from them.
+
+    Another listing is needed only if a target was reported as failing, or if the document has changed.
+    """
     targets = [
         {"name": name, "fallback": name == "near", "target": {"provider": "file", "path": f"/{name}"}}
         for name in ("near", "far")

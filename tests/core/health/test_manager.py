@@ -47,7 +47,10 @@ def test_an_abandoned_lease_is_ignored_if_a_run_started_long_after_it():
 
 
 def test_a_status_not_written_for_a_new_document_or_a_due_slot_is_a_finding():
-    """Both have a grace period. A slot's period begins at its start time including jitter."""
+    """The manager has not updated the cluster's status, and the finding appears after a grace period.
+
+    A slot's period begins at its start time including jitter.
+    """
     world = World(schedule="@daily", jitterSeconds=20 * 3600)
     created = {"uid": MIDNIGHT}
     assert stale_status_findings(seen(world), MIDNIGHT + MINUTE, created) == ()

@@ -24,7 +24,10 @@ ENCRYPTION = {"encryption": {"recipients": [str(x25519.Identity.generate().to_pu
     ],
 )
 def test_a_damage_remedy_includes_identity_only_if_the_repair_must_decrypt(name, others, expected):
-    """Only the target "far" encrypts. Repairing an encrypted backup from it needs no decryption."""
+    """The advice has --identity if an unencrypted backup is to be repaired from an encrypting target.
+
+    Only the target "far" encrypts. Repairing an encrypted backup from it needs no decryption.
+    """
     targets = [
         {"name": "near", "target": {"bucket": "near"}},
         {"name": "far", "target": {"bucket": "far", **ENCRYPTION}},
@@ -35,7 +38,7 @@ def test_a_damage_remedy_includes_identity_only_if_the_repair_must_decrypt(name,
 
 @pytest.mark.parametrize("reports_holds", [True, False])
 def test_data_loss_warnings_are_not_notified_if_holds_are_reported_as_findings(reports_holds):
-    """The loss is reported once: as `InventoryDropped`, or else as a warning."""
+    """A backup has shrunk. If that is not reported as `InventoryDropped`, the warnings are sent instead."""
     now = datetime(2026, 11, 22, tzinfo=UTC)
     of_loss = (f"{SHRUNK_PREFIX}a mount lost 37 of 40 entries", f"in s3://far, {NAME} has shrunk; run accept")
     result = Result(

@@ -32,7 +32,7 @@ def message(*findings, **more):
 
 
 def test_a_message_about_a_sealed_server_states_the_cause_and_advises_unsealing():
-    """The status page is linked only if its address is known."""
+    """The notification links to the status page only if its address is known."""
     first, second, *_ = message(SEALED).text.splitlines()
     assert first == "Backups of ns/c0 are failing: the server is sealed, is down or has no leader."
     assert second.startswith("What to do: unseal")
@@ -52,8 +52,11 @@ def test_the_remedy_for_a_damaged_backup_suggests_repair_first_and_discard_last(
     assert "discard" not in failure_finding(Code.BACKUP_FAILING, NOW, "backup", "ArchiveCorrupt", why).remedy
 
 
-def test_every_failure_reason_on_the_errors_page_has_a_remedy():
-    """The exceptions are reasons to wait, which are not failures. An unknown reason gets a remedy too."""
+def test_the_documented_error_and_backup_reasons_have_a_remedy_except_reasons_to_wait():
+    """The reasons come from the errors page, up to its section on how a restore ends.
+
+    Six of them are reasons to wait, which are not failures. An unknown reason gets a remedy too.
+    """
     page = (Path(__file__).parents[3] / "docs/reference/errors.md").read_text()
     tables = page[page.index("### Exit code 1") : page.index("\n## How a restore ends")]
     reasons = set(re.findall(r"^\| `(\w+)` \|", tables, re.MULTILINE))
@@ -71,7 +74,7 @@ def test_every_failure_reason_on_the_errors_page_has_a_remedy():
 
 @pytest.mark.parametrize("limit", [10, 160, 400, 1000, 2000])
 def test_a_shortened_message_fits_its_limit_and_keeps_the_remedy_if_there_is_room(limit):
-    """Details are dropped first: the remedy fits into 400 characters, and all six clusters into 1,000."""
+    """A notification drops details first: the remedy fits into 400 characters, six clusters into 1,000."""
     _, text = message(*[SEALED] * 6).render(fits=lambda _, text: len(text) <= limit)
     assert 0 < len(text) <= limit
     assert (SEALED.remedy in text) == (limit >= 400)

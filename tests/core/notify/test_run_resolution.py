@@ -59,7 +59,10 @@ def test_a_backup_resolves_a_drill_or_scrub_failure_only_with_evidence_of_recove
     ],
 )
 def test_a_manual_drill_resolves_a_drill_failure_only_if_it_reached_the_failed_step(reason, level, resolves):
-    """A drill without keys does not retest the keys, and one without canaries does not retest a canary."""
+    """A drill from cron has failed, and a later backup run sees the level that a manual drill reached.
+
+    A drill without keys does not retest the keys, and one without canaries does not retest a canary.
+    """
     notes = update_job_notes(
         JobNotes(), run_of("drill", outcome=Outcome.FAILED, reason=reason, exit_code=1), ()
     )

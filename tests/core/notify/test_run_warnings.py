@@ -31,7 +31,10 @@ def step(ledger, hour, warnings):
 
 @pytest.mark.parametrize("wording", ['"wording":1', '"outdatedAt":"2026-11-22T00:00:00Z"'])
 def test_a_ledger_from_release_0_4_0_suppresses_its_old_warning_but_not_a_new_one(wording):
-    """Release 0.4.0 wrote these entries, with `wording` or `outdatedAt`, after sending the warning "old"."""
+    """The ledger records sent notifications. Release 0.4.0 wrote these entries after sending "old".
+
+    They have the field `wording` or `outdatedAt`.
+    """
     stored = (
         '{"notifications":1,"entries":[[["ns/a","RunWarning","scrub"],"ops",{"severity":"warning",'
         f'"since":"2026-11-22T00:00:00Z","told":"2026-11-22T00:00:00Z","causes":[1729938274],{wording}}}]]}}'
@@ -63,6 +66,6 @@ def test_a_ledger_from_release_0_4_0_suppresses_its_old_warning_but_not_a_new_on
 def test_a_warning_is_sent_again_for_another_target_name_but_not_for_other_numbers(
     template, first, second, is_new
 ):
-    """Counts, sizes, times, IDs and IP addresses vary from run to run."""
+    """Counts, sizes, times, IDs and IP addresses vary from run to run, so they cause no new notification."""
     ledger, _ = step({}, 0, [template.format(first)])
     assert step(ledger, 1, [template.format(second)])[1] == is_new

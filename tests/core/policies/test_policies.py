@@ -60,7 +60,7 @@ def test_the_generated_policy_scripts_match_the_reviewed_files() -> None:
 
 
 def test_for_ldap_the_script_gives_the_user_the_policy_and_creates_no_password() -> None:
-    """The directory holds the passwords."""
+    """This is the script that `policy` prints for an LDAP login. The directory holds the passwords."""
     printed = script(policy_request(cluster(MINIO | KEYS, auth=secret("ldap"))))
     assert "bao write auth/ldap/config 'url=<LDAP_URL>' 'userdn=<USER_DN>'" in printed
     assert "bao write auth/ldap/users/bao-backup policies=bao-backup" in printed
@@ -104,8 +104,8 @@ def test_restore_kubernetes_auth_gets_its_own_mount_and_role_for_any_backup_logi
 
 
 @pytest.mark.parametrize("login", LOGINS[:5])
-def test_the_script_advises_a_separate_secret_for_restore_credentials(login) -> None:
-    """They can overwrite the cluster, so they must stay out of the Secret that backups use."""
+def test_the_server_policy_script_advises_a_separate_secret_for_restore_credentials(login) -> None:
+    """Such credentials can overwrite the cluster, so they must stay out of the Secret that backups use."""
     bundle = openbao.server_bundle(policy_request(cluster(MINIO | KEYS, **login), Purpose.RESTORE))
     advice = " ".join(step.why for step in bundle.steps)
     assert re.search("a separate Secret", advice)
@@ -177,7 +177,10 @@ def test_with_a_prune_secret_the_backup_policy_has_no_delete_permission(target) 
 
 
 def test_with_a_prune_secret_copies_on_gcs_get_a_delete_grant_limited_to_marks() -> None:
-    """Replacing a copy would need permission to delete any object, so that is left out."""
+    """Marks are small files beside a backup, such as pins.
+
+    Replacing a copy would need permission to delete any object, so that is left out.
+    """
     target = {"provider": "gcs", "bucket": "backups"}
     request = replace(policy_request(cluster(target, **DROPS, prune=PRUNE)), purpose=Purpose.COPY)
     deleting = [grant for grant in gcs.build_grants(request) if "storage.objects.delete" in grant.permissions]
@@ -206,7 +209,10 @@ SECONDARY_RETENTION = [({}, False), (DROPS, True), (DROPS | {"prune": PRUNE}, Fa
 
 @pytest.mark.parametrize(("more", "deletes"), SECONDARY_RETENTION)
 def test_a_policy_from_a_copy_jobs_settings_deletes_only_if_the_copy_applies_retention(more, deletes):
-    """In the Job's environment there is no document to derive the policy from."""
+    """The store policy for copies allows deleting backups if the target has retention but no prune Secret.
+
+    In the Job's environment there is no document to derive the policy from.
+    """
     document = with_secondary({"bucket": "b"}, **more)
     settings = with_copies(run_settings(document, POD_SECRET_FILES), document, POD_SECRET_FILES)
     assert policy_request_for_run(settings, Purpose.COPY, Accounts("", "")).deletes_backups == deletes
@@ -240,7 +246,10 @@ def test_the_s3_verify_policy_writes_only_receipts_and_check_results() -> None:
 
 
 def test_the_s3_prune_policy_writes_only_receipts_and_the_clock_probe() -> None:
-    """A prune uses static keys even if the target has a role, and needs no policy on the server."""
+    """The clock probe is a test object that a prune writes to read the store's time.
+
+    A prune uses static keys even if the target has a role, and needs no policy on the server.
+    """
     request = policy_request(AWS, Purpose.PRUNE)
     found = statements(s3_policy.aws_policy(request))
     assert list(found) == ["Backups", "Receipts", "List"]
@@ -256,7 +265,10 @@ def test_the_s3_prune_policy_writes_only_receipts_and_the_clock_probe() -> None:
 
 @pytest.mark.parametrize("purpose", Purpose)
 def test_a_target_with_tags_gets_tag_read_and_write_permissions_for_every_purpose(purpose: Purpose) -> None:
-    """`pin` reads the tags."""
+    """This holds for the S3 policy and the Azure role, for backups, restores and each other kind of run.
+
+    `pin` reads the tags.
+    """
     tagged = policy_request(cluster({"bucket": "b", "s3": {"tags": {"a": "b"}}}), purpose)
     actions = [
         action for each in statements(s3_policy.aws_policy(tagged)).values() for action in each["Action"]
@@ -340,7 +352,10 @@ def test_object_lock_on_gcs_adds_set_retention_for_every_purpose() -> None:
 
 
 def test_the_gcs_prune_policy_can_create_only_receipts_and_the_clock_probe() -> None:
-    """A separate role grants this, with a condition on the object names."""
+    """The clock probe is a test object that a prune writes to read the store's time.
+
+    A separate role grants creating these objects, with a condition on their names.
+    """
     request = policy_request(cluster({"provider": "gcs", "bucket": "b"}, **DROPS), Purpose.PRUNE)
     _, written = gcs.build_grants(request)
     assert written.permissions == ["storage.objects.create"]
@@ -355,7 +370,10 @@ def test_the_gcs_prune_policy_can_create_only_receipts_and_the_clock_probe() -> 
 
 
 def test_the_azure_prune_policy_can_write_only_receipts_and_the_clock_probe() -> None:
-    """A condition of the role assignment limits the blob names. A quote in the prefix becomes a wildcard."""
+    """The clock probe is a test object that a prune writes to read the store's time.
+
+    A condition of the role assignment limits the blob names. A quote in the prefix becomes a wildcard.
+    """
     target = {"provider": "azure", "bucket": "b", "pathPrefix": "it's", "azure": {"storageAccount": "acme"}}
     request = policy_request(cluster(target, **DROPS), Purpose.PRUNE)
     blobs = "Microsoft.Storage/storageAccounts/blobServices/containers/blobs"
@@ -373,7 +391,7 @@ def test_the_azure_prune_policy_can_write_only_receipts_and_the_clock_probe() ->
     )
 
 
-def test_sse_kms_without_a_key_id_adds_no_kms_permission() -> None:
+def test_sse_kms_without_a_key_id_adds_no_kms_permission_to_the_s3_policy() -> None:
     """S3 then uses Amazon's own managed key."""
     found = s3_policy.aws_policy(policy_request(cluster({"bucket": "b", "s3": {"sse": "aws:kms"}})))
     assert "kms" not in json.dumps(found)
@@ -431,7 +449,7 @@ def test_each_statement_of_a_minio_role_policy_is_limited_to_one_service_account
 
 
 def test_a_job_templates_service_account_is_the_subject_for_backups_not_restores() -> None:
-    """An explicitly given subject overrides it."""
+    """The subject is the identity to which the printed policies are bound. An explicit one overrides it."""
     document = cluster({"bucket": "b"}, jobTemplate={"serviceAccountName": "mine"})
     assert policy_request(document).token_subject == "system:serviceaccount:openbao:mine"
     assert policy_request(document, Purpose.RESTORE).account == "prod-restore-serviceaccount"
@@ -448,7 +466,11 @@ def test_a_job_templates_service_account_is_the_subject_for_backups_not_restores
     ],
 )
 def test_each_purpose_maps_to_its_gcs_object_permissions(purpose: Purpose, verbs: list[str]) -> None:
-    """Listing is a separate role, because a condition on object names cannot apply to it."""
+    """With retention, backups may create, get and delete, and restores may create and get.
+
+    Verification gets `get` here, and a prune `get` and `delete`. Listing is a separate role, because a
+    condition on object names cannot apply to it.
+    """
     document = cluster({"provider": "gcs", "bucket": "b"}, **DROPS)
     assert gcs.object_permissions(policy_request(document, purpose)) == [
         f"storage.objects.{verb}" for verb in verbs
@@ -468,6 +490,10 @@ def test_each_purpose_maps_to_its_gcs_object_permissions(purpose: Purpose, verbs
 def test_each_purpose_maps_to_its_azure_blob_actions_with_none_on_the_account(
     purpose: Purpose, backup: dict[str, Any], verbs: list[str]
 ) -> None:
+    """The Azure role can read and write blobs. Verify, prune and backups with retention can also delete.
+
+    Its only management action is reading containers.
+    """
     target = {"provider": "azure", "bucket": "b", "azure": {"storageAccount": "acme"}}
     found = role_definition(policy_request(cluster(target, **backup), purpose))
     assert [each.rpartition("/")[2] for each in found["DataActions"]] == verbs
@@ -509,7 +535,10 @@ SNAPSHOT = "sys/storage/raft/snapshot"
 def test_the_server_acl_lets_backups_read_snapshots_and_only_restores_update_them(
     purpose: Purpose, backup: dict[str, Any], force: bool, expected: dict[str, tuple[str, ...]]
 ) -> None:
-    """A configured token is renewed instead of revoked. Only a forced restore gets snapshot-force."""
+    """A configured token may renew itself, but not revoke itself.
+
+    Only a forced restore gets snapshot-force.
+    """
     found = policy_request(cluster({"bucket": "b"}, **backup), purpose, force=force)
     assert openbao.acl_rules(found) == expected
 
@@ -598,10 +627,10 @@ def literal(pattern: str) -> re.Pattern[str]:
 
 
 @given(path_prefixes, st.sampled_from(Purpose))
-def test_the_s3_policy_is_limited_to_the_clusters_prefix_whatever_characters_it_has(
+def test_s3_policy_object_permissions_stay_within_the_clusters_prefix_for_any_prefix(
     path_prefix: str, purpose: Purpose
 ) -> None:
-    """A wildcard in the prefix must not widen the policy."""
+    """A wildcard in the prefix must not widen them. Statements on the bucket allow only List and Get."""
     found = policy_request(cluster({"bucket": "b", "pathPrefix": path_prefix}), purpose)
     for each in s3_policy.aws_policy(found)["Statement"]:
         if each["Sid"] in {"Backups", "Receipts"}:
@@ -670,14 +699,15 @@ def test_a_wrapped_and_quoted_command_splits_back_into_its_original_words(words:
     assert words_of(shell_command(*words)) == words
 
 
-def test_every_placeholder_in_the_example_scripts_has_an_explanation() -> None:
+def test_placeholders_without_underscores_in_the_example_policy_scripts_are_explained() -> None:
+    """The scan finds placeholders of capital letters and hyphens, in angle brackets."""
     for case in CASES.values():
         found = set(re.findall(r"<[A-Z-]+>", script(case)))
         assert found - {"<ID>"} <= PLACEHOLDERS.keys()  # <ID> is an XML element
 
 
 @pytest.mark.parametrize("method", AuthMethod)
-def test_the_placeholders_of_every_auth_method_have_an_explanation(method):
+def test_the_placeholders_in_policy_scripts_are_explained_for_every_auth_method(method):
     """This includes the auth methods that no example case uses."""
     for case in CASES.values():
         if case.auth is not None:

@@ -85,7 +85,7 @@ def test_without_a_passed_drill_there_is_no_rto() -> None:
 
 
 def test_a_backup_from_before_the_period_counts_as_drilled_but_not_as_taken() -> None:
-    """The old backup passed two drills and failed one during the period. It counts once for each outcome."""
+    """In a report's totals, a backup with two passed drills and a failed one counts once for each outcome."""
     read = ReportedCheck(kind=AttestationKind.VERIFIED, time=NOW)
     counted = count_totals(
         [backup(1, read), backup(2, good=False), backup(40, drill(9), drill(8), drill(7, passed=False))],

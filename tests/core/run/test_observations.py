@@ -34,7 +34,10 @@ FAILED = {"outcome": Outcome.FAILED, "reason": "StorageDenied", "exit_code": 5}
     ],
 )
 def test_a_result_clears_loss_fork_and_encryption_findings_only_after_a_listing(fields, found, clear):
-    """Each code is found, clear, or unknown. For a result from release 0.2.0, the listing is inferred."""
+    """A run that failed, or did not list the stored backups, clears none of these findings.
+
+    For a result from release 0.2.0, the listing is inferred.
+    """
     success = {"outcome": Outcome.SUCCEEDED, "reason": "BackupSucceeded", "exit_code": 0}
     observed = observe(Result(**success | fields, message="", started=NOW, finished=NOW))
     assert (set(observed.found), observed.clear) == (set(found), set(clear))

@@ -146,6 +146,7 @@ def test_settings_of_a_later_release_are_refused_only_if_a_new_field_is_set() ->
 
 @pytest.mark.parametrize("text", ["{", "[]", '{"format": 3}', '{"format": 3, "settings": {"slot": "now"}}'])
 def test_malformed_settings_are_refused_with_an_error_that_names_the_variable(text: str) -> None:
+    """The executor of a backup reads its settings from BACKUP_CONFIG, which holds invalid content here."""
     with pytest.raises(ConfigurationError, match="BACKUP_CONFIG: "):
         of_backup.from_environment({"BACKUP_CONFIG": text})
 

@@ -66,7 +66,7 @@ results = st.builds(
 @pytest.mark.thorough
 @given(results)
 def test_any_result_encodes_within_the_size_limit_and_keeps_its_essential_fields(result: Result) -> None:
-    """The limit is 3,500 bytes of valid JSON. The outcome, sizes, times and counts are never truncated."""
+    """A run's result must fit 3,500 bytes of valid JSON. Its outcome, size, times and counts are kept."""
     body = encode_result(result)
     assert len(body) <= MAX_RESULT_BYTES
     json.loads(body)
@@ -92,7 +92,7 @@ def small(**changes: object) -> Result:
     return Result(**{**{f: getattr(result, f) for f in result.__struct_fields__}, **changes})
 
 
-def test_a_result_that_fits_survives_encoding_and_decoding_unchanged() -> None:
+def test_a_run_result_within_the_size_limit_survives_encoding_and_decoding_unchanged() -> None:
     result = small(
         warnings=("one", "two ü"), retention=RetentionOutcome(kept=3, dropped=("a",), failed=("b: no",))
     )
@@ -188,7 +188,10 @@ def test_a_failed_restores_result_still_has_the_safety_backups_key() -> None:
 
 
 def test_if_both_keys_do_not_fit_the_result_keeps_the_safety_backups_key() -> None:
-    """The restored backup's key is already known from the document or the command line."""
+    """A restore's result has a size limit, so it drops the restored backup's key.
+
+    That key is already known from the document or the command line.
+    """
     long = '"' * 1024
     read = decode_result(
         encode_result(build_restore_result(done(key=long, safety_key=long, next_steps=("x" * 9000,))))
@@ -215,5 +218,5 @@ def test_a_malformed_termination_message_decodes_to_none_without_raising(body: b
 
 
 @given(st.binary(max_size=300))
-def test_arbitrary_bytes_decode_to_none_without_raising(body: bytes) -> None:
+def test_arbitrary_bytes_decoded_as_a_run_result_give_none_without_raising(body: bytes) -> None:
     assert decode_result(body) is None

@@ -148,7 +148,10 @@ def test_any_run_settings_survive_a_round_trip_through_environment_variables(set
 
 @given(runs())
 def test_inherited_operator_variables_do_not_override_the_managers_settings(settings: RunSettings) -> None:
-    """A manager may have such variables in its own environment, and the executor inherits them."""
+    """A manager's own environment may hold the variables of the OpenBao operator's backup Job.
+
+    The executor inherits them, but still reads the settings that the manager passed.
+    """
     around = {**OPERATORS, "BACKUP_FILENAME_PREFIX": "pre-upgrade", "BACKUP_TOKEN_PATH": "/elsewhere"}
     assert from_environment({**around, **to_environment(settings)}) == settings
 
@@ -195,7 +198,10 @@ def test_variables_that_the_operators_job_omits_get_the_operators_defaults() -> 
 
 
 def test_operator_variables_for_token_domain_class_and_web_identity_are_parsed() -> None:
-    """The class prefix loses its trailing dash, and the token's path defaults to that of its volume."""
+    """These are variables of the OpenBao operator's backup Job.
+
+    The class prefix loses its trailing dash, and the token's path defaults to that of its volume.
+    """
     settings = from_environment(
         {
             **OPERATORS,
@@ -222,7 +228,10 @@ def test_operator_variables_for_token_domain_class_and_web_identity_are_parsed()
 
 
 def test_operator_azure_variables_set_the_account_and_use_the_container_as_bucket() -> None:
-    """Without a container, BACKUP_BUCKET applies."""
+    """These are variables of the OpenBao operator's backup Job.
+
+    Without a container, BACKUP_BUCKET applies.
+    """
     azure = {
         "BACKUP_PROVIDER": "azure",
         "BACKUP_AZURE_STORAGE_ACCOUNT": "acme",
@@ -235,7 +244,7 @@ def test_operator_azure_variables_set_the_account_and_use_the_container_as_bucke
 
 
 def test_all_invalid_and_missing_variables_are_named_in_a_single_error() -> None:
-    """Otherwise each mistake would cost another failed Job."""
+    """An executor reads its settings from these variables. Each further error would cost another Job."""
     wrong = {
         "CLUSTER_NAMESPACE": "Not A Name",
         "CLUSTER_REPLICAS": "many",

@@ -46,8 +46,8 @@ def block(path, *capabilities, more=""):
     ],
 )
 def test_a_policy_restricts_a_role_by_deny_a_constraint_or_a_narrower_weaker_path(policy, restricts):
-    """A constraint is a setting such as denied_parameters.
+    """An ACL policy restricts if it can take away access that the role's other policies grant.
 
-    A policy that only adds grants does not restrict.
+    A constraint is a setting such as denied_parameters. A policy that only adds grants does not restrict.
     """
     assert any(restricting_rules(parse_rules(policy), parse_rules(ROLE))) is restricts

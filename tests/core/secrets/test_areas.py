@@ -23,17 +23,21 @@ def frame(block, kind=0):
     ],
 )
 def test_an_unknown_record_is_assigned_to_a_sys_raw_area_named_after_its_folder(name, path):
-    """A newer server may write records that this release does not know."""
+    """An area is the API path under which a comparison of backups groups a storage record.
+
+    A newer server may write records that this release does not know.
+    """
     assert area_in_namespace(name).path == path
 
 
 @pytest.mark.parametrize("kind", ["pki", "identity", "a-plugin"])
 def test_an_unknown_record_in_a_mount_is_assigned_to_the_mount_as_a_whole(kind):
+    """When backups are compared, such a storage record is grouped under the mount's own path."""
     assert area_in_mount(Mount(path="m/", type=kind, folder=b"logical/m/"), "future/a").path == ""
 
 
 def test_an_unparsable_identity_bucket_is_treated_as_a_single_member():
-    """That way, a change of the bucket is still detected."""
+    """Such a record packs several identities. Treating it as one still lets a comparison detect a change."""
     area = area_in_mount(Mount(path="identity/", type="identity", folder=b"logical/m/"), "packer/buckets/1")
     assert parse_members(area, b"\xff\xff") == [Member(b"\xff\xff")]
 
@@ -50,5 +54,5 @@ def test_snappy_decompression_handles_overlapping_copies_and_several_chunks():
     "rest", [frame(b""), frame(b"\x09\x04ab"), frame(b"\x09\x0d\x02"), frame(b"a", 1)[:-1]]
 )
 def test_malformed_snappy_data_is_returned_unchanged(rest):
-    """The cases are an empty block, a short one, a copy without a source, and a truncated chunk."""
+    """The input has an empty block, a short block, a copy without a source, or a truncated chunk."""
     assert decompress_snappy(START + rest) == START + rest

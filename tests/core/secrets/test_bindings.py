@@ -87,9 +87,10 @@ def plan(backup, aliases=(), rules=(), method=METHOD, denied="", live=None):
 def test_a_restricted_alias_is_either_rebound_or_reported_as_a_loss_with_the_reason(
     alias, server, method, why
 ):
-    """A re-enabled auth method has a new accessor.
+    """A restored auth method has a new accessor, to which its identity aliases must be bound again.
 
-    A loss means that a login would escape its restrictions.
+    The alias belongs to a disabled entity, or to a group with a deny policy. A loss is a warning that a login
+    would escape that restriction.
     """
     found = plan(stored([alias]), server, method=method)
     assert [bound.id for bound in found.aliases] == ([] if why else [alias.id])
@@ -108,7 +109,7 @@ def test_a_restricted_alias_is_either_rebound_or_reported_as_a_loss_with_the_rea
     ],
 )
 def test_an_alias_that_cannot_be_rebound_is_a_loss_only_if_its_entity_is_restricted(entity, lost):
-    """A loss warns that a login would escape a restriction.
+    """When an auth method is restored, a loss warns that a login would escape, say, a deny policy.
 
     An alias that would lose only grants is merely counted as unbound.
     """
@@ -135,7 +136,10 @@ def test_an_alias_that_cannot_be_rebound_is_a_loss_only_if_its_entity_is_restric
 def test_a_plan_needs_more_permissions_if_the_token_cannot_rebind_an_alias_with_grants(
     alias, entity, server, denied, needed
 ):
-    """An entity without policies or groups only records logins, so it does not set `needs_permissions`."""
+    """Restoring an auth method binds its identity aliases to the new accessor.
+
+    An entity without policies or groups only records logins, so it does not set `needs_permissions`.
+    """
     found = plan(stored([alias], **entity), server, denied=denied)
     assert (found.needs_permissions, found.losses) == (needed, [])
 
@@ -155,7 +159,11 @@ def test_a_plan_needs_more_permissions_if_the_token_cannot_rebind_an_alias_with_
     ],
 )
 def test_a_narrow_policy_path_is_a_lost_restriction_only_if_it_limits_the_same_token(roles, of_entity, lost):
-    """The user's alias cannot be rebound. A token has the policies of one role, plus those of its entity."""
+    """An auth method is restored, but a user's alias cannot be bound to its new accessor.
+
+    The plan warns if the user thereby escapes a narrower rule. A token has the policies of one role, plus
+    those of its entity.
+    """
     method = METHOD._replace(role_policies=[frozenset(role.split()) for role in roles])
     found = plan(stored([EVE], policies=(of_entity,)), [EVE], method=method, denied="denied")
     assert bool(found.losses) == lost
@@ -179,9 +187,9 @@ BY_ACCESSOR, BY_TYPE = MfaRule("all", ("old",)), MfaRule("all", types=("jwt",))
     ],
 )
 def test_an_mfa_rule_that_no_longer_covers_a_restored_auth_method_is_rebound_or_lost(backup, server, outcome):
-    """The rules applied to all logins of the method.
+    """A rule that covered all logins of the method is bound to the method's new accessor.
 
-    One is reported as lost if it is gone or cannot be read.
+    It is reported as lost if it is gone or cannot be read.
     """
     found = plan(stored([], backup), rules=server)
     assert (len(found.mfa_rules), len(found.losses)) == (outcome == "bound", outcome == "lost")
@@ -198,10 +206,11 @@ def test_an_mfa_rule_that_no_longer_covers_a_restored_auth_method_is_rebound_or_
     ],
 )
 def test_aliases_and_rules_of_a_later_disabled_accessor_are_reported_but_not_bound(accessor, lost):
-    """The accessor belongs to a method of the same type that was enabled after the backup, then disabled.
+    """The restore of an auth method finds identity aliases and MFA rules that name another accessor.
 
-    That method may have been this one, or may have trusted other users. An accessor is not reported if it is
-    of another type, still enabled, or known from the backup.
+    That accessor belongs to a method of the same type that was enabled after the backup, then disabled. That
+    method may have been this one, or may have trusted other users. An accessor is not reported if it is of
+    another type, still enabled, or known from the backup.
     """
     method, rule = METHOD._replace(backup_accessors={"auth_jwt_other"}), MfaRule("all", (accessor,))
     found = plan(stored([]), [EVE._replace(accessor=accessor)], [rule], method)
@@ -213,13 +222,19 @@ def test_aliases_and_rules_of_a_later_disabled_accessor_are_reported_but_not_bou
     "server", [[EVE, EVE._replace(id="a3", accessor="auth_jwt_2")], [EVE._replace(id="a3")]]
 )
 def test_a_duplicated_or_recreated_alias_is_bound_once_without_a_loss(server):
-    """An earlier restore leaves a duplicate. Someone may also have deleted and recreated the alias."""
+    """Restoring an auth method binds the alias to the new accessor, and warns of no lost restriction.
+
+    An earlier restore leaves a duplicate. Someone may also have deleted and recreated the alias.
+    """
     found = plan(stored([EVE]), server)
     assert (len(found.aliases), found.losses, found.unbound) == (1, [], {})
 
 
 def test_a_group_alias_that_an_earlier_restore_moved_is_rebound_without_a_loss():
-    """A member joins the external group again at the next login."""
+    """Restoring an auth method binds the alias to the new accessor, and warns of no lost restriction.
+
+    A member joins the external group again at the next login.
+    """
     backup, live = stored([TEMPS]), stored(groups=("g1",))
     live.groups["g1"] = live.groups["g1"]._replace(accessor="auth_jwt_2")
     found = plan(backup, [alias._replace(accessor="auth_jwt_2") for alias in (EVE, TEMPS)], live=Live(live))
@@ -250,10 +265,11 @@ OF_EVE, OF_GROUP = MfaRule("otp", identities=("e1",)), MfaRule("otp", identities
 def test_a_restricting_group_policy_or_mfa_rule_deleted_since_the_backup_is_reported(
     before, now, deleted, rules, lost, bound
 ):
-    """`terraform destroy` deletes these, and leaves the entities that logins created.
+    """Restoring an auth method warns that a user could log in without the deleted deny policy or MFA rule.
 
-    A second restore, which finds the alias already bound, still reports the loss. A restriction that was
-    replaced, or lifted by leaving the group, is not reported.
+    `terraform destroy` deletes these, and leaves the entities that logins created. A second restore, which
+    finds the alias already bound, still reports the loss. A restriction that was replaced, or lifted by
+    leaving the group, is not reported.
     """
     found = plan(
         stored([EVE], rules[0], **before), [EVE, *bound], rules[1], live=Live(stored(**now), deleted)
@@ -274,12 +290,18 @@ def test_a_restricting_group_policy_or_mfa_rule_deleted_since_the_backup_is_repo
 def test_a_deleted_policy_is_a_lost_restriction_only_if_it_limited_a_remaining_policy(
     policies, deleted, lost
 ):
-    """This allows roles to be restored before their policies."""
+    """A restored role names a deleted policy, which is reported only if it limited one that remains.
+
+    This allows roles to be restored before their policies.
+    """
     assert deleted_restricting_policies(policies, Live(stored(), deleted)) == lost
 
 
 def test_an_entity_that_is_neither_bound_nor_readable_is_reported_as_unchecked():
-    """The entity may have been disabled after the backup."""
+    """An auth method is restored, but the token may neither bind the entity's alias nor read the entity.
+
+    The entity may have been disabled after the backup.
+    """
     backup = stored([EVE], groups=())
     live = Live(backup, hidden="no read on entities")
     assert plan(backup, [EVE], live=live).unchecked_reason == ""
@@ -287,11 +309,15 @@ def test_an_entity_that_is_neither_bound_nor_readable_is_reported_as_unchecked()
 
 
 def test_an_unreadable_identity_record_is_reported_as_a_possibly_lost_restriction():
+    """When an auth method is restored, such a record in the backup might have limited a user's access."""
     assert plan(StoredIdentities(unreadable=1)).losses
 
 
 def test_approle_loss_warnings_cover_only_restored_roles_and_hide_the_role_ids():
-    """An AppRole alias is named after the role ID, which is half of a credential."""
+    """A restore warns of roles that could log in without their restrictions, such as a disabled entity.
+
+    An AppRole alias is named after the role ID, which is half of a credential.
+    """
     aliases = [Alias(f"a{number}", f"role-id-{number}", "old", f"e{number}") for number in range(30)]
     method = METHOD._replace(role_ids={alias.name for alias in aliases[:25]})
     backup = stored(aliases)

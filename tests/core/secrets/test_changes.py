@@ -51,12 +51,15 @@ def state(
 def test_a_secret_is_changed_by_a_new_write_and_deleted_once_its_version_expires(
     old: SecretState, new: SecretState, kind: str | None, note: str
 ) -> None:
-    """Expiry is judged at the time of the backup, not today. A different order of fields is not a change."""
+    """Two backups of a secret are compared. Expiry is judged at the time of each backup, not today.
+
+    A different order of fields is not a change.
+    """
     found, notes = find_change(old, new) or (None, [])
     assert (found, note in ", ".join(notes)) == (kind, True)
 
 
-def test_a_secret_deleted_before_any_backup_has_a_restore_source_only_if_its_value_remains() -> None:
-    """A soft-deleted version still has its value, so the last backup can restore it."""
+def test_a_soft_deleted_secret_has_a_restore_source_only_if_the_backup_holds_its_value() -> None:
+    """No earlier backup has the secret alive, but the last backup can restore it while the value remains."""
     assert choose_restore_source(state(3, ends=2), "last", None) == "last"
     assert choose_restore_source(state(3, fields=None), "last", None) is None

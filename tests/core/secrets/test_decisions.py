@@ -58,7 +58,8 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_a_restore_writes_only_missing_data_or_metadata_unless_overwrite_is_set(case: str) -> None:
+def test_a_secrets_restore_plans_only_missing_data_or_metadata_unless_overwrite_is_set(case: str) -> None:
+    """Without --overwrite, no write is planned for a secret that was changed after the backup."""
     metadata, held, *expected = CASES[case]
     for overwrite, wanted in zip((False, True), expected, strict=True):
         found = compare_secret(ITEM, metadata, held, EngineConfig(0), overwrite=overwrite)
@@ -84,8 +85,9 @@ def test_a_restore_writes_only_missing_data_or_metadata_unless_overwrite_is_set(
     ],
 )
 def test_a_plan_says_a_write_destroys_versions_only_if_every_server_would(own, engine, losses, current):
-    """Some servers apply the secret's max_versions, and others the higher of the secret's and the engine's.
+    """Restoring a secret writes a new version, which may push old ones beyond max_versions.
 
+    Some servers apply the secret's max_versions, and others the higher of the secret's and the engine's.
     Where they differ, the plan says "may destroy".
     """
     answer = {"current_version": 12, "versions": {number: {} for number in range(1, 13)}, "max_versions": own}
@@ -109,7 +111,7 @@ def test_a_plan_says_a_write_destroys_versions_only_if_every_server_would(own, e
 def test_a_plan_warns_if_the_restored_version_gets_a_different_deletion_time(
     own: int, engine: str, ends: str, expected_text: str
 ) -> None:
-    """A new version's lifetime begins with the write."""
+    """With delete_version_after, the lifetime of a restored KV secret begins anew with the write."""
     item = Item("db", {}, {"delete_version_after": own} if own else {}, deletion_time=ends)
     found = compare_secret(item, None, ValueMatch.ABSENT, EngineConfig(0, engine), overwrite=False)
     assert (expected_text in found.warning, bool(found.warning)) == (True, bool(expected_text))
@@ -132,7 +134,10 @@ def test_a_plan_warns_if_the_restored_version_gets_a_different_deletion_time(
 def test_values_are_compared_by_json_type_and_value_not_as_text_or_python_objects(
     ours: str, theirs: str, *, exactly: bool, rounded: bool
 ) -> None:
-    """In Python `true` equals 1, and as text 1.10 differs from 1.1. Large numbers match only if rounded."""
+    """These are secrets' values. In Python `true` equals 1, and as text 1.10 differs from 1.1.
+
+    A large number matches its rounded form only if rounding is allowed.
+    """
     values = [parse_json_object(f'{{"v":{text}}}'.encode()) for text in (ours, theirs)]
     assert (same_value(*values), same_value(*values, rounded=True)) == (exactly, rounded)
 
@@ -149,7 +154,10 @@ def test_values_are_compared_by_json_type_and_value_not_as_text_or_python_object
 def test_a_backed_up_version_is_classified_as_restorable_not_alive_or_unreadable(
     state: dict, fields: dict | None, action: str
 ) -> None:
-    """A deleted or destroyed version is not alive. A value that cannot be read is not reported as deleted."""
+    """A KV version that was deleted or destroyed at the time of the backup is not alive.
+
+    A value that cannot be read is not reported as deleted.
+    """
     versions = (VersionState(version=1, created_time=THEN, **state),)
     metadata = SecretMetadata(name="db", current=1, versions=versions, custom={})
     item = secret_item("db", fields, metadata, datetime(2026, 11, 23, tzinfo=UTC))

@@ -26,7 +26,10 @@ from bao_backup.core.secrets.stored_items import check_engine_config, policy_ite
     ],
 )
 def test_a_hidden_field_is_compared_only_as_far_as_the_server_returns_it(backup, server, visible, unseen):
-    """The parts that the server does not return are listed if the backup sets them."""
+    """A restore compares a backup's fields with the server's, which may withhold secret ones.
+
+    The parts that the server does not return are listed if the backup sets them.
+    """
     assert split_hidden_fields(backup, server, {"secret"}) == (visible, unseen)
 
 
@@ -41,7 +44,10 @@ def test_a_hidden_field_is_compared_only_as_far_as_the_server_returns_it(backup,
         ({"config": {"identity_token_key": "own"}}, {"config": {}}, ["identity_token_key"]),
     ],
 )
-def test_mount_tuning_differs_only_in_settings_that_the_request_sets(request_, entry, names):
+def test_comparing_mount_tuning_lists_the_requested_settings_that_differ_on_the_server(
+    request_, entry, names
+):
+    """The request would recreate the backup's mount. An unset identity_token_key equals "default"."""
     assert differing_tuning(request_, entry) == names
 
 
@@ -73,8 +79,11 @@ def test_a_policy_with_an_unknown_option_is_marked_unreadable_naming_the_option(
 
 
 @pytest.mark.parametrize(("field", "action"), [(b"\x5a\x00", "unchanged"), (b"\x60\x01", "not compared")])
-def test_a_secret_with_unknown_metadata_is_restored_but_reported_as_not_compared(field, action):
-    """Field 11 is Vault's last author, which is known, and field 12 is unknown."""
+def test_a_secret_with_unknown_metadata_is_created_if_missing_else_reported_not_compared(field, action):
+    """If the server's secret looks the same, the restore plan says "not compared" instead of "unchanged".
+
+    Field 11 is Vault's last author, which is known, and field 12 is unknown.
+    """
     item = version_item("db", {"v": 1}, read_metadata(b"\x0a\x02db" + field), None)
     assert decide_action(item, Comparison(Presence.MISSING), overwrite=False) == "create"
     assert decide_action(item, Comparison(Presence.SAME), overwrite=False) == action
@@ -83,7 +92,10 @@ def test_a_secret_with_unknown_metadata_is_restored_but_reported_as_not_compared
 
 @pytest.mark.parametrize("value", [0, 3])
 def test_an_unknown_lockout_setting_makes_the_item_unreadable_only_if_it_is_set(value):
-    """An unreadable lockout keeps the auth method's roles from being restored."""
+    """The item is an auth method's user lockout in a backup. It guards the method's roles.
+
+    They must not be restored without it.
+    """
     mount = Mount(namespace="", path="auth/apps/", type="approle", folder=b"auth/1/")
     item = lockout_item(mount, {"config": {"user_lockout_config": {"lockout_threshold": 2, "tries": value}}})
     assert (item.unreadable, "tries; upgrade bao-backup" in item.absent_reason) == (bool(value), bool(value))

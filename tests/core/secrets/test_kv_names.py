@@ -9,7 +9,7 @@ from bao_backup.core.secrets.kv import NAME_KEYS, metadata_path, read_name_key
 
 
 def test_computed_metadata_paths_match_those_that_a_real_server_stored() -> None:
-    """If they did not, a history would still be correct, but would have to decrypt all metadata."""
+    """KV version 2 encrypts secret names in storage paths. Computing them spares decrypting all metadata."""
     folder = kv_folder()
     key = read_name_key(keyring().decrypt(folder + NAME_KEYS, RECORDS[folder + NAME_KEYS]))
     stored = {path for path in RECORDS if path.startswith(metadata_path(AES, key, folder, "app") + b"/")}

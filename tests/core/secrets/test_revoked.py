@@ -78,9 +78,10 @@ CASES = {
 
 @pytest.mark.parametrize(("gone", "old", "new", "expected"), CASES.values(), ids=CASES)
 def test_a_login_missing_from_the_newer_backup_is_listed_to_revoke_or_to_review(gone, old, new, expected):
-    """An expired login is not listed. A row needs a review if something else may explain the absence.
+    """Tokens and secret IDs in two backups are compared. An expired one is not listed.
 
-    Such a row names the cause, for example a disabled mount or a deleted namespace.
+    A row needs a review if something else may explain the absence. Such a row names the cause, for example a
+    disabled mount or a deleted namespace.
     """
     found = find_revoked(backup(**OLD | old), backup(gone, **NEW | new))
     assert sorted(row.accessor for row in found) == sorted(expected)
@@ -103,6 +104,6 @@ def test_a_login_missing_from_the_newer_backup_is_listed_to_revoke_or_to_review(
     ids=str,
 )
 def test_comparing_with_a_backup_that_is_not_newer_or_of_another_cluster_is_refused(new):
-    """Such a backup would lack valid logins, which would then look revoked."""
+    """In a search for revoked logins, such a backup would lack valid ones, which would then look revoked."""
     with pytest.raises(ConfigurationError):
         find_revoked(backup(**OLD), backup(**NEW | new))

@@ -62,6 +62,7 @@ def test_a_path_that_is_not_a_restorable_role_is_refused_with_the_reason(kind, n
     ],
 )
 def test_a_roles_destination_resolves_to_the_auth_methods_namespace_folder_and_name(role, into, expected):
+    """The role is restored into its own auth method by default, or else into the given path."""
     assert resolve_role_location(method("jwt", "team/"), role, into, "team/")[:3] == expected
 
 
@@ -77,7 +78,7 @@ def test_a_roles_destination_resolves_to_the_auth_methods_namespace_folder_and_n
     ],
 )
 def test_role_comparison_ignores_empty_default_and_legacy_fields(backup, server, fields):
-    """Only differences that change the role's behaviour are listed."""
+    """A backup's auth role is compared with the server's. Only differences in behaviour are listed."""
     assert differing_role_fields(backup, server) == fields
 
 

@@ -68,7 +68,10 @@ def test_server_access_settings_survive_a_json_round_trip() -> None:
 
 
 def test_a_remote_plain_http_address_is_refused_unless_allow_insecure_is_set() -> None:
-    """Plain HTTP would expose the token. With the option there is a warning. Loopback is always allowed."""
+    """Plain HTTP to a server would expose the token. With the option there is a warning.
+
+    Loopback addresses need no option.
+    """
     auth = Auth(method=AuthMethod.TOKEN)
     local = ServerAccess(
         connection=ConnectionSpec(addresses=("http://127.0.0.1:8200", "http://localhost:8200")), auth=auth

@@ -24,7 +24,10 @@ BEFORE, AFTER = LeaderPosition(applied=100, last=102), LeaderPosition(applied=10
 def test_a_snapshot_index_outside_the_leaders_before_and_after_positions_is_rejected(
     index: int, why: str, asks_again: bool
 ) -> None:
-    """The leader is queried again only if the index is beyond its position before the request."""
+    """The Raft index must lie between the leader's applied index before the request and its last one after.
+
+    The leader is queried again only if the index is beyond its position before the request.
+    """
     answers = [AFTER]
     assert snapshot_index_problem(index, BEFORE, answers.pop) == why
     assert (not answers) == asks_again

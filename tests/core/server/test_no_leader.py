@@ -29,14 +29,20 @@ DEAD = "https://a:8200"
         ([DEAD] * 3, 3, UNKNOWN_CAUSE_HINT),
     ],
 )
-def test_without_a_named_leader_the_hint_is_lost_quorum_only_if_no_majority_responds(named, queried, hint):
-    """`named` has the leader that each unsealed node reported, and `queried` counts the queried nodes."""
+def test_without_a_leader_the_hint_is_lost_quorum_if_only_a_minority_responds_unsealed(named, queried, hint):
+    """If a majority responds, the hint says that the cause is unknown. If no node responds, there is none.
+
+    `named` has the leader that each unsealed node reported, and `queried` counts the queried nodes.
+    """
     assert no_leader_hint(named, queried) == hint
 
 
 @pytest.mark.parametrize(("named", "queried"), [([DEAD], 3), (["", DEAD], 5)])
 def test_if_a_minority_names_a_leader_the_hint_names_it_before_the_lost_quorum(named, queried):
-    """A survivor still names its dead leader, but the silent nodes may also have been replaced."""
+    """No leader is reachable. The error's hint gives the named address, then the lost-quorum advice.
+
+    A survivor still names its dead leader, but the silent nodes may also have been replaced.
+    """
     hint = no_leader_hint(named, queried)
     assert DEAD in hint.removesuffix(LOST_QUORUM_HINT)
     assert hint.endswith(LOST_QUORUM_HINT)
@@ -75,6 +81,9 @@ def test_the_no_leader_hint_is_cannot_start_if_the_raft_log_grows_else_lost_quor
         ("STANDBY UNREACHABLE UNREACHABLE", None),
     ],
 )
-def test_sealed_or_uninitialised_nodes_get_a_hint_unless_a_majority_is_unsealed(states, action):
-    """An unsealed majority may still elect a leader. Nodes that are merely unreachable give no hint."""
+def test_without_a_leader_the_node_states_select_the_unseal_or_initialize_hint_or_none(states, action):
+    """An unsealed majority gets no hint, since it may still elect a leader.
+
+    Nor do unreachable nodes alone.
+    """
     assert user_action_hint([NodeState[name] for name in states.split()]) == action

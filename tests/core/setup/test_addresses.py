@@ -24,7 +24,11 @@ def urls(hosts):
 def test_given_addresses_are_replaced_only_by_a_complete_list_of_confirmed_nodes(
     given, confirmed, nodes, chosen
 ):
-    """Otherwise the confirmed addresses are added to the given ones. A single node keeps its address."""
+    """This chooses the server addresses of a new document.
+
+    If the list is incomplete, the confirmed addresses are added to the given ones. A single node keeps its
+    address.
+    """
     assert choose_addresses(urls(given), urls(confirmed), nodes) == urls(chosen)
 
 

@@ -83,11 +83,11 @@ def test_a_path_with_a_newline_is_refused_for_the_unit_and_the_crontab(config, f
     "path", ["/root", "/home/a/bin", "/run/user/0", "/tmp/a", "/var/tmp/a", "/opt/../root"]
 )
 def test_home_and_temporary_paths_count_as_hidden_from_the_service(path):
-    """The unit's ProtectHome and PrivateTmp hide them."""
+    """The generated systemd unit hides them with ProtectHome and PrivateTmp."""
     assert is_hidden_from_service(path)
 
 
 @pytest.mark.parametrize("path", ["/", "/opt/home", "/homes", "/var/backups", "/root/../opt"])
-def test_paths_that_only_resemble_home_or_temporary_paths_are_not_hidden(path):
-    """Only whole components at the start of the normalised path count."""
+def test_paths_outside_home_and_temporary_folders_are_not_hidden_from_the_service(path):
+    """The systemd unit hides those folders. Only whole components at the start of a normalised path count."""
     assert not is_hidden_from_service(path)

@@ -43,13 +43,14 @@ def script_for(target, *, with_keys=True):
 
 @pytest.mark.parametrize(("target", "variables"), [(AMAZON, []), (MINIO, ["MC_ALIAS"]), (GOOGLE, [])])
 def test_with_known_keys_s3_and_gcs_scripts_have_no_placeholders_and_a_section_per_user(target, variables):
+    """The script is for a store's administrator, and sets up the backup user first, then the prune user."""
     script = script_for(target)
     assert (list(script.variables), script.placeholders) == (variables, ())
     assert script.text.rindex("maker") < script.text.index("for prune") < script.text.index("pruner")
 
 
 @pytest.mark.parametrize("target", [AMAZON, MINIO, GOOGLE, AZURE])
-def test_the_script_refers_to_a_heading_that_exists_in_the_manual(target):
+def test_the_store_setup_script_refers_to_a_heading_that_exists_in_the_manual(target):
     heading = ACCESS_TABLE.split('"')[1]
     assert heading in script_for(target).text
     assert f"\n## {heading}\n" in (ROOT / "docs/how-to/policies.md").read_text(encoding="utf-8")
@@ -61,7 +62,7 @@ def test_the_azure_script_has_separate_placeholders_for_backup_and_prune_princip
 
 
 @pytest.mark.parametrize("target", [AMAZON, GOOGLE, AZURE])
-def test_without_keys_the_script_has_no_kubernetes_workload_identity_commands(target):
+def test_without_keys_the_store_script_has_no_kubernetes_workload_identity_commands(target):
     """`policy store` assumes Kubernetes whenever there are no keys, but this script is for a machine."""
     text = script_for(target, with_keys=False).text
     assert [word for word in ("aws eks", "svc.id.goog", "federated-credential") if word in text] == []
@@ -71,6 +72,7 @@ def test_without_keys_the_script_has_no_kubernetes_workload_identity_commands(ta
 @pytest.mark.parametrize("with_keys", [True, False])
 @pytest.mark.parametrize("target", [AMAZON, MINIO, GOOGLE, AZURE])
 def test_the_store_script_succeeds_twice_in_a_row_without_warnings(tmp_path, shell, target, with_keys):
+    """The script grants access to the store. It runs against fakes of the providers' command-line tools."""
     cloud = Cloud(tmp_path, shell)
     cloud.roles["machine"] = {}
     text = "MC_ALIAS=store IAM_ROLE=machine\n" + script_for(target, with_keys=with_keys).text

@@ -38,6 +38,7 @@ def test_the_bytes_sent_in_any_period_stay_within_the_rate_plus_one_burst(
 def test_a_continuous_stream_takes_its_size_divided_by_the_rate_after_one_burst(
     sizes: list[int], rate: int
 ) -> None:
+    """This is the total time for which the bandwidth limit makes the sender wait."""
     pace, now = RateLimit(rate, rate), 0.0
     for size in sizes:
         now += pace.reserve(size, now)
@@ -45,6 +46,7 @@ def test_a_continuous_stream_takes_its_size_divided_by_the_rate_after_one_burst(
 
 
 def test_after_an_idle_hour_only_one_burst_is_sent_without_waiting() -> None:
+    """The bandwidth limit does not save up unused time beyond one burst."""
     pace = RateLimit(100, 100)
     assert pace.reserve(100, 0.0) == 0
     assert pace.reserve(100, 3600.0) == 0
@@ -52,6 +54,6 @@ def test_after_an_idle_hour_only_one_burst_is_sent_without_waiting() -> None:
 
 
 def test_a_chunk_larger_than_the_burst_waits_in_proportion_to_its_size() -> None:
-    """Such a chunk never fits into one burst, but must not be blocked forever."""
+    """Such a chunk never fits into one burst, but the bandwidth limit must not block it forever."""
     pace = RateLimit(10, 10)
     assert pace.reserve(1000, 0.0) == 99

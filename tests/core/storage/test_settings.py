@@ -17,6 +17,7 @@ from bao_backup.core.storage.settings import (
 
 
 def test_secret_keys_and_aws_variable_names_give_the_same_credentials() -> None:
+    """Store credentials may be named like `accessKeyId` in a Secret, or like AWS_ACCESS_KEY_ID."""
     secret = {"accessKeyId": "id", "secretAccessKey": "secret", "sessionToken": "token", "region": "eu-1"}
     environment = {
         "AWS_ACCESS_KEY_ID": "id",
@@ -57,7 +58,7 @@ def test_aws_region_takes_precedence_over_aws_default_region() -> None:
 
 
 @given(st.text(max_size=40))
-def test_an_accepted_key_has_no_empty_or_dot_segments_and_no_control_characters(key: str) -> None:
+def test_an_accepted_object_key_has_no_empty_or_dot_segments_and_no_c0_control_characters(key: str) -> None:
     """Such segments could lead outside the target."""
     try:
         check_key(key)
@@ -69,7 +70,9 @@ def test_an_accepted_key_has_no_empty_or_dot_segments_and_no_control_characters(
 
 
 @pytest.mark.parametrize(("key", "good"), [("n" * 255, True), ("n" * 256, False), ("ü" * 128, False)])
-def test_a_key_is_refused_above_255_bytes_per_segment_or_1024_bytes_in_total(key: str, good: bool) -> None:
+def test_an_object_key_is_refused_above_255_bytes_per_segment_or_1024_bytes_in_total(
+    key: str, good: bool
+) -> None:
     if good:
         assert check_key(key) == key
     else:
@@ -90,7 +93,7 @@ def test_a_key_is_refused_above_255_bytes_per_segment_or_1024_bytes_in_total(key
     ],
 )
 def test_a_key_that_the_store_would_alter_is_refused(key: str, refuses: str, good: bool) -> None:
-    """Keys that are invalid for every store are refused as well."""
+    """The object key has a backslash, which this store alters. A key invalid in any store is refused too."""
     if good:
         assert check_key_unaltered(key, refuses) == key
     else:

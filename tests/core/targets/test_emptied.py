@@ -52,6 +52,7 @@ def test_an_emptied_target_is_remembered_until_its_backups_return_or_a_week_pass
 
 @pytest.mark.parametrize(("endpoint", "is_lost"), [("", True), ("https://new.test", False)])
 def test_an_empty_bucket_of_the_same_name_at_another_endpoint_is_not_a_loss(endpoint, is_lost):
+    """A target that held backups is found empty. That counts as a loss only if its endpoint is unchanged."""
     before = known(9, folder=summarize_holdings("s3://backups", "", "ns/c", (), was_empty=True).folder)
     found = summarize_holdings("s3://backups", endpoint, "ns/c", (), was_empty=True)
     after = update_known_holdings(before, "", found, day(10), after_failure=False)

@@ -116,7 +116,7 @@ def test_a_scrub_plans_due_backups_longest_unread_first_and_postpones_over_budge
     postponed: list[int],
     overdue: int,
 ) -> None:
-    """The newest backup is also read if it is unread, and damaged ones come last.
+    """The newest backup is also read if it is unread. Damaged ones get what is left of the byte budget.
 
     The order of the listing does not matter.
     """
