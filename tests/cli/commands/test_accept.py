@@ -13,7 +13,7 @@ from bao_backup.core.catalog.names import attestation_key
 def test_prune_keeps_the_backup_before_a_shrunk_one_until_that_is_accepted(
     command: Command, world: World
 ) -> None:
-    """A backup is marked as shrunk if it has far fewer records than its predecessor."""
+    """The test writes the "shrunk" mark, which a run gives to a backup that has lost many records."""
     old, new = world.add(0, body=archive(5, 40)), world.add(1, body=archive(9, 3))
     mark = attestation_key(new, AttestationKind.SHRUNK, FIRST + DAY)
     (world.target / mark).write_text("{}")

@@ -102,7 +102,7 @@ def first_line_of_a_wait(world: World) -> str:
 def test_https_to_a_plain_http_port_exits_3_without_waiting_unless_wait_is_given(
     command: Command, world: World, server: DevelopmentServer
 ) -> None:
-    """Waiting cannot fix a wrong address."""
+    """`backup` does not wait for a leader by default, because waiting cannot fix a wrong address."""
     world.spec["connection"] = {"addresses": [server.address.replace("http://", "https://")]}
     world.configure()
     answer = command("backup")
@@ -114,7 +114,7 @@ def test_https_to_a_plain_http_port_exits_3_without_waiting_unless_wait_is_given
 
 @pytest.mark.usefixtures("server")
 def test_the_wait_option_sets_how_long_backup_waits_for_a_leader(command: Command, world: World) -> None:
-    """The default is five minutes. When the time is up, the command exits 3."""
+    """When the time is up, the command exits 3. With `--wait 0s`, it does not wait at all."""
     move_to_closed_port(world)
     assert "(up to 420 s)" in first_line_of_a_wait(world)
     assert command("backup", "--wait", "500ms").code == 3
@@ -128,7 +128,7 @@ def test_the_wait_option_sets_how_long_backup_waits_for_a_leader(command: Comman
 def test_at_a_terminal_refused_connections_exit_3_after_a_20_second_wait(
     command: Command, world: World, refused: list[str]
 ) -> None:
-    """The message names the --wait option, for users who want to wait longer."""
+    """This applies to `backup` and `restore`. The message names --wait, for users who want to wait longer."""
     assert command("backup").code == 0
     move_to_closed_port(world)
     ours, theirs = pty.openpty()
@@ -147,6 +147,7 @@ def test_at_a_terminal_refused_connections_exit_3_after_a_20_second_wait(
 
 @pytest.mark.parametrize("wait", ["-1m", "soon"])
 def test_an_invalid_wait_duration_exits_1_and_is_quoted_in_the_error(command: Command, wait: str) -> None:
+    """`backup --wait` is given a negative duration, or a word that is not a duration."""
     answer = command("backup", "--wait", wait)
     assert answer.code == 1
     assert wait in answer.error_line
@@ -159,7 +160,7 @@ def test_a_quiet_backup_writes_nothing_to_stderr(command: Command) -> None:
 
 
 @pytest.mark.usefixtures("server")
-def test_json_output_equals_the_result_file_and_reports_a_manual_trigger(
+def test_backup_prints_the_same_json_as_its_result_file_with_a_manual_trigger(
     command: Command, tmp_path: Path
 ) -> None:
     answer = command("backup", "--output", "json", "--result", "result.json")
@@ -198,7 +199,7 @@ def test_backup_applies_retention_and_reports_the_kept_and_dropped_counts(
 def test_a_wrong_token_exits_2_with_one_error_line_and_a_result_file(
     command: Command, world: World, server: DevelopmentServer, output: str
 ) -> None:
-    """With JSON output, the result is also on stdout. The token is not printed."""
+    """`backup` does not print the token. With JSON output, the result is also on stdout."""
     world.set_token("s.wrong")
     answer = command("backup", "--output", output, "--result", "result.json")
     assert answer.code == 2
@@ -215,7 +216,7 @@ def test_a_wrong_token_exits_2_with_one_error_line_and_a_result_file(
 
 
 def test_invalid_yaml_exits_1_and_still_writes_a_result(command: Command, world: World) -> None:
-    """A manager that waits for the result learns why the run failed."""
+    """A manager that waits for the result of `backup` learns that the document is invalid."""
     world.config.write_text("kind: [")
     answer = command("backup", "--output", "json", "--result", "result.json")
     assert answer.code == 1
@@ -223,7 +224,7 @@ def test_invalid_yaml_exits_1_and_still_writes_a_result(command: Command, world:
     assert json.loads((world.folder / "result.json").read_bytes()) == answer.json
 
 
-def test_a_missing_token_file_exits_2_and_names_the_path(
+def test_backup_with_a_missing_token_file_exits_2_and_names_the_path(
     command: Command, world: World, server: DevelopmentServer
 ) -> None:
     token = world.folder / "secrets" / "token" / "token"
@@ -256,7 +257,7 @@ def test_a_failed_write_of_the_result_exits_8_and_keeps_the_backup(command: Comm
 
 
 def test_an_unexpected_exception_writes_an_internal_error_result_without_its_text(tmp_path: Path) -> None:
-    """The manager needs a result in every case, and the exception's text may contain a secret."""
+    """Loading the settings of a backup run raises the exception, whose text may contain a secret."""
 
     def load() -> RunSettings:
         raise LookupError("hvs.SECRET")

@@ -27,7 +27,7 @@ def test_wrong_usage_of_browse_exits_1_with_the_reason(command, words, why):
 
 
 def test_piped_unseal_keys_without_a_terminal_or_a_command_exit_1():
-    """The interactive shell would exit at once, which would look like a success."""
+    """The interactive shell of `browse` would exit at once, which would look like a success."""
     words = [sys.executable, "-m", "bao_backup", "browse", GENUINE, "--unseal-keys", "-"]
     done = subprocess.run(
         words, input=FACTS["unseal_key"], capture_output=True, text=True, start_new_session=True, check=False

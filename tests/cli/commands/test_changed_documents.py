@@ -100,10 +100,11 @@ def change(world, server, what):
 def test_check_and_the_next_backup_warn_of_backups_that_a_change_left_unmanaged(
     command, world, server, back_up, what, pattern
 ):
-    """The warning has the count and the remedy. A new schedule or an added trusted key causes no warning.
+    """The cluster's name, namespace, path prefix, id or signing key changes.
 
-    Later backups do not repeat the warning. `check` does, until the user runs the printed `discard` command,
-    if there is one.
+    The warning has the count and the remedy. A new schedule, or a new key with the old one still trusted,
+    causes no warning. The following backup does not repeat the warning, but `check` does. After a change of
+    the id or the key, running the printed `discard` command ends the warning.
     """
     world.configure(world.document(**signing(world, "old")))
     assert (back_up(), back_up(), unmanaged(command)) == ([], [], "")
@@ -309,7 +310,11 @@ def test_a_malicious_cluster_id_is_safely_quoted_in_the_printed_discard_command(
 
 
 def test_the_warning_about_another_folder_recommends_using_that_folders_document(world, back_up):
-    """A backup made with only --target and --cluster is unsigned, so every copy of a signed folder fails."""
+    """`backup` warns after the cluster was renamed, and offers --cluster only for use without a document.
+
+    The reason is that a backup made with only --target and --cluster is unsigned, which would make every copy
+    of a signed folder fail.
+    """
     back_up()
     world.configure(world.document("new"))
     (warning,) = back_up()

@@ -130,7 +130,7 @@ def test_without_a_document_check_uses_bao_addr_and_the_same_folder_as_backup(
         (("--wait", "-1", "--target", "file:///tmp"), "-1"),
     ],
 )
-def test_missing_or_invalid_options_exit_1_without_a_report(
+def test_check_with_missing_or_invalid_options_exits_1_without_a_report(
     command: Command, arguments: tuple[str, ...], why: str
 ) -> None:
     answer = command("check", *arguments, config=None)
@@ -183,6 +183,7 @@ def test_as_a_job_check_reads_its_settings_from_the_environment_and_writes_a_res
 def test_sigterm_during_the_wait_for_a_leader_exits_7_with_an_interrupted_result(
     world: World, tmp_path: Path
 ) -> None:
+    """`check` receives the signal. It prints no table, and leaves no files in the store."""
     file = tmp_path / "result.json"
     process = start("check", "--config", str(world.config), "--wait", "300", "--result", str(file))
     assert process.stderr is not None
@@ -218,7 +219,10 @@ def test_a_failed_check_writes_a_result_file_even_if_the_document_is_invalid(
 def test_the_kubernetes_option_conflicts_with_config_but_its_variable_is_ignored(
     command: Command, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """BAO_BACKUP_KUBERNETES is set for other commands, and must not change the check of a server."""
+    """`check --kubernetes` exits 1 with --config.
+
+    BAO_BACKUP_KUBERNETES is set for other commands, and must not change the check of a server.
+    """
     both = command("check", "--kubernetes")
     assert (both.code, both.out) == (1, "")
     assert "--config is for checking the server and the store" in both.error_line

@@ -44,7 +44,8 @@ def test_secondary_targets_hold_retention_after_a_data_loss_if_the_primary_was_e
 def test_after_a_data_loss_secondaries_get_only_the_protected_and_the_newest_backups(targets):
     """The hold protects the shrunk backup and the last ones before it. A new target gets them, too.
 
-    `health` expects no other copies.
+    Each secondary target keeps two backups, and the primary target keeps all. `health` expects no other
+    copies.
     """
     targets.configure({}, offsite=TWO)
     before = {targets.back_up(), targets.back_up()}
@@ -58,7 +59,10 @@ def test_after_a_data_loss_secondaries_get_only_the_protected_and_the_newest_bac
 
 @pytest.mark.parametrize("accepted", ["before", "after"])
 def test_a_target_that_missed_the_shrunk_backup_marks_the_next_one_until_accepted(command, targets, accepted):
-    """The marked backup is never copied if the primary target prunes it or, as here, finds it damaged."""
+    """The shrunk backup is never copied, because the primary target finds it damaged.
+
+    If it is accepted before the next backup, the target that missed it marks nothing.
+    """
     targets.cluster.secrets.clear()
     with targets.down("offsite"):
         first = targets.back_up()
@@ -76,7 +80,11 @@ def test_a_target_that_missed_the_shrunk_backup_marks_the_next_one_until_accepte
 
 
 def test_accepting_a_loss_does_not_release_a_target_that_saw_a_larger_one(command, targets):
-    """The first of two losses happened while the primary target was emptied, so it was never reported."""
+    """The offsite target keeps its full backup after `accept`, although it was down during two data losses.
+
+    The first loss happened while the primary target was emptied, so only the second was reported and
+    accepted.
+    """
     for number in range(40, 200):
         targets.cluster.write(f"team/{number}", {"a": "b"})
     full = targets.back_up()

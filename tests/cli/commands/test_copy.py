@@ -131,7 +131,7 @@ def test_copy_takes_the_second_target_from_the_document_and_writes_a_result(
 def test_a_timeout_with_backups_left_fails_as_copies_missing(
     command: Command, world: World, second: Path
 ) -> None:
-    """This reason changes the cluster's status condition, because the second target lacks backups."""
+    """`copy` exits 5. The reason matters, because a manager derives a status condition from it."""
     world.add(0)
     world.add(1)
     file = world.folder / "result"

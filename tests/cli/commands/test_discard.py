@@ -111,7 +111,7 @@ def test_discard_refuses_an_intact_backup_even_if_it_is_marked_as_damaged(
 
 
 def test_discard_by_id_deletes_the_damaged_backup_and_keeps_its_encrypted_twin(command, world, bad):
-    """A repair into a target with recipients leaves a good encrypted copy beside the damaged backup."""
+    """The twin has the same key plus `.age`, as after a repair into a target with recipients."""
     twin = f"{bad}.age"
     for key in both(twin):
         (world.target / key).write_bytes(b"-")
@@ -220,7 +220,10 @@ def test_discarding_good_backups_requires_the_good_option_and_a_confirmation(com
 
 @pytest.mark.parametrize("words", ["--good", "--until 1d", "--good --until 1d latest"])
 def test_discard_needs_either_backups_or_filters_and_refuses_an_incomplete_selection(command, world, words):
-    """No command line may select all backups by mistake. A filter also requires --good."""
+    """It exits 1 and deletes nothing with --good alone, a filter without --good, or a filter and a backup.
+
+    This guards against selecting all backups by mistake.
+    """
     keys = [world.add(day) for day in range(2)]
     assert (command("discard", *words.split(), "--yes").code, world.files()) == (1, both(*keys))
 
@@ -313,7 +316,10 @@ def verdicts(answer):
 def test_discard_lists_each_targets_retention_verdict_and_deletes_only_if_confirmed(
     command, world, copied, options
 ):
-    """A dry run changes no file, even with --yes."""
+    """The verdict says whether retention would keep the backup.
+
+    A dry run deletes nothing, even with --yes.
+    """
     far = {"name": "far", "target": {"provider": "file", "path": str(world.folder / "far")}}
     secondaries = [far | {"retention": {"keepDaily": 3}}]
     world.configure(world.document(retention={"maxCount": 2}, secondaryTargets=secondaries))
@@ -329,7 +335,7 @@ def test_discard_lists_each_targets_retention_verdict_and_deletes_only_if_confir
 def test_the_summary_line_counts_the_selected_backups_that_retention_would_keep(
     command, world, option, kept, counts
 ):
-    """On its own, "would keep" in the list reads as if the backup were spared."""
+    """This is the last line of `discard`. On its own, "would keep" in the list reads as if it spared them."""
     keys = [world.add(day) for day in range(4)]
     world.configure(world.document(retention={"maxCount": kept}))
     answer = command("discard", "--good", *keys[:3], option)
@@ -338,7 +344,10 @@ def test_the_summary_line_counts_the_selected_backups_that_retention_would_keep(
 
 
 def test_the_retention_verdict_is_keep_without_a_policy_and_unknown_without_a_document(command, world):
-    """A folder that is given by its URL may have a document elsewhere."""
+    """`discard --dry-run` says whether retention would keep a backup.
+
+    It cannot tell for a folder that is given with --target, which may have a document elsewhere.
+    """
     words = ("discard", "--good", "--dry-run", world.add(0))
     world.add(1)
     assert verdicts(command(*words)) == [True]
@@ -347,7 +356,10 @@ def test_the_retention_verdict_is_keep_without_a_policy_and_unknown_without_a_do
 
 
 def test_unsigned_backups_get_a_retention_verdict_as_if_they_were_trusted(command, world, server):
-    """Soon after signing is turned on, the backups of all earlier months are unsigned."""
+    """`discard --untrusted --dry-run` says which of them retention would keep.
+
+    Soon after signing is turned on, the backups of all earlier months are unsigned.
+    """
     server.cluster.index = 1000  # so that the new backup is not a fork
     for day in (-100, -65, -30):
         world.add(day)
@@ -364,7 +376,10 @@ def set_cluster_id(world, key, cluster_id):
 
 
 def test_the_retention_verdict_on_unsigned_backups_ignores_those_of_another_cluster(command, world):
-    """The unsigned backups are all that remains of the cluster from before a rebuild."""
+    """`discard --cluster-id` reports that retention would keep the newest backup of the old cluster.
+
+    The unsigned backups are all that remains of the cluster from before a rebuild.
+    """
     for day, cluster_id in enumerate(("old", "old", "new", "new")):
         set_cluster_id(world, world.add(day), cluster_id)
     world.configure(world.document(retention={"maxCount": 1}, **signing(world, "key")))
@@ -411,7 +426,10 @@ def test_a_printed_discard_command_that_is_cut_short_deletes_nothing_even_with_y
 
 
 def test_a_hold_in_the_primary_target_protects_backups_that_only_a_secondary_has(command, world, copied):
-    """The secondary target keeps a longer history, and gets the mark only with the next copy."""
+    """`discard` exits 1 and keeps every copy, although only the primary target has the "shrunk" mark.
+
+    A secondary target may keep a longer history, and gets the mark only with the next copy.
+    """
     assert command("discard", copied[0], "--good", "--yes", "--target-name", "primary").code == 0
     (world.target / attestation_key(world.add(4), "shrunk", FIRST + 4 * DAY)).write_text("{}")
     assert command("discard", "--good", "--until", "1d", "--yes").code == 1

@@ -60,7 +60,7 @@ def test_download_of_a_corrupt_backup_exits_6_and_leaves_no_file(
     assert files_of(place) == set()
 
 
-def test_an_existing_file_is_replaced_only_with_overwrite_and_by_an_intact_backup(
+def test_download_replaces_an_existing_file_only_with_overwrite_and_an_intact_backup(
     command: Command, world: World, place: Path
 ) -> None:
     key = world.add(0)
@@ -98,6 +98,7 @@ def test_download_refuses_a_dangling_symlink_as_its_destination(
 def test_an_unusable_destination_exits_1_before_the_backup_is_read(
     command: Command, world: World, file: str, why: str
 ) -> None:
+    """`download` is given a file in a missing folder, a folder, or `-` for standard output."""
     world.add(0)
     answer = command("download", "latest", file)
     assert (answer.code, answer.out) == (1, "")
@@ -105,7 +106,7 @@ def test_an_unusable_destination_exits_1_before_the_backup_is_read(
     assert "reading" not in answer.err
 
 
-def test_a_file_name_that_is_too_long_exits_1_with_the_systems_error(
+def test_download_to_a_file_name_that_is_too_long_exits_1_with_the_systems_error(
     command: Command, world: World, place: Path
 ) -> None:
     world.add(0)

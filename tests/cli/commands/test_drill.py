@@ -47,7 +47,7 @@ def temporary(tmp_path, monkeypatch):
 def test_an_unusable_server_binary_exits_1_and_leaves_no_temporary_files(
     command: Command, tmp_path: Path, temporary: Path, version: str, code: int, error: str
 ) -> None:
-    """An old release, a program without a version and a wrapper without a binary each get their own error."""
+    """`drill` has separate errors for an old release, a program without a version, and a bare wrapper."""
     answer = command("drill", str(GENUINE), "--server-binary", program(tmp_path, version), config=None)
     assert (answer.code, answer.out) == (code, "")
     assert error in answer.err

@@ -174,6 +174,7 @@ def test_without_an_identity_discard_deletes_a_damaged_backup_and_refuses_a_good
 def test_a_missing_or_wrong_identity_exits_1_names_the_recipient_and_writes_nothing(
     command, world, anna, ben, words
 ):
+    """`download`, `inspect` and `restore` are each run on an encrypted backup."""
     encrypt_to(world, anna)
     take(command)
     before = world.files()
@@ -186,7 +187,7 @@ def test_a_missing_or_wrong_identity_exits_1_names_the_recipient_and_writes_noth
 
 
 def test_after_a_change_of_recipient_each_backup_needs_its_own_identity(command, world, anna, ben):
-    """Several identities can be given in one command."""
+    """`verify` fails for the newer backup with only the old identity, and passes with both identities."""
     encrypt_to(world, anna)
     first = take(command)
     encrypt_to(world, ben)
@@ -260,10 +261,10 @@ def test_a_misplaced_or_truncated_private_key_is_not_printed_in_the_error(comman
 
 
 def test_invalid_or_conflicting_encryption_settings_exit_1_and_store_nothing(command, world, anna, ben):
-    """A mistake must not lead to a plaintext backup.
+    """`backup` gets a mistyped or empty recipient, or --encrypt-to together with a document.
 
-    If the primary target is encrypted, a secondary target cannot have other recipients, because a copy would
-    then need a private key.
+    It also refuses a secondary target whose recipients differ from those of an encrypted primary target,
+    because a copy would then need a private key. A mistake must not lead to a plaintext backup.
     """
     typo = anna._replace(recipient=anna.recipient[:-1] + ("q" if anna.recipient[-1] != "q" else "p"))
     for people, backup in (
@@ -440,7 +441,7 @@ def test_a_plaintext_backup_after_encrypted_ones_is_reported_until_encryption_re
 
 
 def test_a_plaintext_copy_after_encrypted_ones_is_reported_by_backup_and_health(command, world, anna):
-    """The backup runs as from cron, and the primary target has never been encrypted."""
+    """The backup runs with --quiet, as from cron, and the primary target has never been encrypted."""
     off_site(world, anna)
     take(command)
     off_site(world)

@@ -120,7 +120,10 @@ def test_copy_by_url_warns_if_plaintext_backups_land_beside_encrypted_ones(comma
 
 
 def test_the_warning_about_another_recipient_counts_all_of_40_existing_copies(command, world, anna, ben):
-    """A run with nothing to copy reads only some of the receipts at first."""
+    """`copy` has nothing left to copy, and is given a recipient that can decrypt none of the copies.
+
+    The count could be too low, because such a run reads only some of the receipts at first.
+    """
     for day in range(-40, 0):
         world.add(day)
     place(world, "tape")

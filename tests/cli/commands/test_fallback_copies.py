@@ -139,7 +139,10 @@ def test_unpin_and_accept_in_the_fallback_do_not_release_holds_in_the_primary(co
 
 
 def test_a_forged_claim_in_the_fallback_does_not_overwrite_a_primary_snapshot(command, targets):
-    """The fallback claims to have taken a backup that the primary target has without a receipt."""
+    """The fallback claims to have taken a backup that the primary target has without a receipt.
+
+    `copy --into primary` exits 0, and leaves that snapshot unchanged.
+    """
     targets.configure({}, spare={"fallback": True})
     name = targets.back_up()
     own = targets.back_up("--target-name", "spare")
@@ -153,7 +156,7 @@ def test_a_forged_claim_in_the_fallback_does_not_overwrite_a_primary_snapshot(co
 
 
 def test_an_encrypted_fallbacks_backup_stays_encrypted_in_a_plaintext_primary(world, targets):
-    """The run warns of it. The next plaintext backup does not count as "encryption stopped"."""
+    """The run that copies it there warns. Later plaintext backups do not report that encryption stopped."""
     encrypted = {"target": {"encryption": {"recipients": [key_pair(world.folder / "key").recipient]}}}
     targets.configure({}, spare=SPARE | encrypted)
     targets.back_up()

@@ -23,7 +23,10 @@ for line in "$@"; do "$python" -m bao_backup $line --target "file://$PWD/full"; 
 
 @pytest.mark.parametrize("what", ["blocks", "inodes"])
 def test_unpin_and_prune_by_age_succeed_on_a_full_file_system(command, world, what):
-    """The pin is removed without a record of its release, and the store's clock is read without a probe."""
+    """No block or no inode is free. `unpin` warns that it cannot record the release of the pin.
+
+    `prune` then deletes the two older backups, although it cannot write a file to read the store's clock.
+    """
     keys = [world.add(day) for day in range(3)]
     assert command("pin", keys[0]).code == 0
     lines = (f"unpin {keys[0]}", "prune --max-age 1h --output json")

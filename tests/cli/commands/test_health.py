@@ -81,7 +81,7 @@ def test_health_is_critical_if_the_only_recent_backup_is_damaged_or_incomplete(
 
 @pytest.mark.parametrize("hours", [-0.5, -24 * 365])
 def test_a_backup_dated_in_the_future_does_not_count_as_recent(add, health, hours):
-    """Otherwise one run with a wrong clock would silence monitoring until that date."""
+    """`health` exits 2. Otherwise one run with a wrong clock would silence monitoring until that date."""
     add(30)
     add(hours)
     answer = health()
@@ -117,7 +117,7 @@ def test_health_checks_every_cluster_in_the_target_unless_one_is_named(world, ad
     ],
 )
 def test_bad_options_or_a_missing_target_exit_3_and_print_status_unknown_on_one_line(command, words):
-    """Monitoring would read exit code 1 as a warning, and a `|` as the start of performance data."""
+    """`health` is a monitoring plugin: exit code 1 would mean a warning, and `|` starts performance data."""
     answer = command("health", *words.split(), config=None)
     assert (answer.code, answer.out[:9], answer.out.count("\n"), "|" in answer.out) == (
         3,

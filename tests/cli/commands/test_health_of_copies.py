@@ -121,7 +121,7 @@ def damage(site):
     ids=["emptied", "gap", "lost", "damaged"],
 )
 def test_a_missing_or_damaged_copy_is_reported_as_overdue_until_copy_runs(copied, spoil):
-    """The result is the same with the document's maximum age and with --max-age."""
+    """`health` reports the same with the document's maximum age and with --max-age."""
     assert copied.findings() == set()
     spoil(copied)
     assert copied.findings() == copied.findings("--max-age", "26h") == {("CopyOverdue", copied.name)}
@@ -137,7 +137,10 @@ def test_health_reports_a_truncated_copy_as_scrub_failed(copied):
 
 
 def test_a_pending_copy_is_overdue_only_after_a_grace_period(copied):
-    """The grace period is one hour after the backup, or after the copy's own slot."""
+    """`health` does not report the missing copy 30 minutes after the backup, but does after 4.5 hours.
+
+    The grace period lasts one hour from the backup, or from the copy's own slot.
+    """
     copied.back_up(5)
     copied.at(5, 0.5)
     assert copied.findings("--max-age", "26h") == set()
@@ -145,10 +148,11 @@ def test_a_pending_copy_is_overdue_only_after_a_grace_period(copied):
     assert copied.findings("--max-age", "26h") == {("CopyOverdue", copied.name)}
 
 
-def test_a_weekly_copy_is_overdue_only_after_the_first_backup_following_its_slot(site):
+def test_health_allows_a_weekly_copy_until_an_hour_after_the_backup_following_its_slot(site):
     """Under cron, the copy is made with that backup, which is later than under a manager.
 
-    A copy run starts with the newest backup, so the older ones may still be missing during the grace period.
+    Older copies are reported as missing only after that hour, because a copy run starts with the newest
+    backup.
     """
     site.configure(schedule="0 5 * * 0")
     site.back_up(0, copy_after=5)
@@ -167,7 +171,7 @@ def test_a_weekly_copy_is_overdue_only_after_the_first_backup_following_its_slot
 
 @pytest.mark.parametrize("kind", ["with retention", "scheduled, with retention", "copy with maxAge"])
 def test_backups_outside_a_secondary_targets_retention_are_not_reported_as_missing(site, kind):
-    """The primary target keeps more backups than the secondary."""
+    """The primary target keeps seven backups and the secondary four, and `health` has no findings."""
     site.configure(**KINDS[kind])
     for day in range(7):
         site.back_up(day, copy_after=3.1 if day == 6 else None)
@@ -187,7 +191,10 @@ def test_backups_outside_a_secondary_targets_retention_are_not_reported_as_missi
 def test_stopped_copies_are_reported_even_if_the_target_keeps_very_few_backups(
     site, rules, primary_keeps_one
 ):
-    """With such limits, each backup has expired or is deleted before its own copy becomes overdue."""
+    """`health` reports the weekly copy as overdue two days after the slot that it missed.
+
+    With such limits, each backup has expired or is deleted before its own copy becomes overdue.
+    """
     site.configure(**rules)
     site.back_up(0, copy_after=5)
     for day in range(1, 10):
@@ -199,7 +206,7 @@ def test_stopped_copies_are_reported_even_if_the_target_keeps_very_few_backups(
             assert site.findings() == ({("CopyOverdue", site.name)} if day > 8 else set()), day
 
 
-def test_an_old_backup_lost_from_both_targets_is_reported_for_each_target(site):
+def test_health_reports_an_old_backup_lost_from_both_targets_once_for_each_target(site):
     site.configure()
     for day in range(3):
         site.back_up(day, copy_after=0.1)
@@ -209,6 +216,10 @@ def test_an_old_backup_lost_from_both_targets_is_reported_for_each_target(site):
 
 
 def test_the_maximum_backup_age_comes_from_the_documents_schedule_or_objective(site, world, command):
+    """`health` exits 2 when a daily backup is 25.5 hours old, unless `objectives.maxAge` allows that.
+
+    It also refuses --config together with --kubernetes.
+    """
     site.back_up(0)
     site.at(1, 0.5)
     assert command("health").code == 0
@@ -302,7 +313,7 @@ def test_health_points_to_the_secondary_target_if_the_primary_is_empty_or_missin
 
 
 def test_the_finding_for_a_lost_copy_names_its_target_and_the_remedy_clears_it(site):
-    """The original is gone too, so the copy cannot be repaired. The remedy discards it in that target."""
+    """`health` reports the copy. The original is gone too, so the remedy discards instead of repairing."""
     site.configure()
     for day in (0, 1):
         site.back_up(day, copy_after=0.1)

@@ -114,7 +114,10 @@ def test_copy_propagates_accept_and_unpin_but_keeps_a_pin_made_in_the_second_tar
 
 
 def test_an_unpin_does_not_release_a_later_pin_made_in_the_same_second(command, second, keys):
-    """Such pins have the same object name. Both targets must tell them apart."""
+    """`copy` carries each pin and unpin to a second target, which must tell the pins apart.
+
+    Pins from the same second have the same object name.
+    """
     command("accept", keys[1])
     with time_machine.travel(datetime.now(UTC), tick=False):
         command("pin", keys[0], "--reason", "first")
@@ -137,7 +140,10 @@ def test_a_pin_removed_in_the_second_target_is_not_copied_again(command, second,
 
 
 def test_a_release_record_is_rejected_while_the_pin_itself_still_exists(command, second, world, keys):
-    """Permission to write must not be enough to release a hold. The copy keeps its pin, too."""
+    """The pin's file is put back after `unpin`. `report` rejects the record, and the copy keeps its pin.
+
+    Permission to write must not be enough to release a hold.
+    """
     command("pin", keys[0])
     second.copy()
     (pin,) = world.target.rglob("*.pinned-*")
@@ -151,9 +157,9 @@ def test_a_release_record_is_rejected_while_the_pin_itself_still_exists(command,
 
 @pytest.mark.parametrize("obstacle", ["unsigned", "denied", ""])
 def test_an_unpin_that_cannot_be_propagated_keeps_the_pin_and_warns_with_the_command(obstacle, tmp_path):
-    """With trusted keys, the release must be signed, and the target must allow the deletion.
+    """The copy keeps its pin if the release lacks a trusted signature, or the target denies the deletion.
 
-    If both hold, the copy's pin is removed without a warning.
+    Otherwise the copy's pin is removed without a warning.
     """
     site, copies = Site(), MemoryStore()
     key, pem = make_key(tmp_path)

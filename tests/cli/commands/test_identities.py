@@ -60,7 +60,7 @@ def test_an_unsupported_identity_fails_check_but_is_skipped_by_inspect(command, 
 
 
 def test_after_a_recipient_rotation_check_passes_only_with_both_identities(command, world, people):
-    """The old identity is needed as long as its backups exist."""
+    """The old identity is needed for the newest backup, and the new one for the document's recipient."""
     anna, ben, carl = people
     encrypt_to(world, anna)
     take(command)
@@ -288,7 +288,10 @@ def write_for_next_reader(pipe, content):
 
 
 def test_a_rotated_secret_is_reread_from_a_file_or_a_named_pipe_with_a_new_writer(tmp_path):
-    """Files are never cached. A named pipe is reread only outside a command, as in a manager."""
+    """Files are reread even while pipe reads are cached, as they are during a command.
+
+    Outside a command, as in a manager, a named pipe returns its last content until it has a new writer.
+    """
     file, pipe = tmp_path / "file", tmp_path / "pipe"
     with caching_pipe_reads():
         for content in (b"old", b"new"):

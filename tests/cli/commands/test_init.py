@@ -146,7 +146,7 @@ def test_init_writes_the_region_from_aws_region_into_the_document(
     assert "region: eu-west-1" in (world.folder / FILE).read_text()
 
 
-def test_store_keys_typed_at_the_prompt_are_saved_as_a_secret_and_not_echoed(
+def test_store_keys_typed_at_inits_prompt_are_saved_as_a_secret_and_not_echoed(
     world: World, server: DevelopmentServer
 ) -> None:
     environment = plain_environment(
@@ -293,7 +293,10 @@ def test_init_with_an_unknown_token_exits_2_and_writes_no_document(
 
 @pytest.mark.usefixtures("shell")
 def test_the_default_retention_keeps_two_backups_from_the_same_day(command, world):
-    """With keepDaily alone, a backup made after an accident would displace the good one from that day."""
+    """`init` writes that retention.
+
+    With keepDaily alone, a backup made after an accident would displace the good one from that day.
+    """
     command("init", "--file", FILE, "--target", f"file://{world.target}", config=None)
     for _ in range(2):
         assert command("backup", config=Path(FILE)).code == 0
@@ -366,7 +369,7 @@ def test_init_prompts_again_after_a_refused_login_and_saves_only_the_working_one
 
 @pytest.mark.parametrize("key", [pytest.param("Ctrl-C", marks=pytest.mark.system), "Ctrl-D"])
 def test_ctrl_c_or_ctrl_d_at_a_prompt_exits_7_and_writes_no_document(world: World, key: str) -> None:
-    """This is an interruption, and not an internal error."""
+    """`init` treats this as an interruption, and not as an internal error."""
     ours, theirs = pty.openpty()
     with open(ours, "r+b", buffering=0) as terminal:
         process = start("init", "--file", FILE, stdin=theirs, stdout=theirs, stderr=theirs)

@@ -44,7 +44,7 @@ def test_inspect_lists_record_keys_only_with_the_keys_option_and_never_values(
     assert "PRIVATE VALUE" not in plain + with_keys
 
 
-def test_json_output_has_the_raft_index_and_term_and_each_key_with_its_size(
+def test_inspect_as_json_has_the_raft_index_and_term_and_record_keys_with_sizes(
     command: Command, world: World
 ) -> None:
     world.add(7)
@@ -64,7 +64,7 @@ def test_json_output_has_the_raft_index_and_term_and_each_key_with_its_size(
 def test_a_truncated_or_non_snapshot_file_exits_6_with_an_error_that_names_it(
     command: Command, tmp_path: Path, name: str, body: bytes, code: int, why: str
 ) -> None:
-    """The error also warns against restoring the file, unless its format is unknown."""
+    """The error of `inspect` also warns against restoring the file, unless its format is unknown."""
     (tmp_path / name).write_bytes(body)
     answer = command("inspect", name, config=None)
     assert (answer.code, answer.out) == (code, "")
@@ -77,7 +77,7 @@ def test_a_truncated_or_non_snapshot_file_exits_6_with_an_error_that_names_it(
 def test_without_a_configuration_a_missing_file_or_a_folder_exits_1(
     command: Command, what: str, why: str
 ) -> None:
-    """Without a configuration, the argument cannot name a stored backup."""
+    """Without a configuration, the argument of `inspect` cannot name a stored backup."""
     answer = command("inspect", what, config=None)
     assert (answer.code, answer.out) == (1, "")
     assert (
@@ -91,6 +91,7 @@ def test_without_a_configuration_a_missing_file_or_a_folder_exits_1(
 def test_printing_150000_keys_in_order_needs_less_than_12_mib_of_extra_memory(
     tmp_path: Path, output: str
 ) -> None:
+    """The peak memory of `inspect --keys` is compared with that of `inspect` on the same snapshot."""
     count = 150_000
     records = [(b"logical/mount/%010d" % number, b"") for number in range(count)]
     file, script = tmp_path / "many.snap", tmp_path / "measured.py"
@@ -122,7 +123,7 @@ sys.exit(code)
 
 
 def test_a_failed_write_of_the_temporary_key_list_exits_8_and_mentions_tmpdir() -> None:
-    """The folder for temporary files may be full or read-only."""
+    """`inspect --keys` buffers the keys in the folder for temporary files, which may be full."""
     answer = finish(
         start(
             "inspect",

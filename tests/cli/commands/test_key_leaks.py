@@ -67,10 +67,14 @@ EXPECTED = {
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_commands_that_use_unseal_keys_leak_no_key_or_value_to_output_or_files(
+def test_prove_reseal_and_secrets_commands_leak_no_unseal_key_or_secret_value(
     folder: Path, name: str
 ) -> None:
-    """The commands run with --verbose, which adds tracebacks."""
+    """`prove`, `reseal` and `secrets list`, `diff` and `history` succeed. `secrets get` and `restore` fail.
+
+    All run with --verbose, which adds tracebacks. Neither the backup's unseal key nor a secret value from it
+    appears in the output or in a new file.
+    """
     options = ("--config", "clusters.yaml", "--unseal-keys", "keys", "--verbose")
     answer = finish(start(*COMMANDS[name], *options, cwd=folder))
     code, words = EXPECTED[name]
@@ -91,6 +95,7 @@ def test_commands_that_use_unseal_keys_leak_no_key_or_value_to_output_or_files(
 def test_a_process_that_reads_a_key_disables_core_dumps_and_leaks_nothing_on_abort(
     folder: Path, command: tuple[str, ...]
 ) -> None:
+    """`prove`, `root-token` and `verify` each get a key on stdin, and are then aborted with SIGABRT."""
     process = start(*command, cwd=folder, stdin=subprocess.PIPE, environment=plain_environment())
     assert process.stdin is not None
     process.stdin.write(FACTS["unseal_key"])

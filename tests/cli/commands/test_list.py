@@ -156,6 +156,7 @@ def test_show_as_json_prints_the_stored_receipt_unchanged(command: Command, worl
 def test_an_unknown_backup_exits_5_with_the_location_and_a_hint_to_run_list(
     command: Command, world: World, arguments: str
 ) -> None:
+    """This applies to `show`, `verify`, `inspect` and `download`."""
     world.add(0)
     file = ["copy.snap"] if arguments == "download" else []
     answer = command(arguments, "nonsense", *file)

@@ -93,7 +93,10 @@ def test_download_latest_falls_back_to_a_copy_if_the_primary_is_damaged_or_lost(
 def test_commands_that_fall_back_to_a_copy_print_the_same_output_as_without_damage(
     command, world, key, words, fault
 ):
-    """In particular, the retry with the copy does not duplicate any output."""
+    """`inspect`, `diff`, `prove` and `secrets` read a backup that is corrupt or lost in the primary target.
+
+    They say on stderr that they read the copy, and the retry does not duplicate anything on stdout.
+    """
     keys = () if words.startswith(("inspect", "diff")) else ("--unseal-keys", "keys")
     words = [key if word == "K" else word for word in words.split()]
     whole = command(*words, *keys)
@@ -142,7 +145,10 @@ def older(world):
 
 @pytest.mark.parametrize("fault", ["last bytes", "lost body", "lost receipt"])
 def test_a_different_snapshot_under_the_same_key_is_not_used_as_a_copy(command, world, key, fault):
-    """Write access to a secondary target must not be enough to choose what `latest` is."""
+    """`download latest` exits 6 if the original is corrupt, and takes the older backup if it is incomplete.
+
+    Write access to a secondary target must not be enough to choose what `latest` is.
+    """
     forged = World(world.folder / "forged")
     forged.add(1)
     shutil.copytree(forged.target, world.folder / "far", dirs_exist_ok=True)
@@ -215,7 +221,10 @@ def test_a_drill_of_a_lost_backup_exits_5_and_names_the_copy_instead_of_using_it
 def test_latest_with_an_empty_primary_exits_5_and_prints_a_command_for_the_copy(
     command, world, key, words, picked
 ):
-    """The printed command keeps the user's options. A backup that is named by its key is found directly."""
+    """This applies to `download`, `show` and `prove`, and the printed command works.
+
+    A backup that is named by its key is found directly.
+    """
     shutil.rmtree(world.target / "default")
     failed = command(*words.split(), *picked)
     assert (failed.code, f"the target far has {key}" in failed.error_line) == (5, True)
@@ -225,6 +234,7 @@ def test_latest_with_an_empty_primary_exits_5_and_prints_a_command_for_the_copy(
 
 @pytest.mark.usefixtures("key")
 def test_a_suggested_command_omits_a_misplaced_unseal_key_and_a_ping_url(command, world):
+    """`prove` and `verify` find the primary target empty, and suggest a command for the secondary target."""
     shutil.rmtree(world.target / "default")
     failed = command("prove", "latest", "--unseal-keys", "c2VjcmV0IGtleQ==")
     assert printed(failed.error_line)[:4] == ["prove", "latest", "--unseal-keys", "FILE"]
@@ -280,7 +290,7 @@ def test_inspect_does_not_wait_for_a_hung_secondary_and_uses_the_next_copy(comma
 
 
 def test_with_an_empty_primary_the_error_points_to_a_copy_despite_a_hung_target(command, world, hung):
-    """The command does not wait for the hung target to time out."""
+    """`inspect latest` exits 5, and does not wait for the hung target to time out."""
     world.add(1)
     shutil.move(world.target, world.folder / "far")
     world.target.mkdir()

@@ -53,7 +53,10 @@ def story(command, server, world):
 
 @pytest.mark.parametrize("how", ["key", "no safety backup", "file", "secondary target"])
 def test_restore_warns_of_the_data_loss_and_later_reports_name_it_as_the_cause(story, command, world, how):
-    """The next backup, `health`, `list` and `show` name the restore, wherever its snapshot came from."""
+    """The next backup, `health`, `list` and `show` name the restore.
+
+    Its snapshot comes from the primary target, a secondary target or a file.
+    """
     options = ["--key", story.before]
     if how == "file":
         options = ["--from", str(world.target / story.before)]
@@ -116,7 +119,10 @@ def test_an_api_restore_warns_of_the_data_loss_and_is_later_named_as_its_cause(
 
 
 def test_a_restore_into_other_servers_makes_its_data_loss_warning_conditional(story, world):
-    """The cluster's own servers keep their data, so their next backup does not shrink."""
+    """The dry run predicts a shrunk backup only "if that is taken from these servers".
+
+    The cluster's own servers keep their data, so their next backup would not shrink.
+    """
     condition = "if that is taken from these servers"
     assert condition not in story.command("restore", story.before, "--dry-run").err
     receipt = world.target / f"{story.after}.json"
@@ -181,7 +187,11 @@ def a_restore_that_was_not_confirmed(story):
     ],
 )
 def test_a_loss_that_no_restore_explains_is_not_attributed_to_a_restore(story, event):
-    """A user who read that a restore caused the loss would accept it."""
+    """The next backup is marked as shrunk, but its result does not name a restore as the cause.
+
+    The restore was accepted earlier, kept the data, was undone, was not confirmed, or explains only part of
+    the loss. A user who read that a restore caused the loss would accept it.
+    """
     event(story)
     result = story.back_up().json
     assert result["shrunk"] == result["key"].rpartition("/")[2]
@@ -189,6 +199,7 @@ def test_a_loss_that_no_restore_explains_is_not_attributed_to_a_restore(story, e
 
 
 def test_a_loss_caused_by_a_restore_does_not_hide_an_earlier_unexplained_loss(story):
+    """The next backup's result reports the earlier loss, and does not name the restore as its cause."""
     story.delete_import()
     story.before = story.back_up().json["key"]
     story.fill("import", 60)

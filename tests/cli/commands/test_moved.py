@@ -27,7 +27,10 @@ def move(world, key):
 def test_a_moved_signed_backup_is_still_read_verified_and_copied_with_its_attestations(
     command, world, encrypted
 ):
-    """The copy is encrypted even if the original is not. It is shown as moved, too."""
+    """The backup was moved to another path prefix.
+
+    Its copy goes to a target that encrypts, and is shown as moved, too.
+    """
     anna = key_pair(world.folder / "anna")
     people, signed = [anna] if encrypted else [], signing(world, "key")
     configure(world, "team", people, **signed)
@@ -63,7 +66,7 @@ def test_rewriting_the_key_in_a_moved_backups_receipt_breaks_its_signature(comma
 
 @pytest.mark.parametrize("several", [False, True])
 def test_latest_and_retention_skip_a_moved_backup_if_the_folder_has_its_own_backups(command, world, several):
-    """The moved backup is newer, but may belong to another cluster.
+    """The backup that was moved here from another path prefix is newer, but may be another cluster's.
 
     `prune` prints a command to discard it.
     """
@@ -85,6 +88,7 @@ def test_latest_and_retention_skip_a_moved_backup_if_the_folder_has_its_own_back
 
 
 def test_a_moved_backup_is_restored_with_a_warning_if_it_is_the_only_one(command, world, server):
+    """`restore --latest` finds only a backup that was moved here from another path prefix."""
     site = RestoreWorld(world, server, command)
     (world.target / "old").mkdir()
     configure(world, "old")
@@ -95,7 +99,7 @@ def test_a_moved_backup_is_restored_with_a_warning_if_it_is_the_only_one(command
 
 @pytest.mark.parametrize("words", ["download KEY got.snap", "restore --key KEY --yes"])
 def test_the_old_key_of_a_moved_backup_exits_5_and_the_error_gives_the_new_key(command, world, words):
-    """Logs and notifications still have the old key."""
+    """`download` and `restore` get the key from before a move to another prefix, as logs still show it."""
     configure(world, "team")
     old = take(command)
     new = move(world, old)

@@ -91,7 +91,10 @@ def keyring() -> Iterator[str]:
 def test_the_command_printed_for_a_packed_snapshot_unpacks_it(
     command: Command, script: str, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Real programs pack and unpack the file. The cluster's unseal key then opens the result."""
+    """`inspect` prints the command for a snapshot that was compressed, archived, encoded or encrypted.
+
+    Real programs pack and unpack the file. The cluster's unseal key then opens the result.
+    """
     debian.require_packages(["bzip2", "lz4", "xz-utils", "zip", "zstd"])
     if "gpg" in script:
         monkeypatch.setenv("GNUPGHOME", request.getfixturevalue("keyring"))
@@ -107,7 +110,7 @@ def test_the_command_printed_for_a_packed_snapshot_unpacks_it(
 
 
 def test_the_printed_command_unpacks_a_large_base64_encoded_tarball_of_a_snapshot(command: Command) -> None:
-    """Format detection reads only the start of the file, so each layer is truncated there."""
+    """`inspect` reads only the start of the file to detect its format, so each layer is truncated there."""
     body = b"".join(build_archive([(b"a", random.Random(1).randbytes(2 * HEAD_SIZE))], index=1, term=1))
     Path("a.snap").write_bytes(body)
     shell("tar -czf - a.snap | base64 > packed")
@@ -118,6 +121,10 @@ def test_the_printed_command_unpacks_a_large_base64_encoded_tarball_of_a_snapsho
 
 @pytest.mark.system
 def test_age_and_openssl_files_get_a_decrypt_command_for_the_user_to_add_a_key_to(command: Command) -> None:
+    """`inspect` prints the commands.
+
+    The one for OpenSSL is run with the key added, and yields the snapshot.
+    """
     Path("a.age").write_bytes(b"age-encryption.org/v1\n-> X25519 ")  # the header from age's specification
     assert advice(command("inspect", "a.age", config=None))[1].startswith("age --decrypt -i KEY_FILE < a.age")
     shell(f"openssl enc -aes-256-cbc -pbkdf2 -k x < {shlex.quote(str(GENUINE))} > a.enc")
@@ -130,6 +137,10 @@ def test_age_and_openssl_files_get_a_decrypt_command_for_the_user_to_add_a_key_t
 def test_commands_identify_a_packed_or_consul_snapshot_instead_of_calling_it_damaged(
     command: Command, line: str
 ) -> None:
+    """This applies to `inspect`, `diff`, `prove` and `drill`, which exit 1.
+
+    The packed file is gzipped twice.
+    """
     Path("keys").write_text(KEY)
     shell(f"gzip < {shlex.quote(str(GENUINE))} > F")
     advice(command(*line.split(), config=None))
@@ -196,7 +207,10 @@ def test_list_mentions_foreign_snapshots_but_lists_them_only_with_the_others_opt
 def test_reading_commands_accept_a_foreign_snapshots_key_and_write_nothing_beside_it(
     command: Command, world: World, old: str, line: str, by_target: bool, own_backups: bool
 ) -> None:
-    """A mistyped key still exits 5."""
+    """A foreign snapshot has another tool's name. A mistyped key still exits 5.
+
+    The commands are `inspect`, `verify`, `download`, `diff`, `prove`, `secrets list` and `reseal`.
+    """
     if own_backups:
         world.add(0)
     before = world.files()
@@ -211,7 +225,10 @@ def test_reading_commands_accept_a_foreign_snapshots_key_and_write_nothing_besid
 def test_prune_keeps_foreign_snapshots_and_pin_does_not_find_them(
     command: Command, world: World, old: str
 ) -> None:
-    """This holds even in the cluster's own folder, and after `verify` has read the snapshot."""
+    """Foreign snapshots have another tool's names.
+
+    This holds even in the cluster's own folder, and after `verify` has read the snapshot.
+    """
     newest = [world.add(day) for day in range(-60, -58)][-1]
     shutil.copy(GENUINE, world.target / "default/prod/old.snap")
     assert command("verify", "old.snap").code == 0
@@ -227,6 +244,7 @@ def test_prune_keeps_foreign_snapshots_and_pin_does_not_find_them(
 def test_a_packed_snapshot_in_the_store_gets_a_command_that_downloads_and_unpacks_it(
     command: Command, world: World
 ) -> None:
+    """`download` of a gzipped snapshot exits 1 and prints the command, which yields the original snapshot."""
     (world.target / "old").mkdir()
     shell(f"gzip < {shlex.quote(str(GENUINE))} > target/old/a.snap.gz")
     file, line = advice(command("download", "old/a.snap.gz", "a.snap"))

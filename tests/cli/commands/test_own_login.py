@@ -38,6 +38,7 @@ def test_verify_succeeds_whether_or_not_the_profiles_region_matches_the_buckets(
 
 
 def test_the_aws_profile_is_announced_once_and_only_if_it_is_used(world, command, profile, monkeypatch):
+    """`verify` names the profile on stderr, but not with --quiet or with access keys in the environment."""
     world.add(0)
     profile(KEYS)
     with TieredS3(world.target) as bucket:
@@ -58,6 +59,7 @@ def test_the_aws_profile_is_announced_once_and_only_if_it_is_used(world, command
 def test_a_failed_profile_login_says_how_to_turn_cloud_logins_off_even_with_quiet(
     command, profile, login, code
 ):
+    """`verify` uses an AWS profile whose keys the store refuses, or whose credential process fails."""
     profile(login)
     with HttpServer(lambda _: HttpResponse(403, f"<Error><Code>{code}</Code></Error>")) as server:
         assert verify(command, server, "--quiet").error_line.count(SWITCH) == 1

@@ -83,6 +83,7 @@ def test_policy_reads_a_jobs_environment_variables_when_there_is_no_document(
 def test_the_restore_policy_has_its_own_role_and_allows_snapshot_force_only_with_force(
     command: Command, world: World
 ) -> None:
+    """`policy server --for restore` is run with and without --force."""
     write(world, {"backup": {"schedule": "@daily", "target": S3, "jwtAuthRole": "runs"}})
     answer = command("policy", "server", "--for", "restore")
     assert "auth/jwt-operator/role/bao-restore" in answer.out
@@ -97,7 +98,7 @@ def test_the_restore_policy_has_its_own_role_and_allows_snapshot_force_only_with
 def test_the_issuer_and_subject_options_fill_in_the_placeholders_of_the_jwt_setup(
     command: Command, world: World
 ) -> None:
-    """Without the options, the output lists the placeholder that is left to fill in."""
+    """Without the options, `policy server` lists the placeholder that is left to fill in."""
     write(world, {"backup": {"schedule": "@daily", "target": S3, "jwtAuthRole": "runs"}})
     assert command("policy", "server", "--output", "json").json["server"]["fillIn"].keys() == {"<ISSUER>"}
     options = ("--issuer", "https://issuer.example", "--issuer-ca", "/ca.crt", "--subject", "machine")
@@ -123,7 +124,7 @@ def test_policy_for_a_document_without_spec_backup_exits_1(command: Command, wor
     ("arguments", "why"),
     [("nothing", "'nothing' is not one of 'store', 'server', 'lifecycle'"), ("--for x", "'x' is not one of")],
 )
-def test_an_unknown_subject_or_purpose_exits_1_as_an_invalid_choice(
+def test_policy_with_an_unknown_subject_or_purpose_exits_1_as_an_invalid_choice(
     command: Command, arguments: str, why: str
 ) -> None:
     answer = command("policy", *arguments.split())
@@ -146,7 +147,7 @@ TARGETS: list[dict[str, Any]] = [
 def test_the_script_writes_the_same_files_and_runs_the_same_commands_as_the_json(
     command: Command, world: World, tmp_path: Path, target: dict[str, Any]
 ) -> None:
-    """The targets' paths have special characters, which the script must quote for the shell."""
+    """`policy` prints both. The targets' paths include special characters, which the script must quote."""
     retention = {"maxAge": "720h"}
     write(
         world,

@@ -44,7 +44,7 @@ def deleting(cloud):
     "case", ["aws-role", "aws-pod-identity", "aws-keys", "minio-keys", "minio-role", "gcs", "azure"]
 )
 def test_running_the_scripts_of_all_purposes_a_second_time_changes_nothing(cloud, case):
-    """The scripts for backups, restores and the other purposes share roles and identities."""
+    """The store permission scripts for backups, restores and other purposes share roles and identities."""
     states = []
     for _ in range(2):
         for purpose in Purpose:
@@ -61,7 +61,10 @@ def test_running_the_scripts_of_all_purposes_a_second_time_changes_nothing(cloud
     ],
 )
 def test_a_script_that_fails_at_any_call_revokes_nothing_and_a_rerun_completes_it(tmp_path, case, upgraded):
-    """This holds even without `set -e`. The rerun reaches the same state as an undisturbed first run."""
+    """Each cloud call of the store permission script fails in turn, in a first setup or in an upgrade.
+
+    An upgrade runs without `set -e`. The rerun reaches the same state as an undisturbed first run.
+    """
     cloud, printed = Cloud(tmp_path / "cloud"), script(case)
     assert cloud.run(printed) == QUIET
     for call in range(1, cloud.calls + 2):
@@ -78,7 +81,10 @@ def test_a_script_that_fails_at_any_call_revokes_nothing_and_a_rerun_completes_i
 @pytest.mark.parametrize("case", ["gcs", "azure"])
 @pytest.mark.parametrize("upgraded", [False, True])
 def test_adding_a_prune_secret_revokes_the_backups_permission_to_delete(tmp_path, case, upgraded):
-    """Whichever call fails, the script does not succeed while the backup role can still delete."""
+    """The permission script for Google Cloud or Azure is run again, now with a Secret for pruning.
+
+    If one of its first nine calls fails, it either exits with an error or still revokes the permission.
+    """
     for call in range(10):
         cloud = Cloud(tmp_path / str(call))
         cloud.run(OLD[case] if upgraded else script(case))
@@ -90,7 +96,7 @@ def test_adding_a_prune_secret_revokes_the_backups_permission_to_delete(tmp_path
 
 @pytest.mark.parametrize("has_prune_secret", [False, True])
 def test_on_azure_a_changed_delete_condition_warns_until_the_assignment_is_removed(cloud, has_prune_secret):
-    """Azure keeps the condition of an existing role assignment, so the script cannot update it."""
+    """Azure keeps the condition of an existing role assignment, so the permission script cannot update it."""
     before, after = (
         script("azure", ["store"], purpose=Purpose.COPY, has_prune_secret=has_secret)
         for has_secret in (not has_prune_secret, has_prune_secret)
@@ -106,7 +112,7 @@ def test_on_azure_a_changed_delete_condition_warns_until_the_assignment_is_remov
 @pytest.mark.parametrize("case", ["gcs", "azure"])
 @pytest.mark.parametrize("name", ["prod", "x" * 63])
 def test_a_cluster_of_the_same_name_in_another_bucket_or_prefix_revokes_no_grant(cloud, case, name):
-    """Each bucket and prefix gets its own role."""
+    """The second cluster's permission script for Google Cloud or Azure keeps all grants of the first."""
     cloud.run(script(case, name=name))
     before = cloud.grants()
     elsewhere = {"target": replace(CASES[case].target, bucket="other"), "target_name": "far"}
@@ -119,7 +125,7 @@ def test_a_cluster_of_the_same_name_in_another_bucket_or_prefix_revokes_no_grant
     ("case", "account"), [("gcs-prune", "<SERVICE-ACCOUNT>"), ("azure-prune", "<PRINCIPAL>")]
 )
 def test_a_script_for_another_account_or_prefix_keeps_an_earlier_releases_grants(cloud, case, account):
-    """Those grants stay until the script for their own account and prefix runs."""
+    """An earlier release's permission script for Google Cloud or Azure has run before the current one."""
     cloud.run(OLD[case])
     before = cloud.grants()
     assert cloud.run(script(case).replace(account, "another")) == QUIET
@@ -135,7 +141,11 @@ def reach(cloud):
 
 @pytest.mark.parametrize("case", ["aws-role", "aws-copy"])
 def test_a_second_site_on_the_same_aws_identity_keeps_the_first_sites_policy(cloud, case):
-    """The first site keeps the policy from 0.6.0 until its own script replaces it."""
+    """A site is a prefix in the bucket, and has its own permission script.
+
+    The second site's script keeps the first site's policy from 0.6.0, and prints its name. With a role, the
+    first site's current script then replaces that policy.
+    """
     cloud.run(OLD[case])
     (first,) = reach(cloud)
     second = script(case, ["store"], prefix="second/openbao/prod")
@@ -147,6 +157,7 @@ def test_a_second_site_on_the_same_aws_identity_keeps_the_first_sites_policy(clo
 
 
 def test_the_printed_command_deletes_the_old_aws_policy_of_a_moved_site(cloud):
+    """The permission script for a new prefix prints the command. Afterwards only the new policy is left."""
     cloud.run(OLD["aws-copy"])
     _, err = cloud.run(script("aws-copy", prefix="moved"))
     assert cloud.run(err.partition("run: ")[2].replace("<USER>", "'<USER>'")) == QUIET
@@ -169,7 +180,10 @@ def test_an_aws_user_at_the_policy_size_limit_gets_its_policy_updated_under_the_
 
 @pytest.mark.parametrize("case", ["aws-role", "minio-role", "gcs", "azure"])
 def test_a_script_replaces_its_own_lifecycle_rules_but_only_warns_of_another_clusters(cloud, case):
-    """A store replaces all rules at once, and a cluster of the same name may share the bucket."""
+    """A store replaces all rules at once, and a cluster of the same name may share the bucket.
+
+    If its first cloud call fails, the script that `policy` prints fails too, and changes no rule.
+    """
 
     def rules(**changes):
         tagged = replace(CASES[case].target, tags={EXPIRY_TAG: EXPIRY_TAG_EXPIRES})
@@ -187,7 +201,7 @@ def test_a_script_replaces_its_own_lifecycle_rules_but_only_warns_of_another_clu
 
 @pytest.mark.parametrize("case", ["aws-role", "minio-role", "azure"])
 def test_a_foreign_lifecycle_rule_with_a_similar_name_is_kept_with_a_warning(cloud, case):
-    """Another team may have added the rule for the same folder."""
+    """The script that `policy` prints finds a rule that another team may have added for the same folder."""
     printed = script(case, ["lifecycle"])
     cloud.run(printed)
     ((owner, rules),) = cloud.documents.items()
@@ -208,7 +222,7 @@ def test_a_foreign_lifecycle_rule_with_a_similar_name_is_kept_with_a_warning(clo
     ],
 )
 def test_a_lifecycle_rule_with_an_extra_prefix_or_condition_is_kept_with_a_warning(cloud, case, ours, theirs):
-    """Someone else wrote the rule, or relies on it."""
+    """The script that `policy` prints finds its own rule changed, so someone else may rely on that rule."""
     printed = script(case, ["lifecycle"], prefix="a[1] *.$^\\/prod")
     assert (cloud.run(printed), cloud.run(printed)) == (QUIET, QUIET)
     ((owner, rules),) = cloud.documents.items()
@@ -219,6 +233,7 @@ def test_a_lifecycle_rule_with_an_extra_prefix_or_condition_is_kept_with_a_warni
 
 @pytest.mark.parametrize("case", ["aws-role", "aws-pod-identity", "minio-keys", "minio-role", "gcs", "azure"])
 def test_each_failed_call_of_a_rerun_shows_its_error_and_changes_nothing(cloud, case):
+    """The store permission script has already succeeded. Each of its cloud calls then fails in turn."""
     printed = script(case)
     assert (cloud.run(printed), cloud.run(printed)) == (QUIET, QUIET)
     before = state(cloud)
@@ -228,14 +243,14 @@ def test_each_failed_call_of_a_rerun_shows_its_error_and_changes_nothing(cloud, 
 
 
 def test_the_script_exits_1_if_an_old_google_role_can_be_neither_unbound_nor_read(cloud):
-    """The role must not be taken for deleted, because its binding may still allow deleting."""
+    """The permission script must not assume that the role is gone, since its binding may allow deleting."""
     cloud.run(OLD["gcs"])
     (legacy,) = cloud.roles.keys() - {"baoBackupList"}
     assert cloud.run(script("gcs"), failing=("remove-iam-policy-binding", legacy))[0] == 1
 
 
 def test_the_script_warns_of_an_azure_assignment_with_a_different_condition(cloud):
-    """Azure's CLI treats such an assignment as the requested one."""
+    """Azure's CLI treats such a role assignment as the one that the permission script requested."""
     cloud.run(script("azure-prune"))
     (key,) = cloud.bindings
     cloud.bindings[key] = {None}
@@ -255,7 +270,7 @@ def test_rerunning_aws_scripts_keeps_the_accounts_in_the_roles_trust_policy(clou
 
 
 def test_a_pod_identity_association_with_another_role_is_kept_with_a_warning(cloud):
-    """If the script replaced the association, the pods would lose that role."""
+    """If the AWS permission script replaced the association, the pods would lose that role."""
     cloud.run(script("aws-pod-identity"))
     before = dict(cloud.identities)
     code, err = cloud.run(script("aws-pod-identity").replace("<ROLE>", "other"))

@@ -12,7 +12,7 @@ from bao_backup.host.pipes import as_pipe
 
 @pytest.mark.parametrize("lost", ["backup", "target"])
 def test_a_suggested_command_replaces_an_identity_pipe_with_a_placeholder(command, world, lost):
-    """This covers the repair of a backup and the command for another target. Both work with a new pipe."""
+    """`download` suggests a repair, or a command for another target. Both work with a new pipe."""
     anna = key_pair(world.folder / "anna")
     add_target(world, place(world, "far", anna))
     _, key = world.add(0), world.add(1, body=BODY)

@@ -86,9 +86,10 @@ def test_prove_reads_unseal_keys_from_stdin() -> None:
         (f"{KEY[:-1]}", 1, "share 1 is not"),
     ],
 )
-def test_wrong_malformed_or_recovery_keys_fail_with_the_reason_and_are_not_echoed(
+def test_prove_rejects_wrong_malformed_or_recovery_keys_without_echoing_them(
     command: Command, keys: Path, content: str, code: int, why: str
 ) -> None:
+    """The error gives the reason, without a traceback even with --verbose."""
     keys.write_text(content)
     answer = command("prove", str(GENUINE), "--unseal-keys", str(keys), "--verbose", config=None)
     assert (answer.code, answer.out) == (code, "")
@@ -100,6 +101,7 @@ def test_wrong_malformed_or_recovery_keys_fail_with_the_reason_and_are_not_echoe
 def test_a_static_key_for_a_shamir_backup_fails_with_a_hint_to_use_unseal_keys(
     command: Command, keys: Path
 ) -> None:
+    """`prove --static-key` is run on a snapshot of a cluster that uses unseal keys."""
     answer = command("prove", str(GENUINE), "--static-key", str(keys), config=None)
     assert "the backup's seal is of type shamir, but --static-key is for static" in answer.error_line
     assert "use --unseal-keys" in answer.error_line

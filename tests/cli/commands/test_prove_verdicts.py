@@ -104,7 +104,7 @@ def test_prove_counts_records_of_an_unknown_format_as_not_checked(
 def test_a_forged_backup_stays_marked_as_damaged_after_verify(
     command: Command, world: World, keys: tuple[str, str]
 ) -> None:
-    """The forgery's plaintext checksums are correct, so `verify` cannot rule out the damage."""
+    """`prove` marks the forgery. Its plaintext checksums are correct, so `verify` cannot clear the mark."""
     key = world.add(0, body=altered({POLICY: None}, key=os.urandom(32)))
     assert "ArchiveForged" in command("prove", key, *keys).error_line
     command("verify", key)
@@ -112,7 +112,7 @@ def test_a_forged_backup_stays_marked_as_damaged_after_verify(
 
 
 def test_a_bad_record_that_differs_on_a_second_read_gives_a_readings_differ_error() -> None:
-    """The network corrupted the first read, so the stored backup is not damaged."""
+    """`confirm_damage` finds the stored record intact, so the fault lay in the first read."""
     error = confirm_damage(stored_backup(), {POLICY: flipped(RECORDS[POLICY])}, "a record fails")
     assert isinstance(error, ReadingsDifferError)
 
@@ -131,7 +131,7 @@ def test_a_successful_prove_clears_an_earlier_mark_for_unreadable_records(
     assert not is_recorded(world)
 
 
-def test_wrong_unseal_keys_are_refused_without_marking_the_backup_as_damaged(
+def test_prove_refuses_wrong_unseal_keys_without_marking_the_backup_as_damaged(
     command: Command, world: World, tmp_path: Path
 ) -> None:
     world.add(0, body=GENUINE.read_bytes())

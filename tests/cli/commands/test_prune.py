@@ -18,7 +18,7 @@ def keys(world: World) -> list[str]:
     return [world.add(day) for day in range(4)]
 
 
-def test_a_dry_run_prints_the_plan_with_reasons_and_deletes_nothing(
+def test_a_prune_dry_run_prints_the_plan_with_reasons_and_deletes_nothing(
     command: Command, world: World, keys: list[str]
 ) -> None:
     answer = command("prune", "--dry-run")
@@ -41,9 +41,10 @@ def test_prune_deletes_old_backups_with_their_receipts_but_no_foreign_file(
     assert world.files() == {*both(*keys[2:]), "default/prod/notes.txt"}
 
 
-def test_a_manual_prune_uses_the_credentials_of_spec_backup_prune_and_writes_a_result(
+def test_a_manual_prune_requires_the_secret_of_spec_backup_prune_and_writes_a_result(
     command: Command, world: World, keys: list[str]
 ) -> None:
+    """`prune` fails while the Secret of `spec.backup.prune` is missing, and succeeds once it exists."""
     secret = {"credentialsSecretRef": {"name": "may-delete"}}
     world.configure(world.document(retention={"maxCount": 2}, prune={"schedule": "@daily", **secret}))
     assert command("prune").error_line.endswith("accessKeyId and secretAccessKey")
@@ -65,7 +66,7 @@ def test_a_second_prune_deletes_nothing(command: Command, world: World, keys: li
 
 
 @pytest.mark.parametrize("dry_run", [True, False])
-def test_json_output_has_the_plan_and_outside_a_dry_run_also_the_dropped_backups(
+def test_prune_as_json_has_the_plan_and_outside_a_dry_run_also_the_dropped_backups(
     command: Command, keys: list[str], *, dry_run: bool
 ) -> None:
     answer = command("prune", "--output", "json", *(["--dry-run"] if dry_run else [])).json
@@ -140,7 +141,7 @@ def test_prune_by_age_exits_5_if_it_lacks_permission_to_probe_the_stores_clock(
 def test_a_refused_deletion_exits_5_with_the_reason_that_the_store_gave(
     command: Command, world: World, code: str, reason: str
 ) -> None:
-    """An expired login must not be reported as a missing permission."""
+    """`prune` must not report an expired login as a missing permission."""
     oldest, _newest = world.add(0), world.add(1)
     answer = prune_refused(command, world, code, maxCount=1)
     assert answer.code == 5

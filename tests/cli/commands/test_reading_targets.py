@@ -98,7 +98,10 @@ def paste(command, answer):
 
 @pytest.mark.parametrize("down", [False, True])
 def test_a_url_of_a_missing_copy_exits_5_and_suggests_the_backup_that_exists(command, world, targets, down):
-    """The error names the target of the URL."""
+    """`verify` is given the URL of a backup in a secondary target that lacks it or is down.
+
+    The error names that target, and the suggested command succeeds.
+    """
     _, far = targets()
     key = world.add(0)
     if down:
@@ -135,7 +138,7 @@ def test_restore_and_discard_refuse_a_secondarys_url_until_target_name_is_given(
 def test_a_backup_url_in_an_unconfigured_store_exits_1_and_changes_nothing(
     command, world, targets, arguments, several
 ):
-    """A command must not use the backup with the same key in its own target instead."""
+    """A command such as `show` or `discard` must not use its own target's backup of that key instead."""
     if several:
         targets()
     key = world.add(0)
@@ -150,7 +153,7 @@ def test_a_backup_url_in_an_unconfigured_store_exits_1_and_changes_nothing(
 def test_a_copy_is_read_in_place_of_a_damaged_backup_only_if_it_has_the_same_digest(
     command, world, targets, name, same
 ):
-    """Otherwise `latest` is the previous backup."""
+    """If the digests differ, `download latest` takes the previous backup, and a download by key fails."""
     other = dict(zip(("near", "far"), targets(), strict=True))[name]
     older, key = world.add(0), world.add(1)
     expected = (world.target / (key if same else older)).read_bytes()

@@ -155,7 +155,7 @@ def test_report_with_a_since_date_in_the_future_exits_1(command: Command) -> Non
 def test_the_html_report_starts_with_a_verdict_on_the_documents_objectives(
     command: Command, world: World, objectives, days: int, verdict: str
 ) -> None:
-    """The store's last drill is an hour old."""
+    """The verdict precedes the objectives and the timeline. The store's last drill is an hour old."""
     world.configure(world.document(objectives=objectives))
     texts = Page(command("report", "--since", f"{days}d", "--output", "html").out).texts
     assert texts.index(verdict) < texts.index("Objectives") < texts.index("Timeline")
@@ -164,6 +164,7 @@ def test_the_html_report_starts_with_a_verdict_on_the_documents_objectives(
 def test_a_failed_drill_makes_the_verdict_a_warning_although_the_objectives_are_met(
     command: Command, world: World, since: str
 ) -> None:
+    """This is the verdict at the top of the HTML report, which also counts the failed check."""
     world.configure(world.document(objectives={"maxAge": f"{ALL_DAYS}d"}))
     add_drill(world, world.add(4), passed=False)
     page = command("report", "--since", since, "--output", "html").out

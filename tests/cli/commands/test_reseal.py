@@ -72,7 +72,7 @@ def test_reseal_into_a_target_stores_one_break_glass_backup_that_is_not_latest(
 def test_a_new_unseal_key_encrypted_to_a_pgp_recipient_decrypts_and_opens_the_copy(
     command: Command, tmp_path: Path, keys: Path, request
 ) -> None:
-    """A recipient file that contains two keys is refused."""
+    """`reseal --recipient` prints the encrypted key. It refuses a recipient file that contains two keys."""
     home = tmp_path / "gnupg"
     home.mkdir(mode=0o700)
     request.addfinalizer(lambda: subprocess.run(["gpgconf", "--homedir", home, "--kill", "all"], check=True))

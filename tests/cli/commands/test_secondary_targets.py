@@ -52,10 +52,11 @@ def test_backup_copies_to_each_secondary_target_and_applies_that_targets_retenti
     assert command("verify", "--all", "--target", (world.folder / "two").as_uri(), config=None).code == 0
 
 
-def test_each_target_prunes_in_batches_and_pruned_backups_are_not_copied_again(command, world, configure):
-    """A target with a large maxCount exceeds it by a few backups, and then deletes those together.
+def test_a_secondary_prunes_in_batches_and_its_pruned_backups_are_not_copied_again(command, world, configure):
+    """Over five backups, both targets grow past their large maxCount, because deletions are batched.
 
-    The primary target still has the backups that the smaller secondary has dropped.
+    The smaller secondary target then deletes its surplus at once. Each run copies only the new backup,
+    although the primary target still has those that the secondary has dropped.
     """
     for day in range(250):
         world.add(-day, body=b"".join(build_archive(RECORDS, index=1, term=1)))

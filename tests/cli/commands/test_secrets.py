@@ -76,5 +76,6 @@ def test_getting_a_missing_secret_version_or_field_exits_1_with_a_specific_error
 
 
 def test_the_raw_option_lists_and_prints_the_storage_entries_of_a_non_kv_engine(secrets: Command) -> None:
+    """`secrets list` and `secrets get` are run with --raw on the identity engine."""
     names = [each["path"] for each in secrets("list", "identity", "--raw", "--output", "json").json]
     assert isinstance(secrets("get", names[0], "--raw").json, dict)

@@ -100,7 +100,7 @@ def test_secrets_diff_reports_a_missing_or_unreadable_value_as_changed(
 def test_get_and_diff_exit_6_for_a_damaged_secret_and_do_not_report_it_as_removed(
     secrets: Secrets, name: str, path: bytes
 ) -> None:
-    """The damage may be in any record that is needed to reach the value."""
+    """`secrets get` and `secrets diff` meet damage in the value, the metadata, the salt or the mount."""
     answer = secrets({path: flipped(RECORDS[path])}, name, "secret/app/7")
     assert (answer.code, "RecordsUnreadable" in answer.error_line) == (6, True)
     assert "removed" not in answer.out
@@ -156,7 +156,7 @@ def test_secrets_still_in_the_kv1_layout_during_an_upgrade_are_listed_and_read(s
 def test_a_mistyped_path_gives_an_error_or_a_warning_instead_of_an_empty_result(
     secrets: Secrets, arguments: tuple[str, ...], code: int, expected_text: str
 ) -> None:
-    """Extra slashes around a correct path are accepted."""
+    """This applies to `secrets diff`, `list` and `get`. Extra slashes around a correct path are accepted."""
     answer = secrets({}, *arguments)
     assert answer.code == code
     assert expected_text in answer.err

@@ -41,7 +41,10 @@ def revoked(command, world, tmp_path):
     ids=["kept", "revoked", "damaged", "seal-wrapped", "unknown format"],
 )
 def test_a_deleted_token_is_listed_to_revoke_and_an_unreadable_one_to_review(revoked, value, code, actions):
-    """For an unreadable token, the command prints the rows before it fails."""
+    """`secrets diff --revoked` lists nothing for an unchanged token.
+
+    For an unreadable token, it prints the row and then fails.
+    """
     answer = revoked({TOKEN: value}, "--output", "json")
     assert (answer.code, [row["action"] for row in answer.json]) == (code, actions)
 
@@ -111,7 +114,7 @@ HISTORIES = {
 def test_a_warning_names_the_oldest_safety_backup_between_the_compared_backups(
     world, compare, history, named_day
 ):
-    """The restore after that safety backup undid revocations, so the newer backup cannot show them.
+    """`secrets diff --revoked` warns, because the restore after that safety backup undid revocations.
 
     Safety backups of other servers are ignored. If either compared snapshot has no time, there is no warning.
     """
@@ -122,14 +125,14 @@ def test_a_warning_names_the_oldest_safety_backup_between_the_compared_backups(
 
 
 def test_comparing_local_files_does_not_warn_of_restores_in_the_configured_store(world, compare, tmp_path):
-    """The configured store may belong to another cluster."""
+    """`secrets diff --revoked` ignores that store's safety backups, which may be another cluster's."""
     store_backup(world, 4, **SAFETY)
     old, new = (store_backup(world, day).rename(tmp_path / f"{day}.snap") for day in (2, 6))
     assert compare(str(old), str(new)) == ""
 
 
 def test_a_failed_listing_in_the_search_for_restores_is_only_a_warning(world, compare, monkeypatch):
-    """The store lists the backups once for OLD and once for NEW, and then fails."""
+    """`secrets diff --revoked` finds both backups, but the store then refuses to list safety backups."""
     old, new = (store_backup(world, day).name for day in (2, 6))
     listings = [FolderStore.list] * 2
 

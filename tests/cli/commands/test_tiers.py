@@ -250,7 +250,7 @@ def test_policy_pin_and_check_warn_of_a_lifecycle_rule_that_deletes_pinned_backu
 
 
 def test_pin_does_not_warn_if_the_lifecycle_rules_are_absent_or_unreadable(world, bucket, command):
-    """Only `check` reports that the credentials may not read the rules."""
+    """Only `check` reports that the credentials lack permission to read the rules."""
     (key,) = old_backups(world, 1)
     assert command("pin", key).err == ""
     bucket.rules = None
@@ -273,7 +273,10 @@ def test_pin_retags_a_backups_objects_to_exempt_them_from_a_tag_based_expiry_rul
 
 @pytest.mark.parametrize("order", [("verify", "pin"), ("pin", "verify")], ids="-".join)
 def test_a_pinned_backups_damage_record_is_also_exempted_from_the_expiry_rule(world, bucket, command, order):
-    """If the record expired first, the backup would count as good again."""
+    """The record is tagged as pinned, whether `verify` or `pin` runs first. `unpin` restores the expiry tag.
+
+    If a lifecycle rule deleted the record first, the backup would count as good again.
+    """
     configure(world, bucket, {"tags": {EXPIRY_TAG: EXPIRY_TAG_EXPIRES}})
     (key,) = old_backups(world, 1)
     (world.target / key).write_bytes(snapshot(9))
@@ -317,7 +320,7 @@ def test_the_s3_region_comes_from_the_document_then_the_secret_then_aws_region(
 def test_a_wrong_aws_region_does_not_hide_the_real_error_of_a_default_region_bucket(
     world, command, monkeypatch
 ):
-    """A pod's AWS_REGION may differ from the bucket's region."""
+    """`list` reports the wrong secret key, and not the redirect from the region in AWS_REGION."""
     monkeypatch.setenv("AWS_REGION", "eu-west-1")
 
     def answer(request):

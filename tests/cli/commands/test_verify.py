@@ -66,6 +66,7 @@ def test_verify_all_reports_both_the_good_and_the_corrupt_backup_and_exits_6(
 def test_a_valid_snapshot_that_does_not_match_its_receipt_fails_as_stored_differs(
     command: Command, world: World
 ) -> None:
+    """`verify` exits 6, because the snapshot was replaced by that of another backup."""
     old, new = world.add(0), world.add(1)
     (world.target / new).write_bytes((world.target / old).read_bytes())
     answer = command("verify", "latest", "--output", "json")
@@ -86,7 +87,7 @@ def test_verify_unproven_adopts_a_snapshot_by_writing_its_missing_receipt(
     assert command("verify", "--unproven", "--output", "json").json == []
 
 
-def test_a_truncated_snapshot_without_a_receipt_exits_6_and_is_not_adopted(
+def test_verify_exits_6_and_does_not_adopt_a_truncated_snapshot_without_a_receipt(
     command: Command, world: World
 ) -> None:
     key = world.add(0, proven=False, body=b"\x1f\x8b\x08\0\0\0\0\0\0\xff")
@@ -107,6 +108,7 @@ def test_with_no_backups_verify_all_exits_5_but_verify_unproven_exits_0(command:
 
 @pytest.mark.parametrize("selection", ["--class=pre-upgrade", "--since=2099-01-01", "--until=2001-01-01"])
 def test_a_filter_that_matches_nothing_exits_0_unless_there_are_no_backups_at_all(command, world, selection):
+    """`verify --all` is filtered by class or by time. With no backups at all, it exits 5."""
     assert command("verify", "--all", selection).code == 5
     world.add(0)
     answer = command("verify", "--all", selection, "--output", "json")

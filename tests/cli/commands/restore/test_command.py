@@ -55,7 +55,7 @@ def choices(site: RestoreWorld) -> dict[str, list[str]]:
 def test_restore_replaces_the_data_with_the_selected_backup_and_prints_an_undo_command(
     site: RestoreWorld, how: str
 ) -> None:
-    """The undo command restores the safety backup, which has the overwritten data."""
+    """The undo command names the safety backup, which the restore takes before it overwrites the data."""
     answer = site.command("restore", *choices(site)[how], "--yes")
     assert answer.code == 0, answer.err
     assert site.data == {"x": OLD}
@@ -71,11 +71,12 @@ def test_restore_replaces_the_data_with_the_selected_backup_and_prints_an_undo_c
 def test_a_malformed_or_out_of_range_deadline_exits_1_before_the_safety_backup(
     site: RestoreWorld, deadline: str
 ) -> None:
+    """`restore --deadline` is given 9 seconds, 169 hours, or a word that is not a duration."""
     answer = site.command("restore", "--latest", "--yes", "--deadline", deadline)
     assert (answer.code, site.safety_keys()) == (1, [])
 
 
-def test_the_deadline_option_is_parsed_and_repeated_in_the_undo_command(site: RestoreWorld) -> None:
+def test_restore_parses_the_deadline_option_and_repeats_it_in_the_undo_command(site: RestoreWorld) -> None:
     answer = site.command("restore", "--latest", "--yes", "--deadline", "12h")
     assert answer.code == 0, answer.err
     assert "--deadline 12h" in answer.out.splitlines()[-2]
@@ -93,7 +94,7 @@ def test_the_deadline_option_is_parsed_and_repeated_in_the_undo_command(site: Re
 def test_an_empty_or_malformed_token_file_exits_2_with_a_hint_about_the_option(
     site: RestoreWorld, document: bool, content: str
 ) -> None:
-    """The hint names --token-file, and not a field of the document."""
+    """The hint of `restore` names --token-file, and not a field of the document."""
     file = site.token()
     file.write_text(content)
     where = ["--to", site.server.address, "--token-file", str(file)]
@@ -108,7 +109,7 @@ def test_an_empty_or_malformed_token_file_exits_2_with_a_hint_about_the_option(
     assert site.data == {"x": NEW, "y": NEW}
 
 
-def test_the_printed_undo_command_brings_back_the_overwritten_data(site: RestoreWorld) -> None:
+def test_the_undo_command_printed_by_restore_brings_back_the_overwritten_data(site: RestoreWorld) -> None:
     answer = site.command("restore", "--latest", "--yes")
     back = shlex.split(answer.out.splitlines()[-2].removeprefix("To undo this restore, run: "))
     assert site.command(*back[1:], "--yes", config=None).code == 0
@@ -139,7 +140,10 @@ def test_a_verbose_restore_describes_the_cluster_the_backup_and_the_safety_backu
 
 
 def test_without_verbose_restore_prints_only_its_18_essential_lines(site: RestoreWorld) -> None:
-    """The output fits one screen: the facts for the decision, the long steps, and what to do next."""
+    """The output fits one screen: the facts for the decision, the long steps, and what to do next.
+
+    Lines that report waiting are not counted.
+    """
     answer = site.command("restore", "--latest", "--yes")
     lines = [line for line in (answer.err + answer.out).splitlines() if not line.startswith("waiting for")]
     assert [line.split()[0] for line in lines] == [
@@ -148,7 +152,9 @@ def test_without_verbose_restore_prints_only_its_18_essential_lines(site: Restor
     ]
 
 
-def test_with_json_output_stdout_is_only_the_result_on_success_and_on_failure(site: RestoreWorld) -> None:
+def test_restore_as_json_prints_only_the_result_to_stdout_on_success_and_on_failure(
+    site: RestoreWorld,
+) -> None:
     answer = site.command("restore", "--latest", "--yes", "--output", "json")
     assert (answer.code, answer.json["outcome"], answer.json["key"]) == (0, "Succeeded", site.key)
     assert [answer.json["safetyKey"]] == site.safety_keys()
@@ -196,7 +202,7 @@ def test_restore_without_a_terminal_or_yes_exits_1_and_changes_no_data(site: Res
     assert site.data == {"x": NEW, "y": NEW}
 
 
-def test_the_before_option_exits_5_without_an_earlier_backup_and_counts_the_later_ones(
+def test_restore_before_exits_5_without_an_earlier_backup_and_counts_the_later_ones(
     site: RestoreWorld,
 ) -> None:
     answer = site.command("restore", "--before", "1h", "--yes")
@@ -207,7 +213,7 @@ def test_the_before_option_exits_5_without_an_earlier_backup_and_counts_the_late
 @pytest.mark.parametrize(
     "options", [["--cluster", "other"], ["--force"], ["--expect-sha256", "0"], ["--yes"]]
 )
-def test_in_a_job_an_option_that_would_be_ignored_exits_1(
+def test_in_a_restore_job_an_option_that_would_be_ignored_exits_1(
     site: RestoreWorld, monkeypatch: pytest.MonkeyPatch, options: list[str]
 ) -> None:
     """Otherwise the wrong cluster could be overwritten without a confirmation."""
@@ -223,14 +229,14 @@ def test_in_a_job_an_option_that_would_be_ignored_exits_1(
 def test_an_empty_value_for_an_expect_or_before_option_exits_1(
     site: RestoreWorld, option: str, value: str
 ) -> None:
-    """An unset shell variable must not disable a check."""
+    """`restore` refuses it, because an unset shell variable must not disable a check."""
     answer = site.command("restore", "--latest", "--yes", option, value)
     assert (answer.code, f"{option} is empty" in answer.error_line) == (1, True)
     assert site.command("restore", "--latest", "--yes", "--expect-sha256", "sha256:").code == 1
     assert site.data == {"x": NEW, "y": NEW}
 
 
-def test_the_before_option_with_a_date_excludes_a_backup_taken_on_that_date(site: RestoreWorld) -> None:
+def test_restore_before_a_date_excludes_a_backup_taken_on_that_date(site: RestoreWorld) -> None:
     day = Path(site.key).name[:10]
     assert site.command("restore", "--before", day, "--yes").code == 5
 
@@ -255,10 +261,13 @@ def test_the_before_option_with_a_date_excludes_a_backup_taken_on_that_date(site
         ("slow", "--latest", 9, "RestoreUnknown"),
     ],
 )
-def test_each_restore_failure_maps_to_its_exit_code_and_reason(
+def test_a_failed_restore_reports_the_exit_code_and_reason_of_its_cause(
     site: RestoreWorld, spoil: str, arguments: str, code: int, reason: str
 ) -> None:
-    """If the server may have been changed, the output also says how to check and undo the restore."""
+    """The causes include an unexpected or bad backup, a refused login, other keys, and a slow server.
+
+    If the server may have been changed, the output also says how to check and undo the restore.
+    """
     body = site.world.target / site.key
     if spoil == "password":
         (site.world.folder / "secrets" / "login" / "password").write_text("wrong")
@@ -370,6 +379,7 @@ def test_restore_without_a_document_uses_bao_addr_and_bao_token(
 def test_with_several_clusters_in_the_target_a_full_key_selects_one_but_latest_fails(
     site: RestoreWorld,
 ) -> None:
+    """`restore` runs without a document. With --latest, it exits 1 and lists the clusters."""
     other = site.world.target / "team" / "other" / Path(site.key).name
     other.parent.mkdir(parents=True)
     other.write_bytes(b"x")
@@ -390,7 +400,7 @@ def test_with_several_clusters_in_the_target_a_full_key_selects_one_but_latest_f
         ("--key x/y --target file:///tmp --to http://127.0.0.1:1 --token-file x", "does not name a cluster"),
     ],
 )
-def test_missing_options_without_a_document_exit_1_and_are_named_in_the_error(
+def test_restore_without_a_document_exits_1_and_names_what_is_missing(
     site: RestoreWorld, arguments: str, why: str
 ) -> None:
     answer = site.command("restore", *arguments.split(), "--yes", config=None)
@@ -402,7 +412,7 @@ def test_missing_options_without_a_document_exit_1_and_are_named_in_the_error(
 def test_a_missing_token_or_ca_file_exits_1_before_the_backup_is_read(
     site: RestoreWorld, option: str
 ) -> None:
-    """Verifying a backup may take an hour."""
+    """`restore` checks these files first, because verifying a backup may take an hour."""
     answer = site.command("restore", "--latest", "--yes", option, "nowhere.txt")
     assert answer.code == 1
     assert answer.err.splitlines() == [answer.error_line]
@@ -429,7 +439,10 @@ def test_restoring_from_another_target_puts_the_safety_backup_in_the_documents_t
 
 
 def test_a_backup_url_in_another_store_exits_1_instead_of_using_the_primarys_copy(site: RestoreWorld) -> None:
-    """A user who names the offsite copy may distrust the primary target."""
+    """`restore` refuses, because a user who names the offsite copy may distrust the primary target.
+
+    A URL in the primary target is accepted.
+    """
     for store in ("s3://offsite", f"file://{site.world.folder}/offsite"):
         answer = site.command("restore", f"{store}/{site.key}", "--yes")
         assert (answer.code, site.safety_keys()) == (1, [])
@@ -489,7 +502,7 @@ def lock_of(site: RestoreWorld, state: Path, *, take: OperationLock | None = Non
 def test_restore_exits_1_while_the_manager_holds_the_lock_for_a_backup(
     site: RestoreWorld, tmp_path: Path, named: bool
 ) -> None:
-    """The restore does not wait. It also finds the lock in the default state directory."""
+    """The state directory with the lock is either the default one or given with --state."""
     state = tmp_path / ("of-serve" if named else "state")
     held = lock_state_directory(state)
     lock_of(site, state, take=OperationLock(operation="Backup", holder=LOCK_HOLDER, message="backup-1"))
@@ -563,7 +576,7 @@ def test_a_job_restores_from_its_environment_without_a_prompt_and_writes_its_res
     assert f"overwrites: default/prod ({site.cluster.name})" in answer.err
 
 
-def test_a_job_with_invalid_settings_exits_1_and_still_writes_a_result(
+def test_a_restore_job_with_invalid_settings_exits_1_and_still_writes_a_result(
     site: RestoreWorld, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("RESTORE_CONFIG", "{}")
@@ -576,7 +589,7 @@ def test_a_job_with_invalid_settings_exits_1_and_still_writes_a_result(
 def test_selecting_a_backup_by_option_while_restore_config_is_set_exits_1(
     site: RestoreWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The combination is ambiguous."""
+    """RESTORE_CONFIG holds a Job's settings, which already select a backup, so `restore` refuses --latest."""
     settings = replace(job(site), deadline_seconds=timedelta(hours=1).total_seconds())
     for name, value in to_environment(settings).items():
         monkeypatch.setenv(name, value)
@@ -586,7 +599,7 @@ def test_selecting_a_backup_by_option_while_restore_config_is_set_exits_1(
 
 
 def test_the_undo_command_keeps_wait_and_deadline_but_drops_selection_and_yes(site: RestoreWorld) -> None:
-    """It also drops the --expect options, which describe the restored backup."""
+    """`restore` also drops --expect-version from it, because that describes the restored backup."""
     options = ("--wait", "7s", "--deadline", "9m", "--expect-version", "2.4.4")
     back = site.command("restore", "--latest", "--yes", *options).out.splitlines()[-2]
     assert " --wait 7s" in back

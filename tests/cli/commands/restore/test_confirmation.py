@@ -126,6 +126,7 @@ def with_warnings(site: RestoreWorld) -> None:
 def test_warnings_shown_before_the_prompt_are_not_repeated_after_it(
     site: RestoreWorld, answer: str, code: int
 ) -> None:
+    """A forced restore into another cluster warns, and the user then confirms or declines it."""
     with_warnings(site)
     with closing(Terminal(site, "--latest", "--force")) as terminal:
         terminal.until(QUESTION)
@@ -136,7 +137,7 @@ def test_warnings_shown_before_the_prompt_are_not_repeated_after_it(
         assert terminal.shown.count("warning: ") == before_prompt
 
 
-def test_with_yes_each_warning_is_shown_once(site: RestoreWorld) -> None:
+def test_a_forced_restore_with_yes_shows_each_warning_once(site: RestoreWorld) -> None:
     """The proposal shows the warnings, so the final output does not repeat them."""
     with_warnings(site)
     shown = site.command("restore", "--latest", "--force", "--yes").err.splitlines()
@@ -170,7 +171,7 @@ class Held(threading.Event):
 def test_after_the_upload_the_progress_line_shows_the_time_spent_waiting_for_the_server(
     site: RestoreWorld,
 ) -> None:
-    """The line shows the time since the snapshot was sent, rather than a transfer speed."""
+    """`restore` shows a running time while the server applies the snapshot."""
     site.cluster.apply_seconds = 0.01
     site.cluster.settled = settled = Held()
     settled.release()
@@ -184,6 +185,7 @@ def test_after_the_upload_the_progress_line_shows_the_time_spent_waiting_for_the
 def test_time_spent_at_the_confirmation_prompt_does_not_count_towards_the_deadline(
     site: RestoreWorld,
 ) -> None:
+    """A restore with a deadline of 30 seconds succeeds, although it is confirmed after 31 seconds."""
     with closing(Terminal(site, "--latest", "--deadline", "30s")) as terminal:
         terminal.until(QUESTION)
         time.sleep(31)
@@ -197,6 +199,7 @@ def test_time_spent_at_the_confirmation_prompt_does_not_count_towards_the_deadli
 def test_an_answer_other_than_yes_or_the_clusters_name_exits_1_and_changes_nothing(
     site: RestoreWorld, terminal: Terminal, answer: str
 ) -> None:
+    """The restore's prompt gets an empty line, "y", another cluster's name, or Ctrl-D."""
     terminal.until(QUESTION)
     terminal.type(answer)
     assert terminal.end() == 1
@@ -208,7 +211,7 @@ def test_an_answer_other_than_yes_or_the_clusters_name_exits_1_and_changes_nothi
 def test_input_typed_before_the_confirmation_prompt_is_ignored(
     site: RestoreWorld, terminal: Terminal
 ) -> None:
-    """This covers both a "yes" and an impatient Return, which would count as a no."""
+    """`restore` ignores both an early "yes" and an impatient Return, which would count as a no."""
     terminal.type("\nyes\n")
     terminal.until(QUESTION)
     time.sleep(0.5)
@@ -223,6 +226,7 @@ def test_input_typed_before_the_confirmation_prompt_is_ignored(
 def test_a_signal_at_the_confirmation_prompt_exits_7_and_changes_nothing(
     site: RestoreWorld, terminal: Terminal, number: signal.Signals
 ) -> None:
+    """`restore` receives SIGINT or SIGTERM while it waits for the answer."""
     terminal.until(QUESTION)
     os.kill(terminal.process.pid, number)
     assert terminal.end() == 7

@@ -29,7 +29,10 @@ def damage(site):
 
 @pytest.mark.parametrize("words", [(), ("--yes",), ("--force",), ("--no-safety-backup",)])
 def test_a_dry_run_prints_the_same_proposal_as_the_restore_and_changes_nothing(site, words):
-    """A dry run needs neither a terminal nor --yes."""
+    """Apart from the backup's age, the real restore prints each line of the dry run's stderr, too.
+
+    A dry run needs neither a terminal nor --yes.
+    """
     before = everything(site)
     dry = site.command("restore", "latest", "--dry-run", *words)
     assert (dry.code, everything(site)) == (0, before), dry.err
@@ -65,6 +68,7 @@ def test_a_dry_run_fails_with_the_same_exit_code_and_reason_as_the_real_restore(
 
 
 def test_the_json_of_a_forced_dry_run_has_the_plan_and_the_printed_warnings(site):
+    """`restore --dry-run --force` targets a server with another cluster id and other keys."""
     become_another_cluster(site)
     dry = site.command("restore", "latest", "--dry-run", "--force", "--json")
     assert (dry.code, dry.json["reason"], dry.json["key"]) == (0, "RestorePlanned", site.key)
@@ -76,7 +80,7 @@ def test_the_json_of_a_forced_dry_run_has_the_plan_and_the_printed_warnings(site
 
 
 @pytest.mark.parametrize("words", [("--find-out",), ("--result", "result.json")])
-def test_dry_run_with_find_out_or_result_exits_1(site, words):
+def test_a_restore_dry_run_with_find_out_or_result_exits_1(site, words):
     refused = site.command("restore", "latest", "--dry-run", *words)
     assert (refused.code, words[0] in refused.error_line) == (1, True)
 
@@ -97,7 +101,7 @@ def test_plan_restore_in_the_python_api_returns_the_proposal_and_changes_nothing
 
 
 def test_a_dry_run_uses_the_encrypted_copy_of_a_damaged_backup_given_an_identity(site):
-    """Neither target is changed."""
+    """`restore --dry-run` fails without the identity. Neither target is changed."""
     identity, key_file = x25519.Identity.generate(), site.world.folder / "identity"
     key_file.write_text(str(identity))
     (far := site.world.folder / "far").mkdir()

@@ -57,6 +57,7 @@ def test_find_out_exits_4_if_the_server_still_has_the_data_from_before_the_resto
 
 
 def test_an_inconclusive_find_out_exits_9_and_suggests_the_former_option(site: RestoreWorld) -> None:
+    """`restore --find-out` has no safety backup to compare with, because no restore has run."""
     answer = site.command("restore", "--find-out", "--latest")
     assert answer.code == 9
     assert "--former KEY" in answer.error_line

@@ -17,7 +17,9 @@ from tests.cli.commands.restore.test_replaced_cluster import fill, lose_all
         (("--init", "--unseal-keys", "missing.txt"), "read the unseal keys in missing.txt"),
     ],
 )
-def test_wrong_options_are_refused_before_the_backup_is_read(site, words, expected_text):
+def test_wrong_usage_of_restore_init_or_unseal_keys_exits_1_before_the_backup_is_read(
+    site, words, expected_text
+):
     refused = site.command("restore", "--latest", "--yes", *words)
     assert (refused.code, expected_text in refused.error_line, "verifying" in refused.err) == (1, True, False)
 
@@ -31,7 +33,7 @@ def test_restore_init_exits_4_if_the_documents_server_is_already_initialized(sit
 
 
 def test_unattended_init_refuses_an_empty_new_clusters_backup_and_offers_the_full_one(site):
-    """The suggested command keeps --init."""
+    """This is `restore --latest --yes --init`. The suggested command keeps --init."""
     full = fill(site)
     lose_all(site, "new")
     refused = site.command("restore", "--latest", "--yes", "--init")

@@ -43,13 +43,16 @@ def test_a_job_finds_the_backup_by_its_file_name_short_id_or_time_prefix(site, r
 
 
 def test_the_key_of_an_encrypted_copy_finds_the_plain_backup(site, run_job):
-    """This works with a single target, just as it does with several."""
+    """A restore Job with a single target is given the backup's key with `.age` appended, and succeeds."""
     result, _ = run_job(choice=BackupChoice(key=f"{site.key}.age"))
     assert (result["outcome"], result["key"]) == ("Succeeded", site.key)
 
 
 def test_a_jobs_failed_lookup_suggests_a_document_field_and_keeps_its_warnings(run_job, with_dead_primary):
-    """Neither the result nor the log suggests a command-line option."""
+    """A restore Job cannot determine `latest`, because the primary target is unreadable.
+
+    Neither the result nor the log suggests --target or --target-name.
+    """
     result, log = run_job(**with_dead_primary, choice=BackupChoice(latest=True))
     assert "name a target with spec.source.targetName" in result["message"]
     assert ("--target" in result["message"], "--target" in log) == (False, False)

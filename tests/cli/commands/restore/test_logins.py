@@ -33,7 +33,10 @@ from bao_backup.cli.commands.restore.messages import CHECK_NEEDS_LOGIN, CHECK_PR
 def test_at_a_terminal_restore_uses_bao_token_if_the_documents_login_may_not_restore(
     site: RestoreWorld, user: str, shell: str, options: str, code: int, uses_shell: bool
 ) -> None:
-    """The shell's token is used only for the server at BAO_ADDR, and not with --yes or --token-file."""
+    """The restore is a dry run.
+
+    The shell's token is used only for the server at BAO_ADDR, and not with --yes or --token-file.
+    """
     site.login(user.replace("deleted", "backup"))
     if user == "deleted":
         del site.cluster.logins.users["backup"]

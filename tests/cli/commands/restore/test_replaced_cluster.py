@@ -47,7 +47,10 @@ def full(site):
 
 @pytest.mark.parametrize("picked", [(), ("--target-name", "primary"), ("--target-name", "far")])
 def test_latest_from_a_new_empty_cluster_is_refused_with_a_command_for_the_full_backup(site, full, picked):
-    """This holds even after several backups of the empty server."""
+    """`restore --latest --yes` exits 6, even after two backups of the empty server.
+
+    The suggested command restores the last backup from before the data was lost.
+    """
     lose_all(site, "new")
     newest = back_up(site)
     refused = site.command("restore", "--latest", "--yes", *picked)
@@ -68,7 +71,10 @@ def test_key_latest_refuses_a_new_empty_clusters_backup_like_the_latest_option(s
 
 
 def test_an_empty_clusters_backup_is_refused_even_if_only_a_secondary_has_the_full_one(site, full):
-    """The primary target was lost too. It has only the empty server's backup, and therefore no mark."""
+    """`restore --latest --yes` exits 6, and suggests a command that restores from the secondary target.
+
+    The primary target was lost too. It has only the empty server's backup, and therefore no "shrunk" mark.
+    """
     shutil.rmtree(site.world.target / "default")
     lose_all(site, "new")
     refused = site.command("restore", "--latest", "--yes")
@@ -113,7 +119,10 @@ def test_restore_latest_succeeds_unless_a_new_cluster_unexpectedly_lacks_the_old
 
 @pytest.mark.usefixtures("full")
 def test_after_several_rebuilds_the_refusal_of_latest_names_the_last_full_backup(site):
-    """It names neither the backup before the first disaster, nor that of a partly refilled new cluster."""
+    """`restore --latest --yes` refuses the backup of an empty new cluster.
+
+    It suggests neither the backup before the first disaster, nor that of a partly refilled new cluster.
+    """
     lose_all(site, "second")
     last_full = fill(site)
     lose_all(site, "third")
@@ -123,7 +132,10 @@ def test_after_several_rebuilds_the_refusal_of_latest_names_the_last_full_backup
 
 
 def test_an_empty_new_clusters_backup_is_still_refused_after_retention_has_run(site, full):
-    """The empty server makes more backups than retention keeps. The refusal still names the full backup."""
+    """The empty server makes more backups than retention keeps.
+
+    `restore --latest --yes` still suggests the last backup from before the data was lost.
+    """
     document = yaml.safe_load(site.world.config.read_text())
     document["spec"]["backup"]["retention"] = {"maxCount": 1}
     site.world.configure(document)

@@ -8,7 +8,7 @@ from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 
 
 def test_discard_deletes_a_safety_backup_without_the_good_option_and_records_why(site):
-    """Retention never deletes a safety backup.
+    """This is how a user removes a safety backup, since retention does not delete it.
 
     A confirmation is needed, and an ordinary backup is refused.
     """
@@ -35,7 +35,10 @@ def test_discard_refuses_a_safety_backup_while_it_is_the_last_good_backup(site):
 
 
 def test_a_trial_restores_safety_backup_is_neither_latest_nor_a_predecessor(site):
-    """It has another server's data, although it is in the cluster's folder."""
+    """A trial restore into another server leaves that server's data in the cluster's folder.
+
+    `restore latest` skips that safety backup, and the next backup is not marked as shrunk or forked.
+    """
     with DevelopmentServer(DevelopmentCluster()) as other:
         token = site.world.folder / "other-token"
         token.write_text(other.cluster.root_token)
