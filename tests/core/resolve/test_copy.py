@@ -102,7 +102,7 @@ def defaults_of(field: msgspec.structs.FieldInfo) -> dict[str, Any]:
 
 
 def test_an_older_executor_rejects_copy_settings_but_accepts_backup_settings() -> None:
-    """`image` may name an older release that does not know the field `copies`."""
+    """`image` may name an older release, simulated here by a settings type without the field `copies`."""
     named = cluster()
     known = [
         (field.name, field.type, msgspec.field(**defaults_of(field)))

@@ -67,7 +67,7 @@ def test_job_settings_carry_the_runs_key_slot_trigger_and_attempt_number() -> No
 def test_spec_connection_sets_the_addresses_and_a_ca_file_only_with_a_ca_secret(
     connection: dict[str, Any], ca_file: str
 ) -> None:
-    """Without a CA, the system's trust store is used."""
+    """A backup Job needs no CA file otherwise, since it can use the system's trust store."""
     found = settings({"spec.connection": connection}).bao
     assert (found.connection.addresses, found.connection.ca_file) == (("https://a:1",), ca_file)
 
@@ -90,6 +90,7 @@ def test_spec_connection_sets_the_addresses_and_a_ca_file_only_with_a_ca_secret(
 def test_the_audience_comes_from_auth_then_self_init_then_the_managers_default(
     changes: dict[str, Any], expected: str
 ) -> None:
+    """This is the audience of the JWT with which a backup Job logs in."""
     assert settings(changes).bao.auth.audience == expected
 
 
@@ -164,7 +165,7 @@ def test_a_client_certificate_is_read_from_its_secret_and_a_file_path_is_refused
     assert problems({"spec.connection": connection}) == ["spec.connection.clientCertFile"]
 
 
-def test_target_verify_retention_and_deadline_match_those_of_a_local_run() -> None:
+def test_a_jobs_target_verify_retention_and_deadline_match_those_of_a_local_run() -> None:
     changes = {
         "spec.backup.verify": "Full",
         "spec.backup.retention": {"maxCount": 3, "maxAge": "168h"},

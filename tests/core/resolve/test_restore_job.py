@@ -46,7 +46,7 @@ def settings(restore: Changes | None = None, cluster: Changes | None = None) -> 
     return restore_settings_from_documents(*documents(restore or {}, cluster or {}), audience="by-default")
 
 
-def test_by_default_source_and_safety_backup_both_use_the_clusters_own_target() -> None:
+def test_by_default_a_restores_source_and_safety_backup_use_the_clusters_own_target() -> None:
     found = settings({"spec.source": {"latest": True}})
     assert found.source == found.safety
     assert found.source is not None
@@ -253,5 +253,5 @@ def test_a_restore_that_cannot_run_as_a_job_is_refused_with_the_field_path(
 def test_usable_mounts_and_identities_cause_no_restore_job_problems(
     restore: Changes, cluster: Changes
 ) -> None:
-    """Mistakes that affect only the cluster's backups are ignored."""
+    """A token file in the cluster's backup login is no problem either, since a restore does not use it."""
     assert restore_problems(*documents(restore, cluster)) == ()

@@ -117,8 +117,11 @@ def test_only_a_self_contained_restore_needs_no_backup_settings() -> None:
 
 
 @pytest.mark.parametrize("restore", [ALONE, OWN, SAFE, UNSAFE])
-def test_the_clusters_trusted_keys_apply_to_every_kind_of_restore(restore: Json) -> None:
-    """This includes a restore that uses no other backup setting. An invalid key is an error for all."""
+def test_the_clusters_trusted_keys_apply_to_restores_from_its_own_or_another_target(restore: Json) -> None:
+    """This includes a restore that uses no other backup setting.
+
+    An invalid key is an error for each of them.
+    """
     trusted = {"spec.backup.signing": {"secretRef": {"name": "signing"}}}
     key = {"publicKey": "MCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE="}
     cluster = parse_cluster_for_restore(

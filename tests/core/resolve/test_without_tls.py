@@ -17,7 +17,10 @@ PAGE = (ROOT / "docs/start/kubernetes.md").read_text(encoding="utf-8")
 
 
 def test_the_plain_http_hint_matches_the_guide_and_gives_a_valid_document():
-    """The edited document passes the default allowlist, and needs no CA."""
+    """For a server without TLS, the error's hint gives the same `connection` as the Kubernetes guide.
+
+    The guide's document with this edit passes the default allowlist, and connects without TLS.
+    """
     (text,) = re.findall(r"^```yaml\n(.*?)^```$", PAGE, re.DOTALL | re.MULTILINE)
     body = yaml.safe_load(text)
     addresses = connection_addresses(parse_cluster(body, strict=True).spec.connection, "openbao")

@@ -60,6 +60,7 @@ CHOICES: dict[str, tuple[tuple[StoredBackup, ...], BackupChoice, list[int]]] = {
 def test_eligible_backups_are_newest_first_without_unproven_late_or_safety_ones(
     backups: tuple[StoredBackup, ...], wanted: BackupChoice, hours: list[int]
 ) -> None:
+    """A restore skips backups without a receipt, those after its cutoff time, and safety backups."""
     found = require_eligible_backups(wanted, PREFIX, backups)
     assert [(each.taken - NOON) // timedelta(hours=1) for each in found] == hours
 
@@ -108,6 +109,7 @@ backups = st.builds(
 def test_exactly_the_proven_non_safety_backups_up_to_the_cutoff_are_eligible(
     found: list[StoredBackup], hour: int | None
 ) -> None:
+    """A restore chooses among backups with a receipt ("proven"), newest first. The cutoff is `before`."""
     wanted = LATEST if hour is None else before(hour)
     try:
         meant = require_eligible_backups(wanted, PREFIX, found)
@@ -160,6 +162,7 @@ SETTINGS = RestoreSettings(
     ],
 )
 def test_a_single_backup_choice_with_a_matching_source_is_accepted(changes: dict[str, object]) -> None:
+    """A restore may select from a target by `latest`, key or time, or name a file without a target."""
     check_backup_choice(replace(SETTINGS, **changes))
 
 
@@ -176,6 +179,10 @@ def test_a_single_backup_choice_with_a_matching_source_is_accepted(changes: dict
 def test_no_choice_two_choices_or_a_mismatched_source_is_a_configuration_error(
     changes: dict[str, object], why: str
 ) -> None:
+    """A restore must select its backup in exactly one way, and needs a target unless it names a file.
+
+    A file together with a target is an error too.
+    """
     with pytest.raises(ConfigurationError, match=why):
         check_backup_choice(replace(SETTINGS, **changes))
 

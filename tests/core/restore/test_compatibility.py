@@ -71,6 +71,7 @@ def node(state: NodeState, address: str = "https://a:8200") -> Node:
     ],
 )
 def test_a_backup_passes_if_expectations_are_absent_or_all_match(wanted: BackupChoice) -> None:
+    """Before a restore, the user may state the backup's expected digest, size, cluster id and version."""
     check_expected_backup("it", wanted, CONTENTS, RECEIPT)
 
 
@@ -128,9 +129,10 @@ VERSIONS: dict[str, tuple[str, str, bool, list[str]]] = {
 def test_a_newer_patch_release_needs_force_and_a_newer_series_is_always_refused(
     snapshot: str, server: str, newer: bool, words: list[str]
 ) -> None:
-    """A server that accepts the data of a later series never becomes active again.
+    """A backup from a newer minor or major version is refused even with force.
 
-    Versions are compared as numbers. Other differences, such as an Enterprise snapshot, only cause warnings.
+    A server that accepts such data never becomes active again. Versions are compared as numbers. Other
+    differences, such as an Enterprise snapshot, cause at most a warning.
     """
     later = version_sort_key(snapshot.strip("v"))[:2] > version_sort_key(server.strip("v"))[:2]
     if newer:
@@ -161,6 +163,7 @@ def test_a_newer_patch_release_needs_force_and_a_newer_series_is_always_refused(
 def test_restoring_between_vault_and_openbao_warns_but_an_upgrade_does_not(
     snapshot: str, server: str, warned: bool
 ) -> None:
+    """None of these backups has a higher version number than the server."""
     (ours, old), (theirs, new) = snapshot.split(" "), server.split(" ")
     warnings = compare_versions("it", old, new, force=False, products=(ours, theirs))
     expected = [f"the backup is from {ours}, and the server is {theirs}"] if warned else []
@@ -181,6 +184,7 @@ numbers = st.tuples(st.integers(0, 20), st.integers(0, 20), st.integers(0, 20))
 def test_without_force_a_snapshot_is_refused_exactly_if_newer_than_the_server(
     ours: tuple[int, int, int], theirs: tuple[int, int, int]
 ) -> None:
+    """The versions are random ones of the form major.minor.patch."""
     texts = [".".join(map(str, each)) for each in (ours, theirs)]
     try:
         compare_versions("it", texts[0], texts[1], force=False)
@@ -305,7 +309,10 @@ def test_another_cluster_id_or_other_members_mark_a_backup_as_from_other_nodes(
 def test_a_warning_names_the_snapshots_nodes_unless_the_cluster_is_a_single_node(
     members, warned: bool
 ) -> None:
-    """A source node that is still running can permanently remove a standby that reaches it."""
+    """The warning is for restoring a backup that other nodes made. An unknown membership also gets it.
+
+    A source node that is still running can permanently remove a standby that reaches it.
+    """
     assert [OWN[0] in warning for warning in compare_members(CONTENTS, members)] == [True] * warned
 
 
@@ -318,7 +325,7 @@ def test_a_warning_names_the_snapshots_nodes_unless_the_cluster_is_a_single_node
         (Trigger.SCHEDULED, ("elsewhere:8201",), False),
     ],
 )
-def test_a_safety_backup_warns_if_its_nodes_are_not_the_current_members(trigger, members, warned):
+def test_restoring_a_safety_backup_warns_if_its_nodes_are_not_the_current_members(trigger, members, warned):
     """The safety backup of a restored copy differs from the cluster's own only in its nodes."""
     warnings = safety_backup_warnings(CONTENTS, replace(RECEIPT, trigger=trigger), members)
     assert [OWN[0] in warning for warning in warnings] == [True] * warned
@@ -409,7 +416,7 @@ def test_a_safety_backup_is_taken_if_wanted_and_the_server_is_healthy(
 # --- nodes --------------------------------------------------------------------------------------
 
 
-def test_each_node_that_is_neither_active_nor_standby_gets_a_warning() -> None:
+def test_before_a_restore_each_node_that_is_neither_active_nor_standby_gets_a_warning() -> None:
     listed = [node(state, f"https://{state.name}:8200") for state in NodeState]
     warnings = unavailable_node_warnings(listed)
     assert [warning.split()[0] for warning in warnings] == [

@@ -55,7 +55,9 @@ def test_a_present_marker_proves_old_data_and_its_absence_on_a_leader_proves_a_r
         ("", "", False),
     ],
 )
-def test_only_a_changed_cluster_id_is_evidence_of_a_restore(before: str, now: str, is_evidence: bool) -> None:
+def test_the_cluster_id_is_evidence_of_a_restore_only_if_it_has_changed(
+    before: str, now: str, is_evidence: bool
+) -> None:
     """The id is part of the data. An unchanged or unknown id proves nothing."""
     submitted = replace(ACCEPTED, leader=Leader(address=A, cluster_id=before))
     evidence = evidence_from_cluster_id(submitted, Leader(address=A, cluster_id=now))
@@ -84,6 +86,11 @@ def test_only_a_changed_cluster_id_is_evidence_of_a_restore(before: str, now: st
 def test_a_record_comparison_becomes_evidence_with_its_origin_and_description(
     comparison: RecordComparison, origin: DataOrigin
 ) -> None:
+    """After a restore, the server's records are compared with the backup's.
+
+    The origin is the backup if all match, the old data if those from before remain, and unknown after a
+    partial match.
+    """
     assert evidence_from_records(comparison) == Evidence(
         origin=origin, basis=Basis.RECORDS, text=f"holds {comparison.describe()}"
     )
@@ -111,7 +118,11 @@ VERDICTS = [
 def test_backup_data_means_restored_and_old_data_under_a_new_leader_not_restored(
     origin: DataOrigin, seen: HealthSample, verdict: Verdict, basis: Basis, submitted: SubmittedSnapshot
 ) -> None:
-    """Anything else is undecided, since the leader that received the snapshot may still apply it."""
+    """This is the verdict after a snapshot was sent. Old data without a known new leader leaves it open.
+
+    The leader that received the snapshot may still apply it. Data whose origin is still unknown leaves it
+    open too.
+    """
     assert decide_verdict(submitted, seen, Evidence(origin=origin, basis=basis, text="holds it")) is verdict
 
 
@@ -146,13 +157,13 @@ COMBINED = {
 
 
 @pytest.mark.parametrize(("records", "marker", "settled", "origin", "final"), COMBINED.values(), ids=COMBINED)
-def test_a_missing_marker_settles_unclear_records_unless_they_are_another_backups(
+def test_a_missing_marker_proves_a_restore_if_the_records_nearly_match_the_backup(
     records: RecordComparison, marker: DataOrigin, settled: bool, origin: DataOrigin, final: bool
 ) -> None:
     """The marker is written just before the snapshot is sent, so its absence shows that data was replaced.
 
-    Without that evidence, the comparison of records decides alone. A final unknown origin gives the verdict
-    UNKNOWN.
+    If the records suggest another backup or cluster, or most keys are lost, the verdict is UNKNOWN. Without
+    evidence from the marker, the result depends on the records and on whether the leader has settled.
     """
     found = combine_evidence(
         records, Evidence(origin=marker, basis=Basis.MARKER, text="is gone"), settled=settled

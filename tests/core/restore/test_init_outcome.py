@@ -42,7 +42,10 @@ PROPOSAL = InitProposal(
     [(InitStage.SENT, 9, 5), (InitStage.RESTORED, 7, 5), (InitStage.SERVING, 7, 4)],
 )
 def test_a_failed_init_prints_each_remaining_bao_command_on_its_own_line(capsys, stage, exit_code, commands):
-    """The error's message, which goes into the result and the API, also has all the commands."""
+    """`restore --init` is interrupted.
+
+    The error's message, meant for the result and the API, has them all too.
+    """
     error = explain_init_failure(InterruptedRunError("restore", "interrupted"), stage, PROPOSAL, JOINS)
     assert print_error(error) == exit_code
     counts = [line.count("`bao operator") for line in capsys.readouterr().err.splitlines()]

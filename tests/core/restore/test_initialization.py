@@ -16,7 +16,7 @@ TRANSIT = Seal(type="transit", shares=1, threshold=1)
     ("other", "advice"), [(NodeState.NOT_INITIALISED, "unseal it"), (NodeState.ACTIVE, "without --init")]
 )
 def test_init_refuses_a_sealed_server_and_advises_unsealing_unless_one_is_active(other, advice):
-    """A run without unseal keys leaves the first server sealed, and users then rerun it with the keys."""
+    """Without unseal keys, `restore --init` leaves the first server sealed, so users rerun it with keys."""
     nodes = [
         NodeStatus(address="https://a:8200", state=NodeState.SEALED, initialized=True),
         NodeStatus(address="https://b:8200", state=other, initialized=other is NodeState.ACTIVE),
@@ -38,7 +38,7 @@ def test_init_refuses_a_sealed_server_and_advises_unsealing_unless_one_is_active
 def test_init_on_the_backups_running_cluster_advises_completing_not_emptying_it(
     seal, cluster_id, expected_text, forbidden_text
 ):
-    """Users repeat an interrupted command, or run it for one replaced node.
+    """Users repeat an interrupted `restore --init`, or run it for one replaced node.
 
     A cluster with another id, or a backup without one, does not get this advice.
     """
@@ -55,7 +55,7 @@ def test_init_on_the_backups_running_cluster_advises_completing_not_emptying_it(
 @pytest.mark.parametrize("state", [NodeState.ACTIVE, NodeState.STANDBY, NodeState.SEALED])
 @pytest.mark.parametrize("seal", [SHAMIR, TRANSIT])
 def test_init_on_another_cluster_advises_checking_addresses_not_emptying_it(state, seal):
-    """The server may be a production one, whose data is not in the backup."""
+    """`restore --init` refuses the server, which may be a production one whose data is not in the backup."""
     node = NodeStatus(address="https://a:8200", state=state, initialized=True, cluster_id="production")
     with pytest.raises(AlreadyInitializedError) as refused:
         check_none_initialized([node], seal, "staging")

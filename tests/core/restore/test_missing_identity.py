@@ -33,7 +33,8 @@ def test_a_restore_without_an_identity_is_flagged_if_its_backup_seems_encrypted(
 ):
     """The suffix of the backup's key decides if the key is known, and otherwise the target's recipients.
 
-    A restore that names an identity Secret is never flagged.
+    A secondary target can inherit the primary's recipients. A restore that names an identity Secret is not
+    flagged.
     """
     primary, far = (
         {"bucket": name} | (ENCRYPTION if name == encrypting else {}) for name in ("primary", "far")

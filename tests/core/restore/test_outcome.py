@@ -41,8 +41,8 @@ def test_steps_after_a_restore_name_sealed_nodes_changed_keys_and_lost_tokens() 
     assert steps_after_restore(WELL, other_keys=True) == (keys, gone)
 
 
-def test_evidence_causes_a_warning_only_if_the_records_do_not_fully_match() -> None:
-    """The warning says that the records were not compared, or how many of them differ."""
+def test_a_restore_warns_if_its_records_differ_from_the_backups_or_were_not_compared() -> None:
+    """The warning says which applies, and how many records differ. A full match causes no warning."""
     records = evidence_from_records(RecordComparison(backup=9, backup_held=9))
     assert evidence_warnings(records) == ()
     marker = evidence_from_marker(BEFORE, found=False)
@@ -134,7 +134,10 @@ def test_the_not_applied_error_names_the_new_leader_and_the_evidence_and_exits_4
 def test_the_unknown_outcome_error_lists_what_was_missing_and_exits_9(
     submitted: SubmittedSnapshot, began: str
 ) -> None:
-    """Its hint suggests `--find-out`, and warns against restoring again."""
+    """The error lists what kept the restore from checking its outcome, such as a missing permission.
+
+    Its hint suggests `--find-out`, and warns against restoring again.
+    """
     error = unknown_outcome_error(
         "restore", submitted, "it leads", "after 600 s", missing=("no right", "no login")
     )

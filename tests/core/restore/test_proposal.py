@@ -58,10 +58,13 @@ TODAY, THEN = "the current unseal keys", "the unseal keys from the time of the b
         ((None, ONE), "changed keys", "does not say which seal it uses", THEN, False),
     ],
 )
-def test_the_summary_names_the_keys_needed_afterwards_for_each_seal_and_key_change(
+def test_a_restores_summary_says_which_keys_or_seal_the_server_needs_afterwards(
     seals, how, expected_text, keys, all_restart
 ):
-    """`seals` holds the backup's seal and the server's. All cases but the "plain" ones use force."""
+    """The answer depends on the backup's seal and the server's, on whether their keys match, and on force.
+
+    `seals` holds the backup's seal and the server's. All cases but the "plain" ones use force.
+    """
     inventory = replace(CONTENTS.inventory, seal=seals[0])
     proposal = Proposal(
         namespace="default",

@@ -29,5 +29,8 @@ ROWS = {
 def test_a_route_always_reaches_the_leader_unless_it_may_balance_to_a_standby(
     route, nodes, members, certain
 ) -> None:
-    """Per-request balancing is unsafe, and so is one proxy for several nodes that is not the api_addr."""
+    """A restore may send its snapshot only over a route that is certain to reach the leader.
+
+    Per-request balancing is unsafe, and so is one proxy for several nodes that is not the api_addr.
+    """
     assert always_reaches_leader(route, nodes, members) == certain

@@ -23,7 +23,10 @@ def options_outside_commands(message):
 
 @pytest.mark.parametrize("kind", errors_of(keys, restore, server, storage, verification))
 def test_a_hint_reworded_for_a_restore_document_has_no_option_outside_a_command(kind):
-    """Rewording must be idempotent, because the manager rewords a Job's message a second time."""
+    """In errors' default hints, command-line options become OpenBaoRestore fields.
+
+    Rewording must be idempotent, because the manager rewords a Job's message a second time.
+    """
     hint = options_to_fields(kind.default_hint)
     assert (options_outside_commands(hint), options_to_fields(hint)) == ([], hint)
 
@@ -36,7 +39,7 @@ def test_a_hint_reworded_for_a_cluster_document_has_no_option_outside_a_command(
 
 @pytest.mark.parametrize("option", FIELD_BY_OPTION)
 def test_each_option_survives_a_round_trip_through_its_field_name(option):
-    """`restore --kubernetes` converts the fields back to options."""
+    """Options in a message become OpenBaoRestore fields, and `restore --kubernetes` converts them back."""
     message = f"it failed; try again with {option}, or not"
     assert option not in options_to_fields(message)
     assert fields_to_options(options_to_fields(message)) == message

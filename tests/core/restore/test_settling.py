@@ -127,7 +127,10 @@ STABILITY: dict[str, tuple[SubmittedSnapshot, list[HealthSample], Stability, boo
 def test_a_cluster_is_settled_or_sealed_only_after_enough_consistent_samples(
     submitted: SubmittedSnapshot, samples: list[HealthSample], stability: Stability, complete: bool
 ) -> None:
-    """`complete` means that the nodes that were healthy before are back, or the wait for them is over."""
+    """Health samples after a restore show whether a leader is stable ("settled") or the cluster is sealed.
+
+    `complete` means that the nodes that were healthy before are back, or the wait for them is over.
+    """
     found = assess_stability(submitted, samples)
     assert (found.stability, found.complete) == (stability, complete)
     assert found.why
@@ -165,7 +168,10 @@ def test_a_settled_or_sealed_verdict_requires_the_most_recent_samples_to_agree(
 
 
 def test_two_active_addresses_count_as_one_leader_only_with_the_same_leadership() -> None:
-    """One node appears twice if its name has both an IPv4 and an IPv6 address."""
+    """A leadership consists of the leader's address and the time since which it has led.
+
+    One node appears twice if its name has both an IPv4 and an IPv6 address.
+    """
 
     def pair(*leaderships: str) -> HealthSample:
         plain = sample("aa")

@@ -56,10 +56,10 @@ def test_standbys_serve_reads_only_on_openbao_2_5_and_later(product, version, se
         ("as", THREE, [B], "c"),
     ],
 )
-def test_standbys_that_serve_reads_are_restarted_absent_ones_first_and_voters_last(
+def test_standbys_to_restart_are_listed_with_absent_ones_first_and_voters_last(
     states, members, forwarding, names
 ):
-    """A standby that forwards its reads needs no restart.
+    """After a restore, a standby that serves reads needs a restart, and one that forwards them does not.
 
     Raft members without a given address do need one.
     """
@@ -91,7 +91,7 @@ def test_members_on_one_host_skip_the_restart_only_if_all_are_seen_to_forward_re
     ],
 )
 @pytest.mark.parametrize("keys", ["the current unseal keys", ""])
-def test_a_pod_restarts_by_kubectl_and_a_machine_by_systemctl_with_unseal_if_needed(
+def test_restart_steps_use_kubectl_for_a_pod_systemctl_for_a_machine_and_unseal_if_needed(
     name, host, namespace, restart, keys
 ):
     node = Standby(name=name, raft_address=f"{host}:8201", voter=False)
@@ -108,7 +108,7 @@ def test_a_pod_restarts_by_kubectl_and_a_machine_by_systemctl_with_unseal_if_nee
 @pytest.mark.parametrize(
     ("more", "between"), [(0, []), (None, ["restart each further standby in the same way"])]
 )
-def test_the_leader_restarts_last_after_named_and_unnamed_standbys(more, between):
+def test_restart_steps_put_the_leader_last_after_named_and_unnamed_standbys(more, between):
     """For Vault, the commands use its own program, and the texts do not mention stale policies."""
     nodes = (Standby(name="b", address=B),)
     stale = StaleStandbys(nodes=nodes, more=more, leader=Standby(name="a", address=A), product="Vault")
@@ -129,14 +129,14 @@ def test_restart_steps_warn_of_a_pause_only_for_one_of_exactly_two_voters(voters
     assert ("two voters" in order) is pauses
 
 
-def test_a_member_that_the_leader_does_not_hear_from_is_restarted_first():
+def test_a_member_that_the_leader_does_not_hear_from_is_listed_first_for_a_restart():
     """Restarting the other standby first would cost the quorum. The member's address need not be given."""
     standbys, spare = find_standbys(THREE, sample("a").nodes, "https://a:8201", {"a:8201": A, "b:8201": B})
     found = standbys_needing_restart(standbys, spare, ())
     assert [(each.name, each.available) for each in found] == [("c", False), ("b", True)]
 
 
-def test_an_unavailable_node_must_catch_up_before_its_restart():
+def test_restart_steps_tell_the_user_to_let_an_unavailable_node_catch_up_first():
     """A node loads its old data when it starts. Its address, which comes from a server, is shell-quoted."""
     node = Standby(name="b", address="https://b;reboot", available=False)
     _, commands = restart_steps(StaleStandbys(nodes=(node,)))
@@ -183,6 +183,7 @@ def test_a_pki_mount_changed_by_the_restore_is_reported_as_not_compared_on_stand
 
 
 def test_responses_match_despite_list_order_but_not_with_another_status_or_value():
+    """After a restore, a standby's response is compared with the leader's, to find stale data."""
     one = NodeResponse(200, {"members": ["a", "b"], "running_sha256": "1"})
     assert responses_match(one, NodeResponse(200, {"members": ["b", "a"]}))
     assert not responses_match(one, NodeResponse(200, {"members": ["a"]}))

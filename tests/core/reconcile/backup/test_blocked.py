@@ -202,7 +202,7 @@ def test_the_openbao_operators_backup_lock_is_kept_until_its_run_finishes() -> N
     assert world.lock.message == world.unfinished
 
 
-def test_our_lock_is_released_when_no_attempt_is_running() -> None:
+def test_the_managers_own_backup_lock_is_released_when_no_backup_is_running() -> None:
     """The lock is stale even though it was just renewed."""
     world = World()
     world.lock = OperationLock(

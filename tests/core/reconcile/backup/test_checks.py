@@ -53,6 +53,7 @@ def end(world: World, reason: str = "", exit_code: int = 0, message: str = "all 
 
 
 def test_without_check_on_create_there_is_no_check_and_no_condition() -> None:
+    """The manager starts no configuration check, and sets no ConfigurationProven condition."""
     world = World()
     world.settle()
     assert (world.checks, world.status.check, world.status.condition(CONFIGURATION_PROVEN)) == (
@@ -89,7 +90,10 @@ def test_a_new_document_is_checked_once_and_a_pass_sets_configuration_proven() -
 def test_a_failed_check_sets_the_condition_false_and_an_aborted_one_unknown(
     reason: str, exit_code: int, verdict: str
 ) -> None:
-    """Either way, the condition and an event carry the check's message, which includes the remedy."""
+    """The configuration check's result sets the ConfigurationProven condition.
+
+    In both cases, the condition and an event carry the check's message, since it includes the remedy.
+    """
     world = checking()
     end(world, reason, exit_code, "write: denied; allow it")
     found = condition(world)
@@ -125,7 +129,7 @@ def test_a_changed_schedule_or_connection_starts_a_new_check(changes: dict[str, 
 
 
 def test_changing_spec_replicas_starts_no_new_check() -> None:
-    """Only changes to spec.backup and spec.connection invalidate a check."""
+    """The number of replicas is not part of the backup configuration that the check has proven."""
     world = checking()
     end(world)
     world.edit(spec__replicas=3)
@@ -146,6 +150,7 @@ def test_reverting_a_configuration_change_starts_a_new_check() -> None:
 
 
 def test_disabling_checks_removes_the_condition_and_reenabling_checks_again() -> None:
+    """`checkOnCreate` is switched off and on again. The condition is ConfigurationProven."""
     world = checking()
     end(world)
     world.edit(checkOnCreate=False)
@@ -157,6 +162,7 @@ def test_disabling_checks_removes_the_condition_and_reenabling_checks_again() ->
 
 
 def test_a_check_finishing_after_checks_are_disabled_is_deleted_without_a_condition() -> None:
+    """`checkOnCreate` is switched off while the configuration check runs, so its result is not reported."""
     world = checking()
     world.edit(checkOnCreate=False)
     world.settle()
@@ -209,7 +215,11 @@ def test_a_lost_check_start_is_retried_and_reported_as_run_lost_if_it_never_appe
 
 
 @pytest.mark.parametrize("dies_at", range(8))
-def test_one_check_runs_and_is_recorded_wherever_the_manager_crashes(dies_at: int) -> None:
+def test_one_configuration_check_runs_and_is_recorded_despite_manager_crashes(dies_at: int) -> None:
+    """The manager crashes in the round that starts the check, and in the round that records its result.
+
+    The parameter is the runtime call at which it crashes, if the round makes that many.
+    """
     world = World(checkOnCreate=True)
     world.dies_at = dies_at
     world.round_or_death()
@@ -233,6 +243,10 @@ def test_one_check_runs_and_is_recorded_wherever_the_manager_crashes(dies_at: in
 
 @pytest.mark.parametrize(("reason", "verdict"), [("", "True"), ("StorageDenied", "False")])
 def test_targets_are_checked_in_turn_and_the_condition_is_set_after_the_last(reason, verdict):
+    """The configuration check covers the primary target, and then two secondary ones.
+
+    ConfigurationProven stays Unknown until the last check has passed or failed.
+    """
     world = checking(secondaryTargets=[{"name": name, "target": {"bucket": name}} for name in ("one", "two")])
     for name in ("", "one"):
         assert (world.status.check.target, condition(world).status) == (name, "Unknown")
@@ -270,7 +284,10 @@ def test_a_failed_backup_does_not_rerun_a_failed_check():
 
 
 def test_the_condition_is_unchanged_while_rechecks_of_a_secondary_keep_failing():
-    """Each successful backup reruns the check once. A flapping condition would notify every time."""
+    """Each successful backup reruns the failed configuration check once.
+
+    ConfigurationProven must not flap meanwhile, since every change would send a notification.
+    """
     world = checking(secondaryTargets=[{"name": "far", "target": {"bucket": "far"}}])
     end(world)
     end(world, "StorageDenied", 5)

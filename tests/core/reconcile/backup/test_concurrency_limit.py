@@ -53,6 +53,7 @@ def test_a_run_counts_against_the_limit_until_its_status_shows_it_finished(end: 
 
 
 def test_the_longest_waiting_cluster_is_woken_first_and_cannot_be_overtaken() -> None:
+    """Three clusters are queued because the limit on concurrent runs is reached, and then a run finishes."""
     limit = full(1, "z", "m", "a")
     assert limit.wake_next(0.0) == set()
     limit.try_track("0", OVER)
@@ -77,7 +78,7 @@ def test_a_cluster_with_back_to_back_runs_yields_to_a_waiting_cluster() -> None:
 
 
 def test_a_cluster_that_reports_waiting_again_keeps_its_place_in_the_queue() -> None:
-    """A cluster writes its status repeatedly while it waits."""
+    """A cluster writes its status repeatedly while it waits for room under the concurrency limit."""
     limit = full(2, "a", "b", "c", "a")
     for uid in ("0", "1"):
         limit.try_track(uid, OVER)
@@ -85,6 +86,7 @@ def test_a_cluster_that_reports_waiting_again_keeps_its_place_in_the_queue() -> 
 
 
 def test_a_woken_cluster_that_starts_no_run_loses_its_turn_after_a_timeout() -> None:
+    """When the concurrency limit has room again, the turn passes on to the next cluster in the queue."""
     limit = full(1, "broken", "well")
     limit.try_track("0", OVER)
     assert limit.wake_next(0.0) == {"broken"}
@@ -95,6 +97,7 @@ def test_a_woken_cluster_that_starts_no_run_loses_its_turn_after_a_timeout() -> 
 
 
 def test_removing_a_cluster_frees_its_capacity_and_its_place_in_the_queue() -> None:
+    """A running cluster and a queued one are removed from the concurrency limit, so the next one is woken."""
     limit = full(1, "b", "c")
     limit.remove("b")
     limit.remove("0")
@@ -102,7 +105,8 @@ def test_removing_a_cluster_frees_its_capacity_and_its_place_in_the_queue() -> N
     assert limit.wake_next(0.0) == {"c"}
 
 
-def test_a_lowered_limit_lets_active_runs_finish_but_admits_no_new_one() -> None:
+def test_runs_over_the_limit_continue_and_a_new_one_waits_until_there_is_room() -> None:
+    """More runs than the limit are active after the limit was lowered."""
     limit = ConcurrencyLimit(1)
     limit.running |= {"a", "b"}
     assert limit.try_track("a", RUNS)
@@ -121,6 +125,10 @@ def test_a_lowered_limit_lets_active_runs_finish_but_admits_no_new_one() -> None
 def test_any_sequence_of_statuses_and_removals_respects_the_limit_and_the_queue(
     most: int, steps: list[tuple[str, BackupStatus | None]]
 ) -> None:
+    """In random sequences, the concurrency limit admits a run only if there is room for it.
+
+    The clusters that have waited longer take their room first.
+    """
     limit = ConcurrencyLimit(most)
     running: set[str] = set()
     queue: list[str] = []

@@ -149,7 +149,10 @@ def test_a_run_that_finishes_while_the_document_is_invalid_is_still_recorded() -
 
 
 def test_a_lost_start_is_not_repeated_while_the_document_is_invalid() -> None:
-    """The attempt eventually fails and releases the lock. Its slot is retried after the correction."""
+    """A backup was accepted, but its run was never created, and then the document becomes invalid.
+
+    The attempt eventually fails and releases the lock. Its slot is retried after the correction.
+    """
     world = World(schedule="0 2 * * *")
     world.lost = (StartRun,)
     world.until(at("02:00"))

@@ -27,6 +27,7 @@ def second_run(first: dict[str, Any], second: dict[str, Any], trigger: str = "")
 
 
 def test_a_scheduled_run_to_the_same_folder_is_given_the_last_backup_to_find() -> None:
+    """The run gets the previous backup's key, since a folder that lacks it suggests an unmounted disk."""
     key, run = second_run(FOLDER, FOLDER)
     assert run.earlier == key
 
@@ -50,6 +51,7 @@ def test_a_manual_backup_expects_no_earlier_backup_in_the_folder() -> None:
 
 
 def test_the_check_of_a_changed_document_is_given_the_last_backup_to_find() -> None:
+    """The configuration check of a folder target gets that backup's key, to detect an unmounted disk."""
     world = World(target=FOLDER, checkOnCreate=True)
     world.until(at("01:00"))
     world.finish()

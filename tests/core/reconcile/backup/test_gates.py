@@ -26,6 +26,10 @@ def after_the_upgrade(**seen):
 
 
 def test_a_waiting_gates_request_starts_a_pre_upgrade_backup():
+    """A gate is the command that requests a backup before an upgrade, and waits for it.
+
+    Here the request was blocked by the operation lock, which is now free.
+    """
     decision, _ = after_the_upgrade(gate=Gate.WAITS)
     assert "/pre-upgrade-" in decision.status.attempt.key
 
@@ -48,7 +52,10 @@ def test_a_killed_gate_or_a_withdrawn_request_starts_no_run_and_clears_status_wa
 
 
 def test_a_gate_request_needs_both_the_pre_upgrade_prefix_and_the_gate_suffix():
-    """A user may trigger a backup with any value that starts with `pre-upgrade`, and no gate waits for it."""
+    """A gate is the command that requests a backup before an upgrade, and waits for it.
+
+    A user may trigger a backup with any value that starts with `pre-upgrade`, and no gate waits for that one.
+    """
     assert [is_gate_request(each) for each in (REQUEST, "pre-upgrade-gate-1", GATE_SUFFIX)] == [
         True,
         False,

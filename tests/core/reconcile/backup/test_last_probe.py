@@ -33,6 +33,7 @@ def test_a_slot_starts_if_the_server_is_unsealed_after_the_last_regular_probe():
     ],
 )
 def test_a_manager_waking_after_the_deadline_probes_again_for_the_failure_reason(health, reason, words):
+    """A sealed server has blocked a slot. The missed slot's reason comes from a new health probe."""
     world = waiting()
     world.health, world.now = health, world.now + 60 * SECOND
     world.settle()

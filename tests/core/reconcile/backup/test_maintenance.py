@@ -197,7 +197,8 @@ def test_scrubs_resume_on_schedule_after_a_clock_days_ahead_is_corrected() -> No
 
 
 @pytest.mark.parametrize("call", range(6))
-def test_a_due_scrub_starts_exactly_once_wherever_the_manager_crashes(call: int) -> None:
+def test_a_due_scrub_starts_exactly_once_despite_a_manager_crash(call: int) -> None:
+    """The manager crashes at one of the round's first six runtime calls, if it makes that many."""
     world = scrubbing(suspend=True)
     world.now = at("00:30") + timedelta(seconds=1)
     world.dies_at = call

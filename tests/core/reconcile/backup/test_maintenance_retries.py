@@ -110,8 +110,11 @@ def test_a_secondarys_failed_scrub_is_retried_only_once_a_copy_finds_no_damage(l
     assert runs_a_task(world) is (left == 0)
 
 
-def test_a_manual_backup_starts_a_scheduled_copy_early_to_clear_an_accepted_hold():
-    """Only a copy can see that the hold in its target was accepted, and the next one may be a week away."""
+def test_a_manual_backup_starts_a_scheduled_copy_early_to_clear_inventory_dropped():
+    """The last copy reported a backup marked as shrunk in its target, and the early one reports none.
+
+    Only a copy can see that a user has accepted the loss, and the next scheduled one may be a week away.
+    """
     world = World(**WORK["copy"])
     world.until(at("00:30"))
     end_task(world, shrunk="2026-11-22T00-00-00Z-5c7ad90e.snap")

@@ -25,7 +25,10 @@ from bao_backup.core.reconcile.backup.observed import Blocked
 def test_a_missing_run_fails_instead_of_restarting_if_preflight_now_blocks_it(
     change: dict[str, Any], reason: str
 ) -> None:
-    """This is how a user stops a run and frees the lock: pause the cluster, then delete the Job."""
+    """A backup was accepted, but its run does not exist, and the cluster is now paused or otherwise blocked.
+
+    This is how a user stops a run and frees the lock: pause the cluster, then delete the Job.
+    """
     world = World()
     world.lost = (StartRun,)
     world.until(at("01:00"))
@@ -38,6 +41,7 @@ def test_a_missing_run_fails_instead_of_restarting_if_preflight_now_blocks_it(
 
 
 def test_a_missing_run_is_retried_only_after_a_restore_releases_the_lock() -> None:
+    """A backup was accepted, but its run was never created, and then a restore took the operation lock."""
     world = World()
     world.lost = (StartRun,)
     world.until(at("01:00"))

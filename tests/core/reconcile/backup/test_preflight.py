@@ -79,7 +79,10 @@ def test_scheduled_and_manual_runs_pass_preflight_when_nothing_blocks_them(case:
 
 
 @pytest.mark.parametrize(("reason", "case"), BLOCKED.items(), ids=BLOCKED)
-def test_each_obstacle_blocks_a_scheduled_run_with_its_own_reason(reason: str, case: Observed) -> None:
+def test_preflight_blocks_a_scheduled_backup_with_a_reason_that_names_the_obstacle(
+    reason: str, case: Observed
+) -> None:
+    """The obstacles include a paused cluster, an upgrade, another holder's lock and a sealed server."""
     blocked = preflight(case, Trigger.SCHEDULED)
     assert blocked is not None
     assert blocked.reason == reason
@@ -87,7 +90,8 @@ def test_each_obstacle_blocks_a_scheduled_run_with_its_own_reason(reason: str, c
 
 
 @pytest.mark.parametrize("reason", BLOCKED)
-def test_a_manual_run_is_blocked_by_every_obstacle_except_suspend(reason: str) -> None:
+def test_a_manual_backup_ignores_suspend_but_is_blocked_by_the_other_tested_obstacles(reason: str) -> None:
+    """These include a paused cluster, an upgrade, another holder's lock and a sealed server."""
     blocked = preflight(BLOCKED[reason], Trigger.MANUAL)
     assert (blocked is None) == (reason == "Suspended")
 
@@ -105,7 +109,8 @@ def test_a_manual_run_is_blocked_by_a_blue_green_upgrade_break_glass_or_a_kubeba
     assert preflight(observed(changes), Trigger.MANUAL).reason == reason
 
 
-def test_a_blocking_message_names_the_field_phase_lock_holder_or_run_at_fault() -> None:
+def test_six_preflight_messages_name_the_cause_that_blocks_a_backup() -> None:
+    """The causes are an invalid field, the phase, a lock holder, two kinds of running backup, and a seal."""
     words = {
         "InvalidDocument": "spec.backup.schedule: expected it",
         "ClusterNotRunning": "status.phase is BackingUp, not Running",
@@ -156,7 +161,7 @@ def test_a_restore_run_blocks_backups_until_it_finishes_even_without_its_documen
 
 
 def test_of_several_obstacles_the_configuration_is_reported_first_then_the_phase() -> None:
-    """The reported reason should be the one to act on first."""
+    """When several things block a backup, preflight should report the one to act on first."""
     blocked = preflight(
         observed({"spec.backup.suspend": True, "status.phase": "Failed"}, lock=UPGRADE, runs=(THEIRS,)),
         Trigger.SCHEDULED,

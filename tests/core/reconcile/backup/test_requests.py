@@ -20,7 +20,7 @@ def world_with_request(value: str = "please", **changes: Any) -> World:
     return world
 
 
-def test_a_request_is_accepted_in_the_status_before_its_run_exists() -> None:
+def test_a_backup_request_is_accepted_in_the_status_before_its_run_exists() -> None:
     """After a crash in between, the run is still named after the time of acceptance."""
     world = world_with_request()
     world.dies_at = 2  # crash after observe and save
@@ -35,7 +35,7 @@ def test_a_request_is_accepted_in_the_status_before_its_run_exists() -> None:
     assert world.names == ["backup-prod-20261122-001007"]
 
 
-def test_an_accepted_request_is_cleared_recorded_in_the_status_and_run_once() -> None:
+def test_an_accepted_backup_request_is_cleared_recorded_in_the_status_and_run_once() -> None:
     world = world_with_request()
     world.settle()
     assert world.trigger == ""
@@ -62,7 +62,7 @@ def test_a_repeated_trigger_value_warns_but_still_starts_a_backup() -> None:
     assert "kept in Git" in world.event_messages("TriggerRepeated")[0]
 
 
-def test_a_request_that_cannot_be_cleared_runs_once() -> None:
+def test_a_backup_request_that_cannot_be_cleared_runs_once() -> None:
     """A missing permission or a crash must not start one backup after another."""
     world = world_with_request()
     world.lost = (ClearTrigger,)
@@ -91,7 +91,7 @@ def test_a_trigger_value_reused_after_it_was_cleared_starts_another_backup() -> 
     assert len(world.started) == 2
 
 
-def test_a_second_request_made_before_the_first_is_cleared_runs_afterwards() -> None:
+def test_a_second_backup_request_made_before_the_first_is_cleared_runs_afterwards() -> None:
     world = world_with_request("one")
     world.dies_at = 2
     world.round_or_death()
@@ -104,7 +104,7 @@ def test_a_second_request_made_before_the_first_is_cleared_runs_afterwards() -> 
     assert world.status.last_handled_manual_trigger == "two"
 
 
-def test_a_request_during_a_run_is_reported_as_blocked_once_and_runs_next() -> None:
+def test_a_backup_request_during_a_run_is_reported_as_blocked_once_and_runs_next() -> None:
     world = World()
     world.until(at("01:00"))
     world.trigger = "now"
@@ -116,7 +116,7 @@ def test_a_request_during_a_run_is_reported_as_blocked_once_and_runs_next() -> N
     assert [run.trigger for run in world.started] == [Trigger.SCHEDULED, Trigger.MANUAL]
 
 
-def test_a_request_withdrawn_while_blocked_starts_no_run() -> None:
+def test_a_backup_request_withdrawn_while_blocked_starts_no_run() -> None:
     world = world_with_request(status__phase="Upgrading")
     world.until(at("00:20"))
     world.trigger = ""
@@ -135,7 +135,7 @@ def test_a_request_starts_a_backup_while_the_schedule_is_suspended() -> None:
     assert len(world.started) == 1
 
 
-def test_a_request_is_blocked_as_paused_and_runs_once_the_cluster_is_unpaused() -> None:
+def test_a_backup_request_is_blocked_as_paused_and_runs_once_the_cluster_is_unpaused() -> None:
     world = world_with_request(spec__paused=True)
     world.until(at("00:30"))
     assert not world.started
@@ -149,7 +149,7 @@ def test_a_request_is_blocked_as_paused_and_runs_once_the_cluster_is_unpaused() 
     ("wrong", "reason"),
     [({"schedule": "never"}, "InvalidDocument"), ({"spec__backup": None}, "NotConfigured")],
 )
-def test_a_request_with_an_invalid_or_unconfigured_document_is_reported_blocked(
+def test_a_backup_request_with_an_invalid_or_unconfigured_document_is_reported_blocked(
     wrong: dict[str, Any], reason: str
 ) -> None:
     """No wake-up is scheduled, because a change to the document triggers the next round."""
@@ -169,7 +169,7 @@ def test_a_failed_manual_run_counts_as_a_failure_and_is_not_retried() -> None:
     assert (len(world.started), world.status.consecutive_failures) == (1, 1)
 
 
-def test_a_request_runs_before_a_slots_pending_retry_which_still_follows() -> None:
+def test_a_backup_request_runs_before_a_slots_pending_retry_which_still_follows() -> None:
     world = World(schedule="0 2 * * *")
     world.until(at("02:00"))
     world.finish(reason="NoLeader")
@@ -205,7 +205,7 @@ def test_a_retry_that_fails_after_a_manual_success_counts_as_a_new_failure() -> 
 
 
 def test_a_request_in_the_same_second_as_a_slot_is_named_one_second_later() -> None:
-    """The slot keeps its own name, and runs after the request."""
+    """The manual backup's run gets the later name. The slot keeps its own name, and runs afterwards."""
     world = World()
     world.settle()
     world.now, world.trigger = at("01:00"), "now"
@@ -219,7 +219,7 @@ def test_a_request_in_the_same_second_as_a_slot_is_named_one_second_later() -> N
 
 
 def test_a_second_request_within_the_same_second_gets_an_r2_name() -> None:
-    """A run can take less than a second."""
+    """Runs are named after the time of the manual backup request, and can take less than a second."""
     world = world_with_request()
     world.settle()
     world.finish(after=0 * SECOND)

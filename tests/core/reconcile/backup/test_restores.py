@@ -23,7 +23,7 @@ def test_a_restores_lock_is_released_when_it_has_no_document_and_no_run() -> Non
 
 
 def test_a_restore_keeps_its_lock_while_it_may_still_be_unfinished() -> None:
-    """The cases are an unfinished document, an unfinished run, and a runtime that cannot see restores."""
+    """The lock stays if the restore's document or run is unfinished, or the runtime cannot see restores."""
     world = RestoreWorld()
     world.request_restore()
     world.lock(LOCK)
@@ -93,7 +93,7 @@ def test_a_slot_waits_for_a_running_restore_and_starts_when_it_finishes(*, delet
     assert world.cluster_seen().restore_runs == ()
 
 
-def test_the_cluster_deletes_a_finished_restore_run_once_its_document_is_gone() -> None:
+def test_cluster_reconciliation_deletes_a_finished_restore_run_whose_document_is_gone() -> None:
     """While the document is unfinished, the run is left for the restore's own reconciliation."""
     world = RestoreWorld()
     world.request_restore()
@@ -121,6 +121,7 @@ def test_another_managers_restore_keeps_its_lock_while_running_and_is_not_delete
 
 
 def test_a_lost_backup_start_is_not_repeated_once_a_restore_is_running() -> None:
+    """The backup was accepted, but its run was never created. The attempt fails as RestoreInProgress."""
     world = World()
     world.settle()
     world.lost = (StartRun,)

@@ -102,7 +102,7 @@ def test_a_finished_run_is_deleted_only_after_its_result_is_saved() -> None:
     assert world.status.successful_backups == 1
 
 
-def test_a_day_of_hourly_slots_runs_one_backup_per_slot() -> None:
+def test_23_consecutive_hourly_slots_run_one_backup_each() -> None:
     world = World()
     for hour in range(1, 24):
         world.until(at(f"{hour:02}:00"))
@@ -247,7 +247,7 @@ def test_the_manager_wakes_a_minute_after_a_start_unless_it_has_seen_the_run() -
 def test_keys_proven_is_true_for_covered_keys_and_false_for_rekeyed_or_unreadable_ones(
     state: KeysState | None, expected: tuple[str, str] | None
 ) -> None:
-    """A run's result gives the state. The condition is absent until unseal keys have opened a backup."""
+    """A backup's result gives the state of the unseal keys. If it gives none, the condition is absent."""
     world = World(schedule="0 2 * * *")
     world.until(at("02:00"))
     world.finish(keys=None if state is None else KeysProof(state=state, time=at("01:00"), key="k"))
@@ -257,7 +257,11 @@ def test_keys_proven_is_true_for_covered_keys_and_false_for_rekeyed_or_unreadabl
 
 
 def test_a_shrunk_backup_emits_one_event_and_keeps_a_condition_while_reported() -> None:
-    """The InventoryDropped condition is removed when a later backup finds that the loss was accepted."""
+    """Two runs in a row report a backup that has lost much of its data, which sets InventoryDropped.
+
+    The condition is removed when a later run does not report it, as happens once a user has accepted the
+    loss.
+    """
     world = World()
     for hour, shrunk in ((1, ""), (2, "x.snap"), (3, "x.snap"), (4, "")):
         world.until(at(f"0{hour}:00"))

@@ -106,7 +106,11 @@ def test_if_all_targets_fail_the_slot_fails_once_with_the_primarys_reason():
 
 
 @pytest.mark.parametrize("dies_at", range(6))
-def test_the_fallback_run_starts_exactly_once_wherever_the_manager_crashes(dies_at):
+def test_a_backup_to_the_fallback_target_starts_exactly_once_despite_a_manager_crash(dies_at):
+    """The run to the primary target ends without a result.
+
+    The manager then crashes at one of the round's first six runtime calls, if it makes that many.
+    """
     world = at_the_first_slot(NEAR)
     world.finish(with_result=False)
     world.dies_at = dies_at
@@ -115,8 +119,8 @@ def test_the_fallback_run_starts_exactly_once_wherever_the_manager_crashes(dies_
     assert [run.target for run in world.started] == ["", "near"]
 
 
-def test_the_primary_folder_must_still_hold_its_last_backup_after_a_fallback():
-    """Runs to the primary target keep expecting that backup, so an unmounted disk is still detected."""
+def test_runs_to_the_primary_folder_still_expect_its_last_backup_after_a_fallback():
+    """The fallback's backups do not replace that expectation, which serves to detect an unmounted disk."""
     world = at_the_first_slot(NEAR, target={"provider": "file", "path": "/backups"})
     finish(world)
     known = world.status.last_backup_name
@@ -224,7 +228,10 @@ def live(world, days):
 @pytest.mark.parametrize("schedule", ["0 2 * * *", "0 2 * * 1"])
 @pytest.mark.parametrize("targets", [[VAULTED, NEAR], [VAULTED | {"name": "renamed"}]])
 def test_a_new_target_gets_a_grace_period_before_its_first_copy_is_overdue(schedule, targets):
-    """The period does not depend on the age of the cluster or of its last backup."""
+    """A secondary target is added or renamed in a four-day-old cluster with daily or weekly backups.
+
+    There is no finding at first, and CopyOverdue three days later.
+    """
     world = live(World(schedule=schedule, secondaryTargets=[VAULTED]), 4)
     world.edit(secondaryTargets=targets)
     world.settle()
@@ -288,7 +295,7 @@ def test_a_run_expects_no_earlier_backup_after_a_folders_prefix_changes():
     ("targets", "events"), [([], 1), ([{"name": "old", "target": {"bucket": "old"}}], 0)]
 )
 def test_moving_the_primary_warns_of_backups_left_behind_unless_kept_as_secondary(targets, events):
-    """The backups in a secondary target are still pruned and checked."""
+    """A secondary target needs no warning, since its backups can still be pruned and checked."""
     world = World(target={"bucket": "old"})
     for hour, bucket in (("01:00", "old"), ("02:00", "new")):
         world.until(at(hour))

@@ -16,7 +16,8 @@ def options_of(world):
     return restore_command.make_context("restore", words).params
 
 
-def test_the_find_out_command_names_backup_safety_backup_cluster_and_target():
+def test_a_restore_with_an_unknown_outcome_suggests_a_complete_find_out_command():
+    """The command names the backup, the safety backup, the cluster and the target."""
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -45,7 +46,10 @@ def test_the_find_out_command_names_the_secondary_target_that_supplied_the_backu
 
 @pytest.mark.parametrize("key", ["", "their backups/it's mine.snap"])
 def test_find_out_for_a_lost_run_uses_the_requested_key_or_the_start_time(key):
-    """With `--latest`, the command could select a backup that was made after the restore."""
+    """If a restore's run vanishes, the status suggests a `restore --find-out` command.
+
+    It avoids `--latest`, which could select a backup that was made after the restore.
+    """
     world = RestoreWorld()
     world.request_restore({"spec.source": {"key": key} if key else {"latest": True}})
     world.settle()

@@ -35,7 +35,10 @@ REQUESTS: list[dict[str, Any]] = [
 def test_two_crashes_and_a_deleted_document_leave_no_lock_and_no_second_run(
     first: int, deleted_after: int
 ) -> None:
-    """If the document is never deleted, the restore completes."""
+    """The manager crashes up to twice during a restore, whose document is deleted after a varying round.
+
+    If the document is never deleted, the restore completes.
+    """
     for second, early in product(CALLS, (False, True)):
         world = live(first, second, early=early, deleted_after=deleted_after)
         if world.under_way:
@@ -52,7 +55,10 @@ def test_two_crashes_and_a_deleted_document_leave_no_lock_and_no_second_run(
 @pytest.mark.parametrize("first", CALLS)
 @pytest.mark.parametrize("lost_after", range(NEVER))
 def test_two_crashes_and_a_deleted_run_leave_no_lock_and_no_second_run(first: int, lost_after: int) -> None:
-    """The restore either completes, or fails as RestoreUnknown."""
+    """The manager crashes up to twice during a restore, whose run is deleted after a varying round.
+
+    The restore either completes, or fails as RestoreUnknown.
+    """
     for second, early, dead in product(CALLS, (False, True), (False, True)):
         world = live(first, second, early=early, lost_after=lost_after, dead=dead)
         if world.under_way:

@@ -76,10 +76,13 @@ ENDS = [
     ENDS,
     ids=lambda each: str(each)[:20],
 )
-def test_each_run_failure_maps_to_a_condition_and_names_the_safety_backup(
+def test_a_failed_restore_run_sets_the_condition_and_names_the_safety_backup(
     reason: str, exit_code: int, condition_status: str, condition_reason: str, words: str
 ) -> None:
-    """The restore fails with the run's reason, releases the lock, and is not run again."""
+    """RestoreComplete is Unknown if the run's failure leaves the outcome open, and otherwise False.
+
+    The restore fails with the run's reason, releases the lock, and is not run again.
+    """
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -108,9 +111,10 @@ LIST = "bao-backup list --class pre-restore"
 def test_only_an_unknown_outcome_explains_how_to_find_an_unreported_safety_backup(
     reason: str, exit_code: int, condition_status: str, condition_reason: str, words: str, safety: bool
 ) -> None:
-    """A killed run may have taken a safety backup without reporting it.
+    """A failed restore's message suggests `list --class pre-restore` if the outcome is unknown.
 
-    With `safetyBackup: false` there is no such advice.
+    A killed run may have taken a safety backup without reporting it. With `safetyBackup: false` there is no
+    such advice.
     """
     del condition_reason, words
     world = RestoreWorld()
@@ -121,7 +125,8 @@ def test_only_an_unknown_outcome_explains_how_to_find_an_unreported_safety_backu
     assert (LIST in world.status().message) == (condition_status == "Unknown" and safety)
 
 
-def test_a_lost_run_suggests_listing_safety_backups_unless_one_is_known() -> None:
+def test_a_lost_restore_run_suggests_listing_the_safety_backups() -> None:
+    """A run whose outcome is also unknown, but which reported its safety backup, gets no such advice."""
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -151,7 +156,7 @@ def test_a_running_restore_whose_run_vanishes_fails_as_unknown_without_a_rerun()
     assert (world.names, world.holder) == (["restore-back"], "")
 
 
-def test_a_run_that_finished_while_the_manager_was_down_keeps_its_own_times() -> None:
+def test_a_restore_that_finished_while_the_manager_was_down_gets_its_runs_times() -> None:
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -209,7 +214,7 @@ def test_an_ignored_field_is_reported_once_and_the_restore_still_runs() -> None:
     assert world.names == ["restore-back"]
 
 
-def test_a_running_restore_retakes_a_removed_lock_but_leaves_another_holders() -> None:
+def test_a_restore_retakes_a_removed_lock_and_keeps_another_holders_lock_when_it_ends() -> None:
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -223,7 +228,7 @@ def test_a_running_restore_retakes_a_removed_lock_but_leaves_another_holders() -
 
 
 def test_a_conflict_on_unlocking_is_retried_at_once_and_completion_reported_once() -> None:
-    """The cluster changes between the manager's read and its attempt to release the lock."""
+    """A restore has completed, and the cluster changes just before the manager releases the lock."""
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -254,7 +259,7 @@ def test_a_restore_run_is_still_started_after_a_crash_just_before_its_creation()
 
 
 def test_a_held_run_that_is_deleted_is_created_again_and_starts_once() -> None:
-    """A held run is still suspended and has done nothing, so recreating it is safe."""
+    """A restore's run is created suspended ("held") and has done nothing yet, so recreating it is safe."""
     world = RestoreWorld()
     world.request_restore()
     for _ in range(3):
@@ -267,7 +272,7 @@ def test_a_held_run_that_is_deleted_is_created_again_and_starts_once() -> None:
 
 
 def test_a_held_run_is_still_released_after_a_crash_just_before_its_release() -> None:
-    """A run is created suspended ("held"), and starts when the manager releases it.
+    """A restore's run is created suspended ("held"), and starts when the manager releases it.
 
     The status records the run before its release, so the next manager releases the same one.
     """
@@ -283,6 +288,10 @@ def test_a_held_run_is_still_released_after_a_crash_just_before_its_release() ->
 
 
 def test_a_second_run_created_by_a_former_leader_is_deleted_without_starting() -> None:
+    """A restore's run vanishes, and a manager that has lost the leader election creates it again.
+
+    The restore fails as RestoreUnknown.
+    """
     world = RestoreWorld()
     world.request_restore()
     world.settle()
@@ -297,7 +306,10 @@ def test_a_second_run_created_by_a_former_leader_is_deleted_without_starting() -
 
 
 def test_a_held_run_whose_document_is_deleted_is_removed_and_the_lock_freed() -> None:
-    """A held run is still suspended. Nothing would ever release it, and backups would wait for it forever."""
+    """A restore's run is created suspended ("held").
+
+    Without the document nothing would ever release it, and backups would wait for it forever.
+    """
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -340,7 +352,7 @@ def test_an_upgrade_before_the_release_discards_the_held_run_and_frees_the_lock(
 
 
 def test_a_held_run_is_released_only_after_a_removed_lock_is_taken_again() -> None:
-    """A run is created suspended ("held"), and starts when the manager releases it."""
+    """A restore's run is created suspended ("held"), and starts when the manager releases it."""
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -352,7 +364,10 @@ def test_a_held_run_is_released_only_after_a_removed_lock_is_taken_again() -> No
 
 
 def test_a_held_run_waits_if_another_holder_took_the_lock_during_a_crash() -> None:
-    """A held run was created suspended. It starts once the other holder has released the lock."""
+    """A restore's run is created suspended ("held").
+
+    It starts once the other holder has released the lock.
+    """
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -368,7 +383,7 @@ def test_a_held_run_waits_if_another_holder_took_the_lock_during_a_crash() -> No
 
 
 def test_a_running_run_with_no_uid_in_the_status_is_tracked_as_running() -> None:
-    """Earlier versions neither held their runs nor recorded their uids."""
+    """Earlier versions neither created a restore's run suspended, nor recorded its uid."""
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -398,7 +413,7 @@ def test_a_job_suspended_by_someone_else_is_reported_with_advice_to_delete_it() 
 # --- events ---------------------------------------------------------------------------------------
 
 
-def test_status_events_are_emitted_once_even_if_taking_the_lock_conflicts() -> None:
+def test_a_restores_events_are_emitted_once_even_if_taking_the_lock_conflicts() -> None:
     """The next round finds the status already saved, and would not emit these events."""
     world = RestoreWorld()
     world.request_restore({"spec.targetLifecycle": "Retain"})
@@ -411,6 +426,7 @@ def test_status_events_are_emitted_once_even_if_taking_the_lock_conflicts() -> N
 
 
 def test_the_lock_override_event_is_emitted_only_once_the_lock_is_really_taken() -> None:
+    """A restore has `overrideOperationLock`, and its first attempt to take an upgrade's lock conflicts."""
     world = RestoreWorld()
     world.lock(UPGRADE)
     world.request_restore({"spec.force": True, "spec.overrideOperationLock": True})
@@ -423,7 +439,10 @@ def test_the_lock_override_event_is_emitted_only_once_the_lock_is_really_taken()
 
 @pytest.mark.parametrize("count", [2, 6, 40])
 def test_stale_standbys_get_one_short_warning_and_a_condition_with_commands(count: int) -> None:
-    """The restore still completes. The warning must fit into an event, and a long list is truncated."""
+    """Stale standbys need a restart after a restore, which still completes.
+
+    The warning must fit into an event, and a long list of commands is truncated.
+    """
     hosts = [f"prod-{number}.prod.default.svc" for number in range(count)]
     nodes = tuple(Standby(name=h[:7], address=f"https://{h}:8200", raft_address=f"{h}:8201") for h in hosts)
     stale = StaleStandbys(nodes=nodes, unseal_with="the current unseal keys", namespace="default")
@@ -449,7 +468,10 @@ def test_stale_standbys_get_one_short_warning_and_a_condition_with_commands(coun
 
 
 def test_a_truncated_result_keeps_the_leaders_restart_despite_a_very_long_name() -> None:
-    """Restarting only the standbys would cut the leader off from them."""
+    """A restore's result is shortened to fit, but still lists the leader among the nodes to restart.
+
+    Restarting only the standbys would cut the leader off from them.
+    """
     stale = StaleStandbys(nodes=(Standby(name="b"),), leader=Standby(name="a" * 4000))
     sent = encode_result(replace(RestoreWorld().good(), stale_standbys=stale))
     assert len(sent) <= MAX_RESULT_BYTES

@@ -90,7 +90,10 @@ def test_a_server_awaiting_keys_gets_a_kubectl_unseal_command_for_its_pod(produc
 
 
 def test_for_a_server_outside_kubernetes_the_runs_own_next_step_is_shown():
-    """The manager must not invent a pod for the server."""
+    """After a restore into new servers, the status shows the unseal step that the run reported.
+
+    The manager must not invent a pod for the server.
+    """
     machine = Standby(name="a", address="https://a.example:8200", raft_address="a.example:8201")
     step = "unseal https://a.example:8200"
     status = completed(awaiting_keys=True, restored_node=machine, next_step=step).status()
@@ -99,7 +102,7 @@ def test_for_a_server_outside_kubernetes_the_runs_own_next_step_is_shown():
 
 
 def test_action_required_lists_a_pin_command_for_each_backup_to_pin():
-    """The status message stays on one line."""
+    """A restore into new servers reports two backups to pin. The status message stays on one line."""
     status = completed(awaiting_keys=True, to_pin=("5c7ad90e", "950b01fb")).status()
     commands = re.findall(
         r"bao-backup pin --target \S+ --cluster \S+ (.*)", status.condition("ActionRequired").message
@@ -109,7 +112,10 @@ def test_action_required_lists_a_pin_command_for_each_backup_to_pin():
 
 
 def test_a_required_restart_gets_a_command_that_deletes_only_unsealed_pods():
-    """An automatic seal needs this restart. A pod that is restarted while sealed would never get the data."""
+    """After a restore into new servers, an automatic seal needs a restart, which ActionRequired describes.
+
+    A pod that is restarted while sealed would never get the data.
+    """
     action = completed(restart_required=True).status().condition("ActionRequired")
     assert action.reason == "RestartRequired"
     assert "bao status >/dev/null 2>&1; then kubectl -n bao delete $pod" in action.message
@@ -127,6 +133,7 @@ def test_a_required_restart_gets_a_command_that_deletes_only_unsealed_pods():
     ],
 )
 def test_only_a_failed_init_restore_gets_kubernetes_advice_for_its_reason(reason, exit_code, advice):
+    """The same failures of an ordinary restore, without `spec.initialize`, do not get this advice."""
     for restore, expected in ((INITIALIZE, True), ({}, False)):
         world = running(SERVICE, restore)
         world.end(reason=reason, exit_code=exit_code)

@@ -111,7 +111,7 @@ def test_a_blocked_restore_reports_why_retries_each_minute_and_starts_when_clear
 
 @pytest.mark.parametrize("case", WAITS)
 def test_a_restore_blocked_for_a_day_fails_as_waited_too_long_and_never_starts(case: str) -> None:
-    """A late start would overwrite the data written since. The failed restore no longer blocks backups."""
+    """A late start would overwrite the data written since. The cluster then has no unfinished restore."""
     come, reason, words, go = WAITS[case]
     world = RestoreWorld()
     come(world)
@@ -154,7 +154,7 @@ def test_a_restore_copied_from_a_kubernetes_backup_fails_unless_already_accepted
 
 
 def test_a_run_still_held_after_a_day_is_discarded_as_waited_too_long() -> None:
-    """A run stays suspended ("held") that long if the manager crashes and is restarted a day later."""
+    """A restore's run stays suspended ("held") that long if the manager crashes and restarts a day later."""
     world = RestoreWorld()
     world.request_restore()
     world.look()
@@ -355,7 +355,7 @@ def test_a_lock_override_still_waits_for_a_live_backup_or_restore() -> None:
 
 
 @pytest.mark.parametrize("state", RunState)
-def test_another_managers_run_of_the_same_name_blocks_and_is_left_alone(state: RunState) -> None:
+def test_another_managers_run_of_the_same_name_blocks_a_restore_and_is_left_alone(state: RunState) -> None:
     """If that manager is already carrying out the restore, its status is not changed either."""
     world = RestoreWorld()
     world.request_restore()

@@ -23,7 +23,7 @@ def ended(source=None, **result):
 
 
 @pytest.mark.parametrize("reason", ["", "RestoreSealed"])
-def test_run_warnings_reach_the_status_events_and_findings_even_after_a_failure(reason):
+def test_a_restores_warnings_reach_status_events_and_findings_even_after_a_failure(reason):
     """A warning that something was merely not checked is left out of the finding, so it alerts nobody."""
     lacks, unchecked = f"{KEY} lacks 88 records", f"{NOT_CHECKED_PREFIX}the standbys"
     world = ended(reason=reason, warnings=(lacks, "use force: true (--force)", unchecked))
@@ -37,14 +37,20 @@ def test_run_warnings_reach_the_status_events_and_findings_even_after_a_failure(
 
 @pytest.mark.parametrize(("reason", "count"), [("", 1), ("RestoreSealed", 1), ("RestoreRefused", 0)])
 def test_the_message_has_the_revocations_reminder_only_if_data_was_replaced(reason, count):
-    """The reminder is neither a warning nor a required action."""
+    """A restore's message reminds the user of what was revoked since the backup, unless it was refused.
+
+    The reminder is neither a warning nor a required action.
+    """
     status = ended(reason=reason, safety_key=SAFETY).status()
     assert status.message.count(revocations_reminder(SAFETY)) == count
     assert (status_warnings(status), status.condition("ActionRequired")) == ([], None)
 
 
 def test_restart_instructions_begin_with_waiting_for_every_node():
-    """This applies even without a warning, since the Job may not know the address of a node that is down."""
+    """If a restore leaves stale standbys, RestartRequired starts with "wait until every node".
+
+    This applies even without a warning, since the Job may not know the address of a node that is down.
+    """
     status = ended(stale_standbys=StaleStandbys(nodes=(Standby(name="b"),))).status()
     assert status.condition("RestartRequired").message.startswith("wait until every node")
 
@@ -61,7 +67,7 @@ def test_a_restore_without_warnings_has_no_finding_and_no_warning_event():
 
 
 def test_truncated_warnings_end_with_a_count_and_a_kubectl_logs_command():
-    """The result must fit into a termination message. The warnings that fit are kept whole."""
+    """A restore's result must fit into a termination message. The warnings that fit are kept whole."""
     warnings = tuple(f"warning {number} {'w' * 200}" for number in range(30))
     short = decode_result(encode_result(replace(RestoreWorld().good(), warnings=warnings)))
     *kept, more, log = status_warnings(ended(warnings=short.warnings).status())
