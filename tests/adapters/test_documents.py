@@ -66,7 +66,7 @@ def levels(line: str) -> str:
 
 @pytest.mark.parametrize("text", [levels("[{}]"), levels("{{<<: [{}]}}")], ids=["lists", "merged"])
 def test_a_yaml_alias_bomb_is_refused_at_100000_values(tmp_path: Path, text: str) -> None:
-    """The aliases are counted before any value is created."""
+    """The aliases must be counted before any value is created, since they expand to 9**9 values."""
     file = tmp_path / "bomb.yaml"
     file.write_text(text)
     with pytest.raises(ConfigurationError, match=r"alias .* 100,000 values"):

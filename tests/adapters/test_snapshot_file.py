@@ -34,7 +34,10 @@ def test_a_snapshot_file_is_listed_with_its_size_and_read_in_chunks(path: Path) 
 
 
 def test_head_and_get_of_another_key_raise_not_found(path: Path) -> None:
-    """Callers also look for other keys, such as the receipt's."""
+    """A local snapshot file acts as a store with one object.
+
+    Callers also look for others, such as a receipt.
+    """
     file = SnapshotFile(path)
     for request in (lambda: file.head("y"), lambda: list(file.get(f"{path}.json"))):
         with pytest.raises(ObjectNotFoundError):
@@ -42,7 +45,7 @@ def test_head_and_get_of_another_key_raise_not_found(path: Path) -> None:
 
 
 def test_reading_a_file_that_was_appended_to_or_replaced_raises_object_changed(path: Path) -> None:
-    """The file is checked before the first byte and after the last."""
+    """A local snapshot file is checked for changes before its first byte is read, and after its last."""
     file = SnapshotFile(path)
     etag = file.head(str(path)).etag
     chunks = file.get(str(path), etag=etag)
@@ -59,7 +62,7 @@ def test_reading_a_file_that_was_appended_to_or_replaced_raises_object_changed(p
         next(file.get(str(path), etag=etag))
 
 
-def test_a_missing_file_or_a_directory_fails_with_the_cause(tmp_path: Path) -> None:
+def test_a_missing_snapshot_file_or_a_directory_in_its_place_fails_with_the_cause(tmp_path: Path) -> None:
     missing = SnapshotFile(tmp_path / "none")
     with pytest.raises(ObjectNotFoundError, match="no such file"):
         missing.head(str(tmp_path / "none"))
@@ -68,7 +71,7 @@ def test_a_missing_file_or_a_directory_fails_with_the_cause(tmp_path: Path) -> N
 
 
 def test_a_pipe_directory_or_device_is_refused_as_not_a_regular_file(tmp_path: Path) -> None:
-    """A pipe can be read only once, and opening one may block."""
+    """Each is given as a local snapshot file. A pipe can be read only once, and opening one may block."""
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
     for other in (pipe, tmp_path, Path(os.devnull)):
@@ -77,6 +80,7 @@ def test_a_pipe_directory_or_device_is_refused_as_not_a_regular_file(tmp_path: P
 
 
 def test_a_symlink_is_followed_and_retargeting_it_raises_object_changed(path: Path, tmp_path: Path) -> None:
+    """The link is given as a local snapshot file, and is retargeted between two reads."""
     link, other = tmp_path / "link.snap", tmp_path / "other.snap"
     link.symlink_to(path)
     file = SnapshotFile(link)

@@ -44,10 +44,13 @@ def decoded(proof: Mapping[str, str]) -> tuple[str, str, dict[str, str]]:
         ("cn-north-1", "sts.cn-north-1.amazonaws.com.cn", "cn-north-1"),
     ],
 )
-def test_the_proof_is_a_get_caller_identity_request_signed_for_the_region(
+def test_an_aws_login_proves_its_identity_with_an_sts_request_signed_for_the_region(
     region: str, host: str, scope: str
 ) -> None:
-    """The server forwards the request to STS in that region. The headers do not contain the secret key."""
+    """The server forwards this GetCallerIdentity request to STS.
+
+    Its headers do not contain the secret key.
+    """
     proof = prove_identity(Auth(method=AuthMethod.AWS, role="backup", region=region))
     url, body, headers = decoded(proof)
     assert (proof["iam_http_request_method"], url) == ("POST", f"https://{host}/")
@@ -58,7 +61,7 @@ def test_the_proof_is_a_get_caller_identity_request_signed_for_the_region(
     assert "PRIVATE" not in json.dumps(headers)
 
 
-def test_the_audience_is_sent_as_a_signed_server_id_header() -> None:
+def test_an_aws_login_sends_the_audience_as_a_signed_server_id_header() -> None:
     """The signature covers the header, so that no other server can replay the request."""
     _, _, headers = decoded(prove_identity(Auth(method=AuthMethod.AWS, role="r", audience="bao.example")))
     assert headers["x-vault-aws-iam-server-id"] == "bao.example"
@@ -84,7 +87,7 @@ def test_missing_aws_credentials_get_a_hint_about_an_identity_not_about_a_store(
         assert "secretAccessKey" not in hint
 
 
-def test_an_invalid_region_name_is_a_configuration_error() -> None:
+def test_an_invalid_region_name_for_an_aws_login_is_a_configuration_error() -> None:
     """The region becomes part of a host name."""
     with pytest.raises(ConfigurationError, match="not a valid region name"):
         prove_identity(Auth(method=AuthMethod.AWS, role="backup", region="x.example/"))

@@ -36,7 +36,7 @@ INSTANCE = {
         ),
     ],
 )
-def test_a_managed_identity_proof_has_the_token_and_the_vm_names_if_available(
+def test_an_azure_login_uses_the_managed_identitys_token_and_any_available_vm_names(
     monkeypatch: pytest.MonkeyPatch, instance: str, names: dict[str, str]
 ) -> None:
     """Some metadata services serve only tokens, and the token is then enough."""
@@ -65,9 +65,10 @@ def test_a_pods_service_account_token_is_exchanged_for_an_entra_token(
         assert prove_identity(AUTH) == {"jwt": GIVEN}
 
 
-def test_a_machine_without_a_managed_identity_gets_a_login_error_with_a_hint(
+def test_an_azure_login_without_a_matching_managed_identity_fails_with_a_hint(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    """The metadata service refuses the token request, since its only identity has another client id."""
     with Machine(client="another", resource=RESOURCE) as machine:
         monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
         with pytest.raises(LoginError, match="access was refused") as caught:

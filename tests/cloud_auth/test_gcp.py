@@ -18,7 +18,7 @@ from bao_backup.core.server.auth_methods import AuthMethod
 AUTH = Auth(method=AuthMethod.GCP, role="backup")
 
 
-def test_a_machines_proof_is_the_metadata_services_token_for_the_role(
+def test_a_gcp_login_on_a_vm_uses_the_metadata_services_token_for_the_role(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     issuer = TokenIssuer()
@@ -31,7 +31,7 @@ def test_a_machines_proof_is_the_metadata_services_token_for_the_role(
 def test_a_service_account_key_signs_a_jwt_for_the_role_valid_for_15_minutes(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """By default, a role accepts tokens that are valid for at most 15 minutes."""
+    """The JWT is for a GCP login. By default, a role accepts tokens that are valid for at most 15 minutes."""
     key = AccountKey()
     (tmp_path / "key.json").write_text(key.file, encoding="utf-8")
     monkeypatch.setenv("GOOGLE_APPLICATION_CREDENTIALS", str(tmp_path / "key.json"))
@@ -43,7 +43,7 @@ def test_a_service_account_key_signs_a_jwt_for_the_role_valid_for_15_minutes(
 def test_a_404_from_the_metadata_service_is_a_login_error_with_an_identity_hint(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """The hint must be about the login, and not about a store."""
+    """The login uses GCP auth. The hint must be about the login, and not about a store."""
     with GoogleMetadata() as metadata:
         metadata.override = HttpResponse(404)
         monkeypatch.setenv("GCE_METADATA_HOST", metadata.host)

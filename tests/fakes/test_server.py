@@ -37,6 +37,7 @@ def cluster() -> MemoryCluster:
 
 
 def test_without_faults_the_snapshot_is_complete_and_calls_are_recorded_in_order() -> None:
+    """This tests the in-memory fake of a cluster, from the leader search to the token's revocation."""
     bao = MemoryBao(cluster())
     leader = bao.find_leader()
     bao.login(leader)
@@ -47,6 +48,7 @@ def test_without_faults_the_snapshot_is_complete_and_calls_are_recorded_in_order
 
 
 def test_a_fault_at_call_2_for_2_times_fails_the_second_and_third_call_only() -> None:
+    """The fault is injected into the leader search of the fake cluster."""
     fault = BaoFault(method="find_leader", call=2, times=2, error=LeaderError("find", "an election"))
     bao = MemoryBao(cluster(), [fault])
     assert bao.find_leader().address == ONE
@@ -58,6 +60,7 @@ def test_a_fault_at_call_2_for_2_times_fails_the_second_and_third_call_only() ->
 
 @pytest.mark.parametrize("after", [0, 1, 99, 100, 101, len(BODY)])
 def test_a_faulty_snapshot_fails_after_exactly_n_bytes_and_the_next_is_complete(after: int) -> None:
+    """The fake cluster has a fault injected after n bytes of its first snapshot."""
     error = SnapshotCutOffError("read", "the connection ended")
     bao = MemoryBao(cluster(), [BaoFault(method="snapshot", after=after, error=error)])
     leader = bao.find_leader()
@@ -71,6 +74,7 @@ def test_a_faulty_snapshot_fails_after_exactly_n_bytes_and_the_next_is_complete(
 
 
 def test_an_election_cuts_off_the_snapshot_and_only_the_new_leader_serves_another() -> None:
+    """The election is a fault injected into the fake cluster."""
     bao = MemoryBao(cluster(), [BaoFault(method="snapshot", after=500, elects=TWO)])
     leader = bao.find_leader()
     bao.login(leader)
@@ -84,6 +88,7 @@ def test_an_election_cuts_off_the_snapshot_and_only_the_new_leader_serves_anothe
 
 
 def test_losing_the_leader_at_login_fails_the_login_and_the_next_leader_search() -> None:
+    """A fault injected into the fake cluster leaves it without a leader."""
     bao = MemoryBao(cluster(), [BaoFault(method="login", elects="")])
     leader = bao.find_leader()
     with pytest.raises(LeaderLostError):
@@ -93,6 +98,7 @@ def test_losing_the_leader_at_login_fails_the_login_and_the_next_leader_search()
 
 
 def test_a_login_whose_response_is_lost_fails_but_still_creates_a_token() -> None:
+    """The lost response is a fault injected into the fake cluster."""
     fault = BaoFault(method="login", lost_answer=True, error=LoginError("log in", "no answer"))
     bao = MemoryBao(cluster(), [fault])
     with pytest.raises(LoginError):
@@ -101,6 +107,7 @@ def test_a_login_whose_response_is_lost_fails_but_still_creates_a_token() -> Non
 
 
 def test_a_stalled_snapshot_raises_snapshot_stalled_after_the_stall_timeout() -> None:
+    """The stall is a fault injected into the fake cluster."""
     bao = MemoryBao(cluster(), [BaoFault(method="snapshot", after=5, stall=True)], stall_seconds=0.05)
     leader = bao.find_leader()
     bao.login(leader)
@@ -131,7 +138,10 @@ def send(bao: MemoryBao, leader: Leader, *, force: bool = False) -> None:
 
 @pytest.mark.parametrize("looks", [0, 1, 3])
 def test_an_accepted_restore_is_applied_after_the_configured_number_of_polls(looks: int) -> None:
-    """Until then the leader is unreachable. Afterwards, the archive is the cluster's new state."""
+    """Until then the fake cluster's leader is unreachable.
+
+    Afterwards, the archive is the cluster's new state.
+    """
     bao, leader = restoring()
     bao.cluster.looks_until_applied = looks
     bao.cluster.forgets_tokens = True
@@ -148,7 +158,7 @@ def test_an_accepted_restore_is_applied_after_the_configured_number_of_polls(loo
 
 
 def test_while_applying_a_restore_the_leader_is_unreachable_or_shows_old_data() -> None:
-    """`while_applying` selects between the two."""
+    """The fake cluster's `while_applying` setting selects between the two."""
     bao, leader = restoring()
     bao.cluster.looks_until_applied = 9
     send(bao, leader)
@@ -161,7 +171,7 @@ def test_while_applying_a_restore_the_leader_is_unreachable_or_shows_old_data() 
     assert bao.cluster.applied == []
 
 
-def test_a_snapshot_with_other_keys_needs_force_and_then_seals_every_node() -> None:
+def test_the_fake_cluster_needs_force_for_a_snapshot_with_other_keys_and_then_seals() -> None:
     bao, leader = restoring()
     bao.cluster.keys_differ = True
     with pytest.raises(RestoreRefusedError):
@@ -175,6 +185,7 @@ def test_a_snapshot_with_other_keys_needs_force_and_then_seals_every_node() -> N
 
 @pytest.mark.parametrize("applies", [True, False])
 def test_a_lost_restore_response_leaves_the_outcome_unknown_whether_applied_or_not(*, applies: bool) -> None:
+    """The lost response is a fault injected into the fake cluster."""
     bao, leader = restoring(BaoFault(method="restore", lost_answer=True))
     bao.cluster.applies = applies
     with pytest.raises(RestoreUnknownError):
@@ -186,6 +197,7 @@ def test_a_lost_restore_response_leaves_the_outcome_unknown_whether_applied_or_n
 
 @pytest.mark.parametrize("after", [0, 1, 100, len(ARCHIVE) - 1])
 def test_an_election_in_mid_upload_cuts_off_the_restore_and_a_retry_is_accepted(after: int) -> None:
+    """The election is a fault injected into the fake cluster."""
     bao, leader = restoring(BaoFault(method="restore", after=after, elects=TWO))
     with pytest.raises(RestoreCutOffError, match=f"after {after} bytes"):
         send(bao, leader)
@@ -195,6 +207,7 @@ def test_an_election_in_mid_upload_cuts_off_the_restore_and_a_retry_is_accepted(
 
 
 def test_a_restore_fault_after_the_last_byte_is_an_unknown_outcome_and_applies_nothing() -> None:
+    """The fault is injected into the fake cluster."""
     bao, leader = restoring(BaoFault(method="restore", after=len(ARCHIVE)))
     with pytest.raises(RestoreUnknownError):
         send(bao, leader)
@@ -203,6 +216,7 @@ def test_a_restore_fault_after_the_last_byte_is_an_unknown_outcome_and_applies_n
 
 
 def test_a_leader_lost_before_the_first_byte_receives_no_restore() -> None:
+    """A fault injected into the fake cluster elects another leader as the restore begins."""
     bao, leader = restoring(BaoFault(method="restore", elects=TWO))
     with pytest.raises(LeaderLostError):
         send(bao, leader)
@@ -215,7 +229,7 @@ def test_a_leader_lost_before_the_first_byte_receives_no_restore() -> None:
 def test_a_stalled_restore_fails_on_timeout_or_interrupt_as_cut_off_or_unknown(
     after: int, expected: type[Exception]
 ) -> None:
-    """The restore counts as cut off if it stalls before the last byte, and as unknown after it."""
+    """The fake cluster reports a stall before the last byte as cut off, and one after it as unknown."""
     fault = BaoFault(method="restore", after=after, stall=True)
     bao, leader = restoring(fault, stall_seconds=0.05)
     with pytest.raises(expected, match="no data for 0\\.05 s"):
@@ -235,7 +249,7 @@ def test_a_stalled_restore_fails_on_timeout_or_interrupt_as_cut_off_or_unknown(
 
 
 def test_capabilities_are_per_path_so_a_forced_restore_can_be_denied() -> None:
-    """A login that may not query its capabilities gets None."""
+    """This tests the fake cluster. A login that may not query its capabilities gets None."""
     bao, leader = restoring()
     bao.cluster.capabilities = {"sys/storage/raft/snapshot": frozenset({"update"})}
     paths = ["sys/storage/raft/snapshot", "sys/storage/raft/snapshot-force"]
@@ -247,7 +261,7 @@ def test_capabilities_are_per_path_so_a_forced_restore_can_be_denied() -> None:
     assert bao.capabilities(leader, paths) is None
 
 
-def test_a_corrupt_archive_is_refused() -> None:
+def test_the_fake_cluster_refuses_to_restore_a_truncated_archive() -> None:
     """The fake validates an archive as a real server does."""
     bao, leader = restoring()
     with pytest.raises(RestoreRefusedError, match="failed to read"):
@@ -256,7 +270,7 @@ def test_a_corrupt_archive_is_refused() -> None:
 
 
 def test_token_lookup_and_members_follow_the_clusters_token_settings() -> None:
-    """The settings are the token's number of uses, its permission to look itself up, and its validity."""
+    """The fake cluster sets the token's uses, its permission to look itself up, and its validity."""
     bao, leader = restoring()
     assert bao.look_up_token(leader) == TokenInfo(valid=True)
     assert bao.members(leader) == (ONE, TWO)
@@ -270,7 +284,7 @@ def test_token_lookup_and_members_follow_the_clusters_token_settings() -> None:
 
 
 def test_a_dropped_restore_is_not_applied_and_a_new_leader_takes_over() -> None:
-    """This simulates a leader that dies after it has accepted the snapshot."""
+    """The fake cluster simulates a leader that dies after it has accepted the snapshot."""
     bao, leader = restoring()
     bao.cluster.looks_until_applied = 3
     before = bao.nodes()[0].leadership
@@ -291,7 +305,7 @@ def test_a_dropped_restore_is_not_applied_and_a_new_leader_takes_over() -> None:
 
 @pytest.mark.parametrize("accepts", [True, False, None])
 def test_login_after_a_restore_fails_only_if_the_restored_data_rejects_it(accepts: bool | None) -> None:
-    """With `restored_accepts_login` set to None, the cluster accepts what it accepted before."""
+    """With `restored_accepts_login` set to None, the fake cluster accepts what it accepted before."""
     bao, leader = restoring()
     bao.cluster.restored_accepts_login = accepts
     send(bao, leader)

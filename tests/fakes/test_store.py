@@ -33,6 +33,10 @@ def prepared(method: Method) -> MemoryStore:
 
 @pytest.mark.parametrize("method", ACTS)
 def test_a_plain_fault_fails_the_call_without_effect_and_the_next_call_succeeds(method: Method) -> None:
+    """`FaultyStore` injects the fault into one call to a store.
+
+    By default, it fails before the call is made.
+    """
     inner = prepared(method)
     before = [(stored.key, stored.etag) for stored in inner.list("")]
     store = FaultyStore(inner, [Fault(method, ERROR)])
@@ -46,6 +50,7 @@ def test_a_plain_fault_fails_the_call_without_effect_and_the_next_call_succeeds(
 
 @pytest.mark.parametrize("method", ["put", "create", "delete"])
 def test_a_lost_answer_fault_fails_the_call_after_it_has_taken_effect(method: Method) -> None:
+    """`FaultyStore` injects the fault into a put, create or delete, to simulate a lost response."""
     inner = prepared(method)
     with pytest.raises(StorageUnavailableError):
         ACTS[method](FaultyStore(inner, [Fault(method, ERROR, lost_answer=True)]))
@@ -54,6 +59,7 @@ def test_a_lost_answer_fault_fails_the_call_after_it_has_taken_effect(method: Me
 
 @pytest.mark.parametrize("after", [0, 1, 2 * MIB, 4 * MIB, 99 * MIB])
 def test_a_put_that_fails_after_n_bytes_stores_nothing_and_closes_its_source(after: int) -> None:
+    """`FaultyStore` injects the failure into an in-memory store."""
     inner = MemoryStore()
     closed: list[bool] = []
     sent: list[int] = []
@@ -75,7 +81,7 @@ def test_a_put_that_fails_after_n_bytes_stores_nothing_and_closes_its_source(aft
     assert next(generator, None) is None
 
 
-def test_get_fails_after_n_bytes_and_list_after_n_objects() -> None:
+def test_faulty_store_fails_a_get_after_n_bytes_and_a_list_after_n_objects() -> None:
     inner = MemoryStore()
     for name in "abc":
         inner.put(name, blocks(3))
@@ -89,7 +95,7 @@ def test_get_fails_after_n_bytes_and_list_after_n_objects() -> None:
     assert read(store, "a") == b"".join(blocks(3))
 
 
-def test_a_fault_selects_calls_by_number_repeat_count_and_key() -> None:
+def test_a_faulty_store_fault_selects_calls_by_number_repeat_count_and_key() -> None:
     faults = [Fault("head", ERROR, call=2, times=2), Fault("create", ERROR, key="b", call=2)]
     store = FaultyStore(MemoryStore(), faults)
     store.create("a", b"")
@@ -108,6 +114,7 @@ def test_a_fault_selects_calls_by_number_repeat_count_and_key() -> None:
 
 
 def test_delete_many_continues_past_a_storage_error_but_not_an_interrupt() -> None:
+    """`FaultyStore` injects both into the deletion of one object."""
     inner = MemoryStore()
     for name in "abc":
         inner.create(name, b"")

@@ -69,7 +69,7 @@ def saying(text: bytes, *more: bytes, between: float = 0) -> Act:
 def test_a_complete_response_is_read_in_each_framing_whatever_its_status(
     tmp_path: Path, answer: bytes, tls: bool
 ) -> None:
-    """The body is delimited by Content-Length, by chunks, or by the end of the connection."""
+    """The HTTP client reads a body delimited by Content-Length, by chunks, or by the connection's end."""
     authority = Authority(tmp_path)
     with serving(saying(answer), authority.server_context("server") if tls else None) as url:
         assert get_body(url, context=authority.client_context() if tls else None) == b"body"
@@ -99,7 +99,7 @@ def test_a_response_ends_at_its_content_length_although_the_connection_stays_ope
     ],
 )
 def test_a_truncated_response_is_an_error_that_marks_the_request_as_sent(answer: bytes) -> None:
-    """The request may have taken effect."""
+    """The HTTP client must tell its caller that the request may have taken effect."""
     with serving(saying(answer)) as url, pytest.raises(NoResponseError) as raised:
         get_body(url)
     assert isinstance(raised.value.cause, HTTPException)
@@ -116,7 +116,7 @@ def test_the_timeout_also_applies_to_a_response_that_trickles_in_byte_by_byte(pa
         assert time.monotonic() - begun < 10
 
 
-def test_a_response_above_the_size_limit_is_refused() -> None:
+def test_the_http_client_refuses_a_response_above_its_size_limit() -> None:
     endless = saying(b"HTTP/1.1 200 OK\r\n\r\n", *[b"x" * (1 << 20)] * 20)
     with (
         serving(endless) as url,
@@ -144,7 +144,7 @@ def test_the_connect_timeout_limits_the_handshake_but_not_the_response(tmp_path:
 
 
 def test_the_url_is_sent_unnormalised_and_a_redirect_is_returned_not_followed():
-    """A request's signature covers its URL."""
+    """The HTTP client must leave the URL as it is, since a request's signature covers it."""
     target = "/a/../b%2f%7e?z=%2b&a"
     with HttpServer(lambda _: HttpResponse(307, headers={"Location": "/elsewhere"})) as server:
         assert Client().request("PUT", server.url + target, body=b"body", timeout=60).status == 307
@@ -153,7 +153,10 @@ def test_the_url_is_sent_unnormalised_and_a_redirect_is_returned_not_followed():
 
 @pytest.mark.parametrize(("path", "headers"), [("/a secret", {}), ("/", {"Token": "secret\nmore"})])
 def test_the_error_for_an_invalid_path_or_header_does_not_quote_it(path, headers):
-    """The library's own error would quote it, and it may contain a secret."""
+    """Python's own error would quote it, and it may contain a secret.
+
+    The HTTP client must not pass that on.
+    """
     with HttpServer(lambda _: HttpResponse()) as server, pytest.raises(NoResponseError) as raised:
         Client().request("GET", server.url + path, headers, timeout=60)
     assert "secret" not in f"{raised.value} {raised.value.__cause__} {raised.value.__context__}"

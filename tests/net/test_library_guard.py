@@ -54,7 +54,10 @@ def test_a_notification_fails_early_if_the_http_or_smtp_reply_is_endless(url, st
 
 
 def test_a_guarded_library_neither_requests_nor_decompresses_gzip():
-    """A small compressed response could otherwise expand beyond the size limit."""
+    """Inside `enforce_network_rules`, `requests` returns a gzip body still compressed.
+
+    A small compressed response could otherwise expand beyond the size limit.
+    """
     packed = gzip.compress(bytes(4 * MAX_LIBRARY_RESPONSE_BYTES))
     with HttpServer(lambda _: HttpResponse(200, packed, {"Content-Encoding": "gzip"})) as server:
         with enforce_network_rules(60) as outcomes:
@@ -66,7 +69,10 @@ def test_a_guarded_library_neither_requests_nor_decompresses_gzip():
 
 @pytest.mark.parametrize("variable", ["SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "OTHER"])
 def test_a_guarded_library_trusts_ssl_cert_file_and_requests_ca_bundle(variable, monkeypatch, tmp_path):
-    """The first variable is bao-backup's, and the second the library's. `verify=no` in a URL still works."""
+    """Inside `enforce_network_rules`, Apprise trusts a CA file that either variable names.
+
+    The first variable is bao-backup's, and the second the library's. `verify=no` in a URL still works.
+    """
     authority = Authority(tmp_path)
     monkeypatch.setenv(variable, str(authority.ca_file))
     with (

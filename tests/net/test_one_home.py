@@ -94,7 +94,7 @@ def test_low_level_network_apis_are_used_only_by_their_designated_modules(patter
 def test_a_module_that_uses_a_network_library_also_uses_our_guard_or_transport(pattern):
     """The module should give the library our transport or proxy, or call it inside `enforce_network_rules`.
 
-    The test checks only which names the module imports and calls.
+    The test checks only which names the module imports and calls. Modules in `net/` are exempt.
     """
     subjects = {module for module in users(pattern) if not module.startswith("net/")}
     assert subjects

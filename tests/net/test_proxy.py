@@ -99,7 +99,7 @@ def test_a_proxy_is_shown_as_host_and_port_without_its_password(url, shown):
         "http://",
     ],
 )
-def test_an_invalid_proxy_url_is_refused_naming_the_variable_but_not_the_value(url, monkeypatch):
+def test_an_invalid_proxy_url_is_refused_naming_the_variable_but_no_credentials(url, monkeypatch):
     monkeypatch.setenv("HTTPS_PROXY", url)
     with pytest.raises(ConfigurationError, match="HTTPS_PROXY") as raised:
         proxy_for("https://s3.example")

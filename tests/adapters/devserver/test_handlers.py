@@ -112,7 +112,7 @@ def compare(real: Any, ours: Any, key: str) -> None:
 
 
 @pytest.mark.parametrize("call", CALLS, ids=[call.name for call in CALLS])
-def test_each_recorded_call_gets_the_response_of_the_real_server(
+def test_the_dev_server_answers_each_recorded_call_as_a_real_openbao_did(
     call: Recorded, server: DevelopmentServer
 ) -> None:
     """Status, headers, the body's structure, and all values that do not vary are compared."""

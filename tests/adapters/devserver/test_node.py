@@ -64,9 +64,10 @@ def restore(server: DevelopmentServer, archive: bytes, path: str = "snapshot") -
     return client.request("POST", url, body=archive, headers=headers).status
 
 
-def test_a_snapshot_resembles_a_real_one_in_areas_seal_barrier_term_and_version(
+def test_a_dev_server_snapshot_is_valid_and_has_the_metadata_of_a_real_one(
     server: DevelopmentServer, tmp_path: Path
 ) -> None:
+    """The test checks its storage areas, seal, barrier term, server version, Raft index and members."""
     archive = b"".join(begin(server, tmp_path))
     contents = prove(archive)
     areas = {area.name.partition("/")[0] for area in contents.inventory.areas}
@@ -79,7 +80,7 @@ def test_a_snapshot_resembles_a_real_one_in_areas_seal_barrier_term_and_version(
     assert [each.id for each in contents.meta.servers] == ["node0"]
 
 
-def test_a_snapshot_has_the_path_of_a_secret_but_not_its_value_in_plain_text(
+def test_a_dev_server_snapshot_has_a_secrets_path_but_not_its_value_in_plain_text(
     server: DevelopmentServer, tmp_path: Path
 ) -> None:
     server.cluster.write("app/2", {"password": "a-secret-value"})
@@ -89,7 +90,7 @@ def test_a_snapshot_has_the_path_of_a_secret_but_not_its_value_in_plain_text(
 
 
 @pytest.mark.parametrize("padding", [0, 1, 64 << 10, 3 * MIB + 1])
-def test_a_snapshot_grows_by_the_configured_amount_of_incompressible_padding(
+def test_a_dev_server_snapshot_grows_by_the_configured_incompressible_padding(
     padding: int, tmp_path: Path
 ) -> None:
     with DevelopmentServer(DevelopmentCluster(padding=padding)) as server:
@@ -99,7 +100,7 @@ def test_a_snapshot_grows_by_the_configured_amount_of_incompressible_padding(
     assert contents.size > padding
 
 
-def test_a_restore_reverts_the_secrets_to_those_in_the_snapshot(
+def test_a_restore_reverts_the_dev_servers_secrets_to_those_in_the_snapshot(
     server: DevelopmentServer, tmp_path: Path
 ) -> None:
     archive = b"".join(begin(server, tmp_path))
@@ -111,7 +112,7 @@ def test_a_restore_reverts_the_secrets_to_those_in_the_snapshot(
     }
 
 
-def test_restoring_another_clusters_snapshot_returns_400_and_keeps_the_secret(
+def test_the_dev_server_refuses_another_clusters_snapshot_with_400_and_keeps_its_secret(
     server: DevelopmentServer, tmp_path: Path
 ) -> None:
     with DevelopmentServer(DevelopmentCluster()) as other:
@@ -120,7 +121,7 @@ def test_restoring_another_clusters_snapshot_returns_400_and_keeps_the_secret(
     assert server.cluster.secrets["app/1"].data == {"password": "before"}
 
 
-def test_a_stopped_server_restarts_on_the_same_port_with_its_data(
+def test_a_stopped_dev_server_restarts_on_the_same_port_with_its_data(
     server: DevelopmentServer, tmp_path: Path
 ) -> None:
     address = server.address
@@ -134,7 +135,7 @@ def test_a_stopped_server_restarts_on_the_same_port_with_its_data(
     assert "app/1" in server.cluster.secrets
 
 
-def test_a_rate_set_on_a_running_server_throttles_the_snapshot(tmp_path: Path) -> None:
+def test_a_rate_set_on_a_running_dev_server_throttles_the_snapshot(tmp_path: Path) -> None:
     with DevelopmentServer(DevelopmentCluster(padding=2 * MIB, level=0)) as server:
         server.rate = 4 * MIB
         begun = time.monotonic()
@@ -143,7 +144,7 @@ def test_a_rate_set_on_a_running_server_throttles_the_snapshot(tmp_path: Path) -
 
 
 @pytest.mark.parametrize("way", ["stop", "seal"])
-def test_stopping_or_sealing_the_server_cuts_off_a_running_snapshot(way: str, tmp_path: Path) -> None:
+def test_stopping_or_sealing_the_dev_server_cuts_off_a_running_snapshot(way: str, tmp_path: Path) -> None:
     with DevelopmentServer(DevelopmentCluster(padding=8 * MIB)) as server:
         server.rate = 2 * MIB
         stream = iter(begin(server, tmp_path))
@@ -156,7 +157,7 @@ def test_stopping_or_sealing_the_server_cuts_off_a_running_snapshot(way: str, tm
             list(stream)
 
 
-def test_two_of_three_nodes_elect_a_leader_but_one_alone_does_not(tmp_path: Path) -> None:
+def test_two_of_three_dev_servers_elect_a_leader_but_one_alone_does_not(tmp_path: Path) -> None:
     cluster = DevelopmentCluster(3)
     servers = [DevelopmentServer(cluster, number, port=port) for number, port in enumerate(free_ports(3))]
     for server in servers:
@@ -207,6 +208,7 @@ def test_serve_development_prints_a_working_address_and_login_and_can_be_stopped
 def test_a_restore_revives_a_revoked_token_and_drops_newer_tokens_and_policies(
     server: DevelopmentServer, tmp_path: Path
 ) -> None:
+    """The development server restores a snapshot taken before these changes."""
     older = server.cluster.grant(("default",))
     archive = b"".join(begin(server, tmp_path))
     younger = server.cluster.grant(("default",))
@@ -220,7 +222,7 @@ def test_a_restore_revives_a_revoked_token_and_drops_newer_tokens_and_policies(
     assert server.cluster.index > index
 
 
-def test_a_forced_restore_of_another_clusters_snapshot_seals_the_server(
+def test_a_forced_restore_of_another_clusters_snapshot_seals_the_dev_server(
     server: DevelopmentServer, tmp_path: Path
 ) -> None:
     """Only the other cluster's key unseals the server, which then has that cluster's identity and data."""
@@ -243,6 +245,7 @@ def test_a_forced_restore_of_another_clusters_snapshot_seals_the_server(
 def test_a_slow_restore_returns_204_early_and_blocks_requests_until_it_is_applied(
     server: DevelopmentServer, tmp_path: Path
 ) -> None:
+    """The development server takes 2 s to apply the snapshot, and a health request waits until then."""
     cluster = server.cluster
     archive = b"".join(begin(server, tmp_path))
     cluster.write("app/1", {"password": "after"})

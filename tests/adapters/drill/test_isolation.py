@@ -49,19 +49,21 @@ def listener(folder: Path, *start: str, interface: str = "") -> Iterator[socket.
 
 @pytest.mark.system
 def test_a_process_in_a_loopback_only_network_namespace_counts_as_isolated(tmp_path: Path) -> None:
+    """A drill makes this check on the process behind its server's socket."""
     with listener(tmp_path, *NAMESPACE) as stream:
         verify_isolation(stream)
 
 
 @pytest.mark.system
 def test_a_process_in_the_callers_network_is_refused_as_not_isolated(tmp_path: Path) -> None:
+    """A drill makes this check on the process behind its server's socket."""
     with listener(tmp_path) as stream, pytest.raises(NotIsolatedError, match="shares the network"):
         verify_isolation(stream)
 
 
 @pytest.mark.system
 def test_a_namespace_with_a_second_interface_is_refused_as_not_isolated(tmp_path: Path) -> None:
-    """Another interface may lead out of the namespace."""
+    """A drill's server must have only a loopback interface, since another may lead out of its network."""
     with (
         listener(tmp_path, *NAMESPACE, interface="way-out") as stream,
         pytest.raises(

@@ -17,7 +17,7 @@ from bao_backup.adapters.drill.programs import Executable
 
 @pytest.mark.system
 def test_a_confined_program_starts_once_its_shared_libraries_are_copied(tmp_path: Path) -> None:
-    """`echo` stands in for the server, and prints its arguments."""
+    """A drill confines its server to an empty root directory. Here `echo` stands in for the server."""
     echo = shutil.which("echo")
     command = [*NAMESPACE, sys.executable, "-m", confined.__name__, str(tmp_path), echo]
     assert "cannot execute" in subprocess.run(command, capture_output=True, text=True, check=False).stderr

@@ -33,7 +33,10 @@ FULL = "[ERROR] storage.raft: failed to commit logs: error=write /data/raft.db: 
 def test_exit_status_and_log_show_whether_the_server_or_the_host_is_at_fault(
     tmp_path: Path, log: str, end: str, words: str | None, *, of_machine: bool | None
 ) -> None:
-    """Harmless log lines, and lines from an earlier start of the server, are ignored."""
+    """A drill blames its server for a panic or invalid data, and the host for a signal or lack of resources.
+
+    Harmless log lines, and lines from an earlier start of the server, are ignored.
+    """
     earlier = f"{FULL}\n"
     (tmp_path / "log").write_text(f"{earlier}{log}\n")
     with subprocess.Popen(["sh", "-c", end or "read _"], stdin=subprocess.PIPE) as process:

@@ -116,7 +116,7 @@ def test_prove_kms_exits_0_with_the_right_key_1_if_denied_and_6_with_a_wrong_key
 
 
 def test_a_disabled_google_key_version_exits_1_instead_of_counting_as_a_wrong_key(tmp_path, login):
-    """Google responds with status 400 in both cases."""
+    """The command is `prove --kms`. Google responds with status 400 in both cases."""
     snapshot = tmp_path / "backup.snap"
     with KeyService(DATA_KEY) as service:
         snapshot.write_bytes(sealed_by("gcpckms", GOOGLE_KEY, service.wrapped))
@@ -126,7 +126,7 @@ def test_a_disabled_google_key_version_exits_1_instead_of_counting_as_a_wrong_ke
 
 
 def test_a_bare_aws_key_id_uses_aws_region_rather_than_aws_default_region(tmp_path, login):
-    """The AWS CLI has the same precedence."""
+    """`prove --kms` gets a key id without a region, and both variables are set. The AWS CLI does the same."""
     snapshot = tmp_path / "backup.snap"
     regions = {"AWS_REGION": "eu-central-1", "AWS_DEFAULT_REGION": "us-west-2"}
     with KeyService(DATA_KEY) as service:
@@ -181,7 +181,7 @@ def prove_azure(
 
 
 @pytest.mark.parametrize("encode", [bytes, lambda raw: azure_vault.as_text(raw).encode()])
-def test_an_azure_sealed_backup_opens_and_a_wrong_wrapped_key_exits_6(
+def test_prove_kms_opens_an_azure_sealed_backup_and_exits_6_on_a_wrong_wrapped_key(
     encode: Callable[[bytes], bytes], tmp_path: Path, azure: AzureVault
 ) -> None:
     """Servers store the wrapped key as raw bytes; older ones stored it as Azure's base64url text."""
@@ -192,7 +192,7 @@ def test_an_azure_sealed_backup_opens_and_a_wrong_wrapped_key_exits_6(
     assert (answer.code, "KeysRefused" in answer.err) == (6, True)
 
 
-def test_azure_denial_or_a_missing_identity_exits_1_without_library_noise(
+def test_prove_kms_exits_1_if_azure_denies_access_or_there_is_no_managed_identity(
     tmp_path: Path, azure: AzureVault
 ) -> None:
     """The missing identity must add no lines to the error, although Azure's library logs its own messages."""
@@ -210,7 +210,7 @@ def test_azure_denial_or_a_missing_identity_exits_1_without_library_noise(
 def test_a_wrong_azure_key_version_exits_6_and_no_other_key_is_requested(
     version: str, tmp_path: Path, azure: AzureVault
 ) -> None:
-    """The archive may select the version of the key, but never another key."""
+    """A backup may select the key's version for `prove --kms`, but must not select another key with `../`."""
     answer = prove_azure(tmp_path, azure, version=version)
     assert (answer.code, "KeysRefused" in answer.err) == (6, True)
     assert all(path.startswith(f"{azure_vault.KEY}/{version}") for path in azure.requested_paths)
@@ -220,7 +220,7 @@ def test_a_wrong_azure_key_version_exits_6_and_no_other_key_is_requested(
 def test_an_azure_seal_with_kms_endpoint_or_an_aws_key_exits_1_without_a_request(
     tmp_path: Path, azure: AzureVault
 ) -> None:
-    """An Azure key's URL already contains the vault's address."""
+    """The command is `prove --kms`. An Azure key's URL already contains the vault's address."""
     answer = prove_azure(tmp_path, azure, "--kms-endpoint", azure.url)
     assert (answer.code, "remove --kms-endpoint" in answer.err) == (1, True)
     answer = prove_azure(tmp_path, azure, "--kms", AWS_KEY)

@@ -63,18 +63,18 @@ KEPT = {
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("form", KEPT)
-def test_each_key_file_format_and_encoding_yields_all_keys_in_order(form, encoding):
+def test_each_unseal_key_file_format_and_encoding_yields_all_keys_in_order(form, encoding):
     text = KEPT[form] if encoding == "utf-8" else KEPT[form].replace("\n", "\r\n")
     assert read_shares(text.encode(encoding)) == KEYS
 
 
-def test_a_utf8_file_with_keys_appended_in_utf16_yields_all_keys():
+def test_a_utf8_file_with_unseal_keys_appended_in_utf16_yields_all_keys():
     """PowerShell appends in UTF-16, whatever the file's encoding is."""
     assert read_shares(f"Key 1: {A}\n".encode() + f"Key 2: {B}\r\n{C}\r\n".encode("utf-16")) == KEYS
 
 
-def test_a_repeated_key_is_returned_twice():
-    """The code that validates the keys reports the duplicate."""
+def test_an_unseal_key_that_a_file_repeats_is_returned_twice():
+    """The parser keeps the duplicate, since reporting it is left to the code that validates the keys."""
     assert read_shares(f"{A}\n{A}".encode()) == read_shares(json.dumps({"key1": A, "key2": A}).encode())
     assert read_shares(f"{A}\n{A}".encode()) == (KEYS[0], KEYS[0])
 
@@ -106,7 +106,7 @@ REFUSED = [
 
 
 @pytest.mark.parametrize(("text", "expected"), REFUSED, ids=range(len(REFUSED)))
-def test_a_malformed_key_file_is_refused_with_the_cause_but_without_its_keys(text, expected):
+def test_a_malformed_unseal_key_file_is_refused_with_the_cause_but_without_its_keys(text, expected):
     with pytest.raises(KeysUnusableError) as caught:
         read_shares(text.encode())
     assert re.search(expected, caught.value.message)

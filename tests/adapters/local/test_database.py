@@ -116,6 +116,7 @@ def test_a_file_that_is_no_database_is_refused_with_a_hint_and_left_unchanged(
 
 
 def test_killing_a_writer_loses_no_committed_change(tmp_path: Path) -> None:
+    """A process that keeps saving a cluster's status to the manager's database is killed with SIGKILL."""
     file = tmp_path / DATABASE_FILE
     for lines in (1, 3, 10):
         writer = subprocess.Popen(
@@ -134,6 +135,10 @@ def test_killing_a_writer_loses_no_committed_change(tmp_path: Path) -> None:
 
 
 def test_a_write_to_a_full_disk_fails_cleanly_and_succeeds_once_there_is_space(database: Database) -> None:
+    """A page limit on the manager's SQLite database simulates the full disk.
+
+    The failed write changes nothing.
+    """
     clusters = ClusterTable(database)
     pages = database.fetch_all("PRAGMA page_count")[0][0]
     database.fetch_all(f"PRAGMA max_page_count = {pages}")
@@ -230,6 +235,7 @@ def test_claiming_a_run_succeeds_despite_a_brief_liveness_check(tmp_path: Path) 
 
 
 def test_a_run_recorded_twice_is_counted_once_and_the_history_is_limited(database: Database) -> None:
+    """The manager's database keeps two finished runs here, so a third one evicts the oldest."""
     runs, clusters = RunTable(database), ClusterTable(database)
     for number in range(4):
         runs.add(UID, f"{NAME}-r{number}", NOW, 60)
@@ -256,6 +262,7 @@ def test_the_count_of_deleted_backups_includes_those_that_a_result_does_not_list
 
 
 def test_two_trigger_requests_queue_in_order_and_only_the_first_gets_its_result(database: Database) -> None:
+    """Two manual backups are requested in the manager's database, and a run finishes for the first."""
     requests, runs, clusters = TriggerRequests(database), RunTable(database), ClusterTable(database)
     first, second = requests.submit(UID), requests.submit(UID)
     assert requests.oldest_pending(UID) == first
@@ -304,7 +311,7 @@ def test_old_events_and_completed_requests_are_deleted_but_a_pending_one_is_kept
 
 
 def test_a_damaged_page_fails_a_later_read_with_the_hint_to_move_the_file_aside(tmp_path: Path) -> None:
-    """SQLite notices the damage only when it reads that page."""
+    """The file is the manager's database. SQLite notices the damage only when it reads that page."""
     file = tmp_path / DATABASE_FILE
     with closing(Database(file)) as database, database.transaction():
         for number in range(200):
@@ -332,7 +339,7 @@ def test_a_zero_byte_database_is_flagged_as_emptied_but_a_new_one_is_not(tmp_pat
 
 
 def test_is_writable_is_false_on_a_full_disk_and_true_again_with_space(tmp_path: Path) -> None:
-    """The test limits the file's page count, which SQLite reports just like a full disk."""
+    """The test limits the page count of the manager's database, which SQLite reports as a full disk."""
     with closing(Database(tmp_path / DATABASE_FILE)) as database:
         assert database.is_writable()
         database.execute("PRAGMA max_page_count = 1")

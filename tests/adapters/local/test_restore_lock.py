@@ -170,7 +170,7 @@ def test_a_managers_stale_write_does_not_overwrite_the_lock_of_a_restore(memory:
         assert seen.lock is not None
 
 
-def test_the_lock_is_released_when_the_restore_fails(memory: Memory) -> None:
+def test_the_operation_lock_is_released_when_the_restore_fails(memory: Memory) -> None:
     with pytest.raises(ValueError, match="boom"), memory.restore().hold(NOW):
         raise ValueError("boom")
     assert memory.row().lock is None
@@ -226,7 +226,7 @@ def test_a_restore_takes_over_the_lock_of_a_backup_that_died_with_its_manager(me
 
 
 def test_a_restore_is_refused_if_the_document_has_a_foreign_operation_lock(memory: Memory) -> None:
-    """The manager respects such a lock, too."""
+    """The cluster's status names another holder, for an upgrade. The manager respects such a lock, too."""
     memory.manager(document(operationLock={"operation": "Upgrade", "holder": "somebody"}))
     with pytest.raises(ConfigurationError, match="somebody holds the operation lock of default/prod for"):
         memory.restore().check()
@@ -249,7 +249,7 @@ def test_a_restore_is_refused_if_the_document_has_a_foreign_operation_lock(memor
 def test_the_clusters_to_lock_are_matched_by_name_or_by_server_address(
     memory: Memory, overwritten: RestoreTarget, count: int
 ) -> None:
-    """With --to only the addresses count, because the restore does not touch the document's own servers."""
+    """A restore matches by name unless --to is given, since it then spares the document's own servers."""
     assert memory.restore(overwritten).check() == count
 
 

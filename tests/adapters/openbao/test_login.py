@@ -63,9 +63,10 @@ def client(server: ScriptedServer, folder: Path, method: AuthMethod) -> tuple[Ht
 
 
 @pytest.mark.parametrize("method", PATHS)
-def test_each_auth_method_posts_its_credentials_and_its_token_can_be_revoked(
+def test_a_login_posts_the_methods_credentials_and_its_token_can_be_revoked(
     method: AuthMethod, folder: Path
 ) -> None:
+    """The auth methods are JWT, Kubernetes, AppRole, userpass and LDAP."""
     with ScriptedServer({PATHS[method]: given(), REVOKE: reply(204)}) as server:
         bao, leader = client(server, folder, method)
         bao.login(leader)

@@ -70,5 +70,6 @@ def test_an_unseal_error_shows_only_the_status_if_the_server_echoes_the_key():
 
 
 def test_a_plain_http_address_is_refused_without_allow_insecure():
+    """The address is that of an uninitialised server, to which a restore would send unseal keys."""
     with pytest.raises(ConfigurationError, match="plain HTTP"):
         servers_at("http://bao.invalid:8200")

@@ -93,6 +93,7 @@ def test_server_time_comes_from_the_body_or_date_header_and_is_none_if_invalid(
 
 @pytest.mark.parametrize("script", LOST)
 def test_queries_raise_leader_lost_if_the_node_stops_serving(script: Script, tmp_path: Path) -> None:
+    """The queries are those for capabilities, seal status, Raft members and the login token."""
     with ScriptedServer({CAPABILITIES: script, SEAL: script, LOOKUP: script, MEMBERS: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         queries: list[Callable[[], object]] = [
@@ -123,7 +124,7 @@ def test_a_silent_or_trickling_node_times_out_as_a_lost_leader(script: Script, t
             bao.look_up_token(Leader(address=server.url))
 
 
-def test_a_query_before_login_is_an_internal_error_and_sends_no_request(tmp_path: Path) -> None:
+def test_a_query_that_needs_a_token_is_an_internal_error_before_login_and_is_not_sent(tmp_path: Path) -> None:
     with ScriptedServer({}) as server:
         bao, leader = HttpBao(settings_for(server.url, folder=tmp_path)), Leader(address=server.url)
         with pytest.raises(InternalError):
@@ -255,7 +256,7 @@ def test_a_marker_counts_as_gone_only_on_the_servers_exact_400_response(
 ) -> None:
     """A marker is a token whose disappearance shows that a restore has been applied.
 
-    Any other response proves nothing and raises LeaderLostError, which does not contain the marker.
+    Another error or an empty response proves nothing, and raises a LeaderLostError without the marker.
     """
     with ScriptedServer({WRAP: WRAPPED, UNWRAPPED: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)

@@ -113,7 +113,7 @@ def test_a_restore_posts_the_whole_snapshot_once_with_its_length_and_the_token(
     )
 )
 @example(sizes=[0, 0])
-def test_the_server_receives_the_same_bytes_whatever_the_chunk_sizes(
+def test_a_restore_uploads_the_same_bytes_whatever_the_chunk_sizes(
     tmp_path_factory: pytest.TempPathFactory, sizes: list[int]
 ) -> None:
     chunks = [bytes([number + 1]) * size for number, size in enumerate(sizes)]
@@ -152,6 +152,7 @@ def test_the_server_receives_the_same_bytes_whatever_the_chunk_sizes(
 def test_each_failure_response_to_a_complete_upload_maps_to_its_error_type(
     script: Script, expected: type[BaoBackupError], tmp_path: Path
 ) -> None:
+    """A restore has sent its whole snapshot, so a proxy's 5xx leaves the outcome unknown."""
     assert type(failure(script, tmp_path)) is expected
 
 
@@ -161,7 +162,7 @@ def test_a_restore_error_quotes_the_server_but_not_an_echoed_token(tmp_path: Pat
     assert "the server returned 400" in failure(echoing, tmp_path).why
 
 
-def test_a_400_hints_at_force_but_a_500_points_to_the_servers_log(tmp_path: Path) -> None:
+def test_a_restore_refused_with_400_hints_at_force_but_with_500_at_the_servers_log(tmp_path: Path) -> None:
     """Force helps only with a snapshot sealed with other keys, not with one that the server cannot read."""
     assert "--force" in failure(reply(400, ERRORS), tmp_path).hint
     error = failure(reply(500, ERRORS), tmp_path)
@@ -180,7 +181,7 @@ def test_a_400_hints_at_force_but_a_500_points_to_the_servers_log(tmp_path: Path
 def test_a_long_upload_that_the_server_stops_reading_fails_with_a_read_timeout_hint(
     script: Script, tmp_path: Path
 ) -> None:
-    """By default, Vault and OpenBao read a request for only 30 s."""
+    """By default, Vault and OpenBao read a request for only 30 s. Here any restore upload counts as long."""
     with ScriptedServer({PLAIN: script}) as server:
         site = Site(server, tmp_path, long=0.0)
         with pytest.raises((RestoreRefusedError, RestoreCutOffError)) as caught:
@@ -198,7 +199,10 @@ def test_a_long_upload_that_the_server_stops_reading_fails_with_a_read_timeout_h
     ],
 )
 def test_a_listener_limit_on_a_new_server_hints_at_the_setting_not_at_unsealing(script, setting, tmp_path):
-    """A new server was initialised with throwaway keys, so the user could not unseal it."""
+    """A restore hits the listener's read timeout or size limit.
+
+    A new server was initialised with throwaway keys, so the user could not unseal it.
+    """
     with ScriptedServer({FORCE: script}) as server:
         servers = HttpNewServers(settings_for(server.url, folder=tmp_path))
         node = servers.node(*servers.fetch_statuses())
@@ -215,13 +219,13 @@ def test_a_denied_restore_names_the_api_path_and_suggests_a_restore_login(path: 
     assert ("--for restore" in error.hint, "--force" in error.hint) == (True, path.endswith("force"))
 
 
-def test_a_timeout_after_the_complete_upload_leaves_the_outcome_unknown(tmp_path: Path) -> None:
+def test_a_timeout_after_the_complete_upload_leaves_a_restores_outcome_unknown(tmp_path: Path) -> None:
     error = failure(Script((), End.HOLD), tmp_path, answer=0.3)
     assert type(error) is RestoreUnknownError
     assert "no response within 0.3 s" in error.why
 
 
-def test_a_refused_connection_raises_leader_lost_and_closes_the_source(tmp_path: Path) -> None:
+def test_a_refused_connection_for_a_restore_raises_leader_lost_and_closes_the_source(tmp_path: Path) -> None:
     with ScriptedServer({}) as server:
         site = Site(server, tmp_path)
     closed = threading.Event()
@@ -255,7 +259,10 @@ def raising(after: int) -> Iterator[bytes]:
 
 @pytest.mark.parametrize("after", [0, 1, HOLD_BACK_BYTES, 150_000, len(BODY) - 1, len(BODY)])
 def test_a_source_error_propagates_and_the_last_64_kib_are_never_sent(after: int, tmp_path: Path) -> None:
-    """This holds even if the source fails after its last byte."""
+    """The source yields the snapshot that a restore uploads.
+
+    This holds even if it fails after its last byte.
+    """
     with ScriptedServer({PLAIN: ACCEPTED}) as server:
         site = Site(server, tmp_path)
         with pytest.raises(SourceError):
@@ -278,6 +285,7 @@ def test_a_source_error_propagates_and_the_last_64_kib_are_never_sent(after: int
 def test_a_source_shorter_or_longer_than_announced_is_cut_off_before_its_end(
     source: Callable[[], Iterator[bytes]], why: str, tmp_path: Path
 ) -> None:
+    """The source yields the snapshot that a restore uploads. The server must not receive a complete body."""
     with ScriptedServer({PLAIN: ACCEPTED}) as server:
         site = Site(server, tmp_path)
         with pytest.raises(RestoreCutOffError, match=why):
@@ -306,7 +314,7 @@ def endless() -> Iterator[bytes]:
 def test_each_response_in_the_middle_of_an_upload_maps_to_its_error_type(
     answer: tuple[bytes, ...], expected: type[BaoBackupError], tmp_path: Path
 ) -> None:
-    """The server has stopped reading, so the client must notice the response while it is still sending."""
+    """The server stops reading a restore's snapshot, so the client must notice a response while sending."""
     with ScriptedServer({PLAIN: Script(answer, End.HOLD, reads=100_000)}) as server:
         site = Site(server, tmp_path)
         with pytest.raises(expected) as caught:
@@ -316,14 +324,14 @@ def test_each_response_in_the_middle_of_an_upload_maps_to_its_error_type(
 
 @pytest.mark.parametrize("end", [End.CLOSE, End.RESET])
 def test_a_connection_closed_in_mid_upload_is_reported_as_cut_off(end: End, tmp_path: Path) -> None:
-    """The server cannot have applied an incomplete snapshot."""
+    """The upload is that of a restore. The server cannot have applied an incomplete snapshot."""
     with ScriptedServer({PLAIN: Script((), end, reads=100_000)}) as server:
         site = Site(server, tmp_path)
         with pytest.raises(RestoreCutOffError, match=r"after [0-9]+ bytes"):
             site.restore(endless(), 1 << 30)
 
 
-def test_an_upload_that_the_server_stops_reading_times_out_as_cut_off(tmp_path: Path) -> None:
+def test_a_restore_upload_that_the_server_stops_reading_times_out_as_cut_off(tmp_path: Path) -> None:
     with ScriptedServer({PLAIN: Script((), End.HOLD, reads=100_000)}) as server:
         site = Site(server, tmp_path, stall=0.3, connect=2.0)  # connect: the wait for a late response
         with pytest.raises(RestoreCutOffError, match=r"accepted no data for 0\.3 s after [0-9]+ bytes"):
@@ -340,19 +348,19 @@ def interrupted(site: Site, chunks: Iterator[bytes], size: int) -> BaoBackupErro
     return caught.value
 
 
-def test_an_interrupt_in_mid_upload_is_reported_as_cut_off(tmp_path: Path) -> None:
+def test_a_restore_interrupted_in_mid_upload_is_reported_as_cut_off(tmp_path: Path) -> None:
     with ScriptedServer({PLAIN: Script((), End.HOLD, reads=100_000)}) as server:
         site = Site(server, tmp_path)
         assert type(interrupted(site, endless(), 1 << 30)) is RestoreCutOffError
 
 
-def test_an_interrupt_after_the_last_byte_leaves_the_outcome_unknown(tmp_path: Path) -> None:
+def test_a_restore_interrupted_after_the_last_byte_has_an_unknown_outcome(tmp_path: Path) -> None:
     with ScriptedServer({PLAIN: Script((), End.HOLD)}) as server:
         site = Site(server, tmp_path)
         assert type(interrupted(site, pieces(), len(BODY))) is RestoreUnknownError
 
 
-def test_an_interrupt_between_two_chunks_cuts_off_the_upload_before_its_end(tmp_path: Path) -> None:
+def test_an_interrupt_between_two_chunks_cuts_off_a_restore_upload_before_its_end(tmp_path: Path) -> None:
     with ScriptedServer({PLAIN: ACCEPTED}) as server:
         site = Site(server, tmp_path)
 

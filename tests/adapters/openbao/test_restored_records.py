@@ -34,7 +34,10 @@ class Stored:
     ],
 )
 def test_an_unknown_value_makes_a_database_record_unrestorable_unless_it_is_empty(part, record, unknown):
-    """The reason names the field and says to upgrade bao-backup."""
+    """The record is a connection or role of the database secrets engine, as a newer server might store it.
+
+    The reason names the field and says to upgrade bao-backup.
+    """
     (item,) = part(None, "db/", "any/").load(Stored(part.storage_folder, record), None)
 
     assert item.absent_reason == (

@@ -87,6 +87,7 @@ def test_a_secret_write_without_a_clear_response_has_an_unknown_outcome(
 def test_a_denied_sealed_or_redirected_write_raises_not_written_with_the_reason(
     why: str, tmp_path: Path
 ) -> None:
+    """The write is that of a restore of one KV secret."""
     with (
         answering(REFUSALS[why]) as server,
         client(server, tmp_path, VERSIONED) as secrets,
@@ -97,12 +98,15 @@ def test_a_denied_sealed_or_redirected_write_raises_not_written_with_the_reason(
 
 @pytest.mark.parametrize("why", OF_ONE_SECRET)
 def test_a_refusal_specific_to_one_secret_is_returned_instead_of_raised(why: str, tmp_path: Path) -> None:
-    """The other secrets can still be written. The reason does not quote the server."""
+    """A restore's write of a KV secret gets a version conflict, a 400 or a 413.
+
+    The reason is returned so that the other secrets can still be written. It does not quote the server.
+    """
     with answering(OF_ONE_SECRET[why]) as server, client(server, tmp_path, VERSIONED) as secrets:
         assert secrets.write(ITEM, FOUND) == why
 
 
-def test_a_write_whose_connection_is_refused_raises_not_written(tmp_path: Path) -> None:
+def test_a_secret_write_whose_connection_is_refused_raises_not_written(tmp_path: Path) -> None:
     with ExitStack() as stack:
         with answering(reply(204)) as server:
             secrets = stack.enter_context(client(server, tmp_path, PLAIN))

@@ -59,10 +59,10 @@ def test_product_and_version_determine_which_reads_a_standby_serves(
 
 
 def test_a_request_whose_index_header_is_rejected_is_retried_without_it(tmp_path) -> None:
-    """A later release may encode its index differently.
+    """A later release of the server may encode X-Vault-Index differently.
 
-    Without the header, a session that must not read stale data checks that each new connection reaches the
-    leader.
+    Since the header may be dropped, a session that must not read stale data also marks its connections as
+    having to reach the leader.
     """
 
     def answer(request):

@@ -77,13 +77,13 @@ def test_a_reentrant_close_of_the_snapshot_stream_does_not_deadlock() -> None:
         assert here.fileno() == -1
 
 
-def test_the_last_chunk_ends_the_stream_although_the_connection_stays_open(tmp_path: Path) -> None:
+def test_the_last_chunk_ends_a_snapshot_stream_although_the_connection_stays_open(tmp_path: Path) -> None:
     begun = time.monotonic()
     assert read(Script((WHOLE + b"\r\n",), End.HOLD), tmp_path, stall_seconds=60) == b"hello world"
     assert time.monotonic() - begun < 30
 
 
-def test_small_http_chunks_are_merged_into_chunks_of_up_to_1_mib(tmp_path: Path) -> None:
+def test_a_snapshots_small_http_chunks_are_merged_into_chunks_of_up_to_1_mib(tmp_path: Path) -> None:
     """Python 3.14 and later read more chunks with the headers; `deploy/test_newest_python.py` covers that."""
     part = bytes(range(256)) * 128
     answer = CHUNKED + (b"8000\r\n" + part + b"\r\n") * 80 + b"0\r\n\r\n"
@@ -142,7 +142,7 @@ def test_an_interrupt_aborts_the_wait_for_the_snapshots_response_headers(tmp_pat
     bao.interrupt()
 
 
-def test_a_slow_but_steady_stream_may_outlast_the_stall_timeout() -> None:
+def test_a_slow_but_steady_snapshot_stream_may_outlast_the_stall_timeout() -> None:
     """All data is in the socket beforehand, so that a busy machine cannot make any of it late."""
 
     class Slow(socket.socket):
@@ -186,6 +186,7 @@ def test_an_empty_snapshot_body_is_an_error(framing: bytes, tmp_path: Path) -> N
 def test_oversized_headers_or_another_protocol_are_reported_as_not_http(
     answer: bytes, tmp_path: Path
 ) -> None:
+    """The malformed response is that to a snapshot request."""
     with pytest.raises(SnapshotError, match="not HTTP"):
         read(Script((answer,)), tmp_path)
 
@@ -206,7 +207,7 @@ def test_a_closed_or_refused_connection_for_a_snapshot_raises_leader_lost(tmp_pa
         bao.snapshot(leader)
 
 
-def test_a_403_raises_snapshot_denied_with_a_hint_at_the_root_namespace(tmp_path: Path) -> None:
+def test_a_403_for_a_snapshot_raises_snapshot_denied_and_mentions_the_root_namespace(tmp_path: Path) -> None:
     with pytest.raises(SnapshotDeniedError, match="permission denied") as caught:
         read(reply(403, b'{"errors":["1 error occurred:\\n\\t* permission denied\\n\\n"]}'), tmp_path)
     assert "root namespace" in caught.value.message
@@ -221,7 +222,9 @@ def test_a_token_echoed_by_the_server_is_kept_out_of_the_snapshot_error(tmp_path
 
 
 @pytest.mark.parametrize("status", [400, 404, 405])
-def test_a_400_404_or_405_is_a_snapshot_error_that_quotes_the_server(status: int, tmp_path: Path) -> None:
+def test_a_400_404_or_405_for_a_snapshot_raises_an_error_that_quotes_the_server(
+    status: int, tmp_path: Path
+) -> None:
     with pytest.raises(SnapshotError, match="unsupported path") as caught:
         read(reply(status, b'{"errors":["unsupported path"]}'), tmp_path)
     # Only a server without Raft storage lacks this path.

@@ -76,7 +76,7 @@ def test_a_snapshot_request_is_retried_until_the_leader_and_not_another_node_ans
 def test_a_balancer_that_never_reaches_the_leader_fails_before_the_first_byte(
     name: str, tmp_path: Path
 ) -> None:
-    """The error names the load balancer as the cause."""
+    """A snapshot request keeps reaching a standby. The error names the load balancer as the cause."""
     with balancer(SNAPSHOT, OTHER_NODES[name]) as server:
         bao, leader = logged_in(server.url, tmp_path)
         with pytest.raises(WrongNodeError, match="a load balancer sent"):
@@ -84,7 +84,7 @@ def test_a_balancer_that_never_reaches_the_leader_fails_before_the_first_byte(
 
 
 def test_a_504_from_sys_leader_fails_the_snapshot_instead_of_skipping_the_check(tmp_path: Path) -> None:
-    """The check that the snapshot is the leader's is skipped only if `sys/leader` is refused permanently."""
+    """The check that the snapshot is the leader's needs `sys/leader`, and a 504 is a temporary failure."""
     with balancer("/v1/sys/leader", HttpResponse(504)) as server:
         bao, leader = logged_in(server.url, tmp_path)
         with pytest.raises(LeaderLostError, match="504"):
