@@ -179,7 +179,10 @@ def pod(name, namespace):
     ],
 )
 def test_manager_down_alert_fires_for_a_missing_manager_but_not_a_replaced_pod(expect, series, down):
-    """The alert identifies the missing manager, and fires even while another manager is still scraped."""
+    """The alert fires even while another manager is still scraped, and then identifies the missing one.
+
+    It also fires if no manager was ever scraped.
+    """
     expect(series, ("25m", f"count by (job, instance, namespace) ({DOWN})", dict.fromkeys(down, 1)))
 
 

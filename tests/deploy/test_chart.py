@@ -156,13 +156,14 @@ def test_disabling_the_lease_drops_its_role_and_uses_the_recreate_strategy() -> 
     assert the_only(objects, "Deployment")["spec"]["strategy"] == {"type": "Recreate"}
 
 
-def test_the_status_page_is_off_unless_metrics_page_is_set() -> None:
+def test_the_chart_enables_the_status_page_only_if_metrics_page_is_set() -> None:
     """The page has no login, and the manager listens on every address."""
     assert "--page" not in container_of(render({}))["args"]
     assert "--page" in container_of(render({"metrics": {"page": True}}))["args"]
 
 
 def test_two_releases_in_one_namespace_share_no_object_name_lease_or_selector() -> None:
+    """Both releases are rendered without the CRDs, whose names are fixed."""
     values = {"namespaces": ["team-a"], "crds": {"install": False}}
     first, second = render(values, release="one"), render(values, release="two")
     names = [{(each["kind"], each["metadata"]["name"]) for each in objects} for objects in (first, second)]

@@ -51,7 +51,7 @@ def tree(tmp_path):
 
 
 def test_a_checkout_and_its_sdist_wheel_and_archive_report_the_same_commit(tree):
-    """An edit marks only the checkout as dirty, and not the packages that were built from it."""
+    """An edit after the builds marks the checkout as dirty, but not the packages."""
     run(tree, "git", "init")
     run(tree, "git", "add", ".")
     run(tree, "git", "-c", "user.name=a", "-c", "user.email=a@example.com", "commit", "-m", "First")

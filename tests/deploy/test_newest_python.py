@@ -38,7 +38,7 @@ def test_all_quick_tests_are_collected_on_the_newest_python(tmp_path: Path) -> N
 @pytest.mark.servers
 @pytest.mark.repeat
 @pytest.mark.timeout(2700)  # a whole suite in one process, which shares the cores with all other parts
-def test_fast_adapter_and_executor_tests_pass_on_the_newest_python(tmp_path: Path) -> None:
+def test_fast_tests_of_selected_adapters_and_the_executor_pass_on_the_newest_python(tmp_path: Path) -> None:
     """They cover the code that talks to servers, stores and the operating system."""
     folders = (f"tests/{folder}" for folder in FOLDERS)
     assert " passed" in run_pytest(tmp_path, "-m", "not servers and not thorough", *folders)

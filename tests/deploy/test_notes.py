@@ -16,9 +16,10 @@ from tests.deploy.rendering import CHART, IMAGE, call_helm
     ],
 )
 def test_the_example_in_the_install_notes_uses_the_installed_api_group(tmp_path, install, served, group):
-    """The test adds a template that includes the notes to a copy of the chart.
+    """The example uses `openbao.org` if both groups are available.
 
-    Only `helm template` accepts `--api-versions`, and it prints no notes.
+    The test adds a template that includes the notes to a copy of the chart, because only `helm template`
+    accepts `--api-versions`, and it prints no notes.
     """
     chart = shutil.copytree(CHART, tmp_path / "chart")
     (chart / "templates/shown.yaml").write_text(

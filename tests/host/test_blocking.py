@@ -10,7 +10,10 @@ from bao_backup.host.blocking import TimeoutCaller
 
 
 def test_repeated_timeouts_leave_one_blocked_thread_and_calls_resume_afterwards():
-    """No new call starts while the first is blocked. Once it has returned, the next call succeeds."""
+    """`TimeoutCaller` starts no new call while the first is blocked.
+
+    Once that call has returned, the next one succeeds.
+    """
     disk, answers, calls = TimeoutCaller(), threading.Event(), []
 
     def work():

@@ -76,7 +76,11 @@ WRITERS = {
 
 
 def test_modules_that_write_state_do_not_create_files_or_folders_directly():
-    """They must use `bao_backup.host.ownership`, which gives new files to the folder's owner."""
+    """They must use `bao_backup.host.ownership`, which gives new files to the folder's owner.
+
+    The test searches `adapters/local`, `adapters/notify` and `managers` for calls such as `mkdir` and
+    `write_text`.
+    """
     creates = re.compile(
         r"\.mkdir\(|makedirs|os\.open\(.*O_CREAT|\.write_(text|bytes)\(|\.touch\(|\.open\(\"[wax]"
     )
@@ -101,7 +105,7 @@ def test_files_that_root_commands_create_in_a_target_belong_to_its_owner(command
 @as_root
 @pytest.mark.parametrize("name", WRITERS)
 def test_files_that_root_writes_in_a_users_folder_belong_to_that_user(theirs, name):
-    """The test uses a umask that gives other users no access."""
+    """This covers the folder store and five writers of state, under a umask that gives others no access."""
     before = os.umask(0o077)
     try:
         WRITERS[name](theirs)
@@ -175,7 +179,10 @@ def test_a_backup_succeeds_with_one_warning_when_chown_is_denied(command, world,
 @as_root
 @pytest.mark.parametrize("name", sorted(WRITERS.keys() - {"findings.partial"}))
 def test_the_error_for_a_root_owned_file_names_it_and_the_chown_command(theirs, name):
-    """Earlier releases left such files. Both facts are in `why`, because retention reports no hint."""
+    """The service user's write fails on a file or folder of root's, such as earlier releases left.
+
+    The path and the command are both in the error's `why`, because retention reports no hint.
+    """
     is_folder = "." not in name
     (theirs / name).mkdir(0o700) if is_folder else (theirs / name).touch(0o600)
     with as_user(), pytest.raises(BaoBackupError) as raised:
@@ -186,7 +193,7 @@ def test_the_error_for_a_root_owned_file_names_it_and_the_chown_command(theirs, 
 
 @pytest.mark.system
 @as_root
-def test_the_error_in_another_users_folder_does_not_suggest_chown(theirs):
+def test_a_denied_store_write_in_another_users_folder_does_not_suggest_chown(theirs):
     """A chown would take the folder away from its owner."""
     os.chown(theirs, USER + 1, GROUP)
     with as_user(), pytest.raises(BaoBackupError) as raised:

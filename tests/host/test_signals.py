@@ -76,8 +76,11 @@ with handling_interrupts():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("command", "code"), [("watch", 0), ("other", 7)])
-def test_ctrl_c_in_a_blocked_call_exits_0_for_a_watch_and_7_for_other_commands(tmp_path, command, code):
-    """Ctrl-C is the normal way to stop a watch. Any other command reports that it was interrupted."""
+def test_ctrl_c_in_a_blocked_call_exits_0_inside_a_watch_and_7_outside_it(tmp_path, command, code):
+    """A script blocks in SQLite under `handling_interrupts`, in the loop of `status --watch` or without it.
+
+    Ctrl-C is the normal way to stop a watch, so "Interrupted" is printed only outside it.
+    """
     words = [sys.executable, "-c", BLOCKED_WATCH, tmp_path / "state.db", command]
     done = subprocess.run(words, capture_output=True, text=True, timeout=60 * SLOWER, check=False)
     assert (done.returncode, "Interrupted" in done.stderr) == (code, bool(code)), done.stderr

@@ -64,9 +64,8 @@ def assert_one_backup(site: Site, trigger: Trigger) -> None:
 
 
 @pytest.mark.parametrize("point", POINTS)
-def test_a_due_slot_gets_exactly_one_backup_after_a_manager_crash_at_each_step(
-    site: Site, point: str
-) -> None:
+def test_a_due_slot_gets_exactly_one_backup_after_a_manager_crash_and_restart(site: Site, point: str) -> None:
+    """The manager kills itself before or after a step such as saving the status or starting the run."""
     slot = site.let_a_slot_be_due()
     site.configure(site.document())
     with site.start(die=point) as first:
@@ -223,7 +222,8 @@ def test_a_killed_run_whose_start_was_not_recorded_restarts_without_a_failure(
     assert (row.succeeded, row.failed) == (1, 0)
 
 
-def test_a_series_of_manager_crashes_at_successive_steps_makes_exactly_one_backup(site: Site) -> None:
+def test_managers_set_to_crash_at_successive_steps_make_exactly_one_backup(site: Site) -> None:
+    """Nine managers run in turn, each until it crashes or the backup is recorded. A tenth runs normally."""
     site.let_a_slot_be_due()
     site.configure(site.document())
     steps = (

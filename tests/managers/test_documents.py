@@ -212,7 +212,7 @@ def test_a_stored_document_that_is_now_invalid_is_loaded_as_no_document(here: Si
 # --- watching ----------------------------------------------------------------------------------
 
 
-def test_a_file_change_is_reported_once_after_two_identical_polls(here: Site) -> None:
+def test_the_file_watcher_reports_a_change_once_after_two_identical_polls(here: Site) -> None:
     here.configure(here.document())
     errors: list[str] = []
     files = WatchedFiles(here.config, errors.append)

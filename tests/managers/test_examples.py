@@ -101,6 +101,7 @@ def test_example_clusters_are_valid_uniquely_named_and_usable_without_kubernetes
 
 
 def test_example_clusters_show_every_supported_backup_and_connection_field() -> None:
+    """Aliases are exempt, and so are the fields that repeat those of the retention or of a target."""
     shown = {path for document in read_documents(CLUSTERS) for path in paths(document.content, "")}
     shown |= {path.replace("retentionPolicy", "retention") for path in shown}
     missing = {
@@ -112,7 +113,10 @@ def test_example_clusters_show_every_supported_backup_and_connection_field() -> 
 
 
 def test_example_restores_are_valid_and_show_every_supported_field_and_default() -> None:
-    """They also use no field that would be ignored."""
+    """They also use no field that would be ignored.
+
+    The fields of the source's target and those in `NOT_IN_RESTORES`, such as `spec.auth.file`, are exempt.
+    """
     documents = [each.content for each in read_documents(RESTORES)]
     assert all(parse_restore(document, strict=True).ignored == () for document in documents)
     assert len({document["metadata"]["name"] for document in documents}) == len(documents)
@@ -136,7 +140,7 @@ def says_its_default(file: Path, path: str, field: inspect.Field) -> None:
 
 @pytest.mark.parametrize("path", [path for path in ALL_FIELDS if path not in LEFT_OUT])
 def test_example_clusters_state_each_fields_default_in_a_comment(path: str) -> None:
-    """A field whose default is absent or empty needs no such comment."""
+    """Aliases, unsupported fields, and fields whose default is absent or empty need no such comment."""
     says_its_default(CLUSTERS, path, ALL_FIELDS[path])
 
 

@@ -41,7 +41,7 @@ class OneCluster:
         return ()
 
 
-def test_the_board_rereads_a_cluster_only_when_time_or_an_edit_changes_its_findings():
+def test_the_health_board_caches_a_cluster_until_time_or_an_edit_changes_its_findings():
     """The cluster becomes critical although no status is written, as when the reconcile loop hangs.
 
     It recovers when the clock is set back.

@@ -47,7 +47,7 @@ def send_request(
         (b"GET /\xff HTTP/9\r\n\r\n", b"400 Bad Request"),
     ],
 )
-def test_known_paths_get_200_unknown_paths_404_and_invalid_requests_400(
+def test_the_manager_answers_known_paths_200_unknown_ones_404_and_bad_requests_400(
     address: tuple[str, int], request_: bytes, status: bytes
 ) -> None:
     """A POST, a TLS handshake and an unknown protocol are invalid. Only the response to HEAD has no body."""
@@ -67,7 +67,10 @@ def test_a_request_over_the_size_limit_gets_400_before_it_is_complete(address: t
 def test_idle_connections_over_the_limit_block_other_clients_only_briefly(
     address: tuple[str, int], capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """The excess connections get no thread, and no connection causes output on stderr."""
+    """With four times as many connections as the limit, the manager's HTTP server still answers.
+
+    It then has at most twice as many threads as the limit, and writes nothing to stderr.
+    """
     threads_before = threading.active_count()
 
     def is_answered() -> bool:

@@ -15,8 +15,11 @@ from bao_backup.adapters.local.database import DATABASE_FILE, Database
 pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
 
 
-def test_each_backup_problem_reaches_webhook_alert_health_and_status_page(site, expect):  # noqa: F811
-    """The healthy weekly cluster has no finding. The manager's death shows in the alert and in `health`."""
+def test_findings_of_serve_reach_the_webhook_the_alerts_health_and_the_status_page(site, expect):  # noqa: F811
+    """Seven clusters have different problems, such as a revoked token, and one document has a misspelt kind.
+
+    A healthy weekly cluster has no finding. The manager's death shows in an alert and in `health`.
+    """
     clusters = situations({"provider": "file", "path": str(site.store.with_name("second"))})
     clusters["failing"].backup["tokenSecretRef"] = {"name": "revoked"}
     (site.secrets / "revoked").mkdir()

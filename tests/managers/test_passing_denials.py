@@ -45,7 +45,10 @@ def test_a_denied_lease_is_logged_at_once_and_is_a_finding_after_the_grace_perio
 
 
 def test_a_two_minute_api_outage_causes_no_finding_but_a_three_minute_one_does(monkeypatch):
-    """The 403 that an API server returns just after its restart causes no finding either."""
+    """The operator is waiting for its lease while the Kubernetes API server returns 503.
+
+    A 403 after two minutes, such as an API server returns just after its restart, causes no finding either.
+    """
     site, clock, log = Site(), HandClock(), io.StringIO()
     monkeypatch.setattr(operator, "LEASE_POLL_INTERVAL", 0.01)
     monkeypatch.setattr(operator, "SystemClock", lambda: clock)

@@ -29,7 +29,7 @@ pytestmark = pytest.mark.servers  # each test starts several processes
 # --- probes and metrics ------------------------------------------------------------------------
 
 
-def test_serve_listens_on_loopback_by_default() -> None:
+def test_the_listen_option_of_serve_defaults_to_a_loopback_address() -> None:
     (listen,) = (option for option in serve_command.params if option.name == "listen")
     assert str(listen.default).startswith("127.0.0.1:")
 

@@ -37,7 +37,7 @@ def test_check_on_create_proves_a_new_document_once_without_storing_a_backup(sit
         assert manager.end() == 0
 
 
-def test_the_check_fails_with_a_remedy_for_a_missing_target_and_passes_after_the_fix(site: Site) -> None:
+def test_check_on_create_fails_with_a_remedy_for_a_missing_target_and_passes_once_fixed(site: Site) -> None:
     site.configure(site.document(checkOnCreate=True))
     with serving(site):
         site.until("the verdict", lambda: verdict(site) == "True")

@@ -106,7 +106,7 @@ def test_the_token_does_not_leak_into_state_logs_store_status_or_process_info(
     assert len(site.backups()) == 1
 
 
-def test_settings_in_the_managers_environment_do_not_affect_its_runs(site: Site) -> None:
+def test_a_run_ignores_conflicting_backup_settings_in_the_managers_environment(site: Site) -> None:
     """Each run gets its settings from its cluster's document."""
     site.configure(site.document(), site.document("other"))
     variables = {

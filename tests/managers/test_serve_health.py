@@ -23,7 +23,7 @@ def health(site, *options):
     return answer.returncode, answer.stdout.strip()
 
 
-def test_health_and_status_report_new_cluster_findings_and_a_killed_manager(site, tmp_path):
+def test_health_and_status_report_the_findings_of_clusters_and_a_killed_manager(site, tmp_path):
     """The metrics show the clusters' findings too.
 
     `status --watch` prints each change into a file, and exits 0 on Ctrl-C.

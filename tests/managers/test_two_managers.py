@@ -20,7 +20,10 @@ def has_backup(site: Site) -> bool:
 
 
 def test_two_managers_sharing_a_name_and_target_each_keep_their_own_servers_backup(tmp_path: Path) -> None:
-    """Neither mistakes the other's receipt for its own, and retention keeps the other's backup."""
+    """The managers run one after the other, for the same slot and with `maxCount: 1`.
+
+    The second neither mistakes the first one's receipt for its own, nor deletes it by retention.
+    """
     ids = set()
     with DevelopmentServer(DevelopmentCluster()) as first, DevelopmentServer(DevelopmentCluster()) as second:
         sites = [Site(tmp_path / "first", first), Site(tmp_path / "second", second)]
