@@ -116,7 +116,10 @@ def test_the_operator_benchmark_loses_no_slot_and_starts_none_twice(tmp_path: Pa
 
 
 def test_target_benchmarks_run_and_a_manager_needs_no_more_requests_than_cron(tmp_path: Path) -> None:
-    """The cases themselves check the contents of each target."""
+    """With four stored backups, a manager's backup and copy runs send no more requests than cron's run.
+
+    The benchmark cases themselves check the contents of each target.
+    """
     found = measured(tmp_path, "targets")
     assert targets(found["targets"]) == [180, 180, 180, 180]
     requests = {what: row["value"] for what, row in found["copies"]["rows"].items()}
@@ -144,7 +147,7 @@ def test_the_benchmark_page_equals_the_page_generated_from_the_stored_figures() 
     assert (TREE / PAGE).read_text() == document(stored())
 
 
-def test_the_page_names_each_measured_version() -> None:
+def test_the_benchmark_page_names_the_version_measured_in_each_section() -> None:
     """An old figure must not be mistaken for a figure of the newest release."""
     sections = {
         title: Section(title, "", [Row("time", "2 s", "1 s", 2.0)], conditions=Conditions(version=version))
@@ -155,21 +158,21 @@ def test_the_page_names_each_measured_version() -> None:
     assert "bao-backup 0.6.0 (Restores)" in page
 
 
-def test_contenders_alternate_between_rounds_and_results_keep_their_order() -> None:
+def test_benchmark_contenders_alternate_between_rounds_and_results_keep_their_order() -> None:
     order: list[str] = []
     contenders = [lambda name=name: order.append(name) or name for name in "ab"]
     assert [in_turn(number, *contenders) for number in range(2)] == [["a", "b"]] * 2
     assert order == list("abba")
 
 
-def test_a_rows_ratio_is_the_ratio_of_the_two_medians_that_it_shows() -> None:
+def test_a_benchmark_rows_ratio_is_the_ratio_of_the_two_medians_that_it_shows() -> None:
     """The median of the per-round ratios would be 0.9 here, not 1.2."""
     times = [(6, 3), (4.5, 5), (9, 10)]
     row = timed("", [Pair(Usage(0, mine, 0, 0), Usage(0, peer, 0, 0)) for mine, peer in times])
     assert (row.ours, row.peer, row.value) == ("6.00 s (4.50 to 9.00)", "5.00 s (3.00 to 10.00)", 1.2)
 
 
-def test_the_verdict_counts_met_targets_and_names_each_missed_one() -> None:
+def test_the_benchmark_verdict_counts_met_targets_and_names_each_missed_one() -> None:
     """A figure that equals its target meets it."""
     rows = [
         Row("equal", "2 s", "1 s", 2.0, 2.0),
@@ -183,7 +186,7 @@ def test_the_verdict_counts_met_targets_and_names_each_missed_one() -> None:
     assert "large: 91 MiB, target 90 MiB" in large
 
 
-def test_a_contenders_truncated_snapshot_is_rejected_even_if_one_byte_short() -> None:
+def test_the_benchmark_rejects_a_truncated_snapshot_even_if_one_byte_short() -> None:
     packed = gzip.compress(bytes(4096), compresslevel=0)
     check_whole("peer", len(packed), packed[-4:], 3000)
     for cut in (packed[:-1], packed[:-12], packed[:2000]):
@@ -192,7 +195,7 @@ def test_a_contenders_truncated_snapshot_is_rejected_even_if_one_byte_short() ->
 
 
 @pytest.mark.parametrize("words", [["--quick"], ["--runs", "4"]])
-def test_updating_the_page_with_fewer_than_5_rounds_exits_2(words: list[str]) -> None:
+def test_updating_the_benchmark_page_with_fewer_than_5_rounds_exits_2(words: list[str]) -> None:
     done = bench(*words, "--update", "start")
     assert (done.returncode, "at least 5 rounds" in done.stderr) == (2, True)
 

@@ -25,7 +25,10 @@ HEADING = re.compile(r"^\d\. .*", re.MULTILINE)
 
 
 def test_the_demo_completes_its_four_steps_and_leaves_no_temporary_files(tmp_path: Path) -> None:
-    """The demo runs on a real OpenBao, and ignores the user's own `BAO_` and `VAULT_` variables."""
+    """The demo runs on a real OpenBao.
+
+    It ignores the user's own `VAULT_AGENT_ADDR`, `BAO_TOKEN` and `BAO_NAMESPACE`.
+    """
     nobody = f"http://127.0.0.1:{free_ports(1)[0]}"
     of_user = {"VAULT_AGENT_ADDR": nobody, "BAO_TOKEN": "mine", "BAO_NAMESPACE": "mine"}
     variables = os.environ | of_user | {"TMPDIR": str(tmp_path)}

@@ -124,9 +124,10 @@ def backed_up(site: Site, place: Place) -> str:
     return key
 
 
-def test_a_multipart_backup_is_listed_verified_downloaded_and_pruned(
+def test_on_azure_and_gcs_multipart_backups_are_listed_verified_downloaded_and_pruned(
     full_openbao: RaftCluster, site: Site, cloud: Cloud, tmp_path: Path
 ) -> None:
+    """Of two backups, both are listed and verified, the newer is downloaded and the older is pruned."""
     site.describe("clouded", full_openbao, cloud.target(site), retention={"maxCount": 1})
     first = site.begin_job(site.job("clouded")).wait()
     assert_backup(cloud, first)
@@ -154,7 +155,10 @@ def test_a_multipart_backup_is_listed_verified_downloaded_and_pruned(
 def test_a_backup_killed_mid_upload_leaves_no_snapshot_and_the_next_succeeds(
     full_openbao: RaftCluster, site: Site, cloud: Cloud
 ) -> None:
-    """Invisible leftovers of the unfinished upload must not affect the next run."""
+    """The target is on Azure or Google Cloud Storage.
+
+    Invisible leftovers of the unfinished upload must not affect the next run.
+    """
     with FaultyProxy(cloud.server) as proxy:
         proxy.set(CallFault(CallFaultKind.HOLD, Call.PUT, nth=2))
         site.describe("clouded", full_openbao, cloud.target(site, proxy.url))
@@ -167,9 +171,10 @@ def test_a_backup_killed_mid_upload_leaves_no_snapshot_and_the_next_succeeds(
     assert len(cloud.read(backed_up(site, cloud))) > PART
 
 
-def test_a_missing_bucket_or_container_exits_5_with_bucket_not_found(
+def test_backup_to_a_missing_gcs_bucket_or_azure_container_exits_5_as_not_found(
     full_openbao: RaftCluster, site: Site, cloud: Cloud
 ) -> None:
+    """The reason is BucketNotFound."""
     site.describe("clouded", full_openbao, cloud.wrong_target(site))
     ended = site.begin_job(site.job("clouded")).wait()
     assert_failed(ended, 5, "BucketNotFound")

@@ -25,9 +25,10 @@ def back_up(site):
 def test_a_restored_copy_is_detected_as_a_fork_but_a_rolled_back_cluster_is_not(
     openbao, server_name, site, in_folder, tmp_path
 ):
-    """The copy has production's cluster id and node names.
+    """The copy is a second cluster, restored from an old backup, with production's id and node names.
 
-    Its runs delete no backups, and `restore --latest` is refused. After `accept`, retention applies again.
+    Its backups into production's target are reported as forked and delete nothing, and `restore --latest` is
+    refused. After `accept`, retention applies again.
     """
 
     def describe(cluster):

@@ -48,7 +48,7 @@ def remount(disk: FolderPlace, options: str) -> None:
 def test_a_full_disk_exits_5_with_storage_full_and_frees_the_partial_file(
     full_openbao: RaftCluster, site: Site, small_disk: FolderPlace
 ) -> None:
-    """The run does not retry. The next run succeeds once the disk is larger."""
+    """The backup to a folder on that disk is not retried. The next one succeeds once the disk is larger."""
     site.describe("full", full_openbao, small_disk.target(site))
     ended = site.begin_job(site.job("full")).wait()
     assert "no space left" in assert_failed(ended, 5, "StorageFull")
@@ -62,7 +62,7 @@ def test_a_full_disk_exits_5_with_storage_full_and_frees_the_partial_file(
 def test_a_file_size_limit_exits_5_with_storage_full_and_leaves_no_file(
     full_openbao: RaftCluster, site: Site, in_folder: FolderPlace
 ) -> None:
-    """The kernel refuses a write in the middle of the file, as it does for a quota."""
+    """The kernel refuses a write in the middle of a backup to a folder, as it does for a quota."""
     assert resource.getrlimit(resource.RLIMIT_FSIZE)[1] in (resource.RLIM_INFINITY, -1)
     site.describe("limited", full_openbao, in_folder.target(site))
     limited = [sys.executable, "-c", LIMITED, str(FILLED // 2)]
@@ -72,7 +72,7 @@ def test_a_file_size_limit_exits_5_with_storage_full_and_leaves_no_file(
     assert_backup(in_folder, site.begin_job(site.job("limited")).wait())
 
 
-def test_a_missing_target_folder_exits_5_and_is_not_created(
+def test_backup_to_a_missing_target_folder_exits_5_and_does_not_create_it(
     full_openbao: RaftCluster, site: Site, tmp_path: Path
 ) -> None:
     """The folder may be a volume that is not mounted."""
@@ -83,7 +83,7 @@ def test_a_missing_target_folder_exits_5_and_is_not_created(
     assert not place.path.exists()
 
 
-def test_a_read_only_disk_exits_5_with_storage_denied_until_it_is_writable(
+def test_backup_to_a_read_only_disk_exits_5_with_storage_denied_until_it_is_writable(
     full_openbao: RaftCluster, site: Site, small_disk: FolderPlace
 ) -> None:
     remount(small_disk, f"ro,size={4 * FILLED}")

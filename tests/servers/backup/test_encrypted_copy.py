@@ -11,7 +11,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.smoke]
 def test_a_secret_is_restored_from_the_encrypted_copy_if_the_primary_is_lost(
     openbao, site, in_folder, in_bucket, tmp_path
 ):
-    """Without the age identity, the same command exits 1 and does not restore the secret."""
+    """Without the age identity, `secrets restore` exits 1 and does not restore the secret."""
     owner = key_pair(tmp_path / "identity.txt")
     offsite = in_bucket.target(site, encryption={"recipients": [owner.recipient]})
     secondaries = [{"name": "offsite", "target": offsite}]

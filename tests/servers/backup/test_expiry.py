@@ -123,7 +123,7 @@ def test_a_backup_spends_only_two_uses_of_a_limited_use_token(site, openbao, in_
     assert look_up(openbao, token)["num_uses"] == 8
 
 
-def test_a_token_is_still_renewed_after_its_roles_period_was_lowered(site, openbao, in_bucket):
+def test_a_backup_still_renews_a_token_after_its_roles_period_was_lowered(site, openbao, in_bucket):
     """The first renewal shortens the token's TTL, so the token depends on later renewals."""
     name = uuid4().hex
     openbao.call_api("POST", f"auth/token/roles/{name}", {"token_period": "720h"})
@@ -137,9 +137,10 @@ def test_a_token_is_still_renewed_after_its_roles_period_was_lowered(site, openb
 
 
 def test_an_expiry_warning_is_due_for_the_explicit_max_ttl_of_a_replacement_token(site, openbao, in_bucket):
-    """A user replaces an expired token with a periodic one, and runs a backup before the manager does.
+    """The expiries that a backup reports for a new periodic token are merged with an expired token's.
 
-    The renewal by that backup must not hide the new token's limit.
+    An earlier backup has already renewed the new token, as when a user runs one before the manager does. That
+    renewal must not hide the new token's limit.
     """
     name = uuid4().hex
     user = {
@@ -160,7 +161,10 @@ def test_an_expiry_warning_is_due_for_the_explicit_max_ttl_of_a_replacement_toke
 
 @every_server
 def test_a_period_capped_by_max_lease_ttl_warns_if_it_ends_before_the_next_slot(site, openbao, in_bucket):
-    """The TTL that the server grants counts, not the token's own period or `explicit_max_ttl`."""
+    """Both `backup` and `check` warn of the token's expiry.
+
+    The TTL that the server grants counts, not the token's own period or `explicit_max_ttl`.
+    """
     openbao.call_api("POST", "sys/auth/token/tune", {"default_lease_ttl": "1h", "max_lease_ttl": "1h"})
     try:
         by_token(site, openbao, in_bucket, schedule="0 0 29 2 *", period="768h", explicit_max_ttl="99999h")

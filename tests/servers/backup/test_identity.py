@@ -77,7 +77,7 @@ def test_a_web_identity_role_backs_up_with_aws_ca_bundle_and_no_secret(
     assert_backup(by_role, site.begin_job(site.job("role") | variables).wait())
 
 
-def test_an_expired_web_identity_token_exits_5_and_a_fresh_one_succeeds(
+def test_backup_exits_5_with_an_expired_web_identity_token_and_0_with_a_fresh_one(
     full_openbao: RaftCluster, by_role: BucketPlace, site: Site, issuer: OpenIdIssuer
 ) -> None:
     site.describe("role", full_openbao, target(by_role, roleArn=role_of(by_role)))

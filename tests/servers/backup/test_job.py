@@ -135,6 +135,7 @@ def test_a_job_starts_the_name_of_its_backup_with_the_configured_prefix(
 
 
 def test_a_job_with_missing_variables_exits_1_and_names_them_together(site: Site) -> None:
+    """A backup Job gets only `CLUSTER_NAME`. One error names the namespace, bucket and role variables."""
     ended = site.begin_job({"CLUSTER_NAME": "pods"}).wait()
     message = assert_failed(ended, 1, "InvalidConfiguration")
     for name in ("CLUSTER_NAMESPACE", "BACKUP_BUCKET", "BACKUP_JWT_AUTH_ROLE"):
@@ -166,6 +167,7 @@ def test_a_service_name_without_a_leader_exits_3_and_reports_each_address(
     pods: dict[str, str],
     with_hosts: Sequence[str],
 ) -> None:
+    """A backup is given one Kubernetes Service name for three nodes, two of which were killed."""
     openbao_cluster.kill(openbao_cluster.leader())
     openbao_cluster.kill(
         openbao_cluster.nodes[[node.process.running for node in openbao_cluster.nodes].index(True)]

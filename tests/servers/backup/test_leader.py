@@ -78,7 +78,10 @@ def test_a_leader_lost_mid_stream_is_followed_by_a_retry_on_the_new_leader(
     in_bucket: BucketPlace,
     disrupt: Callable[[RaftCluster, RaftNode], None],
 ) -> None:
-    """The first upload is aborted, and the second attempt stores the backup."""
+    """During a backup, the leader is killed, sealed or steps down, and a proxy cuts off its stream.
+
+    The first upload is aborted, and the second attempt stores the backup.
+    """
     old = full_cluster.leader()
     # A server seals or steps down only after it has sent the whole snapshot, so the proxy discards the rest.
     proxies[old.name].set(ByteFault(ByteFaultKind.DISCARD, IN_MID_STREAM + 1))
@@ -140,7 +143,7 @@ def test_backup_skips_sealed_unreachable_and_unresolvable_addresses(
         assert_backup(place, site.begin_job(site.job(name)).wait())
 
 
-def test_reaching_only_a_standby_exits_3_and_gives_the_state_of_each_address(
+def test_backup_reaching_only_a_standby_exits_3_and_gives_the_state_of_each_address(
     full_cluster: RaftCluster, site: Site, in_bucket: BucketPlace
 ) -> None:
     standby = full_cluster.standbys()[0]
@@ -166,7 +169,7 @@ def test_a_backup_that_finds_only_a_standby_does_not_send_it_the_token(
     assert f"{standby.url}: standby" in assert_failed(ended, 3, "NoLeader")
 
 
-def test_a_sealed_cluster_exits_3_unless_it_is_unsealed_while_the_run_waits(
+def test_backup_of_a_sealed_cluster_exits_3_unless_it_is_unsealed_while_the_run_waits(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace
 ) -> None:
     node = full_openbao.leader()
@@ -181,7 +184,7 @@ def test_a_sealed_cluster_exits_3_unless_it_is_unsealed_while_the_run_waits(
 
 
 @pytest.mark.parametrize("connection", [{"caFile": ""}, {"serverName": "another.test"}], ids=["ca", "name"])
-def test_an_unknown_ca_or_wrong_server_name_exits_3_with_server_untrusted(
+def test_backup_with_an_unknown_ca_or_wrong_server_name_exits_3_as_server_untrusted(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace, connection: dict[str, str]
 ) -> None:
     site.describe("distrust", full_openbao, in_bucket.target(site), connection=connection)
@@ -203,7 +206,10 @@ def test_server_name_lets_a_backup_use_an_address_that_the_certificate_lacks(
 def test_a_stores_url_as_server_address_exits_3_without_waiting_for_a_leader(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace, minio: Minio
 ) -> None:
-    """Both addresses are in one document, so they are easily swapped. A store never becomes a leader."""
+    """A backup fails with WrongAddress, since a store never becomes a leader.
+
+    Both addresses are in one document, so they are easily swapped.
+    """
     site.describe("swapped", full_openbao, in_bucket.target(site), addresses=[minio.url])
     ended = site.backup("swapped")
     assert "this is an object store" in assert_failed(ended, 3, "WrongAddress")

@@ -81,7 +81,7 @@ def test_a_jwt_kubernetes_approle_or_userpass_login_backs_up_and_revokes_its_tok
 def test_a_login_without_the_snapshot_policy_exits_4_and_prints_the_policy(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace, login: Login
 ) -> None:
-    """The run does not retry, and still revokes its token."""
+    """The backup is not retried, and the token from its login is still revoked."""
     auth = login(full_openbao, site, ["default"])
     site.describe("login", full_openbao, in_bucket.target(site), auth=auth)
     before = accessors(full_openbao)
@@ -104,7 +104,7 @@ def test_a_configured_token_is_not_revoked_after_the_backup(
     assert full_openbao.call_api("GET", "auth/token/lookup-self", token=token)["data"]["ttl"] > 0
 
 
-def test_a_configured_token_without_the_snapshot_policy_exits_4_naming_the_path(
+def test_backup_with_a_token_that_lacks_the_snapshot_policy_exits_4_naming_the_path(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace
 ) -> None:
     site.describe("token", full_openbao, in_bucket.target(site), auth=site.token(full_openbao, ["default"]))
@@ -183,14 +183,14 @@ def test_a_login_with_wrong_credentials_role_or_mount_exits_2_and_stores_nothing
     in_bucket: BucketPlace,
     wrong: Callable[[RaftCluster, Site], dict[str, Any]],
 ) -> None:
-    """An empty token file and a missing Secret fail in the same way, with the reason LoginFailed."""
+    """The backup fails with LoginFailed, as it does for an empty token file or a missing Secret."""
     site.describe("wrong", full_openbao, in_bucket.target(site), auth=wrong(full_openbao, site))
     ended = site.begin_job(site.job("wrong")).wait(20)
     assert_failed(ended, 2, "LoginFailed")
     assert_untouched(in_bucket)
 
 
-def test_an_unknown_configured_token_exits_2_with_token_unknown(
+def test_backup_with_an_unknown_configured_token_exits_2_with_token_unknown(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace
 ) -> None:
     """The token must not be mistaken for a valid one that lacks the policy."""
@@ -216,6 +216,7 @@ def test_a_failed_token_revocation_warns_but_the_backup_succeeds(
 def test_three_cut_off_streams_share_one_login_whose_token_is_revoked(
     full_openbao: RaftCluster, authority: Authority, site: Site, in_bucket: BucketPlace
 ) -> None:
+    """A backup's snapshot stream is cut off on all three attempts, so it exits 4."""
     auth = userpass(full_openbao, site, [logins.allow_snapshots(full_openbao)])
     before = accessors(full_openbao)
     with FaultyProxy(full_openbao.addresses[0], authority) as proxy:

@@ -50,9 +50,9 @@ def test_destroying_kv2_values_is_detected_as_a_loss_in_the_inventory(cluster_of
 
 @pytest.mark.parametrize("name", [OPENBAO, VAULT])
 def test_expired_entries_do_not_count_as_a_loss_but_deleted_secrets_do(busy_of, name, capsys):
-    """No expiring entry counts, in any mount or namespace.
+    """The inventories of snapshots from before, while and after the expiring entries exist show no loss.
 
-    For the real loss, `secrets list --raw` maps the reported area to its mount path.
+    For the deleted KV 2 secrets, `secrets list --raw` maps the reported area to its mount path.
     """
     made = busy_of(name)
     quiet, busy, expired, lost = (

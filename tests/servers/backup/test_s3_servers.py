@@ -23,6 +23,7 @@ def test_a_multipart_backup_is_verified_downloaded_and_pruned_on_each_s3_server(
     leak_checker: LeakChecker,
     tmp_path: Path,
 ) -> None:
+    """Of two backups, both are verified, the newer is downloaded and the older is pruned."""
     server = s3_server(name)
     server.root.make_bucket("life")
     keys = server.root.keys

@@ -131,7 +131,10 @@ def test_serve_backs_up_on_schedule_and_the_latest_backups_restore_a_secret(
 def test_serve_waits_while_there_is_no_leader_and_backs_up_again_afterwards(
     openbao_cluster: RaftCluster, site: Site, places: dict[str, Place]
 ) -> None:
-    """The status shows the wait. After the recovery, status and metrics show no consecutive failures."""
+    """All nodes are killed, and the status shows that the manager waits for a leader.
+
+    After the recovery, status and metrics show no consecutive failures.
+    """
     auth = site.token(openbao_cluster)
     name, place = "to-folder", places["to-folder"]
     # The interval is long enough for a busy machine to finish a run between two slots.

@@ -50,7 +50,7 @@ def again(proxy: TcpProxy) -> None:
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_sigterm_or_sigint_mid_upload_exits_7_and_aborts_the_upload(
+def test_sigterm_or_sigint_during_a_backups_upload_exits_7_and_aborts_the_upload(
     full_openbao: RaftCluster,
     proxy: TcpProxy,
     site: Site,
@@ -71,7 +71,7 @@ def test_sigterm_or_sigint_mid_upload_exits_7_and_aborts_the_upload(
 def test_sigkill_mid_upload_leaves_only_an_unfinished_upload_that_a_later_run_removes(
     full_openbao: RaftCluster, proxy: TcpProxy, site: Site, places: dict[str, Place]
 ) -> None:
-    """The later run is configured to treat an unfinished upload of any age as abandoned."""
+    """Both runs are backups. The later one treats an unfinished upload of any age as abandoned."""
     for name, place in places.items():
         again(proxy)
         run = begin(site, full_openbao, proxy, place, name)

@@ -60,7 +60,10 @@ def test_a_persistent_s3_error_exits_5_with_its_reason_and_leaves_nothing_behind
     code: str,
     reason: str,
 ) -> None:
-    """The next run succeeds once the store has recovered."""
+    """The error hits the start, the parts or the completion of a backup's multipart upload.
+
+    The next backup succeeds once the store has recovered.
+    """
     proxy.set(CallFault(CallFaultKind.ANSWER, call, status=status, code=code, times=None))
     site.describe("stored", full_openbao, in_bucket.target(site, endpoint=proxy.url))
     ended = site.begin_job(site.job("stored", target=IMPATIENT)).wait()
@@ -85,7 +88,7 @@ def test_a_single_503_from_the_store_is_retried_and_the_backup_succeeds(
 def test_a_backup_rejected_by_nginx_succeeds_after_raising_its_body_limit(
     full_openbao, minio, authority, site, in_bucket, tmp_path
 ):
-    """Nginx's limit is 1 MiB by default, and no part can be that small."""
+    """Nginx is in front of the store. Its limit is 1 MiB by default, and no part can be that small."""
     forward = f"location / {{ proxy_set_header Host $http_host; proxy_pass {minio.url}; }}"
     limits = {"default": "1m", "raised": PART + 1}
     sites = {name: f"client_max_body_size {limit}; {forward}" for name, limit in limits.items()}
@@ -122,7 +125,7 @@ def test_backup_succeeds_when_the_store_responds_slowly_within_the_timeout(
     assert_recovers(site, in_bucket, target=IMPATIENT)
 
 
-def test_a_part_upload_that_never_gets_a_response_times_out_and_exits_5(
+def test_a_backup_whose_part_uploads_never_get_a_response_times_out_and_exits_5(
     full_openbao: RaftCluster, proxy: FaultyProxy, site: Site, in_bucket: BucketPlace
 ) -> None:
     proxy.set(CallFault(CallFaultKind.HOLD, Call.PART, times=None))
@@ -137,7 +140,7 @@ def test_a_part_upload_that_never_gets_a_response_times_out_and_exits_5(
 def test_a_store_outage_mid_upload_exits_5_and_the_next_run_removes_the_upload(
     full_openbao: RaftCluster, minio: Minio, site: Site, in_bucket: BucketPlace
 ) -> None:
-    """The next run is configured to treat an unfinished upload of any age as abandoned."""
+    """Both runs are backups. The second one treats an unfinished upload of any age as abandoned."""
     with TcpProxy(minio.url) as proxy:
         proxy.set(ByteFault(ByteFaultKind.STALL, 2 << 20, Way.UP))
         site.describe("stored", full_openbao, in_bucket.target(site, endpoint=proxy.url))
@@ -179,7 +182,7 @@ def test_a_backup_survives_a_four_second_store_outage_with_the_default_retries(
     assert_backup(in_bucket, run.wait())
 
 
-def test_a_closed_port_or_unknown_store_host_exits_5_with_storage_unreachable(
+def test_backup_to_a_closed_port_or_unknown_host_exits_5_with_storage_unreachable(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace
 ) -> None:
     for endpoint in ("http://127.0.0.1:9", "http://no-such-host.invalid:9000"):
@@ -189,7 +192,7 @@ def test_a_closed_port_or_unknown_store_host_exits_5_with_storage_unreachable(
 
 
 @pytest.mark.smoke
-def test_a_wrong_secret_key_or_unknown_access_key_exits_5_as_a_failed_login(
+def test_backup_with_a_wrong_secret_key_or_unknown_access_key_exits_5_as_a_failed_login(
     full_openbao: RaftCluster, minio: Minio, site: Site, bucket: str
 ) -> None:
     place = BucketPlace(minio, bucket)
@@ -203,7 +206,7 @@ def test_a_wrong_secret_key_or_unknown_access_key_exits_5_as_a_failed_login(
 
 
 @pytest.mark.smoke
-def test_a_missing_bucket_exits_5_and_is_not_created(
+def test_backup_to_a_missing_bucket_exits_5_and_does_not_create_it(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace, minio: Minio
 ) -> None:
     site.describe("stored", full_openbao, in_bucket.target(site, bucket="no-such-bucket"))
@@ -214,7 +217,7 @@ def test_a_missing_bucket_exits_5_and_is_not_created(
 
 
 @pytest.mark.smoke
-def test_a_store_user_without_put_permission_exits_5_with_storage_denied(
+def test_backup_without_the_stores_put_permission_exits_5_with_storage_denied(
     full_openbao: RaftCluster, minio: Minio, site: Site, bucket: str
 ) -> None:
     reader = minio.add_user("reader", "reader-secret", ["s3:GetObject", "s3:ListBucket"], [bucket])

@@ -65,7 +65,7 @@ def test_a_truncated_or_corrupt_stream_fails_after_3_attempts_and_stores_nothing
     code: int,
     reason: str,
 ) -> None:
-    """A broken connection exits 4, and a damaged archive exits 6, each with its own reason."""
+    """A backup exits 4 if the snapshot's connection breaks, and 6 if the archive is damaged."""
     proxy.set(CallFault(kind, Call.SNAPSHOT, at=at, times=None))
     for name, ended in back_up(site, full_openbao, proxy, places).items():
         assert_failed(ended, code, reason)
@@ -74,7 +74,7 @@ def test_a_truncated_or_corrupt_stream_fails_after_3_attempts_and_stores_nothing
     assert proxy.count(Call.SNAPSHOT) == 6
 
 
-def test_a_stalled_stream_times_out_three_times_and_exits_4(
+def test_a_backup_whose_snapshot_stream_stalls_times_out_three_times_and_exits_4(
     full_openbao: RaftCluster, proxy: FaultyProxy, site: Site, places: dict[str, Place]
 ) -> None:
     proxy.set(CallFault(CallFaultKind.STALL, Call.SNAPSHOT, at=0.9, times=None))
@@ -90,6 +90,7 @@ def test_a_stalled_stream_times_out_three_times_and_exits_4(
 def test_one_cut_or_stalled_stream_is_retried_and_the_second_attempt_is_stored(
     full_openbao: RaftCluster, authority: Authority, site: Site, places: dict[str, Place], kind: CallFaultKind
 ) -> None:
+    """A proxy cuts or stalls only the first snapshot stream of a backup."""
     auth = site.token(full_openbao)
     bao = {"stall_seconds": STALL} if kind is CallFaultKind.STALL else {}
     with ExitStack() as stack:

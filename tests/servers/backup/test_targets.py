@@ -150,7 +150,10 @@ def test_backups_succeed_while_one_bucket_fails_and_the_bucket_is_never_emptied(
 
 @pytest.mark.parametrize(("driver", "role"), [(Cron, "primary"), (Cron, "second"), (Serve, "primary")])
 def test_a_full_or_read_only_disk_keeps_its_backup(openbao, site, small_disk, in_folder, spare, driver, role):  # noqa: F811
-    """Retention must not delete the disk's last backup to make room. The other target gets the new one."""
+    """A target's disk is filled up and then made read-only. The other target gets the new backups.
+
+    Retention must not delete the disk's last backup to make room.
+    """
     targets = [small_disk.target(site), in_folder.target(site)]
     describe(site, openbao, *(targets if role == "primary" else targets[::-1]), spare)
     manager = driver(site)

@@ -39,8 +39,8 @@ def test_backup_through_a_balancer_has_the_newest_write_despite_a_stale_node(
 ) -> None:
     """The leader steps down, and is then removed from the cluster but keeps running.
 
-    If nginx sends every snapshot request to that node, the backup exits 4. The token may only read snapshots
-    and query its own capabilities.
+    If nginx sends every snapshot request to that node, the backup exits 4. The first token may only read
+    snapshots and query its own capabilities. A later token, which the removed node does not know, works too.
     """
     with RaftCluster(tmp_path / "cluster", program(name), count=3, authority=authority) as cluster:
         shell = shell_of(cluster)

@@ -16,7 +16,8 @@ def test_a_restore_through_a_per_request_balancer_exits_4_and_names_the_leader(
 ) -> None:
     """The restore is refused before the safety backup.
 
-    It succeeds through a TCP passthrough, with the nodes' own addresses, or with `--follow-leader`.
+    On OpenBao, it then succeeds through a TCP passthrough, and with the nodes' own addresses added. On Vault,
+    it succeeds with `--follow-leader`.
     """
     cluster = cluster_of(name, 3)
     shell, leader, standby = shell_of(cluster), cluster.leader().url, cluster.standbys()[0].url
@@ -51,7 +52,7 @@ def test_a_restore_through_a_per_request_balancer_exits_4_and_names_the_leader(
 def test_a_single_node_is_restored_through_a_rate_limited_proxy_with_a_prefix(
     openbao, shell_of, authority, tmp_path
 ) -> None:
-    """With only one node a proxy does no harm, even if the restore uses up its rate limit."""
+    """With only one node a proxy does no harm. The proxy's rate limit allows bursts of five requests."""
     shell, own = shell_of(openbao), openbao.leader().url
     site = f"location /vault/ {{ limit_req zone=quick burst=5 nodelay; proxy_pass {own}/; }}"
     with Nginx(tmp_path / "nginx", authority, [own], {"below": site}) as nginx:

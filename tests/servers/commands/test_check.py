@@ -252,7 +252,10 @@ WRONG: Mapping[str, tuple[Callable[[World], dict[str, Any]], set[str], int, str]
 def test_each_misconfiguration_fails_its_own_check_lines_with_exit_code_and_remedy(
     world: World, what: str
 ) -> None:
-    """No other line fails."""
+    """Twelve mistakes in the login, address, CA, bucket, store keys and permissions or object lock are tried.
+
+    In the report of `check`, no other line fails.
+    """
     make, failing, code, remedy = WRONG[what]
     ended = check(world, **make(world))
     found = lines(ended)
@@ -296,9 +299,9 @@ def test_a_server_clock_five_minutes_ahead_fails_check_with_server_clock_skewed(
 def test_check_warns_of_dead_addresses_and_exits_3_if_only_a_standby_is_left(
     site: Site, openbao_cluster: RaftCluster, in_folder
 ) -> None:
-    """The cluster is healthy, but two of its three nodes were replaced, and the document is out of date.
+    """The cluster is healthy, but two of the document's three addresses are dead, as if nodes were replaced.
 
-    The remedy gives the leader's address before it mentions `peers.json`.
+    The remedy gives the leader's address before any mention of `peers.json`.
     """
     gone = [f"https://127.0.0.1:{port}" for port in free_ports(2)]
     leader, standby = openbao_cluster.leader().url, openbao_cluster.standbys()[0].url

@@ -153,8 +153,9 @@ def supported(command, options):
 def test_commands_accept_an_encrypted_backup_and_put_no_plain_snapshot_in_a_target(name, past, world, capfd):
     """Each command that takes both `--config` and `--target` is run.
 
-    `unpin`, `accept` and `discard` refuse, because the backup is not pinned, shrunk or damaged. Only commands
-    with `--encrypt-to` store snapshots, so the next test covers all that do.
+    `unpin`, `accept` and `discard` refuse, because the backup is not pinned, shrunk or damaged. `health` only
+    has to report no missing age identity. Only commands with `--encrypt-to` store snapshots, so the next test
+    covers all that do.
     """
     program_to_run = ("--", "true") if name == "browse" else ()
     code = main(
@@ -232,8 +233,8 @@ def call(operation, past, world, key, **more):
     return list(result) if isinstance(result, Iterable) else result
 
 
-def test_the_api_exports_only_the_four_operations_that_these_tests_cover():
-    """A new function, or a new class that opens backups, needs a test like the next two."""
+def test_the_api_exports_only_the_four_operations_that_the_encryption_tests_cover():
+    """A new function, or a new class that opens backups, needs a test with encrypted backups too."""
     public = {name: getattr(api, name) for name in api.__all__}
     own = {name for name, value in public.items() if value.__module__.startswith("bao_backup.api")}
     operations = {name for name in own if inspect.isfunction(public[name]) or methods_of(public[name])}

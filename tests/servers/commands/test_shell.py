@@ -121,7 +121,7 @@ def test_root_token_and_secrets_restore_ignore_bao_skip_verify_and_refuse(shell:
 
 
 def test_init_writes_a_document_that_backs_up_without_the_shells_variables(shell: Shell) -> None:
-    """With that document, `secrets restore` refuses BAO_NAMESPACE if BAO_ADDR points to another cluster."""
+    """With that document, `secrets restore` refuses BAO_NAMESPACE if BAO_ADDR is not one of its servers."""
     assert "the token does not expire" in shell.run("init --target $T").stderr
     Shell(shell.folder, {}).run("backup --config clusters.yaml")
     shell.variables |= {"BAO_NAMESPACE": "team", "BAO_ADDR": "https://127.0.0.1:1"}
@@ -149,6 +149,7 @@ def test_init_warns_if_an_approle_lacks_the_snapshot_policy_and_leaves_no_token(
 def test_the_api_backs_up_with_the_shells_settings_as_arguments_and_verify_passes(
     shell: Shell, cluster: RaftCluster
 ) -> None:
+    """The address, token file, CA, server name and client certificate are passed to the Python API."""
     given = shell.variables
     certificate = Path(given["BAO_CLIENT_CERT"]), Path(given["BAO_CLIENT_KEY"])
     server = Server(

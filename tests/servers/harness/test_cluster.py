@@ -43,12 +43,14 @@ def status_of_snapshot(cluster: RaftCluster, token: str) -> int:
     return cluster.leader().request("GET", SNAPSHOT, token=token).status
 
 
-def test_a_three_node_cluster_has_three_voters_and_one_leader(openbao_cluster: RaftCluster) -> None:
+def test_a_three_node_test_cluster_has_three_voters_and_one_leader(openbao_cluster: RaftCluster) -> None:
     assert openbao_cluster.voters() == 3
     assert sorted(node.health() or 0 for node in openbao_cluster.nodes) == [ACTIVE, STANDBY, STANDBY]
 
 
-def test_a_killed_leader_is_replaced_and_rejoins_as_a_standby(openbao_cluster: RaftCluster) -> None:
+def test_a_test_clusters_killed_leader_is_replaced_and_rejoins_as_a_standby(
+    openbao_cluster: RaftCluster,
+) -> None:
     openbao_cluster.write_secret("kept", {"value": "1"})
     old = openbao_cluster.leader()
     openbao_cluster.kill(old)
@@ -77,7 +79,9 @@ def test_settle_waits_until_a_revived_standby_has_caught_up_with_the_leader(
     assert openbao_cluster.leader() is leader
 
 
-def test_sealed_nodes_report_sealed_and_heal_unseals_them(openbao_cluster: RaftCluster) -> None:
+def test_a_test_clusters_sealed_nodes_report_sealed_and_heal_unseals_them(
+    openbao_cluster: RaftCluster,
+) -> None:
     standby = openbao_cluster.standbys()[0]
     openbao_cluster.seal(standby)
     assert standby.health() == SEALED
@@ -110,6 +114,7 @@ def test_a_stalled_snapshot_stream_breaks_when_the_leader_is_killed(openbao_clus
 def test_a_leader_that_steps_down_becomes_a_standby_and_another_node_leads(
     openbao_cluster: RaftCluster,
 ) -> None:
+    """This tests the harness's `step_down` on a three-node cluster."""
     old = openbao_cluster.leader()
     openbao_cluster.step_down()
     wait_until("the leader to be a standby", old.health, equals=STANDBY, seconds=10)
@@ -119,6 +124,7 @@ def test_a_leader_that_steps_down_becomes_a_standby_and_another_node_leads(
 def test_restoring_a_snapshot_on_its_own_server_brings_back_the_old_secret(
     openbao: RaftCluster, tmp_path: Path
 ) -> None:
+    """This tests the harness's `restore`, not bao-backup's."""
     openbao.write_secret("restored", {"value": "before"})
     (tmp_path / "a.snap").write_bytes(
         openbao.leader().request("GET", SNAPSHOT, token=openbao.root_token).body
@@ -131,6 +137,7 @@ def test_restoring_a_snapshot_on_its_own_server_brings_back_the_old_secret(
 def test_restoring_a_snapshot_on_a_fresh_server_brings_the_secret_along(
     openbao: RaftCluster, server_binary: Path, tmp_path: Path
 ) -> None:
+    """This tests the harness's `restore`, not bao-backup's."""
     openbao.write_secret("moved", {"value": "1"})
     (tmp_path / "a.snap").write_bytes(
         openbao.leader().request("GET", SNAPSHOT, token=openbao.root_token).body
@@ -170,6 +177,7 @@ def test_each_login_helper_gives_a_token_that_reads_snapshots_but_no_secrets(ope
 def test_a_jwt_with_a_wrong_audience_or_subject_or_past_expiry_is_refused(
     openbao: RaftCluster, audience: str, subject: str, seconds: int
 ) -> None:
+    """The JWT login that the harness sets up on a real server accepts the correct token."""
     issuer = TokenIssuer()
     enable_jwt(openbao, [allow_snapshots(openbao)], issuer, mount="jwt-strict")
     right = {"role": "backup", "jwt": issuer.issue()}
@@ -178,7 +186,7 @@ def test_a_jwt_with_a_wrong_audience_or_subject_or_past_expiry_is_refused(
     assert openbao.leader().request("PUT", "auth/jwt-strict/login", body).status in (400, 403)
 
 
-def test_a_cluster_without_tls_serves_plain_http(server_binary: Path, tmp_path: Path) -> None:
+def test_a_test_cluster_without_tls_serves_plain_http(server_binary: Path, tmp_path: Path) -> None:
     with RaftCluster(tmp_path, server_binary, tls=False) as cluster:
         assert cluster.addresses[0].startswith("http://")
         assert cluster.ca_file is None
@@ -202,7 +210,10 @@ def test_a_restarted_node_keeps_its_certificate_while_another_cluster_exists(ope
 def test_openbao_with_retry_join_has_at_least_two_threads(
     authority, tmp_path, monkeypatch, inherited, threads
 ):
-    """Go's scheduler trace gives the number. A higher GOMAXPROCS, as in a benchmark, is kept."""
+    """The harness raises an inherited GOMAXPROCS of 1 to 2, and keeps a higher one, as in a benchmark.
+
+    Go's scheduler trace gives the number.
+    """
     monkeypatch.setenv("GOMAXPROCS", str(inherited))
     monkeypatch.setenv("GODEBUG", "schedtrace=100")
     with empty_servers(tmp_path, OPENBAO, authority, count=2) as cluster:

@@ -35,19 +35,19 @@ def install(folder, package, line):
         conda.install(folder / "lock", folder / "fresh", folder / "place", f"{channel.url}/channel")
 
 
-def test_a_package_with_the_pinned_hash_is_installed_and_its_version_is_read(tmp_path, package):
+def test_a_conda_package_with_the_pinned_hash_is_installed_and_its_version_is_read(tmp_path, package):
     """The package's name contains a hyphen, which also separates the version in the file name."""
     install(tmp_path, package, f"{FILE} {hashlib.sha256(package).hexdigest()}")
     assert (tmp_path / "fresh/bin/hello").read_text() == "echo hello\n"
     assert conda.CondaPrograms("hello", tmp_path / "lock", space=0).version_of("hello-there") == "1.0"
 
 
-def test_a_package_with_the_wrong_hash_is_refused_and_not_installed(tmp_path, package):
+def test_a_conda_package_with_the_wrong_hash_is_refused_and_not_installed(tmp_path, package):
     with pytest.raises(Exception, match="hash mismatch"):
         install(tmp_path, package, f"{FILE} {'0' * 64}")
     assert not (tmp_path / "fresh/bin").exists()
 
 
-def test_a_lock_file_for_another_platform_fails_with_advice_to_pin_again(tmp_path, package):
+def test_a_conda_lock_file_for_another_platform_fails_with_advice_to_pin_again(tmp_path, package):
     with pytest.raises(HarnessError, match="pin it anew"):
         install(tmp_path, package, f"win-32/hello-1.0-0.conda {'0' * 64}")

@@ -49,6 +49,7 @@ BODY = bytes(range(256)) * 4_000
 def test_s3_and_vault_requests_are_classified_by_method_path_and_query(
     method: str, target: str, call: Call
 ) -> None:
+    """The harness's HTTP proxy uses these classes to pick the requests that get a fault."""
     assert classify(method, target) is call
 
 
@@ -69,7 +70,7 @@ def store(store_proxy: FaultyProxy, minio: Minio) -> S3:
 
 
 @pytest.mark.servers
-def test_without_faults_signed_s3_requests_pass_and_are_recorded(
+def test_without_faults_the_http_proxy_passes_and_records_signed_s3_requests(
     store: S3, store_proxy: FaultyProxy, bucket: str
 ) -> None:
     store.put(bucket, "key", BODY)
@@ -88,6 +89,7 @@ def test_without_faults_signed_s3_requests_pass_and_are_recorded(
 def test_an_answer_fault_fails_the_nth_put_without_forwarding_it(
     store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str, status: int
 ) -> None:
+    """The harness's HTTP proxy answers the second of three PUTs itself, with the configured error."""
     store_proxy.set(CallFault(CallFaultKind.ANSWER, Call.PUT, nth=2, status=status, code="Spoiled"))
     answers = [store.request("PUT", f"/{bucket}/{name}", body=b"x") for name in "abc"]
     assert [answer.status for answer in answers] == [200, status, 200]
@@ -100,6 +102,7 @@ def test_an_answer_fault_fails_the_nth_put_without_forwarding_it(
 def test_a_fault_with_unlimited_repeats_hits_every_matching_request_until_cleared(
     store: S3, store_proxy: FaultyProxy, bucket: str
 ) -> None:
+    """The harness's HTTP proxy answers each HEAD with 503, and still forwards a listing."""
     store_proxy.set(CallFault(CallFaultKind.ANSWER, Call.HEAD, times=None, status=503))
     assert [store.request("HEAD", f"/{bucket}/key").status for _ in range(3)] == [503] * 3
     assert store.keys_in(bucket) == []
@@ -111,6 +114,7 @@ def test_a_fault_with_unlimited_repeats_hits_every_matching_request_until_cleare
 def test_a_drop_fault_breaks_the_connection_mid_upload_and_stores_nothing(
     store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str
 ) -> None:
+    """The harness's HTTP proxy injects the fault into a PUT to MinIO."""
     store_proxy.set(CallFault(CallFaultKind.DROP, Call.PUT, at=0.3))
     with pytest.raises(HarnessError) as failure:
         store.put(bucket, "key", BODY)
@@ -122,6 +126,7 @@ def test_a_drop_fault_breaks_the_connection_mid_upload_and_stores_nothing(
 def test_a_lose_fault_stores_the_object_but_loses_the_response(
     store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str
 ) -> None:
+    """The harness's HTTP proxy injects the fault into a PUT to MinIO."""
     store_proxy.set(CallFault(CallFaultKind.LOSE, Call.PUT))
     with pytest.raises(HarnessError) as failure:
         store.put(bucket, "key", BODY)
@@ -130,7 +135,7 @@ def test_a_lose_fault_stores_the_object_but_loses_the_response(
 
 
 @pytest.mark.servers
-def test_a_held_request_reaches_the_store_only_after_its_release(
+def test_a_request_held_by_the_http_proxy_reaches_the_store_only_after_its_release(
     store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str
 ) -> None:
     store_proxy.set(CallFault(CallFaultKind.HOLD, Call.PUT))
@@ -145,6 +150,7 @@ def test_a_held_request_reaches_the_store_only_after_its_release(
 
 @pytest.mark.servers
 def test_a_delayed_request_succeeds_after_the_delay(store: S3, store_proxy: FaultyProxy, bucket: str) -> None:
+    """The harness's HTTP proxy delays a PUT to MinIO by half a second."""
     store_proxy.set(CallFault(CallFaultKind.DELAY, Call.PUT, seconds=0.5))
     started = time.monotonic()
     store.put(bucket, "key", BODY)
@@ -155,6 +161,7 @@ def test_a_delayed_request_succeeds_after_the_delay(store: S3, store_proxy: Faul
 def test_an_end_early_fault_returns_a_truncated_object_without_an_error(
     store: S3, store_proxy: FaultyProxy, bucket: str
 ) -> None:
+    """The harness's HTTP proxy ends the body of a GET from MinIO after a quarter."""
     store.put(bucket, "key", BODY)
     store_proxy.set(CallFault(CallFaultKind.END_EARLY, Call.GET, at=0.25))
     assert store.get(bucket, "key") == BODY[: len(BODY) // 4]
@@ -245,7 +252,10 @@ def test_reset_close_and_end_early_faults_cut_a_snapshot_at_the_given_fraction(
     kind: CallFaultKind,
     error: type[Exception] | tuple[type[Exception], ...] | None,
 ) -> None:
-    """A reset or a closed connection raises an error in the client, but an early end of the body does not."""
+    """The harness's HTTP proxy injects the faults.
+
+    A reset or a closed connection raises an error in the client, but an early end of the body does not.
+    """
     vault_proxy.set(CallFault(kind, Call.SNAPSHOT, at=at))
     received = Received(vault_proxy, openbao)
     assert vault_proxy.reached.is_set()
@@ -262,6 +272,7 @@ def test_reset_close_and_end_early_faults_cut_a_snapshot_at_the_given_fraction(
 def test_a_stall_fault_stops_a_snapshot_midway_until_the_client_times_out(
     vault_proxy: FaultyProxy, openbao: RaftCluster
 ) -> None:
+    """The harness's HTTP proxy injects the fault."""
     vault_proxy.set(CallFault(CallFaultKind.STALL, Call.SNAPSHOT, at=0.5))
     received = Received(vault_proxy, openbao, silence=0.5)
     assert isinstance(received.error, TimeoutError)
@@ -269,7 +280,7 @@ def test_a_stall_fault_stops_a_snapshot_midway_until_the_client_times_out(
 
 
 @pytest.mark.servers
-def test_a_stalled_snapshot_completes_after_its_release(
+def test_a_snapshot_stalled_by_the_http_proxy_completes_after_its_release(
     vault_proxy: FaultyProxy, openbao: RaftCluster
 ) -> None:
     vault_proxy.set(CallFault(CallFaultKind.STALL, Call.SNAPSHOT, at=0.5))
@@ -283,6 +294,7 @@ def test_a_stalled_snapshot_completes_after_its_release(
 def test_a_flip_fault_changes_exactly_one_bit_at_the_given_position(
     store: S3, store_proxy: FaultyProxy, bucket: str
 ) -> None:
+    """The harness's HTTP proxy injects the fault into a GET from MinIO."""
     store.put(bucket, "key", BODY)
     for at, place in ((0.0, 0), (0.5, len(BODY) // 2), (1.0, len(BODY) - 1)):
         store_proxy.set(CallFault(CallFaultKind.FLIP, Call.GET, at=at))
@@ -295,6 +307,7 @@ def test_a_flip_fault_changes_exactly_one_bit_at_the_given_position(
 def test_an_injected_error_for_a_vault_request_has_vaults_json_error_format(
     vault_proxy: FaultyProxy, openbao: RaftCluster
 ) -> None:
+    """The harness's HTTP proxy answers one health request itself, and forwards the next."""
     vault_proxy.set(CallFault(CallFaultKind.ANSWER, Call.HEALTH, status=503, code="Vault is sealed"))
     context = openbao.leader().context
     answer = client.request("GET", f"{vault_proxy.url}/v1/sys/health", context=context)
@@ -306,6 +319,7 @@ def test_an_injected_error_for_a_vault_request_has_vaults_json_error_format(
 def test_a_lose_fault_on_a_health_request_closes_the_connection_unanswered(
     vault_proxy: FaultyProxy, openbao: RaftCluster
 ) -> None:
+    """The harness's HTTP proxy injects the fault."""
     vault_proxy.set(CallFault(CallFaultKind.LOSE, Call.HEALTH))
     with pytest.raises(HarnessError) as failure:
         client.request("GET", f"{vault_proxy.url}/v1/sys/health", context=openbao.leader().context)

@@ -17,7 +17,7 @@ def test_an_object_survives_a_kill_and_restart_of_minio(minio: Minio, bucket: st
     assert minio.root.get(bucket, "folder/a b+ü.txt") == b"kept"
 
 
-def test_an_unfinished_upload_is_listed_only_without_a_prefix_or_by_exact_key(
+def test_minio_lists_an_unfinished_upload_only_without_a_prefix_or_by_exact_key(
     minio: Minio, bucket: str
 ) -> None:
     """The upload does not appear as an object either."""
@@ -28,7 +28,7 @@ def test_an_unfinished_upload_is_listed_only_without_a_prefix_or_by_exact_key(
     assert minio.root.keys_in(bucket) == []
 
 
-def test_a_read_only_user_can_get_and_list_but_not_put_or_delete(minio: Minio, bucket: str) -> None:
+def test_a_read_only_minio_user_can_get_and_list_but_not_put_or_delete(minio: Minio, bucket: str) -> None:
     minio.root.put(bucket, "key", b"content")
     reader = minio.add_user("reader", "secret-of-reader", ["s3:GetObject", "s3:ListBucket"], [bucket])
     assert reader.get(bucket, "key") == b"content"
@@ -38,7 +38,7 @@ def test_a_read_only_user_can_get_and_list_but_not_put_or_delete(minio: Minio, b
     assert reader.request("PUT", "/another-bucket").status == 403
 
 
-def test_an_unsigned_request_is_refused_with_403(minio: Minio, bucket: str) -> None:
+def test_minio_refuses_an_unsigned_request_with_403(minio: Minio, bucket: str) -> None:
     assert request("GET", f"{minio.url}/{bucket}").status == 403
 
 

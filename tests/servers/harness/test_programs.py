@@ -45,7 +45,9 @@ def test_a_cluster_of_each_version_forms_stores_a_secret_and_serves_a_snapshot(
 
 
 @pytest.mark.parametrize("count", [1, 3])
-def test_vault_runs_without_autopilot(cluster_of: Callable[[str, int], RaftCluster], count: int) -> None:
+def test_vault_runs_without_autopilot_in_test_clusters(
+    cluster_of: Callable[[str, int], RaftCluster], count: int
+) -> None:
     """Autopilot's deadlock could fail any test that restores or seals. All nodes still become voters."""
     cluster = cluster_of(VAULT, count)
     log = cluster.leader().process.log.read_text(encoding="utf-8")
@@ -57,6 +59,7 @@ def test_vault_runs_without_autopilot(cluster_of: Callable[[str, int], RaftClust
 def test_no_server_version_logs_a_warning_about_an_unknown_setting(
     cluster_of: Callable[[str, int], RaftCluster], name: str
 ) -> None:
+    """Each pinned OpenBao and Vault version is started with the configuration that the harness writes."""
     log = cluster_of(name, 1).nodes[0].process.log.read_text(encoding="utf-8")
     assert "storage: raft" in log.lower()
     assert "unknown or unsupported" not in log

@@ -101,7 +101,9 @@ def test_a_connection_is_reset_when_no_server_is_behind_the_proxy() -> None:
         client.recv(1)
 
 
-def test_without_faults_all_bytes_pass_both_ways_and_are_counted(proxy: TcpProxy, source: Source) -> None:
+def test_without_faults_the_tcp_proxy_passes_and_counts_all_bytes_both_ways(
+    proxy: TcpProxy, source: Source
+) -> None:
     with connect(proxy) as client:
         assert read(client) == CONTENT
         client.sendall(b"x" * 100_000)
@@ -113,6 +115,7 @@ def test_without_faults_all_bytes_pass_both_ways_and_are_counted(proxy: TcpProxy
 
 
 def test_a_close_fault_ends_one_connection_cleanly_at_the_exact_byte(proxy: TcpProxy) -> None:
+    """The harness's TCP proxy injects the fault. The next connection receives all data."""
     proxy.set(ByteFault(ByteFaultKind.CLOSE, at=100_001))
     assert read_all(proxy) == CONTENT[:100_001]
     assert proxy.reached.is_set()
@@ -120,6 +123,7 @@ def test_a_close_fault_ends_one_connection_cleanly_at_the_exact_byte(proxy: TcpP
 
 
 def test_a_reset_fault_breaks_the_connection_for_client_and_server(proxy: TcpProxy, source: Source) -> None:
+    """The harness's TCP proxy injects the fault."""
     proxy.set(ByteFault(ByteFaultKind.RESET, at=100_001))
     with pytest.raises(ConnectionResetError):
         read_all(proxy)
@@ -129,6 +133,7 @@ def test_a_reset_fault_breaks_the_connection_for_client_and_server(proxy: TcpPro
 def test_an_upstream_close_fault_cuts_the_clients_data_at_the_exact_byte(
     proxy: TcpProxy, source: Source
 ) -> None:
+    """The harness's TCP proxy injects the fault, so the server receives 5,000 of 6,000 bytes."""
     proxy.set(ByteFault(ByteFaultKind.CLOSE, at=5_000, way=Way.UP))
     with connect(proxy) as client:
         assert read(client) == CONTENT
@@ -138,6 +143,7 @@ def test_an_upstream_close_fault_cuts_the_clients_data_at_the_exact_byte(
 
 
 def test_a_stall_fault_stops_at_the_exact_byte_and_continues_after_release(proxy: TcpProxy) -> None:
+    """The harness's TCP proxy injects the fault into the data from the server."""
     proxy.set(ByteFault(ByteFaultKind.STALL, at=70_000))
     with connect(proxy) as client:
         assert read(client, 70_000) == CONTENT[:70_000]
@@ -158,7 +164,7 @@ def test_a_stalled_connection_is_reset_when_the_proxy_stops(proxy: TcpProxy, sou
 
 
 def test_a_discard_fault_drains_the_server_but_sends_the_client_no_more(proxy: TcpProxy) -> None:
-    """The client receives neither the remaining bytes nor EOF."""
+    """The client of the harness's TCP proxy receives neither the remaining bytes nor EOF."""
     proxy.set(ByteFault(ByteFaultKind.DISCARD, at=50_000))
     assert not proxy.reached.is_set()
     with connect(proxy) as client:
@@ -168,7 +174,7 @@ def test_a_discard_fault_drains_the_server_but_sends_the_client_no_more(proxy: T
     assert proxy.reached.is_set()
 
 
-def test_a_throttled_connection_delivers_all_bytes_no_faster_than_its_rate(proxy: TcpProxy) -> None:
+def test_a_throttled_tcp_proxy_delivers_all_bytes_no_faster_than_its_rate(proxy: TcpProxy) -> None:
     proxy.throttle(len(CONTENT) * 2)
     started = time.monotonic()
     assert read_all(proxy) == CONTENT

@@ -73,16 +73,21 @@ def test_offline_make_test_deselects_minio_tests_until_minio_is_cached(tmp_path,
 def test_a_channel_that_answers_403_fails_the_install_only_in_ci_and_full_runs(
     tmp_path, shell, variables, code
 ):
-    """A network filter that inspects TLS blocks a site with an HTTP status, not a failed connection."""
+    """The first step of `make test` installs MinIO from conda-forge, here a fake channel.
+
+    A full run sets `TESTS_DEMAND_MINIO`. A network filter that inspects TLS blocks a site with an HTTP
+    status, not a failed connection.
+    """
     with channel(tmp_path, HttpResponse(403)) as (_, network):
         assert install(shell | network | variables).returncode == code
 
 
 @pytest.mark.parametrize("response", [HttpResponse(200, "another file"), HttpResponse(404)])
 def test_a_reachable_channel_with_a_wrong_or_missing_package_fails_the_install(tmp_path, shell, response):
-    """The probe and the installer both use the proxy and trust the CA.
+    """The first step of `make test` installs MinIO from conda-forge, here a fake channel behind a proxy.
 
-    The marker from an earlier probe, which found the channel unreachable, is removed.
+    The probe for reachability and the installer both use the proxy and trust the CA. The file in which an
+    earlier probe recorded that the channel was unreachable is removed.
     """
     assert install(shell).returncode == 0
     with channel(tmp_path, response) as (server, network):

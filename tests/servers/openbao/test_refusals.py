@@ -148,8 +148,8 @@ def test_single_use_batch_periodic_and_max_ttl_tokens_can_read_a_snapshot(
     assert client.read(client.open(token=token)) > 1000
 
 
-def test_a_periodic_token_is_renewed_by_a_run_that_reads_a_snapshot(client: Client) -> None:
-    """The token then never expires as long as backups are made."""
+def test_the_client_renews_a_periodic_token_when_it_reads_a_snapshot_and_logs_out(client: Client) -> None:
+    """This keeps the token from expiring as long as backups are made."""
     token = make(client.cluster, period="1h")
 
     def end() -> datetime:
@@ -164,7 +164,7 @@ def test_a_periodic_token_is_renewed_by_a_run_that_reads_a_snapshot(client: Clie
 
 
 def test_a_child_namespaces_token_is_denied_with_a_hint_at_the_root_namespace(client: Client) -> None:
-    """Such a token cannot take snapshots, whatever its policy allows."""
+    """The token cannot take a snapshot, although its policy allows reading every path with `sudo`."""
     cluster = client.cluster
     leader = cluster.leader()
     if leader.request("GET", "sys/namespaces/child", token=cluster.root_token).status != 200:
@@ -179,7 +179,10 @@ def test_a_child_namespaces_token_is_denied_with_a_hint_at_the_root_namespace(cl
 
 
 def test_a_used_up_secret_id_and_a_wrapped_one_fail_with_their_own_hints(client: Client) -> None:
-    """The server refuses used-up, expired and mistyped ids alike. A wrapped id is recognised by its form."""
+    """An AppRole login is tried with a used single-use id, and with a value that looks like a wrapping token.
+
+    A wrapped id is recognised by its form, since the server refuses used-up, expired and mistyped ids alike.
+    """
     cluster = client.cluster
     role = enable_approle(cluster, [allow_snapshots(cluster)], role="ids")
     cluster.call_api("POST", "auth/approle/role/ids", {"secret_id_num_uses": 1})
@@ -195,7 +198,7 @@ def test_a_used_up_secret_id_and_a_wrapped_one_fail_with_their_own_hints(client:
 
 
 def test_a_locked_out_approle_gets_a_hint_whose_command_unlocks_it(client: Client) -> None:
-    """A new secret id would be refused too."""
+    """After six logins with a wrong secret id, the right one is refused too, so a new one would not help."""
     cluster = client.cluster
     role = enable_approle(cluster, [allow_snapshots(cluster)], role="locked")
     for _ in range(6):
@@ -239,6 +242,7 @@ def test_with_only_standby_addresses_the_error_says_to_add_the_leaders_address(
 def test_a_wrong_url_scheme_or_a_missing_ca_raises_an_error_naming_the_mistake(
     openbao: RaftCluster, client: Client, tmp_path: Path
 ) -> None:
+    """The client looks for the leader with HTTP and HTTPS swapped, and without the server's private CA."""
     client.addresses = (openbao.addresses[0].replace("https", "http"),)
     with pytest.raises(ServerAddressError, match="begin the address with https://"):
         client.open(token="s.any").find_leader()
@@ -274,7 +278,10 @@ def in_memory(tmp_path: Path, authority: Authority) -> Iterator[str]:
 def test_a_server_without_raft_storage_gives_a_permanent_no_snapshots_error(
     in_memory: str, tmp_path: Path
 ) -> None:
-    """The same happens with PostgreSQL, so the hint mentions `pg_dump`. A restore fails likewise."""
+    """The server stores its data in memory, and both a snapshot and a restore fail.
+
+    The hint mentions `pg_dump`, since PostgreSQL storage has no snapshots either.
+    """
     from tests.harness.client import request  # noqa: PLC0415
 
     def put(path: str, body: bytes) -> Any:

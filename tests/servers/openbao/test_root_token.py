@@ -83,7 +83,9 @@ def test_a_wrong_unseal_key_fails_and_cancels_the_generate_root_attempt(cluster:
     assert attempt(cluster)["started"] is False
 
 
-def test_a_failure_does_not_cancel_another_users_attempt_that_replaced_ours(cluster: RaftCluster) -> None:
+def test_a_failed_generate_root_does_not_cancel_another_users_attempt_that_replaced_ours(
+    cluster: RaftCluster,
+) -> None:
     others: list[object] = []
 
     def replace(_number: int, _required: int) -> bytes:
@@ -97,7 +99,7 @@ def test_a_failure_does_not_cancel_another_users_attempt_that_replaced_ours(clus
     attempt(cluster, "DELETE")
 
 
-def test_another_open_attempt_is_cancelled_only_with_cancel_open(cluster: RaftCluster) -> None:
+def test_another_open_generate_root_attempt_is_cancelled_only_with_cancel_open(cluster: RaftCluster) -> None:
     """Somebody may be collecting keys for that attempt."""
     key = decode_key_text(cluster.unseal_key)
     assert key is not None
@@ -113,7 +115,7 @@ def test_another_open_attempt_is_cancelled_only_with_cancel_open(cluster: RaftCl
 def test_ctrl_c_at_the_key_prompt_cancels_the_attempt_and_says_no_token_was_generated(
     cluster: RaftCluster,
 ) -> None:
-    """While the command waits for the key, no progress line is drawn over the prompt."""
+    """While `root-token` waits for the unseal key, no progress line is drawn over the prompt."""
     ours, theirs = pty.openpty()
     command = [sys.executable, "-m", "bao_backup", "root-token", "--to", cluster.addresses[0]]
     with subprocess.Popen(

@@ -44,6 +44,7 @@ def test_the_inventory_shows_the_static_key_id_and_counts_namespaces_with_own_se
 
 
 def test_a_new_server_with_the_same_static_key_restores_without_force_or_restart(tmp_path: Path) -> None:
+    """The snapshot of another server with a static seal is restored with OpenBao's own CLI."""
     seal = static_seal(tmp_path / "keys", "staticA")
     with RaftCluster(tmp_path / "old", program(OPENBAO), seal=seal) as old:
         old.write_secret("kept", {"value": "old"})
