@@ -37,10 +37,11 @@ def server_binary():
 
 
 def test_the_safe_restores_backups_from_before_and_after_a_move_and_key_rotation(reader, tmp_path):
-    """Each backup needs the identity and the unseal keys that were current when it was taken.
+    """Each backup is restored with the unseal keys of its time, by the README in the safe that `init` made.
 
     Between the two backups, the server is upgraded and gets a new address and CA, and the credentials, the
-    identity and the unseal keys are replaced. Then the cluster and the host are lost.
+    identity and the unseal keys are replaced. The safe keeps both identities. Then the cluster and the host
+    are lost.
     """
     site = reader.site
     walk(reader, production_steps())

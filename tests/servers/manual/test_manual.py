@@ -43,10 +43,11 @@ def test_the_manuals_steps_succeed_without_unexpected_warnings_or_notifications(
 
 @pytest.mark.timeout(900)
 def test_production_restores_a_lost_cluster_and_prune_keeps_its_good_backups(reader):
-    """This is the product's main job.
+    """A site that follows the production page recovers from a lost cluster, which is the product's main job.
 
     After the loss, somebody backs up an empty replacement cluster, so for a while the newest backup is of the
-    wrong cluster. The reader restores the last real backup and pastes every suggested command.
+    wrong cluster. The reader restores the last real backup and pastes the suggested commands, including `pin`
+    and `discard`.
     """
     site = reader.site
     walk(reader, production_steps())

@@ -16,7 +16,10 @@ from tests.servers.manual.output import alarms, commands_in
     ],
 )
 def test_a_warning_or_error_line_is_an_alarm_unless_the_page_shows_that_line(line):
-    """A "..." wildcard among the page's other lines does not excuse the line."""
+    """An alarm is a line of a command's output that fails the tests which follow the manual.
+
+    A "..." wildcard among the page's other lines does not excuse the line.
+    """
     printed = f"16 passed, 0 failed\n{line}\n"
     assert alarms(printed, shown="16 passed, ...\n...") == [line]
     assert alarms(printed, shown=line) == []

@@ -23,13 +23,19 @@ def test_every_block_pasted_from_the_manual_is_in_a_language_that_tests_can_run(
 
 @pytest.mark.parametrize("words", [entry for entry in ORDER if isinstance(entry, tuple)], ids=str)
 def test_each_page_section_named_in_the_route_matches_a_pasted_step(words):
-    """Otherwise the steps under a renamed or moved heading would silently lose their place in the order."""
+    """The route is the order in which the tests paste the manual's steps.
+
+    Without a match, the steps under a renamed or moved heading would silently lose their place in it.
+    """
     assert any(step.matches(words) for step in PASTED)
 
 
 @pytest.mark.parametrize("words", LEFT_OUT, ids=str)
 def test_each_left_out_entry_matches_an_existing_page_or_step(words):
-    """When a block is removed from the manual, remove its entry in `LEFT_OUT` too."""
+    """`LEFT_OUT` lists the parts of the manual that the tests do not paste.
+
+    When a block is removed from the manual, remove its entry too.
+    """
     steps = [*ON_ROUTE, *(step for page in how_to_pages() for step in steps_of(page))]
     assert words in how_to_pages() or any(step.matches(words) for step in steps)
 

@@ -119,6 +119,7 @@ def create_user(aws: S3Server) -> dict[str, str]:
 def test_the_printed_aws_role_allows_a_backup_but_not_wrong_keys_or_audience(
     vault: RaftCluster, aws: S3Server, site: Site, in_folder: FolderPlace, tmp_path: Path
 ) -> None:
+    """The role comes from `policy server`. For the wrong audience, Vault is set to expect another one."""
     printed = Printed(site, in_folder, vault, "aws")
     printed.describe({"method": "aws", "role": "backup", "audience": "bao.example"})
     script = printed.script()

@@ -72,9 +72,10 @@ def store(tmp_path):
 
 
 def test_setting_up_a_second_site_of_the_same_name_keeps_the_first_sites_0_6_policy(store):
-    """Running the current script for the first site then replaces the policy that release 0.6.0 gave it.
+    """Two clusters with the same name share one MinIO, and each is set up by the printed store script.
 
-    With a separate Secret for prunes, that removes the first site's permission to delete.
+    Running the current script for the first site then replaces the policy that release 0.6.0 gave it. With a
+    separate Secret for prunes, that removes the first site's permission to delete.
     """
     store.grant_as_before("production")
     assert (store.grant("staging"), store.may("DELETE")) == ("", APART)
@@ -85,10 +86,11 @@ def test_setting_up_a_second_site_of_the_same_name_keeps_the_first_sites_0_6_pol
 
 
 @pytest.mark.parametrize("order", [("production", "staging"), ("staging", "production")])
-def test_rerunning_the_scripts_separates_two_sites_that_shared_a_0_6_policy(store, order):
-    """Only the site whose policy was overwritten gets a warning.
+def test_new_scripts_and_a_printed_command_separate_sites_that_shared_a_0_6_policy(store, order):
+    """Release 0.6.0 gave two clusters with the same name one MinIO policy, so the second overwrote it.
 
-    The warning has a command that removes that site's access to the other's folder.
+    When the current scripts run, only the site whose policy was overwritten gets a warning. That site keeps
+    its access to the other's folder until the command in the warning is run.
     """
     for user in SITES:
         store.grant_as_before(user)
@@ -102,7 +104,10 @@ def test_rerunning_the_scripts_separates_two_sites_that_shared_a_0_6_policy(stor
 
 
 def test_an_openid_role_keeps_its_0_6_policy_name_and_a_second_site_gets_another(store):
-    """MinIO's configuration refers to the policy by name. The second site's script prints its own name."""
+    """MinIO's configuration refers to a role's policy by name, so the name from release 0.6.0 must stay.
+
+    The script for a second cluster with the same name prints the name of its separate policy.
+    """
     name = CASES["minio-role"].label
     store.grant_as_before("production", "minio-role")
     assert store.grant("production", "minio-role", has_prune_secret=True) == ""

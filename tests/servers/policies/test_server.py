@@ -78,7 +78,7 @@ def test_the_printed_script_creates_a_login_that_backs_up_without_warnings(
 
 
 def test_the_script_shows_permission_denied_if_it_may_not_read_the_auth_method(printed, tmp_path):
-    """The script then tries to enable the method, and the error from that step alone would mislead."""
+    """The script from `policy server` then tries to enable the method, and that error alone would mislead."""
     printed.describe(by_secret("approle", printed.mount))
     printed.paste(printed.script(), tmp_path)
     printed.openbao.policy("writer", 'path "*" { capabilities = ["create", "update", "sudo"] }')
@@ -145,9 +145,9 @@ def test_the_printed_jwt_role_allows_a_backup_but_not_a_wrong_account_or_audienc
 def test_the_script_configures_jwt_auth_after_a_failure_but_does_not_overwrite_it(
     printed, tmp_path, issuer, authority
 ):
-    """If the existing configuration differs or cannot be read, the script only warns.
+    """The script from `policy server` only warns if the existing configuration differs or cannot be read.
 
-    The step on the disaster page does replace the configuration.
+    The step on the disaster page for Kubernetes does replace the configuration.
     """
     printed.describe({"method": "jwt", "mountPath": printed.mount, "role": "least", "file": "/token"})
     openbao, path, folder = printed.openbao, f"auth/{printed.mount}/config", tmp_path / "pasted"
@@ -378,6 +378,7 @@ def test_the_printed_policy_allows_each_needed_operation_and_has_no_other_rule(
 def test_removing_one_capability_from_the_policy_breaks_exactly_its_operation(
     printed: Printed, rights: Rights, purpose: str, path: str, capability: str
 ) -> None:
+    """This holds for the server policies that are printed for backups and for forced restores."""
     table = BACKUP if purpose == "backup" else RESTORE
     rules = rules_of(printed, "--for", purpose, "--force")
     bao = rights.bao(without(rules, path, capability))
@@ -388,9 +389,10 @@ def test_removing_one_capability_from_the_policy_breaks_exactly_its_operation(
 def test_snapshot_rules_plus_the_default_policy_allow_all_but_reading_raft_members(
     printed: Printed, rights: Rights
 ) -> None:
-    """The server's default policy grants the other capabilities that a restore uses.
+    """The server's default policy grants the other operations that a restore uses.
 
-    Without the list of members, a restore just reports less.
+    Only the snapshot rules of the printed restore policy are applied. The list of members is optional, since
+    a restore without it just reports less.
     """
     rules = rules_of(printed, "--for", "restore", "--force")
     bao = rights.bao({path: rules[path] for path in (SNAPSHOT_PATH, SNAPSHOT_FORCE_PATH)}, default=True)

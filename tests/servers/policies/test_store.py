@@ -218,7 +218,8 @@ def test_check_reports_unreadable_bucket_settings_as_not_permitted_but_passes(le
         assert (ended.code, "warning" in ended.err) == (0, False), ended.err
 
 
-def test_the_backup_policy_has_exactly_the_actions_that_this_file_tests(least: Least) -> None:
+def test_the_bucket_policy_for_backups_has_only_actions_with_a_tested_use(least: Least) -> None:
+    """Its actions are exactly those for a run, for reading locks, and for reading the bucket's settings."""
     assert actions_of(least.printed()) == NEEDED.keys() | READ_LOCKS | READ_SETTINGS.keys()
 
 

@@ -129,7 +129,7 @@ def test_restore_brings_back_the_old_data_and_the_printed_undo_command_reverts_i
 
 @pytest.mark.smoke
 @pytest.mark.parametrize("how", ["corrupt", "truncated", "foreign"])
-def test_a_corrupt_snapshot_exits_6_without_any_request_to_the_server(
+def test_restoring_a_corrupt_snapshot_exits_6_without_any_request_to_the_server(
     openbao: RaftCluster, site: Site, in_folder: FolderPlace, how: str
 ) -> None:
     restore_site = RestoreSite(site, openbao, in_folder)
@@ -220,7 +220,10 @@ def test_a_leader_that_dies_mid_upload_fails_the_restore_as_cut_off_without_a_re
 def test_if_the_leader_dies_after_the_upload_the_exit_code_matches_the_data(
     restore_site: RestoreSite,
 ) -> None:
-    """Exit code 0 means restored and 4 not applied. With 9 (unknown), the message suggests --find-out."""
+    """The restore exits with 0 if the backup was applied, with 4 if not, or with 9 if it cannot tell.
+
+    With 9, the cluster may have either data, and the message suggests --find-out.
+    """
     leader = restore_site.cluster.leader()  # it stops responding while it applies the snapshot
     with restore_site.with_fault("after:restore:1", "HOLD", settle_wait=10.0) as restore:
         restore.until_held()

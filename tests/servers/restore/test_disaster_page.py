@@ -97,9 +97,10 @@ def keeper(tmp_path: Path) -> Iterator[RaftCluster]:
 def test_the_pages_restore_command_with_unseal_keys_recovers_all_three_nodes(
     disaster: Disaster, server: str
 ) -> None:
-    """The command leaves no manual steps. With OpenBao, only an encrypted off-site target has survived.
+    """The command is on the disaster recovery page, and prints no further steps for the user.
 
-    The user then also makes a root token, rolls back, adopts an unproven backup and replaces the unseal keys.
+    With OpenBao, only an encrypted off-site target has survived. The user then also makes a root token, rolls
+    back, adopts an unproven backup and replaces the unseal keys.
     """
     user = disaster(server, off_site=server == OPENBAO)
     assert user.old.key in user.paste(CHOOSE)
@@ -115,7 +116,10 @@ def test_the_pages_restore_command_with_unseal_keys_recovers_all_three_nodes(
 
 @pytest.mark.servers
 def test_a_restore_without_keys_is_completed_by_the_printed_unseal_commands(disaster: Disaster) -> None:
-    """The audit log's folder is missing too, so there is no leader until it is created, as the page says."""
+    """The audit log's folder is missing too, and there is no leader until it is created.
+
+    The user follows the disaster recovery page, which mentions this.
+    """
     user = disaster(VAULT)
     first, audit_folder = user.cluster.nodes[0], user.old.audit_folder
     shutil.rmtree(audit_folder)
@@ -137,7 +141,7 @@ def test_a_restore_without_keys_is_completed_by_the_printed_unseal_commands(disa
 
 
 @pytest.mark.servers
-def test_the_page_recovers_a_cluster_with_a_static_seal_and_a_sealed_namespace(
+def test_the_disaster_page_recovers_a_static_seal_cluster_with_a_sealed_namespace(
     disaster: Disaster, tmp_path: Path
 ) -> None:
     """The recovery key generates a root token, and the namespace is unsealed with its own key shares."""
@@ -162,7 +166,7 @@ def test_the_page_recovers_a_cluster_with_a_static_seal_and_a_sealed_namespace(
 
 
 @pytest.mark.servers
-def test_the_page_recovers_a_cluster_with_a_transit_seal_after_the_advised_restarts(
+def test_the_disaster_page_recovers_a_transit_seal_cluster_after_advised_restarts(
     disaster: Disaster, keeper: RaftCluster
 ) -> None:
     """Without these restarts, a node would keep the Raft key of the throwaway cluster."""
@@ -194,7 +198,7 @@ def test_a_wrong_transit_key_leaves_servers_sealed_until_corrected_and_restarted
 
 @pytest.mark.servers
 @pytest.mark.parametrize("server", [OPENBAO, VAULT])
-def test_the_page_restores_a_downloaded_file_into_a_newly_configured_server(
+def test_the_disaster_page_restores_a_downloaded_file_into_a_newly_configured_server(
     disaster: Disaster, server: str
 ) -> None:
     """The old configuration, certificate and logins are all lost, and the server cannot reach the bucket."""
@@ -217,7 +221,7 @@ def test_the_page_restores_a_downloaded_file_into_a_newly_configured_server(
 
 
 @pytest.mark.servers
-def test_the_page_restores_an_encrypted_backup_with_only_age_and_the_bao_cli(disaster: Disaster) -> None:
+def test_the_disaster_page_restores_an_encrypted_backup_with_only_age_and_bao(disaster: Disaster) -> None:
     user = disaster(OPENBAO, off_site=True)
     old, nodes = user.old, user.cluster.nodes
     decrypt = 'age --decrypt --identity "$BAO_BACKUP_IDENTITY" --output vault.snap FILE'
@@ -361,7 +365,7 @@ def test_the_disaster_pages_have_exactly_the_command_blocks_that_tests_paste() -
     assert Counter(block.heading for block in BLOCKS if block.heading != SURVIVOR) == pasted
 
 
-def test_the_pages_server_config_raises_the_read_timeout_for_large_backups() -> None:
+def test_the_disaster_pages_server_config_raises_the_read_timeout_for_large_backups() -> None:
     """By default, a server stops reading a request after 30 s."""
     listener = re.search(r'listener "tcp" \{.*?\n\}', blocks_below(NO_CONFIGURATION)[2].text, re.DOTALL)
     assert re.search(r'http_read_timeout = "\dh"', listener[0])

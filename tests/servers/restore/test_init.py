@@ -184,7 +184,10 @@ def test_find_other_node_returns_none_only_if_the_address_has_the_same_cluster_i
 def test_the_printed_join_and_unseal_commands_work_with_client_certificates(
     site, lost, new, authority, tmp_path
 ):
-    """The joining node also needs a client certificate to reach the leader."""
+    """`restore --init` without unseal keys prints them.
+
+    A joining node needs the certificate for the leader.
+    """
     cluster = new(count=2, retry_join=False, demands_certificates=True)
     client = authority.issue("operator", ())
     variables = {"BAO_CLIENT_CERT": str(client.certificate), "BAO_CLIENT_KEY": str(client.key)}
@@ -202,7 +205,10 @@ def test_the_printed_join_and_unseal_commands_work_with_client_certificates(
 def test_the_printed_pin_commands_pin_the_restored_and_the_newest_backup(
     site, new, openbao, tmp_path, primary_is_lost
 ):
-    """They pin in the target that the restore read, which is the secondary one if the primary is lost."""
+    """`restore --init` of an older backup prints the commands.
+
+    They pin in the target that the restore read, which is the secondary one if the primary is lost.
+    """
     near, far = tmp_path / "near by", tmp_path / "far"
     near.mkdir()
     far.mkdir()
@@ -281,7 +287,7 @@ def test_refused_restores_leave_the_server_uninitialised_and_the_api_then_restor
 
 
 def test_an_unseal_key_typed_twice_is_rejected_and_the_prompt_repeats(lost, new, tmp_path):
-    """The other key holders do not have to start over."""
+    """`restore --init` asks for that key again, so the other key holders do not have to start over."""
     cluster = new()
     words = ["restore", "--target", lost.target, "--latest", "--init", "--unseal-keys", "-"]
     words += ["--to", cluster.nodes[0].url, "--ca-file", str(cluster.ca_file)]
@@ -302,7 +308,10 @@ def test_a_restore_without_a_login_exits_1_and_suggests_init(site, lost):
 
 
 def test_sigterm_during_initialisation_exits_7_and_says_how_to_start_over(site, lost, new):
-    """The signal may arrive just before the request. The server is then still empty, and needs no advice."""
+    """`restore --init` gives that advice if it has already initialised the server.
+
+    The signal may arrive just before the request. The server is then still empty, and no advice is checked.
+    """
     cluster = new()
     running = begin(site, lost, cluster, "--unseal-keys", lost.keys_file)
     wait_until("the initialisation", lambda: "with throwaway keys" in running.stderr, seconds=60, every=0.01)
@@ -319,7 +328,10 @@ def test_sigterm_during_initialisation_exits_7_and_says_how_to_start_over(site, 
 def test_with_a_transit_seal_the_cluster_works_after_the_printed_restarts(
     site, new, openbao, server_name, authority, tmp_path_factory, retry_join
 ):
-    """Both clusters are new, so their Raft TLS keyrings have the same term."""
+    """`restore --init` restores into three empty nodes, and asks for a restart of the unsealed ones.
+
+    The lost cluster and the throwaway one are both new, so their Raft TLS keyrings have the same term.
+    """
     seal = transit_seal(openbao)
     lost = lose_cluster(tmp_path_factory.mktemp("lost"), server_name, authority, seal)
     cluster = new(count=3, seal=seal, retry_join=retry_join)

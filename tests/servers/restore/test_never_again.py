@@ -27,7 +27,10 @@ OLD, NEW = {"data": "old"}, {"data": "new"}
 def test_a_backup_of_another_seal_needs_accept_other_keys_and_then_the_old_seal(
     tmp_path: Path, site: Site, in_folder: FolderPlace, backup: str, server: str
 ) -> None:
-    """--force alone is refused. After the restore the server is sealed, and the printed step unseals it."""
+    """A restore with only --force is refused. With --accept-other-keys too, it leaves the server sealed.
+
+    The server unseals with the old data once it is restarted with the backup's seal, as the message advises.
+    """
 
     def seal_of(key: str) -> str:
         return static_seal(tmp_path / "keys", key) if key else ""

@@ -103,10 +103,11 @@ def admin(request, tmp_path):
 def test_the_redo_section_repeats_lost_revocations_and_rotations_after_a_roll_back(
     admin, postgres, site, in_folder, tmp_path
 ):
-    """Tokens, secret IDs, a certificate, a transit key and database passwords are repaired.
+    """The commands under "Redo revocations and rotations" on the roll-back page are pasted.
 
-    The unwanted roles that caused the roll-back stay deleted. The backups are encrypted, and the audit log
-    has only hashes.
+    Tokens, secret IDs, a certificate, a transit key and database passwords are repaired. A token that was
+    revoked without its children is only listed for review. The unwanted roles that caused the roll-back stay
+    deleted. The backups are encrypted, and the audit log has only hashes.
     """
     enable_engines(admin, postgres)
     tokens = [admin.write("auth/token/create", policies=["default"]) for _ in range(4)]

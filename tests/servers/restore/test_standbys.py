@@ -237,7 +237,10 @@ def write_document(folder: Path, cluster: RaftCluster, method: str) -> str:
 def test_a_command_sent_to_a_standby_exits_3_and_prints_a_working_one_for_the_leader(
     cluster: RaftCluster, console: Console, tmp_path
 ) -> None:
-    """The standby's address may come from BAO_ADDR or from an option."""
+    """The commands are `backup`, `restore --dry-run` and `init`.
+
+    The standby's address comes from --to for the restore, and from BAO_ADDR for the others.
+    """
     leader, standby = cluster.leader(), cluster.standbys()[0]
     target = f"--target file://{tmp_path}/backups"
     run(console, f"mkdir {tmp_path}/backups")

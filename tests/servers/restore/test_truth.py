@@ -82,7 +82,10 @@ def test_a_restore_without_faults_is_confirmed_by_comparing_server_and_backup_re
 def test_if_the_leader_dies_after_the_upload_the_outcome_matches_the_next_leader(
     restore_site_of: Callable[[str, int], RestoreSite], name: str, login: str, seconds: float
 ) -> None:
-    """A later `find_out` also reports the data that the cluster really has."""
+    """The restore reports success exactly if the next leader has the backup's data.
+
+    A later `find_out` also reports the data that the cluster really has.
+    """
     restore_site = restore_site_of(name, 3)
     auth = restore_site.prepare(LOGINS[login])
     leader = restore_site.cluster.leader()
@@ -101,7 +104,10 @@ def test_if_the_leader_dies_after_the_upload_the_outcome_matches_the_next_leader
 def test_a_single_node_that_restarts_sealed_makes_the_outcome_unknown_until_unsealed(
     restore_site_of: Callable[[str, int], RestoreSite], name: str, seconds: float
 ) -> None:
-    """After the node is unsealed, `find_out` reports the data that it really has."""
+    """The node is killed and restarted after it has accepted a restore's snapshot.
+
+    Once it is unsealed, `find_out` reports the data that it really has.
+    """
     restore_site = restore_site_of(name, 1)
     auth = restore_site.prepare(LOGINS["approle"])
     node = restore_site.cluster.nodes[0]
@@ -123,6 +129,7 @@ def test_a_single_node_that_restarts_sealed_makes_the_outcome_unknown_until_unse
 def test_if_the_leader_is_sealed_after_the_upload_the_outcome_matches_the_data(
     restore_site_of: Callable[[str, int], RestoreSite], name: str
 ) -> None:
+    """The restore reports success if the cluster ends up with the backup's data, and "not applied" if not."""
     restore_site = restore_site_of(name, 3)
     auth = restore_site.prepare(LOGINS["approle"])
     leader = restore_site.cluster.leader()
@@ -207,9 +214,9 @@ def test_a_restore_via_one_openbao_address_succeeds_after_that_leader_steps_down
 def test_the_outcome_is_unknown_if_a_vault_standby_redirects_to_an_unlisted_address(
     restore_site_of: Callable[[str, int], RestoreSite],
 ) -> None:
-    """The only node whose address was given steps down after the upload.
+    """The only node whose address was given to the restore steps down after the upload.
 
-    The client follows no redirect to another address, since that would send the token there. With all
+    The client does not follow the redirect, since that would send the token to another address. With all
     addresses, `find_out` confirms the restore.
     """
     restore_site = restore_site_of(VAULT, 3)
@@ -253,7 +260,10 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
 def test_a_server_that_seals_itself_on_a_full_disk_gives_an_unknown_outcome(
     small_disk: Path, tmp_path: Path, authority: Authority, name: str
 ) -> None:
-    """After a restart the server has its former data, and `find_out` reports that."""
+    """The disk fills up during a restore.
+
+    Once restarted, the server has its former data, as `find_out` says.
+    """
     with RaftCluster(small_disk, program(name), authority=authority) as cluster:
         restore_site = RestoreSite(tmp_path, cluster)
         cluster.fill(12 << 20)

@@ -92,7 +92,10 @@ def test_a_restore_is_confirmed_while_clients_keep_writing(restore_site_of, name
 
 
 def test_the_outcome_matches_the_data_if_clients_write_and_the_leader_dies(restore_site_of):
-    """The writes must not make a failed restore look applied, or an applied one look failed."""
+    """The writes must not make a failed restore look applied, or an applied one look failed.
+
+    The leader is killed as soon as it has accepted the snapshot.
+    """
     restore_site = restore_site_of(OPENBAO, 3)
     leader = restore_site.cluster.leader()
     with clients(restore_site.cluster, [""]):
@@ -143,7 +146,10 @@ def test_find_out_confirms_the_restored_backup_but_not_its_near_identical_neighb
 
 
 def test_a_vault_backup_warns_on_openbao_and_an_openbao_backup_is_refused_on_vault(restore_site_of):
-    """Both products have 2.x versions, so the version number alone does not identify the product."""
+    """The warning and the refusal come while the restore is prepared.
+
+    Both products have 2.x versions, so the version number alone does not identify the product.
+    """
     openbao, vault = restore_site_of(OPENBAO, 1), restore_site_of(VAULT, 1)
     for restore_site in (openbao, vault):
         restore_site.back_up(restore_site.root())
