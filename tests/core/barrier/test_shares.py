@@ -48,7 +48,7 @@ def test_right_and_wrong_unseal_keys_are_identified_in_any_order(data: st.DataOb
         ),
     ],
 )
-def test_the_description_lists_right_wrong_repeated_and_unchecked_keys(
+def test_the_unseal_key_report_lists_right_wrong_repeated_and_unchecked_keys(
     shares: tuple[bytes, ...], expected_text: str
 ) -> None:
     """A repeated key counts only once."""
@@ -68,7 +68,7 @@ def test_two_right_keys_among_wrong_ones_do_not_open_a_seal_that_needs_three() -
     ("shares", "why"),
     [((A, B), "2 of the 3"), ((A, B, A), "key 3 is repeated"), ((A, KEY, B), "key 2 is not 33 bytes long")],
 )
-def test_too_few_distinct_valid_keys_raise_an_error_that_gives_the_cause(
+def test_too_few_distinct_valid_unseal_keys_raise_an_error_that_gives_the_cause(
     shares: tuple[bytes, ...], why: str
 ) -> None:
     """The error gives the number of keys, or the position of the repeated or malformed key."""
@@ -82,7 +82,7 @@ def test_a_12_of_25_seal_opens_when_three_wrong_keys_come_first() -> None:
     assert check(BYTES(33), BYTES(33), BYTES(33), *shares, count=25, threshold=12).wrong == (1, 2, 3)
 
 
-def test_a_hundred_wrong_keys_abort_the_search_as_too_many_to_try() -> None:
+def test_a_hundred_wrong_unseal_keys_abort_the_search_as_too_many_to_try() -> None:
     """The search is incomplete, so it must not report the keys as wrong."""
     with pytest.raises(KeysUnusableError, match="too many to try"):
         check(*(BYTES(32) + b"\1" for _ in range(100)))

@@ -97,6 +97,7 @@ def test_qualify_key_expands_a_short_name_and_reduces_a_url_to_its_key(text, key
 
 
 def test_candidates_are_listed_by_id_or_by_file_name_if_ids_repeat():
+    """The candidates are the backups that an ambiguous name matches."""
     assert describe_candidates(stored(OLD, NEW)) == (
         "5c7ad90e (2026-11-21 02:00:00Z), 5cf0000b (2026-11-22 02:00:00Z)"
     )
@@ -108,4 +109,5 @@ def test_candidates_are_listed_by_id_or_by_file_name_if_ids_repeat():
     ("text", "expected"), [("a1b2c3d5", [SAFETY]), ("2026-11-22 02:00:07Z", [NEW]), ("ffffffff", [])]
 )
 def test_a_slightly_wrong_id_or_time_suggests_the_similar_backup(text, expected):
+    """An ID that resembles no backup's ID gives no suggestion."""
     assert [backup.key for backup in similar_backups(BACKUPS, text)] == expected

@@ -136,7 +136,7 @@ BACKUPS = [
         (Selection(latest=True, proven=False), []),
     ],
 )
-def test_a_selection_applies_all_its_filters_and_then_the_limit(
+def test_a_backup_selection_applies_all_its_filters_and_then_the_limit(
     selection: Selection, hours: list[int]
 ) -> None:
     assert [each.taken.hour for each in selection.apply(BACKUPS)] == hours

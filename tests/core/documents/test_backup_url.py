@@ -41,7 +41,7 @@ AZURE = "azure://container?account=account"
     ],
 )
 def test_a_backup_url_matches_only_a_target_in_the_same_store(text, target, fits):
-    """A name that is not a backup's URL, such as a key, an ID or `latest`, matches any target."""
+    """A name that is not a backup's URL, such as a key, an ID or `latest`, is not refused as a mismatch."""
     assert matches_target(text, PREFIX, parse_target_url(target)) is fits
 
 

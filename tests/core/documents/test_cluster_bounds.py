@@ -19,7 +19,7 @@ from bao_backup.core.errors.configuration import DocumentError
 def test_a_number_out_of_range_or_of_the_wrong_type_is_reported_with_its_bounds(
     path: str, least: int, most: int
 ) -> None:
-    """The bounds themselves are valid."""
+    """The numbers are integer fields of an OpenBaoCluster. The bounds themselves are valid."""
     for value in (least, most):
         assert problems_of(with_service(path, value)) == {}
     others: tuple[object, ...] = (least - 1, most + 1, str(least), least + 0.5, True, [], {})
@@ -64,7 +64,7 @@ values = st.sampled_from(sorted({str(v) for changes, _ in WRONG for v in changes
 
 
 @given(anything, st.booleans())
-def test_arbitrary_input_is_parsed_or_raises_a_document_error_with_problems(
+def test_parse_cluster_parses_arbitrary_input_or_raises_an_error_with_problems(
     value: object, strict: bool
 ) -> None:
     try:

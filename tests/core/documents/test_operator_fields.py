@@ -139,6 +139,7 @@ def cases(of_clusters, of_restores):
 def test_a_supported_field_appears_in_the_runs_manifests_and_is_not_ignored(
     make, field, value, effect, beside
 ) -> None:
+    """The fields are those of the OpenBao operator that configure a backup run or a restore run."""
     objects, ignored = make(beside | {field: value})
     assert effect in objects
     assert effect not in make(beside)[0]
@@ -151,6 +152,7 @@ def test_a_supported_field_appears_in_the_runs_manifests_and_is_not_ignored(
 def test_an_unsupported_field_is_listed_as_ignored_and_changes_no_manifest(
     make, field, value, beside
 ) -> None:
+    """The fields are the OpenBao operator's. `tokenSecretRef` is ignored only because a JWT role is set."""
     assert make(beside | {field: value}) == (make(beside)[0], (field,))
 
 

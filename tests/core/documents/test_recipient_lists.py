@@ -48,7 +48,7 @@ def test_every_recipient_of_a_list_is_parsed_whatever_the_separator(keys, separa
         ("\ufeff# anna\n{age} # her laptop\n# {age2}\n{age}\n", ("age",)),
     ],
 )
-def test_a_key_joined_to_an_ssh_comment_is_used_but_a_commented_out_key_is_not(keys, text, names):
+def test_a_recipient_joined_to_an_ssh_comment_is_used_but_a_commented_out_one_is_not(keys, text, names):
     """`cat` joins keys like this when a file has no final newline."""
     assert parse_recipients([text.format(**keys)], "x") == bare(keys, *names)
 
@@ -105,7 +105,7 @@ def put(document, path, value):
 
 @pytest.mark.system
 def test_a_key_in_an_ssh_keys_comment_is_used_and_inherited_by_a_secondary_target(document, keys):
-    """A copy target that lists only the SSH key stays valid."""
+    """The key is an age recipient. A copy target that lists only the SSH key stays valid."""
     put(document, "spec.backup.target", folder("first", "{ssh}, {age}".format(**keys)))
     put(document, "spec.backup.copy.target", folder("tape", keys["ssh"]))
     cluster = parse_cluster(document, strict=True)
@@ -117,7 +117,7 @@ def test_a_key_in_an_ssh_keys_comment_is_used_and_inherited_by_a_secondary_targe
 @pytest.mark.system
 @pytest.mark.parametrize("other", ["cut", "ecdsa", "private"])
 def test_an_unusable_key_in_an_ssh_keys_comment_gives_a_warning_and_is_skipped(document, keys, other):
-    """Backups continue, encrypted to the other keys. The warning does not show the key."""
+    """The target's only recipient is then the SSH key. The warning does not show the unusable key."""
     put(document, "spec.backup.target", folder("first", f"{keys['ssh']} {keys[other]}"))
     cluster = parse_cluster(document, strict=True)
     (warning,) = cluster.warnings
@@ -186,7 +186,10 @@ def test_an_empty_encryption_section_gives_a_warning(document, target):
 
 @pytest.mark.system
 def test_a_recipient_in_an_unrelated_field_gives_a_warning(document, keys):
-    """Fields of other programs that merely mention encryption, or repeat our settings, give no warning."""
+    """Other programs' fields give no warning if they merely mention encryption or repeat our settings.
+
+    Nor does the recipient that SOPS lists in its own section.
+    """
     ours = {"encryption": {"recipients": [keys["age"]]}}
     variable = {"name": "BAO_BACKUP_ENCRYPT_TO", "value": keys["age"]}
     for path, value, warned in (

@@ -50,7 +50,7 @@ def test_an_unset_restore_field_has_its_default(path: str, expected: object) -> 
 
 
 @pytest.mark.parametrize(("path", "least", "most"), RESTORE_NUMBERS)
-def test_a_number_is_accepted_at_its_bounds_and_refused_one_beyond_them(
+def test_a_number_in_a_restore_is_accepted_at_its_bounds_and_refused_one_beyond_them(
     path: str, least: int, most: int
 ) -> None:
     for value in (least, most):
@@ -90,8 +90,8 @@ def test_strict_parsing_refuses_a_misspelled_field_and_suggests_the_right_name()
     assert problems_of_restore(changed, strict=False) == {}
 
 
-def test_target_lifecycle_and_cleanup_fields_are_accepted_and_listed_as_ignored() -> None:
-    """`clusterTemplate` is refused instead, because ignoring it would overwrite the existing cluster."""
+def test_a_restores_target_lifecycle_and_cleanup_fields_are_listed_as_ignored() -> None:
+    """Ignoring them is harmless, whereas ignoring `clusterTemplate` would overwrite the existing cluster."""
     later = {"spec.targetLifecycle": "Disposable", "spec.cleanupAfterSeconds": 60}
     restore = parse_restore(restore_document(later), strict=True)
     assert restore.ignored == ("spec.targetLifecycle", "spec.cleanupAfterSeconds")
@@ -219,7 +219,7 @@ def test_arbitrary_restore_field_values_are_refused_or_survive_a_round_trip(path
 
 
 def test_accept_other_keys_is_listed_as_ignored_when_initialize_is_set() -> None:
-    """The field has no effect on empty servers."""
+    """This field of a restore has no effect on empty servers."""
     document = restore_document()
     document["spec"] = {"cluster": "a", "source": {"latest": True}, "acceptOtherKeys": True}
     assert parse_restore(document, strict=True).ignored == ()

@@ -23,7 +23,7 @@ def parse(*secondaries, **fields):
 
 
 def test_for_target_returns_each_targets_own_bucket_retention_and_prune_credentials():
-    """A target without retention does not inherit the primary's. An unknown target name is refused."""
+    """A copy target without retention does not inherit the primary's. An unknown target name is refused."""
     own = OFFSITE | {"fallback": True, "retention": {"keepDaily": 30}, "prune": PRUNE}
     backup = parse(own, copy=COPY, retentionPolicy={"keepDaily": 7}, timeZone="Asia/Tokyo")
     assert (backup.target_names, backup.fallback_names) == (("primary", "offsite", "copy"), ("offsite",))

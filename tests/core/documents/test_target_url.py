@@ -151,7 +151,7 @@ def test_a_target_survives_formatting_as_a_url_and_parsing(target: Target, prefi
 
 
 @given(st.text(max_size=60), st.sampled_from(["", "s3://", "gs://b/", "azure://c?", "file:///"]))
-def test_arbitrary_text_is_refused_as_a_url_or_survives_a_round_trip(text: str, start: str) -> None:
+def test_arbitrary_text_is_refused_as_a_target_url_or_survives_a_round_trip(text: str, start: str) -> None:
     """Any exception other than a ConfigurationError fails the test."""
     try:
         target = parse_target_url(start + text)

@@ -8,5 +8,5 @@ from bao_backup.core.retention.policy import KEEP_FIELDS, ClassPolicy
 
 @pytest.mark.parametrize("struct", [ClassPolicy, ClassRetention])
 def test_the_keep_fields_of_both_retention_structs_match_the_table_of_rules(struct):
-    """A field that is missing from the table would be accepted, but would keep no backup."""
+    """The table is `KEEP_FIELDS`. A field missing from it would be accepted, but would keep no backup."""
     assert [name for name in struct.__struct_fields__ if name.startswith("keep_")] == list(KEEP_FIELDS)

@@ -274,7 +274,7 @@ def read_backup(text: str, number: int) -> StoredBackup:
 
 
 @pytest.mark.parametrize(("name", "policy", "lines"), cases())
-def test_each_policy_keeps_or_drops_each_backup_for_the_reason_in_the_table(
+def test_each_retention_policy_keeps_or_drops_each_backup_for_the_expected_reason(
     name: str, policy: str, lines: list[str]
 ) -> None:
     """`TABLE` covers limits of count and age, keep rules, locks, classes, and unproven or lost backups.
@@ -293,7 +293,7 @@ def test_each_policy_keeps_or_drops_each_backup_for_the_reason_in_the_table(
         assert found == wanted, name
 
 
-def test_a_plan_lists_backups_newest_first_and_drops_them_oldest_first() -> None:
+def test_a_retention_plan_lists_backups_newest_first_and_drops_them_oldest_first() -> None:
     """People read the newest first, and an interrupted prune should leave the newest backups."""
     backups = [read_backup(f"{hours}h", hours) for hours in (3, 1, 4, 2)]
     plan = plan_retention(backups, RetentionPolicy(max_count=2), NOW)
@@ -303,12 +303,12 @@ def test_a_plan_lists_backups_newest_first_and_drops_them_oldest_first() -> None
     assert [decision.backup.taken for decision in plan.dropped] == [taken[3], taken[2]]
 
 
-def test_an_empty_list_of_backups_gives_an_empty_plan() -> None:
+def test_an_empty_list_of_backups_gives_an_empty_retention_plan() -> None:
     """A new bucket has no backups."""
     assert plan_retention([], RetentionPolicy(max_count=1), NOW).decisions == ()
 
 
-def test_planning_with_a_time_without_a_zone_raises_an_internal_error() -> None:
+def test_planning_retention_with_a_time_without_a_zone_raises_an_internal_error() -> None:
     """The backups' ages could be wrong by hours."""
     with pytest.raises(InternalError):
         plan_retention([], RetentionPolicy(), NOW.replace(tzinfo=None))

@@ -66,7 +66,7 @@ def proven_of(backups: list[StoredBackup], kind: str = "") -> list[StoredBackup]
 
 
 @given(backups_strategy, policies)
-def test_a_plan_has_exactly_one_decision_with_a_reason_for_each_backup(
+def test_a_retention_plan_has_exactly_one_decision_with_a_reason_for_each_backup(
     backups: list[StoredBackup], policy: RetentionPolicy
 ) -> None:
     plan = plan_retention(backups, policy, NOW)
@@ -76,7 +76,7 @@ def test_a_plan_has_exactly_one_decision_with_a_reason_for_each_backup(
 
 
 @given(backups_strategy, policies)
-def test_the_newest_good_backup_is_never_dropped(
+def test_a_retention_plan_never_drops_the_newest_good_backup(
     backups: list[StoredBackup], policy: RetentionPolicy
 ) -> None:
     """This holds for ordinary and for pre-upgrade backups.
@@ -94,6 +94,7 @@ def test_the_newest_good_backup_is_never_dropped(
 def test_a_plan_keeps_at_least_min_keep_good_backups_or_all_if_there_are_fewer(
     backups: list[StoredBackup], policy: RetentionPolicy
 ) -> None:
+    """Only ordinary backups are counted."""
     stays = kept(plan_retention(backups, policy, NOW))
     assert len(proven_of(stays)) >= min(policy.min_keep, len(proven_of(backups)))
 
@@ -122,6 +123,7 @@ def test_planning_again_after_an_interrupted_prune_keeps_the_same_backups(
 def test_adding_older_backups_never_causes_a_newer_good_backup_to_be_dropped(
     backups: list[StoredBackup], others: list[StoredBackup], policy: RetentionPolicy
 ) -> None:
+    """The retention plans before and after are compared for ordinary backups."""
     oldest = min((backup.taken for backup in backups), default=NOW)
     older = [backup for backup in others if backup.taken < oldest]
     before = {backup.key for backup in proven_of(kept(plan_retention(backups, policy, NOW)))}
@@ -146,7 +148,7 @@ def test_an_unproven_backup_is_dropped_only_if_older_than_both_max_age_and_24_ho
 
 
 @given(backups_strategy, policies)
-def test_future_backups_and_backups_of_a_class_without_rules_are_never_dropped(
+def test_retention_never_drops_future_backups_or_those_of_a_class_without_rules(
     backups: list[StoredBackup], policy: RetentionPolicy
 ) -> None:
     for decision in plan_retention(backups, policy, NOW).dropped:
@@ -164,7 +166,7 @@ def test_backups_of_other_classes_do_not_change_which_ordinary_backups_are_kept(
 
 
 @given(st.lists(st.text(max_size=50), max_size=10))
-def test_foreign_objects_in_the_clusters_folder_never_appear_in_a_plan(names: list[str]) -> None:
+def test_foreign_objects_in_the_clusters_folder_never_appear_in_a_retention_plan(names: list[str]) -> None:
     """Retention sees only the catalog, which accepts only exact backup keys."""
     key = backup_key("ns/c", NOW, "00000001")
     from_store = [StoredBackup(key=key, taken=NOW, size=1, modified=NOW, proven=True)]
@@ -183,6 +185,7 @@ def test_foreign_objects_in_the_clusters_folder_never_appear_in_a_plan(names: li
 def test_an_object_lock_spares_exactly_the_backups_that_are_still_locked(
     backups: list[StoredBackup], policy: RetentionPolicy, locked_for: timedelta
 ) -> None:
+    """The retention plan drops the same backups as without a lock, except those whose lock has not ended."""
     without = plan_retention(backups, policy, NOW)
     plan = plan_retention(backups, replace(policy, locked_for=locked_for), NOW)
     expected = [each for each in without.dropped if each.backup.modified + locked_for <= NOW]

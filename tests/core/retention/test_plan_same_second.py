@@ -17,6 +17,7 @@ TAKEN = datetime(2026, 11, 22, 2, tzinfo=UTC)
 def test_of_two_backups_in_the_same_second_the_later_stored_is_kept_whatever_its_id(
     ids: tuple[str, str],
 ) -> None:
+    """The retention policy keeps only one backup."""
     earlier, later = (
         StoredBackup(
             key=f"default/prod/2026-11-22T02-00-00Z-{each}.snap",

@@ -41,7 +41,7 @@ HOUR, DAY = timedelta(hours=1), timedelta(days=1)
     ],
 )
 def test_the_warning_starts_14_days_or_two_slots_before_expiry_whichever_is_earlier(schedule, start):
-    """A slot at the moment of expiry does not count."""
+    """The warning is about a credential that expires. A slot at the moment of expiry does not count."""
     assert warning_start(Expiry(subject="CA", time=END), schedule and Schedule.parse(schedule)) == start
 
 
@@ -65,7 +65,10 @@ def test_a_periodic_token_warns_early_only_if_it_expires_before_the_next_slot(pe
     ],
 )
 def test_a_short_lived_credential_warns_unless_hourly_runs_see_it_being_rotated(ends, issued, expected):
-    """`ends` holds the expiry that each run sees, in hours after the first run."""
+    """`ends` holds the expiry that each run sees, in hours after the first run.
+
+    A long-lived credential still warns if its expiry moves, since each node has its own certificate.
+    """
     known, due = (), []
     for run, hours in enumerate(ends):
         now = END + run * HOUR
@@ -98,10 +101,10 @@ TOKENS = {
 
 @pytest.mark.parametrize("case", TOKENS)
 def test_a_tokens_expiry_warning_stops_only_on_evidence_of_automatic_renewal(case):
-    """A replacement alone is no evidence, because a person may have made it.
+    """One replacement alone is no evidence, because a person may have made it.
 
-    Evidence is that the token is extended between runs, is an agent's, or is replaced repeatedly. The next
-    slot is at hour 24.
+    Evidence is that the token is extended between runs or is an agent's, or that a short-lived token is
+    replaced twice. The next slot is at hour 24.
     """
     runs, expected = TOKENS[case]
     kind = case.partition(":")[0]

@@ -207,7 +207,7 @@ def test_after_a_year_of_downtime_only_the_newest_missed_slot_is_caught_up() -> 
 
 
 def test_jitter_spreads_the_start_times_of_1000_clusters_with_the_same_schedule() -> None:
-    """The starts span the whole jitter, and no ten-second window gets a tenth of them."""
+    """The starts reach the jitter's first and last minute, and no ten-second window gets a tenth of them."""
     slot = EPOCH
     starts = [
         (Schedule.parse("@daily", "UTC", 600, f"ns/c{number}").starts_at(slot) - slot).total_seconds()
@@ -218,8 +218,8 @@ def test_jitter_spreads_the_start_times_of_1000_clusters_with_the_same_schedule(
     assert 540 < max(starts) <= 600
 
 
-def test_half_hourly_slots_in_berlin_stay_30_minutes_apart_for_a_whole_year() -> None:
-    """The year includes both daylight saving changes."""
+def test_half_hourly_slots_in_berlin_stay_30_minutes_apart_from_january_to_december() -> None:
+    """The span includes both daylight saving changes."""
     found = slots(
         Schedule.parse("*/30 * * * *", "Europe/Berlin"), at("2026-01-01T00:00"), at("2026-12-31T00:00")
     )

@@ -24,7 +24,7 @@ RECORD = st.tuples(st.binary(min_size=1, max_size=200), st.binary(max_size=300))
 
 
 @given(records=st.lists(RECORD, max_size=20), sizes=st.lists(st.integers(0, 400), max_size=30))
-def test_written_records_are_read_back_however_the_input_is_split(
+def test_records_written_to_state_bin_are_read_back_however_the_input_is_split(
     records: list[Entry], sizes: list[int]
 ) -> None:
     assert read(state_of(records), *sizes) == records
@@ -34,7 +34,7 @@ def test_written_records_are_read_back_however_the_input_is_split(
 def test_spans_hold_all_records_and_name_their_first_and_last_key(
     records: list[Entry], sizes: list[int]
 ) -> None:
-    """A span is a run of consecutive records that are not yet parsed."""
+    """A span is a run of a snapshot's consecutive records that are not yet parsed."""
     reader, records = SpanReader(), [(b"long", bytes(20_000)), *records]
     for piece in cut(state_of(records), sizes):
         reader.feed(piece)
@@ -49,7 +49,7 @@ def test_a_real_servers_records_are_read_as_an_independent_parser_reads_them() -
     assert dict(read(state_of(records.items()), 1, 2, 3, 1000)) == records
 
 
-def test_a_value_of_over_1_mib_is_reassembled_from_64_kib_pieces() -> None:
+def test_a_record_value_of_over_1_mib_is_reassembled_from_64_kib_pieces() -> None:
     record = (b"core/long", bytes(range(256)) * 5000)
     assert read(state_of([record]), *[1 << 16] * 30) == [record]
 

@@ -48,7 +48,7 @@ def encrypted(term: int, version: int = 2, size: int = 28) -> bytes:
     return struct.pack(">IB", term, version) + bytes(size)
 
 
-def test_a_real_snapshots_inventory_matches_the_data_written_to_its_server() -> None:
+def test_a_real_snapshots_inventory_has_the_expected_areas_seal_and_server_version() -> None:
     inventory = prove(GENUINE.read_bytes()).inventory
     assert inventory == Inventory(
         entries=95,
@@ -196,7 +196,7 @@ def test_a_slash_byte_right_after_a_key_does_not_change_the_keys_area() -> None:
     assert read(state, *[1] * len(state)) == inventory
 
 
-def test_mounts_beyond_the_area_limit_are_counted_under_other() -> None:
+def test_the_inventory_counts_mounts_beyond_its_area_limit_in_the_area_other() -> None:
     count = MAX_AREAS + 500
     mounts = [(b"logical/%08x-0000-0000-0000-000000000000/k" % i, b"") for i in range(count)]
     inventory = of(*mounts, *mounts[:10], (b"sys/policy/x", b""))
@@ -372,7 +372,10 @@ def test_any_split_of_the_input_gives_the_same_inventory_with_consistent_totals(
 
 @pytest.mark.parametrize("seed", range(20))
 def test_the_layout_cache_does_not_change_the_inventory_even_of_damaged_records(seed: int) -> None:
-    """A reader with `on_key` does not use the cache, so it serves as the reference."""
+    """The cache lets the reader count a record without parsing it if an earlier one had the same layout.
+
+    A reader with `on_key` does not use the cache, so it serves as the reference.
+    """
     rng = random.Random(seed)
     records = [
         (prefix + b"k" * rng.choice((1, 2, 90)), encrypted(term, rng.choice((2, 2, 3)), size))
@@ -389,7 +392,8 @@ def test_the_layout_cache_does_not_change_the_inventory_even_of_damaged_records(
         assert read(bytes(state), *rng.choices(range(900), k=20)) == parsing.finish()
 
 
-def test_all_records_are_counted_when_their_layouts_overflow_the_cache() -> None:
+def test_the_inventory_counts_all_records_when_their_layouts_overflow_the_cache() -> None:
+    """The reader caches the layouts of parsed records, to count similar records without parsing them."""
     records = [(MOUNT + b"k" * (1 + n % 70), bytes(5 + n // 70)) for n in range(MAX_CACHED_LAYOUTS + 100)]
     inventory = of(*records, *records)
     assert (inventory.entries, inventory.complete) == (2 * len(records), True)

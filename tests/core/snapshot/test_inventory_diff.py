@@ -41,9 +41,10 @@ def test_area_changes_lists_changed_added_and_removed_areas_but_not_equal_ones()
 def test_losing_over_half_of_a_mount_or_of_the_policies_counts_as_a_loss(
     before: Inventory, after: Inventory, lost: bool
 ) -> None:
-    """Tokens and leases expire by themselves, and do not count.
+    """Two inventories are compared with a threshold of 50 percent. One of 100 percent reports no loss.
 
-    Neither do a few entries or an incomplete inventory. A threshold of 100 percent reports no loss.
+    Tokens and leases expire by themselves, and do not count. Neither do a few entries or an incomplete
+    inventory.
     """
     assert bool(lost_areas(before, after, 50)) is lost
     assert not lost_areas(before, after, 100)

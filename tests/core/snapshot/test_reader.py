@@ -188,7 +188,7 @@ def test_an_archive_built_from_a_generator_function_is_readable_by_tarfile() -> 
     assert data == b"".join(build_archive(RECORDS, sealed=b"s", mtime=12345))
 
 
-def test_after_an_error_further_feed_and_finish_calls_raise_the_same_error() -> None:
+def test_after_an_error_the_archive_reader_raises_the_same_error_on_feed_and_finish() -> None:
     reader = ArchiveReader()
     with pytest.raises(ArchiveError) as first:
         reader.feed(b"<html>502 Bad Gateway</html>")
@@ -209,7 +209,7 @@ def test_the_on_key_callback_receives_each_key_and_its_values_size() -> None:
     assert seen == [(key, len(value)) for key, value in RECORDS]
 
 
-def test_the_readers_result_leaks_no_secret_from_record_keys_or_values() -> None:
+def test_the_archive_readers_result_leaks_no_secret_from_record_keys_or_values() -> None:
     """The names of areas are the only part of a key that the result may hold."""
     secret = b"hunter2"
     records = [

@@ -62,12 +62,15 @@ def compare(streams):
 
 
 def test_uncompressed_sample_streams_select_isa_l_and_the_compressed_one_selects_zlib():
-    """This ensures that the tests in this file cover both inflate libraries."""
+    """Only the uncompressed ones match the pattern by which the archive reader chooses its inflate library.
+
+    This ensures that the tests that use these samples cover both libraries.
+    """
     assert [bool(UNCOMPRESSED_GZIP_PATTERN.match(data)) for data in STREAMS.values()] == [True, True, False]
 
 
 @pytest.mark.parametrize("name", STREAMS)
-def test_the_reader_accepts_a_flipped_bit_exactly_when_zlib_does(name):
+def test_the_archive_reader_accepts_a_flipped_bit_exactly_when_zlib_does(name):
     """The flips cover the header, the first codes, the last blocks, the trailer and 100 random bits."""
     data = STREAMS[name]
     bits = range(8 * len(data))

@@ -207,6 +207,9 @@ def test_bytes_fed_after_a_complete_archive_are_refused_but_an_empty_piece_is_no
         "as it is",
     ],
 )
-def test_harmless_variations_such_as_reordered_sums_or_new_fields_are_accepted(data: bytes) -> None:
-    """A current or future server may send any of these."""
+def test_an_archive_with_harmless_variations_such_as_reordered_sums_is_accepted(data: bytes) -> None:
+    """A future server may change such details.
+
+    The variations include new fields in `meta.json`, and a `state.bin` that is empty or holds no records.
+    """
     assert prove(data).meta.index == 7

@@ -163,9 +163,10 @@ SITUATIONS: dict[str, tuple[Side, Side, Side | None, DataOrigin]] = {
 def test_a_servers_data_is_attributed_to_the_backup_the_previous_data_or_neither(
     server: Side, backup: Side, before: Side | None, origin: DataOrigin
 ) -> None:
-    """Witnesses decide first: encrypted records that only the backup or only the previous data has.
+    """The main evidence is the encrypted records that only the backup or only the previous data has.
 
-    Otherwise the smaller difference decides. Without the previous data, the server must equal the backup.
+    The number of differences counts too. Without the previous data, the server must equal the backup, apart
+    from server-managed records.
     """
     assert compare(server, backup, before).origin is origin
 
@@ -288,7 +289,7 @@ sides = st.dictionaries(
 
 
 @given(sides, sides, st.none() | sides)
-def test_the_streaming_merge_gives_the_same_counts_as_in_memory_dictionaries(
+def test_compare_records_gives_the_same_counts_as_a_comparison_of_dictionaries(
     server: Side, backup: Side, before: Side | None
 ) -> None:
     def own(key: str) -> bool:
@@ -351,8 +352,11 @@ def test_a_server_with_the_backups_records_is_always_attributed_to_the_backup(
         assert kept.origin is DataOrigin.BEFORE
 
 
-def test_the_three_streams_are_read_in_step_and_to_their_ends() -> None:
-    """Reading in step keeps only one record of each stream in memory."""
+def test_compare_records_reads_its_three_streams_in_step_and_to_their_ends() -> None:
+    """The streams are the server's records, the backup's, and those from before the restore.
+
+    Reading in step keeps the memory use low.
+    """
     read = {"server": 0, "backup": 0, "before": 0}
 
     def counted(name: str, count: int) -> Iterator[Record]:
@@ -366,7 +370,7 @@ def test_the_three_streams_are_read_in_step_and_to_their_ends() -> None:
 
 
 @pytest.mark.parametrize("which", ["server", "backup", "before"])
-def test_an_error_at_the_end_of_any_stream_propagates_to_the_caller(which: str) -> None:
+def test_compare_records_propagates_an_error_at_the_end_of_any_of_its_streams(which: str) -> None:
     """A snapshot with a corrupt end is not evidence."""
 
     def broken() -> Iterator[Record]:
@@ -407,7 +411,10 @@ def test_an_error_at_the_end_of_any_stream_propagates_to_the_caller(which: str) 
 def test_a_missing_record_is_a_lasting_loss_only_if_it_is_non_expiring_mount_data(
     key: str, lasting: bool
 ) -> None:
-    """The server may delete expiring records by itself. A record that was overwritten is not lost."""
+    """A lasting record is one of the backup that stays until a user deletes it.
+
+    The server may delete expiring records by itself. A record that was overwritten is not lost.
+    """
 
     def lasting_of(server: Side) -> tuple[int, int, int]:
         found = compare(server, {key: 1})

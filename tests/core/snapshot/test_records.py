@@ -113,7 +113,7 @@ def test_an_omitted_value_and_an_explicit_empty_value_give_the_same_record() -> 
 
 
 def test_only_values_in_the_barriers_format_are_marked_as_encrypted() -> None:
-    """An unencrypted value may be the same in two clusters, so it cannot be a witness of a restore."""
+    """An unencrypted value may be the same in two clusters, so it is no evidence of a restore."""
     forms = {
         b"a": ENCRYPTED,
         b"b": b"\0\xff\xff\xff\1" + bytes(28),
@@ -256,7 +256,10 @@ def test_a_flood_of_identical_records_is_refused_as_unsorted_within_16_mib_of_me
 
 @pytest.mark.parametrize("size", [MAX_UNHASHED_BYTES - 1, MAX_UNHASHED_BYTES, MAX_UNHASHED_BYTES + 1])
 def test_near_the_hashing_threshold_a_values_last_byte_changes_the_record(size):
-    """Splitting the input into pieces does not change the record."""
+    """A value up to the threshold is kept as it is, and a longer one is hashed.
+
+    Splitting the input into pieces does not change the record.
+    """
     value = random.Random(size).randbytes(size - 1)
     one, other = (state_of({b"a": value + end}.items()) for end in (b"1", b"2"))
     assert parse(one) == parse(one, [70_000] * 7) != parse(other)

@@ -180,7 +180,8 @@ def test_a_malformed_or_unsupported_tar_is_refused_with_the_reason(name: str) ->
     ],
     ids=["a size in a PAX header", "a time in a PAX header", "a binary size", "GNU's magic"],
 )
-def test_pax_headers_binary_sizes_and_gnu_magic_give_the_same_members(data: bytes) -> None:
+def test_a_tar_with_pax_headers_binary_sizes_or_gnu_magic_reads_like_a_plain_one(data: bytes) -> None:
+    """The digests of the members are compared."""
     assert prove(data).members == prove(with_tar(TAR + END)).members
 
 
@@ -221,7 +222,7 @@ def test_the_header_written_for_a_9_gib_member_matches_gos_archive_tar() -> None
     assert header[1024 + 124 : 1024 + 156] == b"00000000000\x0015300636031\x00011031\x00 "
 
 
-def test_a_header_size_that_contradicts_meta_json_is_refused_before_the_body() -> None:
+def test_a_tar_header_size_that_contradicts_meta_json_is_refused_before_the_body() -> None:
     meta = build_meta(size=100, index=1, term=1)
     reader = TarReader(SnapshotMembers(InventoryReader()))
     reader.feed(b"".join(tar_member("meta.json", meta)))
