@@ -36,7 +36,10 @@ def test_values_that_an_earlier_chart_lacks_get_their_defaults(commit, tmp_path)
 
 
 def test_the_chart_renders_the_same_with_only_replicas_and_resources_in_its_values(tmp_path):
-    """This also covers values that are added to the chart in the future."""
+    """With the rest of values.yaml removed, the manifests equal those of a new installation.
+
+    This also covers values that are added to the chart in the future.
+    """
     values = yaml.safe_load((CHART / "values.yaml").read_text(encoding="utf-8"))
     kept = {name: values[name] for name in ("replicas", "resources")}
     assert render_with_defaults(yaml.safe_dump(kept).encode(), tmp_path) == render(ON)

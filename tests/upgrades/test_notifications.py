@@ -27,7 +27,10 @@ def test_findings_written_by_an_earlier_release_are_decoded_without_loss(commit)
 
 @pytest.mark.parametrize("commit", having("cron-ledger.json"))
 def test_a_cron_jobs_ledger_from_an_earlier_release_is_decoded_without_loss(commit):
-    """This includes the finding that the job could not deliver, which makes the backup's ping fail."""
+    """The ledger is the job's record of its notifications.
+
+    The finding that the job could not deliver must be kept, since it is what makes the backup's ping fail.
+    """
     written = (RELEASES / commit / "cron-ledger.json").read_bytes()
     notes = decode_notes(written)
     assert [key.code for key in notes.job.undelivered] == ["BackupFailing"]

@@ -37,8 +37,9 @@ def empty_server(server_binary, tmp_path):
 def test_the_readme_commands_of_an_old_safe_recover_a_lost_cluster_and_a_lost_host(
     commit, empty_server, tmp_path
 ):
-    """The safe's identity decrypts the backup, its login restores it, and the new host gets the settings.
+    """A safe is the recovery folder that `init --production` writes, here that of an earlier release.
 
+    The safe's identity decrypts the backup, its login restores it, and the new host gets the settings.
     Afterwards, `init --update-safe` updates the safe and keeps the content of all its earlier files.
     """
     recorded = RELEASES / commit

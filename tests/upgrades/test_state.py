@@ -63,7 +63,10 @@ def test_every_earlier_schema_version_has_a_recorded_state_db():
 
 @every_state
 def test_status_on_an_old_state_db_shows_all_recorded_fields_and_does_not_modify_it(command, commit, file):
-    """The older manager may still be running, and must be able to start again."""
+    """The older manager may still be running, and must be able to start again.
+
+    Findings depend on the current time, so only their codes are compared.
+    """
     before = file.read_bytes()
     shown = command("status", "--output", "json", config=None).json
     written = json.loads((RELEASES / commit / "status.json").read_text())
@@ -80,7 +83,10 @@ def test_status_on_an_old_state_db_shows_all_recorded_fields_and_does_not_modify
 
 @pytest.mark.parametrize("commit", [LATER])
 def test_a_trigger_and_a_restore_lock_are_written_to_an_old_db_without_migrating_it(command, file, request):
-    """The older manager is still running and must read them, so the schema and the status stay the same."""
+    """The state directory is locked, as if by an older manager that must still be able to read them.
+
+    The schema version and the cluster's status stay the same.
+    """
     held = open(lock_state_directory(file.parent), "rb")  # noqa: SIM115 - closed after the test
     request.addfinalizer(held.close)
     status = query(file, "SELECT status FROM cluster")

@@ -52,8 +52,8 @@ def keys_of(commit):
     return "--unseal-keys", str(RELEASES / commit / "unseal-keys.txt")
 
 
-def test_every_listed_format_version_has_a_recorded_file():
-    """The other tests run on whichever recordings exist, so they would not notice a missing one."""
+def test_each_listed_file_format_version_has_a_sample_from_an_earlier_release():
+    """The upgrade tests run on whichever samples exist, so they would not notice a missing one."""
     assert [name for name, (commit, file) in FORMATS.items() if not any((RELEASES / commit).glob(file))] == []
 
 
@@ -87,7 +87,10 @@ def test_verify_prove_and_secrets_get_work_on_old_backups_without_changing_them(
 
 @every_target
 def test_report_includes_the_attestations_of_earlier_releases_and_rejects_none(command, world, commit):
-    """This includes the first format of `opened`, which has no envelope."""
+    """These attest that a backup was verified, opened or drilled.
+
+    They include the first format of `opened`, which has no envelope.
+    """
     unpack(commit, world)
     report = command("report", "--output", "json").json
     found = {(each["key"], finding["kind"]) for each in report["backups"] for finding in each["findings"]}
@@ -109,6 +112,7 @@ def test_an_earlier_releases_signed_backup_verifies_with_its_key_but_not_another
 
 @pytest.mark.parametrize("commit", [each for each in having("bucket") if "pinnedUntil" in listed(each)[-1]])
 def test_a_pin_from_an_earlier_release_protects_its_backup_from_prune_until_unpinned(command, world, commit):
+    """With `maxCount: 1`, `prune --dry-run` plans to keep the oldest backup, but not after `unpin`."""
     unpack(commit, world)
     for mark in world.target.rglob("*.shrunk-*"):
         assert command("accept", mark.name.partition(".shrunk")[0]).code == 0

@@ -25,9 +25,10 @@ def surface():
 
 @pytest.mark.thorough
 def test_no_recorded_part_of_the_public_surface_is_removed_or_changed(surface):
-    """If this fails after a rename, keep the old name beside the new one.
+    """The surface covers commands, JSON output, the Python API, CRDs, chart values, reasons and metrics.
 
-    Only a wrong result may be corrected: see docs/reference/stability.md.
+    Only a requirement on users may be dropped. If this fails after a rename, keep the old name beside the new
+    one. Only a wrong result may be corrected: see docs/reference/stability.md.
     """
     assert sorted(surface) == PARTS
     found = [each for part in PARTS for each in breaks(recorded(part), surface[part])]
@@ -36,7 +37,10 @@ def test_no_recorded_part_of_the_public_surface_is_removed_or_changed(surface):
 
 @pytest.mark.thorough
 def test_every_addition_to_the_public_surface_is_recorded(surface):
-    """Only recorded entries are protected against removal."""
+    """Each current command, option, field or metric must be listed in tests/data/surface.
+
+    Only recorded entries are protected against removal.
+    """
     assert [line for part in PARTS for line in sorted(surface[part] - recorded(part))] == [], f"run `{ADD}`"
 
 

@@ -83,10 +83,11 @@ def test_a_message_with_hostile_text_arrives_once_with_its_mentions_defused(kind
 
 
 @pytest.mark.parametrize("fault", [500, 307, "hangs", "gone"])
-def test_a_failed_delivery_raises_notification_error_without_leaking_the_url(kind, fault, caplog, capfd):
-    """The URL's secret stays out of the traceback, the output and the most verbose log.
+def test_a_failed_notification_raises_an_error_without_leaking_the_urls_secret(kind, fault, caplog, capfd):
+    """The receiver refuses the message, hangs, or is down, and NotificationError is raised.
 
-    This holds even though the mock's error response echoes the URL.
+    The secret stays out of the traceback, the output and the most verbose log, even if the error response
+    echoes the request's path.
     """
     server, notifier, _ = kind
     caplog.set_level(1)
@@ -144,7 +145,7 @@ def test_uptime_kuma_gets_down_for_failure_up_for_success_and_no_start_or_test()
 
 
 def test_receivers_are_kept_when_their_optional_folder_disappears(tmp_path):
-    """The receivers must still be notified that the disk is gone."""
+    """The folder holds the URLs for notifications, and these must still report that the disk is gone."""
     receivers = Receivers((), tmp_path / "secret", optional=True)
     assert receivers.read() == {}
     (tmp_path / "secret").mkdir()
@@ -173,7 +174,7 @@ def test_duplicate_receiver_names_are_numbered_skipping_names_already_taken():
     assert {each.name: each.url for each in receivers} == {"a": "1", "a-3": "2", "a-2": "3", "a-4": "4"}
 
 
-def test_each_message_kind_pings_its_healthchecks_path():
+def test_start_success_failure_and_test_messages_each_ping_their_healthchecks_path():
     """A test message goes to `/log`, because it must not count as a success."""
     with Hook() as hook:
         for each in (MessageKind.START, MessageKind.SUCCESS, MessageKind.FAILURE, MessageKind.TEST):
@@ -207,7 +208,7 @@ UUID = "5f1b2c3d-1111-4222-8333-444455556666"
     ],
 )
 def test_a_receivers_url_and_name_decide_whether_it_is_a_ping_and_what_it_watches(name, url, watches):
-    """A ping watches backups, unless its name contains another command.
+    """A ping goes to a dead man's switch. It watches backups, unless its name has `scrub` or `drill`.
 
     Lookalike URLs and names are not pings, nor is a Slack or signed webhook that is named "Ping". Treated as
     a webhook, a Healthchecks URL would get failures too, and count them as successes.

@@ -168,8 +168,11 @@ def test_a_long_message_is_cut_to_the_service_limit_and_keeps_its_remedy_and_lin
         (f"https://hooks.example/#whsec_{'A' * 32}#summary=daily", "webhook with a daily summary"),
     ],
 )
-def test_an_https_url_uses_its_apprise_service_if_any_and_otherwise_a_plain_webhook(url, kind):
-    """`#json`, a signing key or ntfy's template option forces a webhook. `#summary=` adds a summary."""
+def test_teams_workflows_ntfy_and_slack_urls_select_their_own_notification_service(url, kind):
+    """Mattermost, Office connector and unknown URLs get a plain webhook.
+
+    `#json`, a signing key or ntfy's template option also forces a webhook. `#summary=` adds a summary.
+    """
     assert str(open_notifier(Receiver("ops", url)).role) == kind
 
 

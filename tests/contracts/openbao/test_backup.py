@@ -106,9 +106,10 @@ class BaoContract:
         assert contents.meta.index > 0
 
     @pytest.mark.parametrize("method", TRADED)
-    def test_wrong_credentials_raise_a_login_error_that_does_not_contain_them(
+    def test_a_login_with_wrong_credentials_raises_login_error_with_the_4xx_status(
         self, cluster: Cluster, method: AuthMethod
     ) -> None:
+        """The message does not repeat a rejected password or secret ID."""
         bao = cluster.open(method, Rights.WRONG)
         with pytest.raises(LoginError) as caught:
             bao.login(bao.find_leader())
@@ -151,12 +152,13 @@ class BaoContract:
         with pytest.raises(LeaderLostError):
             bao.snapshot(leader)
 
-    def test_a_snapshot_from_the_leader_has_reached_the_leaders_applied_raft_index(
+    def test_a_snapshot_stream_reports_the_leaders_raft_index_that_it_was_checked_against(
         self, cluster: Cluster
     ) -> None:
-        """This check detects a standby's older snapshot, which would be dropped and requested again.
+        """The index is at least the highest that any node had applied before the request.
 
-        Here none is dropped, and the leader's address is detected as a single node, not a load balancer.
+        The check exists to drop a standby's older snapshot and request another. Here none is dropped, and the
+        leader's address is detected as a single node, not a load balancer.
         """
         bao = cluster.open()
         leader = bao.find_leader()

@@ -127,9 +127,10 @@ class RestoreContract:
         assert found.cluster_id != leader.cluster_id
 
     @pytest.mark.parametrize("force", [False, True])
-    def test_a_corrupt_snapshot_is_refused_even_with_force_and_changes_nothing(
+    def test_restoring_a_corrupt_snapshot_is_refused_with_or_without_force(
         self, cluster: Cluster, *, force: bool
     ) -> None:
+        """Afterwards, the cluster has the same leader and still serves its data."""
         cluster.write("there")
         bao, leader = open_and_log_in(cluster)
         archive = bytearray(b"".join(bao.snapshot(leader)))
@@ -156,7 +157,7 @@ class RestoreContract:
         unchanged(bao, leader, cluster, "new")
 
     @pytest.mark.parametrize("off", [-1, 1])
-    def test_a_source_one_byte_off_the_declared_size_is_cut_off_and_not_restored(
+    def test_a_restore_one_byte_off_its_declared_size_raises_cut_off_and_is_not_applied(
         self, cluster: Cluster, off: int
     ) -> None:
         cluster.write("old")

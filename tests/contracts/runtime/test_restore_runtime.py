@@ -270,7 +270,7 @@ def test_a_restore_run_removed_from_outside_is_no_longer_observed(stage: Restore
     assert cluster(stage).restore_runs == ()
 
 
-def test_delete_run_hides_a_restore_run_once_finished_and_its_name_cannot_be_reused(
+def test_delete_run_hides_a_finished_restore_run_which_is_then_not_started_again(
     stage: RestoreStage,
 ) -> None:
     """The call has no effect while the run is in progress, and repeating it is not an error."""
@@ -359,10 +359,10 @@ def test_a_suspended_restore_run_can_be_discarded_but_a_released_one_is_kept(sta
 # --- deleted and recreated documents -----------------------------------------------------------
 
 
-def test_a_run_continues_after_its_restore_is_deleted_and_the_cluster_cleans_it_up(
+def test_a_run_continues_after_its_restore_is_deleted_and_can_be_deleted_once_done(
     stage: RestoreStage,
 ) -> None:
-    """The run belongs to the cluster, which observes its result and can delete it once it has finished."""
+    """The run belongs to the cluster, so the cluster's runtime observes its result and can delete it."""
     begin(stage)
     stage.remove_document(stage.uid)
     observed = cluster(stage)
@@ -386,7 +386,8 @@ def test_a_recreated_restore_starts_its_run_only_after_the_old_run_is_discarded(
 ) -> None:
     """The run of the deleted document with the same name is observed as a conflicting run.
 
-    It can be discarded only after it has finished. The new restore's own released run is not discarded.
+    That run is already in progress, so it can be discarded only after it has finished. Once the new restore's
+    own run is in progress, discarding it has no effect.
     """
     begin(stage)
     stage.remove_document(stage.uid)

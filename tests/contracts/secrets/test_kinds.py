@@ -38,7 +38,10 @@ def cases():
 
 @pytest.mark.parametrize("kind", [*KINDS, *ROLE_FOLDERS])
 def test_every_restorable_part_of_each_mount_kind_is_covered_by_a_scenario(servers, kind):
-    """This test fails when a kind or a part is added to the product without a scenario."""
+    """This test fails when `secrets restore` gains a kind of mount, or a part, without a test scenario.
+
+    A part is an item such as a role, a key or a setting. KV mounts are not checked here.
+    """
     assert kind in SCENARIOS
     if kind in KINDS:
         prefixes = [part.prefix for part in KINDS[kind].parts(None, "engine/")]
@@ -52,10 +55,11 @@ def test_every_restorable_part_of_each_mount_kind_is_covered_by_a_scenario(serve
 
 @pytest.mark.parametrize(("kind", "source", "target"), list(cases()))
 def test_each_kind_of_mount_works_after_being_restored_whole_and_part_by_part(servers, kind, source, target):
-    """Each mount is restored into an empty server. Then each of its parts is destroyed and restored alone.
+    """`secrets restore` restores each mount into an empty server, and then each part after destroying it.
 
-    A part that the target server does not support must be refused. Mounts of one family differ only in their
-    key size, so a part is restored alone once per family.
+    A part is an item such as a role or a key. If the target server does not support a part, restoring that
+    part or its whole mount raises an error, and the other parts still work. Among PKI mounts that differ only
+    in their key size, each part is restored alone just once.
     """
     route = Route(servers[source], servers[target])
     possible = {name_of(mount, part) for mount in servers[target].mounts[kind] for part in mount.parts}

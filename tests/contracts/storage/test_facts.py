@@ -44,7 +44,7 @@ def test_describe_on_a_fresh_store_reports_no_versioning_and_adds_or_deletes_no_
 def test_the_stores_clock_is_not_behind_its_last_write_and_reading_it_adds_no_key(store):
     """Folders and S3 can be full, so they must report their time without storing an object.
 
-    Other stores may return None.
+    The time may lag by less than two seconds. Other stores may return None.
     """
     store.create(KEY, b"body")
     written, now = store.head(KEY).modified, store.now(KEY.rpartition("/")[0])

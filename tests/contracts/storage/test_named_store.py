@@ -42,7 +42,7 @@ def test_the_in_folder_wrapper_implements_every_method_of_the_store_port():
 
 @pytest.mark.servers
 def test_running_the_suite_in_a_users_bucket_leaves_its_objects_and_uploads_in_place(minio, bucket, tmp_path):
-    """This holds even for objects and uploads that have the same keys as those of the tests."""
+    """Three storage tests run with `--store`, and the user's objects and upload use the tests' own keys."""
     existing_keys = sorted([KEY, "a/b", f"mine/{KEY}", "mine/a/b"])
     for key in existing_keys:
         minio.root.put(bucket, key, b"the user's")
