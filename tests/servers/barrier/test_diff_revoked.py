@@ -71,7 +71,7 @@ def server(request, tmp_path, capfd):
 
 
 def test_diff_revoked_lists_exactly_the_credentials_to_revoke_again_after_a_restore(server):
-    """Each namespace and role also has a bystander credential, which must stay valid.
+    """Each revoked token or secret ID has an untouched counterpart, which must stay valid.
 
     Credentials that vanished as a side effect are marked "review", and expired ones are not listed. The test
     then restores the old snapshot, applies the "revoke" rows, and compares the server's accessors.

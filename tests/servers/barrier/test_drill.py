@@ -153,10 +153,10 @@ def test_a_drill_does_not_call_an_external_service_to_revoke_an_expired_lease(
 
 
 @pytest.mark.parametrize("server", [OPENBAO, VAULT])
-def test_a_drill_passes_although_wrapped_responses_and_passwords_have_expired(
+def test_a_drill_passes_with_short_lived_wrapped_responses_and_ssh_passwords(
     server: str, cluster_of: Callable[[str, int], RaftCluster], tmp_path: Path
 ) -> None:
-    """The restored server deletes expired records, and they must not count as missing."""
+    """They last five seconds. A restored server deletes expired records, which must not count as missing."""
     cluster = cluster_of(server, 1)
     snapshot, keys = tmp_path / "backup.snap", tmp_path / "keys"
     keys.write_text(cluster.unseal_key)

@@ -114,7 +114,10 @@ def test_the_drill_of_a_populated_cluster_passes_and_is_recorded_in_the_store(
 def test_drilling_a_vault_backup_on_openbao_exits_1_and_names_the_unsupported_mounts(
     populated_snapshot_of: Callable[[str], PopulatedSnapshot], target: Target
 ) -> None:
-    """This is a check before a migration, so the backup stays good and no drill is recorded."""
+    """The drill runs through the Python API, whose error has the exit code.
+
+    This is a check before a migration, so the backup stays good and no drill is recorded.
+    """
     vault = populated_snapshot_of(VAULT)
     target.store(vault.snapshot.read_bytes())
     keys = Keys(unseal_keys=Path(vault.options[1]))

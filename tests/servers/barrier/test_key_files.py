@@ -51,7 +51,10 @@ def unseals(cluster, shares):
 
 @pytest.mark.parametrize("form", ["json", "yaml"])
 def test_keys_parsed_from_the_json_or_yaml_output_of_init_unseal_the_server(fresh, form):
-    """The same keys are parsed from UTF-16, which is how PowerShell saves the output."""
+    """The output is that of the server's `operator init`.
+
+    The same unseal keys are parsed from UTF-16, which is how PowerShell saves the output.
+    """
     printed = in_terminal(fresh, "init", f"-format={form}", *SHARES)
     shares = read_shares(printed)
     assert read_shares(subprocess.check_output(["iconv", "-t", "UTF-16"], input=printed)) == shares
@@ -59,9 +62,9 @@ def test_keys_parsed_from_the_json_or_yaml_output_of_init_unseal_the_server(fres
 
 
 def test_keys_are_parsed_from_the_text_output_of_init_and_from_each_rekey_format(fresh):
-    """The keys of `init` unseal the server, and each rekey is authorised with the keys parsed before it.
+    """The keys of the server's `operator init` unseal it.
 
-    The output of a rekey also contains its progress messages.
+    Each rekey is authorised with the keys parsed before it, and its output also contains progress messages.
     """
     printed = in_terminal(fresh, "init", *SHARES)
     shares = read_shares(printed)
@@ -78,6 +81,7 @@ def test_keys_are_parsed_from_the_text_output_of_init_and_from_each_rekey_format
 
 @pytest.mark.parametrize("fresh", [OPENBAO], indirect=True)
 def test_pgp_encrypted_keys_are_refused_with_a_hint_whose_command_decrypts_them(fresh, tmp_path, sockets):
+    """`read_shares` refuses encrypted unseal keys. Once decrypted, they unseal the server."""
     environment = os.environ | {"GNUPGHOME": str(sockets)}
 
     def shell(command):
@@ -107,6 +111,7 @@ def test_pgp_encrypted_keys_are_refused_with_a_hint_whose_command_decrypts_them(
 
 @pytest.mark.parametrize("form", ["yaml", "json"])
 def test_keys_are_parsed_from_a_kubectl_secret_in_numeric_order_without_the_root_token(form):
+    """`read_shares` gets the YAML or JSON of a Secret with eleven unseal keys and a root token."""
     keys = [bytes([number]) * 33 for number in range(11)]
     values = [f"--from-literal=key{number}={b64encode(key).decode()}" for number, key in enumerate(keys)]
     create = ["create", "secret", "generic", "unseal", "--dry-run=client", f"--output={form}"]

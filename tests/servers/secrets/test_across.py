@@ -36,7 +36,10 @@ def migrate(site, other, path):
 
 
 def test_a_role_that_sets_a_field_the_other_product_lacks_is_refused(site, other):
-    """A second role, which leaves such fields at their defaults, is restored and can log in."""
+    """`secrets restore` writes a JWT method from OpenBao into Vault, or the reverse, and exits 1.
+
+    A second role, which leaves such fields at their defaults, is restored and can log in.
+    """
     is_openbao = site.cluster.program.is_openbao
     field, value = ("token_strictly_bind_ip", True) if is_openbao else ("alias_metadata", {"team": "a"})
     site.call_api("PUT", "sys/auth/people", {"type": "jwt"})
@@ -61,7 +64,10 @@ def test_a_role_that_sets_a_field_the_other_product_lacks_is_refused(site, other
 
 
 def test_auth_configs_are_restored_across_products_if_unshared_fields_have_defaults(site, other):
-    """Vault stores its default `role_cache_size` even if nobody has set it. A second run changes nothing."""
+    """The fields that only OpenBao or only Vault has are at their defaults.
+
+    Vault stores its default `role_cache_size` even if nobody has set it. A second run changes nothing.
+    """
     cluster = {"kubernetes_host": "https://127.0.0.1:9", "kubernetes_ca_cert": ISSUER.certificate}
     configs = {"cert": {"disable_binding": True, "role_cache_size": 200}, "kubernetes": cluster}
     for kind, config in configs.items():
@@ -77,7 +83,10 @@ def test_auth_configs_are_restored_across_products_if_unshared_fields_have_defau
 
 
 def test_a_kv_engine_is_restored_across_products_except_for_an_unsupported_setting(site, other):
-    """The command exits 1 and names the setting, and a second run names it again."""
+    """`secrets restore` writes from OpenBao into Vault, or the reverse.
+
+    It exits 1 and names the setting, and a second run names it again.
+    """
     tuning = {"max_lease_ttl": "1h", "trim_request_trailing_slashes": True}
     site.enable("apps", 2)
     site.call_api("PUT", "sys/mounts/apps/tune", tuning)
@@ -100,7 +109,10 @@ def test_a_kv_engine_is_restored_across_products_except_for_an_unsupported_setti
 
 
 def test_an_ssh_ca_restored_into_the_other_product_signs_with_the_same_key(site, other):
-    """Vault gets OpenBao's default issuer. A role that uses another issuer is held back."""
+    """OpenBao's backup is restored into Vault, and the reverse.
+
+    Vault gets OpenBao's default issuer. A role that uses another issuer is not written.
+    """
     site.call_api("PUT", "sys/mounts/hosts", {"type": "ssh"})
     made = site.call_api("PUT", "hosts/config/ca", {"key_type": "ed25519"})["data"]
     roles, lost = {"staff": ROLE}, set()

@@ -68,7 +68,7 @@ def test_the_api_lists_diffs_reads_and_restores_a_lost_folder_of_secrets(
 def test_a_restore_fails_and_keeps_what_another_client_wrote_after_the_plan_was_made(
     secrets_site: SecretsSite,
 ) -> None:
-    """The cases are those that check-and-set does not cover: KV v1, a policy, and KV v2 metadata."""
+    """The API restores a KV v1 secret, a policy and KV v2 metadata, which check-and-set does not cover."""
     server, keys = access(secrets_site)
     secrets_site.call_api("PUT", "one/db", {"v": "old"})
     secrets_site.cluster.policy("app", "# old")

@@ -10,7 +10,10 @@ LOGINS = 20
 
 
 def test_the_default_plan_summarises_aliases_and_omits_minor_warnings_unlike_verbose(site):
-    """The lost mounts are an auth method with many aliases, and a PKI engine. JSON has everything too."""
+    """`secrets restore --dry-run` plans a lost auth method with many aliases, and a lost PKI engine.
+
+    Like --verbose, the JSON output has every alias and both warnings about the engine.
+    """
     site.call_api("PUT", "sys/auth/people", {"type": "userpass"})
     accessor = site.read("sys/auth")["people/"]["accessor"]
     aliases = [

@@ -101,9 +101,10 @@ def test_a_disabled_database_engine_is_restored_and_issues_working_credentials(d
 
 
 def test_restoring_a_connection_also_restores_its_missing_roles(db, postgres):
-    """Existing users keep their passwords. Edited roles and those of other connections are not restored.
+    """The connection and the roles belong to a database engine.
 
-    If the token may not create the roles, the connection is not written either.
+    Existing users keep their passwords. Edited roles and those of other connections are not restored. If the
+    token may not create the roles, the connection is not written either.
     """
     db.call_api("PUT", "db/roles/other", ROLE | {"db_name": "other"})
     db.call_api("PUT", "db/roles/edited", ROLE)
@@ -132,7 +133,7 @@ def test_restoring_a_connection_also_restores_its_missing_roles(db, postgres):
 
 
 def test_restoring_a_connection_fails_if_its_password_was_rotated_after_the_backup(db, postgres):
-    """The server has the only copy of the valid password, so the connection must keep working."""
+    """The database connection keeps working, which matters as only the server has the valid password."""
     db.back_up()
     db.call_api("PUT", "db/rotate-root/pg")
     connect(db, "pg", allowed_roles="app")
@@ -148,10 +149,10 @@ def test_restoring_a_connection_fails_if_its_password_was_rotated_after_the_back
 
 
 def test_a_connection_that_cannot_be_compared_is_restored_by_the_printed_command(db, postgres):
-    """Only the password differs, and the API hides it. Writing it by default might undo a rotation.
+    """Only the database password differs, and the API hides it. Writing it by default might undo a rotation.
 
-    So neither a plain restore nor a recursive one with --overwrite writes it. If a visible field differs too,
-    a restore by path writes the connection.
+    So neither a plain `secrets restore` nor a recursive one with --overwrite writes it. If a visible field
+    differs too, a restore by path writes the connection.
     """
     words = (
         f"host=127.0.0.1 port={postgres.port} dbname=postgres user={{{{username}}}} password={{{{password}}}}"
@@ -176,7 +177,11 @@ def test_a_connection_that_cannot_be_compared_is_restored_by_the_printed_command
 
 
 def test_refused_database_items_are_explained_and_hold_back_only_their_dependants(db, postgres):
-    """Servers respond with a 500 for the static roles. Each cause is named, without the driver's error."""
+    """The server refuses a connection and three static roles during `secrets restore`.
+
+    Each cause is named, without the driver's error. The role that needs the refused connection is not
+    written, and the other roles work.
+    """
     users = {name: new_user(postgres) for name in ("dropped", "unlisted", "stale", "root", "weak", "strong")}
     for name, user in (("old", users["root"]), ("weak", users["weak"])):
         connect(db, name, connection_url=postgres.url(), username=user, password=PASSWORD, allowed_roles="*")
@@ -212,7 +217,11 @@ def test_refused_database_items_are_explained_and_hold_back_only_their_dependant
 
 
 def test_missing_password_policies_are_restored_with_their_connection_or_role(db):
-    """A password policy that exists on the server is overwritten only when it is restored by its own path."""
+    """The connection and the role belong to a database engine.
+
+    A password policy that exists on the server is overwritten when it is restored by its own path, but not by
+    a restore of the engine with --overwrite.
+    """
     lengths, folder = {"of-connection": 31, "of-role": 33}, "sys/policies/password/"
 
     def put_policy(name, length):
@@ -252,7 +261,10 @@ def test_missing_password_policies_are_restored_with_their_connection_or_role(db
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
 def test_restoring_an_engine_into_a_namespace_creates_its_password_policy_there(site, postgres):
-    """The printed follow-up command has both the path in the backup and the path on the server."""
+    """The engine is a database engine.
+
+    The follow-up command that a second run prints overwrites the connection at its path in the namespace.
+    """
     rules = 'length = 35\nrule "charset" { charset = "abcdefgh" }'
     site.call_api("PUT", "sys/policies/password/long", {"policy": rules})
     site.call_api("PUT", "sys/mounts/db", {"type": "database"})

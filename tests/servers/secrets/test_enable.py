@@ -35,7 +35,7 @@ def test_enable_recreates_a_deleted_kv_engine_with_its_tuning_config_and_secrets
     """After a failure halfway, the same command resumes.
 
     Restoring a single secret also recreates the engine, but keeps a config that has changed on the server.
-    The token auth method and a path that now has another type of engine are reported as errors.
+    For the token auth method, and for a path that now has another type of engine, stderr names the type.
     """
     site.enable("apps", 2)
     site.call_api("PUT", "sys/mounts/apps/tune", TUNING)
@@ -82,7 +82,7 @@ def test_enable_recreates_a_deleted_kv_engine_with_its_tuning_config_and_secrets
 
 
 def test_enable_recreates_deleted_auth_methods_with_their_tuning_and_config(site):
-    """This includes `token_reviewer_jwt`, which the API hides and the restore does not print.
+    """One config has a `token_reviewer_jwt`, which `secrets restore` does not print.
 
     userpass is enabled too, but its users cannot be restored, so that command exits 1.
     """
@@ -172,7 +172,7 @@ def test_a_mount_with_unrestorable_items_fails_the_restore_only_while_they_are_m
     ("path", "call", "kind"), [("ca/", "sys/mounts/ca", "pki"), ("auth/apps/", "sys/auth/apps", "approle")]
 )
 def test_the_plan_warns_if_a_manually_enabled_mount_lacks_the_backups_max_lease_ttl(site, path, call, kind):
-    """Such a mount keeps its own tuning, so the restored roles could issue credentials that last 32 days."""
+    """`secrets restore` leaves such a mount's tuning, so restored roles could issue 32-day credentials."""
     site.call_api("PUT", call, {"type": kind, "config": {"max_lease_ttl": "1h"}})
     site.back_up()
     assert "max_lease_ttl" not in site.restore(path, *WHOLE).err

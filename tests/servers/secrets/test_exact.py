@@ -138,7 +138,10 @@ def test_a_backup_taken_while_an_engine_was_being_disabled_restores_partly_and_e
 
 
 def test_the_plan_warns_of_version_loss_if_a_secret_has_a_lower_limit_than_its_engine(secrets_site):
-    """The limit is `max_versions`. Whether the current version survives depends on the server's release."""
+    """The plan is that of `secrets restore`, and the limit is `max_versions`.
+
+    It says "may destroy", since the outcome depends on the server's release.
+    """
     secrets_site.call_api("PUT", "two/config", {"max_versions": 20})
     secrets_site.put("db", {"v": 1}, {"max_versions": 1})
     secrets_site.back_up()
@@ -251,7 +254,10 @@ def test_restore_recreates_kv_v1_secrets_and_can_copy_to_another_path_or_kv_vers
 def test_secrets_are_restored_within_and_across_namespaces_and_from_openbao_into_vault(
     secrets_site: SecretsSite, cluster_of
 ) -> None:
-    """The namespace is given with --namespace or as the start of the path. Policies are covered too."""
+    """The namespace is given with --namespace or as the start of the path.
+
+    A policy is also restored within and across namespaces.
+    """
     for name in ("team-a", "team-b"):
         secrets_site.call_api("PUT", f"sys/namespaces/{name}", {})
         secrets_site.enable("kv", 2, f"{name}/")
@@ -382,6 +388,7 @@ def test_a_restored_policy_keeps_its_original_expiry_time(secrets_site: SecretsS
 def test_restore_exits_1_with_a_specific_message_for_each_invalid_path_or_destination(
     secrets_site: SecretsSite,
 ) -> None:
+    """`secrets restore` gets eleven wrong combinations of a path, --into, --recursive and --version."""
     secrets_site.put("app/db", {"v": 1})
     secrets_site.back_up()
     for arguments, expected_text in (

@@ -38,7 +38,11 @@ def grant(secrets_site: SecretsSite, rights: dict[str, list[str]]) -> None:
 def test_after_a_lost_write_response_the_next_run_finishes_without_repeating_a_write(
     secrets_site: SecretsSite,
 ) -> None:
-    """The server applies the write, but its response is lost. The restore reads it back to confirm it."""
+    """The server applies one of the three writes of `secrets restore`, but its response is lost.
+
+    If it was the last write, the run succeeds. Otherwise the run exits 1, and says that reading back confirms
+    the write.
+    """
     secrets_site.put("db", {"v": 1}, SETTINGS)
     secrets_site.back_up()
     for last in (1, 2, 3):
@@ -84,9 +88,9 @@ def test_a_secret_written_concurrently_is_kept_and_the_others_are_restored(secre
 def test_the_documented_capabilities_suffice_and_a_missing_one_fails_before_any_write(
     secrets_site: SecretsSite,
 ) -> None:
-    """Each capability that a KV v2 restore needs is removed in turn, and the error names it.
+    """Each capability that `secrets restore` needs for KV v2 is removed in turn, and the error names it.
 
-    A dry run only warns that the restore would fail.
+    A dry run without access to `sys/capabilities-self` only warns that the restore would fail.
     """
     secrets_site.put("a", {"v": 1})
     secrets_site.put("b", {"v": 1}, SETTINGS)
@@ -133,7 +137,7 @@ def test_restoring_one_secret_without_metadata_write_access_writes_its_value_and
 def test_the_plan_uses_the_backups_max_versions_if_the_engine_config_is_unreadable(
     secrets_site: SecretsSite,
 ) -> None:
-    """The permission to read `config` is optional."""
+    """For `secrets restore`, the permission to read the KV engine's `config` is optional."""
     secrets_site.call_api("PUT", "two/config", {"max_versions": 2})
     secrets_site.put("db", {"v": 1})
     secrets_site.back_up()
@@ -150,7 +154,7 @@ def test_the_plan_uses_the_backups_max_versions_if_the_engine_config_is_unreadab
 
 
 def test_rate_limited_writes_are_retried_and_each_secret_is_written_once(secrets_site: SecretsSite) -> None:
-    """The proxy refuses every third write with a 429, as a quota would."""
+    """A proxy refuses every third write of `secrets restore` with a 429, as a quota would."""
     names = [f"s{number}" for number in range(6)]
     for name in names:
         secrets_site.put(name, {"v": name})

@@ -183,9 +183,10 @@ only_openbao = pytest.mark.parametrize("site", [OPENBAO], indirect=True)
 
 
 def test_aliases_are_rebound_to_their_restricted_identities_before_the_role_is_restored(sso_site):
-    """The token has only the documented capabilities.
+    """Users of a restored auth method are still disabled, denied by a policy, or asked for MFA.
 
-    If rebinding fails, the role is not written, so nobody can log in, and the next run finishes the restore.
+    The token has only the documented capabilities. If rebinding fails, the role is not written, so nobody can
+    log in, and the next run finishes the restore.
     """
     ids = sso_site.hire()
     assert sso_site.logins() == RESTRICTED
@@ -230,9 +231,10 @@ def test_restoring_one_role_into_a_manually_enabled_local_method_rebinds_its_ali
 
 @pytest.mark.parametrize(("site", "product"), [(OPENBAO, OPENBAO), (VAULT, VAULT)], indirect=["site"])
 def test_mfa_rules_and_rate_limit_quotas_are_restored_with_their_mounts(sso_site, product):
-    """A server refuses an MFA rule that names a disabled method.
+    """One MFA rule covers two disabled auth methods, which are restored one after the other.
 
-    So the first restore writes the rule without the second method, and the second restore adds that method.
+    Both runs write the rule, since a server refuses one that names a disabled method. Afterwards both methods
+    ask for MFA.
     """
     sso_site.enable("other")
     sso_site.role("other")
@@ -266,10 +268,10 @@ def test_mfa_rules_and_rate_limit_quotas_are_restored_with_their_mounts(sso_site
 
 @only_openbao
 def test_without_identity_permissions_a_role_is_held_back_if_restrictions_would_be_lost(sso_site):
-    """Such a token is enough while the entities only record logins.
+    """`secrets restore` does not write an auth role if users would escape a lock-out, a deny policy or MFA.
 
-    Otherwise the plan names the users who could log in unrestricted, and `allow_lost_restrictions` restores
-    the role anyway.
+    The plan names those users, and `allow_lost_restrictions` restores the role anyway. The same token is
+    enough while the entities only record logins.
     """
     assert sso_site.login("alice") == "reads"
     sso_site.call_api("PUT", "sys/quotas/rate-limit/sso-all", {"path": "auth/sso", "rate": 900})
@@ -301,9 +303,10 @@ def test_without_identity_permissions_a_role_is_held_back_if_restrictions_would_
 
 
 def test_a_role_is_held_back_until_the_token_may_rebind_the_group_aliases(sso_site):
-    """A login before the rebinding would get a new entity permanently.
+    """`secrets restore` exits 1 and does not write the auth role.
 
-    After root has restored the method, a run with the limited token succeeds too.
+    A login before the rebinding would get a new entity permanently. After root has restored the method, a run
+    with the limited token succeeds too.
     """
     site = sso_site.site
     sso_site.call_api("PUT", "auth/sso/role/staff", {"role_type": "jwt", "token_policies": "default"})
@@ -328,9 +331,9 @@ def test_a_role_is_held_back_until_the_token_may_rebind_the_group_aliases(sso_si
 
 @pytest.mark.parametrize("site", [VAULT], indirect=True)
 def test_a_second_run_with_identity_permissions_rebinds_the_aliases_of_an_ldap_method(site):
-    """An unconfigured LDAP method returns its defaults, and the restore exits 1 until it is configured.
+    """`secrets restore` exits 1 until the LDAP method is configured by hand.
 
-    Nobody logs in, so the LDAP address is never contacted.
+    An unconfigured LDAP method returns its defaults. Nobody logs in, so the LDAP address is never contacted.
     """
     config = {"url": "ldap://127.0.0.1:9", "userdn": "ou=people"}
     site.call_api("PUT", "sys/auth/sso", {"type": "ldap"})
@@ -356,9 +359,9 @@ def test_a_second_run_with_identity_permissions_rebinds_the_aliases_of_an_ldap_m
 
 @only_openbao
 def test_a_new_entity_for_a_disabled_user_blocks_the_role_and_is_not_merged(sso_site):
-    """Two users got new entities by logging in after the loss, and neither alias is rebound.
+    """Two users got new entities by logging in after the auth method was lost. Neither alias is rebound.
 
-    Only the formerly disabled user blocks the restore, until that user's new entity is disabled too.
+    `secrets restore` does not write the role until the formerly disabled user's new entity is disabled too.
     """
     ids = sso_site.hire()
     sso_site.lose()
@@ -380,9 +383,10 @@ def test_a_new_entity_for_a_disabled_user_blocks_the_role_and_is_not_merged(sso_
 
 
 def test_restore_exits_1_if_restrictions_refer_to_an_accessor_that_is_in_no_backup(sso_site):
-    """The method was disabled twice, and the restrictions were added under its second accessor.
+    """An entity was disabled and an MFA rule added while the auth method had a second, later accessor.
 
-    The restore fails although the role already exists, unless --allow-lost-restrictions is given.
+    The method was then disabled again. `secrets restore` fails although the role already exists, unless
+    --allow-lost-restrictions is given.
     """
     sso_site.lose()
     sso_site.enable()
@@ -402,7 +406,10 @@ def test_restore_exits_1_if_restrictions_refer_to_an_accessor_that_is_in_no_back
 
 
 def test_a_role_is_held_back_if_the_groups_or_policies_restricting_users_were_deleted(sso_site):
-    """The entities still exist, so their aliases can be rebound, but that alone restricts nobody."""
+    """`secrets restore` exits 1 without writing the auth role, and names the affected users.
+
+    The entities still exist, but rebinding their aliases would not bring back a deny policy or MFA.
+    """
     ids = sso_site.hire(external=False)
     sso_site.call_api("PUT", "identity/group", {"name": "sso-temps", "policies": "sso-no-prod"})
     sso_site.call_api("PUT", "identity/group/name/sso-temps", {"member_entity_ids": ids["alice"]})
@@ -419,7 +426,7 @@ def test_a_role_is_held_back_if_the_groups_or_policies_restricting_users_were_de
 
 @only_openbao
 def test_a_role_is_held_back_until_its_deleted_deny_policy_is_restored(sso_site):
-    """This applies even though the auth method was never disabled and has kept its accessor."""
+    """`secrets restore` exits 1 without writing the role, although its auth method was never disabled."""
     both = {"role_type": "jwt", "token_policies": "sso-staff,sso-no-prod"}
     sso_site.call_api("PUT", "auth/sso/role/staff", both)
     sso_site.site.back_up()
@@ -464,7 +471,11 @@ def test_restoring_into_another_method_rebinds_aliases_only_if_it_trusts_the_sam
 
 @only_openbao
 def test_templates_with_the_old_accessor_are_reported_and_a_deny_holds_back_the_role(sso_site):
-    """The role is restored once the denying policy uses the new accessor."""
+    """A restored auth method gets a new accessor, but a policy, an OIDC scope and an SSH role use the old.
+
+    `secrets restore` names all three, and writes the auth role only once the denying policy uses the new
+    accessor.
+    """
     rules = """
         path "vaulted/*" { capabilities = ["read"] }
         path "vaulted/{{identity.entity.aliases.%s.name}}" { capabilities = ["deny"] }
@@ -489,8 +500,12 @@ def test_templates_with_the_old_accessor_are_reported_and_a_deny_holds_back_the_
 
 
 @only_openbao
-def test_restrictions_in_a_namespace_are_restored_unless_the_namespace_was_deleted(site):
-    """Entities outlive an auth method, but not their namespace. Without them, the roles are held back."""
+def test_roles_are_restored_with_their_mfa_rules_but_refused_in_a_deleted_namespace(site):
+    """Entities outlive an auth method, but not their namespace.
+
+    Without the entities, a restored role would let users log in without MFA. The namespace's quota is present
+    after the refused restore.
+    """
     site.call_api("PUT", "sys/namespaces/firm", {})
     try:
         sso_site = SsoSite(site, "firm/").found()
@@ -551,6 +566,7 @@ def test_disabled_entities_stay_locked_out_after_restoring_approle_and_userpass(
 def test_a_vault_role_is_held_back_in_openbao_until_equivalent_entities_exist(
     sso_site, cluster_of, tmp_path, capfd
 ):
+    """`secrets restore` does not write the auth role while users would escape a lock-out, a deny or MFA."""
     sso_site.hire()
     sso_site.site.back_up()
     target = SsoSite(SecretsSite(cluster_of(OPENBAO, 1), tmp_path, capfd))

@@ -58,7 +58,7 @@ def test_restoring_the_config_path_brings_back_a_replaced_or_cleared_reviewer_jw
 
 
 def test_a_replaced_oidc_client_secret_is_kept_until_the_printed_command_is_run(site):
-    """The test checks which secret a mock provider receives.
+    """`secrets restore` prints that command. The test checks which secret a mock provider receives.
 
     While the provider is down, the restore exits 1 and says that the discovery URL cannot be fetched.
     """

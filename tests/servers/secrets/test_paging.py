@@ -13,7 +13,10 @@ NAMES = ("a", "a-b", "b")
 
 
 def test_the_plans_are_the_same_with_a_token_limited_to_one_entry_per_page(site):
-    """A plan needs list requests to find issuers, keys, and the items that only the server has."""
+    """`secrets restore` needs list requests to find issuers, keys, and the items that only the server has.
+
+    The plans of a token with OpenBao's `pagination_limit` are compared with those of the root token.
+    """
     site.enable("two", 2)
     site.enable("one", 1)
     for path, kind in {"ca": "pki", "hosts": "ssh", "cards": "transit", "db": "database"}.items():

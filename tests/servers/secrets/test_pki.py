@@ -313,7 +313,7 @@ def test_among_cas_with_one_subject_each_revocation_is_restored_to_its_signer(ca
 
 
 def test_revocations_reach_the_crl_of_a_reissued_root_despite_its_retired_certificate(ca):
-    """The retired and the reissued certificate share one key and subject.
+    """`secrets restore` recreates a PKI engine whose retired and reissued roots share one key and subject.
 
     Servers file a revocation under either issuer, and leave those of the retired one off the CRL.
     """
@@ -399,7 +399,10 @@ def test_the_plan_warns_that_restoring_a_ca_undoes_revocations_made_after_the_ba
 
 @pytest.mark.parametrize("refused", ["revocation", "settings"])
 def test_a_refused_write_holds_back_the_key_of_the_affected_ca_but_not_of_the_other(ca, refused):
-    """The other CA and the roles are restored, and the next run finishes the restore."""
+    """The server refuses one CA's revocation or settings, so `secrets restore` does not import its key.
+
+    The other CA and the roles are restored, and the next run finishes the restore.
+    """
     put(ca, "roles/of-second", WEB | {"issuer_ref": "second"})
     second = certificate_of(ca, root(ca, "second"))
     main, of_main = certificate_of(ca, "main"), issue(ca, "web", revoked=True)
@@ -479,7 +482,10 @@ def other(ca, cluster_of, tmp_path, capfd):
 
 
 def test_pki_settings_that_the_other_product_lacks_are_reported_and_the_rest_restored(ca, other):
-    """A role is not written without its restriction. Each run exits 1."""
+    """`secrets restore` writes from OpenBao into Vault, or the reverse. Each of two runs exits 1.
+
+    A role with an unsupported setting is not written at all.
+    """
     if ca.cluster.program.is_openbao:
         role, crl = {"not_after_bound": "forbid"}, {"allow_expired_cert_revocation": True}
         put(ca, "cel/roles/none", {"cel_program": {"expression": "'refused'"}})

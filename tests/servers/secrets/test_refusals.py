@@ -88,7 +88,10 @@ def test_a_secret_with_a_denied_parameter_is_refused_and_the_others_are_restored
 
 
 def test_a_refused_policy_holds_back_only_the_roles_that_could_grant_it(secrets_site):
-    """A role can grant a policy through its own policy list, a CEL program, or a group."""
+    """If the server refuses a policy, `secrets restore` does not write those auth roles.
+
+    A role can grant a policy through its own policy list, a CEL program, or a group.
+    """
     site, logins = secrets_site, {"bind_secret_id": False, "token_bound_cidrs": "127.0.0.1"}
     site.call_api("PUT", "sys/namespaces/refusing", {})
     site.call_api("PUT", "refusing/sys/auth/apps", {"type": "approle"})

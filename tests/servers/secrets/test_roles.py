@@ -70,9 +70,10 @@ def filled(fields):
 
 @pytest.mark.parametrize("method", ROLES)
 def test_writing_a_saved_role_reproduces_its_fields_for_each_auth_method_type(site, method):
-    """The role is first missing and then changed, and fields that were added since are removed.
+    """`RoleFolder` writes an AppRole, Kubernetes, JWT, OIDC or cert role.
 
-    The token has only the capability that `required_capabilities` names, plus read access.
+    The role is first missing and then changed, and fields that were added since are removed. The token has
+    only the capability that `required_capabilities` names, plus read access.
     """
     folder, few, more = ROLES[method]
     site.call_api("PUT", "sys/auth/lost", {"type": method})
@@ -98,7 +99,7 @@ def test_writing_a_saved_role_reproduces_its_fields_for_each_auth_method_type(si
 
 
 def test_writing_a_role_returns_a_reason_if_the_server_rejects_or_alters_it(site):
-    """The cases are a role ID in use, an ignored field, an altered value, and a rejected value."""
+    """`RoleFolder` writes an AppRole with a role ID in use, or an ignored, altered or rejected field."""
     site.call_api("PUT", "sys/auth/lost", {"type": "approle"})
     site.call_api("PUT", "auth/lost/role/renamed", {"role_id": "the-id"})
     with closing(Session(build_server_access(server_of(site)))) as session:

@@ -68,10 +68,11 @@ def test_an_encrypt_request_during_the_restore_cannot_create_a_new_transit_key(s
 
 
 def test_a_second_run_resets_disable_upsert_after_a_kill_or_ctrl_c(site):
-    """The writes are the marker, the mount, the flag, two keys, and the flag again.
+    """`secrets restore` turns this flag on while it writes transit keys.
 
-    The first run is killed after each of them except the first key. In a further case, it gets Ctrl-C once
-    the flag is set.
+    It writes a note to itself in the cubbyhole, the mount, the flag, two keys, and the flag again. The first
+    run is killed after each of these except the first key. In a further case, it gets Ctrl-C once the flag is
+    set.
     """
     old = fill(site)
     files = ("--token-file", site.token, "--unseal-keys", site.keys)
@@ -101,9 +102,10 @@ def test_a_second_run_resets_disable_upsert_after_a_kill_or_ctrl_c(site):
 
 
 def test_disable_upsert_stays_on_after_a_failed_key_until_the_same_token_finishes(site):
-    """Neither restoring a single key nor a run with another token turns the flag off.
+    """The server refuses a transit key after `secrets restore` has turned the flag on.
 
-    The response to setting the flag is lost, so the restore reads the flag back.
+    The response to setting the flag is lost too. Neither restoring a single key nor a run with another token
+    turns the flag off.
     """
     old = fill(site)
     site.call_api("DELETE", "sys/mounts/cards")
@@ -128,7 +130,7 @@ def test_disable_upsert_stays_on_after_a_failed_key_until_the_same_token_finishe
 
 
 def test_no_upsert_warning_if_the_flag_is_unreadable_but_was_on_in_the_backup(site):
-    """A token that cannot read `disable_upsert` relies on the backup's value."""
+    """A restore of transit keys relies on the backup's `disable_upsert` if its token cannot read the flag."""
     old = fill(site, config=True)
     delete(site, "a")
     site.use_token({path: RIGHTS[path] for path in ("cards/keys/*", "cards/restore/*")})
@@ -138,7 +140,7 @@ def test_no_upsert_warning_if_the_flag_is_unreadable_but_was_on_in_the_backup(si
 
 
 def test_a_token_that_cannot_set_disable_upsert_gets_a_warning_and_still_restores(site):
-    """If a client then creates a key with the same name, this run and the next one exit 1."""
+    """If a client creates one of the transit keys during `secrets restore`, this run and the next exit 1."""
     old = fill(site)
     for name in old:
         delete(site, name)

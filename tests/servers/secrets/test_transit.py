@@ -101,7 +101,7 @@ def test_a_disabled_transit_engine_is_restored_with_its_key_versions_and_setting
 
 
 def test_a_key_with_a_raised_min_decryption_version_is_reported_as_changed(site):
-    """The restore exits 1, and the command in its plan makes the key decrypt old data again."""
+    """`secrets restore` exits 1, and the command in its plan makes the transit key decrypt old data again."""
     site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
     old = encrypt(site, "aes")
     site.back_up()
@@ -118,7 +118,11 @@ def test_a_key_with_a_raised_min_decryption_version_is_reported_as_changed(site)
 
 
 def test_a_different_key_created_in_the_same_second_is_detected_by_its_hmac(site):
-    """Without permission to verify an HMAC, the plan shows the keys as "not compared", and says why."""
+    """The server's transit key is another one, which was given the creation time of the backup's key.
+
+    Without permission to verify an HMAC, the plan of `secrets restore` shows the keys as "not compared", and
+    says why.
+    """
     site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
     for name in ("anew", "other"):
         site.call_api("PUT", f"cards/keys/{name}", {"exportable": True, "allow_plaintext_backup": True})
@@ -192,7 +196,10 @@ def test_a_recreated_transit_key_is_not_replaced_even_with_overwrite(site):
 
 
 def test_keys_of_an_unknown_type_or_kdf_are_reported_and_the_other_key_is_restored(site):
-    """Servers store any number in these fields, which lets the test imitate a future release."""
+    """`secrets restore` exits 1, and advises an upgrade.
+
+    Servers store any number in these fields of a transit key, which lets the test imitate a future release.
+    """
     site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
     site.call_api("PUT", "cards/keys/known", {"exportable": True, "allow_plaintext_backup": True})
     record = json.loads(b64decode(site.read("cards/backup/known")["backup"]))
@@ -213,7 +220,7 @@ def test_keys_of_an_unknown_type_or_kdf_are_reported_and_the_other_key_is_restor
 
 @pytest.mark.parametrize("site", [VAULT], indirect=True)
 def test_a_key_soft_deleted_in_openbao_is_not_restored_into_vault(site, secrets_site):
-    """Vault does not know the flag, so clients could use the key again."""
+    """Vault does not know the flag, so clients could use the transit key again."""
     secrets_site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
     encrypt(secrets_site, "gone")
     secrets_site.call_api("DELETE", "cards/keys/gone/soft-delete")

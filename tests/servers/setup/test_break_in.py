@@ -119,7 +119,7 @@ def test_the_updated_safe_refuses_backups_not_signed_with_a_key_that_the_host_tr
 
 
 def test_the_guides_commands_revoke_the_login_and_token_of_a_stolen_safe(site, shell):
-    """The token of the host's role stays valid.
+    """The guide is "Keep it working". The token of the host's role stays valid.
 
     The safe's own test then fails until the safe is updated, although the shell has an administrator's login.
     """
@@ -146,6 +146,7 @@ def test_the_guides_commands_revoke_the_login_and_token_of_a_stolen_safe(site, s
 
 
 def test_after_the_guides_secret_id_replacement_only_the_hosts_new_one_logs_in(site, shell):
+    """The test pastes the commands of "Replace the host's secret ID" from the guide "Keep it working"."""
     old = read_login(site.folder / "secrets/login")
     blocks = "\n".join(section(KEEP_IT_WORKING, "Replace the host's secret ID"))
     blocks = blocks.replace("/etc/bao-backup", str(site.folder))

@@ -98,7 +98,7 @@ def test_init_keeps_the_given_address_if_the_login_may_not_list_the_nodes(host):
 
 
 def test_the_hints_lead_from_a_plain_init_to_a_production_set_up_with_its_backups(host, tmp_path):
-    """The hints name --cluster and --accept-existing-backups, so the backups continue in the same folder."""
+    """The hints name --cluster and --accept-existing-backups. With both, `init` finds the earlier backup."""
     host.target.mkdir()
     plain = [*host.command()[:4], "--non-interactive", "--target", host.target, "--file", host.document]
     forks.run(plain, env=host.variables)

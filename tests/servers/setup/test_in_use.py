@@ -82,7 +82,10 @@ def test_init_suggests_a_prune_dry_run_if_new_store_users_cannot_list_backups_ye
 
 
 def test_a_new_host_is_told_to_preview_the_retention_that_it_takes_from_the_safe(host, tmp_path):
-    """The lost host kept more backups than its stale safe says. An empty target needs no preview."""
+    """`init --production` prints a `prune --dry-run`, except if the target is empty.
+
+    The lost host kept more backups than its stale safe says, so the preview shows a backup to drop.
+    """
     assert "--dry-run" not in host.init("--min-keep", "1").stderr
     for _ in range(3):
         host.document.write_text(host.document.read_text().replace("minKeep: 1", "minKeep: 9"))

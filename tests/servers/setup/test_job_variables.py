@@ -30,7 +30,7 @@ def run_backup_job(host):
 
 
 def test_the_printed_command_passes_the_shells_http_proxy_to_the_cron_job(host, tmp_path):
-    """The receiver is reachable only through the proxy.
+    """`init --production` prints the command. The receiver is reachable only through the proxy.
 
     `deploy/test_deb` checks that a real systemd reads the same file.
     """
@@ -58,7 +58,7 @@ def test_init_does_not_mention_the_shells_proxy_if_all_its_requests_bypass_it(ho
 
 
 def test_a_new_host_with_a_proxy_is_told_to_pass_it_on_for_the_safes_receivers(host, tmp_path):
-    """The new host does not test the receivers that it takes from the safe."""
+    """`init --production` prints this advice although the receivers come from the safe and not an option."""
     with Hook() as hook:
         host.init(*notifying(host, hook.address))
     new = Host(tmp_path, host.cluster, "new")
@@ -67,7 +67,7 @@ def test_a_new_host_with_a_proxy_is_told_to_pass_it_on_for_the_safes_receivers(h
 
 
 def test_an_ssl_cert_file_that_the_service_cannot_read_is_reported_and_not_passed_on(host, authority):
-    """The service can read SSL_CERT_DIR, so that variable is passed on."""
+    """`init --production` does write SSL_CERT_DIR, which is readable, to the crontab and the systemd unit."""
     host.variables |= {"SSL_CERT_FILE": str(authority.ca_file), "SSL_CERT_DIR": "/etc"}
     assert "the jobs do not get SSL_CERT_FILE" in host.init().stderr
     for file in ("crontab", "bao-backup.service"):
@@ -76,6 +76,7 @@ def test_an_ssl_cert_file_that_the_service_cannot_read_is_reported_and_not_passe
 
 
 def test_two_receivers_with_the_same_name_are_both_saved_and_pinged_by_a_backup(host):
+    """`init --production` gets two `ping=` lines. It tests both receivers, and the cron job pings both."""
     with Hook() as first, Hook() as second:
         host.init(*notifying(host, f"ping={first.address}", f"ping={second.address}"))
         tests = len(first.accepted), len(second.accepted)
@@ -86,7 +87,10 @@ def test_two_receivers_with_the_same_name_are_both_saved_and_pinged_by_a_backup(
 
 
 def test_the_shells_azure_storage_account_is_saved_in_the_documents(host, azurite, container, tmp_path):
-    """The same options then recognise the finished set-up, and set up a new host without the variable."""
+    """`init --production` writes AZURE_STORAGE_ACCOUNT to the host's document and the safe's `restore.yaml`.
+
+    The same options then recognise the finished set-up, and set up a new host without the variable.
+    """
     (tmp_path / "maker").write_text(f"AZURE_STORAGE_KEY={KEY}")
     (tmp_path / "pruner").write_text(f"AZURE_STORAGE_SAS_TOKEN={azurite.root.shared_access('racwdl')}")
     options = (

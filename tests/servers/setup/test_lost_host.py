@@ -22,7 +22,10 @@ def new(host, tmp_path):
 
 @pytest.mark.parametrize("names_its_cluster", [True, False])
 def test_a_new_host_continues_the_backups_with_the_safes_identity_and_retention(host, new, names_its_cluster):
-    """The default retention would delete years of backups. A safe that was made by hand has no cluster ID."""
+    """`init --production` uses an existing safe, since the default retention would delete years of backups.
+
+    In one case the safe has no cluster ID, as if it was made by hand.
+    """
     if not names_its_cluster:
         (host.safe / "cluster-id").unlink()
         (host.safe / "README.md").unlink()
@@ -52,7 +55,7 @@ def test_the_commands_that_init_lists_for_a_new_host_before_its_first_backup_exi
 
 
 def test_the_printed_commands_revoke_the_lost_hosts_login(host, new, tmp_path, server_binary):
-    """If the revoke command is pasted without filling in an accessor, it revokes nothing."""
+    """`init --production` prints them on a new host. Without an accessor filled in, they revoke nothing."""
     (lost,) = host.secret_ids()
     find, revoke = (line for line in new.init().stderr.splitlines() if "secret-id-accessor" in line)
     (tmp_path / "bao").symlink_to(server_binary)
@@ -72,7 +75,10 @@ def test_the_printed_commands_revoke_the_lost_hosts_login(host, new, tmp_path, s
 
 
 def test_a_new_host_with_other_server_addresses_needs_accept_other_addresses(new, authority):
-    """The addresses are all that distinguishes a rehearsal's copy of the cluster from production."""
+    """Without that option, `init --production` exits 1.
+
+    The addresses are all that distinguishes a rehearsal's copy of the cluster from production.
+    """
     with FaultyProxy(new.cluster.leader().url, authority) as elsewhere:
         assert "--accept-other-addresses" in new.init("--address", elsewhere.url, code=1).stderr
         assert (new.folder.exists(), len(new.secret_ids())) == (False, 1)
@@ -106,7 +112,10 @@ def test_init_fails_and_creates_nothing_if_options_or_files_contradict_the_safe(
 
 
 def test_a_new_safe_takes_over_backups_only_with_accept_existing_backups(new, tmp_path):
-    """If production's playbook ran without its safe, the default retention would delete years of backups."""
+    """Without that option, `init --production` exits 1.
+
+    If production's playbook ran without its safe, the default retention would delete years of backups.
+    """
     options = ("--safe", tmp_path / "second", "--cluster", "team/prod")
     assert "--accept-existing-backups" in new.init(*options, code=1).stderr
     assert (new.folder.exists(), len(new.secret_ids())) == (False, 1)

@@ -38,7 +38,7 @@ def rights(path):
 
 @pytest.mark.parametrize("before", ["", "mkdir target", "mkdir -p target/lost+found", f"mkdir -p {OWN}"])
 def test_a_target_folder_without_other_users_is_given_to_the_service(machine, before):
-    """A new disk is the typical case."""
+    """The permissions script of a folder target does this. A new disk is the typical case."""
     assert machine.succeeds(before)
     assert grant(machine) == ""
     assert (machine.folder / "target").stat().st_uid == SERVICE
@@ -62,7 +62,7 @@ def test_a_target_folder_without_other_users_is_given_to_the_service(machine, be
     ],
 )
 def test_in_a_shared_target_folder_the_service_gets_only_its_own_subfolder(machine, before, theirs):
-    """The other users can still write, and cannot read the backups."""
+    """After the target's permissions script, another user can still write, but cannot list the backups."""
     assert machine.succeeds(before)
     shared = rights(machine.folder / "target")
     assert grant(machine) == ""
@@ -77,7 +77,10 @@ def test_in_a_shared_target_folder_the_service_gets_only_its_own_subfolder(machi
 def test_the_script_warns_of_a_folder_that_the_service_cannot_list_and_leaves_it_closed(
     machine, closed, mode
 ):
-    """Granting access is the owner's decision. The store opens each folder for reading, as `ls` does."""
+    """This is the permissions script of a folder target. Granting access is the owner's decision.
+
+    The store opens each folder for reading, as `ls` does.
+    """
     use = f"ls target 'target/{PREFIX}' 'target/{PREFIX}/openbao' && {WRITE}"
     assert machine.succeeds(f"mkdir -p {OWN}-2; chmod {mode} '{closed}'")
     (warning,) = grant(machine).splitlines()
@@ -90,7 +93,10 @@ def test_the_script_warns_of_a_folder_that_the_service_cannot_list_and_leaves_it
 
 @pytest.mark.parametrize(("mode", "works"), [(0o700, False), (0o711, True)])
 def test_the_service_needs_only_execute_permission_on_folders_above_the_target(machine, mode, works):
-    """The store does not list those folders. Without the permission, the script warns."""
+    """The store does not list those folders.
+
+    Without the permission, the target's permissions script warns.
+    """
     machine.folder.chmod(mode)
     assert (grant(machine) == "", machine.succeeds(WRITE, SERVICE)) == (works, works)
 
@@ -98,7 +104,10 @@ def test_the_service_needs_only_execute_permission_on_folders_above_the_target(m
 @pytest.mark.parametrize("mode", ["750", "2750"])
 @pytest.mark.parametrize("share", ["", f"touch target/dump; chmod o+rx target target/*/ {OWN}/.."])
 def test_another_job_keeps_its_group_read_access_after_the_script_and_its_repair(machine, mode, share):
-    """The repair is the command that the script prints. With setgid, new backups are readable too."""
+    """The permissions script of a folder target prints the repair, which gives the service old backups.
+
+    With setgid, the other job can read new backups too.
+    """
     assert machine.succeeds(
         f"umask 027; {WRITE}; chgrp -R {NEIGHBOUR} target; "
         f"find target -type d -exec chmod {mode} {{}} +; {share}"
@@ -114,7 +123,7 @@ def test_another_job_keeps_its_group_read_access_after_the_script_and_its_repair
 
 
 def test_a_new_target_is_not_readable_by_the_group_of_its_setgid_parent(machine):
-    """The setgid bit would otherwise pass that group on to every backup."""
+    """The permissions script creates the folder. The setgid bit would pass that group on to every backup."""
     assert machine.succeeds(f"chgrp {NEIGHBOUR} .; chmod g+s .")
     assert grant(machine) == ""
     assert machine.succeeds(WRITE, SERVICE)
@@ -122,13 +131,17 @@ def test_a_new_target_is_not_readable_by_the_group_of_its_setgid_parent(machine)
 
 
 def test_the_script_warns_and_creates_no_folder_through_a_symlinked_prefix(machine):
+    """The permissions script of a folder target finds a symlink in place of the path prefix."""
     assert machine.succeeds(f"mkdir -m 777 target private; ln -s ../private 'target/{PREFIX}'")
     assert "link" in grant(machine)
     assert not list((machine.folder / "private").iterdir())
 
 
 def test_the_script_exits_1_and_keeps_the_owner_if_root_cannot_list_a_subfolder(machine):
-    """The target may be shared. On some network shares, root cannot override permissions."""
+    """This is the permissions script of a folder target, which may be shared.
+
+    On some network shares, root cannot override permissions.
+    """
     assert machine.succeeds(f'install -d -o {NEIGHBOUR} -m 700 "$(dirname {OWN})"')
     before = rights(machine.folder / "target")
     limited = "setpriv --bounding-set=-dac_override,-dac_read_search --inh-caps=-all"
@@ -138,7 +151,10 @@ def test_the_script_exits_1_and_keeps_the_owner_if_root_cannot_list_a_subfolder(
 
 @pytest.mark.parametrize("before", ["", f"mkdir -p {OWN}-2"])
 def test_the_printed_command_gives_the_service_earlier_backups_owned_by_root(machine, before):
-    """The command follows no symlink, not even one that appears after the script ran."""
+    """The permissions script of a folder target prints the command.
+
+    It follows neither a symlink among the backups, nor one that replaces the prefix after the script ran.
+    """
     private = "private/openbao/prod"
     assert machine.succeeds(
         f'{before}\numask 027; {WRITE}; mkdir -p {private}; ln -s "$PWD/private" {OWN}/link'
@@ -155,7 +171,10 @@ def test_the_printed_command_gives_the_service_earlier_backups_owned_by_root(mac
 
 @pytest.mark.parametrize("mode", ["777", "755"])
 def test_a_symlink_in_place_of_the_clusters_folder_is_reported_and_not_followed(machine, mode):
-    """Another user could have created the link, to have root give away the folder that it points to."""
+    """The permissions script of a folder target leaves the owner and mode of the linked folder alone.
+
+    Another user could have created the link, to have root give away the folder that it points to.
+    """
     assert machine.succeeds(
         f'mkdir -p private "$(dirname {OWN})"; chmod {mode} target; ln -s "$PWD/private" {OWN}'
     )

@@ -163,7 +163,8 @@ def test_a_restore_with_the_safes_revoked_login_exits_2_and_suggests_token_file(
 def test_update_safe_accepts_a_new_identity_only_if_it_is_first_and_a_recipient(site, tmp_path):
     """The new key must come first in `identity.txt`, and be a recipient in the host's document.
 
-    Safety backups are then encrypted to the new identity. An identity file without the old key is refused.
+    It then becomes the only recipient in `restore.yaml`. An identity file without the old key is refused
+    while the safe still has its former `restore.yaml`.
     """
     new, file = key_pair(tmp_path / "new"), site.safe / "identity.txt"
     old = file.read_text()
@@ -188,7 +189,10 @@ def test_update_safe_accepts_a_new_identity_only_if_it_is_first_and_a_recipient(
 def test_update_safe_needs_consent_for_other_addresses_and_refuses_another_cluster(
     site, tmp_path, server_binary, authority
 ):
-    """If the safe has no cluster ID, the newest backup identifies its cluster."""
+    """The consent is --accept-other-addresses.
+
+    If the safe has no cluster ID, the newest backup identifies its cluster.
+    """
     with FaultyProxy(site.cluster.leader().url, authority) as elsewhere:
         edit(site, lambda spec: spec["connection"].update(addresses=[elsewhere.url]))
         before = contents(site.safe)
