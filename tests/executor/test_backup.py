@@ -112,7 +112,10 @@ class PanicException(BaseException):
 def test_an_unexpected_exception_exits_8_and_reports_its_type_but_not_its_text(
     run: Run, defect: BaseException, where: str
 ) -> None:
-    """The exception's text could contain a secret."""
+    """The exception is raised while a backup loads its settings, sweeps unfinished uploads, or uploads.
+
+    Its text could contain a secret.
+    """
 
     def load() -> RunSettings:
         if where == "load":
@@ -170,7 +173,7 @@ def test_sigterm_during_the_upload_exits_7_and_leaves_no_snapshot(run: Run) -> N
     assert KEY not in run.site.visible()
 
 
-def test_an_exceeded_deadline_from_the_settings_exits_7(run: Run) -> None:
+def test_a_backup_that_exceeds_the_deadline_in_its_settings_exits_7(run: Run) -> None:
     run.settings = replace(SETTINGS, deadline_seconds=1e-9)
     run.end()
     assert (run.written.exit_code, run.written.reason) == (7, "DeadlineExceeded")
@@ -232,7 +235,10 @@ def test_a_retention_failure_leaves_the_backup_successful_with_a_warning(
 def test_only_a_backup_that_shrank_beyond_the_limit_is_marked_and_suspends_retention(
     run: Run, percent: int, marked: bool
 ) -> None:
-    """The limit is `inventory_drop_percent`. The result names the marked backup for the manager."""
+    """The new backup has lost 37 of 40 entries, and `inventory_drop_percent` is 50 or 95.
+
+    Beyond that limit, the result names the backup as shrunk for the manager, and the earlier backup is kept.
+    """
     rewrite(run.site, EARLIER, inventory=holding(40))
     run.site.archive = archive(9, 3)
     run.settings = replace(SETTINGS, retention=RetentionPolicy(max_count=1), inventory_drop_percent=percent)
@@ -309,7 +315,7 @@ def test_sigterm_during_retention_stops_deletions_but_the_backup_succeeds(run: R
 # --- keys --------------------------------------------------------------------------------------
 
 
-def test_without_a_given_key_the_key_is_built_from_the_slot_and_the_class(run: Run) -> None:
+def test_a_backup_without_a_given_key_is_named_after_its_slot_and_class(run: Run) -> None:
     run.settings = replace(SETTINGS, key="", kind="pre-upgrade")
     run.end()
     name = parse_key(run.written.key, "default/prod")

@@ -130,6 +130,7 @@ def loaded_by(command, variables):
 
 
 def test_backup_and_restore_from_the_environment_import_no_unneeded_modules(world, backup):
+    """The check uses a fixed list of modules, which includes the cloud SDKs, `yaml` and `rich`."""
     assert loaded_by("backup", to_environment(backup)) & (UNUSED_BY_BACKUPS | {"traceback"}) == set()
     place = of_restore.BackupLocation(target=backup.target, prefix="default/prod")
     restore = of_restore.RestoreSettings(
@@ -147,7 +148,7 @@ def test_backup_and_restore_from_the_environment_import_no_unneeded_modules(worl
 def test_a_backup_with_retention_imports_no_unneeded_modules(world, backup):
     """The run compares its backup with an earlier one, and deletes one.
 
-    `traceback` is allowed here, because the thread pool imports it.
+    The check uses a fixed list of modules. `traceback` is allowed here, because the thread pool imports it.
     """
     dropped, _ = world.add(0), world.add(1)
     settings = replace(backup, retention=RetentionPolicy(max_count=2))
@@ -200,5 +201,8 @@ def test_opening_an_aws_or_azure_store_with_static_keys_imports_no_cloud_sdk():
 
 
 def test_the_modules_listed_as_unused_all_exist():
-    """A renamed module would never appear among the imported ones, so its check could not fail."""
+    """The import tests assert that a run does not load these modules.
+
+    A renamed module would never appear among the imported ones, so its check could not fail.
+    """
     assert [name for name in sorted(UNUSED_BY_BACKUPS) if find_spec(name) is None] == []

@@ -53,9 +53,11 @@ def printed_join_addresses(result):
 
 @pytest.mark.parametrize(("given", "advertised"), list(product(PLACES, PLACES)))
 def test_nodes_join_if_one_address_leads_only_to_the_first_node(tmp_path, given, advertised):
-    """Otherwise the run fails as NodesNotJoined, but still unseals the first node.
+    """In `restore --init`, the other nodes can try the first node's given address and its `api_addr`.
 
-    An address that leads to production causes a warning, and is neither tried by the next node nor printed.
+    If neither leads only to it, the run fails as NodesNotJoined, but still unseals the first node. Once a
+    node finds that an address leads to the running production cluster, a warning names that address. The next
+    node does not try it, and no printed join command uses it.
     """
     run = Rehearsal(tmp_path, given, advertised)
     result = run.end()
@@ -74,9 +76,10 @@ def test_nodes_join_if_one_address_leads_only_to_the_first_node(tmp_path, given,
 def test_a_node_with_productions_challenge_gets_no_key_after_a_fault_or_rerun(
     tmp_path, advertised, kind, after
 ):
-    """A fault is injected at each call from the first probe on, and the restore is then run again.
+    """In `restore --init`, a trial join reaches the production cluster and fetches its Raft challenge.
 
-    If a node holds production's Raft challenge, both results must name its restart as the first step.
+    A fault is injected at each call from the first trial join on, and the restore is then run again. If a
+    node still holds that challenge, the result must name its restart as the first step.
     """
     clean = Rehearsal(tmp_path, "production", advertised)
     clean.end()
@@ -98,7 +101,10 @@ def test_a_node_with_productions_challenge_gets_no_key_after_a_fault_or_rerun(
 
 
 def test_keyboard_interrupt_during_a_probe_gets_a_note_to_restart_the_node(tmp_path):
-    """The Python API lets KeyboardInterrupt propagate, so there is no result to carry that step."""
+    """In `restore --init`, the probe is a trial join, which may have reached the production cluster.
+
+    The Python API lets KeyboardInterrupt propagate, so there is no result to carry that step.
+    """
     run = Rehearsal(tmp_path, "production", "first")
 
     def interrupted(_address):
@@ -111,7 +117,7 @@ def test_keyboard_interrupt_during_a_probe_gets_a_note_to_restart_the_node(tmp_p
 
 
 def test_all_nodes_join_the_first_even_if_one_resolves_its_address_to_production(tmp_path):
-    """Each node probes the addresses itself, since one machine may lack the line in its hosts file."""
+    """In `restore --init` each node probes the addresses itself, since hosts files may differ."""
     run = Rehearsal(tmp_path, "first", "first")
     run.others[1].routes[run.first.address] = cycle([run.production])
     assert run.end().succeeded
@@ -119,7 +125,11 @@ def test_all_nodes_join_the_first_even_if_one_resolves_its_address_to_production
 
 
 def test_a_node_with_productions_challenge_gets_no_key_under_a_second_address(tmp_path):
-    """Under its second address the node looks like one that has joined through `retry_join`."""
+    """In `restore --init`, a trial join leaves the production cluster's Raft challenge on a node.
+
+    Under its second address the node looks like one that has joined through `retry_join`, but it must not get
+    an unseal key.
+    """
     run = Rehearsal(tmp_path, "production", "production")
     node, alias = run.others
     alias.status = lambda: replace(node.status(), address=alias.address)
@@ -127,7 +137,10 @@ def test_a_node_with_productions_challenge_gets_no_key_under_a_second_address(tm
 
 
 def test_the_restore_fails_if_an_external_unsealer_joins_a_node_to_production(tmp_path):
-    """That node is a standby with the backup's cluster id, just like one that has joined the first node."""
+    """In `restore --init`, something else unseals a node whose trial join reached the production cluster.
+
+    That node is a standby with the backup's cluster id, just like one that has joined the first node.
+    """
     run = Rehearsal(tmp_path, "production", "first")
     node, status = run.others[0], run.others[0].status
     node.status = lambda: replace(status(), state=NodeState.STANDBY) if node.challenger else status()
@@ -138,7 +151,7 @@ def test_the_restore_fails_if_an_external_unsealer_joins_a_node_to_production(tm
 
 
 def test_nodes_with_retry_join_are_unsealed_without_a_join_request(tmp_path):
-    """A probe would only replace the challenge that they already hold."""
+    """A trial join by `restore --init` would only replace the Raft challenge that they already hold."""
     run = Rehearsal(tmp_path, "production", "production")
     run.retry = replace(run.retry, retry_join_wait=60, join_wait=60)
     for node in run.others:
@@ -155,14 +168,20 @@ def test_nodes_with_retry_join_are_unsealed_without_a_join_request(tmp_path):
 
 
 def test_a_join_address_that_times_out_is_probed_only_once(tmp_path):
-    """Behind a firewall that drops packets, each probe would take half a minute."""
+    """Two nodes and two addresses cost `restore --init` only two trial joins in total.
+
+    Behind a firewall that drops packets, each one would take half a minute.
+    """
     run = Rehearsal(tmp_path, "nothing", "nothing")
     run.retry = replace(run.retry, probe_timeout=0)
     assert (run.end().reason, run.servers.calls.count("join")) == ("NodesNotJoined", 2)
 
 
 def test_a_restore_without_unseal_keys_sends_no_join_probe_and_awaits_the_keys(tmp_path):
-    """Key holders who unseal a node later would answer whichever challenge a probe had left there."""
+    """A probe is a trial join by `restore --init`, which leaves a Raft challenge on the node.
+
+    Key holders who unseal the node later would answer that challenge, whichever cluster it came from.
+    """
     run = Rehearsal(tmp_path, "production", "production")
     run.check_keys = None
     assert (run.end().reason, "join" in run.servers.calls) == ("RestoreAwaitingKeys", False)
@@ -182,10 +201,11 @@ def test_a_restore_without_unseal_keys_sends_no_join_probe_and_awaits_the_keys(t
 def test_an_api_addr_at_which_the_user_reaches_production_is_not_used_for_joins(
     tmp_path, seal_type, seen, is_tried, is_printed
 ):
-    """With an automatic seal a probe would be a real join, so only the user's machine can check.
+    """`restore --init` checks from the user's machine where the first node's `api_addr` leads.
 
-    The `api_addr` is then tried only if it leads to the first node from there. With a Shamir seal it is also
-    tried if nothing responds. Printed join commands use it only with an automatic seal.
+    With an automatic seal a trial join would be a real one, so the address is tried only if it leads to the
+    first node. With a Shamir seal it is also tried if nothing responds. Printed join commands use it only
+    with an automatic seal.
     """
     run = Rehearsal(tmp_path, "nothing", "nothing", seal_type)
     advertised = run.servers.advertised

@@ -112,7 +112,10 @@ def assert_tells_the_truth(result, run):
 
 @pytest.mark.parametrize(("seal_type", "calls"), [("shamir", SHAMIR_CALLS), ("static", STATIC_CALLS)])
 def test_a_successful_init_makes_exactly_the_listed_calls_for_its_seal_type(tmp_path, seal_type, calls):
-    """The next test injects a fault into each of these calls. Only a static seal requires a restart."""
+    """The fault injection test of `restore --init` relies on these lists of calls to the new nodes.
+
+    The result asks for a restart with a static seal, but not with a Shamir seal.
+    """
     run = InitRun(tmp_path, seal_type)
     result = run.end()
     assert (result.reason, run.servers.calls) == ("RestoreSucceeded", calls)
@@ -130,7 +133,10 @@ def test_a_successful_init_makes_exactly_the_listed_calls_for_its_seal_type(tmp_
 def test_a_fault_at_any_init_step_gives_a_result_with_the_servers_true_state(
     tmp_path, seal_type, step, kind, after
 ):
-    """A signal also aborts the call in progress, so that call raises too."""
+    """A signal, a lost connection or a bug hits each call with which `restore --init` sets up the nodes.
+
+    A signal also aborts the call in progress, so that call raises too.
+    """
     run = InitRun(tmp_path, seal_type)
 
     def fault(lost):
@@ -154,7 +160,7 @@ def fail_second_reading(run, fault):
     run.on_proposal = lambda: setattr(run.store, "get", faulty.get)
 
 
-def test_a_transient_store_error_while_loading_the_snapshot_is_retried(run):
+def test_init_retries_a_transient_store_error_while_loading_the_snapshot(run):
     """The retry is safe, since the server has applied nothing yet."""
     fault = Fault("get", StorageUnavailableError("read", "reset"), key=EARLIER, after=700)
     fail_second_reading(run, fault)
@@ -168,7 +174,7 @@ def test_init_by_key_succeeds_with_a_warning_and_no_pins_if_listing_is_denied(ru
     assert any("403" in warning for warning in result.warnings)
 
 
-def test_a_store_denial_while_loading_exits_5_and_reports_the_empty_server(run):
+def test_a_store_denial_while_init_loads_the_backup_exits_5_and_reports_the_empty_server(run):
     fault = Fault("get", StorageDeniedError("read", "403"), key=EARLIER, after=700)
     fail_second_reading(run, fault)
     result = run.end()
@@ -214,7 +220,7 @@ def test_a_failed_precondition_or_early_signal_stops_init_before_any_server_chan
     assert_tells_the_truth(result, run)
 
 
-def test_unseal_keys_are_refused_for_an_automatic_seal(tmp_path):
+def test_init_refuses_unseal_keys_for_an_automatic_seal(tmp_path):
     """The given keys would be recovery keys, which must not be sent anywhere."""
     run = InitRun(tmp_path, "static")
     run.check_keys = lambda _backup: CheckedKeys(OLD_KEYS)
@@ -230,7 +236,7 @@ def test_init_is_incomplete_if_the_server_seals_itself_without_the_backup(run):
 
 
 def test_a_long_wait_for_the_snapshot_points_to_the_servers_log_once(tmp_path):
-    """The hint appears during the wait, while the user can still remove the cause."""
+    """`restore --init` prints the hint during the wait, while the user can still remove the cause."""
     run = InitRun(tmp_path, "static")
     run.first.applies = False
     assert not run.end().succeeded
@@ -247,7 +253,7 @@ def test_init_through_a_load_balancer_fails_and_sends_no_unseal_key(run):
 
 
 def test_a_node_that_cannot_join_fails_the_run_and_gets_no_key(run):
-    """The other node is still joined and unsealed."""
+    """`restore --init` still joins and unseals the other node."""
     _, stuck, other = run.servers.nodes
     stuck.joins = False
     result = run.end()
@@ -261,10 +267,10 @@ def test_a_node_that_cannot_join_fails_the_run_and_gets_no_key(run):
 def test_a_joining_node_that_reports_errors_counts_as_joined_only_if_they_are_its_own(
     tmp_path, failing, reason
 ):
-    """With an automatic seal, a node's own internal error means that it only needs a restart.
+    """In `restore --init` with an automatic seal, a node's own internal error only calls for a restart.
 
-    It unsealed itself just before the restore, and the run succeeds. Any other error, such as a proxy's, does
-    not show that the node has joined, and fails the run.
+    The node unsealed itself just before the restore, and the run succeeds. Any other error, such as a
+    proxy's, does not show that the node has joined, and fails the run.
     """
     run = InitRun(tmp_path, "static")
     node = run.servers.nodes[1]
@@ -273,8 +279,11 @@ def test_a_joining_node_that_reports_errors_counts_as_joined_only_if_they_are_it
     assert run.end().reason == reason
 
 
-def test_the_short_automatic_seal_timeout_applies_only_to_joined_nodes():
-    """A node that has not joined yet gets as much time as with unseal keys."""
+def test_init_waits_past_the_automatic_seal_timeout_for_a_node_that_has_not_joined():
+    """That short timeout is meant for joined nodes. Here it is zero, and the node is unreachable at first.
+
+    The node is still polled until it reports that it is sealed.
+    """
     states = iter([NodeState.UNREACHABLE, NodeState.OTHER, NodeState.SEALED])
     servers = MemoryServers(1, "static")
     clock = SystemClock()
@@ -317,7 +326,10 @@ def test_init_without_unseal_keys_exits_0_and_gives_the_unseal_command(run, docu
 
 
 def test_the_ipv4_and_ipv6_addresses_of_a_host_count_as_one_node():
-    """If nothing listens on one of the two address families, that does not count as a missing node."""
+    """For `restore --init`, a host is not missing a node just because one address family does not respond.
+
+    A second IPv4 address that does not respond does count as a missing node.
+    """
     new, gone = NodeState.NOT_INITIALISED, NodeState.UNREACHABLE
     answers = [
         NodeStatus(address=address, ip=ip, state=state)
@@ -345,7 +357,7 @@ def test_the_ipv4_and_ipv6_addresses_of_a_host_count_as_one_node():
     ],
 )
 def test_equivalent_spellings_of_an_address_count_as_one_node(first, second, count):
-    """Other host names, ports or paths count separately, since one proxy may serve several nodes."""
+    """`restore --init` counts other hosts, ports or paths separately, as a proxy may serve several nodes."""
     answers = tuple(
         NodeStatus(address=address, ip="127.0.0.1", state=NodeState.NOT_INITIALISED)
         for address in (first, second)
@@ -354,7 +366,7 @@ def test_equivalent_spellings_of_an_address_count_as_one_node(first, second, cou
 
 
 def test_an_alias_of_the_first_node_warns_and_is_left_out_of_the_join_steps(run):
-    """The alias can be detected only once the first node is the leader."""
+    """The alias is a second address, which `restore --init` can detect only once that node is the leader."""
     run.check_keys = None
     _, alias, other = run.servers.nodes
     alias.status = lambda: replace(run.first.status(), address=alias.address)

@@ -119,8 +119,11 @@ def test_a_run_deletes_orphaned_attestations_without_another_listing(run):
     assert (run.site.visible(), run.store.listings) == ([KEY, receipt_key(KEY)], 2)
 
 
-def test_a_prune_deletes_old_check_probes_but_keeps_a_running_checks_probe(run):
-    """A check leaves its probe objects behind if it lacks permission to delete."""
+def test_orphan_cleanup_deletes_an_old_check_probe_but_keeps_a_new_one(run):
+    """`check` leaves its probe objects behind if it lacks permission to delete.
+
+    The old probe was written an hour ago. The new one may belong to a check that is still running.
+    """
     (earlier, _), (running, _) = probe_keys(PREFIX, 1), probe_keys(PREFIX, 2)
     run.site.store.create(earlier, b"")
     run.site.clock.pass_(3600)
@@ -129,8 +132,8 @@ def test_a_prune_deletes_old_check_probes_but_keeps_a_running_checks_probe(run):
     assert {earlier, running} & {stored.key for stored in run.store.list(PREFIX)} == {running}
 
 
-def test_an_attestation_is_kept_if_its_backup_arrived_after_the_listing(run):
-    """`copy` may be writing to the folder at the same time."""
+def test_orphan_cleanup_keeps_an_attestation_listed_as_orphaned_if_its_backup_exists(run):
+    """The backup may have arrived after the listing, since `copy` can be writing to the same folder."""
     pin = pin_key(EARLIER, FOREVER)
     run.site.store.create(pin, b"{}")
     delete_orphaned_attestations(run.store, PREFIX, run.site.clock.now(), {pin})

@@ -79,10 +79,13 @@ def test_a_local_file_is_restored_with_a_safety_backup_in_the_store(run: Restore
         (BaoFault(method="restore", after=100_000), 9, "RestoreUnknown", 1),
     ],
 )
-def test_each_server_fault_maps_to_its_exit_code_and_reason_in_the_result(
+def test_a_server_fault_in_a_restore_gives_its_exit_code_and_reason_in_the_result(
     run: RestoreRun, fault: BaoFault, code: int, reason: str, submitted: int
 ) -> None:
-    """In each case the server's data is unchanged, and the snapshot is sent at most once."""
+    """The faults are a refused login, no leader, a cut-off upload, and an upload without a response.
+
+    In each case the server's data is unchanged, and the snapshot is sent at most once.
+    """
     run.inject_faults(fault)
     if code == 9:
         run.retry = replace(run.retry, settle_wait=0.3)
@@ -115,7 +118,7 @@ def test_a_truncated_backup_exits_6_before_confirmation_lock_or_submission(run: 
     assert (proposals, run.held, run.site.cluster.submissions) == ([], [], 0)
 
 
-def test_a_declined_confirmation_exits_1_without_safety_backup_or_submission(run: RestoreRun) -> None:
+def test_a_declined_restore_exits_1_without_safety_backup_or_submission(run: RestoreRun) -> None:
     def refuse(_proposal: object) -> None:
         raise ConfigurationError("restore default/prod", "it was not confirmed")
 
@@ -163,7 +166,7 @@ class PanicException(BaseException):
 def test_an_unexpected_exception_before_submission_exits_8_and_hides_its_text(
     run: RestoreRun, defect: BaseException, where: str
 ) -> None:
-    """The result names only the exception's type, since its text could contain a secret."""
+    """The restore's result names only the exception's type, since its text could contain a secret."""
 
     def fail(*_: object) -> RestoreSettings:
         raise defect
@@ -183,7 +186,7 @@ def test_an_unexpected_exception_before_submission_exits_8_and_hides_its_text(
 def test_an_unexpected_exception_after_submission_exits_9_and_hides_its_text(
     run: RestoreRun, defect: BaseException
 ) -> None:
-    """The outcome is unknown, since the server may have applied the snapshot."""
+    """The restore's outcome is unknown, since the server may have applied the snapshot."""
 
     def fail() -> None:
         raise defect
@@ -207,7 +210,7 @@ def test_another_clusters_backup_is_restored_by_its_full_key_with_a_warning(run:
     assert any("another cluster's folder" in warning for warning in ended.result.warnings)
 
 
-def test_a_missing_folder_for_the_result_file_fails_before_opening_the_store(
+def test_a_restore_without_a_folder_for_its_result_file_fails_before_opening_the_store(
     run: RestoreRun, tmp_path: Path
 ) -> None:
     run.file = tmp_path / "nowhere" / "result.json"

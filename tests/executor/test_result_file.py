@@ -42,7 +42,7 @@ def test_a_termination_log_is_written_in_place(tmp_path: Path) -> None:
 
 
 def test_a_result_is_written_into_a_named_pipe_without_replacing_it(tmp_path: Path) -> None:
-    """The same holds for anything that is not a regular file, such as standard output."""
+    """The pipe stands for files that a rename must not replace, such as standard output."""
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
     reading = os.open(pipe, os.O_RDONLY | os.O_NONBLOCK)

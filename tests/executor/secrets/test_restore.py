@@ -21,8 +21,11 @@ WORK = re.compile(
 )
 
 
-def test_only_executor_modules_call_the_code_that_plans_a_secrets_restore() -> None:
-    """The CLI, the API and the managers may import its types, but must not call them."""
+def test_the_cli_api_and_managers_leave_planning_a_secrets_restore_to_the_executor() -> None:
+    """They may import from the planning modules, but must not call what they import.
+
+    Exactly three modules of the executor make such calls.
+    """
     assert source_files("adapters/openbao/secrets", "flows/secrets", "core/secrets")
     callers = set()
     for file in source_files("cli", "api", "managers", "executor"):

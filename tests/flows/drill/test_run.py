@@ -233,7 +233,11 @@ def test_a_drill_is_inconclusive_if_all_its_servers_fail_at_the_same_call(call: 
     ],
 )
 def test_a_drill_failure_with_another_possible_cause_is_inconclusive(more: dict, words: str) -> None:
-    """The causes are no response, a full disk, and a server of a newer release or of the other product."""
+    """The unseal step fails, and something other than the backup may be the cause.
+
+    The error is itself inconclusive, the disk is full, or the server is of a newer release or of the other
+    product.
+    """
     bench = Bench(failing("unseal", **more))
     with pytest.raises(DrillInconclusiveError, match=words):
         bench.run()
@@ -253,7 +257,7 @@ def test_a_drill_failure_is_inconclusive_if_the_backup_has_external_plugins() ->
 
 
 def test_a_drill_that_passes_on_the_second_attempt_succeeds_with_a_warning() -> None:
-    """Only the second attempt's steps count towards the recovery time."""
+    """The result lists the loading of the backup only once, since its steps make up the recovery time."""
     result = Bench(failing("unseal")).run(GOOD)
     assert result.level is DrillLevel.ANSWERED
     assert result.warnings == ("the first attempt failed, but the second succeeded: it answers 500",)
@@ -274,7 +278,7 @@ def test_a_failed_drills_damage_mark_is_cleared_only_by_a_drill_with_keys() -> N
     assert (unsealed.drill.clear_damage(), read_damage_mark(source)) == ([], None)
 
 
-def test_unserved_engines_and_auth_methods_are_named_in_an_error_with_exit_1() -> None:
+def test_a_drill_names_unserved_engines_and_auth_methods_in_an_error_with_exit_1() -> None:
     bench = Bench(MemoryDrillServer(lacks={"kv", "token"}))
     with pytest.raises(MountsNotServedError, match=r"secret/ \(kv\).*auth/token/ \(token\)") as raised:
         bench.run()
@@ -301,7 +305,7 @@ def test_a_full_scratch_disk_makes_a_drill_inconclusive_with_a_tmpdir_hint() -> 
 
 
 @pytest.mark.parametrize("call", CALLS)
-def test_a_drill_interrupted_at_any_call_closes_its_server(call: str) -> None:
+def test_a_drill_interrupted_at_any_step_on_its_server_closes_that_server(call: str) -> None:
     source = stored_backup()
 
     def interrupt() -> None:

@@ -52,7 +52,7 @@ def test_a_restore_succeeds_if_the_response_is_lost_but_the_snapshot_is_applied(
 
 
 def test_a_restore_with_no_response_and_no_effect_is_reported_unknown_and_not_resent() -> None:
-    """The message says that the server still has the marker that was written before the submission."""
+    """The message says that the server still has the marker that applying the snapshot would erase."""
     site = RestoreSite()
     error = unknown(site, BaoFault(method="restore", after=len(site.old)))
     assert "the server's response was lost, and after 60 s the outcome is still unknown" in error.why
@@ -63,7 +63,8 @@ def test_a_restore_with_no_response_and_no_effect_is_reported_unknown_and_not_re
 def test_a_rising_raft_index_does_not_confirm_a_restore_whose_response_was_lost() -> None:
     """Other writes raise the index too, so the outcome is unknown.
 
-    The login may not write a marker here, so only the records show where the server's data came from.
+    The login may not write the marker that a restore erases, so only the records show where the server's data
+    came from.
     """
     site = RestoreSite()
     assert site.cluster.capabilities is not None
@@ -115,7 +116,10 @@ def test_a_new_leader_that_still_has_the_marker_fails_the_restore_as_not_applied
 
 
 def test_after_a_leader_change_the_outcome_follows_the_data_not_the_lost_login() -> None:
-    """The token is invalid in both cases, so its loss is no evidence that the snapshot was applied."""
+    """A restore succeeds if the new leader has the backup's data, and otherwise fails as not applied.
+
+    The token is invalid in both cases, so its loss is no evidence that the snapshot was applied.
+    """
     for applied, error in ((True, None), (False, RestoreNotAppliedError)):
         site = RestoreSite()
         site.cluster.applies = applied
@@ -138,7 +142,8 @@ def test_after_a_leader_change_the_outcome_follows_the_data_not_the_lost_login()
         site.check(data="old" if applied else "new", submissions=1, safety=True)
 
 
-def test_the_settle_timeout_grows_by_five_minutes_per_gib_of_snapshot_state() -> None:
+def test_a_restore_waits_five_more_minutes_for_its_outcome_per_full_gib_of_state() -> None:
+    """With a snapshot state of one byte under 7 GiB, the timeout of 60 s becomes 1860 s."""
     site = RestoreSite()
     site.cluster.applies = False
     with site.flow(bao=site.slow(seconds=20)) as flow:
@@ -233,6 +238,10 @@ def test_a_standby_sealed_after_the_restore_gets_an_unseal_step_in_the_result() 
 
 @pytest.mark.parametrize("applied", [True, False])
 def test_if_the_receiving_node_is_sealed_the_new_leaders_data_decides_the_outcome(applied: bool) -> None:
+    """If the new leader has the backup, the restore succeeds and says to unseal the node that received it.
+
+    Otherwise the restore fails as not applied.
+    """
     site = RestoreSite()
     site.cluster.applies = applied
 
@@ -443,7 +452,7 @@ def test_a_signal_during_the_record_comparison_leaves_the_outcome_unknown() -> N
 
 @pytest.mark.parametrize("reached", ["the safety backup is", "sending", "the server accepted the snapshot"])
 def test_a_second_start_that_finds_its_safety_backup_exits_9_and_sends_nothing(reached: str) -> None:
-    """Kubernetes may start a pod twice, and the second cannot know how far the first one got."""
+    """Kubernetes may start a restore's pod twice, and the second cannot know how far the first one got."""
     site = RestoreSite()
     site.reporter.at_words = (reached, lambda: site.stop.cancel("ended by SIGTERM"))
     with pytest.raises((InterruptedRunError, RestoreUnknownError)):
@@ -483,7 +492,7 @@ def test_a_second_start_sends_nothing_even_if_latest_now_selects_another_backup(
 
 
 def test_a_second_start_restores_if_the_first_stopped_before_the_safety_backup() -> None:
-    """Without a safety backup, the first start cannot have sent the snapshot."""
+    """The same restore is started twice. Without a safety backup, the first cannot have sent the snapshot."""
     site = RestoreSite()
     site.reporter.at_words = ("backing up the old data", lambda: site.stop.cancel("ended by SIGTERM"))
     with pytest.raises(InterruptedRunError):

@@ -126,10 +126,13 @@ def test_a_restore_makes_exactly_the_calls_listed_for_fault_injection() -> None:
 
 @pytest.mark.parametrize("call", [*calls(SOURCE)[: SENT - 2], calls(SOURCE)[SENT]], ids=name)
 @pytest.mark.parametrize("kind", [StorageUnavailableError, StorageDeniedError])
-def test_a_source_store_error_fails_the_restore_with_the_data_unchanged(
+def test_a_store_error_while_reading_the_backup_fails_the_restore_and_changes_no_data(
     call: Call, kind: type[StorageError]
 ) -> None:
-    """A `get` fails in three places: at once, after its first byte, and in the middle."""
+    """The error hits the read of the receipt, the lookup of the snapshot, its verification or its upload.
+
+    A `get` fails in three places: at once, after its first byte, and in the middle.
+    """
     for after in (None, 1, 1000) if call.method == "get" else (None,):
         site = RestoreSite()
         method = cast("StoreMethod", call.method)
@@ -156,7 +159,7 @@ def test_a_damage_mark_or_an_unreadable_mark_only_warns_in_a_restore_by_key() ->
 
 @pytest.mark.parametrize("call", calls(SAFETY), ids=name)
 @pytest.mark.parametrize("lost_answer", [False, True], ids=["before", "after"])
-def test_a_store_error_in_the_safety_backup_exits_4_unless_it_is_a_sweep_or_list(
+def test_a_store_denial_in_the_safety_backup_exits_4_unless_it_is_a_sweep_or_list(
     call: Call, lost_answer: bool
 ) -> None:
     """Nothing is sent without a safety backup.
@@ -184,7 +187,10 @@ def test_a_store_error_in_the_safety_backup_exits_4_unless_it_is_a_sweep_or_list
 def test_one_store_error_during_the_record_comparison_is_retried_without_warning(
     whose: str, after: int | None
 ) -> None:
-    """Once the snapshot has been sent, a store error must not fail the restore."""
+    """After sending the snapshot, a restore compares the server's records with the stored backups.
+
+    A store error must not fail it then.
+    """
     site = RestoreSite()
     assert site.run(**failing_later(whose, 1, after)).warnings == ()
     site.check(data="old", submissions=1, safety=True)
@@ -195,7 +201,10 @@ def test_one_store_error_during_the_record_comparison_is_retried_without_warning
 def test_persistent_store_errors_during_the_comparison_succeed_with_a_warning(
     whose: str, after: int | None
 ) -> None:
-    """The missing marker still shows that the server's data was replaced."""
+    """The restore cannot compare the server's records with the stored backups.
+
+    A marker that it wrote before sending the snapshot is gone, which still shows that the data was replaced.
+    """
     site = RestoreSite()
     (doubt,) = site.run(bao=site.slow(), **failing_later(whose, 1000, after)).warnings
     assert "its records were not compared with the backup's" in doubt
@@ -275,10 +284,10 @@ BAO_FAULTS: dict[str, tuple[BaoMethod, int, BaoBackupError, type[BaoBackupError]
 def test_a_restore_survives_one_transient_server_error_except_in_the_submission(
     method: BaoMethod, call: int, error: BaoBackupError, kind: type[BaoBackupError] | None
 ) -> None:
-    """Only calls without an effect are safe to retry, so the submission is never repeated.
+    """A call that finds no leader or loses it does not fail the restore, unless it sends the snapshot.
 
-    A refusal or an untrusted certificate before the server has the snapshot fails the restore, with the data
-    unchanged.
+    That submission is not repeated. A refused first login, a denied safety backup, a refused submission or an
+    untrusted certificate fails the restore, with the data unchanged.
     """
     site = RestoreSite()
     fault = BaoFault(method=method, call=call, error=error)
@@ -310,7 +319,10 @@ def test_a_failed_token_revocation_after_a_successful_restore_is_a_warning(metho
 def test_a_crash_at_a_server_call_changes_the_data_only_after_the_submission(
     call: Call, lost_answer: bool
 ) -> None:
-    """The crash stands for SIGKILL. The snapshot is sent at most once."""
+    """The crash stands for SIGKILL, and hits each server call of a restore except the submission itself.
+
+    The snapshot is sent at most once.
+    """
     site = RestoreSite()
     method = cast("BaoMethod", call.method)
     fault = BaoFault(method=method, call=call.number, error=_Killed(), lost_answer=lost_answer)
@@ -383,7 +395,7 @@ SPOILT = list(spoilt(RestoreSite()))
 
 
 @pytest.mark.parametrize("what", SPOILT)
-def test_a_corrupted_backup_exits_6_before_the_server_is_contacted(what: str) -> None:
+def test_restoring_a_corrupted_backup_exits_6_before_the_server_is_contacted(what: str) -> None:
     """Either the receipt or the archive itself reveals the damage."""
     site = RestoreSite()
     site.store.put(EARLIER, iter([spoilt(site)[what]]))
@@ -425,7 +437,10 @@ def test_a_backup_that_changes_between_verification_and_sending_is_not_applied(
     ],
 )
 def test_the_second_read_of_a_changed_backup_yields_only_verified_bytes(what: str, most: int | None) -> None:
-    """A server ignores bytes after a snapshot, so checking a digest at the end would be too late."""
+    """A restore reads the backup once to verify it, and again to send it. The second read raises early.
+
+    A server ignores bytes after a snapshot, so checking a digest at the end would be too late.
+    """
     site = RestoreSite()
     site.store.put(EARLIER, iter([snapshot(6, padding=600)]))
     site.store.delete(f"{EARLIER}.json")
@@ -451,7 +466,7 @@ def test_the_second_read_of_a_changed_backup_yields_only_verified_bytes(what: st
 
 @pytest.mark.parametrize("call", [1, 2], ids=["before the proposal", "before the submission"])
 def test_a_leader_change_during_the_checks_is_retried_with_the_new_leader(call: int) -> None:
-    """The proposal and the submission must each be based on responses from a single leader."""
+    """A restore's proposal and its submission must each be based on responses from a single leader."""
     site = RestoreSite()
     with site.flow((), [BaoFault(method="nodes", call=call, elects=NODES[1])]) as flow:
         proposal = flow.prepare()
@@ -472,7 +487,7 @@ def test_a_restore_fails_after_losing_the_leader_three_times() -> None:
 
 @pytest.mark.parametrize("whole", [False, True])
 def test_an_exception_in_the_upload_makes_the_outcome_unknown_only_after_the_last_byte(whole: bool) -> None:
-    """Before the last byte the server cannot have applied the snapshot, so the exception propagates."""
+    """Before the last byte the server cannot have applied the restore, so the exception propagates."""
     site = RestoreSite()
 
     class Broken(MemoryBao):

@@ -48,7 +48,10 @@ def test_an_unreadable_raft_index_warns_without_hiding_another_lagging_standby(i
 
 
 def test_with_a_node_down_the_next_steps_say_to_wait_before_restarting_nodes():
-    """That node is not reported as behind, but restarting another one would still lose the quorum."""
+    """A forced restore of another cluster's backup requires a restart of the nodes.
+
+    The node that is down is not reported as behind, but restarting another one would still lose the quorum.
+    """
     site = RestoreSite()
     site.cluster.cluster_id = "another"
     site.cluster.states[NODES[2]] = NodeState.UNREACHABLE

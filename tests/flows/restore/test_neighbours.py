@@ -74,8 +74,11 @@ class History(RestoreSite):
 
 @pytest.mark.parametrize("restored", range(len(HISTORY)))
 @pytest.mark.parametrize("since", ["", "new"])
-def test_find_out_confirms_the_restored_backup_and_rejects_all_others(restored, since):
-    """This holds for older and newer backups, near or far, with or without later writes by clients."""
+def test_find_out_confirms_only_the_restored_one_of_seven_similar_backups(restored, since):
+    """`restore --find-out` reports each other backup as unknown or not applied, whether older or newer.
+
+    This holds with or without a later write by a client.
+    """
     site = History()
     site.restore(restored)
     site.write(since)
@@ -151,7 +154,11 @@ def test_a_concurrent_restore_of_a_neighbouring_backup_makes_the_outcome_unknown
 
 @pytest.mark.parametrize(("marker", "most"), [(True, 15), (False, 30)])
 def test_unrelated_data_on_the_server_is_reported_as_unknown_before_the_timeout(marker, most):
-    """Without a marker this takes longer: the leader gets three comparisons to apply the snapshot."""
+    """The data is replaced right after the restore, which gives up within 15 s of its timeout of 60 s.
+
+    If it cannot write the marker that a restore erases, it may take 30 s, since the leader then gets three
+    comparisons to apply the snapshot.
+    """
     site = History()
     if not marker:
         del site.cluster.capabilities[MARKER_PATH]
@@ -159,7 +166,10 @@ def test_unrelated_data_on_the_server_is_reported_as_unknown_before_the_timeout(
 
 
 def test_with_logins_refused_and_no_marker_the_outcome_is_unknown_once_the_server_settles():
-    """No other evidence can be obtained, so the restore does not wait for its timeout."""
+    """The restore cannot write the marker that a snapshot erases, nor log in afterwards to compare records.
+
+    No other evidence can be obtained, so it does not wait for its timeout.
+    """
     site = History()
     del site.cluster.capabilities[MARKER_PATH]
     site.cluster.restored_accepts_login = False

@@ -133,6 +133,7 @@ def damage(site: RestoreSite, key: str, receipt: bytes) -> None:
 def test_a_newer_backup_with_a_damaged_receipt_is_skipped_with_a_warning(
     wanted: BackupChoice, receipt: bytes, why: str
 ) -> None:
+    """The restore asks for the latest backup, or for the last one before a given time."""
     site = RestoreSite()
     site.backup(NEWER)
     damage(site, NEWER, receipt)
@@ -270,7 +271,7 @@ def test_a_local_file_is_restored_with_a_warning_that_it_has_no_receipt(tmp_path
         (BackupChoice(key=EARLIER, version="2.4.5"), "its version is 2.4.4, expected 2.4.5"),
     ],
 )
-def test_an_unexpected_digest_size_cluster_or_version_is_refused_before_login(
+def test_a_restore_refuses_an_unexpected_digest_size_cluster_or_version_before_login(
     wanted: BackupChoice, why: str
 ) -> None:
     site = RestoreSite()
@@ -359,7 +360,7 @@ def test_a_restore_is_refused_if_the_leader_is_older_after_the_confirmation() ->
     assert (site.data(), site.cluster.submissions) == ("new", 0)
 
 
-def test_the_proposal_warns_if_the_backups_seal_differs_from_the_servers() -> None:
+def test_a_restore_proposal_warns_if_the_backups_seal_differs_from_the_servers() -> None:
     """The server decides whether it accepts the backup, but the user should know in advance."""
     site = RestoreSite()
     site.cluster.seal = Seal(type="shamir", shares=5, threshold=3)
@@ -444,7 +445,7 @@ def test_a_forced_restore_with_the_same_keys_adds_no_warning_or_extra_next_step(
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_the_proposal_shows_the_cluster_size_if_only_one_node_is_given() -> None:
+def test_a_restore_proposal_shows_the_cluster_size_if_only_one_node_is_given() -> None:
     """Nobody should overwrite three nodes unknowingly by naming one.
 
     If the login cannot list the members, the proposal says that the size is unknown.
@@ -501,7 +502,7 @@ def test_restoring_into_a_sealed_or_uninitialised_cluster_fails_with_a_hint() ->
         (NodeState.SEALED, "bao operator unseal"),
     ],
 )
-def test_with_an_uninitialised_node_the_restore_prints_advice_and_keeps_waiting(others, advice) -> None:
+def test_with_no_leader_and_an_uninitialised_node_a_restore_gives_advice_and_waits(others, advice) -> None:
     """The wait is not shortened, since somebody may be about to initialise or unseal the nodes."""
     site = RestoreSite()
     site.cluster.set_all(others)
@@ -537,7 +538,7 @@ def test_a_token_that_expires_during_the_confirmation_causes_a_new_login() -> No
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_a_restore_logs_in_again_only_after_its_token_has_been_erased() -> None:
+def test_a_restore_reuses_its_login_until_the_snapshot_erases_the_token() -> None:
     """A credential may be valid for a single use, so one login is reused as long as possible."""
     site = RestoreSite()
     site.run()
@@ -551,7 +552,7 @@ def test_a_restore_logs_in_again_only_after_its_token_has_been_erased() -> None:
 
 
 def test_a_missing_or_contradictory_backup_choice_is_a_configuration_error() -> None:
-    """Exactly one backup must be chosen. A key needs a source location, and a file must not have one."""
+    """A restore needs exactly one backup. A key needs a source location, and a file must not have one."""
     wrong = (
         {"choice": BackupChoice()},
         {"choice": BackupChoice(key=EARLIER, latest=True)},
@@ -593,7 +594,7 @@ def test_a_backup_without_a_receipt_is_restored_only_by_key_and_with_a_warning()
 
 
 @pytest.mark.parametrize(("seconds", "warns"), [(19, False), (20, True), (400, True)])
-def test_the_proposal_warns_if_reading_the_backup_takes_20_seconds_or_more(
+def test_a_restore_proposal_warns_if_reading_the_backup_takes_20_seconds_or_more(
     seconds: float, warns: bool
 ) -> None:
     """By default a server reads a request for only 30 s.

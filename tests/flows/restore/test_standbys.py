@@ -72,12 +72,16 @@ def states(bao, undone=NOTHING):
     ],
 )
 def test_a_standby_with_a_missing_or_failed_response_is_reported_as_not_checked(special, of_b, of_c):
-    """Equal 403 responses are no evidence either. A redirect or a higher Raft index counts as fresh."""
+    """After a restore, a standby is "fresh" only if its responses show that it serves the restored data.
+
+    Equal 403 responses from all nodes are no such evidence. A redirect or a higher Raft index counts as
+    fresh.
+    """
     assert states(TwoStandbys(special)) == {A: "fresh", B: of_b, C: of_c}
 
 
 def test_a_standby_whose_raft_index_stays_behind_the_leaders_is_stale():
-    """This holds even if it forwards all requests, or if its responses equal the leader's."""
+    """After a restore it is stale even if it redirects requests, or responds like the leader."""
     special = {(each, "sys/leader"): NodeResponse(200, {INDEX: 8}) for each in (B, C)}
     special[B, "sys/internal/ui/mounts"] = NodeResponse(307, {})
     assert states(TwoStandbys(special)) == {A: "fresh", B: "stale", C: "stale"}
@@ -89,7 +93,7 @@ def test_standbys_are_reported_as_not_checked_if_the_pre_restore_data_is_unknown
 
 
 def test_standbys_are_reported_as_not_checked_if_they_or_the_leader_are_load_balanced():
-    """Through a load balancer, another node could respond in place of the intended one."""
+    """In the check after a restore, a load balancer could let another node respond for the intended one."""
     assert states(TwoStandbys({}, Balancing.PER_CONNECTION)) == {"2": "not checked", "3": "not checked"}
     found = states(TwoStandbys({(B, "sys/leader"): NodeResponse(200, {"is_self": True})}))
     assert [found[each] for each in (B, "2", "3")] == ["not checked"] * 3

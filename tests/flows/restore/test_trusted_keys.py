@@ -42,7 +42,7 @@ def site(tmp_path: Path) -> RestoreSite:
 def test_a_newer_unsigned_backup_is_skipped_for_the_newest_signed_one(
     site: RestoreSite, before: bool
 ) -> None:
-    """The warning about the skipped backup does not suggest restoring it by its key."""
+    """The restore has trusted keys. Its warning does not suggest restoring the skipped backup by its key."""
     wanted = BackupChoice(before=site.clock.now()) if before else LATEST
     restored = site.run(choice=wanted)
     assert restored.key == EARLIER
@@ -57,9 +57,10 @@ def test_without_trusted_keys_latest_selects_the_newest_backup_even_if_unsigned(
 
 
 @pytest.mark.parametrize("key", [LATER, FOREIGN])
-def test_an_unsigned_backup_chosen_by_key_is_refused_before_any_server_call(
+def test_a_restore_with_trusted_keys_refuses_an_unsigned_backup_before_any_server_call(
     site: RestoreSite, key: str
 ) -> None:
+    """The backup is chosen by its key, in the cluster's own folder or in another cluster's."""
     with pytest.raises(UntrustedBackupError, match="the backup is not signed"):
         site.run(choice=BackupChoice(key=key))
     assert site.bao.calls == []
@@ -70,7 +71,7 @@ def test_an_unsigned_backup_chosen_by_key_is_refused_before_any_server_call(
 def test_a_missing_or_damaged_receipt_is_refused_only_with_trusted_keys(
     site: RestoreSite, body: bytes | None
 ) -> None:
-    """Without trusted keys, the backup's own checksums are enough."""
+    """Without trusted keys, the backup's own checksums are enough for a restore."""
     site.store.delete(receipt_key(EARLIER))
     if body is not None:
         site.store.create(receipt_key(EARLIER), body)
@@ -81,12 +82,12 @@ def test_a_missing_or_damaged_receipt_is_refused_only_with_trusted_keys(
     assert site.run().key == EARLIER
 
 
-def test_a_mistyped_backup_key_is_reported_as_not_found_rather_than_untrusted(site: RestoreSite) -> None:
+def test_a_restore_with_trusted_keys_reports_a_mistyped_backup_key_as_not_found(site: RestoreSite) -> None:
     with pytest.raises(ObjectNotFoundError):
         site.run(choice=BackupChoice(key=f"{PREFIX}/nothing.snap"))
 
 
-def test_a_replaced_snapshot_under_a_signed_receipt_is_refused(site: RestoreSite) -> None:
+def test_a_restore_refuses_a_replaced_snapshot_under_a_signed_receipt(site: RestoreSite) -> None:
     """The signature covers the receipt, and the receipt contains the snapshot's digest."""
     site.store.delete(EARLIER)
     site.store.create(EARLIER, site.new)
@@ -95,7 +96,7 @@ def test_a_replaced_snapshot_under_a_signed_receipt_is_refused(site: RestoreSite
     assert site.cluster.submissions == 0
 
 
-def test_latest_without_any_signed_backup_fails_and_names_the_newest_one(site: RestoreSite) -> None:
+def test_with_trusted_keys_and_no_signed_backup_latest_fails_and_names_the_newest(site: RestoreSite) -> None:
     receipt = read_receipt(site.store, EARLIER)
     assert receipt.finished is not None
     site.store.delete(attestation_key(EARLIER, AttestationKind.TAKEN, receipt.finished))
@@ -110,9 +111,10 @@ def test_the_safety_backup_is_signed_and_accepted_under_the_same_trusted_keys(si
         assert flow.prepare().contents.sha256 == sha256(site.new)
 
 
-def test_a_local_file_warns_of_its_missing_signature_unless_a_digest_is_given(
+def test_with_trusted_keys_restoring_a_local_file_warns_unless_a_digest_is_given(
     site: RestoreSite, tmp_path: Path
 ) -> None:
+    """The warning says that the file has no signature."""
     file = tmp_path / "vault.snap"
     file.write_bytes(site.old)
     for digest, warned in (("", True), (sha256(site.old), False)):

@@ -481,8 +481,12 @@ UNKNOWN: dict[str, dict[str, str]] = {
 
 
 @pytest.mark.parametrize("event", EVENTS)
-def test_the_reported_outcome_matches_the_servers_data_for_each_event_and_login(event: str) -> None:
-    """The outcome may be reported as unknown only for the combinations that UNKNOWN or AFTER lists."""
+def test_a_restores_reported_outcome_fits_the_server_for_each_listed_event_and_login(event: str) -> None:
+    """A report of "restored", "nothing was restored" or "sealed" must be true of the server at the end.
+
+    If somebody else restored another backup, "restored" is accepted only with a warning that states the
+    doubt. The outcome must be unknown for exactly the combinations that are listed with a reason.
+    """
     unknown: set[str] = set()
     wrong: dict[str, str] = {}
     for name, login in LOGINS.items():

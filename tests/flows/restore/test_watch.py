@@ -111,7 +111,7 @@ def test_timeouts_while_the_snapshot_loads_do_not_count_as_refused_logins(marker
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_an_endless_snapshot_load_times_out_as_unknown_without_blaming_the_login():
+def test_a_restore_whose_snapshot_never_loads_ends_unknown_without_blaming_the_login():
     site = RestoreSite()
     with pytest.raises(RestoreUnknownError, match="after 60 s"):
         site.run(bao=Loading(site, 1000))
@@ -120,7 +120,10 @@ def test_an_endless_snapshot_load_times_out_as_unknown_without_blaming_the_login
 
 @pytest.mark.parametrize(("product", "seconds", "hints"), [(VAULT, 40, 1), (VAULT, 5, 0), (OPENBAO, 40, 0)])
 def test_the_kill_hint_for_a_hung_server_is_printed_once_and_only_for_slow_vault(product, seconds, hints):
-    """The restore keeps waiting, since loading a large backup looks the same as a hang."""
+    """The `kill -9` hint appears if Vault takes long to apply a restore, but not if OpenBao does.
+
+    The restore keeps waiting, since loading a large backup looks the same as a hang.
+    """
 
     class Silent(Loading):
         def _leader(self, address):
@@ -135,8 +138,8 @@ def test_the_kill_hint_for_a_hung_server_is_printed_once_and_only_for_slow_vault
 SERVES = f"{NODES[0]} serves restored data now; comparing it with the backup"
 
 
-def test_restored_data_is_announced_before_the_leader_has_settled() -> None:
-    """The comparison takes as long as a backup, and clients need not wait for it."""
+def test_progress_announces_restored_data_as_soon_as_a_leader_responds_again() -> None:
+    """The comparison of the records takes as long as a backup, and clients need not wait for it."""
     site, seen = RestoreSite(), []
     site.reporter.at_words = (SERVES, lambda: seen.append((site.data(), site.reporter.words[-2])))
     site.run()
@@ -146,9 +149,10 @@ def test_restored_data_is_announced_before_the_leader_has_settled() -> None:
 
 
 def test_restored_data_is_announced_before_comparing_if_marker_lookups_fail_first() -> None:
-    """OpenBao looks settled while it applies a large snapshot, but marker lookups time out.
+    """A restore writes a marker that the snapshot erases. Here the first three lookups of it fail.
 
-    The marker is therefore checked again after the login, which waits until the snapshot is applied.
+    They time out while OpenBao applies a large snapshot, although it looks settled. The marker is therefore
+    checked again after the login, which waits until the snapshot is applied.
     """
     site = RestoreSite()
     site.run(bao=Failing(site, "has_marker", FAILURES["a defect"], 3))
@@ -156,8 +160,8 @@ def test_restored_data_is_announced_before_comparing_if_marker_lookups_fail_firs
     assert site.reporter.words[-1].startswith("comparing the records")
 
 
-def test_restored_data_is_not_announced_early_without_a_marker() -> None:
-    """A leader that responds may still have the data from before the restore."""
+def test_progress_does_not_announce_restored_data_if_the_login_cannot_write_a_marker() -> None:
+    """Without the marker that a restore erases, a leader that responds may still have the old data."""
     site = RestoreSite()
     assert site.cluster.capabilities is not None
     del site.cluster.capabilities[MARKER_PATH]
@@ -166,6 +170,7 @@ def test_restored_data_is_not_announced_early_without_a_marker() -> None:
 
 
 def test_without_login_or_marker_the_outcome_is_unknown_and_both_gaps_are_named() -> None:
+    """The restore cannot write the marker that a snapshot erases, nor log in to compare the records."""
     site = RestoreSite()
     assert site.cluster.capabilities is not None
     del site.cluster.capabilities[MARKER_PATH]
