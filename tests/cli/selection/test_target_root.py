@@ -34,6 +34,7 @@ def backup(command, server: DevelopmentServer, world: World):
 
 @pytest.mark.parametrize("line", ["show", "verify", "inspect", "pin", "diff latest"])
 def test_an_id_prefix_a_listed_time_or_a_receipt_url_selects_the_same_backup(command, world, line):
+    """`show`, `verify`, `inspect`, `pin` and `diff` print the same as they do for the backup's key."""
     key = world.add(0)
     world.add(1)
     short, day, time, *_ = command("list").out.splitlines()[2].split()
@@ -61,6 +62,7 @@ def test_an_id_prefix_that_matches_backups_in_two_targets_is_refused_by_pin(comm
 
 
 def test_a_foreign_objects_exact_name_wins_over_a_matching_id_prefix(command, world):
+    """`download` fetches an object that is not a backup, although a backup's ID starts with its name."""
     prefix = display_id(world.add(0))[:2]
     shutil.copy(world.target / world.add(1), world.target / prefix)
     assert command("download", prefix, "got.snap", "-o", "json").json["key"] == prefix
