@@ -130,14 +130,15 @@ class RestoreContract:
     def test_restoring_a_corrupt_snapshot_is_refused_with_or_without_force(
         self, cluster: Cluster, *, force: bool
     ) -> None:
-        """Afterwards, the cluster has the same leader and still serves its data."""
-        cluster.write("there")
+        """Afterwards, the cluster has the same leader and still serves its current data."""
+        cluster.write("old")
         bao, leader = open_and_log_in(cluster)
         archive = bytearray(b"".join(bao.snapshot(leader)))
         archive[len(archive) // 2] ^= 0xFF
+        cluster.write("new")
         with pytest.raises(RestoreRefusedError):
             restore(bao, leader, bytes(archive), force=force)
-        unchanged(bao, leader, cluster, "there")
+        unchanged(bao, leader, cluster, "new")
 
     @pytest.mark.parametrize("part", [0.5, 1.0])
     @pytest.mark.parametrize("force", [False, True])
@@ -172,13 +173,14 @@ class RestoreContract:
     def test_a_restore_with_a_backup_only_login_is_denied_with_a_hint_at_another_login(
         self, cluster: Cluster, *, force: bool
     ) -> None:
-        cluster.write("there")
+        cluster.write("old")
         bao, leader = open_and_log_in(cluster, Rights.GOOD)
         archive = b"".join(bao.snapshot(leader))
+        cluster.write("new")
         with pytest.raises(RestoreDeniedError, match="403") as caught:
             restore(bao, leader, archive, force=force)
         assert ("--token-file" in caught.value.hint, "--force" in caught.value.hint) == (True, force)
-        unchanged(bao, leader, cluster, "there")
+        unchanged(bao, leader, cluster, "new")
 
     def test_capabilities_reports_the_permissions_of_the_login_on_each_restore_path(
         self, cluster: Cluster
