@@ -187,7 +187,7 @@ def test_two_control_planes_at_once_have_separate_objects_and_certificates(
 
 @pytest.mark.usefixtures("_stand_in_for_all")
 def test_a_stand_in_node_that_is_marked_as_lost_becomes_ready_again(plane: ControlPlane) -> None:
-    """A real kubelet does the same. Otherwise one slow moment on the machine would fail all later tests."""
+    """It imitates a real kubelet in this, since one slow moment would otherwise fail all later tests."""
     lost = {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
     plane.kubectl("patch", "node", "stand-in", "--subresource=status", "--type=merge", "-p", json.dumps(lost))
 
@@ -321,7 +321,10 @@ def test_the_kubelets_sysctl_and_socket_are_in_its_sandbox_and_not_on_the_host(r
 
 
 def test_the_nodes_bridge_has_a_fixed_mac_address(real_node: Node) -> None:
-    """3 is Linux's NET_ADDR_SET. Otherwise the address changes with the pods, and ARP entries go stale."""
+    """Otherwise the address would change as pods come and go, and ARP entries would go stale.
+
+    The `addr_assign_type` 3 is Linux's NET_ADDR_SET.
+    """
     assert Path(f"/sys/class/net/{real_node.network.bridge}/addr_assign_type").read_text().strip() == "3"
 
 

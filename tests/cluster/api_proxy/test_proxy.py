@@ -139,7 +139,7 @@ def test_requests_are_recorded_and_can_be_filtered_by_time_resource_and_writes(p
 def test_a_before_rule_runs_its_action_first_and_then_forwards_or_drops_the_request(
     proxy: ApiProxy, stand_in: StandIn, forward: bool
 ) -> None:
-    """A rule injects a fault into the harness's API proxy. Its `forward` option decides between the two."""
+    """This is a fault rule of the harness's API proxy. It forwards the request only if `forward` is set."""
     seen_by_then: list[int] = []
 
     def action(request: ApiRequest) -> None:

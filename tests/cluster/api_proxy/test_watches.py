@@ -74,7 +74,7 @@ def test_each_watch_event_is_forwarded_as_soon_as_it_is_complete(
 def test_a_watch_is_listed_as_open_until_its_client_disconnects(
     proxy: ApiProxy, stand_in: StandIn, jobs: Watching
 ) -> None:
-    """The harness's API proxy keeps the list, and then closes its own connection to the server."""
+    """The harness's API proxy then closes its own connection to the server, too."""
     with contextlib.closing(Watching(proxy, WATCH_PODS)):
         assert [each.resource for each in proxy.open_watches()] == ["jobs", "pods"]
         assert [each.resource for each in proxy.open_watches(OF_JOBS)] == ["jobs"]

@@ -78,7 +78,7 @@ def test_trigger_sets_a_timestamp_annotation_and_returns_without_waiting(site: S
 def test_trigger_with_wait_exits_0_and_prints_the_key_of_the_new_backup(
     site: Site, kind: str, word: str
 ) -> None:
-    """The status records the trigger that belongs to the requested class."""
+    """The status records Manual for `--class ordinary`, and PreUpgrade for `--class pre-upgrade`."""
     site.add()
     with site.managed():
         answer = trigger(site, "--wait", "--class", kind)
@@ -125,10 +125,10 @@ def test_trigger_times_out_with_exit_7_and_names_the_lock_that_blocks_the_backup
 
 
 def test_a_pre_upgrade_request_is_cancelled_when_its_command_times_out_or_is_killed(site: Site) -> None:
-    """A gate is a `trigger --wait --class pre-upgrade`, and its request must not outlive it.
+    """The command is `trigger --wait --class pre-upgrade`.
 
-    One gate times out while waiting for the lock, and one is killed while waiting: neither gets a Job. A
-    third is killed during its run, which then fails as GateEnded.
+    One times out while waiting for the lock, and one is killed while waiting: neither gets a Job. A third is
+    killed during its run, which then fails as GateEnded.
     """
     gate = ("--wait", "--class", "pre-upgrade")
     for name in ("late", "killed", "running"):
@@ -269,7 +269,7 @@ def test_trigger_and_status_without_permission_exit_1_and_name_the_denied_user(s
 def test_the_status_table_shows_each_clusters_state_and_the_reason_for_a_problem(site: Site) -> None:
     """The four clusters are backed up, failing, blocked by a lock, and new.
 
-    The failing and the blocked cluster show their reasons, and `--events` adds lines for events.
+    `--events` adds lines for events.
     """
     site.node.decide(site.namespace, "failed", Fails())
     for name in ("done", "failed", "blocked"):
@@ -319,10 +319,10 @@ def test_status_as_json_has_the_clusters_status_and_its_newest_events_in_order(s
 def test_a_status_without_clusters_or_access_says_so_or_names_the_next_step(
     site: Site, tmp_path: Path
 ) -> None:
-    """`status --kubernetes` gives advice in three situations.
+    """`status --kubernetes` exits 0 for an empty namespace, and says that no clusters were found.
 
     An account that is limited to one namespace is told to use --namespace, and a rejected token leads to "log
-    in again". For an empty namespace, the command exits 0 and says that no clusters were found.
+    in again".
     """
     limited = site.plane.service_account_kubeconfig(ACCOUNT, site.namespace)
     assert "with --namespace" in command("status", "--kubernetes", kubeconfig=limited).error_line

@@ -62,7 +62,7 @@ def pasted(site, text, before):
 
 @pytest.mark.parametrize("choice", CHOICES)
 def test_options_that_map_to_fields_set_them_in_the_stored_document(site, choice):
-    """The options of `restore --kubernetes`, except for --init, are found in the OpenBaoRestore."""
+    """The command is `restore --kubernetes`, and the document is an OpenBaoRestore. --init is not tried."""
     site.node.decide(site.namespace, "bao", pod_fates.Succeeds())
     add_with_secondary(site)
     given = [name for name in OPTIONS if name in FIELD_BY_OPTION and (name == choice or name not in CHOICES)]
@@ -78,9 +78,9 @@ def test_options_that_map_to_fields_set_them_in_the_stored_document(site, choice
 
 
 def test_options_that_a_restore_document_cannot_express_exit_1_with_a_reason(site, tmp_path):
-    """No option may be silently ignored.
+    """The command is `restore --kubernetes`, which must not silently ignore an option.
 
-    Those that control the command itself, such as --yes, are left out.
+    Options that control the command itself, such as --yes, are not tried.
     """
     add(site)
     (tmp_path / "file").touch()
@@ -116,7 +116,7 @@ def test_the_undo_command_after_a_restore_from_a_secondary_target_uses_that_targ
 
 
 def test_a_failed_jobs_hint_is_printed_as_a_command_that_restores_the_suggested_key(site):
-    """The Job's own hint names a field of the document."""
+    """The Job's hint names a field of the restore document, which `restore` turns into a command to paste."""
     hint = f"for the one with more data, {DocumentLookupHints().restore_key(f'vault/prod/{KEY}')}"
     site.node.decide(site.namespace, "bao", pod_fates.Fails("BackupUnexpected", f"choose: no; {hint}", 6))
     add(site)

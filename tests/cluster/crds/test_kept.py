@@ -205,7 +205,7 @@ def test_every_field_of_our_status_and_lock_is_stored_unchanged(server: Server) 
 
 
 def test_a_lock_with_an_unknown_operation_is_refused_with_422(server: Server) -> None:
-    """Like the OpenBao operator's, our CRD requires a lock's operation to be Backup, Restore or Upgrade."""
+    """The operation in `status.operationLock` is not one of those that our CRD lists."""
     what = document({"metadata.name": "wrong-lock"})
     answer = with_status(server, what, {"operationLock": {"operation": "Dance", "holder": "x"}})
     assert answer.status == 422
@@ -227,7 +227,7 @@ CHANGES: list[dict[str, Any]] = [
 def test_updating_a_restores_spec_is_refused_but_its_labels_can_change(
     server: Server, changes: dict[str, Any]
 ) -> None:
-    """This includes fields that the schema only preserves and does not describe."""
+    """The refusal also covers fields of the spec that the schema only preserves and does not describe."""
     first = {
         "metadata.name": "never-changes",
         S: {"key": KEY},

@@ -80,7 +80,7 @@ def test_invalid_clusters_are_refused_by_field_except_for_errors_left_to_the_par
 ) -> None:
     """The API server names at least the fields that our parser names.
 
-    It must accept the few documents whose errors only the parser can detect, or that it must not refuse.
+    It accepts the few documents that are listed in LEFT_TO_THE_READER.
     """
     errors = server.wrong_fields(document(changes))
     if changes in LEFT_TO_THE_READER:
@@ -97,7 +97,7 @@ def test_invalid_restores_are_refused_by_field_except_for_errors_left_to_the_par
 ) -> None:
     """The API server names at least the fields that our parser names.
 
-    It must accept the few documents whose errors only the parser can detect, or that it must not refuse.
+    It accepts the few documents that are listed in LEFT_TO_THE_READER.
     """
     errors = server.wrong_fields(restore_document(changes))
     if changes in LEFT_TO_THE_READER:
@@ -204,7 +204,7 @@ def test_the_manuals_example_clusters_are_accepted_and_lose_no_field(server: Ser
 
 
 def test_a_null_field_is_stored_as_if_it_were_absent(server: Server) -> None:
-    """The API server drops six optional fields of a cluster that are null. The parser treats null alike."""
+    """The API server drops six optional fields of a cluster that are null."""
     names = ("auth", "retention", "timeZone", "target.gcs", "target.partSize", "target.credentialsSecretRef")
     what = document({f"spec.backup.{name}": None for name in names})
     assert server.stored(what)["spec"] == server.stored(document())["spec"]

@@ -37,15 +37,17 @@ def lost(written: Any, stored: Any, path: str) -> list[str]:
     return [] if written == stored else [path]
 
 
-def test_the_existing_operators_crds_store_its_sample_documents_unchanged(plane: ControlPlane) -> None:
-    """The CRDs are the harness's stand-ins for the OpenBao operator's. Each field of a spec is kept."""
+def test_the_existing_operators_crds_store_its_samples_without_losing_a_spec_field(
+    plane: ControlPlane,
+) -> None:
+    """The CRDs are the harness's stand-ins for the OpenBao operator's."""
     for document in sample_documents():
         stored = plane.create(path_of(document, "fieldValidation=Strict"), document)
         assert lost(document["spec"], stored["spec"], document["metadata"]["name"]) == []
 
 
 def test_the_existing_operators_crds_silently_prune_our_own_fields(plane: ControlPlane) -> None:
-    """The harness's stand-in CRDs drop three of our fields, as a real OpenBao operator's CRDs do."""
+    """The harness's stand-ins for the OpenBao operator's CRDs drop three of our fields."""
     document = sample_clusters()[0]
     document["spec"]["connection"] = {"addresses": ["https://bao:8200"]}
     document["spec"]["backup"] |= {"suspend": True, "verify": "Full"}

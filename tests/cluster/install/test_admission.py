@@ -155,10 +155,9 @@ def test_the_manager_may_create_the_unmodified_objects_of_a_backup(guarded: Guar
 def test_the_policies_refuse_each_privilege_escalation_that_is_tried_as_the_manager(
     guarded: Guarded, body: Object, change: Change
 ) -> None:
-    """The chart's admission policies limit only the manager's account.
+    """Examples are a Job with another image, with the node's network, or with the root token's Secret.
 
-    They do not refuse the same object from an administrator. Examples are a Job with another image, with the
-    node's network, or with the root token's Secret.
+    The chart's admission policies do not refuse the same objects from an administrator.
     """
     wanted = changed(body, change)
     assert "ValidatingAdmissionPolicy" in guarded.refusal(wanted, user=guarded.manager)
@@ -191,7 +190,7 @@ def test_the_manager_may_create_release_cancel_and_delete_a_restores_job(guarded
 
 
 def test_the_manager_may_not_create_a_job_in_kube_system(guarded: Guarded) -> None:
-    """Accounts in that namespace have permissions on the whole Kubernetes cluster."""
+    """This matters because accounts in that namespace have permissions on the whole Kubernetes cluster."""
     assert "nothing to do in this namespace" in guarded.refusal(JOB, "kube-system", user=guarded.manager)
 
 

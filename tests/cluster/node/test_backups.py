@@ -137,10 +137,7 @@ def test_a_backup_with_a_role_succeeds_if_the_credentials_secret_has_only_a_ca(s
 
 @pytest.mark.parametrize("method", LOGINS)
 def test_a_backup_succeeds_with_each_login_method(site: NodeSite, method: str) -> None:
-    """The methods are Kubernetes, AppRole, userpass and token. The other tests cover JWT.
-
-    With the Kubernetes method, OpenBao checks the token by a TokenReview.
-    """
+    """The methods are Kubernetes, AppRole, userpass and token. The other tests cover JWT."""
     site.until_over(method)
     site.proven(method)
 

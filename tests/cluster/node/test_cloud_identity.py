@@ -140,7 +140,7 @@ def test_the_guides_aws_commands_set_the_trust_policy_and_the_lifecycle_rule(tmp
     """These are the commands of the guide to cloud identities, run against a fake AWS account.
 
     Without an issuer, no role is created. Without retention, the role gets no permission to delete. A second
-    issuer causes warnings, and is trusted only after the command that replaces the trust policy.
+    issuer causes warnings, and is trusted after the command that replaces the trust policy.
     """
     document = with_role(DOCUMENT)
     backup = document["spec"]["backup"]

@@ -154,10 +154,7 @@ def test_the_pages_compose_file_is_valid_and_hides_admin_token_and_safe_from_the
 
 
 def test_the_compose_page_leads_from_an_empty_folder_to_backups_and_restores(reader, tmp_path):
-    """Then a failed backup fails the health check, and a replacement host is set up.
-
-    That set-up uses the safe, the folder with the files for a recovery.
-    """
+    """A failed backup then fails the health check, and a new host is set up from the saved recovery files."""
     reader.cluster.write_secret("app/db", RIGHT)
     with Hook() as hook:
         set_up(reader, hook)

@@ -75,7 +75,7 @@ def test_the_printed_restart_commands_replace_the_pod_and_leave_it_unsealed(
 ) -> None:
     """The commands that a restore prints for a stale standby are pasted as one block.
 
-    None may run before the server's pod is ready for it, and the block must ask for just enough keys.
+    The server has a Shamir seal or a static seal.
     """
     namespace, data = plane.create_namespace(f"restart-{seal}"), tmp_path / "data"
     data.mkdir()

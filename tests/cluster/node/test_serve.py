@@ -120,7 +120,7 @@ def get(site, path):
 def test_serve_in_a_pod_backs_up_keeps_its_state_across_a_restart_and_restores(
     beside, volume, paste, operator_image, tmp_path
 ):
-    """The OpenBao operator's own backups stay untouched, and no output or argument contains a secret."""
+    """The OpenBao operator's backups are kept, and no secret appears in the log or in kubectl's arguments."""
     site, theirs = beside, beside.keys_of(CLUSTER)
     owner = age.key_pair(tmp_path / "identity.txt")
     site.leak_checker.secret("the identity", owner.identity.read_text().strip())

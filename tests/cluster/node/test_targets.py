@@ -38,7 +38,7 @@ def site(node_site, manager, real_node):
 
 
 def test_a_secondary_target_is_checked_and_receives_a_copy_of_the_backup(site):
-    """The secondary target has access keys of its own, which open no other bucket."""
+    """The secondary target has access keys of its own."""
     bucket = f"{site.namespace}-far"
     site.minio.root.make_bucket(bucket)
     keys = site.minio.add_user(secrets.token_hex(8), secrets.token_urlsafe(24), RIGHTS, [bucket]).keys

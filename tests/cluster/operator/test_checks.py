@@ -88,7 +88,7 @@ def test_a_failed_or_silent_check_is_reported_as_not_proven_and_backups_continue
 def test_changing_the_target_starts_a_new_check_and_disabling_checks_drops_the_result(
     shared_site: Site, operator: Operator
 ) -> None:
-    """The Job of `checkOnCreate` runs again for another bucket. Its result is ConfigurationProven."""
+    """With `checkOnCreate`, another bucket gets a second Job. Without it, ConfigurationProven is removed."""
     site, cluster = shared_site, "check-again"
     assert operator.running
     site.node.decide(site.namespace, cluster, Succeeds())

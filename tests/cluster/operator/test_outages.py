@@ -215,7 +215,7 @@ def test_after_all_watch_connections_are_cut_the_manager_still_runs_a_request(
 def test_a_temporary_403_on_list_or_watch_is_retried_and_backups_continue(
     shared_site: Site, operator: Operator, kind: str
 ) -> None:
-    """An API server that has just started does not know all permissions at once."""
+    """This matters because an API server that has just started does not know all permissions at once."""
     site, cluster = shared_site, f"denied-{kind}"
     site.add(cluster)
     site.until("the cluster to be known", lambda: site.backup(cluster).get("nextScheduledBackup"))

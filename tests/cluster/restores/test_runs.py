@@ -149,7 +149,7 @@ def test_a_deleted_restore_job_is_recreated_or_given_up_but_gets_no_second_pod(
 def test_deleting_a_restore_before_its_job_is_released_removes_the_suspended_job(
     shared_site: Site, operator: Operator
 ) -> None:
-    """To release a Job is to unsuspend it. Nothing would ever do so, and backups would wait for the Job."""
+    """The manager has not yet unsuspended the Job. If the Job stayed, backups would wait for it forever."""
     site, name = shared_site, new_cluster(shared_site)
     site.proxy.before(that(site, "running"), lambda _: site.delete(path_of_restore(site, name)), forward=True)
     request_restore(site, name, name)
