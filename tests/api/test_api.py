@@ -104,7 +104,7 @@ def test_catalogue_check_passes_with_a_server_and_skips_the_leader_check_without
 def test_an_exception_in_the_progress_callback_interrupts_the_operation(
     catalogue: Catalogue, server: Server, operation: Callable[..., object]
 ) -> None:
-    """The exception becomes the error's cause, and no partial backup or download remains."""
+    """The exception becomes the error's cause. No new backup is listed, and the download's file is absent."""
     catalogue.back_up(server)
 
     def show(_: Progress) -> None:

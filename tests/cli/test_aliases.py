@@ -51,7 +51,7 @@ SECRET = "hvs.CAESIJlWh3xq8Zk1vN0pQ7rT5uY2aB4cD6eF"
         (f"restore {shlex.quote(__file__)}", f"restore --from {shlex.quote(__file__)}"),
     ],
 )
-def test_an_alias_expands_to_the_native_spelling_which_is_left_unchanged(typed, meant):
+def test_an_alias_expands_to_the_native_spelling_and_expanding_again_changes_nothing(typed, meant):
     assert expand_aliases(program, shlex.split(typed)) == shlex.split(meant)
     assert expand_aliases(program, shlex.split(meant)) == shlex.split(meant)
 
@@ -132,7 +132,7 @@ def test_list_accepts_a_relative_folder_as_the_target(command, world, monkeypatc
 
 
 def test_a_command_without_configuration_suggests_how_to_provide_one(command, world, monkeypatch):
-    """A document in the working directory is suggested but not read: it could send files to any host."""
+    """A document in the working directory is only suggested, since it could send files to any host."""
     monkeypatch.chdir(world.target)
     for word in ("--target", "bao-backup init"):
         assert word in command("backup", config=None).error_line

@@ -91,7 +91,7 @@ ATTACKS: dict[str, Callable[[World, str], None]] = {
 
 
 @pytest.mark.parametrize("attack", ATTACKS)
-def test_hostile_objects_in_the_target_crash_no_listed_command_and_cost_no_real_backup(
+def test_hostile_objects_in_the_target_cause_no_crash_and_no_loss_of_a_real_backup(
     command: Command, world: World, attack: str
 ) -> None:
     """Each of `COMMANDS` also prints no control characters and no private data.

@@ -56,10 +56,10 @@ def every_command() -> dict[str, click.Command]:
     return found
 
 
-def test_prune_writes_a_started_and_a_done_audit_record_that_name_the_user(
+def test_prune_writes_a_started_audit_record_that_names_the_user_and_then_a_done_one(
     command: Command, world: World, trail: Path
 ) -> None:
-    """Only its owner can read the audit file."""
+    """Only the audit file's owner can read it."""
     world.configure(world.document(retention={"maxCount": 1}))
     world.add(0)
     world.add(1)
@@ -112,7 +112,7 @@ def test_the_audited_command_and_parameter_names_all_exist() -> None:
 
 
 def test_every_command_is_either_audited_or_listed_as_harmless() -> None:
-    """Whoever adds a command must classify it. Nobody may affect what retention deletes without a trace."""
+    """Whoever adds a command must classify it."""
     assert set(every_command()) - AUDITED_COMMANDS == HARMLESS
 
 

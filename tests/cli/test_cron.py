@@ -53,9 +53,9 @@ def test_silent_verify_prints_and_notifies_a_failure_and_the_remedy_resolves_it(
 
 @pytest.mark.parametrize("word", ["latest", "oldest"])
 def test_a_verify_that_skips_the_damaged_backup_does_not_resolve_the_alert(command, world, hook, word):
-    """The next run reads another backup and succeeds, but the alert fires until the remedy is applied.
+    """The next run succeeds, but the alert fires until the remedy is applied.
 
-    Verifying one good backup by its key says nothing about the others.
+    Verifying one good backup by its key does not resolve the alert either.
     """
     first, second = world.add(0), world.add(1)
     bad, good = (second, first) if word == "latest" else (first, second)
@@ -85,8 +85,8 @@ def test_a_good_secondary_target_does_not_resolve_the_primarys_verify_alert(comm
 
 
 @pytest.mark.usefixtures("server")
-def test_a_good_copy_in_the_fallback_does_not_resolve_the_primarys_verify_alert(command, world, hook):
-    """`verify latest` uses the fallback's copy only after the primary's damaged backup is discarded."""
+def test_a_verify_alert_resolves_only_after_the_primarys_damaged_backup_is_discarded(command, world, hook):
+    """The fallback has a good copy all along, but `verify latest` fails until the discard."""
     (second := world.folder / "second").mkdir()
     target = {"name": "second", "target": {"provider": "file", "path": str(second)}, "fallback": True}
     world.configure(world.document(secondaryTargets=[target]))

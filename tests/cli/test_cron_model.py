@@ -231,7 +231,10 @@ def test_a_failed_copy_is_retried_by_the_next_backup_even_if_no_copy_is_due(cron
 
 
 def test_a_scrub_alert_is_resolved_for_a_remounted_target_but_not_an_empty_one(crontab):
-    """Each target has its own finding, so a second failure is not hidden by the first."""
+    """Both targets are unmounted at first.
+
+    Then the primary returns, and the off-site one is an empty folder.
+    """
     for name in (PRIMARY, OFFSITE):
         crontab.unmount(name)
     crontab.scrub()
@@ -243,7 +246,7 @@ def test_a_scrub_alert_is_resolved_for_a_remounted_target_but_not_an_empty_one(c
 
 @pytest.mark.parametrize("by_hand", [False, True])
 @pytest.mark.parametrize("name", [PRIMARY, OFFSITE])
-def test_an_empty_folder_in_place_of_an_unmounted_disk_alerts_as_backups_missing(crontab, name, by_hand):
+def test_an_empty_folder_in_place_of_an_unmounted_disk_raises_a_backups_missing_alert(crontab, name, by_hand):
     """This holds even if the first backup in the folder is made by hand.
 
     Remounting the disk resolves the alert.
@@ -314,7 +317,6 @@ def test_a_copy_that_skips_the_damaged_backup_does_not_resolve_the_copy_alert(cr
 
 
 def test_a_damaged_copy_alerts_for_its_own_target_until_the_next_backup(crontab):
-    """The next backup repairs the copy."""
     flip(min(crontab.folder(OFFSITE).rglob("*.snap")), -20)
     assert crontab.run("verify", "--all") == 6
     ((key, notice),) = crontab.believes.items()
@@ -376,7 +378,7 @@ def test_the_ping_fails_once_an_alert_has_been_undeliverable_for_too_long(cronta
 
 @pytest.mark.parametrize("job", ["scrub", "scrub --target-name offsite", "prune"])
 def test_the_backups_ping_fails_while_another_jobs_alert_is_undeliverable(crontab, time_machine, job):
-    """The ping does not fail during a short outage, or once the other job has not run for two days."""
+    """The ping does not fail at the start of the outage, or once the other job has not run for two days."""
 
     def fails_after(later):
         time_machine.move_to(datetime.now(UTC) + later, tick=True)

@@ -86,7 +86,7 @@ def test_help_fits_80_columns_and_has_no_click_notation_or_docs_path(help_of, pa
     assert "docs/" not in text
 
 
-def test_commands_with_many_options_list_common_options_that_exist():
+def test_every_command_with_many_options_has_a_list_of_common_ones_that_all_exist():
     """Otherwise a renamed option would silently disappear from the short help."""
     long = {path for path, command in TREE.items() if len(command.params) > MAX_UNGROUPED_OPTIONS}
     assert long <= COMMON_OPTIONS.keys()
@@ -106,8 +106,8 @@ def test_help_groups_a_long_option_list_into_sections_but_not_a_short_one(help_o
     assert list(sections_of(help_of("crds --help")))[2:] == ["Options"]
 
 
-def test_the_programs_short_and_full_help_list_all_commands_with_init_first(help_of):
-    """The short help also describes the commands that are easily confused. The full help lists exit codes."""
+def test_both_help_screens_list_all_commands_and_put_init_first(help_of):
+    """The short help lists easily confused commands among the common ones. The full help lists exit codes."""
     short, full = help_of("-h"), help_of("--help")
     assert sections_of(short)["Common commands"] == list(COMMON_COMMANDS)
     assert set(COMMANDS) <= set(re.split(r"[\s,]", short))

@@ -33,7 +33,7 @@ def warnings_of(answer):
 
 
 def test_the_encrypt_to_variable_encrypts_a_backup_to_a_target_url(by_url, world, recipient, monkeypatch):
-    """The variable may hold the contents of a recipients file. `check` reports the recipient too."""
+    """The variable may hold the contents of a recipients file. `check` reports one recipient."""
     monkeypatch.setenv("BAO_BACKUP_ENCRYPT_TO", f"# anna, of the ops team\n{recipient}\n")
     assert "encrypted to 1 recipient" in by_url("check").out
     assert warnings_of(by_url("backup")) == []

@@ -17,7 +17,7 @@ JOB = {"CLUSTER_NAMESPACE": "bao", "CLUSTER_NAME": "prod", "BACKUP_BUCKET": "bac
         ({}, (), False),
     ],
 )
-def test_a_start_without_a_command_exits_1_and_an_operators_job_is_refused(
+def test_a_start_without_a_command_exits_1_and_refuses_an_openbao_operator_job(
     command, monkeypatch, variables, arguments, refused
 ):
     """The OpenBao operator would report exit code 0 as a successful backup or restore.

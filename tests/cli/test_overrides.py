@@ -157,7 +157,7 @@ def test_scrub_options_override_the_documents_interval_and_byte_limit(
 
 @pytest.mark.parametrize(("options", "count"), [((), 1), (("--since", "9d"), 2), (("--into",), 2)])
 def test_copy_applies_the_documents_max_age_unless_since_or_into_is_given(command, world, options, count):
-    """`maxAge` keeps a copy from bringing back backups that were pruned from the second target."""
+    """`maxAge` exists so that a copy does not bring back backups that were pruned from the second target."""
     today, second = (datetime.now(UTC) - FIRST).days, world.folder / "second"
     second.mkdir()
     world.add(today - 5), world.add(today)
@@ -245,7 +245,7 @@ def test_a_trusted_key_without_signing_warns_once_that_new_backups_are_unsigned(
 
 @pytest.mark.parametrize("name", ["backup", "check"])
 def test_a_trusted_key_with_a_target_url_warns_of_unsigned_backups(command, world, server, name):
-    """A missing key file is an error."""
+    """A missing key file makes the command exit 1."""
     assert command("key", "generate", "signing", config=None).code == 0
     login = ("--address", server.address, "--token-file", str(world.folder / "secrets/token/token"))
     place = ("--target", world.target.as_uri(), *login)

@@ -138,7 +138,7 @@ def test_the_readmes_first_commands_back_up_list_and_restore_when_pasted(tmp_pat
     assert f"1 backup in file://{tmp_path}/backups/default/openbao" in pasted.printed
 
 
-def test_the_readmes_document_yields_the_job_name_key_and_role_it_describes() -> None:
+def test_the_readmes_document_yields_a_daily_job_with_the_expected_name_key_and_role() -> None:
     """The Job is built with the default allowlist."""
     (content,) = (content for page, content in shown_documents() if page == README)
     content["metadata"]["uid"] = "from-the-api-server"

@@ -322,7 +322,7 @@ def use_of(variable, world, service):
 
 @pytest.mark.parametrize("variable", [v for v in variables_in_source() if not OTHER_VARIABLES.fullmatch(v)])
 def test_a_secret_in_another_programs_path_variable_is_not_leaked(leaks, world, variable):
-    """The variables are those of the clouds, Vault, kubectl and the OpenBao operator's Jobs."""
+    """The variables are those that the source reads, such as the clouds' and Vault's."""
     with HttpServer(lambda _: HttpResponse(403, "")) as service:
         words, others = use_of(variable, world, service.url)
         for secret in SECRETS.values():
@@ -398,7 +398,7 @@ def with_field(world, field, value):
 
 @pytest.mark.parametrize("field", FIELDS)
 def test_a_secret_in_a_documents_file_field_leaks_to_no_output_or_notification(leaks, world, field):
-    """Most forms of secret are not absolute paths, so they make the document invalid."""
+    """The commands are `backup`, `check` and `restore`."""
     config = ("--config", str(world.config))
     with Hook() as hook:
         for secret in SECRETS.values():
@@ -509,7 +509,7 @@ def test_a_secret_given_as_a_path_to_the_api_is_not_in_the_error_or_traceback(wo
     ],
 )
 def test_a_missing_path_is_shown_in_the_error_unless_it_may_be_a_secret(tmp_path, monkeypatch, typed, shown):
-    """If the path is withheld but resembles an existing name, the error suggests that name."""
+    """For a mistyped `token` or `keys` that is withheld, the error suggests the existing name."""
     monkeypatch.chdir(tmp_path)
     for folder in ("keys", "a"):
         Path(folder).mkdir()

@@ -91,7 +91,7 @@ def test_the_mkdir_suggested_for_a_missing_target_folder_works_with_spaces(comma
     ],
 )
 def test_status_omits_a_hint_from_the_message_only_if_the_remedy_repeats_it(remedy, shown):
-    """The message is shown in the table, and the remedy below it."""
+    """The hint would otherwise appear twice, since the remedy is shown below the message."""
     message = "1 backup failed; the token is unknown; replace the token; log in"
     finding = build_finding(Code.BACKUP_FAILING, datetime(2026, 1, 1, tzinfo=UTC), message, remedy=remedy)
     assert _message_without_remedy(finding) == shown

@@ -384,7 +384,7 @@ def begin(command, world, server, time_machine):
 @pytest.mark.thorough
 @pytest.mark.parametrize(("seed", "encrypted"), list(enumerate(("", "offsite", "primary") * 2)))
 def test_commands_lose_no_backup_that_retention_keeps_in_a_random_series_of_disasters(begin, seed, encrypted):
-    """After each step, `health` may be OK only if all is well, and backups with a good copy must download.
+    """After each step, `health` must not be falsely OK, and backups with a good copy must download.
 
     Once signing keys are trusted, the download may fail for an unsigned backup that also has a bad copy.
     """

@@ -111,7 +111,7 @@ def test_a_secret_as_an_options_value_or_in_its_variable_is_not_leaked(leaks, wo
         "-----BEGIN PRIVATE KEY-----\nMC4CAQAw\n-----END PRIVATE KEY-----",
     ],
 )
-def test_unseal_keys_tokens_private_keys_and_passwords_are_detected_as_secrets(secret):
+def test_unseal_keys_tokens_private_keys_and_password_fields_are_detected_as_secrets(secret):
     assert secret in find_typed_secrets(["show", secret], {})
 
 
@@ -167,7 +167,7 @@ def test_the_audited_reason_keeps_a_ticket_field_but_redacts_a_secret(command, t
 
 
 def test_key_value_text_counts_as_a_secret_except_in_a_reason():
-    """The reason may be given as an option, in any spelling, or as a variable."""
+    """The reason is given as `--reason TEXT`, `--reason=TEXT`, `-reason TEXT` or a variable."""
     text = "ticket=OPS-123 author=alice@example.com legal hold"
     variables = {"BAO_BACKUP_PIN_REASON": text, "BAO_BACKUP_REASON": text}
     assert find_typed_secrets(["--reason", text, f"--reason={text}", "-reason", text], variables) == set()

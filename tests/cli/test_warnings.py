@@ -129,7 +129,7 @@ def test_an_uptime_kuma_ping_has_status_up_and_the_warning_as_its_message(world,
     assert (query["status"], warning in query["msg"][0]) == (["up"], True)
 
 
-def test_a_checks_warning_line_becomes_a_result_warning_with_its_remedy():
+def test_a_warning_from_check_appears_in_the_run_result_with_its_remedy():
     report = CheckReport(
         namespace="default", name="prod", lines=(warning_line("lock", "no lock", "set one"),)
     )

@@ -38,7 +38,7 @@ def names(page: str) -> list[str]:
 
 
 def test_the_fleet_page_sorts_the_worst_cluster_first_and_filters_and_paginates() -> None:
-    """The headline counts the critical cluster on every page, even if a filter hides its row."""
+    """The headline counts the critical cluster even if a filter or the page number hides its row."""
     good = cluster("a/b")
     known = [good._replace(name=f"{number:03}") for number in range(ROWS_PER_PAGE + 5)] + [
         cluster("z/z", failures=3)
@@ -84,7 +84,6 @@ def test_the_headline_reports_both_manager_problems_and_critical_clusters() -> N
 def test_the_fleet_page_explains_a_waiting_backup_in_words_not_by_reason_code(
     reason: str, words: str
 ) -> None:
-    """Reason codes are for findings and events."""
     with showing([cluster("a/b", waiting=WaitingSlot(slot=NOW, reason=reason, message="-"))]) as (url, _):
         page = get(url)
     assert (words in page, reason in page, "overdue in " in page) == (True, False, True)
@@ -140,11 +139,10 @@ def test_a_cluster_of_unknown_state_is_not_shown_as_healthy() -> None:
     ],
 )
 def test_is_loopback_accepts_only_localhost_and_loopback_addresses(address: str, expected: bool) -> None:
-    """By default, the page is served only on such an address, and only under such a host name."""
     assert is_loopback(address) is expected
 
 
-def test_the_event_log_keeps_only_the_newest_events_of_each_cluster() -> None:
+def test_the_event_log_keeps_a_clusters_newest_events_and_gives_none_to_another() -> None:
     log = EventRecordingLog("text")
     for number in range(50):
         log.write(str(number), cluster="identity/openbao")
@@ -155,7 +153,7 @@ def test_the_event_log_keeps_only_the_newest_events_of_each_cluster() -> None:
 
 
 @pytest.mark.servers
-def test_serve_shows_history_on_its_page_after_a_restart_and_restricts_access(site) -> None:  # noqa: F811
+def test_the_page_of_a_restarted_manager_shows_the_earlier_backup_and_its_event(site) -> None:  # noqa: F811
     """--no-page turns the page off, and a foreign Host header gets 403 unless --page is given.
 
     The page does not contain the token, and the restore command on it works.

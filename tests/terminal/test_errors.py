@@ -47,14 +47,13 @@ DOCUMENT = DocumentError(
         ),
     ],
 )
-def test_an_error_is_one_line_in_a_pipe_and_error_cause_hint_lines_at_a_terminal(error, options, expected):
+def test_an_error_is_one_line_in_a_pipe_but_has_labelled_lines_at_a_terminal(error, options, expected):
     """At a terminal, each invalid field of a document gets its own line, without control characters."""
     assert format_error(error, **options) == expected
 
 
 @pytest.mark.parametrize("terminal", [False, True])
-def test_a_runs_error_message_is_formatted_like_the_original_error(terminal):
-    """The parts of the error are recovered from its message."""
+def test_an_error_rebuilt_from_reason_and_message_is_formatted_like_the_original(terminal):
     assert format_run_error(ERROR.reason, ERROR.message, terminal=terminal) == format_error(
         ERROR, terminal=terminal
     )

@@ -159,11 +159,7 @@ def test_json_with_control_characters_parses_to_the_same_value_at_a_terminal(cap
 
 
 def test_only_the_listed_modules_write_directly_to_stdout_or_stderr():
-    """Direct writes bypass the removal of control characters.
-
-    Apart from the printers tested above, these modules write only fixed texts, or to a pipe between the
-    program's own processes.
-    """
+    """Direct writes bypass the removal of control characters, so each new one needs a review."""
     source = Path(bao_backup.__file__).parent
     prints = re.compile(
         r"click\.(s?echo|confirm|prompt)|(?<![\w.])print\(|sys\.std(out|err)(\.buffer)?\.write"

@@ -31,10 +31,10 @@ KMS = "projects/p/locations/l/keyRings/r/cryptoKeys/k"
         ({"key1": "a"}, lambda folder: KeySource(unseal_keys=(str(folder),))),
     ],
 )
-def test_the_file_names_in_a_drills_secret_select_the_kind_of_key_source(
+def test_a_drill_uses_unseal_static_transit_or_kms_keys_by_the_files_in_its_secret(
     tmp_path: Path, files: dict[str, str], expected: Callable[[Path], KeySource]
 ) -> None:
-    """An empty Secret is treated as lacking its unseal keys, so that the later error names that file."""
+    """An empty Secret selects the missing file `unseal-keys`, so that a later error can name it."""
     for name, content in files.items():
         (tmp_path / name).write_text(content)
     assert key_source_from_secret(str(tmp_path)) == expected(tmp_path)

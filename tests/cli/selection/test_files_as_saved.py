@@ -39,7 +39,7 @@ def policy(tmp_path, capfd):
 
 
 @pytest.mark.system
-def test_a_document_reads_the_same_in_utf16_inside_a_list_or_with_a_plus_sign(policy):
+def test_utf16_a_list_wrapper_or_a_plus_before_a_number_does_not_change_a_document(policy):
     """`policy store` prints the same for each form. PowerShell saves files as UTF-16 with CRLF."""
     expected = policy(CLEAN)
     assert (expected[0], "backups" in expected[1]) == (0, True)

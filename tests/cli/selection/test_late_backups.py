@@ -57,11 +57,8 @@ def test_list_json_gives_the_slot_and_adds_the_real_time_only_for_a_late_backup(
     assert "takenLate" not in punctual
 
 
-def test_list_does_not_consult_the_receipt_of_a_backup_stored_at_its_slot_time(command, world, late):
-    """The receipt says that the backup was late, but `list` does not show that.
-
-    Going by the file's time saves requests in an ordinary `list`.
-    """
+def test_list_does_not_show_a_backup_as_late_if_its_file_time_is_near_its_slot(command, world, late):
+    """The receipt says that the backup was late, but `list` goes by the file's time to save requests."""
     stored = datetime.fromisoformat(SLOT).timestamp() + 60
     os.utime(world.target / late, (stored, stored))
     assert "takenLate" not in command("list", "--json").json["backups"][0]
@@ -69,13 +66,13 @@ def test_list_does_not_consult_the_receipt_of_a_backup_stored_at_its_slot_time(c
 
 @pytest.mark.parametrize("time", [SLOT, REAL])
 def test_a_late_backup_can_be_selected_by_its_slot_or_its_real_time(command, late, time):
-    """Tables show the real time, and the key shows the slot."""
+    """Both must work, since tables show the real time and the key shows the slot."""
     assert command("verify", time, "--json").json[0]["key"] == late
 
 
 @pytest.mark.parametrize("limits", [("--since", BETWEEN), ("--since", SLOT, "--until", SLOT)])
 def test_copy_selects_a_late_backup_by_its_real_time_or_its_exact_slot(command, late, offsite, limits):
-    """The commands in remedies select a backup by giving its slot as both limits."""
+    """The slot must work too, since the commands in remedies give it as both `--since` and `--until`."""
     assert command("copy", "--into", "offsite", *limits).code == 0
     assert [str(file.relative_to(offsite)) for file in offsite.rglob("*.snap")] == [late]
 

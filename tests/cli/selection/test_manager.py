@@ -63,7 +63,8 @@ def test_a_missing_kubernetes_library_is_named_with_the_command_to_install_it(
     )
 
 
-def test_status_of_the_embedded_manager_does_not_need_the_kubernetes_library() -> None:
+def test_status_with_a_missing_state_folder_does_not_ask_for_the_kubernetes_library() -> None:
+    """The library is not installed. The command exits 1 without a traceback."""
     done = subprocess.run(
         [sys.executable, "-c", WITHOUT, "kubernetes_asyncio", "status", "--state", "/nowhere"],
         env=plain_environment(),

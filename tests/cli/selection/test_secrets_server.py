@@ -52,8 +52,8 @@ def test_secrets_restore_uses_the_shells_token_only_for_the_server_it_is_meant_f
     assert ("not BAO_ADDR" in printed) == (shell == OTHER and not options.addresses)
 
 
-def test_a_server_in_neither_the_document_nor_bao_addr_gets_neither_login(world, monkeypatch):
-    """Neither the shell's token nor the document's is meant for that server, so it is an error."""
+def test_selecting_a_server_in_neither_the_document_nor_bao_addr_raises_an_error(world, monkeypatch):
+    """Neither the shell's token nor the document's is meant for that server."""
     world.spec["connection"] = {"addresses": [OWN]}
     world.configure()
     monkeypatch.setenv("BAO_ADDR", OWN)

@@ -34,7 +34,7 @@ URL = "https://bao-0:8200"
 def test_server_and_token_come_from_options_then_variables_then_the_token_file(
     tmp_path: Path, environment: Mapping[str, str], options: ServerOptions, address: str, token: str
 ) -> None:
-    """OpenBao's variables take precedence over Vault's. The token file is the one that `bao login` writes."""
+    """BAO_ADDR takes precedence over VAULT_ADDR. The token file is the one that `bao login` writes."""
     (tmp_path / ".vault-token").write_text("from bao login")
     server = select_server(options, environment, tmp_path)
     assert server is not None
@@ -60,7 +60,7 @@ def test_the_capath_variable_is_used_unless_cacert_is_set(
 def test_bao_skip_verify_disables_certificate_checks_only_when_true(
     value: str, skips: bool, tmp_path: Path
 ) -> None:
-    """The setting is then listed among the sources that `check` shows."""
+    """The setting is then listed in the selected server's `sources`."""
     variables = {"BAO_ADDR": URL, "BAO_TOKEN": "t", "BAO_SKIP_VERIFY": value}
     server = select_server(ServerOptions(), variables, tmp_path)
     assert server is not None

@@ -42,16 +42,16 @@ def test_verify_by_path_detects_a_replaced_file_with_target_instead_of_config(
 
 
 @pytest.mark.parametrize("names", [("other", "prod"), ("other",)])
-def test_verify_by_path_detects_a_replaced_file_in_a_target_shared_by_clusters(
+def test_verify_by_path_exits_6_for_a_replaced_file_whichever_clusters_are_configured(
     command, world, replaced, names
 ):
-    """The path selects the cluster, even one that has no document."""
+    """The file's cluster is one of two in the configuration, or has no document at all."""
     world.configure(*map(world.document, names))
     assert command("verify", str(world.target / replaced)).code == 6
 
 
 @pytest.mark.parametrize("words", [["verify"], ["restore", "--dry-run"]])
-def test_a_path_into_a_secondary_target_checks_that_copy_not_the_intact_primary(command, world, words):
+def test_a_path_to_a_replaced_secondary_copy_exits_6_although_the_primary_is_intact(command, world, words):
     old, new = world.add(0), world.add(1)
     offsite = shutil.copytree(world.target, world.folder / "offsite")
     (offsite / new).write_bytes((offsite / old).read_bytes())

@@ -57,7 +57,7 @@ def test_show_verify_inspect_and_download_work_on_a_target_url_with_a_prefix(
     assert (tmp_path / "copy.snap").read_bytes() == (world.target / key).read_bytes()
 
 
-def test_verify_writes_a_missing_receipt_with_the_cluster_name_from_the_key(
+def test_show_latest_finds_a_backup_that_lost_its_receipt_after_verify_unproven(
     command: Command, world: World, target: list[str]
 ) -> None:
     key = moved(world, "security/vault")

@@ -78,7 +78,7 @@ def test_a_target_url_that_points_too_deep_still_finds_the_backups(command, worl
     assert key in command("list", "--all-clusters", "--target", url, config=None).out
 
 
-def test_a_backups_url_needs_no_target_option_and_its_id_no_cluster_option(command, world):
+def test_verify_by_url_needs_no_target_and_show_by_id_needs_no_cluster_option(command, world):
     """If the ID belongs to another cluster than the document's, the error says where the backup is."""
     key = world.add(0)
     (world.target / "default/test").mkdir()

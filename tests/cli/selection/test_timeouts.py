@@ -62,7 +62,7 @@ def announced_wait(*arguments, **variables):
 
 @pytest.mark.usefixtures("empty_server")
 def test_a_backup_that_will_be_retried_announces_a_10_second_wait_for_initialisation(world):
-    """A variable of the Job says that it will be retried. Giving up early frees the lock for a restore."""
+    """The server is not initialised. The wait is short, since giving up frees the lock for a restore."""
     tomorrow = (datetime.now(UTC) + timedelta(days=1)).isoformat()
     variables = to_environment(load_settings(world.config, None, None)) | {RETRIED_UNTIL_VARIABLE: tomorrow}
     assert "(up to 10 s)" in announced_wait("backup", **variables)
