@@ -111,7 +111,7 @@ def test_a_size_that_is_not_an_unsigned_63_bit_integer_is_rejected(text: str) ->
 
 
 def test_bounded_time_converts_to_utc_and_rejects_the_year_9999() -> None:
-    """A time in the year 9999 overflows when it is converted to UTC."""
+    """A time late in the year 9999 can overflow when it is converted to UTC."""
     moment = datetime.fromisoformat("2026-11-22T03:00:00+01:00")
     assert bounded_time(moment) == datetime(2026, 11, 22, 2, tzinfo=UTC)
     with pytest.raises(ValueError, match="the time is out of range"):

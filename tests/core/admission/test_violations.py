@@ -63,10 +63,7 @@ def test_allowing_everything_still_refuses_cluster_secrets_api_tokens_and_code_m
 
 
 def test_a_secret_that_matches_a_refused_secrets_pattern_is_refused() -> None:
-    """The document names the Secret, and the installer's allowlist has the pattern.
-
-    By default it is admitted.
-    """
+    """The installer's allowlist has the pattern. Without it, a document that names the Secret is admitted."""
     changes = {"spec.backup.tokenSecretRef.name": "payments-db"}
     assert violations_of(changes, Allowlist(refused_secrets=("payments-*",)))
     assert not violations_of(changes)
@@ -82,7 +79,7 @@ def test_a_secret_that_matches_a_refused_secrets_pattern_is_refused() -> None:
         ("a\nb", "a", False),
     ],
 )
-def test_an_allowlist_pattern_matches_the_whole_text_with_star_as_its_only_wildcard(
+def test_an_allowlist_pattern_matches_the_whole_text_with_star_but_not_dot_as_a_wildcard(
     text: str, pattern: str, expected: bool
 ) -> None:
     assert matches_any(text, [pattern]) is expected

@@ -82,9 +82,7 @@ def lines(cluster, status=UNSEEN, groups=("openbao.org",), problems=()):
         ),
     ],
 )
-def test_a_document_and_its_status_map_to_passed_skipped_warning_or_failed_lines(
-    changes, status, expected
-) -> None:
+def test_check_fails_a_refused_document_and_warns_about_a_doubtful_one(changes, status, expected) -> None:
     """`check --kubernetes` skips a document without spec.backup, and fails one that the manager refused.
 
     A cluster that is not being backed up, a misspelt field and an ignored field each give a warning. So does

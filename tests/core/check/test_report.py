@@ -176,10 +176,10 @@ DROPS = RetentionPolicy(max_count=3)
 
 
 @pytest.mark.parametrize("name", FACT_LINE_NAMES)
-def test_an_unknown_store_setting_is_skipped_or_not_permitted_but_does_not_fail(name: str) -> None:
-    """The line of `check` is "skipped" if the store does not report the setting.
+def test_a_store_setting_that_check_cannot_read_is_not_a_failure(name: str) -> None:
+    """Its line is "skipped" if the store does not report it, and "not permitted" if reading it was denied.
 
-    It is "not permitted" if reading the setting was denied.
+    The line about free space is skipped in both cases.
     """
     assert line_of(name, StoreFacts()).state is S
     unseen = UnknownFact.NOT_PERMITTED
@@ -250,10 +250,7 @@ def test_the_object_lock_line_of_check_reports_the_stores_default_lock() -> None
     ],
 )
 def test_a_default_lock_passes_unless_it_is_declared_but_not_seen_on_the_probe(expected, remedy):
-    """`check` does not pass the lock line if `s3.objectLock` is set but its test object is not locked.
-
-    Runs detect a bucket's default lock without that option.
-    """
+    """`check` does not pass the lock line if `s3.objectLock` is set but its test object is not locked."""
     line = line_of("lock", StoreFacts(lock=True, lock_default="GOVERNANCE for 3 days"), **expected)
     assert (line.state is P, remedy in line.remedy) == (not remedy, True)
 

@@ -37,10 +37,7 @@ STATIC = Seal(type="static", shares=3, threshold=2)
 def test_the_capabilities_line_passes_with_a_remedy_for_excess_permissions(
     found: Capabilities, more: str
 ) -> None:
-    """`check` has already started a snapshot with the token, so its permissions are known to suffice.
-
-    A Raft index that could not be read also gives a remedy.
-    """
+    """This line of `check` also has a remedy if the leader's Raft index could not be read."""
     line = evaluate_capabilities(found, LeaderCheck(index=1))
     assert line.state is LineState.PASSED
     assert more in line.words
@@ -87,8 +84,10 @@ def test_the_seal_line_names_the_shares_or_the_key_that_will_open_the_backup(
         ),
     ],
 )
-def test_a_lagging_sealed_unjoined_or_unreachable_node_passes_with_a_remedy(other: Node, remedy: str) -> None:
-    """The nodes line of `check` passes, since one faulty standby does not stop backups."""
+def test_a_lagging_sealed_unjoined_or_unreachable_standby_passes_check_with_a_remedy(
+    other: Node, remedy: str
+) -> None:
+    """One faulty standby does not stop backups."""
     line = evaluate_nodes((ACTIVE, other), ("a", "b"), LEADER, Route())
     assert line.state is LineState.PASSED
     assert line.words == "2 nodes queried, the leader is https://bao-0:8200; that address is one node"
@@ -164,10 +163,7 @@ def test_a_dead_address_does_not_count_as_a_voter_so_the_nodes_line_warns(others
     ("follows", "state"), [(LEADER.address, LineState.PASSED), ("https://gone", LineState.WARNING)]
 )
 def test_a_standby_that_follows_a_former_leader_does_not_count_as_a_voter(follows, state) -> None:
-    """Such a node was removed from the cluster but is still running.
-
-    `check` warns, because the other addresses reach only two of three voters.
-    """
+    """Such a node may have been removed from the cluster while it is still running, so `check` warns."""
     nodes = [
         replace(ACTIVE, leader_address=LEADER.address),
         STANDBY,

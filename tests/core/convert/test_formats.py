@@ -177,7 +177,7 @@ AGENT = {"vault": {"url": SERVER}, "snapshots": {"storages": {"local": {"path": 
 def test_the_snapshot_agents_auth_converts_to_auth_fields_and_any_credentials_to_a_secret(
     auth: dict[str, Any], fields: dict[str, Any], secrets: dict[str, SecretValue]
 ) -> None:
-    """References to variables and files are not resolved here, but later, when the Secrets are written."""
+    """References to variables and files are carried over unresolved."""
     conversion = converted({**AGENT, "vault": {"url": SERVER, "auth": auth}})
     backup = backup_of(conversion)
     assert {name: backup[name] for name in fields} == fields
@@ -322,7 +322,7 @@ def test_an_undeterminable_bucket_path_or_endpoint_is_marked_to_be_filled_in(
 
 
 def test_invalid_interval_and_retain_values_get_notes_and_no_retention_is_set() -> None:
-    """When Vault's automated snapshot settings are converted, its default would keep only one backup."""
+    """The conversion does not fall back on Vault's default, since that would keep only one backup."""
     conversion = converted({**LOCAL, "interval": "1y", "retain": "${KEEP}"}, SERVER)
     assert "retention" not in backup_of(conversion)
     assert {"interval", "retain"} <= {note.partition(":")[0] for note in conversion.notes}
@@ -356,7 +356,7 @@ def test_the_server_address_comes_from_the_option_then_the_file_then_the_shell(
 ) -> None:
     """`convert` prefers --address to the converted file, and the file to the shell's environment.
 
-    Any source other than the file gets a note.
+    The address gets a note unless it is taken from the file as written.
     """
     conversion = convert(content, "vault", given, shell)
     assert conversion.documents[0]["spec"]["connection"]["addresses"] == [expected]

@@ -37,8 +37,8 @@ def test_a_drill_refuses_an_older_server_series_and_uses_another_product_only_if
 ) -> None:
     """Series are compared within one product. Another product is never picked from the PATH.
 
-    The columns: the server may be picked from the PATH, may be named, and is of the same series. Only a
-    server of the backup's product, edition and series is expected to restore it without fail.
+    The last three columns say whether the server may be picked from the PATH, whether it may be named, and
+    whether it has the backup's product, edition and series.
     """
     pair = release(server), release(backup)
     assert (can_drill(*pair, explicit=False), can_drill(*pair, explicit=True), is_same_series(*pair)) == (
@@ -52,10 +52,10 @@ def test_a_drill_refuses_an_older_server_series_and_uses_another_product_only_if
     ("in_data", "in_receipt", "expected"),
     [("2.0.0", "2.4.4", "2.4.4"), ("2.7.2", "", "2.7.2"), ("1.21.2", "1.21.2+ent", "1.21.2+ent")],
 )
-def test_a_backups_version_is_the_higher_of_those_in_its_receipt_and_its_data(
+def test_a_backups_version_comes_from_its_receipt_if_its_data_has_no_later_one(
     in_data: str, in_receipt: str, expected: str
 ) -> None:
-    """Older releases of OpenBao write "2.0.0" into their data."""
+    """The receipt is needed, since older releases of OpenBao write "2.0.0" into their data."""
     assert (
         detect_release(Inventory(entries=0, size=0, server_version=in_data), in_receipt).version == expected
     )

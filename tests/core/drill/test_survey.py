@@ -29,9 +29,9 @@ def mount(name: str, **more: str) -> dict[str, str]:
 
 
 def test_a_drill_survey_omits_audit_devices_and_quotas_and_lists_the_unchecked_parts() -> None:
-    """The survey picks the records of a backup that a drill leaves out. An empty audit table is not one.
+    """The survey picks the records of a backup that a drill leaves out. An empty audit table is kept.
 
-    A locked namespace is not listed as unchecked, since the drill unlocks it.
+    A locked namespace is recorded as locked, and is not listed as unchecked.
     """
     survey = survey_of(
         {

@@ -59,7 +59,7 @@ def back_up(world, **result):
     ids=str,
 )
 def test_a_cluster_that_backs_up_on_schedule_has_no_findings(changes):
-    """The findings are checked just before each run is recorded, across weekends and a DST change."""
+    """For each schedule, the findings are checked twelve times, just before a run is recorded."""
     world = World(start=MIDNIGHT - 33 * DAY - SECOND, **changes)
     world.settle()
     for _ in range(12):
@@ -196,7 +196,7 @@ def test_backup_failing_keeps_its_reason_and_start_while_no_backup_has_succeeded
     ],
     ids=str,
 )
-def test_a_faulty_document_has_the_same_findings_before_and_after_reconciliation(changes, found):
+def test_a_documents_findings_are_the_same_before_and_after_reconciliation(changes, found):
     """The document lacks spec.backup, or has a misspelt field or an invalid value."""
     world = World()
     world.edit(**changes)
@@ -208,7 +208,7 @@ def test_a_faulty_document_has_the_same_findings_before_and_after_reconciliation
     ]
 
 
-def test_a_failed_retention_is_a_finding_until_it_succeeds_or_is_removed():
+def test_a_retention_failure_is_a_finding_until_retention_succeeds_or_is_switched_off():
     failed = retention(failed=("a.snap: denied",))
     world = back_up(World(retention={"maxCount": 1}), retention=failed)
     assert codes(world) == ["RetentionFailed"]
@@ -293,7 +293,7 @@ def test_a_credential_warns_14_days_before_expiry_and_is_critical_from_its_last_
 
 
 def test_a_tokens_expiry_finding_is_critical_once_its_granted_ttl_has_run_out():
-    """The token's maximum lifetime ends later, and alone would give only a warning at that time."""
+    """The token's maximum lifetime, which ends four days later, does not delay this."""
     world = back_up(World(schedule="@daily", objectives={"maxAge": "999d"}))
     granted = Expiry(subject="Token", time=world.now + 2 * DAY, renewed=world.now)
     limit = Expiry(subject="Token", time=world.now + 6 * DAY)

@@ -66,7 +66,7 @@ def judge(installation, *, has_status=True, options=()):
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_a_manager_is_judged_good_down_or_denied_from_its_leases_and_deployments(case):
+def test_a_manager_is_judged_healthy_down_or_denied_by_its_leases_and_deployments(case):
     """Both an alarm and an all-clear need evidence. Without it, the manager is reported as not checked.
 
     A manager that is denied access to the documents is reported as DocumentsUnreadable.
@@ -78,7 +78,10 @@ def test_a_manager_is_judged_good_down_or_denied_from_its_leases_and_deployments
 
 
 def test_with_only_a_lease_and_no_status_the_managers_role_is_reported_unchecked():
-    """A held Lease does not show that the manager may read documents. A status or a permission check does."""
+    """A held Lease does not show that the manager may read documents.
+
+    A ready Deployment removes the doubt.
+    """
     ((_, doubt),) = judge(Installation(HELD, [], ["deployments"]), has_status=False).unchecked
     assert "helm upgrade --reuse-values" in doubt
     assert not judge(Installation(HELD, [READY]), has_status=False).unchecked

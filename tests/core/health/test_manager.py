@@ -46,11 +46,8 @@ def test_an_abandoned_lease_is_ignored_if_a_run_started_long_after_it():
     assert lease_findings([lease(DAY)], seen(world), world.now) == ()
 
 
-def test_a_status_not_written_for_a_new_document_or_a_due_slot_is_a_finding():
-    """The manager has not updated the cluster's status, and the finding appears after a grace period.
-
-    A slot's period begins at its start time including jitter.
-    """
+def test_a_status_that_the_manager_leaves_stale_is_a_finding_after_a_grace_period():
+    """The grace period begins when the document is created, or at a slot's start time including jitter."""
     world = World(schedule="@daily", jitterSeconds=20 * 3600)
     created = {"uid": MIDNIGHT}
     assert stale_status_findings(seen(world), MIDNIGHT + MINUTE, created) == ()

@@ -51,7 +51,7 @@ def test_with_an_older_releases_status_max_verify_age_counts_from_the_last_scrub
 
 @pytest.mark.parametrize("ahead", [0, 99])
 def test_verifications_and_drills_reported_by_a_backup_count_for_the_objectives(ahead):
-    """They may come from `verify: Full`, or from a drill run by cron. A time in the future counts as now."""
+    """They postpone ScrubOverdue and DrillOverdue. A time in the future counts as now."""
     world = World(schedule="0 0 * * 0", objectives=OBJECTIVES | {"maxDrillAge": "8d"})
     world.until(MIDNIGHT + 7 * DAY)
     world.finish()
@@ -90,8 +90,8 @@ def test_a_scrub_must_verify_a_backup_if_max_verify_age_is_half_used_up_or_at_ri
         ([], []),
     ],
 )
-def test_a_scrub_that_must_read_picks_a_due_then_newest_unread_then_stalest_backup(stored, read):
-    """If no backup is due, the scrub reads the newest unread one, or else the one that was read longest ago.
+def test_a_scrub_that_must_read_a_backup_picks_one_even_if_none_is_due(stored, read):
+    """It then picks the newest unread backup, or else the one that was read longest ago.
 
     `read` lists backups by age in days.
     """

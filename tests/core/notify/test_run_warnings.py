@@ -63,7 +63,7 @@ def test_a_ledger_from_release_0_4_0_suppresses_its_old_warning_but_not_a_new_on
         ("no response from {}", "10.0.0.7:8200", "10.0.0.8:8200", False),
     ],
 )
-def test_a_warning_is_sent_again_for_another_target_name_but_not_for_other_numbers(
+def test_a_warning_is_sent_again_for_another_target_but_not_for_a_changed_count_or_id(
     template, first, second, is_new
 ):
     """Counts, sizes, times, IDs and IP addresses vary from run to run, so they cause no new notification."""

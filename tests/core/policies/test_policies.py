@@ -115,7 +115,6 @@ def test_the_server_policy_script_advises_a_separate_secret_for_restore_credenti
 
 
 def test_with_aws_auth_the_backups_iam_role_is_not_bound_to_the_restore_role() -> None:
-    """The user must bind the restore role to a different IAM role."""
     request = replace(CASES["aws-role"], auth=Auth(method=AuthMethod.AWS))
     for purpose, bound in ((Purpose.BACKUP, True), (Purpose.RESTORE, False)):
         (command,) = openbao.server_bundle(replace(request, purpose=purpose)).steps[-1].commands
@@ -176,11 +175,8 @@ def test_with_a_prune_secret_the_backup_policy_has_no_delete_permission(target) 
     assert [expiry.days for expiry in lifecycle.plan_expiries(request)[0]] == [30]
 
 
-def test_with_a_prune_secret_copies_on_gcs_get_a_delete_grant_limited_to_marks() -> None:
-    """Marks are small files beside a backup, such as pins.
-
-    Replacing a copy would need permission to delete any object, so that is left out.
-    """
+def test_with_a_prune_secret_copies_on_gcs_get_one_conditional_delete_grant_for_pins() -> None:
+    """A pin is a small file beside a backup."""
     target = {"provider": "gcs", "bucket": "backups"}
     request = replace(policy_request(cluster(target, **DROPS, prune=PRUNE)), purpose=Purpose.COPY)
     deleting = [grant for grant in gcs.build_grants(request) if "storage.objects.delete" in grant.permissions]
@@ -265,10 +261,7 @@ def test_the_s3_prune_policy_writes_only_receipts_and_the_clock_probe() -> None:
 
 @pytest.mark.parametrize("purpose", Purpose)
 def test_a_target_with_tags_gets_tag_read_and_write_permissions_for_every_purpose(purpose: Purpose) -> None:
-    """This holds for the S3 policy and the Azure role, for backups, restores and each other kind of run.
-
-    `pin` reads the tags.
-    """
+    """This holds for the S3 policy and the Azure role. The purpose is the kind of run, such as a restore."""
     tagged = policy_request(cluster({"bucket": "b", "s3": {"tags": {"a": "b"}}}), purpose)
     actions = [
         action for each in statements(s3_policy.aws_policy(tagged)).values() for action in each["Action"]
@@ -337,10 +330,7 @@ def test_object_lock_on_azure_adds_the_immutable_storage_action() -> None:
 
 
 def test_object_lock_on_gcs_adds_set_retention_for_every_purpose() -> None:
-    """Restores need it for the safety backup.
-
-    Prune and verify get it only in their restricted write grant.
-    """
+    """Prune and verify get it only in a separate grant, not among their general object permissions."""
     document = cluster({"provider": "gcs", "bucket": "b", **LOCK})
     for purpose in Purpose:
         request = policy_request(document, purpose)
@@ -414,7 +404,7 @@ def test_sse_kms_without_a_key_id_adds_no_kms_permission_to_the_s3_policy() -> N
         ({"endpoint": "https://amazonaws.com.example"}, False, "aws"),
     ],
 )
-def test_endpoint_region_and_role_decide_whether_a_store_is_aws_and_its_partition(
+def test_endpoint_region_and_role_decide_if_a_store_is_aws_and_in_which_partition(
     target: dict[str, str], amazon: bool, partition: str
 ) -> None:
     found = policy_request(cluster({"bucket": "b", **target}))
@@ -465,12 +455,10 @@ def test_a_job_templates_service_account_is_the_subject_for_backups_not_restores
         (Purpose.PRUNE, ["get", "delete"]),
     ],
 )
-def test_each_purpose_maps_to_its_gcs_object_permissions(purpose: Purpose, verbs: list[str]) -> None:
-    """With retention, backups may create, get and delete, and restores may create and get.
-
-    Verification gets `get` here, and a prune `get` and `delete`. Listing is a separate role, because a
-    condition on object names cannot apply to it.
-    """
+def test_the_gcs_role_gets_only_the_object_permissions_that_its_purpose_needs(
+    purpose: Purpose, verbs: list[str]
+) -> None:
+    """With retention, a backup or a prune may delete objects, but a restore or a verification may not."""
     document = cluster({"provider": "gcs", "bucket": "b"}, **DROPS)
     assert gcs.object_permissions(policy_request(document, purpose)) == [
         f"storage.objects.{verb}" for verb in verbs
@@ -487,7 +475,7 @@ def test_each_purpose_maps_to_its_gcs_object_permissions(purpose: Purpose, verbs
         (Purpose.PRUNE, {}, ["read", "write", "delete"]),
     ],
 )
-def test_each_purpose_maps_to_its_azure_blob_actions_with_none_on_the_account(
+def test_the_azure_role_gets_only_the_blob_actions_that_its_purpose_needs(
     purpose: Purpose, backup: dict[str, Any], verbs: list[str]
 ) -> None:
     """The Azure role can read and write blobs. Verify, prune and backups with retention can also delete.
@@ -543,7 +531,7 @@ def test_the_server_acl_lets_backups_read_snapshots_and_only_restores_update_the
     assert openbao.acl_rules(found) == expected
 
 
-def test_the_server_policy_for_verification_has_a_note_and_no_steps() -> None:
+def test_the_server_policy_script_for_verification_has_a_note_but_no_commands() -> None:
     sheet = openbao.server_bundle(policy_request(AWS, Purpose.VERIFY))
     assert (sheet.steps, len(sheet.notes)) == ((), 1)
 
@@ -591,7 +579,7 @@ def test_an_expiry_rule_comes_with_a_note_that_it_can_delete_the_last_good_backu
 def test_abandoned_uploads_expire_after_the_run_deadline_clamped_to_one_to_seven_days(
     seconds: float, days: int
 ) -> None:
-    """The deadline is rounded up to whole days, so that the rule does not abort a running upload."""
+    """The deadline is rounded up to whole days."""
     assert s3.abandoned_after_days(replace(CASES["aws-role"], deadline_seconds=seconds)) == days
 
 
@@ -699,7 +687,7 @@ def test_a_wrapped_and_quoted_command_splits_back_into_its_original_words(words:
     assert words_of(shell_command(*words)) == words
 
 
-def test_placeholders_without_underscores_in_the_example_policy_scripts_are_explained() -> None:
+def test_each_placeholder_without_underscores_in_the_example_scripts_has_an_explanation() -> None:
     """The scan finds placeholders of capital letters and hyphens, in angle brackets."""
     for case in CASES.values():
         found = set(re.findall(r"<[A-Z-]+>", script(case)))

@@ -189,7 +189,7 @@ BY_ACCESSOR, BY_TYPE = MfaRule("all", ("old",)), MfaRule("all", types=("jwt",))
 def test_an_mfa_rule_that_no_longer_covers_a_restored_auth_method_is_rebound_or_lost(backup, server, outcome):
     """A rule that covered all logins of the method is bound to the method's new accessor.
 
-    It is reported as lost if it is gone or cannot be read.
+    It is reported as lost if it cannot be read, or if it is gone and no other rule covers the method.
     """
     found = plan(stored([], backup), rules=server)
     assert (len(found.mfa_rules), len(found.losses)) == (outcome == "bound", outcome == "lost")
@@ -205,12 +205,11 @@ def test_an_mfa_rule_that_no_longer_covers_a_restored_auth_method_is_rebound_or_
         ("auth_jwt_other", False),
     ],
 )
-def test_aliases_and_rules_of_a_later_disabled_accessor_are_reported_but_not_bound(accessor, lost):
-    """The restore of an auth method finds identity aliases and MFA rules that name another accessor.
+def test_aliases_and_mfa_rules_of_a_short_lived_auth_method_are_reported_but_not_bound(accessor, lost):
+    """A restore finds them on a method of the same type that was enabled after the backup, then disabled.
 
-    That accessor belongs to a method of the same type that was enabled after the backup, then disabled. That
-    method may have been this one, or may have trusted other users. An accessor is not reported if it is of
-    another type, still enabled, or known from the backup.
+    They are not bound to the restored method, since that method may have trusted other users. Nothing is
+    reported for a method of another type, one that is still enabled, or one that the backup knows.
     """
     method, rule = METHOD._replace(backup_accessors={"auth_jwt_other"}), MfaRule("all", (accessor,))
     found = plan(stored([]), [EVE._replace(accessor=accessor)], [rule], method)
@@ -231,10 +230,7 @@ def test_a_duplicated_or_recreated_alias_is_bound_once_without_a_loss(server):
 
 
 def test_a_group_alias_that_an_earlier_restore_moved_is_rebound_without_a_loss():
-    """Restoring an auth method binds the alias to the new accessor, and warns of no lost restriction.
-
-    A member joins the external group again at the next login.
-    """
+    """Restoring an auth method plans to bind the alias again, and warns of no lost restriction."""
     backup, live = stored([TEMPS]), stored(groups=("g1",))
     live.groups["g1"] = live.groups["g1"]._replace(accessor="auth_jwt_2")
     found = plan(backup, [alias._replace(accessor="auth_jwt_2") for alias in (EVE, TEMPS)], live=Live(live))

@@ -84,7 +84,9 @@ def test_a_secrets_restore_plans_only_missing_data_or_metadata_unless_overwrite_
         (1, 2, ["destroys versions 1 to 11", "may destroy version 12"], "at risk"),
     ],
 )
-def test_a_plan_says_a_write_destroys_versions_only_if_every_server_would(own, engine, losses, current):
+def test_a_plan_says_that_a_write_destroys_versions_only_if_it_does_on_every_server(
+    own, engine, losses, current
+):
     """Restoring a secret writes a new version, which may push old ones beyond max_versions.
 
     Some servers apply the secret's max_versions, and others the higher of the secret's and the engine's.
@@ -151,7 +153,7 @@ def test_values_are_compared_by_json_type_and_value_not_as_text_or_python_object
         ({}, None, "unreadable"),
     ],
 )
-def test_a_backed_up_version_is_classified_as_restorable_not_alive_or_unreadable(
+def test_a_secrets_restore_creates_a_version_only_if_it_was_alive_and_is_readable(
     state: dict, fields: dict | None, action: str
 ) -> None:
     """A KV version that was deleted or destroyed at the time of the backup is not alive.

@@ -68,7 +68,7 @@ def test_an_unknown_field_in_a_kv_engine_config_is_refused_with_its_number():
         ({"Type": 7}, "Type"),
     ],
 )
-def test_a_policy_with_an_unknown_option_is_marked_unreadable_naming_the_option(fields, named):
+def test_a_policy_that_sets_an_unknown_option_is_marked_unreadable_naming_the_option(fields, named):
     """The option may limit the policy, as an expiration does, so it must not be dropped in a restore."""
     record = json.dumps({"Raw": "# rules", **fields}).encode()
     item = policy_item("app", read_policy(record), datetime(2026, 11, 23, tzinfo=UTC))
@@ -79,7 +79,7 @@ def test_a_policy_with_an_unknown_option_is_marked_unreadable_naming_the_option(
 
 
 @pytest.mark.parametrize(("field", "action"), [(b"\x5a\x00", "unchanged"), (b"\x60\x01", "not compared")])
-def test_a_secret_with_unknown_metadata_is_created_if_missing_else_reported_not_compared(field, action):
+def test_a_secret_with_unknown_metadata_can_be_created_but_is_never_called_unchanged(field, action):
     """If the server's secret looks the same, the restore plan says "not compared" instead of "unchanged".
 
     Field 11 is Vault's last author, which is known, and field 12 is unknown.
@@ -91,11 +91,8 @@ def test_a_secret_with_unknown_metadata_is_created_if_missing_else_reported_not_
 
 
 @pytest.mark.parametrize("value", [0, 3])
-def test_an_unknown_lockout_setting_makes_the_item_unreadable_only_if_it_is_set(value):
-    """The item is an auth method's user lockout in a backup. It guards the method's roles.
-
-    They must not be restored without it.
-    """
+def test_a_user_lockout_is_unreadable_only_if_an_unknown_setting_in_it_is_set(value):
+    """The lockout is part of an auth method in a backup, and is marked as guarding that method."""
     mount = Mount(namespace="", path="auth/apps/", type="approle", folder=b"auth/1/")
     item = lockout_item(mount, {"config": {"user_lockout_config": {"lockout_threshold": 2, "tries": value}}})
     assert (item.unreadable, "tries; upgrade bao-backup" in item.absent_reason) == (bool(value), bool(value))

@@ -47,7 +47,6 @@ def test_a_role_path_selects_one_role_and_a_recursive_folder_selects_all(kind, n
     ],
 )
 def test_a_path_that_is_not_a_restorable_role_is_refused_with_the_reason(kind, name, recursive, why):
-    """The check needs no running server."""
     with pytest.raises(ConfigurationError, match=why):
         select_role(method(kind), name, recursive=recursive)
 

@@ -68,9 +68,9 @@ UNDONE = {
 
 @pytest.mark.parametrize(("searched", "rows", "arguments"), UNDONE.values(), ids=UNDONE)
 def test_the_undo_command_names_a_folder_only_if_the_whole_folder_was_lost(searched, rows, arguments):
-    """A secret history suggests a restore command. Without such a loss, it names one secret.
+    """A secret history suggests this restore command.
 
-    That is the last one that was lost or changed.
+    Otherwise the command names only the last secret that was lost or changed.
     """
     engines = ("team/kv/", "team/eu/x/", "team/eu/y/")
     undo = choose_undo(list(map(row, rows)), list("0123"), engines, f"team/{searched}")

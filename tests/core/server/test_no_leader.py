@@ -29,7 +29,7 @@ DEAD = "https://a:8200"
         ([DEAD] * 3, 3, UNKNOWN_CAUSE_HINT),
     ],
 )
-def test_without_a_leader_the_hint_is_lost_quorum_if_only_a_minority_responds_unsealed(named, queried, hint):
+def test_without_a_leader_the_hint_is_lost_quorum_if_no_majority_responds_unsealed(named, queried, hint):
     """If a majority responds, the hint says that the cause is unknown. If no node responds, there is none.
 
     `named` has the leader that each unsealed node reported, and `queried` counts the queried nodes.
@@ -39,9 +39,9 @@ def test_without_a_leader_the_hint_is_lost_quorum_if_only_a_minority_responds_un
 
 @pytest.mark.parametrize(("named", "queried"), [([DEAD], 3), (["", DEAD], 5)])
 def test_if_a_minority_names_a_leader_the_hint_names_it_before_the_lost_quorum(named, queried):
-    """No leader is reachable. The error's hint gives the named address, then the lost-quorum advice.
+    """The hint gives the named address first, then the advice for a lost quorum.
 
-    A survivor still names its dead leader, but the silent nodes may also have been replaced.
+    Both are needed, since the leader may be dead, but the silent nodes may also have been replaced.
     """
     hint = no_leader_hint(named, queried)
     assert DEAD in hint.removesuffix(LOST_QUORUM_HINT)
@@ -62,10 +62,12 @@ def test_if_a_majority_names_an_unreachable_leader_the_hint_has_its_address():
         (LOST_QUORUM_HINT, 52, 76, LOST_QUORUM_HINT),
     ],
 )
-def test_the_no_leader_hint_is_cannot_start_if_the_raft_log_grows_else_lost_quorum(hint, first, now, decided):
-    """The log decides only if the cause was unknown, and if the first index is known.
+def test_an_unknown_cause_of_a_missing_leader_is_decided_by_whether_the_raft_log_grows(
+    hint, first, now, decided
+):
+    """A growing log means that a leader cannot start, and an unchanged log that the quorum is lost.
 
-    The indexes come from real servers: one set without its audit folder, and one without a quorum.
+    The hint stays as it is if it already names a cause, or if the first index is unknown.
     """
     assert refine_no_leader_hint(hint, first, now) == decided
 
@@ -84,6 +86,6 @@ def test_the_no_leader_hint_is_cannot_start_if_the_raft_log_grows_else_lost_quor
 def test_without_a_leader_the_node_states_select_the_unseal_or_initialize_hint_or_none(states, action):
     """An unsealed majority gets no hint, since it may still elect a leader.
 
-    Nor do unreachable nodes alone.
+    Nor does a standby whose peers are all unreachable.
     """
     assert user_action_hint([NodeState[name] for name in states.split()]) == action

@@ -32,5 +32,5 @@ def test_given_addresses_are_replaced_only_by_a_complete_list_of_confirmed_nodes
     assert choose_addresses(urls(given), urls(confirmed), nodes) == urls(chosen)
 
 
-def test_addresses_that_differ_in_case_or_slash_are_equal_but_another_port_is_not():
+def test_comparing_addresses_ignores_case_and_a_trailing_slash_but_not_the_port():
     assert missing_from(urls("a"), ["https://A:8200/", "https://a:8300"]) == ("https://a:8300",)

@@ -57,10 +57,10 @@ CASES = {
 def test_during_a_hold_only_retained_backups_and_those_around_the_mark_are_copied(
     rules, marks, days, own_marks, copied
 ):
-    """A `shrunk` or `forked` mark suspends deletion, and the destination has its own retention rules.
+    """A hold is a `shrunk` or `forked` mark, which suspends deletion.
 
-    Without rules, every backup is copied. Retention then keeps all the new copies, and the next run has
-    nothing to copy.
+    The destination's own rules decide what is retained. Without rules, every backup is copied. Retention then
+    keeps all the new copies, and the next run has nothing to copy.
     """
     policy, originals = RetentionPolicy(**rules), backups(range(21), marks)
 

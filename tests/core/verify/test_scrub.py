@@ -109,17 +109,14 @@ PLANS: dict[str, tuple[tuple[StoredBackup, ...], ScrubPolicy, list[int], list[in
 
 
 @pytest.mark.parametrize(("backups", "policy", "chosen", "postponed", "overdue"), PLANS.values(), ids=PLANS)
-def test_a_scrub_plans_due_backups_longest_unread_first_and_postpones_over_budget(
+def test_a_scrub_reads_the_longest_unread_backups_first_and_postpones_those_over_budget(
     backups: tuple[StoredBackup, ...],
     policy: ScrubPolicy,
     chosen: list[int],
     postponed: list[int],
     overdue: int,
 ) -> None:
-    """The newest backup is also read if it is unread. Damaged ones get what is left of the byte budget.
-
-    The order of the listing does not matter.
-    """
+    """Damaged backups come after the other due ones. The order of the listing does not matter."""
     for listed in (backups, backups[::-1]):
         plan = plan_scrub(listed, policy, NOW)
         assert [(NOW - each.taken) // DAY for each in plan.chosen] == chosen
