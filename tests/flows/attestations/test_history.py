@@ -260,7 +260,7 @@ def test_a_history_record_is_kept_for_the_longer_of_its_own_and_the_current_peri
 ):
     """A prune deletes the record once it is older than both evidence periods.
 
-    One is the prune's own setting. The other applied when the record was written, and is part of its name.
+    One is the prune's own setting, and the other applied when the record was written.
     """
     site.prune(evidence_days=written)
     (record,) = site.history()

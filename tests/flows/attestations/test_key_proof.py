@@ -30,8 +30,8 @@ def opened(after: timedelta = timedelta()) -> OpenedBackup:
     )
 
 
-def test_a_prove_record_in_the_format_of_an_earlier_version_is_accepted() -> None:
-    """That format has no envelope, and therefore no signature."""
+def test_without_trusted_keys_a_prove_record_of_an_earlier_version_is_accepted() -> None:
+    """The earlier format has no envelope, and therefore no signature."""
     site = Site()
     key = attestation_key(EARLIER, AttestationKind.OPENED, SLOT)
     site.store.create(key, msgspec.json.encode(opened()))

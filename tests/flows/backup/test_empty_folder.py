@@ -26,8 +26,8 @@ def test_a_run_succeeds_if_the_last_known_backup_is_missing_but_another_exists()
 
 
 @pytest.mark.parametrize("earlier", [True, False])
-def test_the_list_check_fails_if_all_backups_are_missing_and_passes_otherwise(earlier: bool) -> None:
-    """The `list` line of `check` fails with `BackupsMissing` if a folder that held a backup is empty."""
+def test_the_list_line_passes_if_the_known_backup_exists_but_fails_on_an_empty_folder(earlier: bool) -> None:
+    """`check` gives `BackupsMissing` as the reason for the failure."""
     site = Site(earlier=earlier)
     order = CheckRequest(
         namespace="default",

@@ -94,7 +94,7 @@ def test_a_run_cancelled_before_it_starts_neither_logs_in_nor_takes_a_snapshot()
     assert [method for method, _ in site.bao.calls] == ["find_leader"]
 
 
-def test_a_signal_after_the_last_byte_was_stored_lets_the_run_finish() -> None:
+def test_a_signal_after_the_upload_lets_a_run_with_default_verification_finish() -> None:
     """The snapshot is complete and lacks only its receipt, so it is worth keeping."""
     site = Site()
 

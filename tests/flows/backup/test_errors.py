@@ -263,7 +263,7 @@ def test_a_signal_interrupts_a_snapshot_request_that_is_waiting_for_its_response
 
 
 def test_a_refused_second_login_fails_the_run_without_a_revoke_call() -> None:
-    """A backup run logs in again after its token is rejected on a retry, so it has no token to revoke."""
+    """The run logs in again because its first token was rejected, so it has no valid token to revoke."""
     site = Site()
     faults = [
         BaoFault(method="snapshot", after=1000, error=LeaderLostError("read", "it stepped down")),

@@ -40,7 +40,6 @@ class LockingSite(Site):
 
 
 def test_the_receipt_records_the_lock_expiry_or_none_on_a_store_without_locks() -> None:
-    """The time comes from the store's response to the upload."""
     site = LockingSite()
     receipt = decode_receipt(site.body(f"{KEY}.json"), KEY)
     assert receipt.locked_until == site.store.head(KEY).modified + LOCKED_FOR

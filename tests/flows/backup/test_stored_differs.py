@@ -146,7 +146,7 @@ def test_an_object_that_replaced_the_upload_fails_the_run_and_is_not_deleted() -
 def test_a_backup_succeeds_on_a_store_without_etags_and_needs_no_extra_read(
     methods: tuple[str, ...], verify: VerifyLevel
 ) -> None:
-    """The run compares sizes, and with `verify: Full` all bytes."""
+    """The snapshot is read back only with `verify: Full`."""
     site = Site()
     site.run(store=WithoutTags(site.store, *methods), verify=verify)
     assert site.faulty.calls.count(("get", KEY)) == (verify is VerifyLevel.FULL)

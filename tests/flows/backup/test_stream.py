@@ -61,7 +61,7 @@ def test_a_run_without_faults_stores_the_snapshot_and_receipt_and_revokes_its_to
 
 
 def test_the_receipt_dates_the_data_from_the_start_of_the_successful_stream() -> None:
-    """The start of the run is recorded separately, and is used for durations."""
+    """The start of the run is recorded separately."""
     site = Site()
     began = site.clock.now()
 

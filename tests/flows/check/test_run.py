@@ -191,7 +191,7 @@ def test_the_login_line_mentions_a_consumed_secret_id_use_for_approle_but_not_fo
 
 
 def test_a_denied_token_revocation_shows_as_not_permitted_and_the_check_exits_0() -> None:
-    """The token simply stays valid until it expires."""
+    """The denial is harmless, since the token expires by itself."""
     site = Checked()
     fault = BaoFault(method="revoke", error=LoginError("revoke", "403"))
     report = site.check_flow(bao_faults=[fault]).run()
@@ -425,7 +425,7 @@ def test_a_store_operation_that_silently_misbehaves_fails_its_line_with_a_remedy
         (RenamingStore, "describe", "the ETag changes after an upload"),
     ],
 )
-def test_a_usable_store_with_a_limitation_passes_and_its_line_names_the_limitation(
+def test_a_limitation_of_the_store_is_named_in_a_passing_line_with_a_remedy(
     kind: type[MemoryStore], line: str, words: str
 ) -> None:
     """`check` meets a store that ignores or rejects conditional writes, or changes an upload's ETag."""

@@ -114,7 +114,7 @@ def test_a_failing_scheduled_backup_is_notified_if_the_fault_lasts_130_seconds_b
 
 
 def test_a_failed_manually_triggered_backup_is_notified_within_20_seconds():
-    """Unlike a scheduled slot, a trigger is not retried."""
+    """There is no retry to wait for, as there would be for a scheduled backup."""
     scene = Scene()
     scene.clusters[0].switch("denied")
     scene.clusters[0].world.trigger = "now"
@@ -198,8 +198,8 @@ def test_damage_on_a_secondary_target_is_notified_for_that_target_until_repaired
     assert believed(team) == set()
 
 
-def test_a_data_loss_caused_by_a_restore_is_notified_with_its_own_remedy_until_accepted():
-    """The finding ends with the first backup that reports no loss, as a backup does after `accept`."""
+def test_a_data_loss_caused_by_a_restore_is_notified_with_its_own_remedy():
+    """The finding ends once a backup reports no loss."""
     scene, cluster, team = alone()
     cluster.traces = {"shrunk": "b.snap", "loss": f"b.snap has shrunk; {RESTORE_CAUSE_PHRASE} of a.snap"}
     wait(scene, 12 * MINUTE)

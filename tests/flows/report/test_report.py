@@ -63,7 +63,7 @@ def test_a_report_names_the_signer_of_backups_and_drills_and_flags_an_unsigned_b
     assert made.rejected == ()
 
 
-def test_without_trusted_keys_a_report_counts_all_backups_as_good_and_names_no_signer(
+def test_without_trusted_keys_a_report_counts_unsigned_backups_as_good_and_names_no_signer(
     site: SignedSite,
 ) -> None:
     say_drilled(site, KEY, site.signing_key)
@@ -75,7 +75,7 @@ def test_without_trusted_keys_a_report_counts_all_backups_as_good_and_names_no_s
 
 @pytest.mark.parametrize("trusted", [True, False])
 @pytest.mark.parametrize("unreadable", [0, 3])
-def test_a_prove_result_counts_as_opened_or_as_failed_if_records_were_unreadable(
+def test_a_report_counts_a_prove_result_as_failed_only_if_records_were_unreadable(
     site: SignedSite, unreadable: int, trusted: bool
 ) -> None:
     receipt = decode_receipt(site.body(receipt_key(KEY)), KEY)

@@ -61,7 +61,7 @@ def test_newer_planted_objects_with_empty_receipts_do_not_displace_good_backups(
 
 
 def test_a_planted_backup_with_a_copied_receipt_does_not_count_for_retention() -> None:
-    """A receipt's key, size and slot must match its object."""
+    """The copied receipt names a key other than that of the planted backup."""
     site = crowded()
     newest = site.body(receipt_key(KEYS[3]))
     plant(site, site.clock.now() - timedelta(seconds=1), site.body(KEYS[3]), newest)
@@ -182,7 +182,7 @@ def test_a_denied_probe_fails_the_store_clock_check_only_if_that_check_is_requir
 ) -> None:
     """The probe is a test object that shows the store's time, and the hint names the missing permission.
 
-    Retention requires the check to delete by age, since its other rules do not need the clock.
+    The check is required for deleting by age, since only that rule needs the clock.
     """
     site = crowded()
     denied = Fault(method, StorageDeniedError("write the probe", "no such right"), times=2)

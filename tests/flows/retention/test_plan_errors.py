@@ -125,7 +125,7 @@ def test_a_failure_to_write_back_one_receipt_does_not_stop_writing_back_the_othe
     assert site.proven() == set(keys)
 
 
-def test_cancelled_retention_planning_reads_no_receipts_and_raises_an_interruption() -> None:
+def test_after_a_cancellation_read_receipts_reads_nothing_and_planning_is_interrupted() -> None:
     """Each read could take minutes on an unresponsive store."""
     site = crowded()
     site.stop.cancel("ended by SIGTERM")

@@ -253,7 +253,7 @@ def test_a_snapshot_whose_delete_responses_were_lost_counts_as_deleted() -> None
 
 
 def test_a_receipt_that_cannot_be_written_back_is_reported_with_a_hint_to_run_verify() -> None:
-    """The snapshot could not be deleted, and is unproven until `verify` writes a new receipt."""
+    """The snapshot could not be deleted, and stays in the store without a receipt."""
     site = crowded()
     faults = [
         Fault("delete", StorageDeniedError("delete", "no"), key=EARLIER),

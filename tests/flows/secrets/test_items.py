@@ -12,10 +12,7 @@ from bao_backup.flows.verify.source import SnapshotSource
 
 @pytest.mark.parametrize(("offset", "expected"), [(-1, -1), (1, 0)])
 def test_an_undated_snapshot_gets_the_modification_time_of_its_file_capped_at_now(offset, expected):
-    """`secrets restore` needs this time, but the tar header has none, and no receipt is read.
-
-    The offsets are hours from now.
-    """
+    """The tar header has no time, and no receipt is read. The offsets are hours from now."""
     site = Site()
     now = site.context.clock.now()
     stored = replace(site.store.head(EARLIER), modified=now + timedelta(hours=offset))

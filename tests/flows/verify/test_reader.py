@@ -61,7 +61,7 @@ def test_a_backup_is_marked_damaged_only_if_a_second_read_confirms_the_corruptio
     assert is_damaged(site.store) == (error is ArchiveError)
 
 
-def test_a_backup_with_a_malformed_receipt_can_still_be_read() -> None:
+def test_the_contents_of_a_backup_with_a_malformed_receipt_can_still_be_read() -> None:
     """In an emergency, the snapshot's own checksums must be enough."""
     site = Site()
     site.store.put(f"{EARLIER}.json", iter([b"{"]))
@@ -110,7 +110,7 @@ def test_an_unreadable_snapshot_that_matches_its_receipt_is_not_marked_damaged()
 
 
 def test_verify_does_not_clear_a_damage_mark_for_a_forged_archive() -> None:
-    """Detecting a forgery needs the unseal keys, and only the check that set a mark can clear it."""
+    """Detecting a forgery needs the unseal keys, so the mark stays until a check for forgeries clears it."""
     site = Site()
     record_damage(source_in(site, site.store), FORGED)
     with pytest.raises(VerificationError, match="ArchiveForged"):
@@ -183,8 +183,8 @@ def test_copy_repairs_a_damaged_copy_without_permission_to_delete():
     assert not is_damaged(copies)
 
 
-def test_one_verify_run_makes_a_backup_marked_as_mismatched_good_if_its_receipt_is_deleted():
-    """The damage mark says that the digest differs from the receipt's, so the snapshot may be intact."""
+def test_verify_makes_a_damaged_backup_good_once_its_mismatching_receipt_is_deleted():
+    """The damage mark says only that the digest differs from the receipt's, so the snapshot may be intact."""
     site = Site()
     record_damage(source_in(site, site.store), StoredDiffersError("compare it", "another SHA-256"))
     site.store.delete(receipt_key(EARLIER))

@@ -95,7 +95,6 @@ def test_a_malformed_receipt_fails_verification_and_is_not_overwritten() -> None
 
 
 def test_verifying_a_missing_backup_raises_object_not_found() -> None:
-    """This is a store error, with a different exit code from a failed verification."""
     with pytest.raises(ObjectNotFoundError):
         verifier(Site()).verify(KEY)
 
