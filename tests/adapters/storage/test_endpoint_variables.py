@@ -46,6 +46,7 @@ def requests_at(server, vendor):
 def test_endpoint_proxy_and_bucket_variables_do_not_redirect_requests_from_the_target(
     monkeypatch, vendor, name, value
 ):
+    """The variables are vendor-specific ones, such as AWS_PROXY_URL, and the target has its own endpoint."""
     with Answering() as named, Answering() as other:
         expected = requests_at(named, vendor)
         assert len(expected) >= 3

@@ -153,9 +153,9 @@ def back_up(site, key):
     ("name", "way"), [(name, way) for name in STORES for way in WAYS if name in WAYS[way][2]]
 )
 def test_backup_copy_restore_and_prune_succeed_although_requests_fail_at_first(request, name, way):
-    """The default retry count is enough, and the backup reports no warning.
+    """Requests are reset, cut short or answered with a transient error before they succeed.
 
-    Most faults hit every request. Those with an S3 error code may hit only some kinds of request.
+    The default retry count is enough, and the backup reports no warning.
     """
     service, site = request.getfixturevalue(name), RestoreSite()
     elsewhere, site.store = site.store, service.open()

@@ -90,7 +90,7 @@ def test_explicit_credentials_take_precedence_over_the_identity_of_the_environme
 ) -> None:
     """For Azure, the Secret also takes precedence over variables.
 
-    If neither holds a complete login, the managed identity is used.
+    Without a key, SAS token or application login in either, the managed identity is used.
     """
     assert chosen(credentials, environment).identity == identity
 

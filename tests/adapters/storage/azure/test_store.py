@@ -270,7 +270,7 @@ def test_a_read_only_sas_token_is_denied_writes_and_the_error_hides_the_signatur
     assert azurite.root.keys_in(container) == [NAME]
 
 
-def test_an_expired_sas_token_raises_a_login_error_or_for_head_a_denial(
+def test_an_expired_sas_token_raises_a_login_error_except_that_head_is_denied(
     azurite: Azurite, container: str
 ) -> None:
     access = azurite.root.shared_access(seconds=-60)

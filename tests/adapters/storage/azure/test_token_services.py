@@ -195,7 +195,7 @@ def test_an_app_service_login_sends_the_identity_header_and_errors_hide_its_valu
 def test_an_entra_response_without_a_usable_token_raises_the_matching_error_type(
     entra: Entra, request_context: RequestContext, response: HttpResponse, type_: type[StorageError]
 ) -> None:
-    """429 means throttled and 503 unavailable, so both can be retried. The others are login errors."""
+    """429 means throttled and 503 unavailable. The others are login errors."""
     entra.override = response
     failure(ClientSecret(entra.url, TENANT, CLIENT, SECRET), request_context, type_)
 

@@ -650,7 +650,7 @@ def test_the_table_of_error_cases_covers_each_main_failure_reason_for_each_vendo
 def test_a_bare_403_raises_denied_with_a_hint_that_names_the_needed_permission(
     server: Answering, vendor: str, act: str
 ) -> None:
-    """Each operation of an S3, Google or Azure store gets a 403 without a body."""
+    """Uploads, reads, listings and deletes on S3, Google and Azure, and S3 sweeps, get a bodiless 403."""
     server.reply = HttpResponse(403)
     error = failure(vendor, act, server)
     assert type(error) is storage_errors.StorageDeniedError
@@ -665,8 +665,8 @@ PERMISSION = re.compile(r"s3:\w+|storage\.\w+\.\w+|Microsoft\.Storage[\w/]+")
 
 
 @pytest.mark.parametrize("provider", [Provider.S3, Provider.GCS, Provider.AZURE])
-def test_permissions_named_in_hints_are_all_granted_by_the_generated_policy(provider: Provider) -> None:
-    """A user who follows a hint must not end up with more permissions than `policy` prints."""
+def test_each_permission_that_a_hint_names_appears_in_the_generated_policy_script(provider: Provider) -> None:
+    """The hints are those for a denied operation, and the script is the one that `policy` prints."""
     account = {"azure": {"storageAccount": "acme"}} if provider is Provider.AZURE else {}
     lock = {"objectLock": {"mode": "GOVERNANCE", "days": 3}}
     tags = {} if provider is Provider.GCS else {"tags": {"team": "blue"}}

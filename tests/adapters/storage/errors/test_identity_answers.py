@@ -162,7 +162,7 @@ def test_an_identity_response_without_a_code_maps_its_status_to_an_error_type(
     status: int,
     type_: type[StorageError],
 ) -> None:
-    """400, 401 and 403 are login errors, 429 is throttling, and 5xx means unavailable."""
+    """400, 401 and 403 are login errors, 429 is throttling, and 500 and 503 mean unavailable."""
     server.reply = HttpResponse(status, "<html>no</html>")
     error = fail_login(service)
     assert type(error) is type_

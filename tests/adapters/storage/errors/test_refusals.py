@@ -164,7 +164,7 @@ def test_a_sas_token_that_lacks_a_permission_is_denied_and_the_hint_names_its_le
 def test_an_upload_to_a_missing_gcs_bucket_is_reported_as_bucket_not_found(
     fake_gcs: FakeGcs, act: str
 ) -> None:
-    """Only uploads are tested: for a missing bucket, fake-gcs-server responds to the XML API with 500."""
+    """Only uploads are tested, since fake-gcs-server does not report a missing bucket in its XML API."""
     settings = Target(provider=Provider.GCS, bucket="missing", endpoint=fake_gcs.url, max_retries=2)
     store = open_store(settings, {"credentials.json": AccountKey().file})
     assert failure(store, act).reason == "BucketNotFound"

@@ -84,7 +84,7 @@ def test_an_http_status_without_an_error_code_maps_to_its_reason_and_hint(
 @pytest.mark.parametrize("act", ["get", "delete"])
 @pytest.mark.parametrize("vendor", ["s3", "gs", "azure"])
 def test_an_unknown_error_code_is_quoted_in_a_generic_failure_or_denial(vendor: str, act: str) -> None:
-    """A store's status alone must not make the error claim that the object exists, has changed or is gone."""
+    """With such a code, even a 404, 409, 412 or 416 is a generic failure. A 403 is a denial."""
     reasons = {403: "StorageDenied", **dict.fromkeys([400, 404, 409, 412, 416], "StorageFailed")}
     with Answering() as server:
         store = open_vendor(vendor, server.url)
@@ -161,8 +161,8 @@ def test_the_tested_transport_phrases_are_exactly_those_of_the_translation_table
     assert [words for words, _ in BY_PHRASE] == list(FAULTS)
 
 
-def test_an_unknown_5xx_from_a_store_is_unavailable_and_a_418_or_unknown_text_is_generic() -> None:
-    """Only the 5xx can be retried."""
+def test_status_599_maps_to_unavailable_and_418_or_unknown_text_to_a_generic_error() -> None:
+    """The status or text is that of an exception from the storage library."""
     assert isinstance(translated("status code: 599 Odd"), StorageUnavailableError)
     assert type(translated("status code: 418 Odd")) is StorageError
     assert type(translated("something else")) is StorageError
@@ -208,7 +208,6 @@ def test_an_exception_without_status_or_code_maps_to_a_reason_by_its_class(
 
 
 def test_a_create_refused_with_precondition_failed_raises_object_exists() -> None:
-    """For other requests, the same code means an outdated ETag."""
     refused = exceptions.AlreadyExistsError("status code: 412 <Code>PreconditionFailed</Code>")
     assert isinstance(TRANSLATOR.translate(refused, "create", "key"), ObjectExistsError)
 
@@ -277,8 +276,8 @@ def test_a_real_panic_in_obstore_becomes_an_internal_error() -> None:
         *("https://host?hunter2=1", "https://[::1", "https://host#hunter2", "s3://host"),
     ],
 )
-def test_an_invalid_endpoint_is_refused_without_being_quoted(endpoint: str) -> None:
-    """Opening an S3 store fails. The message must not repeat a password that the endpoint contains."""
+def test_an_invalid_endpoint_is_refused_without_showing_a_password_in_it(endpoint: str) -> None:
+    """Opening an S3 store raises ConfigurationError."""
     settings = Target(bucket="bucket", endpoint=endpoint)
     with pytest.raises(ConfigurationError) as raised:
         open_store(settings, KEYS)
@@ -334,7 +333,7 @@ def test_opening_without_credentials_fails_when_the_metadata_service_is_disabled
 
 
 def test_a_role_whose_token_file_is_missing_fails_with_an_error_about_that_file() -> None:
-    """The S3 store must not fall back to another identity."""
+    """The role is the web identity role of an S3 store."""
     settings = msgspec.structs.replace(
         SETTINGS,
         s3=S3Options(sts_endpoint="https://127.0.0.1:9"),

@@ -45,7 +45,7 @@ def test_only_a_permanent_pin_sets_a_hold_and_unpinning_keeps_someone_elses_hold
 def test_delete_mark_releases_the_hold_that_a_pin_set_and_then_deletes_the_mark():
     """On Google Cloud Storage, a pin sets a temporary hold, which blocks deletion.
 
-    `accept`, and a check that clears a damage mark, must still work on a pinned backup.
+    The release matters, since a damage mark may have to be cleared on a pinned backup.
     """
     resource, deleted = {"temporaryHold": False}, []
 

@@ -356,10 +356,10 @@ def test_an_sts_response_without_a_usable_token_raises_the_matching_error_type(
     failure(chosen(external_account(exchange.url, str(token_file))), request_context, type_)
 
 
-def test_a_dead_sts_is_unreachable_and_a_dead_metadata_service_means_no_credentials(
+def test_a_closed_port_means_unreachable_for_sts_and_no_credentials_for_metadata(
     request_context: RequestContext, token_file: Path
 ) -> None:
-    """Both are Google's, and their ports are closed. The second error's hint names credentials.json."""
+    """The services are Google's STS and metadata service. The hint for the latter names credentials.json."""
     failure(
         chosen(external_account("https://127.0.0.1:9", str(token_file))),
         request_context,

@@ -54,7 +54,7 @@ def test_snapshot_and_receipt_get_the_targets_storage_class_metadata_and_kms_key
 
 
 def test_without_options_uploads_send_no_storage_class_metadata_or_kms_key() -> None:
-    """The defaults of the Google Cloud Storage bucket then apply."""
+    """They are left out so that the defaults of the Google Cloud Storage bucket can apply."""
     with ResumableService() as service:
         put_both(opened(service))
         assert service.object_metadata["body"] == {}
@@ -101,7 +101,7 @@ def test_an_upload_fails_and_deletes_the_object_if_the_services_md5_differs() ->
 
 
 @pytest.mark.servers
-def test_fake_gcs_server_stores_the_storage_class_and_metadata_for_both_upload_types(
+def test_put_and_create_store_the_storage_class_and_metadata_on_fake_gcs_server(
     fake_gcs: FakeGcs, gcs_bucket: str
 ) -> None:
     settings = target_with(

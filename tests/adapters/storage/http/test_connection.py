@@ -107,7 +107,7 @@ def use_all(settings: Target, credentials: Mapping[str, str]) -> None:
 
 
 @pytest.mark.servers
-def test_plain_http_requests_of_all_operations_go_through_the_targets_proxy(
+def test_uploads_reads_listings_and_deletes_over_plain_http_use_the_targets_proxy(
     reached: tuple[Reached, ForwardProxy],
 ) -> None:
     """This covers both the storage library's requests and our own, on S3, Azure and GCS."""
@@ -186,7 +186,7 @@ def test_https_is_tunnelled_through_the_proxy_and_the_certificate_is_still_verif
 def test_an_s3_upload_corrupted_in_transit_is_refused_and_leaves_nothing_behind(
     minio: Minio, bucket: str, checksum: Checksum | None, size: int
 ) -> None:
-    """The signature covers the part's SHA-256, so one flipped bit is refused with any checksum option."""
+    """Over plain HTTP, the signature covers the SHA-256 of the data, whatever the checksum option."""
     with ForwardProxy(minio.url) as proxy:
         proxy.spoils = True
         settings = Target(

@@ -155,12 +155,12 @@ def test_the_region_in_the_secret_is_used_if_the_document_has_none(
 
 
 @pytest.mark.parametrize("path_style", [False, True])
-def test_a_wrong_s3_region_fails_nine_operations_with_a_region_error_except_for_head(
+def test_a_wrong_region_fails_s3_operations_with_an_error_that_names_the_right_one(
     site: Site, lockable: str, path_style: bool
 ) -> None:
-    """`head` fails too, but without details. `delete_many` returns the error for each key.
+    """There are two exceptions: `head` only raises some StorageError, since its response has no body.
 
-    The errors that the others raise name the right region.
+    `delete_many` returns a StorageRegionError for each key instead of raising it.
     """
     store = site.opened(lockable, region="us-east-1", use_path_style=path_style)
     for name, act in operations(store, site, lockable).items():

@@ -89,10 +89,10 @@ def test_with_a_lock_or_checksum_option_uploads_carry_the_checksum_amazon_requir
 
 
 @pytest.mark.parametrize("first", ["small", "stream", "large"])
-def test_without_options_checksums_are_sent_after_a_locking_bucket_refuses_one_upload(
+def test_after_a_bucket_refuses_an_upload_without_a_checksum_later_uploads_succeed(
     locking: Minio, first: str
 ) -> None:
-    """A bucket with object lock on Amazon S3 refuses an upload without a checksum.
+    """On Amazon S3, a bucket with object lock requires checksums. The target has no lock or checksum option.
 
     A small first upload is retried at once. A large one fails as restartable.
     """

@@ -87,7 +87,10 @@ def deleted(bucket: Bucket, keys: list[str] = KEYS) -> dict[str, type[StorageErr
 def test_a_bulk_delete_reports_errors_per_key_and_retries_throttled_keys_singly(
     bucket: Bucket, space: str
 ) -> None:
-    """The error types are the same as for single deletes. A missing key is not a failure."""
+    """A locked key is reported as locked, and one that stays throttled as throttled.
+
+    A missing key is not a failure.
+    """
     bucket.many = lambda _keys: result(
         ("a/1.snap", "AccessDenied", "Access Denied because object protected by object lock."),
         ("a/2 ü&amp;.snap", "SlowDown", "later"),

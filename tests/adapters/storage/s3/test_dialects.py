@@ -349,6 +349,10 @@ def test_an_unrecognized_404_means_a_missing_object_only_for_reads_without_a_cod
 def test_garages_refusals_map_to_a_wrong_region_or_a_failed_login_with_the_cause(
     server: Answering, status: int, code: str, message: str, reason: str, words: str
 ) -> None:
+    """Garage is an S3-compatible store.
+
+    It refuses a wrong region, an unknown access key or a bad signature.
+    """
     server.reply = HttpResponse(
         status, f"<Error><Code>{code}</Code><Message>{message}</Message>{GARAGE}</Error>"
     )
@@ -439,7 +443,10 @@ def test_create_falls_back_to_checking_first_if_the_store_refuses_if_none_match(
 
 
 def test_a_conditional_delete_refused_with_501_is_repeated_without_if_match(server: Answering) -> None:
-    """Backblaze B2 is such a store. The object's ETag was checked just before."""
+    """Backblaze B2 refuses If-Match in this way.
+
+    The adapter checks the ETag with a HEAD request beforehand.
+    """
     there = HttpResponse(200, "x", {"ETag": '"1"', "Last-Modified": "Wed, 25 Nov 2026 02:00:00 GMT"})
     replies = [there, there, HttpResponse(501, conflict("NotImplemented")), HttpResponse(204)]
     server.first = lambda _method, _path: replies.pop(0)
@@ -511,9 +518,11 @@ def test_a_plain_http_endpoint_in_aws_variables_is_used_by_library_and_own_reque
 
 
 def test_the_region_of_an_unreachable_endpoint_is_probed_only_once(server, monkeypatch):
-    """An S3 store with two candidate regions sends a request to find the right one; a proxy returns 502.
+    """With two candidate regions, an S3 store sends a probe to find the right one.
 
-    Each such probe waits through all its retries, and a second one would go to the same host.
+    A proxy answers it with 502.
+
+    A second probe would be wasted, since it would go to the same host and wait through all its retries.
     """
     monkeypatch.setenv("AWS_REGION", "eu-west-1")
     server.reply = HttpResponse(502)

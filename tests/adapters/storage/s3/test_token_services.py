@@ -451,6 +451,10 @@ def test_instance_keys_that_expire_soon_keep_their_real_expiry(request_context: 
 def test_a_web_identity_exchange_ignores_aws_profile_endpoint_and_fips_variables(
     sts: TokenService, request_context: RequestContext, token_file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The variables are AWS_PROFILE, AWS_ENDPOINT_URL and AWS_USE_FIPS_ENDPOINT.
+
+    The exchange still succeeds.
+    """
     variables = {"AWS_PROFILE": "nobody", "AWS_ENDPOINT_URL": NOWHERE, "AWS_USE_FIPS_ENDPOINT": "true"}
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
