@@ -122,7 +122,7 @@ def test_in_a_pod_the_kubeconfig_takes_precedence_over_in_cluster_settings(tmp_p
 
 
 def test_the_error_for_a_missing_login_program_names_the_program(tmp_path):
-    """The error must not blame the kubeconfig, which exists."""
+    """The login program is a kubeconfig's `exec` plugin."""
     plugin = {"apiVersion": "client.authentication.k8s.io/v1", "command": "no-such-plugin"}
     (tmp_path / "config").write_text(document({"exec": plugin}))
     with pytest.raises(ConfigurationError, match="no-such-plugin: no such file"):

@@ -40,13 +40,13 @@ def document(group, version=1, *, backup=True, status=RUNNING, name="bao", **met
     ],
 )
 @pytest.mark.parametrize("order", [1, -1])
-def test_two_same_named_documents_are_ranked_by_lock_backup_spec_phase_and_newer_group(
+def test_the_cache_keeps_only_the_preferred_of_two_same_named_clusters_in_both_groups(
     old, new, counts, order
 ):
     """Of two OpenBaoClusters with one name in the old and the new API group, only one takes effect.
 
-    In these cases the cache prefers the one with our backup's lock, then the one with a backup section, then
-    the one that has a phase, and then the new group's. The order in which the two arrive does not matter.
+    That is the new group's, unless only the old one holds our backup's lock, or has a backup section or a
+    phase. A backup section outweighs a phase. The order in which the two arrive does not matter.
     """
     observed = ObservedCache()
     for body in [document(OLD, **old), document(NEW, **new)][::order]:

@@ -33,7 +33,7 @@ def filled() -> ApiInMemory:
     return server
 
 
-def test_a_relist_caches_clusters_restores_and_backup_jobs_but_not_other_jobs() -> None:
+def test_a_relist_caches_clusters_restores_and_backup_jobs_but_not_unrelated_jobs() -> None:
     server, observed = filled(), ObservedCache()
     others = job(1, "of-another-program", "j-9")
     others["metadata"]["labels"][COMPONENT] = "else"

@@ -104,10 +104,9 @@ def test_the_newest_version_of_a_recreated_job_is_kept_whatever_the_order_of_eve
 
 
 def test_a_job_event_is_reported_as_a_change_of_the_jobs_cluster() -> None:
-    """Our Jobs are matched to their cluster by its uid.
+    """This also holds for Jobs of another manager, or of an earlier cluster with the same name.
 
-    Jobs of another manager, or of an earlier cluster with the same name, are matched by their label. Our own
-    writes are not reported.
+    Our own writes are not reported.
     """
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))
@@ -146,11 +145,7 @@ def test_a_cached_job_drops_its_pod_template_once_its_outcome_is_recorded() -> N
 
 
 def test_a_lower_resource_version_replaces_the_cached_cluster_only_if_it_is_forced() -> None:
-    """After a restore of etcd, resource versions are lower.
-
-    An object that was just read from the API server is therefore stored by force, while late watch events are
-    still ignored.
-    """
+    """Forcing is needed because resource versions are lower after a restore of etcd."""
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1000))
     observed.cache.store_cluster(cluster(50))
@@ -211,7 +206,7 @@ def test_a_restore_that_is_being_deleted_blocks_its_cluster_only_if_it_is_runnin
 
 
 def test_an_unfinished_restore_blocks_only_the_cluster_that_it_names() -> None:
-    """A malformed restore, or a restore of a missing cluster, blocks neither of the existing clusters."""
+    """If two restores name the cluster, it stays blocked after one of them has completed."""
     observed = ObservedCache()
     for uid, name in (("u-1", "bao"), ("u-2", "other")):
         observed.cache.store_cluster(cluster(1, uid, name))
@@ -224,7 +219,8 @@ def test_an_unfinished_restore_blocks_only_the_cluster_that_it_names() -> None:
     assert observed.restore("u-1") == "b"
 
 
-def test_a_recreated_restore_still_blocks_after_a_late_deletion_event_of_the_old_one() -> None:
+def test_a_late_deletion_event_of_a_replaced_restore_does_not_unblock_the_cluster() -> None:
+    """A new restore with the same name is unfinished, so the cluster must still wait."""
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))
     observed.cache.store_restore(restore(2, "Running", uid="r-1"))

@@ -101,13 +101,12 @@ def ours_at(ours: Mapping[str, dict[str, Any]], path: str) -> dict[str, Any] | N
 def test_a_field_of_the_openbao_operator_has_the_same_type_and_default_in_our_crd(
     ours: Mapping[str, dict[str, Any]], path: str, theirs: Mapping[str, Any]
 ) -> None:
-    """Our bounds, enums and required fields must also accept the values that its schema accepts.
+    """Our enums, required fields, minimum, maximum and minLength must also accept what its schema accepts.
 
-    A field that our CRD only preserves as unknown must have no default in the operator's.
-
-    `spec.tls`, `spec.storage` and `spec.unseal` are not compared, nor are the enums of the phase, profile and
-    deletion policy, or the minimum of `spec.replicas`. We may also require `storageAccount`, and accept any
-    type for a preserved field.
+    A field that our CRD only preserves as unknown must have no default in the operator's. `spec.tls`,
+    `spec.storage` and `spec.unseal` are not compared, nor are the enums of the phase, profile and deletion
+    policy, or the minimum of `spec.replicas`. We may also require `storageAccount`, and accept any type for a
+    preserved field.
     """
     found = ours_at(ours, path)
     if found is None:

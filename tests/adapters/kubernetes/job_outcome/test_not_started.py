@@ -173,7 +173,7 @@ def test_a_pod_that_cannot_start_is_a_fatal_failure_after_the_start_timeout(
         ),
     ],
 )
-def test_a_job_that_ran_has_ended_or_may_still_start_has_no_fatal_start_failure(
+def test_there_is_no_fatal_start_failure_if_a_job_has_started_ended_or_may_still_start(
     of: Json, pods: list[Json], events: list[Json]
 ) -> None:
     """For example, the Pod is running, has run, has got past its problem, or is waiting for a node.
@@ -221,10 +221,7 @@ NOT_ATTACHED = event("FailedAttachVolume", 'Multi-Attach error for volume "pvc-1
     ],
 )
 def test_an_unavailable_volume_is_a_fatal_start_failure_only_with_a_fallback_target(of, events, reason):
-    """Without a fallback, the Job may wait for the volume until its deadline.
-
-    Even with one, a lack of memory is not fatal, nor is a volume that is attached on a later try.
-    """
+    """Even then, a lack of memory is not fatal, nor is a volume that is attached on a later try."""
     with_fallback = active_job(annotations={"openbao.org/fallback": "offsite"})
     assert (find_fatal_start_failure(with_fallback, [of], events, NOW) or [None])[0] == reason
     assert find_fatal_start_failure(with_fallback, [of], events, after(60)) is None

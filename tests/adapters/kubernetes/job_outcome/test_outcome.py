@@ -229,7 +229,7 @@ def test_the_ended_because_annotation_gives_the_reason_unless_the_executor_left_
 
 @pytest.mark.parametrize("value", ["", "SecretNotFound", "Foreign: words", "SecretNotFound: "])
 def test_an_ended_because_annotation_that_is_malformed_or_unknown_is_ignored(value: str) -> None:
-    """The set of reasons is closed."""
+    """The failure reason is then inferred from the Pod instead."""
     assert result_of(failed_job(annotations={ENDED_BECAUSE_ANNOTATION: value}), KILLED).reason == "NoResult"
 
 

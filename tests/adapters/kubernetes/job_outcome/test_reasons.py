@@ -131,7 +131,7 @@ def test_a_mount_error_is_explained_by_the_missing_secret_key_or_service_account
 def test_a_container_config_error_is_explained_by_the_missing_secret_or_key(
     text: str, reason: str, words: str
 ) -> None:
-    """These errors come from environment variables. Others are quoted, with the reason ContainerRefused."""
+    """Other errors, such as a missing ConfigMap, are quoted with the reason ContainerRefused."""
     explanation = event_messages.explain_container_config(text, "a")
     assert explanation.reason == reason
     assert words in explanation.message

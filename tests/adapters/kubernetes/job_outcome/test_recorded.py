@@ -17,4 +17,5 @@ def test_each_job_recorded_on_a_real_cluster_is_reported_with_the_cause_of_its_e
 
 
 def test_every_recorded_job_has_an_expected_outcome_and_vice_versa() -> None:
+    """The names of the recorded test cases are exactly the keys of `EXPECTED`."""
     assert cases() == sorted(EXPECTED)

@@ -267,10 +267,10 @@ def test_the_cache_reports_a_restore_as_changed_when_its_cluster_or_a_job_change
     assert observed.restores_changed == []
 
 
-def test_the_cache_reports_a_finished_restore_for_its_own_job_but_not_its_cluster() -> None:
-    """A change of the restore's Job counts as a change of the restore, since the Job must be cleaned up.
+def test_a_finished_restore_is_reported_as_changed_when_its_own_job_changes() -> None:
+    """The cache reports this because the Job must be cleaned up.
 
-    Changes of the cluster or of a backup Job do not.
+    Changes of the cluster or of a backup Job are not reported for the restore.
     """
     observed = ObservedCache()
     observed.cache.store_cluster(cluster(1))

@@ -73,7 +73,7 @@ def test_a_job_on_a_lost_node_fails_a_minute_after_its_pod_should_be_gone() -> N
 
 @pytest.mark.parametrize("pods", [[], [pod(running(), phase="Running")], [lost(deleted=10), pod(running())]])
 def test_a_job_with_no_pods_or_a_running_pod_is_not_hung(pods: list[Json]) -> None:
-    """A Job hangs only if all of its Pods are lost."""
+    """A running Pod can still finish the Job, even if another Pod is lost."""
     assert not is_job_hung(active_job(), pods, NOW)
 
 

@@ -25,7 +25,7 @@ def container(job: dict[str, Any]) -> dict[str, Any]:
 
 @pytest.mark.parametrize("case", [case for case in CASES if case not in TASKS])
 def test_a_check_job_has_the_account_network_policy_and_pod_of_a_backup(case: str) -> None:
-    """The check has its own command, environment, backup-type label and deadline."""
+    """The check has its own command, backup-type label and deadline. The environment is not compared."""
     check, backup = task_objects(document_of(case), NAME, CASES[case]), objects_of(case)
     assert check.service_account == backup.service_account
     assert check.network_policy == backup.network_policy

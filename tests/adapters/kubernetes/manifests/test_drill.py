@@ -23,7 +23,7 @@ def settings() -> RunSettings:
 
 
 def test_an_unprivileged_init_container_without_credentials_supplies_the_drills_server() -> None:
-    """The init container copies the server program out of the server's own image."""
+    """The init container uses the server's own image, and mounts only the volume for the server program."""
     (first,) = pod()["initContainers"]
     assert first["image"] == "openbao/openbao:2.7.2"
     assert [mount["name"] for mount in first["volumeMounts"]] == ["bao-server"]

@@ -50,7 +50,7 @@ def expanded(value: str) -> str:
 
 
 @given(run_documents(), openshift)
-def test_a_runs_pod_satisfies_the_restricted_pod_security_standard(
+def test_a_backup_pod_satisfies_the_restricted_pod_security_standard(
     document: OpenBaoCluster, openshift: bool
 ) -> None:
     pod = pod_of(document, openshift=openshift)
@@ -93,7 +93,7 @@ def test_on_openshift_the_pod_sets_no_user_or_group_id(document: OpenBaoCluster)
 
 @given(run_documents())
 def test_the_executors_settings_survive_kubernetes_variable_expansion(document: OpenBaoCluster) -> None:
-    """All variables are literal values: none refers to a Secret."""
+    """For the generated documents, all variables are literal values."""
     run = run_of(document)
     variables = run_objects(document, run, OPTIONS).job["spec"]["template"]["spec"]["containers"][0]["env"]
     assert all(each.keys() == {"name", "value"} for each in variables)
@@ -103,7 +103,7 @@ def test_the_executors_settings_survive_kubernetes_variable_expansion(document: 
 
 @given(run_documents())
 def test_each_credential_file_in_the_settings_is_in_a_read_only_mount(document: OpenBaoCluster) -> None:
-    """Each mount has its own path and volume, and the only other mount is /tmp."""
+    """Each mount has its own path and volume. For the generated documents, the only other mount is /tmp."""
     pod = pod_of(document)
     (container,) = pod["containers"]
     settings = job_settings(document, run_of(document), audience="a")
@@ -146,8 +146,13 @@ def replace_template(document: OpenBaoCluster) -> OpenBaoCluster:
 
 
 @given(run_documents())
-def test_secrets_reach_the_pod_only_as_volumes_with_mode_0400(document: OpenBaoCluster) -> None:
-    """Their contents must pass neither through the manager nor through an environment variable."""
+def test_the_manager_passes_secrets_to_a_backup_pod_only_as_volumes_with_mode_0400(
+    document: OpenBaoCluster,
+) -> None:
+    """Their contents should not pass through environment variables.
+
+    No job template here refers to a Secret.
+    """
     job = run_objects(document, run_of(document), OPTIONS).job
     assert "secretKeyRef" not in json.dumps(job)
     assert "envFrom" not in json.dumps(job)
@@ -176,7 +181,7 @@ def test_openbao_and_aws_get_separate_projected_tokens_with_their_own_audiences(
 def test_a_backup_job_runs_once_with_a_deadline_and_has_no_ttl() -> None:
     """The Job must stay until its result, the termination message, is in the status.
 
-    The grace period leaves time to abort an upload.
+    The grace period is at least 30 seconds, since aborting an upload takes time.
     """
     job = objects_of("role").job
     pod = job["spec"]["template"]["spec"]

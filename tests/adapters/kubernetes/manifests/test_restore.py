@@ -73,7 +73,7 @@ def test_a_restores_settings_survive_kubernetes_variable_expansion(case: str) ->
 
 @pytest.mark.parametrize("case", RESTORE_CASES)
 def test_a_restores_objects_and_pod_are_labelled_with_the_restore_component(case: str) -> None:
-    """Its own NetworkPolicy then selects the pod, and rules for backups do not."""
+    """The restore's own NetworkPolicy selects that pod."""
     objects = objects_of_restore(case)
     pod = objects.job["spec"]["template"]["metadata"]
     for metadata in [each["metadata"] for each in made(objects)] + [pod]:
@@ -82,8 +82,8 @@ def test_a_restores_objects_and_pod_are_labelled_with_the_restore_component(case
     assert objects.network_policy["spec"]["podSelector"]["matchLabels"].items() <= pod["labels"].items()
 
 
-def test_backups_and_restores_of_a_cluster_share_no_object() -> None:
-    """Each has its own NetworkPolicy and its own ServiceAccount, and therefore its own role."""
+def test_the_objects_of_a_clusters_backups_and_restores_have_different_names() -> None:
+    """Backups and restores thus get separate NetworkPolicies and ServiceAccounts."""
     document = document_of("managed")
     cluster = restore_of("own")[1].metadata.name
     assert document.metadata.name == cluster

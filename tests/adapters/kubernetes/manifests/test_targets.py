@@ -136,7 +136,10 @@ def test_a_fallbacks_name_is_passed_to_the_job_outside_the_backup_config_variabl
 
 
 def test_a_restore_of_the_latest_backup_gets_the_secondary_targets_as_other_sources():
-    """Their Secrets and a fallback's volume are mounted, and the settings say which are fallbacks."""
+    """Their Secrets and a fallback's volume are mounted.
+
+    The settings distinguish a fallback bucket from one that only holds copies.
+    """
     objects = restore()
     assert mounted(objects) == {"restorer", "first", "near-keys", "disk", "far-keys"}
     (container,) = objects.job["spec"]["template"]["spec"]["containers"]
@@ -147,7 +150,7 @@ def test_a_restore_of_the_latest_backup_gets_the_secondary_targets_as_other_sour
     assert (near.fallback, far.fallback) == (True, False)
 
 
-def test_a_restore_job_has_an_optional_secret_and_no_volume_for_non_fallback_secondaries():
+def test_a_restore_mounts_a_copy_targets_secret_as_optional_and_omits_its_volume():
     """A target that holds only copies must not keep the restore's pod from starting."""
     objects = restore([{**each, "fallback": each["name"] == "near"} for each in SECONDARY])
     assert mounted(objects) == {"restorer", "first", "near-keys", "far-keys"}
@@ -164,7 +167,7 @@ def test_a_restore_with_a_target_name_mounts_only_that_target():
 
 
 def test_targets_with_conflicting_workload_identity_annotations_are_refused():
-    """All runs share one ServiceAccount."""
+    """They would conflict because backups to all of a cluster's targets use one ServiceAccount."""
 
     def with_roles(*roles):
         identities = ({"serviceAccountAnnotations": {"example.com/role": role}} for role in roles)

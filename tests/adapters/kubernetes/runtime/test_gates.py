@@ -33,7 +33,7 @@ def test_a_gate_counts_as_waiting_only_when_its_heartbeat_has_changed():
     assert found == [Gate.SILENT, Gate.WAITS, Gate.SILENT, Gate.WAITS, Gate.ENDED]
 
 
-def test_a_request_that_is_not_from_a_gate_counts_as_waiting_without_a_heartbeat():
+def test_a_request_that_is_not_from_a_gate_needs_no_heartbeat_to_count_as_waiting():
     """A gate is the command that waits for a pre-upgrade backup.
 
     The annotation that an earlier gate left behind is ignored.

@@ -21,7 +21,9 @@ from bao_backup.core.run.outcome import RetentionOutcome
     ("code", "reason"), [(403, "KubernetesDenied"), (422, "KubernetesRefused"), (400, "KubernetesRefused")]
 )
 @pytest.mark.parametrize("resource", ["jobs", "serviceaccounts", "networkpolicies"])
-def test_a_refused_job_account_or_policy_becomes_a_failed_run(resource: str, code: int, reason: str) -> None:
+def test_a_refusal_to_create_a_backups_job_or_its_prerequisites_fails_the_run(
+    resource: str, code: int, reason: str
+) -> None:
     """The API server refuses to create a backup's Job, ServiceAccount or NetworkPolicy.
 
     The refusal is the run's result. The failure is counted when the run is deleted.

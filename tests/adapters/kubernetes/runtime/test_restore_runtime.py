@@ -170,7 +170,7 @@ def test_a_restores_outcome_is_counted_once_when_its_final_status_is_first_saved
 
 
 def test_a_restores_outcome_is_not_counted_if_saving_it_conflicts(stage: OnApiInMemory) -> None:
-    """The status was not written, and the next reconcile decides again."""
+    """The status was not written, so a later save could count the outcome a second time."""
     _, versions = look(stage)
     stage.server.put(RESTORES, there(stage) | {"status": {"phase": "Validating"}})
     assert not stage.do(stage.runtime.save(stage.uid, versions, RestoreStatus(phase=RestorePhase.FAILED)))
@@ -178,7 +178,10 @@ def test_a_restores_outcome_is_not_counted_if_saving_it_conflicts(stage: OnApiIn
 
 
 def test_the_last_restore_duration_is_that_of_the_newest_completed_restore() -> None:
-    """The order does not matter. Failed or unfinished restores, and those without times, do not count."""
+    """The order does not matter.
+
+    Newer restores that failed, or that lack a start or end time, do not count.
+    """
     ended = [("a", 5, 10, "Completed"), ("b", 9, 20, "Completed"), ("c", 12, 30, "Failed"), ("d", 7, 40, "")]
     known = [
         CachedRestore.from_json(
@@ -244,12 +247,12 @@ def test_saving_the_lock_of_a_cluster_deleted_unseen_fails_and_forgets_the_clust
 
 @pytest.mark.parametrize("code", [403, 422])
 @pytest.mark.parametrize("resource", ["jobs", "serviceaccounts", "networkpolicies"])
-def test_a_refused_job_account_or_policy_becomes_the_restores_failed_run(
+def test_a_refusal_to_create_a_restores_job_or_its_prerequisites_fails_the_run(
     stage: OnApiInMemory, resource: str, code: int
 ) -> None:
-    """A quota, a webhook or a missing permission can cause the refusal.
+    """The prerequisites are the Job's ServiceAccount and NetworkPolicy.
 
-    It remains the run's result until the run is deleted.
+    A quota, a webhook or a missing permission can cause the refusal. Deleting the run clears the failure.
     """
     failing(stage, "POST", resource, code)
     stage.do(stage.runtime.start(stage.uid, START))
@@ -503,10 +506,10 @@ def test_a_running_restores_job_missing_from_the_cache_is_looked_up_in_the_api(s
 # --- change notifications ----------------------------------------------------------------------
 
 
-def test_the_restore_loop_is_notified_of_edits_refusals_and_deletion_but_not_own_saves(
+def test_the_restore_loop_is_notified_of_others_writes_refusals_and_deletion(
     stage: OnApiInMemory,
 ) -> None:
-    """The refusal is the API server's, when the runtime tries to create the restore's Job."""
+    """It is not notified of its own saves. The refusal is the API server's, of the restore's Job."""
     stage.changed.clear()
     assert stage.do(stage.runtime.save(stage.uid, look(stage)[1], WAITS))
     stage._see()
@@ -528,7 +531,7 @@ def test_the_restore_loop_is_notified_of_edits_refusals_and_deletion_but_not_own
 def test_a_restore_event_that_the_api_refuses_is_still_logged_with_a_warning(
     stage: OnApiInMemory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The refusal does not stop the restore, because the status holds all the important facts."""
+    """The refusal raises no error, since the status holds all the important facts."""
     logged: list[RecordEvent] = []
     monkeypatch.setattr(stage.runtime, "_report", lambda _, event: logged.append(event))
     failing(stage, "POST", "events", 403)

@@ -68,6 +68,11 @@ def test_a_relist_during_a_status_write_neither_frees_nor_uses_up_run_capacity(b
 
 
 def test_an_attempt_stored_despite_a_504_response_counts_against_the_run_limit():
+    """The API server stores the status of a starting backup, but responds with 504.
+
+    With a limit of one run at a time, a second cluster must then wait.
+    """
+
     async def work(site):
         async def lose(request):
             site.well()

@@ -100,7 +100,7 @@ def test_saving_the_status_of_a_cluster_deleted_unseen_fails_and_forgets_the_clu
 
 
 def test_a_failed_save_of_a_new_attempt_leaves_run_capacity_for_another_cluster() -> None:
-    """After the 503, the runtime reads the cluster again, and finds that the attempt was not stored."""
+    """The API server responds with 503 and stores nothing. Only one run at a time is allowed."""
 
     async def work(site: Site) -> None:
         site.failing("PATCH", "openbaoclusters", 503)

@@ -237,7 +237,7 @@ def test_terminating_a_job_that_was_already_deleted_drops_it_from_the_cache() ->
 
 @pytest.mark.parametrize("uid", [UID, "another"], ids=["changed", "replaced"])
 def test_a_job_that_changes_or_is_replaced_during_the_check_is_not_terminated(uid: str) -> None:
-    """Its pod may have started, or another Job may have taken the name. The next check decides."""
+    """Its pod may have started, or another Job may have taken the name."""
     site = Site(active_job(), pod(waiting("ImagePullBackOff")), events=(event("Failed", PULL),))
     started = active_job(ready=1)
 

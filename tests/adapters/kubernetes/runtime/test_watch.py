@@ -194,7 +194,10 @@ def test_a_watch_that_cannot_be_resumed_relists_its_own_kind_and_namespace(scene
 def test_a_failing_watch_recovers_and_a_persistent_failure_is_reported_once(
     scene, monkeypatch, answers, reasons, lists, lists_of_all
 ):
-    """A short failure is not reported. During a long one, occasional lists stand in for the watch."""
+    """An error that occurs only twice in a row is not reported.
+
+    During a long failure, occasional lists stand in for the watch.
+    """
     monkeypatch.setattr(client, "MIN_WATCH_SECONDS", TIMEOUT)
     scene.run(*answers, [scene.event("MODIFIED", "200")], wait=lambda: scene.version() == "200")
     assert [each.reason for each in scene.reported] == reasons
