@@ -27,7 +27,7 @@ def read(folder: Path, text: str, name: str = "a.yaml") -> list[object]:
         ),
     ],
 )
-def test_a_duplicate_key_is_refused_with_its_position(
+def test_a_duplicate_key_in_yaml_or_json_is_refused_with_its_position(
     tmp_path: Path, name: str, text: str, place: str
 ) -> None:
     """Otherwise the last value would silently win, and here retention would delete most backups."""
@@ -45,7 +45,7 @@ def test_a_json_surrogate_pair_is_read_as_one_emoji(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["a.yaml", "a.json"])
-def test_a_leading_byte_order_mark_is_ignored(tmp_path: Path, name: str) -> None:
+def test_a_leading_byte_order_mark_in_a_yaml_or_json_file_is_ignored(tmp_path: Path, name: str) -> None:
     """Editors on Windows write one."""
     assert read(tmp_path, '\ufeff{"a": 1}', name) == [{"a": 1}]
 

@@ -42,7 +42,7 @@ def test_a_secret_without_usable_credentials_is_refused_with_the_cause(
 def test_both_native_and_barman_key_names_are_read_from_a_secret(
     tmp_path: Path, names: tuple[str, str]
 ) -> None:
-    """Barman is a PostgreSQL backup tool. `core/storage/providers` lists the names that other tools use."""
+    """Barman is a PostgreSQL backup tool."""
     for name in names:
         (tmp_path / name).write_text("x")
     assert require_credentials(str(tmp_path)) == dict.fromkeys(names, "x")

@@ -270,7 +270,10 @@ def test_the_fake_cluster_refuses_to_restore_a_truncated_archive() -> None:
 
 
 def test_token_lookup_and_members_follow_the_clusters_token_settings() -> None:
-    """The fake cluster sets the token's uses, its permission to look itself up, and its validity."""
+    """In the fake cluster, a lookup reports the token's validity and remaining uses.
+
+    Without `allows_lookup`, it reports nothing, and `members` returns None.
+    """
     bao, leader = restoring()
     assert bao.look_up_token(leader) == TokenInfo(valid=True)
     assert bao.members(leader) == (ONE, TWO)

@@ -54,7 +54,7 @@ def test_a_connection_is_reused_after_a_404_but_not_after_a_429_or_503(status, c
 
 
 def test_without_retry_stale_a_request_on_a_stale_connection_is_not_resent():
-    """Writes use this setting, because they must never be sent twice."""
+    """The request is marked as sent, since it may have taken effect."""
     answers, kept = iter([FINE, HANG_UP]), _client(repeat=False)
     with HttpServer(lambda _: next(answers)) as server:
         _get(kept, server.url)

@@ -76,7 +76,7 @@ def test_a_new_database_has_wal_mode_full_sync_and_the_current_schema(database: 
 
 
 def test_four_threads_can_open_a_new_database_at_once(tmp_path: Path) -> None:
-    """A command may ask for the status while the first manager is starting."""
+    """This matters because a command may ask for the status while the first manager is starting."""
     together = threading.Barrier(4)
 
     def open_new(file: Path) -> None:

@@ -226,7 +226,7 @@ def test_a_restore_takes_over_the_lock_of_a_backup_that_died_with_its_manager(me
 
 
 def test_a_restore_is_refused_if_the_document_has_a_foreign_operation_lock(memory: Memory) -> None:
-    """The cluster's status names another holder, for an upgrade. The manager respects such a lock, too."""
+    """The cluster's status names another holder, for an upgrade."""
     memory.manager(document(operationLock={"operation": "Upgrade", "holder": "somebody"}))
     with pytest.raises(ConfigurationError, match="somebody holds the operation lock of default/prod for"):
         memory.restore().check()
@@ -249,7 +249,7 @@ def test_a_restore_is_refused_if_the_document_has_a_foreign_operation_lock(memor
 def test_the_clusters_to_lock_are_matched_by_name_or_by_server_address(
     memory: Memory, overwritten: RestoreTarget, count: int
 ) -> None:
-    """A restore matches by name unless --to is given, since it then spares the document's own servers."""
+    """A cluster counts if it has one of the restore's addresses or, with `match_by_name`, the same name."""
     assert memory.restore(overwritten).check() == count
 
 
@@ -305,7 +305,7 @@ def test_a_new_restore_takes_over_the_lock_of_a_killed_one_without_a_manager(mem
 
 
 def test_the_managers_poll_reports_the_cluster_once_when_a_restore_ends(memory: Memory) -> None:
-    """The manager can then start a waiting backup at once."""
+    """This matters because the manager can then start a waiting backup at once."""
     runtime = memory.manager()
     with memory.restore().hold(NOW):
         assert UID not in runtime.poll()

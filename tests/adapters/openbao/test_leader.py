@@ -178,7 +178,6 @@ def test_no_request_is_sent_to_a_leader_whose_address_is_not_configured(tmp_path
     ],
 )
 def test_a_malformed_server_address_is_a_configuration_error(address: str, tmp_path: Path) -> None:
-    """An address may consist only of scheme, host, port and a plain path."""
     with pytest.raises(ConfigurationError, match="server address"):
         HttpBao(settings_for(address, folder=tmp_path))
 

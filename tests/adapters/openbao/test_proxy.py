@@ -139,7 +139,9 @@ def test_a_proxys_407_is_reported_with_its_variable_but_not_its_password(monkeyp
     assert "cret" not in caught.value.message
 
 
-def test_an_unreachable_http_proxy_falls_back_to_a_direct_connection(monkeypatch, tmp_path: Path) -> None:
+def test_an_unreachable_proxy_in_http_proxy_falls_back_to_a_direct_connection(
+    monkeypatch, tmp_path: Path
+) -> None:
     """A general variable such as HTTP_PROXY may be meant only for the store.
 
     The address is 0.0.0.0 because Linux routes it to this machine, while the proxy rules do not exempt it as
@@ -187,7 +189,7 @@ def test_the_leader_is_found_through_a_socks5_proxy_with_a_password(
 
 
 def test_the_general_http_client_sends_a_request_through_a_socks5_proxy(socks):
-    """Notification receivers can be configured with such a proxy, too."""
+    """This matters because notification receivers can be configured with such a proxy."""
     port, received = socks
     answer = Client(proxy=f"socks5://me:word@127.0.0.1:{port}").request(
         "GET", "http://hook.test/a", timeout=60

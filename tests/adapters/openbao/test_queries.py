@@ -115,7 +115,7 @@ def test_queries_raise_leader_lost_if_the_node_stops_serving(script: Script, tmp
     ids=["silence", *DRIPPING],
 )
 def test_a_silent_or_trickling_node_times_out_as_a_lost_leader(script: Script, tmp_path: Path) -> None:
-    """A node hangs like this during a restore."""
+    """The request is a token lookup. A node may hang like this during a restore."""
     (tmp_path / "token").write_text(TOKEN, encoding="utf-8")
     with ScriptedServer({LOOKUP: script}) as server:
         bao = HttpBao(settings_for(server.url, folder=tmp_path, connect_seconds=0.2))
@@ -256,7 +256,8 @@ def test_a_marker_counts_as_gone_only_on_the_servers_exact_400_response(
 ) -> None:
     """A marker is a token whose disappearance shows that a restore has been applied.
 
-    Another error or an empty response proves nothing, and raises a LeaderLostError without the marker.
+    Another error or an empty response proves nothing, and raises a LeaderLostError that does not show the
+    token.
     """
     with ScriptedServer({WRAP: WRAPPED, UNWRAPPED: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)

@@ -261,7 +261,7 @@ def raising(after: int) -> Iterator[bytes]:
 def test_a_source_error_propagates_and_the_last_64_kib_are_never_sent(after: int, tmp_path: Path) -> None:
     """The source yields the snapshot that a restore uploads.
 
-    This holds even if it fails after its last byte.
+    The end is held back even if the source fails after its last byte.
     """
     with ScriptedServer({PLAIN: ACCEPTED}) as server:
         site = Site(server, tmp_path)

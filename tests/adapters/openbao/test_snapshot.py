@@ -84,7 +84,10 @@ def test_the_last_chunk_ends_a_snapshot_stream_although_the_connection_stays_ope
 
 
 def test_a_snapshots_small_http_chunks_are_merged_into_chunks_of_up_to_1_mib(tmp_path: Path) -> None:
-    """Python 3.14 and later read more chunks with the headers; `deploy/test_newest_python.py` covers that."""
+    """The server sends 80 chunks of 32 KiB.
+
+    `deploy/test_newest_python.py` covers Python 3.14 and later, which read more chunks with the headers.
+    """
     part = bytes(range(256)) * 128
     answer = CHUNKED + (b"8000\r\n" + part + b"\r\n") * 80 + b"0\r\n\r\n"
     with ScriptedServer({PATH: Script((answer,))}) as server:
@@ -186,7 +189,7 @@ def test_an_empty_snapshot_body_is_an_error(framing: bytes, tmp_path: Path) -> N
 def test_oversized_headers_or_another_protocol_are_reported_as_not_http(
     answer: bytes, tmp_path: Path
 ) -> None:
-    """The malformed response is that to a snapshot request."""
+    """The server answers a snapshot request in this way."""
     with pytest.raises(SnapshotError, match="not HTTP"):
         read(Script((answer,)), tmp_path)
 
@@ -246,7 +249,7 @@ def test_a_redirect_of_the_snapshot_request_is_not_followed(tmp_path: Path) -> N
 def test_the_snapshot_request_has_the_token_no_namespace_and_ignores_http_proxy(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The proxy is running and the server has a host name, or the proxy would be bypassed in any case."""
+    """The server has a host name, since a loopback address would bypass the proxy in any case."""
     (tmp_path / "token").write_text(TOKEN, encoding="utf-8")
     with ScriptedServer({PATH: Script((WHOLE + b"\r\n",))}) as server, ScriptedServer({}) as proxy:
         monkeypatch.setenv("http_proxy", proxy.url)

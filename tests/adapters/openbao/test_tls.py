@@ -153,7 +153,7 @@ def test_a_configured_client_certificate_satisfies_a_server_that_demands_one(
 def test_cert_auth_presents_the_login_certificate_and_sends_the_role_if_set(
     ours: Authority, strict: ScriptedServer, tmp_path: Path
 ) -> None:
-    """The login's certificate replaces the connection's client certificate in every request."""
+    """The login's certificate is used although the connection has another client certificate configured."""
     shown, foreign = ours.issue("login", ()), Authority(tmp_path / "theirs").issue("client", ())
     (tmp_path / "tls.crt").write_bytes(shown.certificate.read_bytes())
     (tmp_path / "tls.key").write_bytes(shown.key.read_bytes())

@@ -173,6 +173,7 @@ def test_an_nginx_503_on_sys_health_is_not_mistaken_for_a_sealed_node(tmp_path: 
 def test_a_restore_that_hits_a_listener_limit_gets_a_hint_with_the_setting(
     answer: HttpResponse, setting: str, tmp_path: Path
 ) -> None:
+    """The limit may also be a proxy's: for a 413, the hint names nginx's `client_max_body_size`."""
     with balancer(SNAPSHOT, answer) as server:
         bao, leader = logged_in(server.url, tmp_path)
         with pytest.raises(BaoBackupError) as caught:
