@@ -249,7 +249,7 @@ def test_only_a_backup_that_shrank_beyond_the_limit_is_marked_and_suspends_reten
 
 
 def test_a_run_warns_about_an_existing_shrunk_mark_without_a_notification(run: Run) -> None:
-    """Under cron, the warning may be all that anybody sees. Receivers get the finding instead."""
+    """The warning names the `accept` command, since under cron it may be all that anybody sees."""
     mark = attestation_key(EARLIER, AttestationKind.SHRUNK, SETTINGS.slot)
     run.site.store.put(mark, [b"{}"])
     run.end()
@@ -258,7 +258,7 @@ def test_a_run_warns_about_an_existing_shrunk_mark_without_a_notification(run: R
     assert warnings_to_notify(run.written) == ()
 
 
-def test_the_shrunk_mark_is_written_before_the_receipt(run: Run) -> None:
+def test_after_a_data_loss_the_shrunk_mark_is_written_before_the_receipt(run: Run) -> None:
     """Otherwise a run that is killed between the two would leave a backup that counts but has no mark."""
     rewrite(run.site, EARLIER, inventory=holding(40))
     run.site.archive = archive(9, 3)

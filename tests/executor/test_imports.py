@@ -196,7 +196,6 @@ def test_an_s3_backup_with_static_keys_imports_no_cloud_sdk(backup, minio, bucke
 
 
 def test_opening_an_aws_or_azure_store_with_static_keys_imports_no_cloud_sdk():
-    """Opening a store resolves its default endpoint, but sends no request."""
     subprocess.run([sys.executable, "-c", OPEN, *LIBRARIES], env=plain_environment(), check=True)
 
 

@@ -167,7 +167,7 @@ def test_init_retries_a_transient_store_error_while_loading_the_snapshot(run):
     assert (run.end().exit_code, run.first.loads) == (0, 2)
 
 
-def test_init_by_key_succeeds_with_a_warning_and_no_pins_if_listing_is_denied(run):
+def test_init_by_key_succeeds_and_warns_but_names_no_backup_to_pin_if_listing_is_denied(run):
     run.store = FaultyStore(run.site.store, [Fault("list", StorageDeniedError("list", "403"), times=99)])
     result = run.end(choice=BackupChoice(key=EARLIER))
     assert (result.exit_code, result.to_pin) == (0, ())
@@ -213,7 +213,10 @@ def refuse_keys(_backup):
     ],
 )
 def test_a_failed_precondition_or_early_signal_stops_init_before_any_server_changes(run, prepare, reason):
-    """The signal arrives at the confirmation prompt. A former server that comes back then also stops it."""
+    """The signal arrives at the confirmation prompt.
+
+    The run also stops if a server of the former cluster comes back during that prompt.
+    """
     prepare(run)
     result = run.end(former_addresses=("https://old:8200",))
     assert (result.reason, result.tries, run.servers.calls, run.former.calls) == (reason, 0, [], [])
@@ -228,7 +231,7 @@ def test_init_refuses_unseal_keys_for_an_automatic_seal(tmp_path):
 
 
 def test_init_is_incomplete_if_the_server_seals_itself_without_the_backup(run):
-    """Without the backup's unseal keys, only the throwaway keys reveal whether it was applied."""
+    """`restore --init` has no unseal keys for the backup, and the server never applies the snapshot."""
     run.check_keys, run.first.applies = None, False
     result = run.end()
     assert result.reason == "InitIncomplete"
@@ -267,10 +270,9 @@ def test_a_node_that_cannot_join_fails_the_run_and_gets_no_key(run):
 def test_a_joining_node_that_reports_errors_counts_as_joined_only_if_they_are_its_own(
     tmp_path, failing, reason
 ):
-    """In `restore --init` with an automatic seal, a node's own internal error only calls for a restart.
+    """In `restore --init` with an automatic seal, a node's own internal error does not fail the run.
 
-    The node unsealed itself just before the restore, and the run succeeds. Any other error, such as a
-    proxy's, does not show that the node has joined, and fails the run.
+    Any other error, such as a proxy's, fails it, since that does not show that the node has joined.
     """
     run = InitRun(tmp_path, "static")
     node = run.servers.nodes[1]

@@ -68,10 +68,7 @@ def add_older(site, hours, padding=0, last=SLOT):
 @pytest.mark.parametrize("signed", [False, True])
 @pytest.mark.parametrize("earlier", ["", EARLIER])
 def test_a_backup_run_lists_the_whole_folder_exactly_twice(run, tmp_path, retention, signed, earlier):
-    """The first listing precedes the receipt, for comparing and signing. The second serves everything else.
-
-    Unless the run knows of an earlier backup, it first checks whether the folder has any object.
-    """
+    """Unless the run knows of an earlier backup, it also starts a third listing, which it does not finish."""
     make_key(tmp_path)
     signing_key = str(tmp_path / "signing") if signed else ""
     run.settings = replace(SETTINGS, earlier=earlier, retention=retention, signing_key=signing_key)
@@ -101,7 +98,7 @@ def test_retention_of_a_large_catalogue_defers_deletions_until_a_batch_is_due(ru
 
 
 def test_retention_caps_its_receipt_cache_and_still_deletes_all_due_backups(run):
-    """Anybody who can write to the bucket controls the size of receipts. Uncached ones are read again."""
+    """The cap is needed, since anybody who can write to the bucket controls the size of receipts."""
     padding = MAX_RECEIPT_BYTES // 2
     older = add_older(run.site, range(MAX_CACHED_RECEIPT_BYTES // padding + 1), padding)
     policy = RetentionPolicy(max_count=1)

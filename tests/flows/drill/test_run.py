@@ -145,7 +145,7 @@ def test_a_drill_that_reads_its_canaries_reaches_the_level_answered_and_attests_
 def test_a_wrong_or_missing_canary_exits_1_without_showing_the_real_digest(
     canary: Canary, error: type[BaoBackupError]
 ) -> None:
-    """A canary is a secret that the user names for the drill to read back, hence exit 1.
+    """A canary is a secret that the user names for the drill to read back.
 
     A path that is not inside a KV engine fails before a server starts.
     """
@@ -178,7 +178,7 @@ def test_a_damaged_backup_fails_the_drill_before_a_server_is_started() -> None:
     assert (bench.releases, bench.drill.contents) == ([], None)
 
 
-def test_a_drill_without_a_server_for_the_backups_version_fails_with_no_level() -> None:
+def test_a_drill_without_a_server_for_the_backups_version_fails_and_reaches_no_level() -> None:
     def refuse(backup: Release) -> tuple[MemoryDrillServer, MemoryDrillServer]:
         raise DrillServerMissingError("find a server", backup.version)
 
@@ -265,7 +265,7 @@ def test_a_drill_that_passes_on_the_second_attempt_succeeds_with_a_warning() -> 
     assert result.steps[0].name == "read and prove the backup"  # part of the JSON output
 
 
-def test_a_failed_drills_damage_mark_is_cleared_only_by_a_drill_with_keys() -> None:
+def test_a_damage_mark_from_a_failed_unseal_is_cleared_by_a_drill_only_if_it_has_keys() -> None:
     """A drill without keys does not get as far as the one that failed."""
     source = stored_backup()
     receipt = receipt_of(KEY, GENUINE.read_bytes(), source.stored.modified)

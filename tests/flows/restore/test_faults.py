@@ -198,13 +198,10 @@ def test_one_store_error_during_the_record_comparison_is_retried_without_warning
 
 @pytest.mark.parametrize("after", [None, 1, 1000])
 @pytest.mark.parametrize("whose", ["source", "safety"])
-def test_persistent_store_errors_during_the_comparison_succeed_with_a_warning(
+def test_a_restore_succeeds_with_a_warning_if_store_errors_prevent_the_record_comparison(
     whose: str, after: int | None
 ) -> None:
-    """The restore cannot compare the server's records with the stored backups.
-
-    A marker that it wrote before sending the snapshot is gone, which still shows that the data was replaced.
-    """
+    """The restore cannot read the stored backups to compare the server's records with them."""
     site = RestoreSite()
     (doubt,) = site.run(bao=site.slow(), **failing_later(whose, 1000, after)).warnings
     assert "its records were not compared with the backup's" in doubt

@@ -154,10 +154,9 @@ def test_a_concurrent_restore_of_a_neighbouring_backup_makes_the_outcome_unknown
 
 @pytest.mark.parametrize(("marker", "most"), [(True, 15), (False, 30)])
 def test_unrelated_data_on_the_server_is_reported_as_unknown_before_the_timeout(marker, most):
-    """The data is replaced right after the restore, which gives up within 15 s of its timeout of 60 s.
+    """The data is replaced right after the restore, which gives up in under 15 s despite a timeout of 60 s.
 
-    If it cannot write the marker that a restore erases, it may take 30 s, since the leader then gets three
-    comparisons to apply the snapshot.
+    If it cannot write the marker that a snapshot erases, it gives up in under 30 s.
     """
     site = History()
     if not marker:

@@ -190,7 +190,10 @@ def test_latest_fails_and_names_the_backup_if_the_only_receipt_is_damaged() -> N
 
 @pytest.mark.parametrize(("receipt", "why"), DAMAGED)
 def test_a_backup_with_a_damaged_receipt_is_restored_by_key_with_warnings(receipt: bytes, why: str) -> None:
-    """Only its own checksums are verified. An expected cluster id needs the receipt, so it is refused."""
+    """Only its own checksums are verified.
+
+    A restore that expects a cluster id is refused, since checking the id needs the receipt.
+    """
     site = RestoreSite()
     damage(site, EARLIER, receipt)
     with pytest.raises(BackupUnexpectedError, match="is unknown"):
@@ -311,7 +314,7 @@ def test_a_login_that_cannot_look_up_its_capabilities_warns_and_still_restores()
     site.check(data="old", submissions=1, safety=True)
 
 
-def test_a_restore_without_read_permission_needs_the_safety_backup_switched_off() -> None:
+def test_a_login_that_may_not_take_snapshots_can_restore_only_without_a_safety_backup() -> None:
     site = RestoreSite()
     site.cluster.capabilities = {SNAPSHOT: frozenset({"update"}), MARKER_PATH: frozenset({"update"})}
     with pytest.raises(SafetyBackupError, match="lacks permission to read") as caught:
@@ -349,7 +352,7 @@ def test_a_newer_snapshot_needs_force_and_a_newer_series_is_refused_even_then(
     assert site.cluster.submissions == 0
 
 
-def test_a_restore_is_refused_if_the_leader_is_older_after_the_confirmation() -> None:
+def test_a_restore_is_refused_if_the_leader_runs_an_older_version_after_confirmation() -> None:
     """In a cluster with mixed versions, an older node may take over while the user decides."""
     site = RestoreSite()
     with site.flow() as flow:
@@ -371,7 +374,10 @@ def test_a_restore_proposal_warns_if_the_backups_seal_differs_from_the_servers()
 
 @pytest.mark.parametrize("known", [True, False])
 def test_restoring_another_clusters_backup_says_to_restart_every_node(known: bool) -> None:
-    """If the outcome is unknown, this is a warning. The result's message leaves out the restart commands."""
+    """If the outcome is unknown, the advice is a warning.
+
+    After a success, the restart commands are among the next steps, but not in the result's message.
+    """
     site = RestoreSite()
     site.cluster.cluster_id = "another"
     with site.flow(bao=None if known else site.slow(), force=True) as flow:
@@ -390,7 +396,10 @@ def test_restoring_another_clusters_backup_says_to_restart_every_node(known: boo
 
 
 def test_a_backup_with_other_keys_is_refused_and_with_force_seals_the_server() -> None:
-    """The server itself refuses the unforced restore. The forced one exits 4 as RestoreSealed."""
+    """The server itself refuses the unforced restore.
+
+    The forced one, which also sets `accept_other_keys`, exits 4 as RestoreSealed.
+    """
     site = RestoreSite()
     site.cluster.keys_differ = True
     with pytest.raises(RestoreRefusedError, match="different set of unseal keys") as refused:
@@ -581,7 +590,7 @@ def test_a_safety_backup_location_without_a_store_is_a_configuration_error() -> 
 
 
 def test_a_backup_without_a_receipt_is_restored_only_by_key_and_with_a_warning() -> None:
-    """An expected cluster id cannot be checked without the receipt, so it is refused."""
+    """A restore that expects a cluster id is refused, since checking the id needs the receipt."""
     site = RestoreSite()
     site.store.delete(receipt_key(EARLIER))
     with pytest.raises(ObjectNotFoundError, match="without a receipt"):

@@ -71,7 +71,7 @@ def test_a_restore_with_trusted_keys_refuses_an_unsigned_backup_before_any_serve
 def test_a_missing_or_damaged_receipt_is_refused_only_with_trusted_keys(
     site: RestoreSite, body: bytes | None
 ) -> None:
-    """Without trusted keys, the backup's own checksums are enough for a restore."""
+    """Without trusted keys, the backup's own checksums are enough for a restore by key."""
     site.store.delete(receipt_key(EARLIER))
     if body is not None:
         site.store.create(receipt_key(EARLIER), body)

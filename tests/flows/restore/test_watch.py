@@ -151,8 +151,7 @@ def test_progress_announces_restored_data_as_soon_as_a_leader_responds_again() -
 def test_restored_data_is_announced_before_comparing_if_marker_lookups_fail_first() -> None:
     """A restore writes a marker that the snapshot erases. Here the first three lookups of it fail.
 
-    They time out while OpenBao applies a large snapshot, although it looks settled. The marker is therefore
-    checked again after the login, which waits until the snapshot is applied.
+    Such failures occur while OpenBao applies a large snapshot, although it looks settled.
     """
     site = RestoreSite()
     site.run(bao=Failing(site, "has_marker", FAILURES["a defect"], 3))
