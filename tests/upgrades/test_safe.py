@@ -39,8 +39,9 @@ def test_the_readme_commands_of_an_old_safe_recover_a_lost_cluster_and_a_lost_ho
 ):
     """A safe is the recovery folder that `init --production` writes, here that of an earlier release.
 
-    The safe's identity decrypts the backup, its login restores it, and the new host gets the settings.
-    Afterwards, `init --update-safe` updates the safe and keeps the content of all its earlier files.
+    The restored server serves the backup's secret, and the new host gets the old retention policy, first
+    recipient and notification receiver. Afterwards, `init --update-safe` succeeds and keeps the content of
+    all the safe's earlier files.
     """
     recorded = RELEASES / commit
     site = shutil.copytree(recorded / "production", tmp_path / "site")

@@ -28,7 +28,7 @@ def test_no_recorded_part_of_the_public_surface_is_removed_or_changed(surface):
     """The surface covers commands, JSON output, the Python API, CRDs, chart values, reasons and metrics.
 
     Only a requirement on users may be dropped. If this fails after a rename, keep the old name beside the new
-    one. Only a wrong result may be corrected: see docs/reference/stability.md.
+    one. See docs/reference/stability.md for the rules.
     """
     assert sorted(surface) == PARTS
     found = [each for part in PARTS for each in breaks(recorded(part), surface[part])]

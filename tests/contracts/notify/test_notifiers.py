@@ -145,7 +145,7 @@ def test_uptime_kuma_gets_down_for_failure_up_for_success_and_no_start_or_test()
 
 
 def test_receivers_are_kept_when_their_optional_folder_disappears(tmp_path):
-    """The folder holds the URLs for notifications, and these must still report that the disk is gone."""
+    """They are still needed, since the disappearance of the folder's disk may have to be reported."""
     receivers = Receivers((), tmp_path / "secret", optional=True)
     assert receivers.read() == {}
     (tmp_path / "secret").mkdir()
@@ -156,6 +156,7 @@ def test_receivers_are_kept_when_their_optional_folder_disappears(tmp_path):
 
 
 def test_receiver_lines_accept_shell_syntax_but_keep_a_semicolon_inside_a_url():
+    """The shell syntax is `export`, quotes, a comment, and a semicolon between two assignments."""
     lines = ["export a='http://h/#x'; b=http://h/ # the team", "c=http://h/;p=$1", "d = http://h/"]
     found = {each.name: each.url for each in parse_receivers(lines)}
     assert found == {"a": "http://h/#x", "b": "http://h/", "c": "http://h/;p=$1", "d": "http://h/"}
@@ -216,8 +217,11 @@ def test_a_receivers_url_and_name_decide_whether_it_is_a_ping_and_what_it_watche
     assert open_notifier(Receiver(name, url)).role.watches == watches
 
 
-def test_in_a_scrub_a_ping_from_the_shared_receivers_file_still_watches_backups(tmp_path):
-    """A successful scrub must not hide missing backups. A ping that is given directly watches the scrub."""
+def test_in_a_scrub_a_ping_url_from_the_receivers_file_is_still_meant_for_backups(tmp_path):
+    """A ping URL that is passed to the command directly monitors the scrub.
+
+    The shared file's URL does not, since a successful scrub would then hide missing backups.
+    """
     (tmp_path / "file").write_text(f"shared=http://127.0.0.1:1/ping/{UUID}")
     found = Receivers([f"own=http://127.0.0.1:2/ping/{UUID}"], tmp_path / "file", command="scrub").read()
     assert {name: each.role.watches for name, each in found.items()} == {"own": "scrub", "shared": "backup"}

@@ -157,8 +157,8 @@ class BaoContract:
     ) -> None:
         """The index is at least the highest that any node had applied before the request.
 
-        The check exists to drop a standby's older snapshot and request another. Here none is dropped, and the
-        leader's address is detected as a single node, not a load balancer.
+        It serves to recognize a standby's older snapshot. Here no snapshot is dropped, and the leader's
+        address is detected as a single node.
         """
         bao = cluster.open()
         leader = bao.find_leader()
@@ -265,9 +265,9 @@ class BaoContract:
             assert bao.has_marker(bao.find_leader()) is True
 
     def test_write_marker_without_permission_returns_0_and_records_no_marker(self, cluster: Cluster) -> None:
-        """`write_marker` returns the marker's lifetime in seconds.
+        """The result is the marker's lifetime in seconds.
 
-        A restore is detected by the marker's loss.
+        A marker is an entry in the server's data whose loss reveals a restore.
         """
         bao = cluster.open(AuthMethod.TOKEN, Rights.BARE)
         leader = bao.find_leader()

@@ -168,7 +168,7 @@ SCRUB = StartTask(name="scrub-bao-20261122-020000")
 
 
 @pytest.mark.parametrize("task", [CHECK, SCRUB], ids=["check", "scrub"])
-def test_a_check_or_scrub_is_observed_as_a_task_runs_once_and_can_then_be_deleted(
+def test_a_check_or_scrub_is_listed_as_a_task_and_cannot_be_restarted_once_deleted(
     stage: Stage, task: StartTask
 ) -> None:
     """A task is not listed among the backup runs, and its result survives a restart of the manager."""

@@ -42,9 +42,9 @@ def test_describe_on_a_fresh_store_reports_no_versioning_and_adds_or_deletes_no_
 
 
 def test_the_stores_clock_is_not_behind_its_last_write_and_reading_it_adds_no_key(store):
-    """Folders and S3 can be full, so they must report their time without storing an object.
+    """The time may lag by less than two seconds.
 
-    The time may lag by less than two seconds. Other stores may return None.
+    Folder and S3 stores must report a time; other stores may return None.
     """
     store.create(KEY, b"body")
     written, now = store.head(KEY).modified, store.now(KEY.rpartition("/")[0])
@@ -189,6 +189,7 @@ def test_describe_parses_aws_abort_rules_kms_key_ids_and_a_lock_period_in_years(
 
 @pytest.mark.parametrize("status", [405, 501])
 def test_describe_reports_no_features_if_the_s3_server_does_not_implement_the_calls(status: int) -> None:
+    """The server responds with 405 or 501, and every fact keeps the default of `StoreFacts`."""
     with Answering() as server:
         server.reply = HttpResponse(status, "<Error><Code>NotImplemented</Code></Error>")
         assert open_vendor("s3", server.url).describe() == StoreFacts()

@@ -36,13 +36,16 @@ def run_suite(minio, bucket, keys, tests, cache):
 
 
 def test_the_in_folder_wrapper_implements_every_method_of_the_store_port():
-    """A new method of the port must also confine its keys to the test's folder."""
+    """`InFolder` confines keys to a test's folder.
+
+    `location` and `describe` are exempt, as they take no key.
+    """
     assert {name for name in vars(Store) if name[0] != "_"} <= {*vars(InFolder), "location", "describe"}
 
 
 @pytest.mark.servers
 def test_running_the_suite_in_a_users_bucket_leaves_its_objects_and_uploads_in_place(minio, bucket, tmp_path):
-    """Three storage tests run with `--store`, and the user's objects and upload use the tests' own keys."""
+    """Three storage tests run with `--store`. The user's objects have the same key names as the tests use."""
     existing_keys = sorted([KEY, "a/b", f"mine/{KEY}", "mine/a/b"])
     for key in existing_keys:
         minio.root.put(bucket, key, b"the user's")
@@ -59,7 +62,7 @@ def test_running_the_suite_in_a_users_bucket_leaves_its_objects_and_uploads_in_p
 
 @pytest.mark.servers
 def test_the_suite_trusts_the_ca_in_ssl_cert_file_for_a_users_tls_store(minio_tls, tmp_path):
-    """Without `--store`, the tests trust none of the machine's certificate authorities."""
+    """The suite runs with `--store`, and its create test passes over TLS with a private CA."""
     minio_tls.root.make_bucket("named")
     result = run_suite(minio_tls, "named", minio_tls.root.keys, CREATE_TEST, tmp_path)
     minio_tls.root.remove_bucket("named")
