@@ -38,7 +38,7 @@ def problems(changes: dict[str, Any]) -> list[str]:
 
 
 def test_a_managed_cluster_gets_one_address_per_replica_and_the_mounted_ca() -> None:
-    """The addresses follow from the cluster's name. The CA is in a Secret that its operator creates."""
+    """The addresses follow from the cluster's name. There are three replicas by default."""
     found = settings({"spec.replicas": 2})
     assert found.bao.connection.addresses == (
         "https://prod-0.prod.default.svc:8200",
@@ -310,7 +310,7 @@ def test_a_setting_unusable_in_a_backup_job_is_refused_with_its_field_path(
 def test_harmless_job_templates_and_mounted_folder_targets_have_no_job_problems(
     changes: dict[str, Any],
 ) -> None:
-    """A document without `spec.backup` or without a login has none either: preflight reports those."""
+    """A document without `spec.backup` or without a login has none either, since preflight covers those."""
     assert problems(changes) == []
 
 

@@ -173,6 +173,7 @@ def test_a_connection_resolves_its_service_to_an_address_and_its_ca_to_a_file(
 
 
 def test_retention_under_either_field_name_and_verify_reach_the_settings() -> None:
+    """The retention policy may be given as `retention` or as `retentionPolicy`."""
     for name in ("retention", "retentionPolicy"):
         found = settings(**{name: {"maxCount": 3, "maxAge": "168h"}}, verify="Full")
         assert found.retention == RetentionPolicy(max_count=3, max_age=timedelta(days=7))
@@ -181,7 +182,10 @@ def test_retention_under_either_field_name_and_verify_reach_the_settings() -> No
 
 @pytest.mark.parametrize(("given", "own"), [(14_400, 14_340), (240, 180), (100, 75), (10, 7.5)])
 def test_a_runs_own_deadline_is_shorter_than_active_deadline_seconds(given: int, own: float) -> None:
-    """The run stops before it is killed. The margin is a minute or a quarter of the time, if that is less."""
+    """The margin is a minute or a quarter of the time, whichever is less.
+
+    It exists so that the run can stop by itself before it is killed.
+    """
     assert settings(activeDeadlineSeconds=given).deadline_seconds == own
 
 

@@ -80,7 +80,8 @@ def test_a_restores_accepted_time_is_its_documents_creation_time() -> None:
     assert found.accepted == datetime(2026, 11, 22, 3, 0, 17, tzinfo=UTC)
 
 
-def test_backup_key_expected_values_and_force_reach_the_executors_environment() -> None:
+def test_a_restores_key_expectations_and_force_reach_the_executors_environment() -> None:
+    """The expectations are the backup's digest, size, cluster id and version."""
     source = {
         "key": KEY,
         "expectedDigest": "sha256:" + "ab" * 32,
@@ -166,9 +167,9 @@ def test_the_login_comes_from_the_restore_then_spec_restore_then_self_init(
 
 
 def test_a_restore_inherits_the_backup_job_template_but_not_its_service_account() -> None:
-    """The role of the backups' ServiceAccount may only read.
+    """The account is left out, since its role may only read.
 
-    A restore that has its own `jobTemplate` uses that instead.
+    A restore's own `jobTemplate` takes precedence.
     """
     borrowed = {"spec.backup.jobTemplate": MOUNTED | {"serviceAccountName": "backups"}}
     found = restore_template(*documents({}, borrowed))

@@ -82,7 +82,7 @@ MISTAKES: dict[str, tuple[Json, list[Json], dict[str, Json]]] = {
 
 
 @pytest.mark.parametrize("case", MISTAKES)
-def test_an_error_in_the_cluster_blocks_only_restores_that_need_that_field(case: str) -> None:
+def test_an_invalid_cluster_field_blocks_only_the_restores_that_need_it(case: str) -> None:
     changes, without, needing = MISTAKES[case]
     wrong = document(changes)
     for restore in without:

@@ -90,7 +90,6 @@ NOTHING: dict[str, tuple[tuple[StoredBackup, ...], BackupChoice, str]] = {
 def test_with_no_eligible_backup_the_error_describes_the_backups_that_exist(
     backups: tuple[StoredBackup, ...], wanted: BackupChoice, why: str
 ) -> None:
-    """The description tells the user what to request instead."""
     with pytest.raises(ObjectNotFoundError) as caught:
         require_eligible_backups(wanted, PREFIX, backups)
     assert caught.value.why == why
@@ -133,7 +132,10 @@ def test_exactly_the_proven_non_safety_backups_up_to_the_cutoff_are_eligible(
 def test_a_backup_is_too_late_if_its_run_or_stream_started_after_the_cutoff(
     wanted: BackupChoice, started: datetime | None, late: bool
 ) -> None:
-    """A caught-up backup has newer data than its slot suggests. An adopted backup has no start time."""
+    """The start time counts, since a caught-up backup has newer data than its slot suggests.
+
+    A backup without a start time is not too late.
+    """
     assert taken_too_late(wanted, replace(genuine(), started=started)) == late
     early = replace(genuine(), started=NOON, stream_started=started)
     assert taken_too_late(wanted, early) == late, "a run that waited is of when its stream began"
@@ -187,7 +189,7 @@ def test_no_choice_two_choices_or_a_mismatched_source_is_a_configuration_error(
         check_backup_choice(replace(SETTINGS, **changes))
 
 
-def test_is_in_folder_requires_the_direct_parent_and_a_valid_backup_name() -> None:
+def test_a_key_is_in_a_folder_only_as_its_direct_child_with_a_valid_backup_name() -> None:
     key = backup(1).key
     assert is_in_folder(key, PREFIX)
     assert not is_in_folder(key, "default")

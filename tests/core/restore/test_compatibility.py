@@ -93,8 +93,8 @@ def test_a_backup_with_an_unexpected_digest_size_cluster_or_version_is_refused(
         check_expected_backup("it", wanted, CONTENTS, receipt)
 
 
-def test_the_snapshot_version_is_the_receipts_if_newer_and_else_the_inventorys() -> None:
-    """The snapshot of an upgraded server lists every version that it has run, so the newest one counts."""
+def test_a_snapshots_server_version_is_the_newer_of_receipt_and_inventory() -> None:
+    """Without a receipt, the version in the snapshot's inventory is used."""
     receipt = replace(RECEIPT, cluster=replace(RECEIPT.cluster, server_version="2.10.0"))
     assert snapshot_version(CONTENTS, receipt) == "2.10.0"
     assert snapshot_version(CONTENTS, None) == CONTENTS.inventory.server_version
@@ -131,7 +131,7 @@ def test_a_newer_patch_release_needs_force_and_a_newer_series_is_always_refused(
 ) -> None:
     """A backup from a newer minor or major version is refused even with force.
 
-    A server that accepts such data never becomes active again. Versions are compared as numbers. Other
+    The hint explains that the server would never become active again. Versions are compared as numbers. Other
     differences, such as an Enterprise snapshot, cause at most a warning.
     """
     later = version_sort_key(snapshot.strip("v"))[:2] > version_sort_key(server.strip("v"))[:2]
@@ -224,10 +224,7 @@ def sealed(seal: Seal | None, *keys: str) -> Inventory:
 def test_compatible_seals_warn_only_about_other_shamir_shares_or_an_unnamed_seal(
     backup: Inventory, server: Seal, server_keys: tuple[str, ...], words: str
 ) -> None:
-    """An automatic seal's recovery shares are not compared with the backup's stored keys.
-
-    Equal shares do not prove equal keys, which `compare_keys` checks.
-    """
+    """The seal's share count is compared only for a Shamir seal, and the result is the same with force."""
     for force in (True, False):
         found = compare_seals(backup, server, server_keys, LEADER, force=force, accepted=False)
         assert (words in found[0]) if words else (found == ())
@@ -301,7 +298,10 @@ OWN = tuple(server.address for server in CONTENTS.meta.servers)
 def test_another_cluster_id_or_other_members_mark_a_backup_as_from_other_nodes(
     receipt, leader, members, keys, other
 ) -> None:
-    """Without a receipt the cluster id is unknown, so the key generation decides."""
+    """A member added since the backup makes no difference.
+
+    Without a receipt the cluster id is unknown, so the key generation decides.
+    """
     assert may_be_from_other_nodes(CONTENTS, receipt, leader, members, keys) is other
 
 
@@ -311,7 +311,7 @@ def test_a_warning_names_the_snapshots_nodes_unless_the_cluster_is_a_single_node
 ) -> None:
     """The warning is for restoring a backup that other nodes made. An unknown membership also gets it.
 
-    A source node that is still running can permanently remove a standby that reaches it.
+    It is needed because a source node that is still running could permanently remove a standby.
     """
     assert [OWN[0] in warning for warning in compare_members(CONTENTS, members)] == [True] * warned
 

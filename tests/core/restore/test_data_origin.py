@@ -115,13 +115,13 @@ VERDICTS = [
 @pytest.mark.parametrize(("origin", "seen", "verdict"), VERDICTS)
 @pytest.mark.parametrize("basis", Basis)
 @pytest.mark.parametrize("submitted", [ACCEPTED, LOST])
-def test_backup_data_means_restored_and_old_data_under_a_new_leader_not_restored(
+def test_the_verdict_is_restored_for_backup_data_and_not_for_a_new_leaders_old_data(
     origin: DataOrigin, seen: HealthSample, verdict: Verdict, basis: Basis, submitted: SubmittedSnapshot
 ) -> None:
-    """This is the verdict after a snapshot was sent. Old data without a known new leader leaves it open.
+    """After a snapshot was sent, data of unknown origin leaves the verdict open.
 
-    The leader that received the snapshot may still apply it. Data whose origin is still unknown leaves it
-    open too.
+    So does old data without a known new leader, since the leader that received the snapshot may still apply
+    it.
     """
     assert decide_verdict(submitted, seen, Evidence(origin=origin, basis=basis, text="holds it")) is verdict
 

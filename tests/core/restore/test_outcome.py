@@ -78,7 +78,7 @@ def test_a_restore_warns_if_its_records_differ_from_the_backups_or_were_not_comp
 def test_a_sealed_server_gives_restore_sealed_error_only_if_the_seal_was_expected(
     submitted: SubmittedSnapshot, kind: type[Exception], why: str, hint: str
 ) -> None:
-    """A seal is expected only after the server accepted a forced restore with other keys.
+    """A seal is expected if the server accepted a snapshot that was known to be able to seal it.
 
     Otherwise the outcome is unknown. The hint depends on whose keys the server may now need.
     """
@@ -93,7 +93,7 @@ def test_a_sealed_server_gives_restore_sealed_error_only_if_the_seal_was_expecte
 
 
 @pytest.mark.parametrize(("sent", "kind"), [(ACCEPTED, RestoreSealedError), (LOST, RestoreUnknownError)])
-def test_the_sealed_error_for_an_automatic_seal_names_it_and_no_unseal_keys(
+def test_advice_for_a_sealed_server_names_its_automatic_seal_and_not_unseal_keys(
     sent: SubmittedSnapshot, kind: type[Exception]
 ) -> None:
     error = sealed_error(
@@ -117,7 +117,8 @@ def test_a_failing_server_counts_as_sealed_only_if_the_backup_has_another_seal()
     assert "configure the backup's seal" in error.hint
 
 
-def test_the_not_applied_error_names_the_new_leader_and_the_evidence_and_exits_4() -> None:
+def test_the_error_for_an_unapplied_snapshot_names_the_new_leader_and_the_evidence() -> None:
+    """After a restore, a new leader still has the old data. The exit code is 4."""
     evidence = Evidence(
         origin=DataOrigin.BEFORE, basis=Basis.RECORDS, text="holds 1 of the 9 records of the backup"
     )

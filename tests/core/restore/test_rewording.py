@@ -33,7 +33,7 @@ def test_a_hint_reworded_for_a_restore_document_has_no_option_outside_a_command(
 
 @pytest.mark.parametrize("kind", errors_of(drill, keys, server, storage, verification))
 def test_a_hint_reworded_for_a_cluster_document_has_no_option_outside_a_command(kind):
-    """Under `serve` and on Kubernetes, a scheduled run is configured only by the cluster's document."""
+    """Default hints lose their command-line options, since only a document configures a scheduled run."""
     assert options_outside_commands(reword_for_cluster_document(kind.default_hint)) == []
 
 
@@ -62,6 +62,7 @@ def test_each_option_survives_a_round_trip_through_its_field_name(option):
     ],
 )
 def test_options_are_reworded_to_fields_except_inside_a_bao_backup_command(message, fields, options):
+    """In a message, an option such as `--force` becomes the OpenBaoRestore field `spec.force: true`."""
     assert (options_to_fields(message), fields_to_options(options_to_fields(message))) == (fields, options)
 
 

@@ -109,7 +109,10 @@ def test_restart_steps_use_kubectl_for_a_pod_systemctl_for_a_machine_and_unseal_
     ("more", "between"), [(0, []), (None, ["restart each further standby in the same way"])]
 )
 def test_restart_steps_put_the_leader_last_after_named_and_unnamed_standbys(more, between):
-    """For Vault, the commands use its own program, and the texts do not mention stale policies."""
+    """If the number of standbys is unknown, a step for any further ones precedes the leader's.
+
+    The server is Vault, so the commands use `vault`, and the texts do not mention stale policies.
+    """
     nodes = (Standby(name="b", address=B),)
     stale = StaleStandbys(nodes=nodes, more=more, leader=Standby(name="a", address=A), product="Vault")
     order, first, *others, last = restart_steps(stale)
@@ -123,8 +126,8 @@ def test_restart_steps_put_the_leader_last_after_named_and_unnamed_standbys(more
 @pytest.mark.parametrize(
     ("voters", "votes", "pauses"), [(2, True, True), (2, False, False), (3, True, False), (None, True, False)]
 )
-def test_restart_steps_warn_of_a_pause_only_for_one_of_exactly_two_voters(voters, votes, pauses):
-    """The total includes the voters that need no restart."""
+def test_restart_steps_warn_of_a_pause_only_when_restarting_one_of_two_voters(voters, votes, pauses):
+    """Such a restart costs the quorum. The two include any voter that needs no restart."""
     order, _ = restart_steps(StaleStandbys(nodes=(Standby(name="b", voter=votes),), voters=voters))
     assert ("two voters" in order) is pauses
 
@@ -137,7 +140,10 @@ def test_a_member_that_the_leader_does_not_hear_from_is_listed_first_for_a_resta
 
 
 def test_restart_steps_tell_the_user_to_let_an_unavailable_node_catch_up_first():
-    """A node loads its old data when it starts. Its address, which comes from a server, is shell-quoted."""
+    """The order matters, since a node that is restarted too early loads its old data.
+
+    The node's address is shell-quoted, since it comes from a server.
+    """
     node = Standby(name="b", address="https://b;reboot", available=False)
     _, commands = restart_steps(StaleStandbys(nodes=(node,)))
     assert commands.index("catch up") < commands.index("restart")

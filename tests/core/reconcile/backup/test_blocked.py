@@ -157,7 +157,7 @@ def test_a_changed_blocking_reason_emits_a_new_event_and_updates_the_condition()
 
 
 def test_health_is_probed_only_when_a_due_slot_is_otherwise_unblocked() -> None:
-    """Each probe costs a request, so none is sent between slots or while another holder has the lock."""
+    """Each probe costs a request, so none is sent while another holder has the lock."""
 
     class Counting(World):
         probes = 0
@@ -177,6 +177,7 @@ def test_health_is_probed_only_when_a_due_slot_is_otherwise_unblocked() -> None:
 
 
 def test_another_holders_month_old_lock_is_left_intact_and_blocks_backups() -> None:
+    """The holder is a restore, and this runtime cannot see whether restores have ended."""
     world = World()
     world.lock = OperationLock(
         operation="Restore", holder="openbaorestore/x", acquired_at=at("00:00") - 30 * DAY

@@ -117,7 +117,7 @@ def test_a_running_or_failed_check_holds_no_lock_and_blocks_no_backup() -> None:
     "changes",
     [{"schedule": "0 3 * * *"}, {"spec__connection": {"addresses": ["https://bao:8200"]}}],
 )
-def test_a_changed_schedule_or_connection_starts_a_new_check(changes: dict[str, Any]) -> None:
+def test_a_changed_schedule_or_connection_starts_a_new_configuration_check(changes: dict[str, Any]) -> None:
     world = checking()
     end(world)
     world.edit(**changes)
@@ -149,7 +149,7 @@ def test_reverting_a_configuration_change_starts_a_new_check() -> None:
     assert len(world.checks) == 3
 
 
-def test_disabling_checks_removes_the_condition_and_reenabling_checks_again() -> None:
+def test_disabling_checks_removes_the_condition_and_reenabling_starts_a_new_check() -> None:
     """`checkOnCreate` is switched off and on again. The condition is ConfigurationProven."""
     world = checking()
     end(world)
@@ -183,7 +183,7 @@ def test_a_paused_or_invalid_document_is_not_checked_until_it_is_corrected(chang
     assert len(world.checks) == 1
 
 
-def test_a_check_waits_while_the_concurrency_limit_is_reached() -> None:
+def test_a_configuration_check_waits_while_the_concurrency_limit_is_reached() -> None:
     world = World(checkOnCreate=True)
     world.room = False
     world.settle()
@@ -193,12 +193,12 @@ def test_a_check_waits_while_the_concurrency_limit_is_reached() -> None:
     assert len(world.checks) == 1
 
 
-def test_a_check_starts_even_if_the_schedule_is_suspended() -> None:
-    """A check is most useful before the first slot."""
+def test_a_configuration_check_starts_even_if_the_schedule_is_suspended() -> None:
     assert len(checking(suspend=True).checks) == 1
 
 
-def test_a_lost_check_start_is_retried_and_reported_as_run_lost_if_it_never_appears() -> None:
+def test_a_check_that_fails_to_start_is_retried_and_finally_reported_as_run_lost() -> None:
+    """The action that starts the configuration check is silently lost, either once or for six minutes."""
     world = World(checkOnCreate=True)
     world.lost = (StartTask,)
     world.round()

@@ -42,7 +42,7 @@ def test_a_limit_of_zero_admits_a_thousand_concurrent_runs() -> None:
 
 
 @pytest.mark.parametrize("end", [NOTHING, OVER, TO_RETRY, WAITS_ELSE])
-def test_a_run_counts_against_the_limit_until_its_status_shows_it_finished(end: BackupStatus) -> None:
+def test_a_run_counts_against_the_limit_only_while_the_status_shows_it_running(end: BackupStatus) -> None:
     limit = full(1)
     assert limit.admits("0")
     assert limit.try_track("0", RUNS)

@@ -54,7 +54,7 @@ def test_backups_continue_with_the_last_valid_document_after_an_invalid_edit() -
     assert (valid.status, valid.message) == ("True", "the document is valid")
 
 
-def test_a_document_that_was_never_invalid_gets_no_document_valid_condition() -> None:
+def test_a_document_that_never_had_an_error_or_warning_has_no_document_valid_condition() -> None:
     world = World()
     world.until(at("01:00"))
     assert world.status.condition("DocumentValid") is None

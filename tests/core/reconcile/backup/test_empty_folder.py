@@ -36,15 +36,15 @@ def test_a_scheduled_run_to_the_same_folder_is_given_the_last_backup_to_find() -
     ("first", "second"),
     [(FOLDER, {**FOLDER, "path": "/mnt/larger"}), (BUCKET, BUCKET), (BUCKET, FOLDER), (FOLDER, BUCKET)],
 )
-def test_a_run_to_a_bucket_or_a_new_folder_expects_no_earlier_backup(
+def test_a_run_to_a_bucket_or_a_new_folder_does_not_require_an_earlier_backup(
     first: dict[str, Any], second: dict[str, Any]
 ) -> None:
-    """A new folder may be empty, and so may any bucket: it simply needs new backups."""
+    """The requirement serves to detect an unmounted disk, so it applies only to an unchanged folder."""
     _, run = second_run(first, second)
     assert run.earlier == ""
 
 
-def test_a_manual_backup_expects_no_earlier_backup_in_the_folder() -> None:
+def test_a_manual_backup_does_not_require_an_earlier_backup_in_the_folder() -> None:
     """This lets backups resume after a user has deleted all of them on purpose."""
     _, run = second_run(FOLDER, FOLDER, trigger="now")
     assert run.earlier == ""

@@ -166,7 +166,7 @@ def test_a_failure_observed_after_the_slots_deadline_is_not_retried() -> None:
 
 
 def test_a_missing_run_is_started_again_under_the_same_name_while_its_slot_is_open() -> None:
-    """A run is missing if its start was lost, or if a user deleted it."""
+    """The run is missing because the action that should have started it was lost."""
     world = World(schedule="0 2 * * *")
     world.lost = (StartRun,)
     world.until(at("02:30"))

@@ -80,7 +80,7 @@ def test_a_slots_successful_retry_is_not_mistaken_for_the_requested_run() -> Non
 
 
 def test_a_request_overwritten_by_another_is_reported_as_lost() -> None:
-    """The annotation holds one request, so repeating the first too early would overwrite the second."""
+    """The trigger annotation holds only one request. The first stays open until the running backup ends."""
     world = world_at("01:00")
     first, second = Author(world), Author(world, "by hand")
     assert (first.look(), second.look()) == (RequestState.OPEN, RequestState.OPEN)
@@ -92,7 +92,7 @@ def test_a_request_overwritten_by_another_is_reported_as_lost() -> None:
     ("reason", "state"), [("", RequestState.SUCCEEDED), ("StorageFull", RequestState.FAILED)]
 )
 def test_a_requests_outcome_stays_readable_until_the_next_run_succeeds(reason, state) -> None:
-    """The next run starts in the same round that records the outcome."""
+    """A second request is waiting to run. Once its run succeeds, the first request is reported as lost."""
     world = world_at("00:10")
     author = Author(world)
     author.look()

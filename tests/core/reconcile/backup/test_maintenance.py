@@ -142,7 +142,6 @@ def test_a_scrub_waits_while_paused_or_out_of_capacity_and_then_runs_its_newest_
 
 
 def test_a_scrub_does_not_start_until_the_restore_hold_is_removed() -> None:
-    """The OpenBao operator's retention and restore tests also wait during a restore hold."""
     world = scrubbing(suspend=True)
     world.edit(metadata__annotations={"openbao.org/restore-hold": "uid"})
     world.until(at("02:10"))
@@ -152,8 +151,8 @@ def test_a_scrub_does_not_start_until_the_restore_hold_is_removed() -> None:
     assert list(world.checks) == ["scrub-prod-20261122-013000"]
 
 
-def test_a_lost_scrub_start_is_retried_and_recorded_as_run_lost_if_it_never_appears() -> None:
-    """The manager may be killed before it starts the run."""
+def test_a_scrub_that_fails_to_start_is_retried_and_finally_recorded_as_run_lost() -> None:
+    """The action that starts the scrub is silently lost, for either two minutes or six."""
     world = scrubbing(suspend=True)
     world.lost = (StartTask,)
     world.until(at("00:32"))

@@ -127,7 +127,6 @@ def test_six_preflight_messages_name_the_cause_that_blocks_a_backup() -> None:
 
 @pytest.mark.parametrize("phase", ["Failed", "Upgrading", "Initializing"])
 def test_with_spec_connection_a_phase_other_than_running_still_blocks_a_run(phase: str) -> None:
-    """`spec.connection` only makes an empty phase acceptable."""
     connection = {"spec.connection": {"addresses": ["https://bao:8200"]}}
     blocked = preflight(observed({**connection, "status.phase": phase}), Trigger.SCHEDULED)
     assert blocked is not None
@@ -148,7 +147,7 @@ def test_an_empty_phase_and_an_unfinished_restore_each_block_a_run() -> None:
 
 
 def test_a_restore_run_blocks_backups_until_it_finishes_even_without_its_document() -> None:
-    """A restore keeps running when its document is deleted."""
+    """The run itself must block them, since deleting its document does not stop it."""
     run = Run(name="restore-gone", state=RunState.UNFINISHED)
     blocked = preflight(observed(restores=(), restore_runs=(run,)), Trigger.SCHEDULED)
     assert blocked is not None
@@ -160,7 +159,7 @@ def test_a_restore_run_blocks_backups_until_it_finishes_even_without_its_documen
     assert preflight(observed(restores=(), restore_runs=(over,)), Trigger.SCHEDULED) is None
 
 
-def test_of_several_obstacles_the_configuration_is_reported_first_then_the_phase() -> None:
+def test_preflight_reports_suspend_before_the_phase_and_the_phase_before_a_lock() -> None:
     """When several things block a backup, preflight should report the one to act on first."""
     blocked = preflight(
         observed({"spec.backup.suspend": True, "status.phase": "Failed"}, lock=UPGRADE, runs=(THEIRS,)),

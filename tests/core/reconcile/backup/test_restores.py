@@ -43,7 +43,7 @@ def test_a_restore_keeps_its_lock_while_it_may_still_be_unfinished() -> None:
     assert without.lock == LOCK, "a runtime without documents of restores"
 
 
-def test_a_lock_whose_holder_is_not_a_restore_is_not_released_as_stale() -> None:
+def test_a_restore_lock_with_an_unrecognised_holder_is_not_released_as_stale() -> None:
     """The holders include an upgrade, and names that merely resemble a restore's."""
     for holder in ("openbaocluster/upgrade", "openbaorestore", "another/openbaorestore/back"):
         world = RestoreWorld()

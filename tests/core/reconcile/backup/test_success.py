@@ -274,8 +274,11 @@ def test_a_shrunk_backup_emits_one_event_and_keeps_a_condition_while_reported() 
     assert len(world.event_messages("InventoryDropped")) == 1
 
 
-def test_shrunk_fork_and_encryption_findings_survive_a_backup_that_cannot_list() -> None:
-    """The next backup that does list its target, and finds no problem, clears all three."""
+def test_three_findings_survive_a_backup_that_cannot_list_its_target() -> None:
+    """The findings are InventoryDropped, ClusterForked and EncryptionStopped.
+
+    The next backup that does list its target, and finds no problem, clears all three.
+    """
     world = World()
     codes = {"InventoryDropped", "ClusterForked", "EncryptionStopped"}
     for hour, fields, expected in (

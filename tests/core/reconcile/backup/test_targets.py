@@ -146,7 +146,7 @@ def test_a_tracked_request_stays_open_during_the_fallback_and_then_succeeds():
 
 
 def test_a_fallbacks_copy_ignores_its_schedule_when_the_primary_recovers():
-    """The copy hands the fallback's backups over. It runs after each backup until it succeeds."""
+    """Once the fallback has stored a backup, its copy runs after each later backup until it succeeds."""
     world = at_the_first_slot(NEAR | {"schedule": "0 0 1 1 *"})
     finish(world, "StorageUnreachable")
     finish(world)
@@ -162,7 +162,10 @@ def test_a_fallbacks_copy_ignores_its_schedule_when_the_primary_recovers():
 
 @pytest.mark.parametrize(("field", "code"), [("shrunk", "InventoryDropped"), ("forked", "ClusterForked")])
 def test_a_shrunk_or_forked_mark_in_a_secondary_target_is_a_finding(field, code):
-    """A failed copy keeps the finding. A copy that finds no mark clears it, as does removing the target."""
+    """A copy reports a backup that is marked as shrunk (InventoryDropped) or forked (ClusterForked).
+
+    A failed copy keeps the finding. A copy that finds no mark clears it, as does removing the target.
+    """
     world = at_the_first_slot(VAULTED)
     held = (code, "vaulted", "warning")
     for hour, reason, mark, expected in (
@@ -282,7 +285,7 @@ def test_copies_wait_for_the_first_backup_in_a_moved_primary_target(target):
     assert end_task(world) == ("copy", "vaulted")
 
 
-def test_a_run_expects_no_earlier_backup_after_a_folders_prefix_changes():
+def test_a_run_does_not_require_an_earlier_backup_after_a_folders_prefix_changes():
     """Otherwise every scheduled backup would mistake the empty prefix for an unmounted disk."""
     folder = {"provider": "file", "path": "/backups"}
     world = live(World(schedule="0 2 * * *", target=folder), 1)

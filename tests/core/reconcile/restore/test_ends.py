@@ -414,7 +414,7 @@ def test_a_job_suspended_by_someone_else_is_reported_with_advice_to_delete_it() 
 
 
 def test_a_restores_events_are_emitted_once_even_if_taking_the_lock_conflicts() -> None:
-    """The next round finds the status already saved, and would not emit these events."""
+    """They are emitted in the round with the conflict, since the next one finds the status already saved."""
     world = RestoreWorld()
     world.request_restore({"spec.targetLifecycle": "Retain"})
     world.meanwhile["save_lock"] = lambda: world.lock(None)

@@ -111,7 +111,7 @@ def test_a_blocked_restore_reports_why_retries_each_minute_and_starts_when_clear
 
 @pytest.mark.parametrize("case", WAITS)
 def test_a_restore_blocked_for_a_day_fails_as_waited_too_long_and_never_starts(case: str) -> None:
-    """A late start would overwrite the data written since. The cluster then has no unfinished restore."""
+    """It fails even though the obstacle is now gone, since a late start would overwrite newer data."""
     come, reason, words, go = WAITS[case]
     world = RestoreWorld()
     come(world)

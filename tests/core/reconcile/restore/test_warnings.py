@@ -84,7 +84,7 @@ def test_truncated_warnings_end_with_a_count_and_a_kubectl_logs_command():
     ],
 )
 def test_the_status_names_the_safety_backups_key_and_target_and_how_to_restore_it(key, reported, target, way):
-    """A fallback stores the safety backup if the primary target does not respond."""
+    """The target is either the primary or a fallback. An encrypted backup also needs `identitySecretRef`."""
     status = ended(safety_key=key, target=reported).status()
     assert (status.safety_backup_key, status.safety_backup_target) == (key, target)
     assert status.message.endswith(way)
