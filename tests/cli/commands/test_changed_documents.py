@@ -128,7 +128,6 @@ def test_check_and_the_next_backup_warn_of_backups_that_a_change_left_unmanaged(
 def test_a_printed_discard_command_deletes_only_from_the_target_it_was_printed_for(
     command, world, server, back_up, time_machine, printed_by, how
 ):
-    """The other target keeps its copies, even without --dry-run."""
     far = world.folder / "far"
     far.mkdir()
     secondary = {"name": "far", "target": {"provider": "file", "path": str(far)}}
@@ -239,7 +238,9 @@ def test_check_and_backup_warn_of_earlier_backups_that_are_no_longer_readable(
     assert back_up() == ["warning: cannot compare with the previous backup: access denied"]
 
 
-def test_another_servers_backups_in_another_folder_cause_no_warning(command, world, server, back_up):
+def test_another_servers_backups_in_another_folder_are_not_reported_as_unmanaged(
+    command, world, server, back_up
+):
     """Several clusters may share a bucket."""
     back_up()
     server.cluster.id = "another"

@@ -22,10 +22,10 @@ def targets(command, world, server, time_machine):
     return targets
 
 
-def test_secondary_targets_hold_retention_after_a_data_loss_if_the_primary_was_emptied(command, targets):
-    """The primary target has no predecessor to compare with.
+def test_secondaries_keep_their_backups_after_a_data_loss_if_the_primary_was_emptied(command, targets):
+    """The primary target has no earlier backup to compare with, so only the secondaries detect the loss.
 
-    `accept` finds the marks in the secondary targets, and the alerts resolve with the next backup.
+    `accept` finds their marks, and the alerts resolve with the next backup.
     """
     targets.cluster.secrets.clear()
     shutil.rmtree(targets.folder("primary"))
@@ -58,10 +58,13 @@ def test_after_a_data_loss_secondaries_get_only_the_protected_and_the_newest_bac
 
 
 @pytest.mark.parametrize("accepted", ["before", "after"])
-def test_a_target_that_missed_the_shrunk_backup_marks_the_next_one_until_accepted(command, targets, accepted):
+def test_a_target_that_missed_the_shrunk_backup_marks_the_next_one_unless_accepted(
+    command, targets, accepted
+):
     """The shrunk backup is never copied, because the primary target finds it damaged.
 
-    If it is accepted before the next backup, the target that missed it marks nothing.
+    If it is accepted before the next backup, the target that missed it marks nothing. If it is accepted
+    later, the mark is cleared by the following backup run.
     """
     targets.cluster.secrets.clear()
     with targets.down("offsite"):
@@ -79,11 +82,10 @@ def test_a_target_that_missed_the_shrunk_backup_marks_the_next_one_until_accepte
     assert (targets.marks("offsite"), targets.full & targets.names("offsite")) == (set(), set())
 
 
-def test_accepting_a_loss_does_not_release_a_target_that_saw_a_larger_one(command, targets):
-    """The offsite target keeps its full backup after `accept`, although it was down during two data losses.
+def test_accepting_a_loss_keeps_the_hold_in_a_target_that_saw_a_larger_loss(command, targets):
+    """The offsite target was down during two data losses, and keeps its full backup after `accept`.
 
-    The first loss happened while the primary target was emptied, so only the second was reported and
-    accepted.
+    The primary target was emptied before the first loss, so only the second one was accepted.
     """
     for number in range(40, 200):
         targets.cluster.write(f"team/{number}", {"a": "b"})
@@ -143,10 +145,10 @@ def test_backup_and_health_advise_pinning_before_accepting_a_fork(command, targe
 
 @pytest.mark.parametrize("marked_target", ["primary", "spare"])
 @pytest.mark.parametrize("also_shrunk", [False, True])
-def test_accepting_a_fork_prints_a_pin_that_keeps_the_backup_before_it(
+def test_accepting_a_fork_prints_a_command_that_pins_the_backup_before_it(
     command, targets, marked_target, also_shrunk
 ):
-    """The hints about a shrunk backup also recommend `accept`, which releases a fork's hold as well."""
+    """Once pinned, that backup survives retention. This holds whether or not the data has also shrunk."""
     if marked_target != "primary":
         shutil.rmtree(targets.folder("primary"))
     if also_shrunk:
@@ -159,8 +161,10 @@ def test_accepting_a_fork_prints_a_pin_that_keeps_the_backup_before_it(
 
 
 @pytest.mark.parametrize("fallback_took_the_fork", [False, True])
-def test_accepting_a_fork_prints_a_pin_for_a_fallbacks_last_backup(command, targets, fallback_took_the_fork):
-    """The primary target's mark names an older backup, because it lacked the fallback's at that time."""
+def test_accepting_a_fork_prints_a_command_that_pins_the_last_backup_before_the_fork(
+    command, targets, fallback_took_the_fork
+):
+    """The fallback took that backup while the primary target was down. Once pinned, it survives retention."""
     with targets.down("primary"):
         last = targets.back_up()
         targets.cluster.index = 30
@@ -221,7 +225,10 @@ def test_backups_copied_out_of_order_are_not_marked_as_shrunk_or_forked(command,
 
 @pytest.mark.parametrize("event", ["loss", "fork"])
 def test_a_loss_or_fork_right_after_a_primary_outage_is_marked_in_every_target(targets, event):
-    """Only the fallback's backup reveals the change, and the primary target gets it after its successor."""
+    """The drop shows only against the backup that the fallback took during the outage.
+
+    Every target marks the first backup after the drop, and keeps the fallback's backup.
+    """
     with targets.down("primary"):
         for number in range(100):
             targets.cluster.write(f"new/{number}", {"a": "b"})
@@ -236,8 +243,11 @@ def test_a_loss_or_fork_right_after_a_primary_outage_is_marked_in_every_target(t
         assert (fuller in targets.names(name), targets.marks(name)) == (True, {first}), name
 
 
-def test_after_a_loss_the_offsite_target_keeps_the_backup_that_an_emptied_fallback_lost(targets):
-    """The offsite target has the only copy of the data that was written during the primary's outage."""
+def test_the_offsite_target_keeps_the_only_copy_of_data_that_the_cluster_later_lost(targets):
+    """The fallback took that backup while the primary target was down, and was then emptied.
+
+    The copy survives three more backups, and `health` reports the loss for the offsite target.
+    """
     with targets.down("primary"):
         for number in range(100):
             targets.cluster.write(f"new/{number}", {"a": "b"})

@@ -128,10 +128,10 @@ def test_copy_takes_the_second_target_from_the_document_and_writes_a_result(
     assert result["message"].startswith("1 backup copied")
 
 
-def test_a_timeout_with_backups_left_fails_as_copies_missing(
+def test_a_copy_that_times_out_with_backups_left_exits_5_with_the_reason_copies_missing(
     command: Command, world: World, second: Path
 ) -> None:
-    """`copy` exits 5. The reason matters, because a manager derives a status condition from it."""
+    """The reason matters, because a manager derives a status condition from it."""
     world.add(0)
     world.add(1)
     file = world.folder / "result"

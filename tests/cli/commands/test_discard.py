@@ -135,7 +135,7 @@ def test_discard_refuses_an_id_prefix_that_also_matches_a_backup_in_another_targ
 def test_with_unseal_keys_discard_deletes_only_a_backup_whose_records_are_unreadable(
     command, world, tmp_path
 ):
-    """A backup that has the same mark but decrypts correctly is refused."""
+    """Both backups are marked as RecordsUnreadable. The one that decrypts correctly is refused."""
     keys = ("--unseal-keys", write_keys(tmp_path / "keys", KEY))
     good = world.add(0, body=GENUINE.read_bytes())
     broken = world.add(1, body=altered({POLICY: flipped(RECORDS[POLICY])}))
@@ -332,10 +332,10 @@ def test_discard_lists_each_targets_retention_verdict_and_deletes_only_if_confir
 
 @pytest.mark.parametrize("option", ["--dry-run", "--yes"])
 @pytest.mark.parametrize(("kept", "counts"), [(1, []), (3, ["2"])])
-def test_the_summary_line_counts_the_selected_backups_that_retention_would_keep(
+def test_the_last_line_of_discard_counts_the_selected_backups_that_retention_would_keep(
     command, world, option, kept, counts
 ):
-    """This is the last line of `discard`. On its own, "would keep" in the list reads as if it spared them."""
+    """Without that line, "would keep" in the list could be read as if `discard` spared those backups."""
     keys = [world.add(day) for day in range(4)]
     world.configure(world.document(retention={"maxCount": kept}))
     answer = command("discard", "--good", *keys[:3], option)
@@ -343,11 +343,8 @@ def test_the_summary_line_counts_the_selected_backups_that_retention_would_keep(
     assert re.findall(r"(\d+) backups? that the policy", answer.out.splitlines()[-1]) == counts
 
 
-def test_the_retention_verdict_is_keep_without_a_policy_and_unknown_without_a_document(command, world):
-    """`discard --dry-run` says whether retention would keep a backup.
-
-    It cannot tell for a folder that is given with --target, which may have a document elsewhere.
-    """
+def test_discard_says_that_retention_would_keep_a_backup_if_the_document_has_no_policy(command, world):
+    """With --target and no document, it says "unknown", since the folder may have a document elsewhere."""
     words = ("discard", "--good", "--dry-run", world.add(0))
     world.add(1)
     assert verdicts(command(*words)) == [True]
@@ -355,11 +352,8 @@ def test_the_retention_verdict_is_keep_without_a_policy_and_unknown_without_a_do
     assert (by_url.code, verdicts(by_url), "unknown" in by_url.out) == (0, [], True)
 
 
-def test_unsigned_backups_get_a_retention_verdict_as_if_they_were_trusted(command, world, server):
-    """`discard --untrusted --dry-run` says which of them retention would keep.
-
-    Soon after signing is turned on, the backups of all earlier months are unsigned.
-    """
+def test_discard_untrusted_says_which_unsigned_backups_retention_would_keep(command, world, server):
+    """This matters because, soon after signing is turned on, all older monthly backups are unsigned."""
     server.cluster.index = 1000  # so that the new backup is not a fork
     for day in (-100, -65, -30):
         world.add(day)
@@ -375,11 +369,8 @@ def set_cluster_id(world, key, cluster_id):
     file.write_text(json.dumps(receipt | {"cluster": receipt["cluster"] | {"id": cluster_id}}))
 
 
-def test_the_retention_verdict_on_unsigned_backups_ignores_those_of_another_cluster(command, world):
-    """`discard --cluster-id` reports that retention would keep the newest backup of the old cluster.
-
-    The unsigned backups are all that remains of the cluster from before a rebuild.
-    """
+def test_discard_by_cluster_id_applies_retention_to_that_clusters_unsigned_backups_alone(command, world):
+    """A dry run says that retention would keep the old cluster's newest backup, although newer ones exist."""
     for day, cluster_id in enumerate(("old", "old", "new", "new")):
         set_cluster_id(world, world.add(day), cluster_id)
     world.configure(world.document(retention={"maxCount": 1}, **signing(world, "key")))
@@ -408,7 +399,7 @@ def test_discard_by_cluster_id_warns_unless_the_server_reports_a_different_id(co
     assert ("warning" in answer.err) is (state != "replaced")
 
 
-def test_a_dry_run_exits_1_if_a_backup_would_be_refused_and_still_lists_the_others(command, world, bad):
+def test_a_discard_dry_run_exits_1_if_a_backup_would_be_refused_and_lists_the_others(command, world, bad):
     last = world.add(1)
     for options in ((), ("--good",)):
         answer = command("discard", bad, last, "--dry-run", "--json", *options)
@@ -417,7 +408,7 @@ def test_a_dry_run_exits_1_if_a_backup_would_be_refused_and_still_lists_the_othe
 
 
 def test_a_printed_discard_command_that_is_cut_short_deletes_nothing_even_with_yes(command, world):
-    """The status stores only the beginning of a long warning."""
+    """A user may paste such a command, since a cluster's status stores only the start of a long warning."""
     keys = [world.add(day) for day in range(2)]
     words = format_discard_preview(["--class", "ordinary"], "primary").split()
     for end in range(2, len(words) + 1):

@@ -371,10 +371,7 @@ def test_copy_accepts_two_encryptions_of_one_backup_but_detects_a_modified_one(c
 
 @pytest.mark.system
 def test_restore_rejects_a_forged_encrypted_copy_of_a_signed_backup(command, world, anna):
-    """Anyone can encrypt to a public key, and adjust the receipt's digest of the ciphertext.
-
-    The signature is copied with the backup, and covers the decrypted snapshot.
-    """
+    """Its receipt is forged too, since anyone can encrypt to a public key and adjust the digests."""
     secret = world.folder / "secrets" / "signing"
     secret.mkdir()
     assert command("key", "generate", str(secret / "signing"), config=None).code == 0

@@ -18,9 +18,9 @@ def targets(command, world, server, time_machine):
 
 
 def test_a_fallbacks_backups_are_copied_offsite_at_once_and_to_the_primary_on_return(targets):
-    """The offsite target gets all three, although the fallback keeps only two and its schedule is not due.
+    """The primary target is down for three backups, and the offsite target gets all three.
 
-    When the primary target returns, it gets the two that the fallback still has.
+    When the primary target returns, it gets only the two that the fallback's retention has kept.
     """
     targets.configure({}, spare=SPARE | {"schedule": "0 0 29 2 *"}, offsite={})
     first = targets.back_up()
@@ -67,12 +67,12 @@ def test_backups_pruned_from_the_primary_are_not_copied_back_from_the_fallback(c
 
 
 @pytest.mark.parametrize("signed", [False, True], ids=["unsigned", "signed"])
-def test_a_fallbacks_backups_displace_older_ones_in_other_targets_only_if_signed(
+def test_a_fallbacks_backups_count_towards_other_targets_retention_only_if_signed(
     command, world, targets, signed
 ):
-    """This holds even for a prune that knows only the target's URL.
+    """Pruning by URL deletes the older backups only if the fallback's newer ones are signed.
 
-    Later backups displace the unsigned ones.
+    Either way, later backups displace those of the fallback.
     """
     signing = {}
     if signed:
@@ -124,7 +124,7 @@ def test_copy_skips_backups_from_before_signing_but_fails_for_a_later_bad_signat
 
 
 def test_unpin_and_accept_in_the_fallback_do_not_release_holds_in_the_primary(command, targets):
-    """This holds even for a copy that names the fallback as its source, as a repair does."""
+    """The holds remain even after `copy` runs from the fallback into the primary target, as in a repair."""
     targets.configure({}, spare={"fallback": True})
     pinned = targets.back_up()
     targets.cluster.index -= 5

@@ -129,7 +129,7 @@ def test_bad_options_or_a_missing_target_exit_3_and_print_status_unknown_on_one_
     assert (as_json.code, as_json.json["status"]) == (3, "UNKNOWN")
 
 
-def test_without_a_manager_health_suggests_config_if_only_the_variable_names_a_document(
+def test_without_a_manager_health_exits_3_and_suggests_the_config_option(
     add, world, command, monkeypatch, tmp_path
 ):
     """BAO_BACKUP_CONFIG alone does not make `health` check the targets. Only the --config option does."""

@@ -137,10 +137,7 @@ def test_health_reports_a_truncated_copy_as_scrub_failed(copied):
 
 
 def test_a_pending_copy_is_overdue_only_after_a_grace_period(copied):
-    """`health` does not report the missing copy 30 minutes after the backup, but does after 4.5 hours.
-
-    The grace period lasts one hour from the backup, or from the copy's own slot.
-    """
+    """`health` does not report the missing copy 30 minutes after the backup, but does after 4.5 hours."""
     copied.back_up(5)
     copied.at(5, 0.5)
     assert copied.findings("--max-age", "26h") == set()
@@ -148,11 +145,10 @@ def test_a_pending_copy_is_overdue_only_after_a_grace_period(copied):
     assert copied.findings("--max-age", "26h") == {("CopyOverdue", copied.name)}
 
 
-def test_health_allows_a_weekly_copy_until_an_hour_after_the_backup_following_its_slot(site):
-    """Under cron, the copy is made with that backup, which is later than under a manager.
+def test_health_reports_missing_weekly_copies_only_an_hour_after_the_copy_run_is_due(site):
+    """The run is due with the first backup after its slot, since under cron that backup makes the copy.
 
-    Older copies are reported as missing only after that hour, because a copy run starts with the newest
-    backup.
+    The extra hour is needed because a run copies the newest backup first.
     """
     site.configure(schedule="0 5 * * 0")
     site.back_up(0, copy_after=5)
@@ -256,8 +252,8 @@ def test_the_cost_of_health_grows_linearly_with_the_number_of_clusters(world, co
 
 
 @pytest.mark.usefixtures("server")
-def test_health_reports_a_fallbacks_backup_missing_from_the_primary_or_offsite(world, command):
-    """The printed `copy` commands clear the findings."""
+def test_health_reports_a_backup_that_was_not_copied_from_the_fallback_to_other_targets(world, command):
+    """Each target that lacks it gets a CopyOverdue finding, which the printed `copy` command clears."""
     places = {name: world.folder / name for name in ("spare", "offsite")}
     for folder in places.values():
         folder.mkdir()

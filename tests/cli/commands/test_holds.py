@@ -78,8 +78,11 @@ def test_show_and_report_give_a_pins_author_and_reason_and_a_shrunk_backups_data
     assert "holds" not in command("show", keys[2], "-o", "json").json
 
 
-def test_the_record_of_an_accept_outlives_its_backup_until_it_expires(command, world, keys):
-    """A prune deletes the record after more than a year."""
+def test_the_record_of_accepting_a_shrunk_backup_outlives_the_backup_until_it_expires(command, world, keys):
+    """`report` still shows the record after the backup is pruned.
+
+    A later prune deletes it once it expires.
+    """
     assert keys[1].rpartition("/")[2] in command("accept", "latest").error_line
     command("accept", keys[1], "--reason", "engine retired")
     shown = command("show", keys[1]).out
@@ -139,7 +142,7 @@ def test_a_pin_removed_in_the_second_target_is_not_copied_again(command, second,
     assert ("pinned", keys[0]) not in second.copy()
 
 
-def test_a_release_record_is_rejected_while_the_pin_itself_still_exists(command, second, world, keys):
+def test_an_unpin_record_is_rejected_while_the_pin_itself_still_exists(command, second, world, keys):
     """The pin's file is put back after `unpin`. `report` rejects the record, and the copy keeps its pin.
 
     Permission to write must not be enough to release a hold.
@@ -157,9 +160,9 @@ def test_a_release_record_is_rejected_while_the_pin_itself_still_exists(command,
 
 @pytest.mark.parametrize("obstacle", ["unsigned", "denied", ""])
 def test_an_unpin_that_cannot_be_propagated_keeps_the_pin_and_warns_with_the_command(obstacle, tmp_path):
-    """The copy keeps its pin if the release lacks a trusted signature, or the target denies the deletion.
+    """The copy keeps its pin if the unpin lacks a trusted signature, or the target denies the deletion.
 
-    Otherwise the copy's pin is removed without a warning.
+    Without either obstacle, the copy's pin is removed and there is no warning.
     """
     site, copies = Site(), MemoryStore()
     key, pem = make_key(tmp_path)
@@ -238,11 +241,10 @@ def test_copy_with_since_also_copies_an_older_backup_that_is_marked_as_shrunk(co
     assert (world.folder / "second" / keys[0]).exists()
 
 
-def test_if_a_shrunk_backup_is_damaged_the_copy_of_its_successor_gets_the_mark(command, world, second, keys):
-    """The mark lasts until it is accepted in that target.
-
-    Each `copy` warns of the hold and the skipped backup.
-    """
+def test_if_a_shrunk_backup_is_damaged_the_next_backups_copy_is_marked_as_shrunk(
+    command, world, second, keys
+):
+    """The mark keeps `prune` from deleting the older copy, and `accept` in that target clears it."""
     file = world.target / keys[1]
     file.write_bytes(file.read_bytes()[:-1])
     answer = command("copy", "--into", (world.folder / "second").as_uri())

@@ -35,7 +35,7 @@ def check(command, *people):
     return answer.code, lines_of(answer)
 
 
-def test_check_judges_each_identity_and_names_the_recipients_left_untested(command, world, people):
+def test_check_passes_or_fails_each_identity_and_warns_of_recipients_without_one(command, world, people):
     anna, ben, carl = people
     encrypt_to(world, anna, ben)
     take(command)
@@ -177,7 +177,7 @@ def piped():
 
 @pytest.mark.parametrize("words", [["check"], ["verify", "--all"]])
 def test_an_identity_from_a_pipe_decrypts_the_backups_of_both_targets(command, world, people, piped, words):
-    """The hint for a passphrase-protected key recommends a pipe."""
+    """Pipes must work, since the hint for a passphrase-protected key recommends one."""
     anna = people[0]
     encrypt_to(world, anna, secondaryTargets=[{"name": "off", "target": place(world, "off", anna)}])
     take(command)

@@ -70,10 +70,10 @@ EXPECTED = {
 def test_prove_reseal_and_secrets_commands_leak_no_unseal_key_or_secret_value(
     folder: Path, name: str
 ) -> None:
-    """`prove`, `reseal` and `secrets list`, `diff` and `history` succeed. `secrets get` and `restore` fail.
+    """Neither the backup's unseal key nor a secret value from it appears in the output or in a new file.
 
-    All run with --verbose, which adds tracebacks. Neither the backup's unseal key nor a secret value from it
-    appears in the output or in a new file.
+    All commands run with --verbose. `prove`, `reseal` and `secrets list`, `diff` and `history` succeed, while
+    `secrets get` and `secrets restore` fail.
     """
     options = ("--config", "clusters.yaml", "--unseal-keys", "keys", "--verbose")
     answer = finish(start(*COMMANDS[name], *options, cwd=folder))

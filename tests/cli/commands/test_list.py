@@ -134,8 +134,6 @@ def test_show_prints_the_backup_named_by_latest_its_full_key_or_its_file_name(
 
 
 def test_show_reports_a_backup_as_verified_only_after_verify_has_run(command: Command, world: World) -> None:
-    """This agrees with the report: a backup that was only stored is not verified."""
-
     def checks():
         rows = dict(line.split(None, 1) for line in command("show", "latest").out.splitlines() if " " in line)
         return rows["verified"], rows["drilled"]
@@ -175,7 +173,6 @@ def test_show_latest_exits_5_if_the_only_backup_has_no_receipt(command: Command,
 def test_show_of_a_backup_without_a_receipt_exits_5_and_suggests_verify(
     command: Command, world: World
 ) -> None:
-    """`verify` writes the missing receipt."""
     name = Path(world.add(0, proven=False)).name
     answer = command("show", name)
     assert (answer.code, answer.out) == (5, "")

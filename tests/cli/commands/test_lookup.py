@@ -302,7 +302,7 @@ def test_with_an_empty_primary_the_error_points_to_a_copy_despite_a_hung_target(
 
 @pytest.mark.parametrize("task", ["scrub", "prune", "copy", "backup"])
 def test_api_tasks_report_which_slow_store_they_are_waiting_for(world, server, task):
-    """The store refuses the request, but only after the first progress message, where the caller cancels."""
+    """The progress callback gets one message that names the store, before the store has answered."""
     messages = []
     with closing(socket.create_server(("127.0.0.1", 0))) as listener:
         url = f"s3://slow?endpoint=http://127.0.0.1:{listener.getsockname()[1]}&pathStyle=true"
@@ -360,7 +360,7 @@ def site(command, world, server):
 @pytest.mark.parametrize("fault", ["last bytes", "lost body", "lost receipt"])
 @pytest.mark.parametrize("by_key", [False, True])
 def test_restore_falls_back_to_a_copy_if_the_primary_is_damaged_or_lost(command, world, site, fault, by_key):
-    """The result includes the warning, and the safety backup is still written to the primary target."""
+    """The result warns that a copy was read, and the safety backup is still written to the primary target."""
     FAULTS[fault](world.target / site.key)
     answer = command("restore", *(("--key", site.key) if by_key else ("--latest",)), "--yes", "-o", "json")
     assert (answer.code, site.data["x"], STANDS_IN in answer.out) == (0, OLD, True), answer.err
@@ -438,10 +438,7 @@ def catalogue(world):
 
 
 def test_the_python_api_reads_from_a_copy_when_the_primary_snapshot_is_lost(world, key, catalogue):
-    """This includes a backup that was opened before the loss.
-
-    `verify` checks the primary target, and fails.
-    """
+    """This includes a backup that was opened before the loss. `verify` fails, and points to the copy."""
     keys = api.Keys(unseal_keys=world.folder / "keys")
     opened = catalogue.open_backup("latest", keys)
     names = [entry.path for entry in opened.secrets("secret/app")]

@@ -81,7 +81,7 @@ def test_restore_warns_of_the_data_loss_and_later_reports_name_it_as_the_cause(s
 
 
 @pytest.mark.parametrize("down", ["after the restore", "before it"])
-def test_the_loss_is_attributed_to_the_restore_if_a_fallback_takes_the_next_backup(
+def test_a_backup_to_the_fallback_after_a_restore_attributes_its_data_loss_to_the_restore(
     story, command, world, down
 ):
     """The disaster that required the restore may have destroyed the primary target, too."""
@@ -103,10 +103,7 @@ def test_the_loss_is_attributed_to_the_restore_if_a_fallback_takes_the_next_back
 def test_an_api_restore_warns_of_the_data_loss_and_is_later_named_as_its_cause(
     story, world, server, safety_backup
 ):
-    """The proposal has the warning, too.
-
-    Like a Job, the API finds the cluster's folder without a document.
-    """
+    """Both the proposal and the result have the warning. The next backup names the restore as the cause."""
     proposals = []
     done = api.open_catalogue(world.target.as_uri(), "default/prod").restore(
         story.before,

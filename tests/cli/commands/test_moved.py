@@ -55,7 +55,7 @@ def test_a_moved_signed_backup_is_still_read_verified_and_copied_with_its_attest
 
 
 def test_rewriting_the_key_in_a_moved_backups_receipt_breaks_its_signature(command, world):
-    """Nobody can make a moved backup look as if it had been made in this folder."""
+    """Otherwise a moved backup could be made to look as if it had been taken in this folder."""
     signed = signing(world, "key")
     configure(world, "team", **signed)
     receipt = world.target / f"{move(world, take(command))}.json"

@@ -222,13 +222,10 @@ def test_reading_commands_accept_a_foreign_snapshots_key_and_write_nothing_besid
     assert world.files() == before
 
 
-def test_prune_keeps_foreign_snapshots_and_pin_does_not_find_them(
+def test_prune_keeps_another_tools_snapshots_and_pin_does_not_find_them(
     command: Command, world: World, old: str
 ) -> None:
-    """Foreign snapshots have another tool's names.
-
-    This holds even in the cluster's own folder, and after `verify` has read the snapshot.
-    """
+    """This holds even in the cluster's own folder, and after `verify` has read the snapshot."""
     newest = [world.add(day) for day in range(-60, -58)][-1]
     shutil.copy(GENUINE, world.target / "default/prod/old.snap")
     assert command("verify", "old.snap").code == 0

@@ -28,7 +28,7 @@ def verify(command, server, *more):
 def test_verify_succeeds_whether_or_not_the_profiles_region_matches_the_buckets(
     world, command, profile, region
 ):
-    """Like AWS_REGION, the profile's region is overridden for a bucket in the default region."""
+    """The profile says eu-central-1, and the bucket is either there or in the default region."""
     world.add(0)
     profile(f"region = eu-central-1\n{KEYS}")
     with TieredS3(world.target) as bucket:

@@ -140,11 +140,11 @@ def reach(cloud):
 
 
 @pytest.mark.parametrize("case", ["aws-role", "aws-copy"])
-def test_a_second_site_on_the_same_aws_identity_keeps_the_first_sites_policy(cloud, case):
-    """A site is a prefix in the bucket, and has its own permission script.
+def test_the_aws_script_for_a_second_prefix_keeps_the_first_prefixs_policy(cloud, case):
+    """Both prefixes use the same AWS identity, and the first one's policy was written by version 0.6.0.
 
-    The second site's script keeps the first site's policy from 0.6.0, and prints its name. With a role, the
-    first site's current script then replaces that policy.
+    The script prints that policy's name. With a role, running both current scripts leaves one policy per
+    prefix.
     """
     cloud.run(OLD[case])
     (first,) = reach(cloud)
@@ -156,7 +156,7 @@ def test_a_second_site_on_the_same_aws_identity_keeps_the_first_sites_policy(clo
         assert (cloud.run(script(case)), cloud.run(second), reach(cloud)) == (QUIET, QUIET, both)
 
 
-def test_the_printed_command_deletes_the_old_aws_policy_of_a_moved_site(cloud):
+def test_after_a_change_of_prefix_the_printed_command_deletes_the_old_aws_policy(cloud):
     """The permission script for a new prefix prints the command. Afterwards only the new policy is left."""
     cloud.run(OLD["aws-copy"])
     _, err = cloud.run(script("aws-copy", prefix="moved"))
@@ -259,7 +259,7 @@ def test_the_script_warns_of_an_azure_assignment_with_a_different_condition(clou
 
 
 def test_rerunning_aws_scripts_keeps_the_accounts_in_the_roles_trust_policy(cloud):
-    """The backup script keeps the account for restores, and another cluster's scripts only warn."""
+    """The backup script keeps the restore's service account. Another cluster's scripts only warn."""
     for case in ("aws-role", "aws-role-restore") * 2:
         assert cloud.run(script(case)) == QUIET
     trust = cloud.roles["bao"]

@@ -86,7 +86,7 @@ def test_prove_reads_unseal_keys_from_stdin() -> None:
         (f"{KEY[:-1]}", 1, "share 1 is not"),
     ],
 )
-def test_prove_rejects_wrong_malformed_or_recovery_keys_without_echoing_them(
+def test_prove_rejects_wrong_malformed_or_recovery_keys_without_echoing_the_file(
     command: Command, keys: Path, content: str, code: int, why: str
 ) -> None:
     """The error gives the reason, without a traceback even with --verbose."""
@@ -130,7 +130,6 @@ def test_a_forged_snapshot_with_valid_checksums_passes_inspect_but_fails_prove(
 def test_after_prove_list_shows_which_backups_the_keys_cover_and_which_were_rekeyed(
     command: Command, world: World, keys: Path
 ) -> None:
-    """Each receipt records the key generation, and a rekey changes it."""
     for day in range(2):
         world.add(day, body=GENUINE.read_bytes())
     records = records_of(GENUINE.read_bytes())

@@ -116,9 +116,9 @@ def test_an_encrypted_fallback_refills_an_empty_primary_even_without_an_identity
 def test_a_fallbacks_encrypted_backup_in_a_plaintext_target_causes_no_encryption_warning(
     command, world, anna, signed
 ):
-    """The next plaintext backup must not be reported as EncryptionStopped.
+    """The fallback's backup is copied, still encrypted, into the plaintext primary target.
 
-    The fallback's backup reaches the plaintext targets still encrypted, since no run has a private key.
+    The next plaintext backup must not be reported as EncryptionStopped.
     """
     others = [
         {"name": "off", "fallback": True, "target": place(world, "off", anna)},

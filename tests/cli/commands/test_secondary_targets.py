@@ -179,8 +179,8 @@ def test_health_counts_a_fallbacks_backup_as_recent_and_warns_of_each_failing_ta
     )
 
 
-def test_backup_copies_to_spec_backup_copy_by_its_schedule_and_max_age(command, world):
-    """A backup with --target-name makes no copies."""
+def test_backup_follows_the_schedule_and_max_age_of_spec_backup_copy(command, world):
+    """It skips a backup older than maxAge, and copies nothing if no copy is due or with --target-name."""
     world.add(0)
     (world.folder / "copy").mkdir()
     target = {"provider": "file", "path": str(world.folder / "copy")}

@@ -30,7 +30,7 @@ def test_secrets_list_without_a_path_lists_the_engines(secrets: Command) -> None
     assert {"namespace": "", "path": "secret/", "type": "kv", "version": 2} in answer.json
 
 
-def test_secrets_list_shows_sorted_paths_and_versions_but_no_values(secrets: Command) -> None:
+def test_secrets_list_shows_paths_and_versions_but_no_values(secrets: Command) -> None:
     answer = secrets("list", "secret/app")
     assert answer.out.splitlines()[:2] == [
         "PATH           VERSION  STATE",

@@ -78,7 +78,7 @@ def test_scrub_skips_archived_backups_and_spends_its_budget_on_readable_ones(wor
     assert not [name for name in world.files() if ".damaged-" in name]
 
 
-def test_backups_in_a_glacier_class_that_is_instantly_readable_are_not_archived(world, bucket, command):
+def test_scrub_reads_glacier_backups_if_the_store_serves_them_without_thawing(world, bucket, command):
     keys = old_backups(world, 2)
     bucket.archive(*keys, storage_class="GLACIER")
     bucket.instant = True
@@ -117,7 +117,7 @@ def test_download_of_an_archived_backup_prints_the_aws_command_that_thaws_it(wor
 def test_a_thawed_backup_with_an_archived_receipt_is_restored_by_key_but_not_as_latest(
     world, server, command, bucket
 ):
-    """--latest fails rather than restore an older backup instead."""
+    """--latest fails, and suggests --key, which needs no receipt."""
     site = RestoreWorld(world, server, command)
     configure(world, bucket)
     bucket.archive(site.key, f"{site.key}.json")

@@ -191,8 +191,8 @@ def test_verify_read_only_finds_a_damaged_copy_and_modifies_neither_target(comma
     assert (modification_times(world.target), modification_times(far)) == before
 
 
-def test_verify_warns_once_about_max_count_in_a_folder_without_any_receipt(command, world):
-    """The folder may belong to the OpenBao operator, whose retention would count the new receipts.
+def test_verify_warns_once_that_new_receipts_may_count_against_the_operators_max_count(command, world):
+    """It warns only for a folder without any receipt, which may belong to the OpenBao operator.
 
     The warning comes before the first read.
     """

@@ -138,7 +138,6 @@ def test_warnings_shown_before_the_prompt_are_not_repeated_after_it(
 
 
 def test_a_forced_restore_with_yes_shows_each_warning_once(site: RestoreWorld) -> None:
-    """The proposal shows the warnings, so the final output does not repeat them."""
     with_warnings(site)
     shown = site.command("restore", "--latest", "--force", "--yes").err.splitlines()
     warnings = [line for line in shown if line.startswith("warning: ")]

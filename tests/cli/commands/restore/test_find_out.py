@@ -32,8 +32,8 @@ def test_find_out_accepts_short_ids_for_key_and_former_without_a_document(site: 
     assert answer.code == 0, answer.err
 
 
-def test_the_json_of_find_out_counts_the_backups_witness_records_on_the_server(site: RestoreWorld) -> None:
-    """A witness is a record that is in the backup, but not in the data from before the restore."""
+def test_find_out_counts_the_records_on_the_server_that_only_the_backup_had(site: RestoreWorld) -> None:
+    """After a restore, the JSON reports records that are in the backup but not in the safety backup."""
     assert site.command("restore", "--latest", "--yes").code == 0
     (safety,) = site.safety_keys()
     answer = site.command("restore", "--find-out", "--key", site.key, "--former", safety, "--output", "json")

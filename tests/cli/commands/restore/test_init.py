@@ -32,8 +32,8 @@ def test_restore_init_exits_4_if_the_documents_server_is_already_initialized(sit
         assert "AlreadyInitialized" in refused.error_line
 
 
-def test_unattended_init_refuses_an_empty_new_clusters_backup_and_offers_the_full_one(site):
-    """This is `restore --latest --yes --init`. The suggested command keeps --init."""
+def test_restore_with_init_refuses_an_empty_new_clusters_backup_and_names_the_full_one(site):
+    """`restore --latest --yes --init` exits 6. The suggested command keeps --init."""
     full = fill(site)
     lose_all(site, "new")
     refused = site.command("restore", "--latest", "--yes", "--init")

@@ -61,7 +61,7 @@ def test_latest_from_a_new_empty_cluster_is_refused_with_a_command_for_the_full_
 
 
 @pytest.mark.parametrize("picked", [(), ("--target-name", "primary")])
-def test_key_latest_refuses_a_new_empty_clusters_backup_like_the_latest_option(site, full, picked):
+def test_restore_with_latest_as_the_key_also_refuses_a_new_empty_clusters_backup(site, full, picked):
     """Other commands accept `latest` as a key, so users pass it here, too."""
     lose_all(site, "new")
     refused = site.command("restore", "--key", "latest", "--yes", *picked)
@@ -101,8 +101,8 @@ def test_a_job_and_the_python_api_refuse_a_new_empty_clusters_backup_as_latest(s
 
 @pytest.mark.parametrize("way", ["accept", "expected id", "same id", "restored"])
 @pytest.mark.usefixtures("full")
-def test_restore_latest_succeeds_unless_a_new_cluster_unexpectedly_lacks_the_old_data(site, way):
-    """The server was emptied and backed up, but one of four conditions lifts the refusal.
+def test_restore_latest_succeeds_after_a_wipe_if_the_loss_is_expected_or_undone(site, way):
+    """The server was emptied and backed up, and one of four conditions lifts the refusal.
 
     The loss was accepted, --expect-cluster-id names the new cluster, the cluster id is unchanged, or the data
     is back.

@@ -96,7 +96,9 @@ def test_the_undo_command_works_with_trusted_keys_even_if_the_safety_backup_is_u
     assert site.data == {"x": NEW, "y": NEW}
 
 
-def test_the_trusted_key_option_is_enforced_without_a_document(site: SignedWorld, other_key: Path) -> None:
+def test_without_a_document_restore_exits_6_unless_the_trusted_key_signed_the_backup(
+    site: SignedWorld, other_key: Path
+) -> None:
     where = ["--target", f"file://{site.world.target}", "--to", site.server.address]
     login = ["--token-file", str(site.token())]
     for key, code in ((other_key, 6), (site.public_key, 0)):
