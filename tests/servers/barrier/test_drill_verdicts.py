@@ -66,8 +66,7 @@ def test_the_drill_of_a_populated_cluster_passes_and_is_recorded_in_the_store(
 ) -> None:
     """The drill picks the backup's product from the PATH, which has wrapper scripts for both.
 
-    The Vault binary is dynamically linked. All the given keys are checked, so an extra wrong one causes a
-    warning.
+    All the given keys are checked, so an extra wrong one causes a warning.
     """
     launchers = tmp_path / "bin"
     launchers.mkdir()

@@ -104,7 +104,7 @@ def test_prove_fails_with_a_reason_for_a_wrong_key_too_few_shares_or_a_bad_token
     assert (code, ("1 of the 3" if few else "KeysRefused") in err) == (1 if few else 6, True)
 
 
-def test_prove_exits_6_as_archive_forged_if_a_record_was_removed_from_the_snapshot(
+def test_prove_exits_6_and_reports_a_forgery_if_a_record_was_removed_from_the_snapshot(
     filled: Filled, run: Any, tmp_path: Path
 ) -> None:
     """The plain checksums were recomputed, so `inspect` passes. Only the sealed checksums do not match."""

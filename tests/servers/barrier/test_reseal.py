@@ -37,7 +37,7 @@ def test_a_fresh_server_restores_a_resealed_copy_and_serves_its_secrets(
 def test_a_three_node_cluster_restores_a_resealed_copy_and_survives_a_failover(
     filled: Filled, tmp_path: Path, authority: Authority, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """All three nodes become voters again, and the new leader has the secrets."""
+    """All three nodes become voters again, and a secret can still be read after the leader is killed."""
     copy, shares = reseal(filled, tmp_path, capfd)
     with RaftCluster(tmp_path / "fresh", program(filled.server), count=3, authority=authority) as cluster:
         restore(cluster, copy, shares)

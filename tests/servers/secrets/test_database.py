@@ -70,7 +70,7 @@ def db(site, postgres):
 def test_a_disabled_database_engine_is_restored_and_issues_working_credentials(db, postgres):
     """The plan announces the rotation of the static role's password, and a dry run does not rotate it.
 
-    The password of a connection is not rotated, and neither password is printed.
+    The password of a connection is not rotated. Neither of the backup's passwords is printed.
     """
     inline = new_user(postgres)
     connect(db, "inline", connection_url=postgres.url(f"{inline}:{PASSWORD}"))
@@ -152,7 +152,7 @@ def test_a_connection_that_cannot_be_compared_is_restored_by_the_printed_command
     """Only the database password differs, and the API hides it. Writing it by default might undo a rotation.
 
     So neither a plain `secrets restore` nor a recursive one with --overwrite writes it. If a visible field
-    differs too, a restore by path writes the connection.
+    differs, a restore by path writes the connection.
     """
     words = (
         f"host=127.0.0.1 port={postgres.port} dbname=postgres user={{{{username}}}} password={{{{password}}}}"
@@ -260,11 +260,8 @@ def test_missing_password_policies_are_restored_with_their_connection_or_role(db
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
-def test_restoring_an_engine_into_a_namespace_creates_its_password_policy_there(site, postgres):
-    """The engine is a database engine.
-
-    The follow-up command that a second run prints overwrites the connection at its path in the namespace.
-    """
+def test_restoring_a_database_engine_into_a_namespace_creates_its_password_policy_there(site, postgres):
+    """The command that a second run prints overwrites the connection at its path in the namespace."""
     rules = 'length = 35\nrule "charset" { charset = "abcdefgh" }'
     site.call_api("PUT", "sys/policies/password/long", {"policy": rules})
     site.call_api("PUT", "sys/mounts/db", {"type": "database"})

@@ -148,9 +148,9 @@ def test_enable_recreates_deleted_auth_methods_with_their_tuning_and_config(site
 def test_a_mount_with_unrestorable_items_fails_the_restore_only_while_they_are_missing(
     site, path, call, kind, item, body
 ):
-    """Userpass users and TOTP keys cannot be restored.
+    """The items are userpass users and TOTP keys.
 
-    A second run confirms that they were recreated by hand.
+    Once they have been recreated by hand, `secrets restore` exits 0 and shows the mount as "not compared".
     """
 
     def outcome():
@@ -172,7 +172,7 @@ def test_a_mount_with_unrestorable_items_fails_the_restore_only_while_they_are_m
     ("path", "call", "kind"), [("ca/", "sys/mounts/ca", "pki"), ("auth/apps/", "sys/auth/apps", "approle")]
 )
 def test_the_plan_warns_if_a_manually_enabled_mount_lacks_the_backups_max_lease_ttl(site, path, call, kind):
-    """`secrets restore` leaves such a mount's tuning, so restored roles could issue 32-day credentials."""
+    """The warning matters because restored roles could otherwise issue 32-day credentials unnoticed."""
     site.call_api("PUT", call, {"type": kind, "config": {"max_lease_ttl": "1h"}})
     site.back_up()
     assert "max_lease_ttl" not in site.restore(path, *WHOLE).err
@@ -188,7 +188,7 @@ def test_the_plan_warns_if_a_manually_enabled_mount_lacks_the_backups_max_lease_
 def test_enable_recreates_a_deleted_namespace_with_its_mounts_policy_and_children(site):
     """The namespace's default policy is restored too, although it allows less than a new one would.
 
-    Identity groups are not restored, and the output says so.
+    The output says that identity groups are not restored.
     """
     rules = 'path "kv/data/db" { capabilities = ["read"] }'
     site.call_api("PUT", "sys/namespaces/shop", {"custom_metadata": {"owner": "ada"}})

@@ -333,7 +333,7 @@ def test_a_role_is_held_back_until_the_token_may_rebind_the_group_aliases(sso_si
 def test_a_second_run_with_identity_permissions_rebinds_the_aliases_of_an_ldap_method(site):
     """`secrets restore` exits 1 until the LDAP method is configured by hand.
 
-    An unconfigured LDAP method returns its defaults. Nobody logs in, so the LDAP address is never contacted.
+    Nobody logs in, so the LDAP address is never contacted.
     """
     config = {"url": "ldap://127.0.0.1:9", "userdn": "ou=people"}
     site.call_api("PUT", "sys/auth/sso", {"type": "ldap"})
@@ -533,7 +533,7 @@ def test_roles_are_restored_with_their_mfa_rules_but_refused_in_a_deleted_namesp
 def test_disabled_entities_stay_locked_out_after_restoring_approle_and_userpass(sso_site):
     """An AppRole alias is the role ID, which is not printed.
 
-    Userpass users are not restored, but a user who is created again is still disabled.
+    A userpass user who is created again by hand after the restore is still locked out.
     """
     site = sso_site.site
     for kind, name in (("approle", "the-role-id"), ("userpass", "ada")):

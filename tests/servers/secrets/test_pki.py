@@ -244,7 +244,10 @@ def test_restore_refuses_to_replace_a_different_ca_that_has_the_same_name(ca):
 
 
 def test_the_path_issuer_default_restores_the_unnamed_default_issuer(ca):
-    """Most roots have no name, and nobody remembers their IDs."""
+    """The path is `ca/issuer/default`.
+
+    It is needed since most roots have no name, and IDs are hard to recall.
+    """
     unnamed = put(ca, "root/generate/internal", {"common_name": "unnamed", "key_type": "ec"})["issuer_id"]
     put(ca, "config/issuers", {"default": unnamed})
     authority, revoked = certificate_of(ca, "default"), issue(ca, "web", revoked=True)

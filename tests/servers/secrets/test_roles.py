@@ -118,7 +118,10 @@ def test_writing_a_role_returns_a_reason_if_the_server_rejects_or_alters_it(site
 
 
 def test_a_deleted_approle_is_restored_with_its_role_id_and_can_log_in(site):
-    """The token has only the documented capabilities. Changed and newer roles are left alone."""
+    """The token has only the documented capabilities.
+
+    A changed role is left alone, and the plan lists a newer one as "only on server".
+    """
     site.call_api("PUT", "sys/auth/apps", {"type": "approle"})
     for name in ("web", "changed", "same"):
         site.call_api(
@@ -162,7 +165,7 @@ def test_restoring_a_role_into_an_unsuitable_path_fails_with_the_reason(site, mo
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
-def test_api_restore_into_another_approle_overwrites_it_but_does_not_copy_the_role_id(site):
+def test_api_restore_into_another_approle_overwrites_it_and_reports_the_omitted_role_id(site):
     """Two roles cannot have the same role ID. Both are in a namespace, and the original is left alone."""
     site.call_api("PUT", "sys/namespaces/roles", {})
     site.call_api("PUT", "roles/sys/auth/apps", {"type": "approle"})
@@ -241,7 +244,7 @@ def test_a_revoked_client_cannot_log_in_after_a_cert_auth_method_is_restored(sit
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
-def test_a_cel_role_is_restored_with_a_jwt_method_that_has_no_other_role(site):
+def test_restoring_a_jwt_method_recreates_a_cel_role_although_it_has_no_ordinary_role(site):
     site.call_api("PUT", "sys/auth/people", {"type": "jwt"})
     path, program = (
         "auth/people/cel/role/web",

@@ -61,7 +61,7 @@ def assert_application_works(site, ciphertext, namespace=""):
 
 
 def test_restoring_the_root_of_a_wiped_vault_brings_back_a_working_application(new_site):
-    """The administrator's login and policy are newer than the backup, and are kept.
+    """The administrator's policy is newer than the backup, and the plan lists it as "changed".
 
     A dry run with --overwrite warns that the token's own policy would be replaced. One warning lists what
     cannot be restored.

@@ -38,7 +38,7 @@ def signer(site, role):
 
 
 def test_a_disabled_ssh_engine_is_restored_and_signs_with_the_same_cas(site):
-    """The token has only the documented capabilities. OpenBao's roles keep their issuers, under new IDs.
+    """The token has only the documented capabilities. OpenBao's roles keep their issuers.
 
     A deleted CA can also be restored alone, but a newer CA is not replaced, even with --overwrite.
     """

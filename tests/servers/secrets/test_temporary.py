@@ -70,9 +70,8 @@ def test_an_encrypt_request_during_the_restore_cannot_create_a_new_transit_key(s
 def test_a_second_run_resets_disable_upsert_after_a_kill_or_ctrl_c(site):
     """`secrets restore` turns this flag on while it writes transit keys.
 
-    It writes a note to itself in the cubbyhole, the mount, the flag, two keys, and the flag again. The first
-    run is killed after each of these except the first key. In a further case, it gets Ctrl-C once the flag is
-    set.
+    The first run is killed after five of its six writes in turn. In a further case, it gets Ctrl-C once the
+    flag is set.
     """
     old = fill(site)
     files = ("--token-file", site.token, "--unseal-keys", site.keys)
@@ -129,7 +128,7 @@ def test_disable_upsert_stays_on_after_a_failed_key_until_the_same_token_finishe
     assert_restored(site, old)
 
 
-def test_no_upsert_warning_if_the_flag_is_unreadable_but_was_on_in_the_backup(site):
+def test_restore_does_not_warn_of_an_unreadable_disable_upsert_that_was_on_in_the_backup(site):
     """A restore of transit keys relies on the backup's `disable_upsert` if its token cannot read the flag."""
     old = fill(site, config=True)
     delete(site, "a")

@@ -42,7 +42,10 @@ def delete(site, name):
 
 
 def test_a_disabled_transit_engine_is_restored_with_its_key_versions_and_settings(site):
-    """The token has only the documented capabilities. If one is missing, the engine is not even enabled."""
+    """The token has only the documented capabilities.
+
+    If it may not restore one of the keys, the engine is not even enabled.
+    """
     site.call_api("PUT", "sys/mounts/cards", {"type": "transit"})
     keys = {
         "aes": {"auto_rotate_period": "720h"},

@@ -49,7 +49,7 @@ def test_repeating_init_changes_nothing_even_after_the_safe_was_moved_away(host,
 
 @pytest.mark.parametrize("name", [OPENBAO, VAULT])
 def test_init_discovers_all_nodes_from_a_standby_and_leaves_out_a_dead_one(name, tmp_path, authority):
-    """Plain `init` only mentions the other nodes.
+    """Plain `init` mentions the other nodes and suggests --production.
 
     `init --production` also reuses the roles that the script of `policy server` created.
     """
@@ -178,9 +178,10 @@ def test_init_recreates_the_files_that_a_killed_run_did_not_write(host, tmp_path
 def test_interactive_init_asks_again_after_invalid_answers_and_waits_for_confirmation(
     host, minio_tls, tmp_path
 ):
-    """Declining the plan changes nothing. The store's users have no permissions yet.
+    """Declining the plan changes nothing. `init` succeeds although the store's users have no permissions yet.
 
-    No secret is printed, and the store's keys are not written to the safe.
+    The store's secret keys and the receiver's URL are not printed, and those keys are not written to the
+    safe.
     """
     for user in ("init-maker", "init-pruner"):
         minio_tls.add_user(user, f"secret-of-{user}", ["s3:GetObject"], ["elsewhere"])
@@ -218,7 +219,7 @@ def test_interactive_init_asks_again_after_invalid_answers_and_waits_for_confirm
     assert (host.safe / "secrets/store/caCert").read_text() == minio_tls.ca_file.read_text()
 
 
-def test_init_requires_credentials_instead_of_using_the_shells_aws_keys(host, minio, bucket):
+def test_init_exits_1_and_asks_for_credentials_instead_of_using_the_shells_aws_keys(host, minio, bucket):
     """The keys in the shell are often the administrator's own."""
     keys = minio.root.keys
     host.variables |= {"AWS_ACCESS_KEY_ID": keys.access_key, "AWS_SECRET_ACCESS_KEY": keys.secret_key}

@@ -49,7 +49,7 @@ def test_init_keeps_a_finished_set_up_and_warns_if_cluster_target_or_server_diff
 def test_init_replaces_a_load_balancers_address_with_the_nodes_and_reports_it(
     openbao_cluster, tmp_path, authority
 ):
-    """A later run with the same options recognises the set-up, and gives no warning."""
+    """A later run with the same options does not warn that the existing set-up differs."""
     host = Host(tmp_path, openbao_cluster)
     with FaultyProxy(openbao_cluster.leader().url, authority) as balancer:
         assert f"{balancer.url} is left out" in host.init("--address", balancer.url).stderr

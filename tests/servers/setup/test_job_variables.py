@@ -57,8 +57,8 @@ def test_init_does_not_mention_the_shells_proxy_if_all_its_requests_bypass_it(ho
     assert "proxy.env" not in (host.folder / "crontab").read_text()
 
 
-def test_a_new_host_with_a_proxy_is_told_to_pass_it_on_for_the_safes_receivers(host, tmp_path):
-    """`init --production` prints this advice although the receivers come from the safe and not an option."""
+def test_init_on_a_new_host_prints_a_command_that_passes_the_shells_proxy_to_the_jobs(host, tmp_path):
+    """The jobs need it for notification receivers, which come from the safe here and not from an option."""
     with Hook() as hook:
         host.init(*notifying(host, hook.address))
     new = Host(tmp_path, host.cluster, "new")

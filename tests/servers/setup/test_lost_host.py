@@ -43,7 +43,7 @@ def test_a_new_host_continues_the_backups_with_the_safes_identity_and_retention(
 def test_the_commands_that_init_lists_for_a_new_host_before_its_first_backup_exit_0(
     new, tmp_path, server_binary
 ):
-    """No backup is encrypted to the new drill identity yet, which `check` would report."""
+    """`check` could fail here, since no backup is encrypted to the new drill identity yet."""
     (tmp_path / "bao").symlink_to(server_binary)
     new.variables["PATH"] = str(tmp_path)
     before_the_backup = new.init().stderr.partition("bao-backup trigger")[0]
@@ -89,7 +89,7 @@ def test_a_new_host_with_other_server_addresses_needs_accept_other_addresses(new
 def test_init_for_another_cluster_refuses_the_existing_safe_and_backup_folder(
     new, tmp_path, server_binary, authority
 ):
-    """--accept-other-addresses does not override this."""
+    """The existing safe is refused even with --accept-other-addresses."""
     with RaftCluster(tmp_path / "servers", server_binary, authority=authority) as cluster:
         other = Host(tmp_path, cluster, "other")
         assert "the safe belongs to" in other.init("--accept-other-addresses", code=1).stderr

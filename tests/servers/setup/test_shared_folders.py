@@ -103,8 +103,8 @@ def test_the_service_needs_only_execute_permission_on_folders_above_the_target(m
 
 @pytest.mark.parametrize("mode", ["750", "2750"])
 @pytest.mark.parametrize("share", ["", f"touch target/dump; chmod o+rx target target/*/ {OWN}/.."])
-def test_another_job_keeps_its_group_read_access_after_the_script_and_its_repair(machine, mode, share):
-    """The permissions script of a folder target prints the repair, which gives the service old backups.
+def test_another_job_keeps_its_group_read_access_when_the_service_is_given_the_target(machine, mode, share):
+    """The test runs a folder target's permissions script, and then the repair command that it prints.
 
     With setgid, the other job can read new backups too.
     """
