@@ -43,8 +43,8 @@ def test_fails(shared, tmp_path):
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("workers", ["0", "1"])
-def test_a_failed_run_keeps_its_folder_and_the_server_logs_of_the_failed_test(tmp_path, workers):
-    """The run is one of pytest, with `--run-name`. The folders of a test file that passed are deleted.
+def test_a_failed_pytest_run_keeps_its_folder_and_the_failed_tests_server_logs(tmp_path, workers):
+    """The run has `--run-name`. The folders of a test file that passed are deleted.
 
     The logs include those of a shared server, and of a server that the failed test already stopped.
     """
@@ -65,11 +65,8 @@ def test_a_failed_run_keeps_its_folder_and_the_server_logs_of_the_failed_test(tm
 
 
 @pytest.mark.thorough
-def test_a_passing_named_run_removes_its_temporary_folder(tmp_path):
-    """The run is one of pytest, with `--run-name`.
-
-    The folder must be directly below the system's temporary folder, to keep Unix socket paths short.
-    """
+def test_a_passing_pytest_run_with_run_name_removes_its_temporary_folder(tmp_path):
+    """The folder must be directly below the system's temporary folder, to keep Unix socket paths short."""
     test = "def test_passes(tmp_path): print('IN', tmp_path.parent)"
     done = run_pytest(tmp_path, {"test_a.py": test}, "--run-name=part", "-s")
     folder = Path(re.search(r"IN (\S+)", done.stdout)[1])
@@ -82,8 +79,8 @@ def test_tmp_path_does_not_contain_the_name_of_the_test(tmp_path):
 
 
 @pytest.mark.thorough
-def test_with_the_retention_policy_failed_only_a_failed_test_keeps_its_folder(tmp_path):
-    """The project's own `tmp_path` fixture follows pytest's setting `tmp_path_retention_policy`."""
+def test_tmp_path_retention_policy_failed_keeps_only_the_folder_of_a_failed_test(tmp_path):
+    """The project has its own `tmp_path` fixture, which must follow this pytest setting."""
     tests = PASSING + "\ndef test_fails(tmp_path): (tmp_path / 'of-a-failed-test').touch(); assert False"
     base = tmp_path / "base"
     run_pytest(tmp_path, {"test_a.py": tests}, f"--basetemp={base}", "-o", "tmp_path_retention_policy=failed")

@@ -18,9 +18,9 @@ from bao_backup.core.storage.providers import Provider
 def test_each_provider_has_an_adapter_policies_and_facts_that_name_existing_fields(
     provider: Provider,
 ) -> None:
-    """Without an adapter or policies, a run or a policy for the provider fails with an ImportError.
+    """The facts name the target fields that only this provider has, that it lacks, and that its URL sets.
 
-    A storage provider's facts list the target fields that only it has, that it lacks, and that its URL sets.
+    Each must be a field of `Target`.
     """
     assert isinstance(load_adapter(provider), StoreAdapter)
     assert isinstance(load_policies(provider), StorePolicies)

@@ -7,7 +7,7 @@ import pytest
 
 @pytest.mark.parametrize("category", [DeprecationWarning, PendingDeprecationWarning])
 def test_a_deprecation_warning_is_an_error_in_our_source_but_not_in_libraries(category):
-    """Python attributes a warning from the import of a compiled library to `importlib._bootstrap`."""
+    """`importlib._bootstrap` counts as a library, since it is blamed for warnings of compiled modules."""
 
     def warn_in(module):
         warnings.warn_explicit("deprecated", category, "module.py", 1, module=module)

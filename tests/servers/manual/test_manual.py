@@ -42,7 +42,7 @@ def test_the_manuals_steps_succeed_without_unexpected_warnings_or_notifications(
 
 
 @pytest.mark.timeout(900)
-def test_production_restores_a_lost_cluster_and_prune_keeps_its_good_backups(reader):
+def test_a_site_set_up_by_the_manual_restores_a_lost_cluster_and_keeps_good_backups(reader):
     """A site that follows the production page recovers from a lost cluster, which is the product's main job.
 
     After the loss, somebody backs up an empty replacement cluster, so for a while the newest backup is of the

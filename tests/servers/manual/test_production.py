@@ -33,11 +33,10 @@ def test_the_production_pages_numbered_steps_are_six_commands_without_chaining()
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("node_count", [3])
 def test_the_safes_instructions_recover_a_lost_three_node_cluster_and_its_host(reader, leak_checker):
-    """After the recovery, every other section of the safe's README also works on the new host.
+    """The safe is the folder with the recovery keys and a README, whose other sections then work too.
 
-    These sections test the safe, roll back, restore a single secret and revoke the generated root token.
-    Finally the host is lost again and replaced as the manual describes, and a prune keeps the restored
-    backup.
+    They test the safe, roll back, restore a single secret and revoke the generated root token. Finally the
+    host is lost again and replaced as the manual describes, and a prune keeps the restored backup.
     """
     site = reader.site
     walk(reader, production_steps())

@@ -11,8 +11,8 @@ PASTED = [step for step in ON_ROUTE if not is_left_out(step)]
 
 
 @pytest.mark.parametrize("page", how_to_pages())
-def test_each_how_to_page_is_either_on_the_route_or_left_out_with_a_reason(page):
-    """The route lists the pages whose commands the tests paste. Add a new page to `ORDER` or `LEFT_OUT`."""
+def test_each_how_to_page_is_listed_as_either_pasted_by_the_tests_or_left_out(page):
+    """Add a new page to `ORDER` or `LEFT_OUT`."""
     assert (page in ORDER) != (page in LEFT_OUT)
 
 
@@ -22,11 +22,8 @@ def test_every_block_pasted_from_the_manual_is_in_a_language_that_tests_can_run(
 
 
 @pytest.mark.parametrize("words", [entry for entry in ORDER if isinstance(entry, tuple)], ids=str)
-def test_each_page_section_named_in_the_route_matches_a_pasted_step(words):
-    """The route is the order in which the tests paste the manual's steps.
-
-    Without a match, the steps under a renamed or moved heading would silently lose their place in it.
-    """
+def test_each_manual_section_in_the_paste_order_matches_a_step_that_is_pasted(words):
+    """Otherwise the steps under a renamed or moved heading would silently lose their place in that order."""
     assert any(step.matches(words) for step in PASTED)
 
 
@@ -41,7 +38,7 @@ def test_each_left_out_entry_matches_an_existing_page_or_step(words):
 
 
 @pytest.mark.parametrize("cue", CUES, ids=lambda cue: cue.around.__name__)
-def test_each_cue_matches_a_step_that_is_pasted(cue):
+def test_each_cue_matches_a_step_that_the_tests_paste_from_the_manual(cue):
     """A cue prepares the situation for a step. Without a match, its set-up and assertions would never run."""
     assert any(step.matches(cue.words) for step in PASTED)
 

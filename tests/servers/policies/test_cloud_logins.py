@@ -190,7 +190,7 @@ def test_the_printed_azure_role_accepts_its_managed_identity_and_refuses_another
         ({"method": "azure", "role": "r", "audience": "ours"}, "config", "resource"),
     ],
 )
-def test_the_script_configures_an_unconfigured_auth_method_but_does_not_overwrite(
+def test_the_server_script_configures_an_auth_method_once_and_never_overwrites_it(
     vault, site, in_folder, tmp_path, auth, endpoint, field
 ):
     """The script is from `policy server`. A second run with other values only warns.

@@ -71,7 +71,7 @@ def store(tmp_path):
         yield Store(minio, tmp_path)
 
 
-def test_setting_up_a_second_site_of_the_same_name_keeps_the_first_sites_0_6_policy(store):
+def test_setting_up_a_second_site_of_the_same_name_keeps_the_first_sites_old_policy(store):
     """Two clusters with the same name share one MinIO, and each is set up by the printed store script.
 
     Running the current script for the first site then replaces the policy that release 0.6.0 gave it. With a
@@ -86,7 +86,7 @@ def test_setting_up_a_second_site_of_the_same_name_keeps_the_first_sites_0_6_pol
 
 
 @pytest.mark.parametrize("order", [("production", "staging"), ("staging", "production")])
-def test_new_scripts_and_a_printed_command_separate_sites_that_shared_a_0_6_policy(store, order):
+def test_sites_that_shared_a_policy_are_separated_by_new_scripts_and_a_printed_fix(store, order):
     """Release 0.6.0 gave two clusters with the same name one MinIO policy, so the second overwrote it.
 
     When the current scripts run, only the site whose policy was overwritten gets a warning. That site keeps
@@ -103,7 +103,7 @@ def test_new_scripts_and_a_printed_command_separate_sites_that_shared_a_0_6_poli
     assert store.grant("production") == ""
 
 
-def test_an_openid_role_keeps_its_0_6_policy_name_and_a_second_site_gets_another(store):
+def test_an_openid_role_keeps_its_old_policy_name_and_a_second_site_gets_another(store):
     """MinIO's configuration refers to a role's policy by name, so the name from release 0.6.0 must stay.
 
     The script for a second cluster with the same name prints the name of its separate policy.

@@ -78,7 +78,10 @@ def test_the_printed_script_creates_a_login_that_backs_up_without_warnings(
 
 
 def test_the_script_shows_permission_denied_if_it_may_not_read_the_auth_method(printed, tmp_path):
-    """The script from `policy server` then tries to enable the method, and that error alone would mislead."""
+    """The script is from `policy server`.
+
+    A later error about enabling the method would mislead on its own.
+    """
     printed.describe(by_secret("approle", printed.mount))
     printed.paste(printed.script(), tmp_path)
     printed.openbao.policy("writer", 'path "*" { capabilities = ["create", "update", "sudo"] }')
@@ -101,13 +104,10 @@ def test_the_printed_token_is_periodic_without_max_ttl_and_a_backup_renews_it(
     assert found["last_renewal_time"] >= found["creation_time"]
 
 
-def test_the_full_policy_script_can_run_twice_and_its_second_login_backs_up(
+def test_after_running_the_policy_script_twice_its_second_login_can_back_up(
     printed: Printed, tmp_path: Path
 ) -> None:
-    """The script also creates the backup folder, which must work without a `bao-backup` system user.
-
-    The second run finds the auth method already enabled.
-    """
+    """The script contains a `mkdir`, and must work without a `bao-backup` system user."""
     printed.describe(by_secret("approle", printed.mount))
     script = printed.site.run("policy", CLUSTER).out
     assert "mkdir" in script
@@ -142,7 +142,7 @@ def test_the_printed_jwt_role_allows_a_backup_but_not_a_wrong_account_or_audienc
         assert (ended.code, ended.result["reason"]) == (2, "LoginFailed")
 
 
-def test_the_script_configures_jwt_auth_after_a_failure_but_does_not_overwrite_it(
+def test_the_script_configures_jwt_auth_on_a_retry_but_never_overwrites_the_config(
     printed, tmp_path, issuer, authority
 ):
     """The script from `policy server` only warns if the existing configuration differs or cannot be read.
@@ -389,11 +389,7 @@ def test_removing_one_capability_from_the_policy_breaks_exactly_its_operation(
 def test_snapshot_rules_plus_the_default_policy_allow_all_but_reading_raft_members(
     printed: Printed, rights: Rights
 ) -> None:
-    """The server's default policy grants the other operations that a restore uses.
-
-    Only the snapshot rules of the printed restore policy are applied. The list of members is optional, since
-    a restore without it just reports less.
-    """
+    """A restore's operations are tried with only the snapshot rules of the printed restore policy."""
     rules = rules_of(printed, "--for", "restore", "--force")
     bao = rights.bao({path: rules[path] for path in (SNAPSHOT_PATH, SNAPSHOT_FORCE_PATH)}, default=True)
     assert [row for row, works in RESTORE.items() if not works(bao)] == [(RAFT_CONFIGURATION_PATH, "read")]

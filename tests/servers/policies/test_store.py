@@ -131,7 +131,10 @@ def test_the_backup_policy_allows_backup_retention_list_show_verify_and_prune(le
 
 
 def test_the_backup_policy_denies_access_outside_the_clusters_prefix(least: Least) -> None:
-    """Other objects cannot be read, written, deleted or listed, and the bucket cannot be removed."""
+    """Another object cannot be read, written or deleted, and other prefixes cannot be listed.
+
+    The bucket cannot be removed either.
+    """
     least.back_up_with(least.printed())
     bucket, user = least.place.bucket, least.user
     assert user.request("GET", f"/{bucket}/{FOREIGN}").status == 403
@@ -218,8 +221,8 @@ def test_check_reports_unreadable_bucket_settings_as_not_permitted_but_passes(le
         assert (ended.code, "warning" in ended.err) == (0, False), ended.err
 
 
-def test_the_bucket_policy_for_backups_has_only_actions_with_a_tested_use(least: Least) -> None:
-    """Its actions are exactly those for a run, for reading locks, and for reading the bucket's settings."""
+def test_the_backup_policy_has_only_actions_for_runs_locks_and_bucket_settings(least: Least) -> None:
+    """The actions for locks and for the bucket's settings only read."""
     assert actions_of(least.printed()) == NEEDED.keys() | READ_LOCKS | READ_SETTINGS.keys()
 
 
@@ -256,7 +259,7 @@ ROWS = [
 ]
 
 
-def test_each_purposes_policy_may_write_and_delete_only_its_own_kinds_of_object(least):
+def test_the_policy_for_each_task_may_write_and_delete_only_its_own_kinds_of_object(least):
     """The expected kinds are those in the table of docs/how-to/policies.md.
 
     Each policy may read all of its cluster's objects, and has no access to another cluster's object.
@@ -314,10 +317,10 @@ def test_the_verify_policy_may_adopt_and_mark_backups_but_not_write_or_delete_th
 
 
 @pytest.mark.parametrize("action", ["s3:GetObject", "s3:ListBucket", "s3:PutObject", "s3:DeleteObject"])
-def test_removing_an_action_from_the_verify_policy_breaks_adoption_or_unmarking(
+def test_without_any_one_action_the_verify_policy_cannot_adopt_or_unmark_a_backup(
     least: Least, action: str
 ) -> None:
-    """Adopting a backup needs read, list and write. Removing a "damaged" mark needs delete."""
+    """`verify` needs read, list and write to adopt a backup, and delete to remove a "damaged" mark."""
     least.back_up_with(least.printed())
     policy = least.printed("verify")
     assert actions_of(policy) == {"s3:GetObject", "s3:ListBucket", "s3:PutObject", "s3:DeleteObject"}
@@ -330,7 +333,7 @@ def test_removing_an_action_from_the_verify_policy_breaks_adoption_or_unmarking(
 def test_the_printed_policies_allow_prune_verify_and_drill_of_encrypted_backups(
     least: Least, tmp_path
 ) -> None:
-    """No permission may depend on the key's suffix. A drill needs the identity in the document's Secret."""
+    """A drill succeeds only if the document names a Secret with the identity."""
     owner = key_pair(tmp_path / "identity")
     encryption = {"recipients": [owner.recipient]}
     least.describe(retention={"maxCount": 2}, encryption=encryption)
@@ -455,11 +458,7 @@ def test_commands_that_delete_objects_use_the_keys_of_the_prune_secret(least, pr
 
 
 def test_the_prune_policy_may_delete_an_expired_backup_but_not_write_a_snapshot(least: Least) -> None:
-    """The policy allows the writes that a prune needs.
-
-    A prune writes to read the store's clock, and to put back the receipt of a backup whose deletion is
-    denied.
-    """
+    """If the backup's deletion is denied, the prune exits 5, and both backups keep their receipts."""
     old, new = old_and_new(least)
     policy = least.printed("prune")
     least.allow(keeping(policy, least, old))
@@ -554,7 +553,7 @@ def test_a_minio_roles_policy_allows_its_service_account_and_denies_another(
 
 
 def test_pin_changes_the_expiry_tag_or_names_the_missing_tagging_permission(least: Least) -> None:
-    """The printed policy is enough for this, and the backup keeps its other tags."""
+    """With the printed policy, the tag changes without a warning, and the backup keeps its other tag."""
     least.describe(tags={"team": "blue", "bao-backup-expires": "true"})
     policy = least.printed()
     key = least.back_up_with(policy).result["key"]
@@ -594,7 +593,7 @@ LONGER = (
         ("s3:GetObjectRetention", LONGER, False),
     ],
 )
-def test_a_locked_backup_needs_permission_to_set_locks_and_to_read_a_longer_one(
+def test_a_locking_backup_needs_put_retention_and_get_retention_for_a_longer_default(
     openbao: RaftCluster, site: Site, locking: Minio, taken: str, default: str, works: bool
 ) -> None:
     """s3:GetObjectRetention is needed only if the bucket's default retention is longer than the target's."""
@@ -720,7 +719,7 @@ def test_discard_with_the_prune_policy_is_refused_until_a_legal_hold_is_lifted(o
 
 
 @pytest.mark.parametrize("tags", [{}, {"bao-backup-expires": "true"}], ids=["all", "tagged"])
-def test_minio_accepts_the_printed_lifecycle_xml_and_returns_the_same_rules(least: Least, tags) -> None:
+def test_minio_accepts_the_printed_lifecycle_xml_and_keeps_its_prefixes_and_days(least: Least, tags) -> None:
     target = least.place.target(least.site, keys=least.user.keys, pathPrefix="backups & more", tags=tags)
     retention = {"maxAge": "720h", "preUpgrade": {"maxAge": "2160h"}}
     least.site.describe(CLUSTER, least.openbao, target, retention=retention)
@@ -780,7 +779,7 @@ def test_a_secondary_targets_policy_allows_check_copy_scrub_and_fallback_backups
 
 
 def test_the_remedy_for_a_denied_read_does_not_advise_permission_to_delete(least):
-    """A notification's remedy is chosen by the reason alone, without knowing which request was denied."""
+    """The remedy in the notification of a denied scrub points to `bao-backup policy store` instead."""
     least.back_up_with(policy := least.printed())
     least.allow(without(policy, "s3:GetObject"))
     with Hook() as hook:

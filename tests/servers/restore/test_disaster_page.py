@@ -99,8 +99,8 @@ def test_the_pages_restore_command_with_unseal_keys_recovers_all_three_nodes(
 ) -> None:
     """The command is on the disaster recovery page, and prints no further steps for the user.
 
-    With OpenBao, only an encrypted off-site target has survived. The user then also makes a root token, rolls
-    back, adopts an unproven backup and replaces the unseal keys.
+    The user then makes a root token, rolls back, adopts an unproven backup and replaces the unseal keys. With
+    OpenBao, only an encrypted off-site target has survived.
     """
     user = disaster(server, off_site=server == OPENBAO)
     assert user.old.key in user.paste(CHOOSE)
@@ -350,7 +350,7 @@ def change_keys(user: User, command: str) -> None:
     assert "\nKey 3: " in printed, "no new keys"
 
 
-def test_the_disaster_pages_have_exactly_the_command_blocks_that_tests_paste() -> None:
+def test_the_disaster_pages_have_the_expected_number_of_command_blocks_per_section() -> None:
     """If you add a block to a page, paste it in a test and count it here.
 
     The lost-quorum page's sections "With systemd" and "On Kubernetes" are not counted.
@@ -403,5 +403,5 @@ def test_blocks_of_pairs_each_command_block_with_its_output_under_the_same_headi
 def test_a_line_that_a_page_shows_must_match_the_output_except_for_numbers_and_ages(
     says: str, printed: str, missing: list[str]
 ) -> None:
-    """A word with a digit matches any word, and "..." matches any text. Other words must be equal."""
+    """For example, "14 KiB" matches "9 KiB", "12s ago" matches "now", and "..." matches any text."""
     assert not_printed(says, printed) == missing

@@ -125,7 +125,7 @@ def assert_serves(cluster, lost):
     indirect=["server_name"],
 )
 def test_restore_init_turns_three_empty_nodes_into_the_lost_cluster(site, lost, new, retry_join):
-    """With `retry_join`, the other nodes first get a join challenge for the throwaway keys."""
+    """The nodes are configured with or without `retry_join`. A second restore is refused."""
     cluster = new(count=3, retry_join=retry_join)
     ended = begin(site, lost, cluster, "--unseal-keys", lost.keys_file).wait(120)
     assert ended.code == 0, ended.err
@@ -170,7 +170,7 @@ def test_new_nodes_that_advertise_productions_address_join_only_each_other(site,
 
 
 def test_find_other_node_returns_none_only_if_the_address_has_the_same_cluster_id(openbao):
-    """This vets the leader's advertised address, which nodes use if they cannot reach the given one."""
+    """Another cluster's node is reported as unsealed, but a dead or empty address is not."""
     (address,) = openbao.addresses
     connection = ConnectionSpec(addresses=(address,), ca_file=str(openbao.ca_file))
     servers = HttpNewServers(ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN)))
@@ -287,7 +287,7 @@ def test_refused_restores_leave_the_server_uninitialised_and_the_api_then_restor
 
 
 def test_an_unseal_key_typed_twice_is_rejected_and_the_prompt_repeats(lost, new, tmp_path):
-    """`restore --init` asks for that key again, so the other key holders do not have to start over."""
+    """`restore --init` accepts another key instead, so the key holders do not have to start over."""
     cluster = new()
     words = ["restore", "--target", lost.target, "--latest", "--init", "--unseal-keys", "-"]
     words += ["--to", cluster.nodes[0].url, "--ca-file", str(cluster.ca_file)]
@@ -328,10 +328,7 @@ def test_sigterm_during_initialisation_exits_7_and_says_how_to_start_over(site, 
 def test_with_a_transit_seal_the_cluster_works_after_the_printed_restarts(
     site, new, openbao, server_name, authority, tmp_path_factory, retry_join
 ):
-    """`restore --init` restores into three empty nodes, and asks for a restart of the unsealed ones.
-
-    The lost cluster and the throwaway one are both new, so their Raft TLS keyrings have the same term.
-    """
+    """`restore --init` restores into three empty nodes, and asks for a restart of the unsealed ones."""
     seal = transit_seal(openbao)
     lost = lose_cluster(tmp_path_factory.mktemp("lost"), server_name, authority, seal)
     cluster = new(count=3, seal=seal, retry_join=retry_join)
@@ -346,7 +343,7 @@ def test_with_a_transit_seal_the_cluster_works_after_the_printed_restarts(
     assert_serves(cluster, lost)
 
 
-def test_a_static_seal_backup_restores_only_into_a_server_with_the_same_key(
+def test_restore_init_of_a_static_seal_backup_succeeds_only_with_the_same_key(
     site, authority, tmp_path_factory
 ):
     """Another kind of seal is refused up front. A wrong key shows only afterwards, as RestoreSealed."""
@@ -371,7 +368,7 @@ def test_a_static_seal_backup_restores_only_into_a_server_with_the_same_key(
 def test_a_server_that_cannot_store_the_snapshot_fails_the_restore_as_sealed(authority, tmp_path_factory):
     """The server seals itself as it would with a wrong key, but after a restart it lacks the backup.
 
-    So the hint must not claim that it has the backup, and gives the cluster id to compare.
+    The hint therefore gives the cluster ID to compare, and does not say "do not restore again".
     """
 
     def delay_the_upload(progress):

@@ -128,7 +128,7 @@ def test_nodes_force_restored_from_another_cluster_work_after_restart_with_its_k
 def test_a_restore_with_a_wrong_transit_key_is_refused_and_advises_against_force(
     tmp_path: Path, server: ServerProgram
 ) -> None:
-    """If forced, the server would accept the backup and stay sealed."""
+    """The advice matters because a forced restore would leave the server sealed."""
     with RaftCluster(tmp_path / "keeper", server) as keeper:
         seal = transit_seal(keeper)
         _, target = lost_cluster(tmp_path, server, seal)

@@ -100,7 +100,7 @@ def admin(request, tmp_path):
 
 
 @pytest.mark.timeout(600)
-def test_the_redo_section_repeats_lost_revocations_and_rotations_after_a_roll_back(
+def test_the_roll_back_page_repeats_the_revocations_and_rotations_a_restore_undid(
     admin, postgres, site, in_folder, tmp_path
 ):
     """The commands under "Redo revocations and rotations" on the roll-back page are pasted.

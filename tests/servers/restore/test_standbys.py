@@ -319,9 +319,9 @@ def test_the_lost_quorum_page_recovers_a_cluster_from_one_survivor_without_loss(
 def test_the_lost_quorum_page_finds_and_restores_a_secret_that_the_survivor_missed(
     cluster, console, tmp_path, missed_writes
 ):
-    """After 200 missed writes the survivor is behind the backup's Raft index, which is marked as a fork.
+    """After 200 missed writes, the survivor is behind the backup's Raft index, so a fork is marked.
 
-    A survivor that missed only one write usually overtakes that index, and then there is no mark.
+    After one missed write the mark is optional, since the survivor usually overtakes that index.
     """
     config = set_up_backups(tmp_path, cluster, console)
     cluster.settle()

@@ -148,7 +148,7 @@ def test_if_the_leader_is_sealed_after_the_upload_the_outcome_matches_the_data(
 def test_a_restore_that_erases_its_own_login_succeeds_with_a_not_compared_warning(
     restore_site_of: Callable[[str, int], RestoreSite], name: str
 ) -> None:
-    """The token is newer than the backup, so its loss shows the restore, but no records can be compared."""
+    """The restore's token is newer than the backup, so afterwards it cannot read records to compare them."""
     restore_site = restore_site_of(name, 1)
 
     def later(restore_site: RestoreSite) -> Auth:

@@ -46,10 +46,7 @@ def issue_what_expires(cluster, namespace):
 
 @each_product
 def test_a_backup_with_expired_tokens_and_leases_is_restored_without_warnings(restore_site_of, name):
-    """The server deletes the expired records right after the restore.
-
-    They are most of what sets the backup apart from the former data, yet the restore must be confirmed.
-    """
+    """The restore must be confirmed although the server deletes the expired records right after it."""
     restore_site = restore_site_of(name, 1)
     cluster, auth = restore_site.cluster, restore_site.root()
     cluster.write_secret("value", {"value": "old"})
