@@ -58,7 +58,7 @@ def test_a_record_with_one_flipped_bit_does_not_decrypt(path: bytes, place: int,
 
 @given(text=st.binary(max_size=200) | JSON.map(msgspec.json.encode))
 @example(text=b'{"entries": [{"path": "kv/", "type": "kv", "uuid": "1"}]}')
-def test_arbitrary_bytes_in_mount_namespace_and_kv_records_raise_no_exception(text: bytes) -> None:
+def test_parsing_arbitrary_bytes_as_mount_namespace_or_kv_records_raises_no_exception(text: bytes) -> None:
     collector = MountCollector()
     names = (b"core/mounts", b"core/mounts/x", b"core/namespaces/x", b"core/local-mounts")
     for name in names:

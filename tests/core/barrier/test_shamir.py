@@ -29,7 +29,6 @@ def test_split_multiplies_in_the_same_finite_field_as_aes() -> None:
 
 
 def test_combining_too_few_shares_returns_a_wrong_secret_without_an_error() -> None:
-    """The only sign of too few shares is that the result decrypts nothing."""
     shares = split(bytes(32), 5, 3, bytes(range(1, 65)))
     assert combine(shares[:2]) != bytes(32)
 
@@ -48,6 +47,6 @@ def test_combine_refuses_shares_that_cannot_belong_to_one_secret(shares: list[by
 
 @pytest.mark.parametrize(("shares", "threshold"), [(0, 0), (2, 3), (256, 2), (3, 0)])
 def test_split_refuses_an_impossible_share_count_or_threshold(shares: int, threshold: int) -> None:
-    """The threshold must be from 1 to the number of shares, and x has only 255 values."""
+    """The threshold must be from 1 to the number of shares, which is at most 255."""
     with pytest.raises(ValueError, match="do not go together"):
         split(b"k", shares, threshold, bytes(max(threshold - 1, 0)))

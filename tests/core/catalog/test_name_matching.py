@@ -76,7 +76,7 @@ def test_each_displayed_id_matches_only_its_own_backup():
     assert display_id("nightly/vault.snap") == "nightly/vault.snap"
 
 
-def test_the_plain_id_matches_a_break_glass_copy_whose_original_is_gone():
+def test_an_id_without_a_class_matches_a_break_glass_copy_whose_original_is_gone():
     """Retention may delete the original."""
     assert [backup.key for backup in find_backups(stored(RESEALED), "5c7")] == [RESEALED]
 

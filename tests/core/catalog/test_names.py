@@ -167,7 +167,7 @@ def test_parse_key_returns_none_for_a_name_that_only_resembles_a_backup_key(key:
 def test_a_key_with_one_character_edited_is_rejected_or_formats_back_to_itself(
     at: int, removed: int, inserted: str
 ) -> None:
-    """Random text would never resemble a key closely enough to be parsed."""
+    """The test edits a real key, since random text would never come close enough to be parsed."""
     key = KEY[:at] + inserted + KEY[at + removed :]
     name = parse_key(key, PREFIX)
     assert name is None or backup_key(PREFIX, name.taken, name.id, name.kind) == key

@@ -116,7 +116,6 @@ def test_a_receipt_is_indented_camel_case_json_that_starts_with_its_version() ->
 
 
 def test_a_real_snapshots_receipt_is_under_16_kib_and_contains_no_record_key() -> None:
-    """The inventory holds only counts per area."""
     body = encode_receipt(genuine())
     assert len(body) < 16_384
     keys: list[bytes] = []
@@ -163,7 +162,6 @@ def test_a_receipt_moved_to_another_path_prefix_decodes_with_its_new_key(made_in
 
 @pytest.mark.parametrize("folder", ["team/default/test", "team/other/prod", "prod"])
 def test_a_receipt_moved_from_another_namespace_or_cluster_is_refused(folder) -> None:
-    """Only the path prefix may differ."""
     other = f"{folder}/{KEY.rpartition('/')[2]}"
     assert refusal(changed(key=other)).why == f"the receipt belongs to another backup, {other}"
 

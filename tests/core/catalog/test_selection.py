@@ -43,7 +43,7 @@ def test_parse_moment_accepts_a_timestamp_a_utc_date_or_an_age(text: str, expect
 
 
 def test_a_date_with_end_of_day_means_the_last_microsecond_of_that_day() -> None:
-    """A range that ends with a date includes that day."""
+    """This lets a range that ends with a date include that day."""
     assert parse_moment("2026-11-21", NOW, end_of_day=True) == datetime(
         2026, 11, 21, 23, 59, 59, 999_999, tzinfo=UTC
     )
@@ -79,7 +79,7 @@ def test_times_that_list_prints_as_text_or_json_are_parsed_back(moment: datetime
 
 
 @given(st.text(max_size=30))
-def test_arbitrary_text_gives_a_time_with_a_zone_or_a_configuration_error(text: str) -> None:
+def test_parsing_any_text_as_a_time_gives_an_aware_time_or_a_configuration_error(text: str) -> None:
     with suppress(ConfigurationError):
         assert parse_moment(text, NOW).tzinfo is not None
 

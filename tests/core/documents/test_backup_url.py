@@ -45,7 +45,7 @@ def test_a_backup_url_matches_only_a_target_in_the_same_store(text, target, fits
     assert matches_target(text, PREFIX, parse_target_url(target)) is fits
 
 
-def test_the_wrong_store_error_names_both_endpoints():
+def test_the_error_for_a_backup_url_in_another_store_names_both_endpoints():
     """Buckets on two servers may have the same name."""
     url = f"s3://bucket/{KEY}?endpoint=https://two.example"
     assert other_store_error(url, PREFIX, parse_target_url(MINIO)).why == (
@@ -57,6 +57,6 @@ def test_the_wrong_store_error_names_both_endpoints():
 @pytest.mark.parametrize(
     "url", [f"s3://key:hunter2@bucket/{KEY}", f"s3://bucket/{KEY}?endpoint=https://key:hunter2@two.example"]
 )
-def test_the_wrong_store_error_omits_a_password_in_the_url(url):
+def test_the_error_for_a_backup_url_in_another_store_omits_a_password_in_the_url(url):
     """Other tools accept credentials in a URL, so users may type them."""
     assert "hunter2" not in other_store_error(url, PREFIX, parse_target_url(MINIO)).message

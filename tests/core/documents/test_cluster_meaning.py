@@ -42,7 +42,7 @@ def test_the_login_is_derived_from_auth_jwt_auth_role_or_token_secret_ref(
 
 
 def test_self_init_oidc_supplies_the_login_role_and_audience_unless_overridden() -> None:
-    """`selfInit.oidc` is the OpenBao operator's own set-up. `jwtAuthRole` overrides only the role."""
+    """`jwtAuthRole` overrides only the role. `auth` and `tokenSecretRef` replace the whole login."""
     oidc = {"spec.selfInit.oidc": {"enabled": True, "audience": "bao"}}
     own = {"auth": {"method": "jwt", "role": "r", "audience": "mine"}}
     logins = [
@@ -71,7 +71,7 @@ def test_retention_and_its_alias_retention_policy_give_the_same_policy(name: str
 
 
 def test_the_schedule_takes_its_settings_and_identity_from_the_document() -> None:
-    """The jitter's offset is derived from the cluster's identity."""
+    """The identity is the cluster's namespace and name."""
     fields = {
         "schedule": "@daily",
         "timeZone": "Asia/Tokyo",

@@ -156,7 +156,7 @@ def test_an_unsupported_field_is_listed_as_ignored_and_changes_no_manifest(
     assert make(beside | {field: value}) == (make(beside)[0], (field,))
 
 
-def test_schedule_paused_restore_role_and_lock_override_are_parsed_not_ignored() -> None:
+def test_the_schedule_paused_restore_role_and_lock_override_fields_are_not_ignored() -> None:
     """The manager reads such fields to decide whether and when a run starts.
 
     `clusterTemplate`, which requests a restore into a new cluster, is refused instead of ignored.

@@ -145,10 +145,7 @@ NAMES = (
 @pytest.mark.system
 @pytest.mark.parametrize("level", LEVELS)
 def test_a_misplaced_or_misspelled_encryption_field_warns_and_names_the_right_one(document, keys, level):
-    """Under `spec.backup` and `spec.connection`, strict parsing refuses the field instead.
-
-    Parsing is strict everywhere except on Kubernetes.
-    """
+    """Under `spec.backup` and `spec.connection`, strict parsing refuses the field instead."""
     for name in set(NAMES) - ({"encryption"} if level.endswith("target.") else set()):
         wrong = parse_cluster(changed := with_field(document, level + name, keys["ssh"]), strict=False)
         (warning,) = wrong.warnings

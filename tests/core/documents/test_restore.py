@@ -83,7 +83,7 @@ def test_a_restore_with_the_wrong_kind_or_api_version_is_refused() -> None:
     assert set(problems_of_restore(restore_document({"apiVersion": "openbao.org/v1"}))) == {"apiVersion"}
 
 
-def test_strict_parsing_refuses_a_misspelled_field_and_suggests_the_right_name() -> None:
+def test_strict_parsing_refuses_a_misspelled_restore_field_and_suggests_the_right_name() -> None:
     """Ignoring a misspelled field could restore the wrong backup."""
     changed = restore_document({f"{S}.expectedDigset": "x"})
     assert "expectedDigest" in problems_of_restore(changed)[f"{S}.expectedDigset"]
@@ -91,7 +91,7 @@ def test_strict_parsing_refuses_a_misspelled_field_and_suggests_the_right_name()
 
 
 def test_a_restores_target_lifecycle_and_cleanup_fields_are_listed_as_ignored() -> None:
-    """Ignoring them is harmless, whereas ignoring `clusterTemplate` would overwrite the existing cluster."""
+    """Ignoring them is harmless, so even strict parsing accepts them."""
     later = {"spec.targetLifecycle": "Disposable", "spec.cleanupAfterSeconds": 60}
     restore = parse_restore(restore_document(later), strict=True)
     assert restore.ignored == ("spec.targetLifecycle", "spec.cleanupAfterSeconds")
@@ -145,7 +145,7 @@ def test_a_restore_neither_completed_nor_failed_is_unfinished_and_blocks_its_clu
     ],
 )
 def test_a_deleted_restore_blocks_its_cluster_only_if_it_may_be_running(status: object, cluster: str) -> None:
-    """A restore that is deleted before its run starts never runs, even if a finalizer keeps the object."""
+    """The document has a deletion timestamp. It blocks if its phase is Running, Unknown or unrecognised."""
     document = restore_document({"status": status, "metadata.deletionTimestamp": "2026-11-26T02:00:00Z"})
     assert cluster_under_restore(document) == cluster
 

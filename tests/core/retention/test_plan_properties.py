@@ -135,7 +135,10 @@ def test_adding_older_backups_never_causes_a_newer_good_backup_to_be_dropped(
 def test_an_unproven_backup_is_dropped_only_if_older_than_both_max_age_and_24_hours(
     backups: list[StoredBackup], policy: RetentionPolicy
 ) -> None:
-    """Both its slot and its modification time must be that old, and enough good backups must exist."""
+    """An unproven backup has no receipt, or was found damaged.
+
+    Both its slot and its modification time must be that old, and enough good backups must exist.
+    """
     for decision in plan_retention(backups, policy, NOW).dropped:
         rules_of = policy.pre_upgrade if decision.backup.kind else policy
         assert rules_of is not None

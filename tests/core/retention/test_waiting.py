@@ -60,7 +60,7 @@ def test_a_few_deletions_are_deferred_when_hourly_runs_keep_over_200_backups(cou
 
 
 def test_a_pre_upgrade_backup_past_its_max_age_stops_deletions_from_being_deferred():
-    """The prune that deletes that backup also deletes the ordinary backups that are due."""
+    """While that backup is younger than its max age, the one surplus ordinary backup waits to be deleted."""
     backups = [*series(721, 1), *series(2, 48, "pre-upgrade")]
     for days, waiting in ((1, 0), (3, 1)):
         policy = RetentionPolicy(max_count=720, pre_upgrade=ClassPolicy(max_age=timedelta(days=days)))

@@ -40,8 +40,8 @@ HOUR, DAY = timedelta(hours=1), timedelta(days=1)
         ("@yearly", datetime(2026, 1, 1, tzinfo=UTC)),
     ],
 )
-def test_the_warning_starts_14_days_or_two_slots_before_expiry_whichever_is_earlier(schedule, start):
-    """The warning is about a credential that expires. A slot at the moment of expiry does not count."""
+def test_a_credential_warns_14_days_or_two_slots_before_expiry_whichever_is_earlier(schedule, start):
+    """A slot at the moment of expiry does not count."""
     assert warning_start(Expiry(subject="CA", time=END), schedule and Schedule.parse(schedule)) == start
 
 

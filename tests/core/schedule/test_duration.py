@@ -35,7 +35,7 @@ from bao_backup.core.schedule.duration import format_duration, parse_duration
 def test_durations_in_go_syntax_are_parsed_with_optional_weeks_and_days(
     text: str, expected: timedelta
 ) -> None:
-    """The reference is Go's `time.ParseDuration`. Weeks and days are an extension, and must come first."""
+    """The reference is Go's `time.ParseDuration`. Weeks and days are an extension."""
     assert parse_duration(text) == expected
 
 

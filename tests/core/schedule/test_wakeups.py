@@ -20,7 +20,7 @@ CALLS = st.one_of(
 
 
 @given(st.lists(CALLS, max_size=40))
-def test_any_sequence_of_wakeup_queue_calls_matches_a_dict_of_one_time_per_name(
+def test_the_wakeup_queue_behaves_like_a_dict_that_holds_one_time_per_name(
     calls: list[tuple[str, str, datetime]],
 ) -> None:
     times, table = WakeupQueue(), dict[str, datetime]()

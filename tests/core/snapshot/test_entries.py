@@ -31,7 +31,7 @@ def test_records_written_to_state_bin_are_read_back_however_the_input_is_split(
 
 
 @given(records=st.lists(RECORD, max_size=20), sizes=st.lists(st.integers(0, 400), max_size=30))
-def test_spans_hold_all_records_and_name_their_first_and_last_key(
+def test_the_spans_of_a_snapshot_hold_all_its_records_and_give_their_first_and_last_keys(
     records: list[Entry], sizes: list[int]
 ) -> None:
     """A span is a run of a snapshot's consecutive records that are not yet parsed."""
@@ -63,6 +63,6 @@ def test_arbitrary_bytes_are_parsed_or_raise_an_archive_error_naming_state_bin(s
             assert "state.bin" in error.why  # noqa: PT017 - some random bytes are valid records
 
 
-def test_a_record_that_declares_over_64_mib_is_refused_before_it_is_buffered() -> None:
+def test_a_record_that_declares_over_64_mib_is_refused_as_soon_as_it_begins() -> None:
     with pytest.raises(ArchiveError, match="more than 64 MiB"):
         EntryReader().feed(varint(MAX_ENTRY_BYTES + 1) + b"\x0a\x01a")

@@ -70,7 +70,7 @@ def test_uncompressed_sample_streams_select_isa_l_and_the_compressed_one_selects
 
 
 @pytest.mark.parametrize("name", STREAMS)
-def test_the_archive_reader_accepts_a_flipped_bit_exactly_when_zlib_does(name):
+def test_the_archive_reader_accepts_a_flipped_bit_if_and_only_if_zlib_does(name):
     """The flips cover the header, the first codes, the last blocks, the trailer and 100 random bits."""
     data = STREAMS[name]
     bits = range(8 * len(data))

@@ -271,7 +271,7 @@ def test_records_with_equal_digests_differ_by_size_but_not_by_the_encrypted_flag
         ),
     ],
 )
-def test_the_description_says_how_many_of_the_backups_records_the_server_holds(
+def test_a_comparison_is_described_by_how_many_of_the_backups_records_the_server_holds(
     comparison: RecordComparison, words: str
 ) -> None:
     """Messages put this text after the word "holds"."""
@@ -338,10 +338,7 @@ def test_compare_records_gives_the_same_counts_as_a_comparison_of_dictionaries(
 def test_a_server_with_the_backups_records_is_always_attributed_to_the_backup(
     backup: Side, before: Side
 ) -> None:
-    """A server with the previous records is attributed to those, unless they equal the backup's.
-
-    Differences in server-managed records may not be enough to tell the two apart.
-    """
+    """A server with the previous records is attributed to those, if enough differs to tell them apart."""
     fresh = {"core/leader/fresh": 99}
     restored, kept = (
         compare({**backup, **fresh}, backup, before),
@@ -411,9 +408,9 @@ def test_compare_records_propagates_an_error_at_the_end_of_any_of_its_streams(wh
 def test_a_missing_record_is_a_lasting_loss_only_if_it_is_non_expiring_mount_data(
     key: str, lasting: bool
 ) -> None:
-    """A lasting record is one of the backup that stays until a user deletes it.
+    """A server's records are compared with a backup's. A record that was overwritten is not lost.
 
-    The server may delete expiring records by itself. A record that was overwritten is not lost.
+    Expiring records do not count, since the server may delete them by itself.
     """
 
     def lasting_of(server: Side) -> tuple[int, int, int]:

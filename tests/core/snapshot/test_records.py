@@ -255,11 +255,8 @@ def test_a_flood_of_identical_records_is_refused_as_unsorted_within_16_mib_of_me
 
 
 @pytest.mark.parametrize("size", [MAX_UNHASHED_BYTES - 1, MAX_UNHASHED_BYTES, MAX_UNHASHED_BYTES + 1])
-def test_near_the_hashing_threshold_a_values_last_byte_changes_the_record(size):
-    """A value up to the threshold is kept as it is, and a longer one is hashed.
-
-    Splitting the input into pieces does not change the record.
-    """
+def test_values_near_the_hashing_threshold_give_different_records_if_the_last_byte_differs(size):
+    """Splitting the input into pieces does not change the record."""
     value = random.Random(size).randbytes(size - 1)
     one, other = (state_of({b"a": value + end}.items()) for end in (b"1", b"2"))
     assert parse(one) == parse(one, [70_000] * 7) != parse(other)

@@ -54,8 +54,8 @@ def test_a_key_id_with_control_characters_or_excessive_length_is_dropped() -> No
 @example(field(1, b"text"))
 @example(field(1, b"") + field(2, b""))
 @example(b"\x0a\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01")
-def test_arbitrary_bytes_raise_no_error_and_give_only_blobs_with_a_ciphertext(value: bytes) -> None:
-    """This applies to `read_seal_blobs`. The protobuf parser below it may raise only NotProtobufError."""
+def test_reading_arbitrary_bytes_as_seal_blobs_gives_only_blobs_with_a_ciphertext(value: bytes) -> None:
+    """It raises no error. The underlying protobuf parser may raise only NotProtobufError."""
     assert all(blob.ciphertext for blob in read_seal_blobs(value))
     with suppress(NotProtobufError):
         read_message(value)
