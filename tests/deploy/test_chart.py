@@ -157,7 +157,7 @@ def test_disabling_the_lease_drops_its_role_and_uses_the_recreate_strategy() -> 
 
 
 def test_the_chart_enables_the_status_page_only_if_metrics_page_is_set() -> None:
-    """The page has no login, and the manager listens on every address."""
+    """It is off by default, since the page has no login and the manager listens on every address."""
     assert "--page" not in container_of(render({}))["args"]
     assert "--page" in container_of(render({"metrics": {"page": True}}))["args"]
 
@@ -276,7 +276,10 @@ def test_the_admission_policy_allows_exactly_the_job_commands_that_runs_use() ->
 
 
 def test_the_document_policy_is_bound_only_to_the_managed_namespaces() -> None:
-    """The policy that restricts the manager's service account applies in all namespaces."""
+    """One admission policy validates the cluster documents.
+
+    The other restricts the manager's service account, and is bound in all namespaces.
+    """
     for values, namespaces in (({}, ["bao-backup"]), ({"namespaces": ["a", "b"]}, ["a", "b"])):
         documents, manager = of_kind(render(values), "ValidatingAdmissionPolicyBinding")
         (expression,) = documents["spec"]["matchResources"]["namespaceSelector"]["matchExpressions"]
@@ -312,7 +315,6 @@ def test_the_managers_egress_policy_allows_dns_and_adds_port_5353_on_openshift(
 
 
 def test_fullname_override_common_labels_and_scrape_interval_are_applied() -> None:
-    """These values follow the conventions of other charts."""
     objects = render({**INSTALLS["everything"], "crds": {"install": True}})
     definitions = of_kind(objects, "CustomResourceDefinition")
     assert len(definitions) == 2
@@ -333,7 +335,7 @@ def test_helm_lint_prints_no_recommendation_or_warning() -> None:
 
 
 def test_custom_pod_labels_do_not_stop_the_selectors_from_matching_the_pods() -> None:
-    """The Deployment, the Service and the disruption budget select pods by the chart's own labels."""
+    """The selectors belong to the Deployment, the disruption budget, the network policy and the Service."""
     objects = render(INSTALLS["everything"])
     labels = the_only(objects, "Deployment")["spec"]["template"]["metadata"]["labels"]
     selectors = [

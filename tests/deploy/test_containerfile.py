@@ -86,7 +86,7 @@ def ignored(path: str) -> bool:
 
 
 @pytest.mark.parametrize("source", copied())
-def test_each_copy_source_exists_and_is_not_excluded_by_containerignore(source: str) -> None:
+def test_each_path_that_the_containerfile_copies_exists_and_is_not_ignored(source: str) -> None:
     path = ROOT / source
     assert path.exists()
     files = [path] if path.is_file() else list(path.rglob("*.py"))
@@ -134,13 +134,13 @@ def test_each_requirement_in_the_images_lock_files_has_a_hash(name: str) -> None
     assert [requirement for requirement, hashes in lock.items() if not hashes] == []
 
 
-def test_the_build_lock_pins_the_build_system_with_the_dev_locks_hashes() -> None:
+def test_the_build_lock_file_pins_the_build_system_with_the_dev_lock_files_hashes() -> None:
     build, development = lock_of("build.lock"), lock_of("dev.lock")
     assert set(PROJECT["build-system"]["requires"]) <= build.keys()
     assert build == {requirement: development[requirement] for requirement in build}
 
 
-def test_the_run_lock_includes_the_base_and_the_operator_dependencies() -> None:
+def test_the_run_lock_file_includes_the_base_and_the_operator_dependencies() -> None:
     """One image then serves both the manager and its runs."""
     names = {requirement.split("==")[0] for requirement in lock_of("run.lock")}
     needed = [*PROJECT["project"]["dependencies"], *PROJECT["project"]["optional-dependencies"]["operator"]]
@@ -175,7 +175,7 @@ def test_the_final_stage_has_no_run_instruction() -> None:
     assert of("RUN", FINAL) == []
 
 
-def test_the_executor_lock_is_a_subset_of_the_run_lock_without_operator_libraries() -> None:
+def test_the_executor_lock_file_is_a_subset_of_run_lock_without_operator_libraries() -> None:
     everything, runs = lock_of("run.lock"), lock_of("executor.lock")
     assert runs == {requirement: everything[requirement] for requirement in runs}
     without = {requirement.split("==")[0] for requirement in everything.keys() - runs.keys()}

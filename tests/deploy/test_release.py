@@ -20,7 +20,7 @@ WORKFLOW = ROOT / ".github" / "workflows" / "release.yml"
 
 
 @pytest.mark.servers
-def test_the_sbom_lists_exactly_the_libraries_and_versions_of_the_run_lock(tmp_path: Path) -> None:
+def test_the_sbom_lists_exactly_the_libraries_and_versions_of_the_run_lock_file(tmp_path: Path) -> None:
     file = tmp_path / "sbom.json"
     arguments = ("--pyproject", "pyproject.toml", "--short-PURLs", "-o", file, "requirements/run.lock")
     subprocess.run(

@@ -92,7 +92,7 @@ def test_modules_that_write_state_do_not_create_files_or_folders_directly():
 @pytest.mark.system
 @as_root
 def test_files_that_root_commands_create_in_a_target_belong_to_its_owner(command, world, server):  # noqa: F811
-    """The commands create folders, backups, receipts, attestations and the history."""
+    """Root runs `check`, `backup`, `prune`, `verify` and `pin` on a folder target that another user owns."""
     assert server.address
     os.chown(world.target, USER, GROUP)
     for line in ("check", "backup", "backup", "prune --max-count 1", "verify --all", "pin latest"):
@@ -152,7 +152,7 @@ def test_root_does_not_write_or_chown_through_a_link_in_the_users_folder(theirs,
 @pytest.mark.system
 @as_root
 def test_removing_a_run_folder_does_not_follow_a_symlinked_parent(theirs, tmp_path):
-    """`trigger` removes the folders of finished gates."""
+    """Root removes a folder below `gates`, which has been replaced by a symlink to another directory."""
     (tmp_path / "kept").mkdir()
     (theirs / "gates").symlink_to(tmp_path)
     RunFolder(theirs / "gates" / "kept").remove()

@@ -86,7 +86,8 @@ def test_ctrl_c_in_a_blocked_call_exits_0_inside_a_watch_and_7_outside_it(tmp_pa
     assert (done.returncode, "Interrupted" in done.stderr) == (code, bool(code)), done.stderr
 
 
-def test_sigint_at_any_line_while_leaving_handling_interrupts_does_not_hang() -> None:
+def test_sigint_at_any_line_of_the_interrupt_handlers_teardown_does_not_hang() -> None:
+    """The signal arrives at each line in turn while the context manager `handling_interrupts` exits."""
     done = subprocess.run(
         [sys.executable, "-c", PROGRAM], capture_output=True, text=True, timeout=300, check=False
     )

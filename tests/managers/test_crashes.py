@@ -122,6 +122,7 @@ def test_a_restarted_manager_waits_for_a_surviving_run_and_counts_its_backup(
 def test_a_surviving_run_delays_a_new_backup_even_if_the_state_database_is_lost(
     site: Site, server: DevelopmentServer
 ) -> None:
+    """The run outlives its killed manager. The next manager's backup waits for it as BackupRunning."""
     server.rate = 1
     site.let_a_slot_be_due()
     site.configure(site.document())

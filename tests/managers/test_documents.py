@@ -132,7 +132,9 @@ def test_the_same_name_in_another_namespace_is_a_separate_cluster(here: Site, ru
     assert schedule_of(runtime, "staging/bao") == SECOND
 
 
-def test_a_document_of_another_kind_is_ignored(here: Site, runtime: LocalRuntime) -> None:
+def test_a_config_map_among_the_documents_is_not_managed_as_a_cluster(
+    here: Site, runtime: LocalRuntime
+) -> None:
     runtime.apply_documents([{"apiVersion": "v1", "kind": "ConfigMap"}, here.document()], [])
     assert runtime.managed_uids() == {UID}
 

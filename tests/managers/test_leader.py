@@ -81,10 +81,7 @@ def leader_of(client: KubernetesApi, log: io.StringIO, *, check_data_every: floa
 
 
 def test_the_leader_raises_data_restored_error_when_the_api_server_has_older_data() -> None:
-    """After an etcd restore, open watches may report nothing for days.
-
-    A new leader lists everything again.
-    """
+    """The leader must check, since open watches may report nothing for days after an etcd restore."""
     api = WatchedApi()
     api.objects.put(CLUSTERS, cluster())
 
@@ -105,7 +102,7 @@ def test_the_leader_raises_data_restored_error_when_the_api_server_has_older_dat
 
 
 def test_the_leader_logs_a_deleted_crd_and_resumes_when_it_is_reinstalled() -> None:
-    """It logs `KubernetesMissing`, as at a start without the CRD, and then manages the new CRD's clusters."""
+    """It logs `KubernetesMissing`, and then manages the new CRD's clusters."""
     api, log = WatchedApi(), io.StringIO()
     kind: Kind = CLUSTERS
     api.objects.put(kind, cluster())

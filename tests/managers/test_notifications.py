@@ -70,7 +70,7 @@ def test_firing_and_resolved_notifications_are_delivered_across_manager_kills(si
 def test_cron_backups_notify_of_a_failure_and_then_of_its_resolution(site):
     """A failing receiver and an invalid receiver URL do not change the exit codes.
 
-    The working receiver gets a warning about the invalid URL.
+    The working receiver also gets a RunWarning.
     """
     site.configure(site.document())
     token = site.secrets / "token" / "token"

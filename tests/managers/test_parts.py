@@ -118,7 +118,7 @@ def test_a_size_too_large_for_a_float_is_omitted_and_spares_other_clusters_metri
 
 
 def test_restore_metrics_count_each_outcome_and_are_absent_without_restore_data() -> None:
-    """Unknown and sealed outcomes are included in the failures, and also have counters of their own."""
+    """Unknown and sealed outcomes have counters of their own. The total is successes plus failures."""
     without = ClusterMetrics(
         namespace="a", name="without", status=BackupStatus(), succeeded=0, failed=0, dropped=0
     )
@@ -150,7 +150,7 @@ def test_restore_metrics_count_each_outcome_and_are_absent_without_restore_data(
 def test_configuration_proven_metric_is_1_for_true_0_for_false_and_else_absent(
     verdict: str, value: str | None
 ) -> None:
-    """The condition is Unknown during a check, or if the check says nothing about the configuration."""
+    """The metric follows the ConfigurationProven condition, and is absent if that is Unknown or missing."""
     condition = Condition(
         type="ConfigurationProven",
         status=verdict,
@@ -274,7 +274,10 @@ def test_an_overdue_run_is_killed_after_its_deadline_and_grace_by_monotonic_time
 def test_a_stale_pid_in_a_claim_file_is_not_taken_for_the_runs_process(
     site: Site, server: DevelopmentServer
 ) -> None:
-    """Another process may have reused the PID of a dead run."""
+    """A dead run has left its PID in the file that marks its folder as in use.
+
+    The PID must be ignored, since another process may have reused it.
+    """
     assert server.address
     runtime = site.runtime(SetClock())
     with closing(runtime):

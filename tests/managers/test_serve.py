@@ -172,7 +172,7 @@ def test_trigger_exits_1_if_the_state_database_the_cluster_or_the_manager_is_mis
         assert TriggerRequests(database).pending_uids() == set()
 
 
-def test_status_shows_clusters_document_errors_and_whether_a_manager_is_running(site: Site) -> None:
+def test_status_lists_clusters_and_document_errors_and_says_if_a_manager_runs(site: Site) -> None:
     site.configure(
         site.document(schedule="0 2 * * *", suspend=True), site.document("other", schedule="61 * * * *")
     )

@@ -20,7 +20,7 @@ def kill_gate_at(site, words):
 
 
 def test_a_killed_or_timed_out_pre_upgrade_trigger_cancels_its_backup(site, server):
-    """Three triggers: one is killed during its run, one times out, and one is killed before its run."""
+    """One `trigger` is killed during its run, the next times out, and the last is killed before its run."""
     site.configure(site.document())
     with serving(site):
         server.rate = 1
