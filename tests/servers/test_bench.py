@@ -88,7 +88,7 @@ def test_the_disaster_benchmark_runs_and_reports_its_performance_targets(tmp_pat
 
 
 def test_benchmarks_with_a_replayed_snapshot_run_with_bounded_peak_memory(tmp_path: Path) -> None:
-    """Memory is bounded because a run holds only a few parts of a snapshot and one cloud's library."""
+    """A backup of 256 MiB to S3 stays under 110 MiB, and each cloud identity case within 130 MiB."""
     found = measured(tmp_path, "replayed")
     assert targets(found["catalogue"]) == [None, 1.5, 90]
     assert targets(found["memory"]) == [90] * 4
@@ -99,7 +99,6 @@ def test_benchmarks_with_a_replayed_snapshot_run_with_bounded_peak_memory(tmp_pa
 
 
 def test_fleet_and_recovery_benchmarks_run_and_recover_stays_under_150_mib(tmp_path: Path) -> None:
-    """The cases themselves check each result, and the server's data afterwards."""
     found = measured(tmp_path, "files")
     assert targets(found["fleet"]) == [5, 25]
     assert targets(found["recover"]) == [0.1, 150]
@@ -108,18 +107,15 @@ def test_fleet_and_recovery_benchmarks_run_and_recover_stays_under_150_mib(tmp_p
     assert 0 < found["recover"]["rows"]["peak memory"]["value"] < 150
 
 
-def test_the_operator_benchmark_loses_no_slot_and_starts_none_twice(tmp_path: Path) -> None:
-    """The other figures are checked in tests/cluster, since a stall here may cost the operator its Lease."""
+def test_in_its_benchmark_the_operator_misses_no_scheduled_run_and_starts_none_twice(tmp_path: Path) -> None:
+    """The other measured values are not checked, since a stall here may cost the operator its Lease."""
     section = measured(tmp_path, "operator")["operator"]
     assert section["rows"]["slots lost or started twice"]["value"] == 0
     assert targets(section).count(0) == 3
 
 
 def test_target_benchmarks_run_and_a_manager_needs_no_more_requests_than_cron(tmp_path: Path) -> None:
-    """With four stored backups, a manager's backup and copy runs send no more requests than cron's run.
-
-    The benchmark cases themselves check the contents of each target.
-    """
+    """With four stored backups, a manager's backup and copy runs send no more requests than cron's run."""
     found = measured(tmp_path, "targets")
     assert targets(found["targets"]) == [180, 180, 180, 180]
     requests = {what: row["value"] for what, row in found["copies"]["rows"].items()}

@@ -82,7 +82,10 @@ def test_a_wrong_result_or_a_failed_command_aborts_the_demo(tmp_path: Path) -> N
 
 
 def test_a_recorded_session_shows_real_output_without_the_temporary_path(tmp_path: Path) -> None:
-    """The commands for the picture run on a real OpenBao, whose address is replaced by an example."""
+    """The terminal session for the documentation's picture is recorded on a real OpenBao.
+
+    The server's address is replaced by an example.
+    """
     with stage(tmp_path) as place:
         rows = rows_of(SESSIONS["session"], place)
     shown = "\n".join(row.plain for row in rows)

@@ -58,7 +58,10 @@ def by_token(site, cluster, in_bucket, schedule="@daily", path="auth/token/creat
 def test_backup_and_check_warn_of_a_tokens_expiry_unless_it_renews_indefinitely(
     site, openbao, in_bucket, properties, hours, warns
 ):
-    """A periodic token without `explicit_max_ttl` is renewed by each run, and so causes no warning."""
+    """A two-hour token causes the warning, and so does a periodic token with `explicit_max_ttl`.
+
+    A token with only a 72-hour period does not, since the daily backup renews it in time.
+    """
     by_token(site, openbao, in_bucket, **properties)
     ended = site.backup("prod")
     assert hours_left(ended)["Token"] == hours
@@ -137,10 +140,10 @@ def test_a_backup_still_renews_a_token_after_its_roles_period_was_lowered(site, 
 
 
 def test_an_expiry_warning_is_due_for_the_explicit_max_ttl_of_a_replacement_token(site, openbao, in_bucket):
-    """The expiries that a backup reports for a new periodic token are merged with an expired token's.
+    """An expired token was replaced by a periodic token with an `explicit_max_ttl`.
 
-    An earlier backup has already renewed the new token, as when a user runs one before the manager does. That
-    renewal must not hide the new token's limit.
+    The warning is due after the expiries of both tokens are merged, although an earlier backup has already
+    renewed the new one, as when a user runs a backup before the manager does.
     """
     name = uuid4().hex
     user = {
@@ -160,10 +163,12 @@ def test_an_expiry_warning_is_due_for_the_explicit_max_ttl_of_a_replacement_toke
 
 
 @every_server
-def test_a_period_capped_by_max_lease_ttl_warns_if_it_ends_before_the_next_slot(site, openbao, in_bucket):
-    """Both `backup` and `check` warn of the token's expiry.
+def test_backup_and_check_warn_if_a_tokens_capped_period_ends_before_the_next_backup(
+    site, openbao, in_bucket
+):
+    """The server's `max_lease_ttl` caps the period at one hour.
 
-    The TTL that the server grants counts, not the token's own period or `explicit_max_ttl`.
+    The backup reports that granted TTL, not the token's own period or `explicit_max_ttl`.
     """
     openbao.call_api("POST", "sys/auth/token/tune", {"default_lease_ttl": "1h", "max_lease_ttl": "1h"})
     try:
@@ -186,7 +191,7 @@ def test_a_period_capped_by_max_lease_ttl_warns_if_it_ends_before_the_next_slot(
 def test_a_refused_token_renewal_warns_with_its_cause_and_the_backup_succeeds(
     site, openbao, in_bucket, cause
 ):
-    """Only "permission denied" is blamed on the policy. The reported expiry is the one from the lookup."""
+    """Only "permission denied" is blamed on the policy. The backup still reports the token's expiry."""
     denied = cause == "permission denied"
     rule = 'path "auth/token/renew-self" { capabilities = ["deny"] }'
     openbao.call_api("PUT", "sys/policies/acl/no-renewal", {"policy": rule})

@@ -122,7 +122,7 @@ def test_a_job_backs_up_with_a_token_path_that_is_a_file_or_a_mounted_folder(
 def test_a_job_starts_the_name_of_its_backup_with_the_configured_prefix(
     openbao_cluster: RaftCluster, minio: Minio, bucket: str, site: Site, with_hosts: Sequence[str]
 ) -> None:
-    """`BACKUP_FILENAME_PREFIX` sets the class of the backup, here `pre-upgrade`."""
+    """The prefix is given in `BACKUP_FILENAME_PREFIX`."""
     site.secret("bao-token", token=create_token(openbao_cluster, [allow_snapshots(openbao_cluster)]))
     more = {
         "BACKUP_AUTH_METHOD": "token",

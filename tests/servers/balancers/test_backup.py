@@ -83,7 +83,7 @@ def test_backup_through_a_balancer_has_the_newest_write_despite_a_stale_node(
 
 
 @pytest.mark.parametrize("name", [OPENBAO, VAULT])
-def test_backup_through_a_balancer_is_current_with_a_lagging_or_sealed_standby(
+def test_backup_via_a_balancer_has_the_newest_write_despite_a_lagging_or_sealed_standby(
     name: str, cluster_of, shell_of, authority, tmp_path
 ) -> None:
     """The lagging standby is still a member of the cluster."""

@@ -52,7 +52,10 @@ def test_a_restore_through_a_per_request_balancer_exits_4_and_names_the_leader(
 def test_a_single_node_is_restored_through_a_rate_limited_proxy_with_a_prefix(
     openbao, shell_of, authority, tmp_path
 ) -> None:
-    """With only one node a proxy does no harm. The proxy's rate limit allows bursts of five requests."""
+    """The proxy serves the API below the path `/vault`, and allows bursts of five requests.
+
+    The restore is not refused, since the proxy has no other node to choose.
+    """
     shell, own = shell_of(openbao), openbao.leader().url
     site = f"location /vault/ {{ limit_req zone=quick burst=5 nodelay; proxy_pass {own}/; }}"
     with Nginx(tmp_path / "nginx", authority, [own], {"below": site}) as nginx:

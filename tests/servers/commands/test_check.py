@@ -249,12 +249,12 @@ WRONG: Mapping[str, tuple[Callable[[World], dict[str, Any]], set[str], int, str]
 
 
 @pytest.mark.parametrize("what", WRONG)
-def test_each_misconfiguration_fails_its_own_check_lines_with_exit_code_and_remedy(
+def test_a_misconfiguration_fails_only_the_affected_checks_and_check_gives_a_remedy(
     world: World, what: str
 ) -> None:
-    """Twelve mistakes in the login, address, CA, bucket, store keys and permissions or object lock are tried.
+    """Twelve mistakes in the login, address, CA, bucket, store keys, permissions or lock are tried.
 
-    In the report of `check`, no other line fails.
+    `WRONG` gives the failing lines of the report and the exit code for each.
     """
     make, failing, code, remedy = WRONG[what]
     ended = check(world, **make(world))

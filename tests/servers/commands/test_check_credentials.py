@@ -67,10 +67,13 @@ def test_check_warns_of_a_wrong_static_seal_key_and_passes_the_right_one(
         (WITHOUT_DELETE, TO_CHECK, "Passed", False),
     ],
 )
-def test_check_warns_unless_the_prune_secret_can_delete_and_backup_keys_cannot(
+def test_check_warns_if_backup_keys_can_delete_or_the_prune_secret_lacks_a_permission(
     site, openbao, in_bucket, backups, prunes, state, blames_prune
 ):
-    """The prune Secret is tested whatever the backup's keys may do, and no probe object remains."""
+    """The prune Secret needs to write and delete, and is tested even if the backup's keys can delete.
+
+    No probe object remains.
+    """
 
     def user(name, actions):
         return in_bucket.minio.add_user(name, USER_SECRET, tuple(actions), [in_bucket.bucket]).keys

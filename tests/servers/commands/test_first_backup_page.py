@@ -28,7 +28,7 @@ def port_with_a_free_neighbour() -> int:
 
 
 @pytest.mark.parametrize(("server", "client"), [(OPENBAO, "bao"), (VAULT, "vault")])
-def test_the_first_backup_pages_commands_succeed_and_print_the_documented_output(
+def test_commands_in_the_first_backup_guide_succeed_and_print_the_documented_output(
     tmp_path: Path, server: str, client: str
 ) -> None:
     """The installation is skipped. At the end, the page's trial folder has been removed."""

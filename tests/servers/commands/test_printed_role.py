@@ -18,7 +18,11 @@ BUCKET = "copies-by-a-role"
 def test_a_discard_command_printed_in_a_pod_with_a_role_succeeds_with_access_keys(
     command, world, minio_roles, issuer, monkeypatch
 ):
-    """An encrypted copy cannot replace a damaged plain one, so `copy` tells the user to discard that one."""
+    """`copy` runs in a pod with a web identity role, and prints a `discard` command for a damaged copy.
+
+    Run outside the pod with access keys, that command removes the damaged plain copy and keeps the encrypted
+    one.
+    """
     store, token = minio_roles.root, world.folder / "token"
     minio_roles.add_policy(minio_roles.openid.policy, ["s3:*"], [BUCKET])
     store.make_bucket(BUCKET)

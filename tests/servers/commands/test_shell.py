@@ -88,7 +88,7 @@ def test_secrets_restore_and_full_restore_use_the_shells_bao_variables(
 def test_bao_namespace_selects_the_secret_to_get_or_restore_and_backup_succeeds(
     shell: Shell, cluster: RaftCluster
 ) -> None:
-    """The variable works as it does for `bao`, and `--namespace /` overrides it."""
+    """For `secrets get`, `--namespace /` overrides the variable."""
     cluster.call_api("PUT", "sys/namespaces/team")
     cluster.call_api("PUT", "team/sys/mounts/secret", {"type": "kv"})
     cluster.call_api("PUT", "team/secret/app", {"of": "team"})

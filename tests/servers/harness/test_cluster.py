@@ -92,7 +92,7 @@ def test_a_test_clusters_sealed_nodes_report_sealed_and_heal_unseals_them(
 
 
 def test_a_stalled_snapshot_stream_breaks_when_the_leader_is_killed(openbao_cluster: RaftCluster) -> None:
-    """Most of the snapshot has not left the leader at that point."""
+    """The harness's TCP proxy stalls the stream, so that the leader has not sent all of the snapshot."""
     openbao_cluster.fill(6 << 20)
     leader = openbao_cluster.leader()
     with TcpProxy(leader.url) as proxy:

@@ -75,8 +75,8 @@ def test_a_channel_that_answers_403_fails_the_install_only_in_ci_and_full_runs(
 ):
     """The first step of `make test` installs MinIO from conda-forge, here a fake channel.
 
-    A full run sets `TESTS_DEMAND_MINIO`. A network filter that inspects TLS blocks a site with an HTTP
-    status, not a failed connection.
+    A full run sets `TESTS_DEMAND_MINIO`. Other runs tolerate the 403, since that is how a network filter that
+    inspects TLS blocks a site.
     """
     with channel(tmp_path, HttpResponse(403)) as (_, network):
         assert install(shell | network | variables).returncode == code

@@ -64,7 +64,7 @@ def test_the_unseal_key_generates_a_root_token_and_leaves_no_attempt_open(cluste
 
 
 @every_server
-def test_a_refused_generate_root_raises_with_the_setting_for_that_server_product(
+def test_a_refused_generate_root_says_where_to_allow_it_in_the_servers_configuration(
     openbao: RaftCluster,
 ) -> None:
     """By default, each tested version requires a token.
