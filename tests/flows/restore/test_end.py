@@ -291,7 +291,7 @@ def test_a_cluster_that_seals_although_the_keys_match_has_an_unknown_outcome(
 
 
 def test_the_outcome_is_unknown_if_a_forced_restore_gets_no_response_and_the_server_seals() -> None:
-    """The hint names both the backup's and the former unseal keys, since either may be right."""
+    """The hint offers the former unseal keys as an alternative, since either set of keys may be right."""
     site = RestoreSite()
     site.of_other_keys()
     with pytest.raises(RestoreUnknownError, match="the server's response was lost") as caught:

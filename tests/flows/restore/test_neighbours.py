@@ -167,7 +167,7 @@ def test_unrelated_data_on_the_server_is_reported_as_unknown_before_the_timeout(
 def test_with_logins_refused_and_no_marker_the_outcome_is_unknown_once_the_server_settles():
     """The restore cannot write the marker that a snapshot erases, nor log in afterwards to compare records.
 
-    No other evidence can be obtained, so it does not wait for its timeout.
+    Waiting longer would yield no other evidence.
     """
     site = History()
     del site.cluster.capabilities[MARKER_PATH]
