@@ -112,7 +112,10 @@ def test_the_audited_command_and_parameter_names_all_exist() -> None:
 
 
 def test_every_command_is_either_audited_or_listed_as_harmless() -> None:
-    """Whoever adds a command must classify it."""
+    """Whoever adds a command must classify it.
+
+    This matters because nobody should be able to affect what retention deletes without leaving a trace.
+    """
     assert set(every_command()) - AUDITED_COMMANDS == HARMLESS
 
 

@@ -53,9 +53,10 @@ def test_silent_verify_prints_and_notifies_a_failure_and_the_remedy_resolves_it(
 
 @pytest.mark.parametrize("word", ["latest", "oldest"])
 def test_a_verify_that_skips_the_damaged_backup_does_not_resolve_the_alert(command, world, hook, word):
-    """The next run succeeds, but the alert fires until the remedy is applied.
+    """The next run succeeds, since it reads another backup, but the alert fires until the remedy is applied.
 
-    Verifying one good backup by its key does not resolve the alert either.
+    Verifying one good backup by its key does not resolve the alert either, since that says nothing about the
+    others.
     """
     first, second = world.add(0), world.add(1)
     bad, good = (second, first) if word == "latest" else (first, second)

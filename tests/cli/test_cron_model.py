@@ -233,7 +233,8 @@ def test_a_failed_copy_is_retried_by_the_next_backup_even_if_no_copy_is_due(cron
 def test_a_scrub_alert_is_resolved_for_a_remounted_target_but_not_an_empty_one(crontab):
     """Both targets are unmounted at first.
 
-    Then the primary returns, and the off-site one is an empty folder.
+    Then the primary returns, and the off-site one is an empty folder. Findings are kept per target so that
+    one failure cannot hide another.
     """
     for name in (PRIMARY, OFFSITE):
         crontab.unmount(name)

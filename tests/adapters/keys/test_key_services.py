@@ -126,7 +126,10 @@ def test_a_disabled_google_key_version_exits_1_instead_of_counting_as_a_wrong_ke
 
 
 def test_a_bare_aws_key_id_uses_aws_region_rather_than_aws_default_region(tmp_path, login):
-    """`prove --kms` gets a key id without a region, and both variables are set."""
+    """`prove --kms` gets a key id without a region, and both variables are set.
+
+    AWS_REGION is preferred because the AWS CLI prefers it, too.
+    """
     snapshot = tmp_path / "backup.snap"
     regions = {"AWS_REGION": "eu-central-1", "AWS_DEFAULT_REGION": "us-west-2"}
     with KeyService(DATA_KEY) as service:

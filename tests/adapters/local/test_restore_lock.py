@@ -226,7 +226,10 @@ def test_a_restore_takes_over_the_lock_of_a_backup_that_died_with_its_manager(me
 
 
 def test_a_restore_is_refused_if_the_document_has_a_foreign_operation_lock(memory: Memory) -> None:
-    """The cluster's status names another holder, for an upgrade."""
+    """The cluster's status names another holder, for an upgrade.
+
+    A restore respects such a lock because the manager does, too.
+    """
     memory.manager(document(operationLock={"operation": "Upgrade", "holder": "somebody"}))
     with pytest.raises(ConfigurationError, match="somebody holds the operation lock of default/prod for"):
         memory.restore().check()
@@ -249,7 +252,10 @@ def test_a_restore_is_refused_if_the_document_has_a_foreign_operation_lock(memor
 def test_the_clusters_to_lock_are_matched_by_name_or_by_server_address(
     memory: Memory, overwritten: RestoreTarget, count: int
 ) -> None:
-    """A cluster counts if it has one of the restore's addresses or, with `match_by_name`, the same name."""
+    """A cluster counts if it has one of the restore's addresses or, with `match_by_name`, the same name.
+
+    The flag exists because a restore with --to goes to other servers than those in the document.
+    """
     assert memory.restore(overwritten).check() == count
 
 

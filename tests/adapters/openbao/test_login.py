@@ -183,6 +183,7 @@ def test_a_binary_or_empty_credential_file_fails_the_login_before_any_request(
 def test_a_token_with_whitespace_or_non_ascii_is_refused_unsent_and_not_echoed(
     content: str, folder: Path
 ) -> None:
+    """The token is refused because it would have to be sent in an HTTP header."""
     (folder / "token").write_text(content, encoding="utf-8")
     with ScriptedServer({}) as server:
         bao, leader = client(server, folder, AuthMethod.TOKEN)

@@ -148,7 +148,10 @@ def test_backup_and_health_advise_pinning_before_accepting_a_fork(command, targe
 def test_accepting_a_fork_prints_a_command_that_pins_the_backup_before_it(
     command, targets, marked_target, also_shrunk
 ):
-    """Once pinned, that backup survives retention. This holds whether or not the data has also shrunk."""
+    """Once pinned, that backup survives retention. This holds whether or not the data has also shrunk.
+
+    The shrunk case matters because its hints recommend `accept`, which releases a fork's hold as well.
+    """
     if marked_target != "primary":
         shutil.rmtree(targets.folder("primary"))
     if also_shrunk:

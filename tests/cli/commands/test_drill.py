@@ -80,6 +80,7 @@ def test_a_canary_without_unseal_keys_exits_1(command: Command) -> None:
 
 
 def test_drill_with_wrong_unseal_keys_exits_6_as_keys_refused(command: Command, tmp_path: Path) -> None:
+    """No server binary is given, since the keys are checked before the search for one."""
     keys = tmp_path / "keys"
     keys.write_text("A" * 43 + "=")
     answer = command("drill", str(GENUINE), "--unseal-keys", str(keys), config=None)

@@ -371,7 +371,11 @@ def test_copy_accepts_two_encryptions_of_one_backup_but_detects_a_modified_one(c
 
 @pytest.mark.system
 def test_restore_rejects_a_forged_encrypted_copy_of_a_signed_backup(command, world, anna):
-    """Its receipt is forged too, since anyone can encrypt to a public key and adjust the digests."""
+    """Its receipt is forged too, since anyone can encrypt to a public key and adjust the digests.
+
+    The forgery is detectable because the signature, which is copied with the backup, covers the decrypted
+    snapshot.
+    """
     secret = world.folder / "secrets" / "signing"
     secret.mkdir()
     assert command("key", "generate", str(secret / "signing"), config=None).code == 0

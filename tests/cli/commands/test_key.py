@@ -101,7 +101,10 @@ def test_with_the_trusted_key_option_an_unsigned_backup_is_not_latest(
 
 @pytest.mark.usefixtures("server", "public")
 def test_prove_without_a_signing_key_warns_if_the_target_has_signed_backups(command, world, tmp_path):
-    """`prove` runs with --target and no document, so only the signed backups show that signing is in use."""
+    """`prove` runs with --target and no document, so only the signed backups show that signing is in use.
+
+    The warning matters because an unsigned result does not count where trusted keys are configured.
+    """
     keys = ("--unseal-keys", write_keys(tmp_path / "keys", KEY))
 
     def warns(day, *options, **config):

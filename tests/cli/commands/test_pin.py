@@ -40,6 +40,7 @@ def test_list_and_show_mark_a_pinned_backup(command: Command, oldest: str) -> No
 def test_of_two_pins_on_a_backup_the_one_that_expires_later_counts(
     command: Command, world: World, oldest: str
 ) -> None:
+    """A backup can have two pins because a pin's expiry time is part of its object name."""
     for until in ("2099-01-31", "1d"):
         assert command("pin", oldest, "--until", until).code == 0
     assert "pinned until 2099-01-31 23:59:59 UTC" in command("prune", "--dry-run").out

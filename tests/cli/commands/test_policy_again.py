@@ -112,7 +112,10 @@ def test_on_azure_a_changed_delete_condition_warns_until_the_assignment_is_remov
 @pytest.mark.parametrize("case", ["gcs", "azure"])
 @pytest.mark.parametrize("name", ["prod", "x" * 63])
 def test_a_cluster_of_the_same_name_in_another_bucket_or_prefix_revokes_no_grant(cloud, case, name):
-    """The second cluster's permission script for Google Cloud or Azure keeps all grants of the first."""
+    """The second cluster's permission script for Google Cloud or Azure keeps all grants of the first.
+
+    This is possible because a role's name depends on the bucket and prefix.
+    """
     cloud.run(script(case, name=name))
     before = cloud.grants()
     elsewhere = {"target": replace(CASES[case].target, bucket="other"), "target_name": "far"}

@@ -317,6 +317,7 @@ def test_without_the_primary_the_html_report_shows_the_others_and_an_unknown_ver
 def test_restore_find_out_reads_the_backup_and_the_safety_backup_from_different_targets(
     command, world, server, targets
 ):
+    """--find-out needs both, since it compares them with the server's data to see if a restore worked."""
     site = RestoreWorld(world, server, command)
     near, far = targets()
     shutil.copytree(world.target, far.target, dirs_exist_ok=True)
@@ -341,6 +342,7 @@ def test_secrets_history_covers_the_backups_of_all_targets_without_duplicates(co
 
 
 def test_pin_latest_pins_a_backup_that_only_the_fallback_has(command, world, targets):
+    """This matters because `latest` should mean the same backup as in a restore."""
     near, _ = targets()
     world.add(0)
     own = near.add(1)

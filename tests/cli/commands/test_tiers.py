@@ -117,7 +117,10 @@ def test_download_of_an_archived_backup_prints_the_aws_command_that_thaws_it(wor
 def test_a_thawed_backup_with_an_archived_receipt_is_restored_by_key_but_not_as_latest(
     world, server, command, bucket
 ):
-    """--latest fails, and suggests --key, which needs no receipt."""
+    """--latest fails, and suggests --key, which needs no receipt.
+
+    It has to fail because the alternative would be to restore an older backup than the user asked for.
+    """
     site = RestoreWorld(world, server, command)
     configure(world, bucket)
     bucket.archive(site.key, f"{site.key}.json")

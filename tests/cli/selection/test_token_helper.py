@@ -147,7 +147,10 @@ def test_a_missing_token_helper_exits_2_and_names_the_file_that_configures_it(
 def test_a_backup_with_a_document_does_not_run_the_token_helper(
     command: Command, world: World, server: DevelopmentServer, helper: Helper
 ) -> None:
-    """The helper is not needed, since a document has its own login."""
+    """The helper is not needed, since a document has its own login.
+
+    This matters because a manager or a Job should never run a user's program.
+    """
     helper(f"touch {world.folder}/asked; echo {server.cluster.root_token}")
     assert command("backup").code == 0
     assert not (world.folder / "asked").exists()

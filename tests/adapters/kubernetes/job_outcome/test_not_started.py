@@ -221,7 +221,10 @@ NOT_ATTACHED = event("FailedAttachVolume", 'Multi-Attach error for volume "pvc-1
     ],
 )
 def test_an_unavailable_volume_is_a_fatal_start_failure_only_with_a_fallback_target(of, events, reason):
-    """Even then, a lack of memory is not fatal, nor is a volume that is attached on a later try."""
+    """A volume is not worth waiting for if a fallback target can take the backup.
+
+    Even with a fallback, a lack of memory is not fatal, nor is a volume that is attached on a later try.
+    """
     with_fallback = active_job(annotations={"openbao.org/fallback": "offsite"})
     assert (find_fatal_start_failure(with_fallback, [of], events, NOW) or [None])[0] == reason
     assert find_fatal_start_failure(with_fallback, [of], events, after(60)) is None

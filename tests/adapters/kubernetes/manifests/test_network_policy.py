@@ -218,7 +218,10 @@ def test_a_short_service_name_in_a_copy_or_restore_target_allows_egress_to_its_n
 
 
 def test_the_manuals_sample_policy_selects_the_backup_and_restore_pods_of_one_cluster() -> None:
-    """The sample NetworkPolicy's own labels are also on the policies that the manager creates."""
+    """The sample NetworkPolicy's own labels are also on the policies that the manager creates.
+
+    This matters because the manual's command for deleting leftover policies selects them by label.
+    """
     steps = steps_of("docs/reference/kubernetes-reference.md")
     (text,) = (step.text for step in steps if "kind: NetworkPolicy" in step.text)
     policy = yaml.safe_load(text.replace(": openbao ", ": prod "))

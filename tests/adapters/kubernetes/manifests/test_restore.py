@@ -73,7 +73,10 @@ def test_a_restores_settings_survive_kubernetes_variable_expansion(case: str) ->
 
 @pytest.mark.parametrize("case", RESTORE_CASES)
 def test_a_restores_objects_and_pod_are_labelled_with_the_restore_component(case: str) -> None:
-    """The restore's own NetworkPolicy selects that pod."""
+    """The restore's own NetworkPolicy selects that pod.
+
+    The label matters because rules that are meant for backups should not apply to a restore.
+    """
     objects = objects_of_restore(case)
     pod = objects.job["spec"]["template"]["metadata"]
     for metadata in [each["metadata"] for each in made(objects)] + [pod]:
@@ -83,7 +86,10 @@ def test_a_restores_objects_and_pod_are_labelled_with_the_restore_component(case
 
 
 def test_the_objects_of_a_clusters_backups_and_restores_have_different_names() -> None:
-    """Backups and restores thus get separate NetworkPolicies and ServiceAccounts."""
+    """Backups and restores thus get separate NetworkPolicies and ServiceAccounts.
+
+    This matters because each needs its own ServiceAccount in order to have its own role.
+    """
     document = document_of("managed")
     cluster = restore_of("own")[1].metadata.name
     assert document.metadata.name == cluster

@@ -100,7 +100,7 @@ def test_a_leader_gives_up_at_once_when_the_lease_names_another_holder() -> None
 
 
 def test_a_leader_recreates_a_deleted_lease_and_keeps_leading() -> None:
-    """No other replica competes for the new Lease here."""
+    """No other replica competes here, since the new Lease would go to the first that notices the deletion."""
 
     async def work(site: Site) -> None:
         async with site.replica("a") as lease:

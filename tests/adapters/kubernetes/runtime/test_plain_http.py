@@ -63,7 +63,10 @@ def test_an_http_endpoint_is_refused_if_unlisted_or_if_allow_insecure_is_false(h
 
 @pytest.mark.parametrize(("hosts", "valid"), [([], False), (["minio.storage.svc"], True)])
 def test_a_restores_http_source_is_valid_only_if_its_host_is_on_the_plain_http_list(hosts, valid):
-    """The list is the operator's setting `allowed.plainHttp`."""
+    """The list is the operator's setting `allowed.plainHttp`.
+
+    The restore has its own source target, since the OpenBao operator's CRD requires one.
+    """
     site = site_with(hosts)
     spec = {"cluster": NAME, "source": {"target": TARGET, "key": "a/b.snap"}, "jwtAuthRole": "restore"}
     site.server.put(RESTORES, {"metadata": {"namespace": NAMESPACE, "name": "back"}, "spec": spec})

@@ -666,7 +666,11 @@ PERMISSION = re.compile(r"s3:\w+|storage\.\w+\.\w+|Microsoft\.Storage[\w/]+")
 
 @pytest.mark.parametrize("provider", [Provider.S3, Provider.GCS, Provider.AZURE])
 def test_each_permission_that_a_hint_names_appears_in_the_generated_policy_script(provider: Provider) -> None:
-    """The hints are those for a denied operation, and the script is the one that `policy` prints."""
+    """The hints are those for a denied operation, and the script is the one that `policy` prints.
+
+    This matters because a user who follows a hint should not end up with more permissions than the script
+    grants.
+    """
     account = {"azure": {"storageAccount": "acme"}} if provider is Provider.AZURE else {}
     lock = {"objectLock": {"mode": "GOVERNANCE", "days": 3}}
     tags = {} if provider is Provider.GCS else {"tags": {"team": "blue"}}

@@ -84,7 +84,10 @@ def test_an_http_status_without_an_error_code_maps_to_its_reason_and_hint(
 @pytest.mark.parametrize("act", ["get", "delete"])
 @pytest.mark.parametrize("vendor", ["s3", "gs", "azure"])
 def test_an_unknown_error_code_is_quoted_in_a_generic_failure_or_denial(vendor: str, act: str) -> None:
-    """With such a code, even a 404, 409, 412 or 416 is a generic failure. A 403 is a denial."""
+    """With such a code, even a 404, 409, 412 or 416 is a generic failure. A 403 is a denial.
+
+    The status alone is not enough to conclude that the object exists, has changed or is gone.
+    """
     reasons = {403: "StorageDenied", **dict.fromkeys([400, 404, 409, 412, 416], "StorageFailed")}
     with Answering() as server:
         store = open_vendor(vendor, server.url)
@@ -162,7 +165,10 @@ def test_the_tested_transport_phrases_are_exactly_those_of_the_translation_table
 
 
 def test_status_599_maps_to_unavailable_and_418_or_unknown_text_to_a_generic_error() -> None:
-    """The status or text is that of an exception from the storage library."""
+    """The status or text is that of an exception from the storage library.
+
+    The distinction matters because an unavailable store is worth a retry, whereas a generic error is not.
+    """
     assert isinstance(translated("status code: 599 Odd"), StorageUnavailableError)
     assert type(translated("status code: 418 Odd")) is StorageError
     assert type(translated("something else")) is StorageError
@@ -208,6 +214,7 @@ def test_an_exception_without_status_or_code_maps_to_a_reason_by_its_class(
 
 
 def test_a_create_refused_with_precondition_failed_raises_object_exists() -> None:
+    """A create is a special case, since for other requests the same code means an outdated ETag."""
     refused = exceptions.AlreadyExistsError("status code: 412 <Code>PreconditionFailed</Code>")
     assert isinstance(TRANSLATOR.translate(refused, "create", "key"), ObjectExistsError)
 
@@ -333,7 +340,10 @@ def test_opening_without_credentials_fails_when_the_metadata_service_is_disabled
 
 
 def test_a_role_whose_token_file_is_missing_fails_with_an_error_about_that_file() -> None:
-    """The role is the web identity role of an S3 store."""
+    """The role is the web identity role of an S3 store.
+
+    Failing matters because the store would otherwise act under another identity.
+    """
     settings = msgspec.structs.replace(
         SETTINGS,
         s3=S3Options(sts_endpoint="https://127.0.0.1:9"),

@@ -138,6 +138,7 @@ def test_warnings_shown_before_the_prompt_are_not_repeated_after_it(
 
 
 def test_a_forced_restore_with_yes_shows_each_warning_once(site: RestoreWorld) -> None:
+    """They could appear twice, since both the proposal and the result contain the warnings."""
     with_warnings(site)
     shown = site.command("restore", "--latest", "--force", "--yes").err.splitlines()
     warnings = [line for line in shown if line.startswith("warning: ")]

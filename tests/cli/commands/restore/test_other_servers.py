@@ -28,7 +28,10 @@ def add_safety_backup(world, day, node):
 
 
 def test_find_out_without_former_compares_with_the_newest_safety_backup_of_the_same_nodes(world):
-    """Safety backups of other nodes are skipped. If the Raft members are unknown, the newest one is used."""
+    """Safety backups of other nodes are skipped. If the Raft members are unknown, the newest one is used.
+
+    The choice matters because the policies that the restore changed are used to check the standbys.
+    """
     key = world.add(0)
     add_safety_backup(world, 1, "own")
     add_safety_backup(world, 2, "trial")
