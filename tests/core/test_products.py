@@ -38,7 +38,10 @@ def test_a_server_is_identified_as_vault_or_openbao_by_version_and_response_fiel
 def test_a_backup_is_identified_as_vault_or_openbao_by_its_records_or_else_its_version(
     keys, version, product
 ):
-    """If the records do not tell, a 1.x or +ent version means Vault. Otherwise the product is unknown."""
+    """If the records do not tell, a 1.x or +ent version means Vault, since OpenBao never had one.
+
+    Otherwise the product is unknown.
+    """
     reader = InventoryReader()
     reader.feed(state_of([(f"core/{key}".encode(), b"value") for key in keys]))
     assert backup_product(reader.finish(), version) == product

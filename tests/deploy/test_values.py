@@ -95,6 +95,7 @@ def test_the_defaults_in_the_templates_match_values_yaml():
 
 
 def test_the_chart_version_and_app_version_equal_the_programs_version() -> None:
+    """This matters because the chart's `appVersion` is the default tag of the image."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text(encoding="utf-8"))
     assert (chart["version"], chart["appVersion"]) == (project["version"], project["version"])

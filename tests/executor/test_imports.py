@@ -196,6 +196,7 @@ def test_an_s3_backup_with_static_keys_imports_no_cloud_sdk(backup, minio, bucke
 
 
 def test_opening_an_aws_or_azure_store_with_static_keys_imports_no_cloud_sdk():
+    """The test needs no server, since opening a store sends no request."""
     subprocess.run([sys.executable, "-c", OPEN, *LIBRARIES], env=plain_environment(), check=True)
 
 

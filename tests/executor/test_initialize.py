@@ -231,7 +231,10 @@ def test_init_refuses_unseal_keys_for_an_automatic_seal(tmp_path):
 
 
 def test_init_is_incomplete_if_the_server_seals_itself_without_the_backup(run):
-    """`restore --init` has no unseal keys for the backup, and the server never applies the snapshot."""
+    """`restore --init` has no unseal keys for the backup, and the server never applies the snapshot.
+
+    Without those keys, only the throwaway keys can reveal whether the snapshot was applied.
+    """
     run.check_keys, run.first.applies = None, False
     result = run.end()
     assert result.reason == "InitIncomplete"
@@ -272,7 +275,8 @@ def test_a_joining_node_that_reports_errors_counts_as_joined_only_if_they_are_it
 ):
     """In `restore --init` with an automatic seal, a node's own internal error does not fail the run.
 
-    Any other error, such as a proxy's, fails it, since that does not show that the node has joined.
+    Such a node only needs a restart, since it unsealed itself just before the restore. Any other error, such
+    as a proxy's, fails the run, since it does not show that the node has joined.
     """
     run = InitRun(tmp_path, "static")
     node = run.servers.nodes[1]

@@ -68,7 +68,11 @@ def add_older(site, hours, padding=0, last=SLOT):
 @pytest.mark.parametrize("signed", [False, True])
 @pytest.mark.parametrize("earlier", ["", EARLIER])
 def test_a_backup_run_lists_the_whole_folder_exactly_twice(run, tmp_path, retention, signed, earlier):
-    """Unless the run knows of an earlier backup, it also starts a third listing, which it does not finish."""
+    """One listing is needed before the receipt, for comparing and signing, and one for everything else.
+
+    Unless the run knows of an earlier backup, it also starts a third listing. It does not finish that one,
+    since it only needs to know whether the folder has any object.
+    """
     make_key(tmp_path)
     signing_key = str(tmp_path / "signing") if signed else ""
     run.settings = replace(SETTINGS, earlier=earlier, retention=retention, signing_key=signing_key)

@@ -152,7 +152,10 @@ def test_root_does_not_write_or_chown_through_a_link_in_the_users_folder(theirs,
 @pytest.mark.system
 @as_root
 def test_removing_a_run_folder_does_not_follow_a_symlinked_parent(theirs, tmp_path):
-    """Root removes a folder below `gates`, which has been replaced by a symlink to another directory."""
+    """Root removes a folder below `gates`, which has been replaced by a symlink to another directory.
+
+    This matters because `trigger` removes the folders of finished gates.
+    """
     (tmp_path / "kept").mkdir()
     (theirs / "gates").symlink_to(tmp_path)
     RunFolder(theirs / "gates" / "kept").remove()

@@ -42,4 +42,5 @@ def test_only_the_secrets_folder_causes_a_warning_when_world_readable(folders: d
 
 
 def test_folders_that_do_not_exist_pass_the_permission_check(tmp_path: Path) -> None:
+    """This is safe, since the manager creates its state directory and reports other missing folders."""
     assert check_folders(config=tmp_path / "a", secrets=tmp_path / "c", state=tmp_path / "b") == ""

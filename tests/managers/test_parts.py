@@ -150,7 +150,10 @@ def test_restore_metrics_count_each_outcome_and_are_absent_without_restore_data(
 def test_configuration_proven_metric_is_1_for_true_0_for_false_and_else_absent(
     verdict: str, value: str | None
 ) -> None:
-    """The metric follows the ConfigurationProven condition, and is absent if that is Unknown or missing."""
+    """The metric follows the ConfigurationProven condition, and is absent if that is Unknown or missing.
+
+    Unknown is no failure, since it means that a check is running, or says nothing about the configuration.
+    """
     condition = Condition(
         type="ConfigurationProven",
         status=verdict,

@@ -163,7 +163,7 @@ def test_the_error_for_an_invalid_path_or_header_does_not_quote_it(path, headers
 
 
 def test_a_negative_chunk_size_raises_instead_of_bypassing_the_read_limit():
-    """The HTTP response is read through `TimedResponse`."""
+    """The test uses `TimedResponse`, since responses from OpenBao and Vault are also read through it."""
     ours, theirs = socket.socketpair()
     with ours, theirs, TimedResponse(ours) as response:
         theirs.sendall(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n-1\r\n" + b"x" * 1000)

@@ -33,7 +33,10 @@ def test_a_connection_is_reused_only_within_the_keep_alive_time(pause, connectio
 
 
 def test_a_request_on_a_stale_connection_is_retried_once_on_a_new_one():
-    """The server hangs up on a reused HTTP connection. If the new one fails too, the error is raised."""
+    """The server hangs up on a reused HTTP connection.
+
+    If the new one fails too, the error is raised, since the host itself has then failed.
+    """
     answers = iter([FINE, HANG_UP, FINE, HANG_UP, HANG_UP])
     kept = _client()
     with HttpServer(lambda _: next(answers)) as server:

@@ -84,6 +84,7 @@ def test_the_headline_reports_both_manager_problems_and_critical_clusters() -> N
 def test_the_fleet_page_explains_a_waiting_backup_in_words_not_by_reason_code(
     reason: str, words: str
 ) -> None:
+    """Reason codes are meant for findings and events, not for the readers of a page."""
     with showing([cluster("a/b", waiting=WaitingSlot(slot=NOW, reason=reason, message="-"))]) as (url, _):
         page = get(url)
     assert (words in page, reason in page, "overdue in " in page) == (True, False, True)
@@ -139,6 +140,7 @@ def test_a_cluster_of_unknown_state_is_not_shown_as_healthy() -> None:
     ],
 )
 def test_is_loopback_accepts_only_localhost_and_loopback_addresses(address: str, expected: bool) -> None:
+    """This matters because, by default, the page is served only on such an address and host name."""
     assert is_loopback(address) is expected
 
 

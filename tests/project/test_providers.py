@@ -20,7 +20,8 @@ def test_each_provider_has_an_adapter_policies_and_facts_that_name_existing_fiel
 ) -> None:
     """The facts name the target fields that only this provider has, that it lacks, and that its URL sets.
 
-    Each must be a field of `Target`.
+    Each must be a field of `Target`. The adapter and the policies matter because a run or a policy for the
+    provider would fail with an ImportError without them.
     """
     assert isinstance(load_adapter(provider), StoreAdapter)
     assert isinstance(load_policies(provider), StorePolicies)

@@ -88,7 +88,10 @@ def test_the_disaster_benchmark_runs_and_reports_its_performance_targets(tmp_pat
 
 
 def test_benchmarks_with_a_replayed_snapshot_run_with_bounded_peak_memory(tmp_path: Path) -> None:
-    """A backup of 256 MiB to S3 stays under 110 MiB, and each cloud identity case within 130 MiB."""
+    """A backup of 256 MiB to S3 stays under 110 MiB, and each cloud identity case within 130 MiB.
+
+    These limits are possible because a run holds only a few parts of a snapshot and one cloud's library.
+    """
     found = measured(tmp_path, "replayed")
     assert targets(found["catalogue"]) == [None, 1.5, 90]
     assert targets(found["memory"]) == [90] * 4

@@ -159,7 +159,11 @@ def test_json_with_control_characters_parses_to_the_same_value_at_a_terminal(cap
 
 
 def test_only_the_listed_modules_write_directly_to_stdout_or_stderr():
-    """Direct writes bypass the removal of control characters, so each new one needs a review."""
+    """Direct writes bypass the removal of control characters, so each new one needs a review.
+
+    Apart from the printers tested above, the listed modules are allowed because they write only the program's
+    own or already cleaned texts, or to a pipe between the program's own processes.
+    """
     source = Path(bao_backup.__file__).parent
     prints = re.compile(
         r"click\.(s?echo|confirm|prompt)|(?<![\w.])print\(|sys\.std(out|err)(\.buffer)?\.write"

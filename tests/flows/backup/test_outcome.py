@@ -144,6 +144,7 @@ def test_after_a_signal_a_run_abandons_a_hanging_upload_and_fails_as_interrupted
 
 
 def test_a_backup_that_fails_verification_is_kept_but_no_longer_counts_as_good() -> None:
+    """This matters because retention could otherwise keep the damaged backup instead of a good one."""
     site = Site()
     site.store.put(EARLIER, iter([site.earlier[:-20] + bytes(20)]))
     verifier = VerifyFlow("default", "prod", site.store, site.context)

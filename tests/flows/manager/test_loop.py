@@ -164,7 +164,7 @@ def test_after_five_minutes_an_idle_cluster_is_observed_again_but_no_status_is_s
 
 
 def test_a_slot_that_recurs_after_the_clock_is_set_back_runs_again_as_number_2(stage: Stage) -> None:
-    """The manager starts a second backup for the same scheduled time."""
+    """The second backup for the same scheduled time needs the number to keep its run's name unique."""
     uid = stage.put("bao", "0 * * * *")
 
     async def play(_manager: Manager) -> None:

@@ -201,7 +201,10 @@ def test_one_store_error_during_the_record_comparison_is_retried_without_warning
 def test_a_restore_succeeds_with_a_warning_if_store_errors_prevent_the_record_comparison(
     whose: str, after: int | None
 ) -> None:
-    """The restore cannot read the stored backups to compare the server's records with them."""
+    """The restore cannot read the stored backups to compare the server's records with them.
+
+    It can still succeed, since the snapshot erases its marker, which shows that the data was replaced.
+    """
     site = RestoreSite()
     (doubt,) = site.run(bao=site.slow(), **failing_later(whose, 1000, after)).warnings
     assert "its records were not compared with the backup's" in doubt
@@ -283,8 +286,9 @@ def test_a_restore_survives_one_transient_server_error_except_in_the_submission(
 ) -> None:
     """A call that finds no leader or loses it does not fail the restore, unless it sends the snapshot.
 
-    That submission is not repeated. A refused first login, a denied safety backup, a refused submission or an
-    untrusted certificate fails the restore, with the data unchanged.
+    That submission is not repeated, since only calls without an effect are safe to retry. A refused first
+    login, a denied safety backup, a refused submission or an untrusted certificate fails the restore, with
+    the data unchanged.
     """
     site = RestoreSite()
     fault = BaoFault(method=method, call=call, error=error)

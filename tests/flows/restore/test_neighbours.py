@@ -156,7 +156,8 @@ def test_a_concurrent_restore_of_a_neighbouring_backup_makes_the_outcome_unknown
 def test_unrelated_data_on_the_server_is_reported_as_unknown_before_the_timeout(marker, most):
     """The data is replaced right after the restore, which gives up in under 15 s despite a timeout of 60 s.
 
-    If it cannot write the marker that a snapshot erases, it gives up in under 30 s.
+    If it cannot write the marker that a snapshot erases, it gives up in under 30 s. That limit is higher
+    because the leader then gets three comparisons' time to apply the snapshot.
     """
     site = History()
     if not marker:

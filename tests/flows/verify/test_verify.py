@@ -95,6 +95,7 @@ def test_a_malformed_receipt_fails_verification_and_is_not_overwritten() -> None
 
 
 def test_verifying_a_missing_backup_raises_object_not_found() -> None:
+    """This matters because a store error has a different exit code from a failed verification."""
     with pytest.raises(ObjectNotFoundError):
         verifier(Site()).verify(KEY)
 

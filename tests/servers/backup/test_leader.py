@@ -104,7 +104,10 @@ def test_backup_succeeds_if_the_leader_seals_or_steps_down_with_the_stream_open(
     in_bucket: BucketPlace,
     disrupt: Callable[[RaftCluster, RaftNode], None],
 ) -> None:
-    """No proxy cuts off the stream. The backup may take one attempt or two."""
+    """No proxy cuts off the stream. The backup may take one attempt or two.
+
+    One attempt can be enough, since servers complete a snapshot that they have started.
+    """
     old = full_cluster.leader()
     proxies[old.name].release()
     disrupt(full_cluster, old)

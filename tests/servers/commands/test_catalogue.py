@@ -100,7 +100,11 @@ def test_pruning_one_cluster_leaves_the_other_clusters_backups_alone(filled: Buc
 def test_prune_without_permission_to_delete_snapshots_exits_5_and_changes_no_backup(
     filled: Bucket, allowed: str
 ) -> None:
-    """The receipts are unchanged afterwards, even if the user has permission to delete them."""
+    """The receipts are unchanged afterwards, even if the user has permission to delete them.
+
+    That case matters because a prune deletes the receipt first, and must write it back if the snapshot
+    remains.
+    """
     user = f"pruner-{allowed}"
     actions = ["s3:ListBucket", "s3:GetObject", "s3:PutObject"]
     filled.minio.add_user(user, "secret-of-the-pruner", actions, [filled.name])

@@ -23,7 +23,10 @@ def test_check_warns_if_the_document_lists_only_one_of_three_nodes(
 def test_check_notes_a_sealed_standby_and_warns_of_a_stopped_one_but_exits_0(
     openbao_cluster: RaftCluster, site: Site, in_folder: FolderPlace
 ) -> None:
-    """Only the stopped node causes a warning, since it may have been replaced."""
+    """Neither case is a failure, since backups work without the standby.
+
+    Only the stopped node causes a warning, since it may have been replaced.
+    """
     site.describe("nodes", openbao_cluster, in_folder.target(site))
     sealed, *_ = openbao_cluster.standbys()
     openbao_cluster.seal(sealed)

@@ -98,7 +98,10 @@ def test_a_secondary_targets_lifecycle_rule_warns_only_if_it_has_its_own_retenti
 
 
 def test_serve_notifies_of_a_lifecycle_conflict_when_prunes_have_their_own_schedule(aging, site):
-    """The scheduled runs keep two earlier backups, although their keys may delete."""
+    """The scheduled runs keep two earlier backups, although their keys may delete.
+
+    This matters because scrubs are given the retention, but only to compare it with the lifecycle rules.
+    """
     aging.describe()
     aging.grant()
     assert [site.backup(NAME).code for _ in range(2)] == [0, 0]

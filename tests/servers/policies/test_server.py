@@ -107,7 +107,10 @@ def test_the_printed_token_is_periodic_without_max_ttl_and_a_backup_renews_it(
 def test_after_running_the_policy_script_twice_its_second_login_can_back_up(
     printed: Printed, tmp_path: Path
 ) -> None:
-    """The script contains a `mkdir`, and must work without a `bao-backup` system user."""
+    """The script contains a `mkdir`, and must work without a `bao-backup` system user.
+
+    It is run twice because the second run has to cope with an auth method that is already enabled.
+    """
     printed.describe(by_secret("approle", printed.mount))
     script = printed.site.run("policy", CLUSTER).out
     assert "mkdir" in script
@@ -389,7 +392,10 @@ def test_removing_one_capability_from_the_policy_breaks_exactly_its_operation(
 def test_snapshot_rules_plus_the_default_policy_allow_all_but_reading_raft_members(
     printed: Printed, rights: Rights
 ) -> None:
-    """A restore's operations are tried with only the snapshot rules of the printed restore policy."""
+    """A restore's operations are tried with only the snapshot rules of the printed restore policy.
+
+    The denied read is harmless, since a restore just reports less without the list of members.
+    """
     rules = rules_of(printed, "--for", "restore", "--force")
     bao = rights.bao({path: rules[path] for path in (SNAPSHOT_PATH, SNAPSHOT_FORCE_PATH)}, default=True)
     assert [row for row, works in RESTORE.items() if not works(bao)] == [(RAFT_CONFIGURATION_PATH, "read")]

@@ -333,7 +333,10 @@ def test_without_any_one_action_the_verify_policy_cannot_adopt_or_unmark_a_backu
 def test_the_printed_policies_allow_prune_verify_and_drill_of_encrypted_backups(
     least: Least, tmp_path
 ) -> None:
-    """A drill succeeds only if the document names a Secret with the identity."""
+    """Encrypted backups are tested because no permission may depend on the suffix of a backup's key.
+
+    A drill succeeds only if the document names a Secret with the identity.
+    """
     owner = key_pair(tmp_path / "identity")
     encryption = {"recipients": [owner.recipient]}
     least.describe(retention={"maxCount": 2}, encryption=encryption)
@@ -458,7 +461,11 @@ def test_commands_that_delete_objects_use_the_keys_of_the_prune_secret(least, pr
 
 
 def test_the_prune_policy_may_delete_an_expired_backup_but_not_write_a_snapshot(least: Least) -> None:
-    """If the backup's deletion is denied, the prune exits 5, and both backups keep their receipts."""
+    """If the backup's deletion is denied, the prune exits 5, and both backups keep their receipts.
+
+    The policy has to allow some writes, since a prune writes to read the store's clock, and to put back the
+    receipt of a backup that it cannot delete.
+    """
     old, new = old_and_new(least)
     policy = least.printed("prune")
     least.allow(keeping(policy, least, old))
@@ -779,7 +786,10 @@ def test_a_secondary_targets_policy_allows_check_copy_scrub_and_fallback_backups
 
 
 def test_the_remedy_for_a_denied_read_does_not_advise_permission_to_delete(least):
-    """The remedy in the notification of a denied scrub points to `bao-backup policy store` instead."""
+    """The remedy in the notification of a denied scrub points to `bao-backup policy store` instead.
+
+    The remedy has to be general, since it is chosen by the reason alone, not by the denied request.
+    """
     least.back_up_with(policy := least.printed())
     least.allow(without(policy, "s3:GetObject"))
     with Hook() as hook:

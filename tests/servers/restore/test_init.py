@@ -125,7 +125,10 @@ def assert_serves(cluster, lost):
     indirect=["server_name"],
 )
 def test_restore_init_turns_three_empty_nodes_into_the_lost_cluster(site, lost, new, retry_join):
-    """The nodes are configured with or without `retry_join`. A second restore is refused."""
+    """The nodes are configured with or without `retry_join`. A second restore is refused.
+
+    `retry_join` matters because it makes the other nodes first get a join challenge for the throwaway keys.
+    """
     cluster = new(count=3, retry_join=retry_join)
     ended = begin(site, lost, cluster, "--unseal-keys", lost.keys_file).wait(120)
     assert ended.code == 0, ended.err
@@ -170,7 +173,11 @@ def test_new_nodes_that_advertise_productions_address_join_only_each_other(site,
 
 
 def test_find_other_node_returns_none_only_if_the_address_has_the_same_cluster_id(openbao):
-    """Another cluster's node is reported as unsealed, but a dead or empty address is not."""
+    """Another cluster's node is reported as unsealed, but a dead or empty address is not.
+
+    This matters because the method vets the leader's advertised address, which nodes use if they cannot reach
+    the given one.
+    """
     (address,) = openbao.addresses
     connection = ConnectionSpec(addresses=(address,), ca_file=str(openbao.ca_file))
     servers = HttpNewServers(ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN)))
@@ -328,7 +335,10 @@ def test_sigterm_during_initialisation_exits_7_and_says_how_to_start_over(site, 
 def test_with_a_transit_seal_the_cluster_works_after_the_printed_restarts(
     site, new, openbao, server_name, authority, tmp_path_factory, retry_join
 ):
-    """`restore --init` restores into three empty nodes, and asks for a restart of the unsealed ones."""
+    """`restore --init` restores into three empty nodes, and asks for a restart of the unsealed ones.
+
+    Since the lost cluster and its replacement are both new, their Raft TLS keyrings have the same term.
+    """
     seal = transit_seal(openbao)
     lost = lose_cluster(tmp_path_factory.mktemp("lost"), server_name, authority, seal)
     cluster = new(count=3, seal=seal, retry_join=retry_join)

@@ -163,7 +163,10 @@ def test_a_restore_addressed_to_a_standby_is_refused_and_changes_no_data(site: S
 
 
 def test_a_server_applies_a_snapshot_that_lacks_its_last_eight_bytes(site: Site) -> None:
-    """This is why a restore holds back the end of the upload until it knows the snapshot is intact."""
+    """This happens because a server does not read past the archive's last member.
+
+    That is why a restore holds back the end of the upload until it knows the snapshot is intact.
+    """
     site.write("old")
     archive = site.snapshot()
     site.write("new")

@@ -46,7 +46,10 @@ def issue_what_expires(cluster, namespace):
 
 @each_product
 def test_a_backup_with_expired_tokens_and_leases_is_restored_without_warnings(restore_site_of, name):
-    """The restore must be confirmed although the server deletes the expired records right after it."""
+    """The restore must be confirmed although the server deletes the expired records right after it.
+
+    This is hard because those records are most of what sets the backup apart from the former data.
+    """
     restore_site = restore_site_of(name, 1)
     cluster, auth = restore_site.cluster, restore_site.root()
     cluster.write_secret("value", {"value": "old"})

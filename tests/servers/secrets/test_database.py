@@ -180,7 +180,8 @@ def test_refused_database_items_are_explained_and_hold_back_only_their_dependant
     """The server refuses a connection and three static roles during `secrets restore`.
 
     Each cause is named, without the driver's error. The role that needs the refused connection is not
-    written, and the other roles work.
+    written, and the other roles work. The static roles matter because servers refuse them with a 500, which
+    looks like a failure of the server itself.
     """
     users = {name: new_user(postgres) for name in ("dropped", "unlisted", "stale", "root", "weak", "strong")}
     for name, user in (("old", users["root"]), ("weak", users["weak"])):
