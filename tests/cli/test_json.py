@@ -53,7 +53,10 @@ def test_pin_and_unpin_json_have_the_same_pinned_until_field_as_list(command, wo
 
 
 def test_accept_json_names_the_backups_that_are_still_marked_as_shrunk(command, world):
-    """Of two marked backups, one is accepted and the other is named."""
+    """Of two marked backups, one is accepted and the other is named.
+
+    This matters because retention keeps waiting until the other is accepted too.
+    """
     keys = [world.add(0), world.add(1)]
     for key in keys:
         (world.target / attestation_key(key, AttestationKind.SHRUNK, FIRST + DAY)).write_text("{}")
@@ -66,7 +69,7 @@ def test_accept_json_names_the_backups_that_are_still_marked_as_shrunk(command, 
 
 
 def test_key_generate_json_has_only_the_key_id_and_the_public_key(command):
-    """The public key is the second line of the `.pub` file."""
+    """The public key is the second line of the `.pub` file, which users need for `trustedKeys`."""
     answer = command("key", "generate", "signing", *JSON, config=None)
     assert answer.json.keys() == {"keyId", "publicKey"}
     assert answer.json["publicKey"] == Path("signing.pub").read_text().splitlines()[1]

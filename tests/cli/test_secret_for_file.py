@@ -398,7 +398,10 @@ def with_field(world, field, value):
 
 @pytest.mark.parametrize("field", FIELDS)
 def test_a_secret_in_a_documents_file_field_leaks_to_no_output_or_notification(leaks, world, field):
-    """The commands are `backup`, `check` and `restore`."""
+    """The commands are `backup`, `check` and `restore`.
+
+    A file field must hold an absolute path, so most forms of secret make the document invalid.
+    """
     config = ("--config", str(world.config))
     with Hook() as hook:
         for secret in SECRETS.values():

@@ -125,6 +125,7 @@ def test_a_backup_whose_login_or_token_vault_refuses_fails_and_stores_nothing(
     ],
 )
 def test_vaults_standby_sealed_and_quota_responses_map_to_transient_errors(name, error):
+    """This matters because a transient error makes a run wait and look for the leader again."""
     answer = response(name)
     refusal = classify_error_response("ask", ApiResponse(answer.status, Message(), answer.body.encode()))
     assert type(refusal) is error

@@ -205,7 +205,10 @@ def test_every_field_of_our_status_and_lock_is_stored_unchanged(server: Server) 
 
 
 def test_a_lock_with_an_unknown_operation_is_refused_with_422(server: Server) -> None:
-    """The operation in `status.operationLock` is not one of those that our CRD lists."""
+    """The operation in `status.operationLock` is not one of those that our CRD lists.
+
+    The list is taken from the OpenBao operator: Backup, Restore and Upgrade.
+    """
     what = document({"metadata.name": "wrong-lock"})
     answer = with_status(server, what, {"operationLock": {"operation": "Dance", "holder": "x"}})
     assert answer.status == 422

@@ -204,7 +204,10 @@ def test_the_manuals_example_clusters_are_accepted_and_lose_no_field(server: Ser
 
 
 def test_a_null_field_is_stored_as_if_it_were_absent(server: Server) -> None:
-    """The API server drops six optional fields of a cluster that are null."""
+    """The API server drops six optional fields of a cluster that are null.
+
+    This matters because our parser also treats null as absent, and the two should agree.
+    """
     names = ("auth", "retention", "timeZone", "target.gcs", "target.partSize", "target.credentialsSecretRef")
     what = document({f"spec.backup.{name}": None for name in names})
     assert server.stored(what)["spec"] == server.stored(document())["spec"]

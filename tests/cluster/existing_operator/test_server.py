@@ -47,7 +47,10 @@ def test_the_existing_operators_crds_store_its_samples_without_losing_a_spec_fie
 
 
 def test_the_existing_operators_crds_silently_prune_our_own_fields(plane: ControlPlane) -> None:
-    """The harness's stand-ins for the OpenBao operator's CRDs drop three of our fields."""
+    """The harness's stand-ins for the OpenBao operator's CRDs drop three of our fields.
+
+    They are meant to, since a real installation of that operator drops them too.
+    """
     document = sample_clusters()[0]
     document["spec"]["connection"] = {"addresses": ["https://bao:8200"]}
     document["spec"]["backup"] |= {"suspend": True, "verify": "Full"}

@@ -179,7 +179,7 @@ def test_the_stand_in_crds_backup_parts_have_exactly_the_existing_operators_fiel
 
 
 def test_the_stand_in_crds_require_a_backups_schedule_and_target_and_a_restores_key() -> None:
-    """A restore's source also needs a target."""
+    """A restore's source also needs a target. These requirements are copied from the OpenBao operator."""
     found = dict(fields(schema_of(CLUSTER)))
     assert found["spec.backup"]["required"] == ["schedule", "target"]
     assert dict(fields(schema_of(RESTORE)))["spec.source"]["required"] == ["key", "target"]

@@ -136,7 +136,10 @@ def test_a_run_against_an_unresponsive_server_fails_as_no_leader_before_its_dead
 
 @pytest.mark.thorough
 def test_a_missing_image_fails_the_run_as_image_not_found_with_the_images_name(site: NodeSite) -> None:
-    """After the image is corrected, the next run succeeds."""
+    """After the image is corrected, the next run succeeds.
+
+    The test has to wait, since the manager gives up on the pod only after two minutes.
+    """
     message = failed(site, "no-image", "ImageNotFound", GIVEN_UP)
     assert f'"{NO_IMAGE}"' in message
     assert f'"{NO_IMAGE}"' in dict(site.event_summaries("no-image"))["PodCannotStart"]
@@ -146,7 +149,10 @@ def test_a_missing_image_fails_the_run_as_image_not_found_with_the_images_name(s
 
 @pytest.mark.thorough
 def test_a_missing_secret_fails_the_run_as_secret_not_found_with_the_secrets_name(site: NodeSite) -> None:
-    """Once the Secret exists, the next run succeeds."""
+    """Once the Secret exists, the next run succeeds.
+
+    The test has to wait, since the manager gives up on the pod only after two minutes.
+    """
     message = failed(site, "no-secret", "SecretNotFound", GIVEN_UP)
     assert '"forgotten"' in message
     assert '"forgotten"' in dict(site.event_summaries("no-secret"))["PodCannotStart"]

@@ -75,7 +75,8 @@ def test_the_printed_restart_commands_replace_the_pod_and_leave_it_unsealed(
 ) -> None:
     """The commands that a restore prints for a stale standby are pasted as one block.
 
-    The server has a Shamir seal or a static seal.
+    With no pause between them, the commands themselves have to wait for the pod. The server has a Shamir seal
+    or a static seal.
     """
     namespace, data = plane.create_namespace(f"restart-{seal}"), tmp_path / "data"
     data.mkdir()

@@ -44,7 +44,8 @@ def test_describe_on_a_fresh_store_reports_no_versioning_and_adds_or_deletes_no_
 def test_the_stores_clock_is_not_behind_its_last_write_and_reading_it_adds_no_key(store):
     """The time may lag by less than two seconds.
 
-    Folder and S3 stores must report a time; other stores may return None.
+    Folder and S3 stores must report a time; other stores may return None. Reading the time must not depend on
+    storing an object, since a folder or a bucket can be full.
     """
     store.create(KEY, b"body")
     written, now = store.head(KEY).modified, store.now(KEY.rpartition("/")[0])

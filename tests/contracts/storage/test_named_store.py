@@ -62,7 +62,11 @@ def test_running_the_suite_in_a_users_bucket_leaves_its_objects_and_uploads_in_p
 
 @pytest.mark.servers
 def test_the_suite_trusts_the_ca_in_ssl_cert_file_for_a_users_tls_store(minio_tls, tmp_path):
-    """The suite runs with `--store`, and its create test passes over TLS with a private CA."""
+    """The suite runs with `--store`, and its create test passes over TLS with a private CA.
+
+    This needs a test of its own, since the suite normally trusts none of the machine's certificate
+    authorities.
+    """
     minio_tls.root.make_bucket("named")
     result = run_suite(minio_tls, "named", minio_tls.root.keys, CREATE_TEST, tmp_path)
     minio_tls.root.remove_bucket("named")

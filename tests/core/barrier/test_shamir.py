@@ -29,6 +29,7 @@ def test_split_multiplies_in_the_same_finite_field_as_aes() -> None:
 
 
 def test_combining_too_few_shares_returns_a_wrong_secret_without_an_error() -> None:
+    """This matters because the only sign of too few shares is then that the result decrypts nothing."""
     shares = split(bytes(32), 5, 3, bytes(range(1, 65)))
     assert combine(shares[:2]) != bytes(32)
 

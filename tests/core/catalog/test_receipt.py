@@ -116,6 +116,7 @@ def test_a_receipt_is_indented_camel_case_json_that_starts_with_its_version() ->
 
 
 def test_a_real_snapshots_receipt_is_under_16_kib_and_contains_no_record_key() -> None:
+    """A receipt needs no record keys, since its inventory only counts the records in each area."""
     body = encode_receipt(genuine())
     assert len(body) < 16_384
     keys: list[bytes] = []

@@ -250,7 +250,10 @@ def test_the_object_lock_line_of_check_reports_the_stores_default_lock() -> None
     ],
 )
 def test_a_default_lock_passes_unless_it_is_declared_but_not_seen_on_the_probe(expected, remedy):
-    """`check` does not pass the lock line if `s3.objectLock` is set but its test object is not locked."""
+    """`check` does not pass the lock line if `s3.objectLock` is set but its test object is not locked.
+
+    The option is then a mistake, since runs detect a bucket's default lock without it.
+    """
     line = line_of("lock", StoreFacts(lock=True, lock_default="GOVERNANCE for 3 days"), **expected)
     assert (line.state is P, remedy in line.remedy) == (not remedy, True)
 

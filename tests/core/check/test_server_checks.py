@@ -37,7 +37,10 @@ STATIC = Seal(type="static", shares=3, threshold=2)
 def test_the_capabilities_line_passes_with_a_remedy_for_excess_permissions(
     found: Capabilities, more: str
 ) -> None:
-    """This line of `check` also has a remedy if the leader's Raft index could not be read."""
+    """This line of `check` also has a remedy if the leader's Raft index could not be read.
+
+    The permissions are known to suffice, since a snapshot has already started by then.
+    """
     line = evaluate_capabilities(found, LeaderCheck(index=1))
     assert line.state is LineState.PASSED
     assert more in line.words

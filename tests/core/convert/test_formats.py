@@ -177,7 +177,7 @@ AGENT = {"vault": {"url": SERVER}, "snapshots": {"storages": {"local": {"path": 
 def test_the_snapshot_agents_auth_converts_to_auth_fields_and_any_credentials_to_a_secret(
     auth: dict[str, Any], fields: dict[str, Any], secrets: dict[str, SecretValue]
 ) -> None:
-    """References to variables and files are carried over unresolved."""
+    """References to variables and files stay unresolved, since they are read when the Secrets are written."""
     conversion = converted({**AGENT, "vault": {"url": SERVER, "auth": auth}})
     backup = backup_of(conversion)
     assert {name: backup[name] for name in fields} == fields

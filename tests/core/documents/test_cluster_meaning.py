@@ -42,7 +42,10 @@ def test_the_login_is_derived_from_auth_jwt_auth_role_or_token_secret_ref(
 
 
 def test_self_init_oidc_supplies_the_login_role_and_audience_unless_overridden() -> None:
-    """`jwtAuthRole` overrides only the role. `auth` and `tokenSecretRef` replace the whole login."""
+    """`jwtAuthRole` overrides only the role. `auth` and `tokenSecretRef` replace the whole login.
+
+    `selfInit.oidc` is the OpenBao operator's own way to set up the login.
+    """
     oidc = {"spec.selfInit.oidc": {"enabled": True, "audience": "bao"}}
     own = {"auth": {"method": "jwt", "role": "r", "audience": "mine"}}
     logins = [

@@ -91,7 +91,10 @@ def test_strict_parsing_refuses_a_misspelled_restore_field_and_suggests_the_righ
 
 
 def test_a_restores_target_lifecycle_and_cleanup_fields_are_listed_as_ignored() -> None:
-    """Ignoring them is harmless, so even strict parsing accepts them."""
+    """Ignoring them is harmless, so even strict parsing accepts them.
+
+    `clusterTemplate` is not among them, since ignoring it would overwrite the existing cluster.
+    """
     later = {"spec.targetLifecycle": "Disposable", "spec.cleanupAfterSeconds": 60}
     restore = parse_restore(restore_document(later), strict=True)
     assert restore.ignored == ("spec.targetLifecycle", "spec.cleanupAfterSeconds")
@@ -145,7 +148,11 @@ def test_a_restore_neither_completed_nor_failed_is_unfinished_and_blocks_its_clu
     ],
 )
 def test_a_deleted_restore_blocks_its_cluster_only_if_it_may_be_running(status: object, cluster: str) -> None:
-    """The document has a deletion timestamp. It blocks if its phase is Running, Unknown or unrecognised."""
+    """The document has a deletion timestamp. It blocks if its phase is Running, Unknown or unrecognised.
+
+    Others need not block, since a restore that is deleted before its run starts never runs, even if a
+    finalizer keeps the object.
+    """
     document = restore_document({"status": status, "metadata.deletionTimestamp": "2026-11-26T02:00:00Z"})
     assert cluster_under_restore(document) == cluster
 

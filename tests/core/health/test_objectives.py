@@ -51,7 +51,10 @@ def test_with_an_older_releases_status_max_verify_age_counts_from_the_last_scrub
 
 @pytest.mark.parametrize("ahead", [0, 99])
 def test_verifications_and_drills_reported_by_a_backup_count_for_the_objectives(ahead):
-    """They postpone ScrubOverdue and DrillOverdue. A time in the future counts as now."""
+    """They postpone ScrubOverdue and DrillOverdue. A time in the future counts as now.
+
+    In practice, such reports come from `verify: Full`, or from a drill run by cron.
+    """
     world = World(schedule="0 0 * * 0", objectives=OBJECTIVES | {"maxDrillAge": "8d"})
     world.until(MIDNIGHT + 7 * DAY)
     world.finish()

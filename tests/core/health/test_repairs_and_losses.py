@@ -38,7 +38,10 @@ def test_a_damage_remedy_includes_identity_only_if_the_repair_must_decrypt(name,
 
 @pytest.mark.parametrize("reports_holds", [True, False])
 def test_a_shrunk_backups_warnings_are_sent_only_if_no_finding_reports_the_loss(reports_holds):
-    """The run's other warnings are sent either way."""
+    """The run's other warnings are sent either way.
+
+    The aim is to report the loss only once: as `InventoryDropped`, or else as a warning.
+    """
     now = datetime(2026, 11, 22, tzinfo=UTC)
     of_loss = (f"{SHRUNK_PREFIX}a mount lost 37 of 40 entries", f"in s3://far, {NAME} has shrunk; run accept")
     result = Result(

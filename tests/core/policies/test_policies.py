@@ -115,6 +115,7 @@ def test_the_server_policy_script_advises_a_separate_secret_for_restore_credenti
 
 
 def test_with_aws_auth_the_backups_iam_role_is_not_bound_to_the_restore_role() -> None:
+    """Restores are meant to use a different IAM role, which the user has to bind."""
     request = replace(CASES["aws-role"], auth=Auth(method=AuthMethod.AWS))
     for purpose, bound in ((Purpose.BACKUP, True), (Purpose.RESTORE, False)):
         (command,) = openbao.server_bundle(replace(request, purpose=purpose)).steps[-1].commands
@@ -176,7 +177,10 @@ def test_with_a_prune_secret_the_backup_policy_has_no_delete_permission(target) 
 
 
 def test_with_a_prune_secret_copies_on_gcs_get_one_conditional_delete_grant_for_pins() -> None:
-    """A pin is a small file beside a backup."""
+    """A pin is a small file beside a backup.
+
+    The grant does not extend to replacing a copy, since that would need permission to delete any object.
+    """
     target = {"provider": "gcs", "bucket": "backups"}
     request = replace(policy_request(cluster(target, **DROPS, prune=PRUNE)), purpose=Purpose.COPY)
     deleting = [grant for grant in gcs.build_grants(request) if "storage.objects.delete" in grant.permissions]
@@ -330,7 +334,10 @@ def test_object_lock_on_azure_adds_the_immutable_storage_action() -> None:
 
 
 def test_object_lock_on_gcs_adds_set_retention_for_every_purpose() -> None:
-    """Prune and verify get it only in a separate grant, not among their general object permissions."""
+    """Prune and verify get it only in a separate grant, not among their general object permissions.
+
+    A restore needs it because of its safety backup.
+    """
     document = cluster({"provider": "gcs", "bucket": "b", **LOCK})
     for purpose in Purpose:
         request = policy_request(document, purpose)
@@ -458,7 +465,10 @@ def test_a_job_templates_service_account_is_the_subject_for_backups_not_restores
 def test_the_gcs_role_gets_only_the_object_permissions_that_its_purpose_needs(
     purpose: Purpose, verbs: list[str]
 ) -> None:
-    """With retention, a backup or a prune may delete objects, but a restore or a verification may not."""
+    """With retention, a backup or a prune may delete objects, but a restore or a verification may not.
+
+    Listing is left to a separate role, since a condition on object names cannot apply to it.
+    """
     document = cluster({"provider": "gcs", "bucket": "b"}, **DROPS)
     assert gcs.object_permissions(policy_request(document, purpose)) == [
         f"storage.objects.{verb}" for verb in verbs
@@ -579,7 +589,7 @@ def test_an_expiry_rule_comes_with_a_note_that_it_can_delete_the_last_good_backu
 def test_abandoned_uploads_expire_after_the_run_deadline_clamped_to_one_to_seven_days(
     seconds: float, days: int
 ) -> None:
-    """The deadline is rounded up to whole days."""
+    """The deadline is rounded up to whole days, so that the rule does not abort a running upload."""
     assert s3.abandoned_after_days(replace(CASES["aws-role"], deadline_seconds=seconds)) == days
 
 

@@ -38,7 +38,10 @@ def problems(changes: dict[str, Any]) -> list[str]:
 
 
 def test_a_managed_cluster_gets_one_address_per_replica_and_the_mounted_ca() -> None:
-    """The addresses follow from the cluster's name. There are three replicas by default."""
+    """The addresses follow from the cluster's name. There are three replicas by default.
+
+    The CA is mounted because the cluster's operator provides it in a Secret.
+    """
     found = settings({"spec.replicas": 2})
     assert found.bao.connection.addresses == (
         "https://prod-0.prod.default.svc:8200",

@@ -90,6 +90,7 @@ NOTHING: dict[str, tuple[tuple[StoredBackup, ...], BackupChoice, str]] = {
 def test_with_no_eligible_backup_the_error_describes_the_backups_that_exist(
     backups: tuple[StoredBackup, ...], wanted: BackupChoice, why: str
 ) -> None:
+    """The description is there to tell the user what to request instead."""
     with pytest.raises(ObjectNotFoundError) as caught:
         require_eligible_backups(wanted, PREFIX, backups)
     assert caught.value.why == why

@@ -94,7 +94,10 @@ def test_a_backup_with_an_unexpected_digest_size_cluster_or_version_is_refused(
 
 
 def test_a_snapshots_server_version_is_the_newer_of_receipt_and_inventory() -> None:
-    """Without a receipt, the version in the snapshot's inventory is used."""
+    """Without a receipt, the version in the snapshot's inventory is used.
+
+    The newest version counts, since an upgraded server's snapshot lists every version that it has run.
+    """
     receipt = replace(RECEIPT, cluster=replace(RECEIPT.cluster, server_version="2.10.0"))
     assert snapshot_version(CONTENTS, receipt) == "2.10.0"
     assert snapshot_version(CONTENTS, None) == CONTENTS.inventory.server_version
@@ -224,7 +227,11 @@ def sealed(seal: Seal | None, *keys: str) -> Inventory:
 def test_compatible_seals_warn_only_about_other_shamir_shares_or_an_unnamed_seal(
     backup: Inventory, server: Seal, server_keys: tuple[str, ...], words: str
 ) -> None:
-    """The seal's share count is compared only for a Shamir seal, and the result is the same with force."""
+    """The seal's share count is compared only for a Shamir seal, and the result is the same with force.
+
+    An automatic seal's shares are only recovery shares. Equal shares do not prove equal keys, which are left
+    to `compare_keys`.
+    """
     for force in (True, False):
         found = compare_seals(backup, server, server_keys, LEADER, force=force, accepted=False)
         assert (words in found[0]) if words else (found == ())

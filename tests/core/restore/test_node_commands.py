@@ -11,7 +11,10 @@ from bao_backup.core.server.client_tls import ClientTls
 
 @pytest.mark.parametrize(("product", "program"), [(OPENBAO, "bao"), (VAULT, "vault")])
 def test_restart_commands_use_the_restores_ca_file_only_if_the_node_has_it(tmp_path, product, program):
-    """A node that lacks the file keeps its own CA setting."""
+    """A node that lacks the file keeps its own CA setting.
+
+    This matters because the file may be in the safe, which is not on the nodes.
+    """
     file, variable = tmp_path / "my safe.crt", f"{program.upper()}_CACERT"
     commands = restart_service_commands("", product, ClientTls(ca_file=str(file)), needs_keys=False)
     programs = f'systemctl() {{ :; }}; sleep() {{ :; }}; {program}() {{ echo "${variable}" "$@"; }}'

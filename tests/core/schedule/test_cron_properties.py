@@ -224,6 +224,7 @@ def test_a_slot_is_given_up_at_its_deadline_or_when_the_next_slot_starts(
 def test_any_cron_expression_and_zone_give_a_schedule_or_a_configuration_error(
     expression: str, zone: str
 ) -> None:
+    """Valid zones are mixed in because the zone is checked first, before an expression reaches the parser."""
     try:
         schedule = Schedule.parse(expression, zone)
     except ConfigurationError:

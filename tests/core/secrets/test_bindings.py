@@ -230,7 +230,10 @@ def test_a_duplicated_or_recreated_alias_is_bound_once_without_a_loss(server):
 
 
 def test_a_group_alias_that_an_earlier_restore_moved_is_rebound_without_a_loss():
-    """Restoring an auth method plans to bind the alias again, and warns of no lost restriction."""
+    """Restoring an auth method plans to bind the alias again, and warns of no lost restriction.
+
+    No warning is needed, since a member joins the external group again at the next login.
+    """
     backup, live = stored([TEMPS]), stored(groups=("g1",))
     live.groups["g1"] = live.groups["g1"]._replace(accessor="auth_jwt_2")
     found = plan(backup, [alias._replace(accessor="auth_jwt_2") for alias in (EVE, TEMPS)], live=Live(live))

@@ -92,7 +92,10 @@ def test_a_secret_with_unknown_metadata_can_be_created_but_is_never_called_uncha
 
 @pytest.mark.parametrize("value", [0, 3])
 def test_a_user_lockout_is_unreadable_only_if_an_unknown_setting_in_it_is_set(value):
-    """The lockout is part of an auth method in a backup, and is marked as guarding that method."""
+    """The lockout is part of an auth method in a backup, and is marked as guarding that method.
+
+    This matters because an unreadable lockout keeps the method's roles from being restored.
+    """
     mount = Mount(namespace="", path="auth/apps/", type="approle", folder=b"auth/1/")
     item = lockout_item(mount, {"config": {"user_lockout_config": {"lockout_threshold": 2, "tries": value}}})
     assert (item.unreadable, "tries; upgrade bao-backup" in item.absent_reason) == (bool(value), bool(value))

@@ -67,7 +67,8 @@ def test_an_unknown_cause_of_a_missing_leader_is_decided_by_whether_the_raft_log
 ):
     """A growing log means that a leader cannot start, and an unchanged log that the quorum is lost.
 
-    The hint stays as it is if it already names a cause, or if the first index is unknown.
+    The hint stays as it is if it already names a cause, or if the first index is unknown. The indexes were
+    recorded from real servers: one set without its audit folder, and one without a quorum.
     """
     assert refine_no_leader_hint(hint, first, now) == decided
 

@@ -139,7 +139,8 @@ def test_any_bit_flip_in_the_gzip_trailer_is_refused() -> None:
 def test_a_bit_flip_that_decompresses_to_the_same_content_is_accepted(offset: int, mask: int) -> None:
     """Deflate may copy a run of zeros from any earlier zero, and a stored block begins with padding bits.
 
-    The archive's checksums cover only the content.
+    The archive's checksums cover only the content. Detecting such flips is left to the digest of the whole
+    object.
     """
     assert isinstance(flipped(offset, mask), Contents)
 

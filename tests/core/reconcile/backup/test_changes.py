@@ -141,7 +141,10 @@ def test_correcting_a_fast_clock_fixes_status_times_and_reruns_the_skipped_slots
 
 
 def test_slots_that_passed_unstarted_during_a_clock_error_are_reported_missed() -> None:
-    """The clock jumps a day ahead, and the manager next wakes after its correction. The newest slot runs."""
+    """The clock jumps a day ahead, and the manager next wakes after its correction. The newest slot runs.
+
+    In practice, such a gap arises if the manager sleeps until a wrong time, or is stopped.
+    """
     world = World()
     world.until(at("01:00"))
     world.finish()

@@ -194,6 +194,7 @@ def test_a_configuration_check_waits_while_the_concurrency_limit_is_reached() ->
 
 
 def test_a_configuration_check_starts_even_if_the_schedule_is_suspended() -> None:
+    """This matters because a check is most useful before the first slot."""
     assert len(checking(suspend=True).checks) == 1
 
 

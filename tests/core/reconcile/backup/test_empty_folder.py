@@ -39,7 +39,10 @@ def test_a_scheduled_run_to_the_same_folder_is_given_the_last_backup_to_find() -
 def test_a_run_to_a_bucket_or_a_new_folder_does_not_require_an_earlier_backup(
     first: dict[str, Any], second: dict[str, Any]
 ) -> None:
-    """The requirement serves to detect an unmounted disk, so it applies only to an unchanged folder."""
+    """The requirement serves to detect an unmounted disk, so it applies only to an unchanged folder.
+
+    A new folder may well be empty, and an empty bucket simply needs new backups.
+    """
     _, run = second_run(first, second)
     assert run.earlier == ""
 

@@ -80,7 +80,11 @@ def test_a_slots_successful_retry_is_not_mistaken_for_the_requested_run() -> Non
 
 
 def test_a_request_overwritten_by_another_is_reported_as_lost() -> None:
-    """The trigger annotation holds only one request. The first stays open until the running backup ends."""
+    """The trigger annotation holds only one request.
+
+    The first stays open until the running backup ends, since repeating it too early would overwrite the
+    second.
+    """
     world = world_at("01:00")
     first, second = Author(world), Author(world, "by hand")
     assert (first.look(), second.look()) == (RequestState.OPEN, RequestState.OPEN)
@@ -92,7 +96,10 @@ def test_a_request_overwritten_by_another_is_reported_as_lost() -> None:
     ("reason", "state"), [("", RequestState.SUCCEEDED), ("StorageFull", RequestState.FAILED)]
 )
 def test_a_requests_outcome_stays_readable_until_the_next_run_succeeds(reason, state) -> None:
-    """A second request is waiting to run. Once its run succeeds, the first request is reported as lost."""
+    """A second request is waiting to run. Once its run succeeds, the first request is reported as lost.
+
+    This matters because the next run starts in the same round that records the first one's outcome.
+    """
     world = world_at("00:10")
     author = Author(world)
     author.look()

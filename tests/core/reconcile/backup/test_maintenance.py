@@ -142,6 +142,7 @@ def test_a_scrub_waits_while_paused_or_out_of_capacity_and_then_runs_its_newest_
 
 
 def test_a_scrub_does_not_start_until_the_restore_hold_is_removed() -> None:
+    """This follows the OpenBao operator, whose retention and restore tests also wait during a hold."""
     world = scrubbing(suspend=True)
     world.edit(metadata__annotations={"openbao.org/restore-hold": "uid"})
     world.until(at("02:10"))
@@ -152,7 +153,10 @@ def test_a_scrub_does_not_start_until_the_restore_hold_is_removed() -> None:
 
 
 def test_a_scrub_that_fails_to_start_is_retried_and_finally_recorded_as_run_lost() -> None:
-    """The action that starts the scrub is silently lost, for either two minutes or six."""
+    """The action that starts the scrub is silently lost, for either two minutes or six.
+
+    In practice, this happens if the manager is killed before it starts the run.
+    """
     world = scrubbing(suspend=True)
     world.lost = (StartTask,)
     world.until(at("00:32"))

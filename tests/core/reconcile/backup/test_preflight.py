@@ -127,6 +127,7 @@ def test_six_preflight_messages_name_the_cause_that_blocks_a_backup() -> None:
 
 @pytest.mark.parametrize("phase", ["Failed", "Upgrading", "Initializing"])
 def test_with_spec_connection_a_phase_other_than_running_still_blocks_a_run(phase: str) -> None:
+    """`spec.connection` is only meant to make an empty phase acceptable."""
     connection = {"spec.connection": {"addresses": ["https://bao:8200"]}}
     blocked = preflight(observed({**connection, "status.phase": phase}), Trigger.SCHEDULED)
     assert blocked is not None

@@ -161,6 +161,7 @@ def test_a_backup_request_with_an_invalid_or_unconfigured_document_is_reported_b
 
 
 def test_a_failed_manual_run_counts_as_a_failure_and_is_not_retried() -> None:
+    """No retry is needed, since the user who requested the run sees the failure and can request another."""
     world = world_with_request()
     world.settle()
     world.finish(reason="NoLeader")

@@ -146,7 +146,10 @@ def test_a_tracked_request_stays_open_during_the_fallback_and_then_succeeds():
 
 
 def test_a_fallbacks_copy_ignores_its_schedule_when_the_primary_recovers():
-    """Once the fallback has stored a backup, its copy runs after each later backup until it succeeds."""
+    """Once the fallback has stored a backup, its copy runs after each later backup until it succeeds.
+
+    This matters because the copy is what hands the fallback's backups over to the primary.
+    """
     world = at_the_first_slot(NEAR | {"schedule": "0 0 1 1 *"})
     finish(world, "StorageUnreachable")
     finish(world)
