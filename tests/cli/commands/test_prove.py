@@ -96,6 +96,7 @@ def test_prove_rejects_wrong_malformed_or_recovery_keys_without_echoing_the_file
     assert why in answer.err
     assert "Traceback" not in answer.err
     assert not content or content == "{" or content not in answer.err
+    assert OTHER_KEY not in answer.err
 
 
 def test_a_static_key_for_a_shamir_backup_fails_with_a_hint_to_use_unseal_keys(
