@@ -178,7 +178,7 @@ def test_copy_applies_the_documents_max_age_unless_since_or_into_is_given(comman
         ({"token_file": Path("/token")}, "auth"),
     ],
 )
-def test_each_server_option_of_restore_overrides_exactly_one_setting(world, given, field):
+def test_a_restores_address_tls_and_token_file_choices_each_override_one_setting(world, given, field):
     world.spec["connection"] = {"addresses": ["https://a:8200"], "caFile": "/a.crt", "serverName": "a"}
     world.configure()
     source, choice = ClusterSelection(config=world.config), RestoreChoice(latest=True)

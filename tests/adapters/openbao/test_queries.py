@@ -180,7 +180,7 @@ TOKEN_LOOKUPS: dict[str, tuple[Script, TokenInfo]] = {
 
 
 @pytest.mark.parametrize(("script", "facts"), TOKEN_LOOKUPS.values(), ids=TOKEN_LOOKUPS)
-def test_each_token_lookup_response_maps_to_validity_uses_and_ttl(
+def test_a_token_lookup_reports_validity_remaining_uses_and_ttl_from_the_response(
     script: Script, facts: TokenInfo, tmp_path: Path
 ) -> None:
     """A token counts as invalid only after the server's exact message for an unknown token."""

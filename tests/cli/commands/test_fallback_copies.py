@@ -67,12 +67,12 @@ def test_backups_pruned_from_the_primary_are_not_copied_back_from_the_fallback(c
 
 
 @pytest.mark.parametrize("signed", [False, True], ids=["unsigned", "signed"])
-def test_a_fallbacks_backups_count_towards_other_targets_retention_only_if_signed(
+def test_backups_copied_from_a_fallback_count_towards_retention_only_if_signed(
     command, world, targets, signed
 ):
-    """Pruning by URL deletes the older backups only if the fallback's newer ones are signed.
+    """Pruning by URL deletes a target's older backups only if the newer copies are signed.
 
-    Either way, later backups displace those of the fallback.
+    Either way, two later backups displace the copies.
     """
     signing = {}
     if signed:

@@ -32,7 +32,7 @@ def bare(keys, *names):
 @pytest.mark.system
 @pytest.mark.parametrize("separator", [",", ", ", " ", "\t", ";", "\n", "\r\n", ",\n", "\n\n# spare\n"])
 @pytest.mark.parametrize("names", [("age", "age2"), ("ssh", "age"), ("age", "ssh", "rsa", "age2")])
-def test_every_recipient_of_a_list_is_parsed_whatever_the_separator(keys, separator, names):
+def test_recipients_separated_by_commas_semicolons_or_whitespace_are_all_parsed(keys, separator, names):
     """This includes a key that follows the comment of an SSH key."""
     assert parse_recipients([separator.join(keys[name] for name in names)], "x") == bare(keys, *names)
 

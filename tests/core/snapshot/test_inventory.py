@@ -173,8 +173,8 @@ def test_namespaces_with_their_own_seal_are_counted_and_each_namespace_is_one_ar
         ("\0", "other"),
     ],
 )
-def test_a_record_is_counted_in_the_area_of_its_known_folder_mount_or_namespace(key: str, area: str) -> None:
-    """Any other record is counted in the area "other".
+def test_a_snapshots_inventory_groups_keys_by_system_folder_mount_or_namespace(key: str, area: str) -> None:
+    """For example, `logical/UUID/a/b` counts under `logical/UUID`, and an unknown path under "other".
 
     Only a well-formed, lower-case UUID names a mount or a namespace.
     """

@@ -481,11 +481,12 @@ UNKNOWN: dict[str, dict[str, str]] = {
 
 
 @pytest.mark.parametrize("event", EVENTS)
-def test_a_restores_reported_outcome_fits_the_server_for_each_listed_event_and_login(event: str) -> None:
-    """A report of "restored", "nothing was restored" or "sealed" must be true of the server at the end.
+def test_a_restore_disturbed_by_elections_or_seals_reports_the_true_outcome_or_unknown(event: str) -> None:
+    """Each of `EVENTS`, such as the leader's death after the upload, is tried with each of `LOGINS`.
 
-    If somebody else restored another backup, "restored" is accepted only with a warning that states the
-    doubt. The outcome must be unknown for exactly the combinations that are listed with a reason.
+    A report of "restored", "nothing was restored" or "sealed" must be true of the server at the end. If
+    somebody else restored another backup, "restored" is accepted only with a warning that states the doubt.
+    The outcome must be unknown for exactly the combinations that are listed with a reason.
     """
     unknown: set[str] = set()
     wrong: dict[str, str] = {}

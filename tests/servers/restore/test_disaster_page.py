@@ -201,7 +201,7 @@ def test_a_wrong_transit_key_leaves_servers_sealed_until_corrected_and_restarted
 def test_the_disaster_page_restores_a_downloaded_file_into_a_newly_configured_server(
     disaster: Disaster, server: str
 ) -> None:
-    """The old configuration, certificate and logins are all lost, and the server cannot reach the bucket."""
+    """The old configuration, certificate and logins are lost, and the restore has no keys to the bucket."""
     user = disaster(server)
     user.cluster.rest()
     port, cluster_port = map(str, free_ports(2))

@@ -111,10 +111,10 @@ def test_init_fails_and_creates_nothing_if_options_or_files_contradict_the_safe(
     assert not any(path.exists() for path in (new.folder, new.target, new.safe / "identity.txt"))
 
 
-def test_a_new_safe_takes_over_backups_only_with_accept_existing_backups(new, tmp_path):
-    """Without that option, `init --production` exits 1.
+def test_init_with_a_new_safe_exits_1_on_existing_backups_unless_they_are_accepted(new, tmp_path):
+    """The safe is the folder where `init --production` keeps the documents and keys for a recovery.
 
-    If production's playbook ran without its safe, the default retention would delete years of backups.
+    If a set-up were repeated without its safe, the default retention would delete years of backups.
     """
     options = ("--safe", tmp_path / "second", "--cluster", "team/prod")
     assert "--accept-existing-backups" in new.init(*options, code=1).stderr

@@ -166,7 +166,7 @@ def test_a_rejected_pod_is_explained_by_the_missing_service_account_or_the_refus
         ("Error: ImagePullBackOff", None),
     ],
 )
-def test_a_container_event_with_details_is_explained_as_a_missing_image_or_secret(
+def test_a_detailed_event_about_a_missing_image_or_secret_gives_the_matching_reason(
     text: str, reason: str | None
 ) -> None:
     """Once a Pod has been deleted, only its Events can explain the failure.

@@ -104,8 +104,8 @@ def test_the_backoff_after_a_failed_renewal_ends_when_the_old_keys_expire() -> N
     assert keys_at(source, [0, 899, 900]) == ["key-1", "key-1", "key-3"]
 
 
-def test_expired_keys_that_cannot_be_renewed_raise_the_login_error_until_renewed() -> None:
-    """The keys are temporary S3 keys. Meanwhile, the library's error is translated into that login error."""
+def test_expired_s3_keys_raise_a_login_error_until_a_renewal_succeeds() -> None:
+    """Until then, obstore's UnauthenticatedError is translated into that login error, too."""
     source = Source(900, REFUSED, 900)
     source.after(0)
     with pytest.raises(StorageLoginError):

@@ -334,8 +334,8 @@ def test_a_new_restore_replaces_the_held_run_of_a_deleted_one_with_the_same_name
     assert [uid for uid, _ in world.restores.started] == ["two"]
 
 
-def test_an_upgrade_before_the_release_discards_the_held_run_and_frees_the_lock() -> None:
-    """A run is created suspended ("held"), and starts when the manager releases it.
+def test_a_cluster_upgrade_discards_a_still_suspended_restore_run_and_frees_the_lock() -> None:
+    """A run is created suspended, and starts when the manager releases it.
 
     The restore waits, and starts once the upgrade is over.
     """
