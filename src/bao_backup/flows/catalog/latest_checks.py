@@ -6,12 +6,12 @@ a disaster (`find_replacement`). Or it may be missing data that an older backup 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import cache
 from itertools import islice
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 
 from bao_backup.core.attestations.predicates import ForkedBackup
 from bao_backup.core.attestations.statement import AttestationKind, PublicKey
@@ -35,6 +35,10 @@ from bao_backup.flows.storage.real_times import read_backup_time
 
 #: At most this many receipts are read to find the newest backup of each side.
 _MAX_RECEIPTS = 50
+#: How many of the backups before a loss are sorted by their streams. A late slot is overtaken by only a few.
+_MAX_PREDECESSORS = 10
+
+_StreamOrder: TypeAlias = Callable[[StoredBackup], tuple[datetime, tuple[datetime, datetime, str]]]
 
 
 class Fork(NamedTuple):
@@ -132,15 +136,19 @@ def find_replacement(
     `backups` are one target's, newest first. If none is marked, the store is not read. `receipt` is that of
     `chosen`, which may be in another target.
     """
-    losses = list(_shrunk_with_predecessors(chosen, backups))
+    losses = list(_shrunk_with_predecessors(store, chosen, backups))
     if not losses:
         return None
     replacement: ClusterReplacement | None = None
     fullest: Receipt | None = None
-    for marked, earlier in losses:
+    for marked, earlier, earlier_slots in losses:
         try:
             receipt = receipt or read_receipt(store, chosen.key)
             before = _first_valid_receipt(store, earlier, trusted)
+            if before is not None and not _count_lost(before, receipt):
+                # The previous stream may be the new cluster's, too: a target marks the first backup that
+                # arrives, and copies arrive by slot.
+                before = _first_valid_receipt(store, earlier_slots, trusted)
             if before is None or before.cluster.id == receipt.cluster.id:
                 continue
             after = _first_valid_receipt(store, [marked], ()) or receipt
@@ -159,14 +167,44 @@ def find_replacement(
 
 
 def _shrunk_with_predecessors(
-    chosen: StoredBackup, backups: Sequence[StoredBackup]
-) -> Iterator[tuple[StoredBackup, list[StoredBackup]]]:
-    """Yield each shrunk backup up to `chosen`, with the good backups before it. All are newest first."""
+    store: Readable, chosen: StoredBackup, backups: Sequence[StoredBackup]
+) -> Iterator[tuple[StoredBackup, list[StoredBackup], list[StoredBackup]]]:
+    """Yield each shrunk backup up to `chosen`, with the good backups before it: by stream, and by slot.
+
+    All are newest first. The list by stream ends with that by slot, in case no receipt gives the order.
+    """
+    stream_order = _stream_order(store)
     for position, backup in enumerate(backups):
+        # Slots, because `chosen` may be in another target, where its key has another suffix.
         if not backup.shrunk or backup.taken > chosen.taken:
             continue
-        if earlier := list(good_backups(backups[position + 1 :])):
-            yield backup, earlier
+        earlier_slots = list(good_backups(backups[position + 1 :]))
+        if earlier := _predecessors(backup, backups, stream_order) + earlier_slots:
+            yield backup, earlier, earlier_slots
+
+
+def _stream_order(store: Readable) -> _StreamOrder:
+    """Return a sort key by the receipt's time: a missed slot is backed up long after the time in its key."""
+
+    @cache
+    def key(backup: StoredBackup) -> tuple[datetime, tuple[datetime, datetime, str]]:
+        return read_backup_time(store, backup.key, backup.taken), age_sort_key(backup)
+
+    return key
+
+
+def _predecessors(
+    marked: StoredBackup, backups: Sequence[StoredBackup], stream_order: _StreamOrder
+) -> list[StoredBackup]:
+    """Return the last good backups whose streams started before that of `marked`, newest first."""
+    marked_at, _ = stream_order(marked)
+    # No stream starts before its slot, so the receipts of later slots need not be read.
+    earlier = (
+        backup
+        for backup in good_backups(backups)
+        if backup.taken <= marked_at and stream_order(backup) < stream_order(marked)
+    )
+    return sorted(islice(earlier, _MAX_PREDECESSORS), key=stream_order, reverse=True)
 
 
 def _first_valid_receipt(
@@ -195,22 +233,12 @@ def describe_missing_data(store: Readable, chosen: StoredBackup, backups: Sequen
     The warning names the last backup before the loss. Returns "" without a request if there is no `shrunk`
     mark (see `flows.retention.continuity`). `backups` are the cluster's, newest first.
     """
-
-    @cache
-    def stream_order(backup: StoredBackup) -> tuple[datetime, tuple[datetime, datetime, str]]:
-        """Order by the receipt's time: a missed slot is backed up long after the time in its key."""
-        return read_backup_time(store, backup.key, backup.taken), age_sort_key(backup)
-
+    stream_order = _stream_order(store)
     marked = [backup for backup in backups if backup.shrunk and stream_order(backup) <= stream_order(chosen)]
     if not marked:
         return ""
     first_marked = min(marked, key=stream_order)
-    marked_at, _ = stream_order(first_marked)
-    # No stream starts before its slot, so the receipts of later slots need not be read.
-    earlier_slots = (backup for backup in good_backups(backups) if backup.taken <= marked_at)
-    intact = next(
-        (backup for backup in earlier_slots if stream_order(backup) < stream_order(first_marked)), None
-    )
+    intact = next(iter(_predecessors(first_marked, backups, stream_order)), None)
     if intact is None:
         return ""
     try:
