@@ -4,7 +4,7 @@ import re
 from datetime import timedelta
 
 import pytest
-from tests.fakes.store import MemoryStore
+from tests.fakes.store import FaultyStore, MemoryStore
 from tests.flows.retention.test_inventory_watch import watched
 from tests.flows.site import PREFIX, Site, snapshot
 
@@ -163,3 +163,24 @@ def test_an_unreadable_mark_is_accepted_with_a_warning_that_guesses_no_backup(hi
     history.corrupt(mark)
     (warning,) = history.accept(forked)
     assert ("pin it" in warning, pins([warning])) == (True, [])
+
+
+def test_the_primarys_copy_of_an_unreachable_fallbacks_signed_backup_is_named(history):
+    """The copy of a signed backup has no `relayed` record."""
+    previous = history.back_up(100)
+    last = history.back_up(110, "spare")
+    forked = history.back_up(40)
+    spare = history.stores.pop("spare")
+    for key in (last, receipt_key(last)):
+        history.stores["primary"].create(key, b"".join(spare.get(key)))
+    assert pins(history.accept(forked)) == [display_id(previous), display_id(last)]
+
+
+def test_accept_reads_only_the_receipts_next_to_the_fork(history):
+    *_, previous = [history.back_up(index) for index in range(100, 105)]
+    forked = history.back_up(40)
+    history.back_up(41)
+    store = history.stores["primary"] = FaultyStore(history.stores["primary"])
+    history.accept(forked)
+    receipts = {key for method, key in store.calls if method == "get" and key.endswith(".snap.json")}
+    assert receipts == {receipt_key(previous), receipt_key(forked)}

@@ -15,6 +15,7 @@ from bao_backup.core.attestations.predicates import ForkedBackup
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, parse_attestation_keys, plain_key
+from bao_backup.core.catalog.selection import CLOCK_TOLERANCE
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import VerificationError
@@ -109,7 +110,7 @@ def _read_fallback_streams(
         is_from_fallback = any(
             copy.backup.taken_by_fallback or copy.backup.relayed for copy in (first, *others)
         )
-        if not is_from_fallback:
+        if not (is_from_fallback or _arrived_after_fork(first.backup, forked_at)):
             continue
         try:
             receipt = read_receipt(first.store, first.backup.key)
@@ -121,6 +122,15 @@ def _read_fallback_streams(
         if streamed < forked_at:
             streams.append(_FallbackStream(streamed, receipt.snapshot.index, name))
     return streams, warnings
+
+
+def _arrived_after_fork(backup: StoredBackup, forked_at: datetime) -> bool:
+    """Whether a backup with an earlier slot was stored too late for the fork's mark to name it.
+
+    Nothing else reveals the copy of a fallback's signed backup, which has no `relayed` record.
+    """
+    spans_fork = backup.taken <= forked_at <= backup.modified + CLOCK_TOLERANCE
+    return spans_fork and backup.good and not backup.forked
 
 
 def _names_to_pin(
