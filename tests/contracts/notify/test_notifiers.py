@@ -246,6 +246,31 @@ def test_an_invalid_receiver_url_is_refused_without_leaking_its_secret(url):
     assert SECRET not in "".join(traceback.format_exception(raised.value))
 
 
+@pytest.mark.parametrize(
+    ("path", "is_mattermost"),
+    [
+        ("hooks/" + "k3" * 13, True),
+        ("chat/hooks/" + "k3" * 13 + "#json", True),
+        ("hooks/" + "k3" * 12, False),
+        ("hooks/" + "k3" * 13 + "/more", False),
+        ("webhooks/" + "k3" * 13, False),
+    ],
+)
+def test_a_refusal_by_mattermost_names_the_url_that_works_without_its_key(path, is_mattermost):
+    with Hook(400) as hook, pytest.raises(NotificationError) as raised:
+        open_notifier(Receiver("ops", f"{hook.url}/{path}")).send(MESSAGE)
+    assert ("mmosts://HOST/KEY" in raised.value.hint) is is_mattermost
+    assert "k3k3" not in raised.value.hint + str(raised.value)
+
+
+def test_the_manuals_url_for_mattermost_posts_to_its_webhook_without_a_type():
+    key = "k3" * 13
+    with Hook() as hook:
+        open_notifier(Receiver("chat", f"{hook.url.replace('http', 'mmost', 1)}/{key}")).send(MESSAGE)
+    (request,) = hook.accepted
+    assert (request.target, "type" in json.loads(request.body)) == (f"/hooks/{key}", False)
+
+
 def test_receivers_load_from_a_file_or_secret_and_survive_a_bad_line_or_lost_file(tmp_path):
     """The invalid line and the deleted file are each returned as an error beside the valid receivers."""
     file, folder = tmp_path / "file", tmp_path / "secret"

@@ -32,6 +32,12 @@ _IGNORED_PING_REASONS = {
     b"OK (rate limited)": "the ping was ignored because the check is rate limited",
 }
 _MAX_RESPONSE_BYTES = 1 << 20
+#: Mattermost takes the `type` in a webhook's body for the type of the post, and rejects it.
+_MATTERMOST_PATH_PATTERN = re.compile(r".*/hooks/[A-Za-z0-9]{26}/?")
+_MATTERMOST_HINT = (
+    "if this is Mattermost, which rejects the JSON webhook, write its URL as mmosts://HOST/KEY "
+    "(mmost://HOST/KEY for HTTP); then run bao-backup notify test"
+)
 
 
 class Webhook:
@@ -136,6 +142,7 @@ class _Endpoint:
         url = quote(parts._replace(netloc=host, path=path, fragment="").geturl(), safe="%/:?=&~+!$,;'@()*[]")
         if userinfo:
             headers = {**headers, "Authorization": f"Basic {b64encode(unquote(userinfo).encode()).decode()}"}
+        hint = None
         try:
             response = Client().request(method, url, headers, body, timeout=self._timeout, limit=limit)
         except NoResponseError as error:
@@ -147,7 +154,9 @@ class _Endpoint:
             if 200 <= response.status < 300:
                 return response.body
             why = f"the receiver returned {response.status}"
-        raise NotificationError(f"notify {self._name}", why)
+            if _MATTERMOST_PATH_PATTERN.fullmatch(parts.path):
+                hint = _MATTERMOST_HINT
+        raise NotificationError(f"notify {self._name}", why, hint=hint)
 
 
 def _parse_url(receiver: Receiver) -> SplitResult:
