@@ -154,7 +154,10 @@ class HealthBoard:
         completed = tuple(
             (name, with_completed_commands(finding, name, self.complete)) for name, finding in one_time
         )
-        return Fleet(now, tuple(clusters), self.manager_findings(), is_leader, self.deliveries, completed)
+        findings = self.manager_findings()
+        return Fleet(
+            now, tuple(clusters), findings, is_leader, self.deliveries, completed, complete=self.complete
+        )
 
     def _assess_all(self, source: ClusterSource, now: datetime) -> bool:
         """Refresh the outdated assessments. Returns whether the source could be read."""

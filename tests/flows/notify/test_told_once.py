@@ -3,12 +3,15 @@
 from datetime import timedelta
 
 from tests.core.reconcile.backup.test_maintenance import end
-from tests.core.reconcile.backup.world import World
+from tests.core.reconcile.backup.world import World, _Clock
 from tests.flows.notify.test_dispatcher import BACKED_UP, DOCUMENT, START, Scene
+from tests.managers.test_health_board import OneCluster
 
+from bao_backup.cli.remedies import RemedyCompleter
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.health.finding import Code, build_finding
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
+from bao_backup.managers.health_board import HealthBoard
 
 STALE = (("ns/a", build_finding(Code.STALE_STANDBYS, START, "restart the standbys b", subject="back")),)
 
@@ -52,3 +55,27 @@ def test_warnings_of_consecutive_scrubs_are_notified_once_and_the_cluster_stays_
         True,
         (),
     )
+
+
+def test_the_commands_in_a_runs_warning_are_completed_without_notifying_it_again():
+    """The first board stands for an earlier release, or for a manager with other options."""
+    world = World(schedule="@yearly", scrub={"schedule": "@hourly"})
+    world.settle()
+    while not world.status.scrub.active:
+        world.until(world.wake)
+    end(world, warnings=("a backup has no receipt (bao-backup verify --all writes one)",))
+    board = HealthBoard(_Clock(world))
+    board.source = OneCluster(world)
+    told, fresh = Scene("ops"), Scene("ops")
+
+    def notify(scene):
+        for _ in range(2):
+            scene.dispatcher.step(board.fleet(), scene.inboxes)
+            scene.dispatcher.wait(30)
+        return [message.text for message in scene.inboxes["ops"]]
+
+    before = notify(told)
+    board.complete = RemedyCompleter.for_manager({"--config": "/etc/clusters.yaml"})
+    assert (len(before), notify(told)) == (1, before)
+    (text,) = notify(fresh)
+    assert "bao-backup verify --all --config /etc/clusters.yaml --cluster a/b writes" in text

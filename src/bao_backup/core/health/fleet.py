@@ -20,7 +20,15 @@ from msgspec.structs import replace
 from bao_backup.core.bounds import is_bounded
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import TARGET_LISTED, BackupStatus
-from bao_backup.core.health.finding import Code, Finding, Severity, build_finding, worst_severity
+from bao_backup.core.health.finding import (
+    Code,
+    CompleteCommands,
+    Finding,
+    Severity,
+    build_finding,
+    leave_commands_unchanged,
+    worst_severity,
+)
 from bao_backup.core.health.objectives import Deadline
 from bao_backup.core.values import Moment, Value
 
@@ -92,6 +100,8 @@ class Fleet(NamedTuple):
     one_time_findings: tuple[tuple[str, Finding], ...] = ()
     #: (NAMESPACE/NAME, message) pairs: what a command could not check about the cluster's manager.
     unchecked: tuple[tuple[str, str], ...] = ()
+    #: Completes the commands in findings that are built later, from a cluster's status.
+    complete: CompleteCommands = leave_commands_unchanged
 
     @property
     def worst(self) -> Severity | None:

@@ -14,7 +14,15 @@ from msgspec.structs import replace
 
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.cluster import awaits_retry
-from bao_backup.core.health.finding import ONE_TIME_CODES, Code, Finding, Severity, build_finding, worst_first
+from bao_backup.core.health.finding import (
+    ONE_TIME_CODES,
+    Code,
+    Finding,
+    Severity,
+    build_finding,
+    with_completed_commands,
+    worst_first,
+)
 from bao_backup.core.health.fleet import (
     ClusterHealth,
     Delivery,
@@ -427,7 +435,7 @@ def _collect_findings(fleet: Fleet, roster: Roster) -> dict[FindingKey, OpenFind
         for run in cluster.status.run_warnings:
             warning = run_warning_finding(run.work, run.time, run.warnings)
             current[FindingKey(cluster.full_name, warning.code, warning.subject)] = OpenFinding(
-                warning, cluster.notify
+                with_completed_commands(warning, cluster.full_name, fleet.complete), cluster.notify
             )
     receivers = (
         {cluster.full_name: cluster.notify for cluster in fleet.clusters} if fleet.one_time_findings else {}
