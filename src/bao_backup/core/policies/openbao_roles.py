@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import math
-import textwrap
 from collections.abc import Callable
 from typing import Any
 
@@ -15,7 +14,9 @@ from bao_backup.core.policies.bundle import PolicyStep, shell_command
 from bao_backup.core.policies.repeatable import (
     attempt,
     create_if_missing,
+    define_function,
     if_else,
+    if_one_of,
     save_output,
     subshell,
     warn,
@@ -29,6 +30,7 @@ from bao_backup.core.server.auth_methods import AuthMethod
 _TOKEN_TTL = "768h"  # noqa: S105 - a duration
 #: What `bao read` says of a path that holds nothing.
 _NO_VALUE = "No value found"
+_DENIED = "Code: 403"
 #: What the method ldap reports as its URL while it has no configuration.
 _DEFAULT_LDAP_URL = "ldap://127.0.0.1"
 #: How a command writes a token setting of each type.
@@ -60,16 +62,14 @@ def login_steps(request: PolicyRequest, policy: str) -> tuple[PolicyStep, ...]:
 
 
 def _jwt_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
-    mount = auth.mount
-    role = shell_command(
-        "bao",
-        "write",
-        f"auth/{mount}/role/{auth.role}",
+    role = _write_role(
+        request,
+        policy,
+        f"auth/{auth.mount}/role/{auth.role}",
         "role_type=jwt",
         "user_claim=sub",
         f"bound_audiences={auth.audience or DEFAULT_AUDIENCE}",
         f"bound_subject={request.token_subject}",
-        *_token_parameters(request, policy),
     )
     return (
         _trust_issuer_step(request, auth),
@@ -93,16 +93,14 @@ def _trust_issuer_step(request: PolicyRequest, auth: Auth) -> PolicyStep:
 
 
 def _kubernetes_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
-    mount = auth.mount
     config = "kubernetes_host=https://kubernetes.default.svc"
-    role = shell_command(
-        "bao",
-        "write",
-        f"auth/{mount}/role/{auth.role}",
+    role = _write_role(
+        request,
+        policy,
+        f"auth/{auth.mount}/role/{auth.role}",
         f"audience={auth.audience or DEFAULT_AUDIENCE}",
         f"bound_service_account_names={request.account}",
         f"bound_service_account_namespaces={request.namespace}",
-        *_token_parameters(request, policy),
     )
     why = (
         "Create the role, restricted to this ServiceAccount. The server validates each token with the API "
@@ -179,13 +177,12 @@ def _ldap_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Policy
 
 
 def _cert_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
-    role = shell_command(
-        "bao",
-        "write",
+    role = _write_role(
+        request,
+        policy,
         f"auth/{auth.mount}/certs/{auth.role}",
         "certificate=@<CA_FILE>",
         "allowed_common_names=<COMMON_NAME>",
-        *_token_parameters(request, policy),
     )
     why = (
         "Create the role, restricted to certificates from this CA with this common name, so that renewed "
@@ -202,13 +199,12 @@ def _aws_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyS
         settings += [f"sts_region={auth.region}", f"sts_endpoint=https://sts.{auth.region}.{domain}"]
     # The document's IAM role is that of the backups, which must not be able to restore.
     principal = "" if request.purpose is Purpose.RESTORE else role_arn(request)
-    role = shell_command(
-        "bao",
-        "write",
+    role = _write_role(
+        request,
+        policy,
         f"auth/{auth.mount}/role/{auth.role}",
         "auth_type=iam",
         f"bound_iam_principal_arn={principal or '<ROLE_ARN>'}",
-        *_token_parameters(request, policy),
     )
     why = (
         "Create the role, restricted to this IAM role. To look it up, the server needs the iam:GetRole "
@@ -221,12 +217,11 @@ def _aws_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyS
 
 def _azure_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     settings = ("tenant_id=<TENANT>", f"resource={auth.audience}")
-    role = shell_command(
-        "bao",
-        "write",
+    role = _write_role(
+        request,
+        policy,
         f"auth/{auth.mount}/role/{auth.role}",
         "bound_service_principal_ids=<OBJECT_ID>",
-        *_token_parameters(request, policy),
     )
     why = (
         "Create the role, restricted to this managed identity or application by its object ID in Microsoft "
@@ -236,14 +231,13 @@ def _azure_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Polic
 
 
 def _gcp_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
-    role = shell_command(
-        "bao",
-        "write",
+    role = _write_role(
+        request,
+        policy,
         f"auth/{auth.mount}/role/{auth.role}",
         "type=iam",
         "max_jwt_exp=1h",
         "bound_service_accounts=<SERVICE_ACCOUNT>",
-        *_token_parameters(request, policy),
     )
     why = (
         "Create the role, restricted to this Google Cloud service account. To look it up, the server needs "
@@ -280,6 +274,31 @@ def _token_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Polic
     return (PolicyStep(why=why, commands=("umask 077", save_output(create, "token"))),)
 
 
+def _write_role(request: PolicyRequest, policy: str, path: str, *settings: str) -> str:
+    """Return the command that writes the role at `path`. It keeps a role for backups that is not ours.
+
+    A document may name the role of another backup tool, which would lose its login. A role is ours if it
+    grants `policy`, and nothing else but `default`.
+    """
+    write = shell_command("bao", "write", path, *settings, *_token_parameters(request, policy))
+    if request.purpose is Purpose.RESTORE:
+        return write  # a switch from the OpenBao operator takes over its role for restores
+    kept = warn(
+        f"the role {path} was left as it is: {policy} is not its only policy, so another tool may use it. "
+        "If runs cannot log in or take a snapshot, put a new role name into the document, then print and run "
+        "this script again"
+    )
+    unchecked = warn(f"the role {path} was written, but not checked first: this token may not read it")
+    ours = (f"[{policy}]", f"[{policy} default]", f"[default {policy}]")
+    update = (
+        f"policies=$({_read_field(path, 'token_policies')})",
+        if_one_of("$policies", ours, ("write_role",), (kept,)),
+    )
+    errors = {_NO_VALUE: ("write_role",), _DENIED: ("write_role", unchecked)}
+    inspect = attempt(shell_command("bao", "read", path), errors, then=update)
+    return subshell(define_function("write_role", write), inspect)
+
+
 def _describe_secret(request: PolicyRequest) -> str:
     """Describe the Secret in which the user should store newly created login credentials.
 
@@ -307,14 +326,14 @@ def _enable_method_step(
         write = shell_command("bao", "write", path, *settings)
     else:
         write = f"{shell_command('printf', '%s', body)} | {shell_command('bao', 'write', path, '-')}"
-    configure = "\n".join(("configure() {", textwrap.indent(write, "  "), "}"))
+    configure = define_function("configure", write)
     comparisons = [_compare_setting(path, setting) for setting in settings]
     if auth.method is AuthMethod.LDAP:
         reads = [f"{field}=$({_read_field(path, field)})" for field in ("url", "userdn", "upndomain")]
         has_defaults = f'[ "$url$userdn$upndomain" = {_DEFAULT_LDAP_URL} ]'
         comparisons = [*reads, if_else(has_defaults, ("configure",), comparisons)]
     denied = warn(f"this token may not read {path}, so it was not checked. Logins fail if it is empty")
-    errors = {_NO_VALUE: ("configure",), "Code: 403": (denied,)}
+    errors = {_NO_VALUE: ("configure",), _DENIED: (denied,)}
     inspect = attempt(shell_command("bao", "read", path), errors, then=comparisons)
     why += " Configure it, unless it has a configuration, which other logins may use."
     define = create_if_missing(read, enable, "configure", existing=inspect)

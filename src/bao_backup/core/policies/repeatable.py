@@ -37,6 +37,16 @@ def if_contains(word: str, text: str, then: Sequence[str], otherwise: Sequence[s
     return _case(word, _branch(f"*{shell_command(text)}*", then), _branch("*", otherwise))
 
 
+def if_one_of(word: str, values: Sequence[str], then: Sequence[str], otherwise: Sequence[str]) -> str:
+    """Branch on whether a word of the shell equals one of these values."""
+    return _case(word, _branch(" | ".join(map(shell_command, values)), then), _branch("*", otherwise))
+
+
+def define_function(name: str, command: str) -> str:
+    """Define a shell function that runs this command. For use in a `subshell`."""
+    return f"{name}() {{\n{_indent(command)}\n}}"
+
+
 def attempt(command: str, errors: Mapping[str, Sequence[str]], then: Sequence[str]) -> str:
     """Run `command`, and `then` if it succeeds. For use in a `subshell`.
 

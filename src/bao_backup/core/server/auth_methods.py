@@ -71,8 +71,9 @@ _FACTS = {
         optional_fields=("audience",),
         hint=(
             "check spec.backup.auth: method, mount, role and audience; bao-backup policy server prints how "
-            "to create mount and role, for restores with --for restore; if both exist, the server's own "
-            "ServiceAccount may lack a ClusterRoleBinding to system:auth-delegator"
+            "to create mount and role, for restores with --for restore; if the role is another tool's, use "
+            "a new name; otherwise, the server's own ServiceAccount may lack a ClusterRoleBinding to "
+            "system:auth-delegator"
         ),
     ),
     AuthMethod.APPROLE: MethodFacts(CredentialKind.SECRET),

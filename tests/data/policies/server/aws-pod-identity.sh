@@ -55,6 +55,31 @@ bao policy write bao-backup bao-backup.hcl
 # 3. Create the role, restricted to this ServiceAccount. The server validates each token with the
 #    API server, so its own ServiceAccount needs the system:auth-delegator ClusterRole. A server
 #    outside Kubernetes needs kubernetes_ca_cert and token_reviewer_jwt in its config.
-bao write auth/kubernetes/role/r audience=openbao-internal \
-  bound_service_account_names=prod-backup-serviceaccount bound_service_account_namespaces=openbao \
-  token_policies=bao-backup token_no_default_policy=true token_ttl=240m token_max_ttl=240m
+(
+  set -e
+  write_role() {
+    bao write auth/kubernetes/role/r audience=openbao-internal \
+      bound_service_account_names=prod-backup-serviceaccount bound_service_account_namespaces=openbao \
+      token_policies=bao-backup token_no_default_policy=true token_ttl=240m token_max_ttl=240m
+  }
+  if output=$(bao read auth/kubernetes/role/r 2>&1); then
+    policies=$(bao read -format=table -field=token_policies auth/kubernetes/role/r)
+    case $policies in
+      '[bao-backup]' | '[bao-backup default]' | '[default bao-backup]')
+        write_role ;;
+      *)
+        printf 'warning: %s\n' \
+          'the role auth/kubernetes/role/r was left as it is: bao-backup is not its only policy, so another tool may use it. If runs cannot log in or take a snapshot, put a new role name into the document, then print and run this script again' >&2 ;;
+    esac
+  else
+    case $output in
+      *'No value found'*)
+        write_role ;;
+      *'Code: 403'*)
+        write_role
+        printf 'warning: %s\n' \
+          'the role auth/kubernetes/role/r was written, but not checked first: this token may not read it' >&2 ;;
+      *) printf '%s\n' "$output" >&2; exit 1 ;;
+    esac
+  fi
+)

@@ -58,7 +58,32 @@ bao policy write bao-backup bao-backup.hcl
 )
 
 # 3. Create the role, restricted to tokens with this subject and audience.
-bao write auth/jwt-operator/role/bao-backup role_type=jwt user_claim=sub \
-  bound_audiences=openbao-internal \
-  bound_subject=system:serviceaccount:openbao:prod-backup-serviceaccount token_policies=bao-backup \
-  token_no_default_policy=true token_ttl=240m token_max_ttl=240m
+(
+  set -e
+  write_role() {
+    bao write auth/jwt-operator/role/bao-backup role_type=jwt user_claim=sub \
+      bound_audiences=openbao-internal \
+      bound_subject=system:serviceaccount:openbao:prod-backup-serviceaccount token_policies=bao-backup \
+      token_no_default_policy=true token_ttl=240m token_max_ttl=240m
+  }
+  if output=$(bao read auth/jwt-operator/role/bao-backup 2>&1); then
+    policies=$(bao read -format=table -field=token_policies auth/jwt-operator/role/bao-backup)
+    case $policies in
+      '[bao-backup]' | '[bao-backup default]' | '[default bao-backup]')
+        write_role ;;
+      *)
+        printf 'warning: %s\n' \
+          'the role auth/jwt-operator/role/bao-backup was left as it is: bao-backup is not its only policy, so another tool may use it. If runs cannot log in or take a snapshot, put a new role name into the document, then print and run this script again' >&2 ;;
+    esac
+  else
+    case $output in
+      *'No value found'*)
+        write_role ;;
+      *'Code: 403'*)
+        write_role
+        printf 'warning: %s\n' \
+          'the role auth/jwt-operator/role/bao-backup was written, but not checked first: this token may not read it' >&2 ;;
+      *) printf '%s\n' "$output" >&2; exit 1 ;;
+    esac
+  fi
+)
