@@ -26,7 +26,7 @@ def test_openbao_chart_values_convert_to_a_document_with_their_service_and_secre
         "connection": {"addresses": ["https://bao-active.security.svc:8200"]},
         "backup": {
             "schedule": "7 1 * * *",
-            "auth": {"method": "kubernetes", "role": "snapshot", "mountPath": "k8s"},
+            "auth": {"method": "kubernetes", "role": "bao-backup", "mountPath": "k8s"},
             "target": {
                 "provider": "s3",
                 "bucket": "vaults",
@@ -108,7 +108,7 @@ def test_agent_chart_values_convert_with_the_charts_defaults_and_the_pods_variab
     )
     assert backup_of(conversion) == {
         "schedule": "@every 1h",
-        "auth": {"method": "kubernetes", "role": "vault-raft-snapshot-agent"},
+        "auth": {"method": "kubernetes", "role": "bao-backup"},
         "target": {
             "provider": "s3",
             "bucket": "vaults",

@@ -34,6 +34,7 @@ SCHEDULE_FIELD = "spec.backup.schedule"
 TARGET_FIELD = "spec.backup.target"
 RETENTION_FIELD = "spec.backup.retention"
 
+_OWN_ROLE = "bao-backup"
 _ENV_SCHEME = "env://"
 _FILE_SCHEME = "file://"
 #: Template expressions of envsubst, Helm, Ansible or an Argo CD plugin.
@@ -76,6 +77,18 @@ def parse_secret_value(text: str) -> SecretValue:
 def interval_schedule(seconds: int) -> str:
     """Return the `@every` schedule for an interval."""
     return f"@every {format_duration(timedelta(seconds=seconds))}"
+
+
+def own_role(agent_role: str) -> str:
+    """Return the Kubernetes role for runs that work beside a chart's agent. Role names ignore case."""
+    return f"{_OWN_ROLE}-runs" if agent_role.lower() == _OWN_ROLE else _OWN_ROLE
+
+
+def separate_target_advice(agent_prefix: str) -> str:
+    """Say how to keep backups out of the cleanup of an agent that has this prefix, or the whole bucket."""
+    if not agent_prefix:
+        return "while the agent still runs, use another bucket"
+    return f"while the agent still runs, use a pathPrefix outside its own: not beginning with {agent_prefix}"
 
 
 @dataclass
@@ -182,12 +195,13 @@ class Conversion:
         self.note(f"{ADDRESSES_FIELD}: {why}, so this is {source}", ADDRESSES_FIELD)
         return self.shell_addresses or (default,)
 
-    def note_service_account(self, values: Settings) -> None:
-        """Note that runs use a different ServiceAccount than the chart's agent."""
+    def note_service_account(self, values: Settings, method: str) -> None:
+        """Note that runs use a different ServiceAccount than the chart's agent, and log in with `method`."""
         account = values.section("serviceAccount")
         for name in ("create", "name", "extraLabels"):
             account.ignore(name)
-        why = "runs have their own ServiceAccount: bind the role to it, as `bao-backup policy server` shows"
+        role = "so they get their own role" if method == "kubernetes" else "so they may need a new role"
+        why = f"runs have their own ServiceAccount, {role}: `bao-backup policy server` creates it"
         self.note(f"{AUTH_FIELD}: {why}", AUTH_FIELD)
         self.drop(account, "annotations", why="set a cloud identity in target.workloadIdentity or roleArn")
 

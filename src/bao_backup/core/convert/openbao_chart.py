@@ -18,6 +18,8 @@ from bao_backup.core.convert.conversion import (
     TARGET_FIELD,
     Conversion,
     SecretValue,
+    own_role,
+    separate_target_advice,
 )
 from bao_backup.core.convert.settings import Settings
 from bao_backup.core.convert.targets import with_scheme
@@ -30,7 +32,6 @@ _CONFIG = {
     "s3ExpireDays": ("S3_EXPIRE_DAYS", "14"),
     "s3cmdExtraFlag": ("S3CMD_EXTRA_FLAG", ""),
     "baoAuthPath": ("BAO_AUTH_PATH", "kubernetes"),
-    "baoRole": ("BAO_ROLE", "snapshot"),
     "baoSecretPath": ("BAO_SECRET_PATH", ""),
 }
 _CREDENTIAL_VARIABLES = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
@@ -87,10 +88,11 @@ def convert_openbao_chart(conversion: Conversion, values: Settings, name: str) -
             "backups"
         )
     job = _CronJobSettings(conversion, agent)
-    login = {"method": "kubernetes", "role": job.text("baoRole", f"{AUTH_FIELD}.role")}
+    agent_role = job.variables.text("BAO_ROLE", default=job.config.text("baoRole"))
+    login = {"method": "kubernetes", "role": own_role(agent_role)}
     if (mount := job.text("baoAuthPath", f"{AUTH_FIELD}.mountPath").strip("/")) != "kubernetes":
         login["mountPath"] = mount
-    conversion.note_service_account(agent)
+    conversion.note_service_account(agent, login["method"])
     target = _convert_target(conversion, job)
     target |= _convert_credentials(conversion, agent, job, f"{name}-store")
     days = job.text("s3ExpireDays", f"{RETENTION_FIELD}.maxAge")
@@ -161,11 +163,9 @@ def _convert_target(conversion: Conversion, job: _CronJobSettings) -> dict[str, 
     target: dict[str, Any] = {"provider": "s3", "bucket": bucket}
     if prefix.strip("/"):
         target["pathPrefix"] = prefix.strip("/")
-    why = (
-        "the agent's cleanup does not expect folders next to its snapshots: use a different prefix while the "
-        "agent still runs"
-    )
-    conversion.note(f"{TARGET_FIELD}.pathPrefix: {why}", f"{TARGET_FIELD}.pathPrefix")
+    why = "the agent fails at any folder next to its snapshots, and then expires none of them"
+    advice = separate_target_advice(prefix.strip("/"))
+    conversion.note(f"{TARGET_FIELD}: {why}; {advice}", f"{TARGET_FIELD}.pathPrefix")
     options = dict(_OPTION_PATTERN.findall(job.text("s3cmdExtraFlag", TARGET_FIELD)))
     host = job.text("s3Host", f"{TARGET_FIELD}.endpoint")
     host_template = job.text("s3Bucket", f"{TARGET_FIELD}.usePathStyle")

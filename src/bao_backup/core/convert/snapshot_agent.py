@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from bao_backup.core.convert.agent_cleanup import note_cleanup
 from bao_backup.core.convert.conversion import (
     ALWAYS_VERIFIED_REASON,
     AUTH_FIELD,
@@ -19,6 +20,7 @@ from bao_backup.core.convert.conversion import (
     Conversion,
     SecretValue,
     interval_schedule,
+    own_role,
     parse_secret_value,
 )
 from bao_backup.core.convert.settings import Settings
@@ -136,6 +138,7 @@ def convert_snapshot_agent(
             namespace=namespace,
         )
     merge_storages(conversion, name, intervals)
+    note_cleanup(conversion, snapshots)
     conversion.drop_unread(settings)
 
 
@@ -322,7 +325,8 @@ def convert_agent_chart(conversion: Conversion, values: Settings, name: str) -> 
     if "env://VAULT_ADDR" in env_values:
         config = _merge_values({"vault": {"url": env_values["env://VAULT_ADDR"]}}, config)
     conversion.shell_addresses = ()  # the shell's address is unrelated to the Kubernetes cluster
-    agent_settings = Settings(_resolve_env_references(config, env_values), values.full_path("config"))
+    config = _with_own_role(_resolve_env_references(config, env_values))
+    agent_settings = Settings(config, values.full_path("config"))
     convert_snapshot_agent(conversion, agent_settings, name, values.section("global").text("namespace"))
     backup = conversion.documents[0]["spec"]["backup"]
     targets = {TARGET_FIELD: backup["target"]}
@@ -332,12 +336,20 @@ def convert_agent_chart(conversion: Conversion, values: Settings, name: str) -> 
         if volume_note and target["provider"] == "file":
             conversion.note(volume_note, f"{field}.path", 0)
     if "auth" in backup:
-        conversion.note_service_account(values)
+        conversion.note_service_account(values, backup["auth"]["method"])
     for secret in conversion.secrets.values():
         secret.update({key: _describe_pod_source(value, variables) for key, value in secret.items()})
     why = "these variables may have overridden any setting, including where backups are stored"
     conversion.drop(pod, "extraEnvFrom", why=why)
     conversion.drop(pod, "extraVolumes", "initContainer", "resources", why=POD_SETTING_REASON)
+
+
+def _with_own_role(config: dict[str, Any]) -> dict[str, Any]:
+    """Replace the Kubernetes role, which is bound to the agent's ServiceAccount."""
+    login = Settings(config).section("vault").section("auth").section("kubernetes")
+    if not login.content:
+        return config
+    return _merge_values(config, {"vault": {"auth": {"kubernetes": {"role": own_role(login.text("role"))}}}})
 
 
 def _apply_overrides(config: dict[str, Any], variables: Mapping[str, Settings]) -> dict[str, Any]:
