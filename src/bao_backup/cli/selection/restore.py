@@ -38,6 +38,7 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url, parse_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.resolve.local import settings_for_copy, settings_from_document
 from bao_backup.core.resolve.overrides import override_server
 from bao_backup.core.restore.backup_choice import normalize_latest_key
@@ -405,7 +406,7 @@ def _settings_without_document(source: ClusterSelection, choice: RestoreChoice) 
         raise ConfigurationError(DOING, why, hint="give the missing options, or --config FILE")
     location, namespace, name = _locate_cluster(source, choice)
     if location is None and choice.safety:
-        hint = "give --target URL to store it, or --no-safety-backup to skip it"
+        hint = "give --target URL and --cluster NAME to store it, or --no-safety-backup to skip it"
         raise ConfigurationError(DOING, "there is no target for the safety backup", hint=hint)
     settings = RestoreSettings(
         namespace=namespace,
@@ -467,7 +468,13 @@ def _locate_cluster(
         location = _cluster_location(target, namespace, name)
         key = key_of_file(str(choice.file), target.target) if choice.file else choice.key
         return _with_prefix_of_key(location, key or "", f"{namespace}/{name}"), namespace, name
-    selected = select_backups(source.without_config(), key=choice.key)
+    try:
+        selected = select_backups(source.without_config(), key=choice.key)
+    except ObjectNotFoundError as error:
+        if choice.file is None:
+            raise
+        hint = f"to store the safety backup in this target, give --cluster NAME; otherwise, {error.hint}"
+        raise type(error)(error.doing, error.why, hint=hint, details=error.details) from error
     return (
         _cluster_location(selected.target, selected.namespace, selected.name),
         selected.namespace,

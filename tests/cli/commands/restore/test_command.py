@@ -426,6 +426,16 @@ def test_restore_from_a_file_with_no_safety_backup_needs_no_document_or_target(s
     assert site.data == {"x": OLD}
 
 
+def test_restore_from_a_file_into_an_empty_target_asks_for_the_cluster_and_works_with_it(site, tmp_path):
+    (target := tmp_path / "new").mkdir()
+    restore = ["restore", "--from", str(site.file()), "--target", target.as_uri(), "--yes"]
+    restore += ["--to", site.server.address, "--token-file", str(site.token())]
+    refused = site.command(*restore, config=None)
+    assert (refused.code, "--cluster NAME" in refused.error_line, site.cluster.submissions) == (5, True, 0)
+    assert site.command(*restore, "--cluster", "vault", config=None).code == 0
+    assert len(list(target.glob("default/vault/pre-restore-*.snap"))) == 1
+
+
 def test_restoring_from_another_target_puts_the_safety_backup_in_the_documents_target(
     site: RestoreWorld, tmp_path: Path
 ) -> None:
