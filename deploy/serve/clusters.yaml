@@ -7,7 +7,7 @@ metadata:
   namespace: my-namespace
 spec:
   connection:
-    # A headless Service, which resolves to every server. A restore cannot go through a load balancer.
+    # A headless Service, which resolves to every server. Behind a load balancer, a restore may need --follow-leader.
     addresses: ["https://my-cluster.my-namespace.svc:8200"]
     serverName: openbao-cluster-my-cluster.local
     caSecretRef: {name: server-ca}

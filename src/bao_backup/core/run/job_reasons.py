@@ -14,7 +14,10 @@ class JobFailureInfo(Value, frozen=True, kw_only=True):
 
 #: Where a Job's resources are set. Drills ignore those of the template.
 RESOURCES_FIELDS = "spec.backup.jobTemplate.resources (for a drill, spec.backup.restoreTest.server.resources)"
-_RETRIES = "a scheduled backup is retried until its deadline, but a manual or pre-upgrade one is not"
+_RETRIES = (
+    "a backup is tried at once on any fallback target; after that, a scheduled backup is retried until its "
+    "deadline, but a manual or pre-upgrade one is not"
+)
 
 #: docs/reference/errors.md explains each.
 JOB_FAILURE_REASONS = {
