@@ -135,6 +135,16 @@ def test_a_full_backup_is_not_refused_for_a_loss_in_an_earlier_slot_that_came_af
     assert (target.refusal(), target.warning()) == (None, "")
 
 
+@pytest.mark.parametrize(("cluster_id", "entries"), [("new", 0), ("old", 40)])
+def test_a_missed_slot_is_checked_against_a_mark_with_a_later_slot(target, cluster_id, entries):
+    """`latest` selects the missed slot if the marked backup is damaged or untrusted."""
+    full = target.add("old", 40, 1)
+    target.add("new", 0, 3)
+    chosen = target.backup(target.add(cluster_id, entries, 2, streamed=4))
+    replacement = find_replacement(target.store, chosen, target.site.catalogue(), ())
+    assert (replacement and replacement.pre_loss_key) == (None if entries else full)
+
+
 @pytest.mark.parametrize("unreadable", [0, 1], ids=["the full backup", "the marked backup"])
 def test_an_empty_backup_is_refused_if_a_receipt_that_gives_the_order_is_unreadable(target, unreadable):
     """The full backup's stream started after the marked backup's slot."""

@@ -175,8 +175,10 @@ def _shrunk_with_predecessors(
     """
     stream_order = _stream_order(store)
     for position, backup in enumerate(backups):
-        # Slots, because `chosen` may be in another target, where its key has another suffix.
-        if not backup.shrunk or backup.taken > chosen.taken:
+        if not backup.shrunk:
+            continue
+        # Streams alone do not tell: `chosen` may be in another target, where its key has another suffix.
+        if backup.taken > chosen.taken and stream_order(backup) > stream_order(chosen):
             continue
         earlier_slots = list(good_backups(backups[position + 1 :]))
         if earlier := _predecessors(backup, backups, stream_order) + earlier_slots:
