@@ -37,6 +37,13 @@ def test_a_converted_configuration_passes_check_and_backup_without_edits(
         assert command(name, config=Path(NEW)).code == 0
 
 
+def test_converting_a_chart_prints_the_command_for_its_new_role_before_check(command, world):
+    (world.folder / "values.yaml").write_text(yaml.safe_dump({"snapshotAgent": {"enabled": True}}))
+    *_, first, last = command("convert", "values.yaml", "--file", NEW, config=None).err.splitlines()
+    script = command(*first.partition("bao-backup ")[2].split(), config=None).out
+    assert ("auth/kubernetes/role/bao-backup " in script, "bao-backup check" in last) == (True, True)
+
+
 def test_convert_lists_the_secrets_that_the_old_configuration_lacks(command: Command, world: World) -> None:
     """Vault's built-in snapshots need no login, and Vault does not print the secret key of their store."""
     old = {

@@ -39,6 +39,13 @@ def test_a_charts_kubernetes_role_is_replaced_by_one_that_policy_server_creates(
     assert (backup_of(conversion)["auth"]["role"], conversion.incomplete) == (role, False)
     (note,) = (note for note in conversion.notes if "role" in note.lower())
     assert "their own role: `bao-backup policy server` creates it" in note
+    assert any("overwrites the policy" in note for note in conversion.notes) is (role == "bao-backup-runs")
+
+
+@pytest.mark.parametrize(("mount", "is_noted"), [("kubernetes", False), ("jwt", True)])
+def test_the_method_of_another_mount_is_noted_as_an_assumption(mount, is_noted):
+    fields = [note.field for note in converted(openbao({"baoAuthPath": mount})).field_notes]
+    assert ("spec.backup.auth.method" in fields) is is_noted
 
 
 def test_a_charts_cloud_role_is_kept():
@@ -52,7 +59,7 @@ def test_a_charts_cloud_role_is_kept():
     [
         ("s3://vaults", "another bucket"),
         ("s3://vaults/", "another bucket"),
-        ("s3://vaults/eu/daily/", "not beginning with eu/daily"),
+        ("s3://vaults/eu/daily/", "does not begin with eu/daily"),
     ],
 )
 def test_the_openbao_charts_cleanup_is_avoided_by_another_bucket_or_a_prefix_outside_its_own(uri, advice):

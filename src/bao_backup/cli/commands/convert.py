@@ -91,6 +91,9 @@ def convert_command(*, configuration: Path, file: Path, name: str, addresses: tu
         with suppress(DocumentError):  # its problems are among the notes
             print_message(_describe_destination(parse_cluster(document, strict=True)))
     print_message("for production, add encryption, or use init --production: it adds drills and a safe, too")
+    if conversion.has_new_role:
+        command = shell.join(["bao-backup", "policy", "server", "--config", str(file)])
+        print_message(f"first, create the role with the script of: {command}")
     print_message(f"next: bao-backup check --config {shell.quote(str(file))}")
 
 

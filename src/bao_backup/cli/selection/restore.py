@@ -473,7 +473,10 @@ def _locate_cluster(
     except ObjectNotFoundError as error:
         if choice.file is None:
             raise
-        hint = f"to store the safety backup in this target, give --cluster NAME; otherwise, {error.hint}"
+        hint = (
+            "for the safety backup, give --cluster NAME, and a --target that no other backup tool uses; "
+            f"if this target should have backups already: {error.hint}"
+        )
         raise type(error)(error.doing, error.why, hint=hint, details=error.details) from error
     return (
         _cluster_location(selected.target, selected.namespace, selected.name),

@@ -419,5 +419,5 @@ def foreign_snapshots_hint(target: OpenTarget) -> str:
         return ""
     return (
         f"there are snapshots with other names, such as {first.key}: list --others shows them, "
-        "inspect, download and restore --key take their keys, and retention never deletes them"
+        "inspect and download take their keys, and retention never deletes them"
     )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any, NamedTuple
@@ -35,6 +35,7 @@ TARGET_FIELD = "spec.backup.target"
 RETENTION_FIELD = "spec.backup.retention"
 
 _OWN_ROLE = "bao-backup"
+_ALTERNATIVE_ROLE = "bao-backup-runs"
 _ENV_SCHEME = "env://"
 _FILE_SCHEME = "file://"
 #: Template expressions of envsubst, Helm, Ansible or an Argo CD plugin.
@@ -81,14 +82,17 @@ def interval_schedule(seconds: int) -> str:
 
 def own_role(agent_role: str) -> str:
     """Return the Kubernetes role for runs that work beside a chart's agent. Role names ignore case."""
-    return f"{_OWN_ROLE}-runs" if agent_role.lower() == _OWN_ROLE else _OWN_ROLE
+    return _ALTERNATIVE_ROLE if agent_role.lower() == _OWN_ROLE else _OWN_ROLE
 
 
 def separate_target_advice(agent_prefix: str) -> str:
     """Say how to keep backups out of the cleanup of an agent that has this prefix, or the whole bucket."""
     if not agent_prefix:
         return "while the agent still runs, use another bucket"
-    return f"while the agent still runs, use a pathPrefix outside its own: not beginning with {agent_prefix}"
+    return (
+        "while the agent still runs, use a pathPrefix outside the agent's: one "
+        f"that does not begin with {agent_prefix}"
+    )
 
 
 @dataclass
@@ -104,6 +108,8 @@ class Conversion:
     field_notes: list[FieldNote] = field(default_factory=list)
     #: Whether a document is invalid until the user completes it.
     incomplete: bool = False
+    #: Whether the documents name a role that the user must create first.
+    has_new_role: bool = False
 
     @property
     def notes(self) -> list[str]:
@@ -195,14 +201,18 @@ class Conversion:
         self.note(f"{ADDRESSES_FIELD}: {why}, so this is {source}", ADDRESSES_FIELD)
         return self.shell_addresses or (default,)
 
-    def note_service_account(self, values: Settings, method: str) -> None:
-        """Note that runs use a different ServiceAccount than the chart's agent, and log in with `method`."""
+    def note_service_account(self, values: Settings, auth: Mapping[str, Any]) -> None:
+        """Note that runs use a different ServiceAccount than the chart's agent. `auth` is their login."""
         account = values.section("serviceAccount")
         for name in ("create", "name", "extraLabels"):
             account.ignore(name)
-        role = "so they get their own role" if method == "kubernetes" else "so they may need a new role"
-        why = f"runs have their own ServiceAccount, {role}: `bao-backup policy server` creates it"
+        self.has_new_role = auth["method"] == "kubernetes"
+        role = "they get their own role" if self.has_new_role else "a cloud login may need a new role"
+        why = f"runs have their own ServiceAccount, so {role}: `bao-backup policy server` creates it"
         self.note(f"{AUTH_FIELD}: {why}", AUTH_FIELD)
+        if auth.get("role") == _ALTERNATIVE_ROLE:
+            why = "that script overwrites the policy bao-backup: if it is the agent's, rename it first"
+            self.note(f"{AUTH_FIELD}: {why}", AUTH_FIELD)
         self.drop(account, "annotations", why="set a cloud identity in target.workloadIdentity or roleArn")
 
     def add_secret(self, name: str, values: dict[str, SecretValue]) -> dict[str, str]:

@@ -92,7 +92,9 @@ def convert_openbao_chart(conversion: Conversion, values: Settings, name: str) -
     login = {"method": "kubernetes", "role": own_role(agent_role)}
     if (mount := job.text("baoAuthPath", f"{AUTH_FIELD}.mountPath").strip("/")) != "kubernetes":
         login["mountPath"] = mount
-    conversion.note_service_account(agent, login["method"])
+        why = f"the agent works with either method: if the mount {mount} has the type jwt, set jwt here"
+        conversion.note(f"{AUTH_FIELD}.method: {why}", f"{AUTH_FIELD}.method")
+    conversion.note_service_account(agent, login)
     target = _convert_target(conversion, job)
     target |= _convert_credentials(conversion, agent, job, f"{name}-store")
     days = job.text("s3ExpireDays", f"{RETENTION_FIELD}.maxAge")

@@ -336,7 +336,7 @@ def convert_agent_chart(conversion: Conversion, values: Settings, name: str) -> 
         if volume_note and target["provider"] == "file":
             conversion.note(volume_note, f"{field}.path", 0)
     if "auth" in backup:
-        conversion.note_service_account(values, backup["auth"]["method"])
+        conversion.note_service_account(values, backup["auth"])
     for secret in conversion.secrets.values():
         secret.update({key: _describe_pod_source(value, variables) for key, value in secret.items()})
     why = "these variables may have overridden any setting, including where backups are stored"

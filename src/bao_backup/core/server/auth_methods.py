@@ -72,7 +72,7 @@ _FACTS = {
         hint=(
             "check spec.backup.auth: method, mount, role and audience; bao-backup policy server prints how "
             "to create mount and role, for restores with --for restore; if the role is another tool's, use "
-            "a new name; otherwise, the server's own ServiceAccount may lack a ClusterRoleBinding to "
+            "a new role name; otherwise, the server's own ServiceAccount may lack a ClusterRoleBinding to "
             "system:auth-delegator"
         ),
     ),
