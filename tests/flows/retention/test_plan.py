@@ -20,6 +20,7 @@ from bao_backup.core.errors.storage import (
     StorageError,
     StorageFullError,
     StorageQuotaError,
+    StorageUnavailableError,
 )
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.flows.retention.plan import build_justified_plan, check_clock_skew, check_store_clock
@@ -41,6 +42,13 @@ def rewrite(site: Site, key: str, **changes: object) -> None:
     receipt = replace(decode_receipt(site.body(receipt_key(key)), key), **changes)
     site.store.delete(receipt_key(key))
     site.store.create(receipt_key(key), encode_receipt(receipt))
+
+
+def move_in(site: Site, key: str, cluster: ClusterIdentity) -> None:
+    """Make a backup look as if `cluster` had made it under another path prefix."""
+    receipt = decode_receipt(site.body(receipt_key(key)), key)
+    moved = replace(receipt, key=f"elsewhere/{key}", cluster=cluster)
+    site.store.put(receipt_key(key), iter([encode_receipt(moved)]))
 
 
 def dropped(site: Site, policy: RetentionPolicy) -> set[str]:
@@ -85,6 +93,16 @@ def test_retention_neither_counts_nor_deletes_backups_with_another_cluster_id() 
         assert {each.backup.key for each in plan.dropped} == expected
         others = [each.why for each in plan.kept if "another cluster" in each.why]
         assert len(others) == 3
+
+
+def test_a_newer_moved_backup_does_not_decide_whose_backups_retention_deletes() -> None:
+    """Without a cluster id, the newest backup that was made in the folder identifies the cluster."""
+    site = crowded()
+    theirs = ClusterIdentity(namespace="default", name="prod", id="another")
+    for key in (EARLIER, KEY):
+        rewrite(site, key, cluster=theirs)
+    move_in(site, KEYS[3], theirs)
+    assert dropped(site, RetentionPolicy(max_count=1)) == {KEYS[0], KEYS[1]}
 
 
 def test_a_backup_whose_receipt_returns_403_is_kept_reported_and_not_counted() -> None:
@@ -154,6 +172,11 @@ def test_the_clock_check_of_retention_raises_an_error_for_a_skew_of_more_than_60
     assert isinstance(caught.value, StorageClockError)
 
 
+def test_the_clock_check_of_retention_passes_if_the_other_clock_is_unknown() -> None:
+    """A server without a leader reports no time."""
+    check_clock_skew(None, "server")
+
+
 class Fast:
     """A clock that is 40 days ahead of the site's."""
 
@@ -208,6 +231,27 @@ def test_clock_skew_is_still_detected_on_a_full_store_that_reports_its_time(full
     with pytest.raises(full) as caught:
         check_store_clock(store, PREFIX, site.clock, 3, required=True)
     assert "--max-count" in caught.value.hint
+
+
+def test_a_full_store_without_a_clock_fails_the_clock_check_only_if_it_is_required():
+    class Timeless(FaultyStore):
+        def now(self, _prefix):
+            return None
+
+    site = Site()
+    store = Timeless(site.store, [Fault("create", StorageFullError("write", "full"), times=2)])
+    check_store_clock(store, PREFIX, site.clock, 1, required=False)
+    with pytest.raises(StorageFullError):
+        check_store_clock(store, PREFIX, site.clock, 2, required=True)
+
+
+def test_an_outage_during_the_store_clock_check_keeps_its_own_reason_and_hint():
+    """The advice for a full store, to prune by count, would delete other backups than the policy does."""
+    site, outage = Site(), StorageUnavailableError("write", "503")
+    store = FaultyStore(site.store, [Fault("create", outage)])
+    with pytest.raises(StorageUnavailableError) as caught:
+        check_store_clock(store, PREFIX, site.clock, 1, required=True)
+    assert caught.value.hint == outage.hint
 
 
 def test_the_store_clock_check_detects_skew_although_an_object_lock_keeps_its_probe() -> None:

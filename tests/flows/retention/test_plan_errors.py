@@ -14,6 +14,7 @@ from tests.flows.retention.test_plan import rewrite
 from tests.flows.retention.test_prune import KEYS, crowded
 from tests.flows.site import EARLIER, KEY, PREFIX, Site, plan_of
 
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES, ClusterIdentity
 from bao_backup.core.errors.base import InterruptedRunError
@@ -73,6 +74,17 @@ def test_an_expired_backup_is_kept_while_reading_its_signature_is_denied(tmp_pat
             store, site.catalogue(), OLD, site.clock.now(), trusted=site.trusted()
         )
         assert (KEY in {each.backup.key for each in plan.kept}) == stays
+
+
+@pytest.mark.parametrize("snapshot", ["exists", "no answer"])
+def test_an_expired_backup_that_looks_lost_is_kept_while_its_snapshot_may_exist(snapshot: str) -> None:
+    """The listing may be incomplete, and deleting the receipt would leave a good backup unproven."""
+    site = crowded()
+    backups = build_catalog((stored for stored in site.store.list(PREFIX) if stored.key != EARLIER), PREFIX)
+    outage = Fault("head", StorageUnavailableError("inspect", "503"), key=EARLIER)
+    store = FaultyStore(site.store, [outage] if snapshot == "no answer" else [])
+    plan, *_ = build_justified_plan(store, backups, OLD, site.clock.now())
+    assert {each.backup.key for each in plan.dropped} == {KEY, *KEYS[:3]}
 
 
 def test_a_backup_whose_signature_cannot_be_deleted_is_kept_and_reported_as_failed(tmp_path: Path) -> None:
