@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import time
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -65,6 +66,22 @@ TABLE = """
 ## maxAge drops a lost backup in any case | max_age=48h keep_monthly=2
 + 1h                   : newest good backup, not older than 48h, monthly for 2026-11
 - 2026-10-30 lost      : lost, and older than 48h
+
+## Lost backups are ranked even if no good one is left | max_count=1
++ 1h lost              : lost; if it were good: newest good backup, within the newest 1
+- 2h lost              : lost; if it were good: not among the newest 1
+
+## A lost backup that was dated after it was stored displaces no other lost one | max_count=2
++ 1h                   : newest good backup, within the newest 2
++ 2h lost misdated     : lost, and only maxAge drops these
++ 5h lost              : lost; if it were good: within the newest 2
+
+## A damaged backup stays however old it is, and displaces no good one | max_count=2 max_age=48h
++ 1h damaged           : damaged: verify it again, or discard it
++ 2h                   : newest good backup, within the newest 2, not older than 48h
++ 3h                   : within the newest 2, not older than 48h
+- 899h                 : not among the newest 2, older than 48h
++ 900h damaged         : damaged: verify it again, or discard it
 
 ## By age | max_age=48h
 + 1h                   : newest good backup, not older than 48h
@@ -141,6 +158,7 @@ TABLE = """
 ## Unproven ones go by age | max_age=48h
 + 1h                   : newest good backup, not older than 48h
 + 47h unproven         : unproven, and not older than 48h
++ 48h unproven         : unproven, and not older than 48h
 - 49h unproven         : unproven, and older than 48h
 
 ## Unproven ones of the last day stay, however short the age is | max_age=1h
@@ -258,18 +276,20 @@ def read_backup(text: str, number: int) -> StoredBackup:
     """Parse a backup from its part of a table line."""
     when, *words = text.split()
     taken = read_time(when)
-    proven = not {"unproven", "lost"} & set(words)
+    proven = not {"unproven", "lost", "damaged"} & set(words)
     stored = words[words.index("unproven") + 1 :] if "unproven" in words else []
     kind = next((word for word in words if word in {"pre-upgrade", "pre-restore", "by-hand"}), "")
+    modified = taken - timedelta(hours=2) if "misdated" in words else taken
     return StoredBackup(
         key=backup_key("ns/c", taken, f"{number:08x}", kind),
         taken=taken,
         size=1,
-        modified=read_time(stored[0]) if stored else taken,
+        modified=read_time(stored[0]) if stored else modified,
         proven=proven,
         kind=kind,
         relayed="relayed" in words,
         lost="lost" in words,
+        damaged="damaged" in words,
     )
 
 
@@ -301,6 +321,25 @@ def test_a_retention_plan_lists_backups_newest_first_and_drops_them_oldest_first
     assert taken == sorted(taken, reverse=True)
     assert [decision.backup.taken for decision in plan.kept] == taken[:2]
     assert [decision.backup.taken for decision in plan.dropped] == [taken[3], taken[2]]
+
+
+def test_a_retention_plan_orders_backups_by_age_across_classes() -> None:
+    backups = [read_backup(text, 1) for text in ("1h pre-upgrade", "2h", "3h pre-upgrade", "4h")]
+    plan = plan_retention(backups[::-1], RetentionPolicy(max_count=1), NOW)
+    assert [decision.backup for decision in plan.decisions] == backups
+
+
+def test_keep_rules_use_utc_days_whatever_the_time_zone_of_the_machine() -> None:
+    """Nine hours east of UTC, both backups are from the same day."""
+    backups = [read_backup(text, 1) for text in ("2026-11-22T01:00", "2026-11-21T23:00")]
+    try:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("TZ", "JST-9")
+            time.tzset()
+            plan = plan_retention(backups, RetentionPolicy(keep_daily=2), NOW)
+    finally:
+        time.tzset()
+    assert not plan.dropped
 
 
 def test_an_empty_list_of_backups_gives_an_empty_retention_plan() -> None:
