@@ -18,7 +18,7 @@ from bao_backup.core.attestations.history import decode_record
 from bao_backup.core.attestations.predicates import DiscardedBackup
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.listing import build_cluster_catalogs
-from bao_backup.core.catalog.names import backup_key, parse_history_key
+from bao_backup.core.catalog.names import backup_key, parse_attestation_key, parse_history_key
 from bao_backup.core.catalog.unmanaged import foreign_snapshots
 from bao_backup.core.errors.storage import StorageDeniedError, StorageFullError, StorageUnavailableError
 from bao_backup.core.errors.verification import VerificationError
@@ -322,3 +322,46 @@ def test_a_report_keeps_its_checks_rpo_and_rto_after_a_transient_store_error_in_
         if sum(each == method for each, _ in store.calls) < call:
             break
     assert 1 < call < 98
+
+
+def attestations(site, day):
+    """Return the keys of a backup's attestations, in the order in which a prune reads them."""
+    return sorted(site.stored(day).attestations, key=lambda key: parse_attestation_key(key).moment)
+
+
+@pytest.mark.parametrize("first_denied", [False, True])
+def test_a_transient_error_in_reading_evidence_defers_the_deletion_to_the_next_prune(site, first_denied):
+    """The backup is reported with that error, even if another of its attestations can never be read."""
+    signature, drill = attestations(site, 0)
+    busy, failures = StorageUnavailableError("read", "busy"), []
+    faults = [Fault("get", busy, key=drill)]
+    if first_denied:
+        faults.append(Fault("get", StorageDeniedError("read", "no"), key=signature))
+    store = FaultyStore(site.store, faults)
+    outcome = site.prune(store, batch_size=1, on_failure=failures.append)
+    assert (outcome.dropped, failures) == (tuple(site.keys[day] for day in (1, 2, 6)), [busy])
+    assert not [key for method, key in store.calls if method == "delete" and key.startswith(site.keys[0])]
+    assert (site.prune().dropped, site.warnings) == ((site.keys[0],), [])
+
+
+def test_a_prune_deletes_a_backup_with_an_archived_attestation_and_warns_of_the_lost_evidence(site):
+    """Waiting would not help, so the history gets whatever could be read."""
+    site.store.archived.add(attestations(site, 0)[1])
+    outcome = site.prune()
+    assert (len(outcome.dropped), outcome.failed, len(site.warnings)) == (4, (), 1)
+    assert (site.report().totals.good, site.report().totals.drilled) == (5, 0)
+
+
+def test_an_expired_history_record_that_cannot_be_deleted_does_not_fail_the_prune(site):
+    site.prune(evidence_days=1)
+    (record,) = site.history()
+
+    class Refusing(FaultyStore):
+        def delete_many(self, keys):
+            if record in keys:
+                raise StorageUnavailableError("delete", "busy")
+            return super().delete_many(keys)
+
+    outcome = site.back_up(10).prune(Refusing(site.store), evidence_days=1)
+    assert (outcome.dropped, outcome.failed) == ((site.keys[7],), ())
+    assert record in site.history()
