@@ -9,7 +9,8 @@ import pytest
 from tests.fakes.store import Fault, FaultyStore
 from tests.flows.retention.test_plan import rewrite
 from tests.flows.retention.test_prune import KEYS, NEWEST_ONLY, crowded, pruned
-from tests.flows.site import EARLIER, KEY, PREFIX, plan_of
+from tests.flows.site import EARLIER, KEY, PREFIX, Site, plan_of
+from tests.harness.age import key_pair
 
 from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.catalog.names import attestation_key, backup_key, pin_key, receipt_key
@@ -94,6 +95,37 @@ def test_a_prune_deletes_nothing_if_the_newest_good_backup_fails_after_planning(
     assert site.visible() == before
     assert [type(error) for error in failures] == [VerificationError] * len(OLDER)
     assert NEWEST in failures[0].doing
+
+
+def add_twins(site, key, folder):
+    """Store an encrypted copy of the backup `key`, and then a plaintext one, as a repair may."""
+    for recipients in ((key_pair(folder / "identity.txt").recipient,), ()):
+        source = Site(earlier=False)
+        source.run(key=key, recipients=recipients)
+        site.clock.pass_(5)
+        for name in source.visible():
+            site.store.create(name, source.body(name))
+
+
+@pytest.mark.parametrize("suffix", ["", ".age"])
+def test_a_backup_pinned_after_planning_stays_although_its_twin_is_deleted(tmp_path, suffix):
+    """The plaintext backup's pin sorts after every object of the encrypted one."""
+    site = Site(earlier=False)
+    add_twins(site, EARLIER, tmp_path)
+    site.run(key=KEY)
+    plan = plan_of(site.store, NEWEST_ONLY, site.clock.now())
+    site.store.create(pin_key(EARLIER + suffix, FOREVER), b"{}")
+    assert execute_plan(site.store, plan).failed == ()
+    assert site.proven() == {EARLIER + suffix, KEY}
+
+
+def test_a_twin_that_the_plan_drops_is_no_replacement_for_the_damaged_newest_backup(tmp_path):
+    site = Site()
+    add_twins(site, KEY, tmp_path)
+    plan = plan_of(site.store, NEWEST_ONLY, site.clock.now())
+    site.store.create(attestation_key(KEY, "damaged", site.clock.now()), b"{}")
+    assert execute_plan(site.store, plan).dropped == ()
+    assert site.proven() == {EARLIER, f"{KEY}.age"}
 
 
 def test_a_newer_snapshot_that_has_no_receipt_yet_does_not_stop_a_prune():

@@ -21,6 +21,7 @@ from bao_backup.core.catalog.names import (
     AttestationName,
     parse_attestation_key,
     parse_attestation_keys,
+    plain_key,
     receipt_key,
 )
 from bao_backup.core.catalog.receipt import parse_lock_expiry
@@ -413,17 +414,21 @@ def check_newest_kept(store: Store, plan: Plan) -> None:
     newest = next(
         (decision.backup for decision in plan.decisions if decision.keep and decision.counted), None
     )
-    if newest is None or any(backup.good for backup in _backups_between(store, newest.key, newest.key)):
+    if newest is None or _is_good(newest.key, _backups_between(store, newest.key, newest.key)):
         return
     # rclone lists by age, so a part of its listing can miss the backup.
     folder = newest.key.rpartition("/")[0]
-    if any(backup.good and backup.key == newest.key for backup in build_catalog(store.list(folder), folder)):
+    if _is_good(newest.key, build_catalog(store.list(folder), folder)):
         return
     raise VerificationError(
         f"delete backups older than {newest.key}",
         "that backup, the newest good one, was deleted or found damaged after the plan was made",
         hint="run bao-backup prune again",
     )
+
+
+def _is_good(key: str, backups: Sequence[StoredBackup]) -> bool:
+    return any(backup.good and backup.key == key for backup in backups)
 
 
 def find_pinned(store: Store, keys: Sequence[str], now: datetime | None) -> set[str]:
@@ -445,10 +450,11 @@ def find_pinned(store: Store, keys: Sequence[str], now: datetime | None) -> set[
 def list_between(store: Store, first: str, last: str) -> Iterator[Stored]:
     """List a folder's objects from key `first` to key `last`, including the companion objects of `last`.
 
-    Raises StorageError.
+    The companions of a plaintext backup sort after its encrypted twin, so they are included, too. Raises
+    StorageError.
     """
     for stored in store.list(first.rpartition("/")[0], after=first[:-1]):
-        if stored.key > last and not stored.key.startswith(last):
+        if stored.key > last and not stored.key.startswith(plain_key(last)):
             break
         yield stored
 
