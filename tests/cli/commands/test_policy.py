@@ -18,8 +18,8 @@ from bao_backup.core.policies.registry import SUBJECTS
 #: The programs that the script calls. Each is replaced by a stub that logs its arguments.
 TOOLS = ("aws", "az", "bao", "gcloud", "id", "mc", "mkdir")
 NOTE = '#!/bin/sh\nprintf "%s\\0" "$(basename "$0")" "$@" "" >> "$CALLS"\n'
-#: `bao read` fails, because the server has no auth method yet.
-NOTE += '[ "$1" != read ]\n'
+#: `bao read` fails, because the server has no auth method or role yet.
+NOTE += '[ "$1" != read ] || { echo "No value found at $2" >&2; exit 2; }\n'
 
 S3 = {"provider": "s3", "bucket": "backups", "credentialsSecretRef": {"name": "keys"}}
 
