@@ -41,6 +41,11 @@ def test_once_the_first_of_two_losses_is_accepted_the_backup_before_the_second_i
     assert f"lacks 30 records that {keys[1]} holds" in warning_for(target, keys[2])
 
 
+def test_a_second_loss_is_warned_of_although_the_first_was_undone_and_never_accepted():
+    target, keys = with_entries(40, 0, 100, 30)
+    assert f"lacks 70 records that {keys[2]} holds" in warning_for(target, keys[3])
+
+
 def test_after_a_small_loss_and_a_large_one_the_backup_before_the_large_one_is_named():
     target, keys = with_entries(100, 70, 10)
     assert f"lacks 60 records that {keys[1]} holds" in warning_for(target, keys[2])

@@ -232,22 +232,31 @@ def _count_lost(before: Receipt, after: Receipt) -> int:
 def describe_missing_data(store: Readable, chosen: StoredBackup, backups: Sequence[StoredBackup]) -> str:
     """Return a warning if `chosen` is still missing the data of an unaccepted loss.
 
-    The warning names the last backup before the loss. Returns "" without a request if there is no `shrunk`
-    mark (see `flows.retention.continuity`). `backups` are the cluster's, newest first.
+    The warning names the last backup before the first such loss. Returns "" without a request if there is no
+    `shrunk` mark (see `flows.retention.continuity`). `backups` are the cluster's, newest first.
     """
     stream_order = _stream_order(store)
     marked = [backup for backup in backups if backup.shrunk and stream_order(backup) <= stream_order(chosen)]
-    if not marked:
+    # A restore may have undone the first loss, whose mark stays until `accept`.
+    warnings = (
+        _describe_loss(store, chosen, backup, _predecessors(backup, backups, stream_order))
+        for backup in sorted(marked, key=stream_order)
+    )
+    return next(filter(None, warnings), "")
+
+
+def _describe_loss(
+    store: Readable, chosen: StoredBackup, marked: StoredBackup, predecessors: Sequence[StoredBackup]
+) -> str:
+    """Return a warning if `chosen` lacks what the last backup before `marked` holds, or else ""."""
+    if not predecessors:
         return ""
-    first_marked = min(marked, key=stream_order)
-    intact = next(iter(_predecessors(first_marked, backups, stream_order)), None)
-    if intact is None:
-        return ""
+    intact = predecessors[0]
     try:
         before = read_receipt(store, intact.key)
         after = read_receipt(store, chosen.key)
     except BaoBackupError as error:
-        return f"{first_marked.key} has shrunk, and the backups could not be compared: {error.why}"
+        return f"{marked.key} has shrunk, and the backups could not be compared: {error.why}"
     areas = lost_areas(before.inventory, after.inventory, DEFAULT_DROP_PERCENT)
     if not areas and (
         gradual_losses := losses_since_peaks(before.peaks, after.inventory, DEFAULT_DROP_PERCENT)
