@@ -123,6 +123,12 @@ def test_an_unreadable_mark_is_explained_only_by_a_break_of_its_own_backup():
         pytest.param(lost(90), [loss(2, 3, lost(39))], False, id="more than half remains"),
         pytest.param(lost(90), [loss(2, 3, lost(20)), loss(3, 4, lost(20))], True, id="two losses"),
         pytest.param(lost(90), [loss(2, 3, lost(20)), loss(2, 4, lost(20))], False, id="one loss, two marks"),
+        pytest.param(
+            lost(90),
+            [loss(2, 3, lost(20)), loss(2, 4, lost(20))._replace(previous=f"{key_at(2)}.age")],
+            False,
+            id="one loss, also marked in an encrypted target",
+        ),
         pytest.param(lost(90), [loss(2, 3, lost(90, "logical/ab"))], False, id="another mount"),
         pytest.param(lost(90), [loss(2, 3, lost(90, "logical/a/values"))], True, id="a part of the mount"),
         pytest.param(lost(90, "logical/a/values"), [loss(2, 3, lost(90))], True, id="the whole mount"),

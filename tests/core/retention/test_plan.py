@@ -221,6 +221,21 @@ TABLE = """
 + 6h                   : within the newest 2
 - 7h relayed           : not among the newest 2 (from a fallback target, unsigned)
 
+## A relayed one does not displace an unproven one from its day | max_age=24h keep_daily=2
++ 1h                   : newest good backup, not older than 24h, daily for 2026-11-22
++ 30h relayed          : daily for 2026-11-21 (from a fallback target, unsigned)
++ 32h unproven         : daily for 2026-11-21, though unproven, and older than 24h
+
+## A relayed one does not count towards minKeep | max_age=24h min_keep=2
++ 1h                   : newest good backup, not older than 24h
++ 2h relayed           : not older than 24h (from a fallback target, unsigned)
++ 48h unproven         : unproven, and fewer than 2 good ones (minKeep)
+
+## A relayed one does not displace a lost one | max_count=2
++ 1h                   : newest good backup, within the newest 2
++ 2h relayed           : within the newest 2 (from a fallback target, unsigned)
++ 3h lost              : lost; if it were good: within the newest 2
+
 ## A relayed one stands for its day | keep_daily=2
 + 1h                   : newest good backup, daily for 2026-11-22
 - 2h relayed           : no rule keeps it (from a fallback target, unsigned)

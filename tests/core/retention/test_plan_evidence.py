@@ -59,3 +59,12 @@ def test_the_backup_of_this_run_still_counts_as_the_newest_good_one_after_it_is_
         plan_retention([unproven, newest, older], RetentionPolicy(max_count=1), NOW), newest.key
     )
     assert [decision.backup for decision in plan.kept if decision.counted] == [newest]
+
+
+@pytest.mark.parametrize("suffix", ["", ".age"], ids=["plain", "encrypted"])
+def test_the_copy_that_a_run_has_just_made_is_spared_by_the_key_of_its_original(suffix):
+    original = aged(2).key
+    plan = plan_retention(
+        [aged(1), aged(2, key=original + suffix), aged(3)], RetentionPolicy(max_count=1), NOW
+    )
+    assert [decision.backup for decision in spare_backup(plan, original).dropped] == [aged(3)]

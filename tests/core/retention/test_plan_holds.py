@@ -44,6 +44,12 @@ def test_a_shrunk_mark_on_a_retried_slot_also_holds_the_later_slots_before_the_m
     assert dropped(aged(1), aged(2), aged(4), replace(retried, attestations=attestations)) == [aged(2)]
 
 
+def test_a_shrunk_mark_on_a_retried_slot_holds_a_later_slot_that_was_copied_after_the_mark():
+    retried = aged(5, shrunk=True)
+    attestations = (attestation_key(retried.key, "shrunk", NOW - 3 * HOUR),)
+    assert dropped(aged(1), aged(4, modified=NOW), replace(retried, attestations=attestations)) == []
+
+
 def test_a_plan_records_the_time_at_which_it_judged_pins_and_locks():
     """A prune checks them again against that time."""
     assert plan_retention([aged(1)], RetentionPolicy(max_count=1), NOW).made == NOW

@@ -65,6 +65,12 @@ def test_the_last_full_backup_is_named_although_nine_later_slots_overtook_it():
     assert f"lacks 45 records that {full} holds" in warning_for(target, empty)
 
 
+def test_a_safety_backup_of_the_emptied_cluster_does_not_hide_the_loss():
+    target, (full,) = with_entries(40)
+    target.back_up(1, 0, kind="pre-restore")
+    assert f"lacks 40 records that {full} holds" in warning_for(target, target.back_up(2, 0))
+
+
 def test_a_small_backup_from_before_a_loss_gets_no_warning():
     target, keys = with_entries(10, 40, 0)
     assert (target.marked(), warning_for(target, keys[0])) == ([keys[2]], "")

@@ -92,6 +92,19 @@ def test_with_trusted_keys_an_unsigned_backup_is_never_offered(target, tmp_path,
     assert offered_instead(target, empty, [read_public_key(pem, "of the test")]) == signed
 
 
+def test_with_trusted_keys_an_unsigned_backup_hides_no_new_cluster_copied_by_slot(target, tmp_path):
+    """The stream before the marked one is the new cluster's, too."""
+    signing_key, pem = make_key(tmp_path)
+    target.signing_key = signing_key
+    signed = target.back_up(0, 40, "old")
+    target.signing_key = None
+    target.back_up(1, 40, "new")
+    target.signing_key = signing_key
+    target.back_up(2, 0, "new", streamed=4)
+    empty = target.back_up(3, 0, "new")
+    assert offered_instead(target, empty, [read_public_key(pem, "of the test")]) == signed
+
+
 def test_a_recovered_backup_is_not_refused_by_a_marked_target_that_has_no_copy_of_it_yet(target):
     back_up_all(target, (40, "old"), (0, "new"))
     primary = Timeline()

@@ -100,6 +100,16 @@ def test_a_backup_pinned_after_the_last_listing_is_not_discarded(site):
     assert site.visible() == before
 
 
+def test_a_lost_backup_pinned_after_the_last_listing_keeps_its_receipt(site):
+    site.store.delete(EARLIER)
+    backups = site.catalogue()
+    site.store.create(pin_key(EARLIER, FOREVER), b"{}")
+    before = site.visible()
+    with pytest.raises(ObjectChangedError):
+        discard_earlier(site, backups=backups)
+    assert site.visible() == before
+
+
 def test_a_backup_that_the_last_listing_lacks_is_not_discarded(site):
     """Without the listing, its holds are unknown."""
     before = site.visible()

@@ -2,13 +2,16 @@
 
 import pytest
 from tests.executor.runs import SETTINGS
+from tests.flows.backup.test_signatures import make_key
 from tests.flows.retention.timeline import Timeline, receipt_for
 
+from bao_backup.adapters.keys.ed25519 import read_public_key
 from bao_backup.core.attestations.predicates import UndoneBackup
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.retention.continuity import FOLLOW_FORK_STEPS
 from bao_backup.core.snapshot.inventory_diff import lost_areas
 from bao_backup.flows.attestations.statements import attest
+from bao_backup.flows.retention.continuity import compare_with_predecessors
 from bao_backup.flows.storage.read import read_receipt
 
 
@@ -43,6 +46,17 @@ def test_a_loss_is_marked_without_a_cause_if_the_record_of_a_restore_is_unreadab
     target.spoil(record_restore(target), how)
     empty = target.back_up(1, 0)
     assert (target.marked(), target.watch.restore) == ([empty], None)
+
+
+def test_with_trusted_keys_an_unsigned_record_of_a_restore_is_not_named_as_the_cause(tmp_path):
+    """The hint would suggest accepting the loss."""
+    target = Timeline()
+    target.signing_key, pem = make_key(tmp_path)
+    target.back_up(0, 40)
+    record_restore(target)
+    trusted = [read_public_key(pem, "of the test")]
+    found = compare_with_predecessors(target.store, receipt_for(1, 0), target.backups(), 50, trusted)
+    assert found.shrunk.restore is None
 
 
 def test_a_backup_that_has_the_data_again_after_a_restore_is_compared_and_not_marked(target):

@@ -129,6 +129,18 @@ def test_a_stale_backup_that_the_fallback_took_before_the_marked_one_is_not_name
     assert pins(history.accept(history.back_up(45))) == [display_id(previous)]
 
 
+def test_a_fallbacks_backup_that_started_while_the_marked_one_was_uploading_is_not_named(history):
+    """The fork is dated by the start of the marked backup's stream, not by its mark."""
+    previous = history.back_up(100)
+    forked = history.back_up(40)
+    (mark,) = (key for key in history.site.visible() if ".forked-" in key)
+    history.site.store.delete(mark)
+    rewrite(history.site, forked, finished=history.site.clock.now() + timedelta(hours=2))
+    watched(history.site, forked)
+    history.back_up(120, "spare")
+    assert pins(history.accept(forked)) == [display_id(previous)]
+
+
 def test_a_fallbacks_backup_from_before_the_marks_previous_one_is_not_named(history):
     """Its higher index belongs to the cluster's history before an earlier fork."""
     history.back_up(500, "spare")

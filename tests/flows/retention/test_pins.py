@@ -93,6 +93,18 @@ def test_pinning_during_a_deletion_fails_and_leaves_the_pin_only_while_the_snaps
     assert len(held.holds()) == (0 if snapshot_is_gone else 1)
 
 
+def test_pinning_during_a_deletion_leaves_the_pin_if_the_store_does_not_say_whether_the_snapshot_exists():
+    held = HeldTarget()
+    backup = held.backup(1)
+    held.store.delete(receipt_key(backup.key))
+    store = FaultyStore(
+        held.store, [Fault("head", StorageUnavailableError("inspect", "503"), key=backup.key)]
+    )
+    with pytest.raises(StorageUnavailableError):
+        pin_backup(store, backup, FOREVER, b"{}")
+    assert len(held.holds()) == 1
+
+
 class UntaggedStore(MemoryStore):
     """Its objects lack the expiry tag, so it cannot exempt them."""
 

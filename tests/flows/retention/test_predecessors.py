@@ -2,11 +2,13 @@
 
 import pytest
 from msgspec.structs import replace
+from tests.flows.backup.test_signatures import make_key
 from tests.flows.retention.timeline import Timeline, hour, receipt_for
 from tests.flows.site import PREFIX
 
+from bao_backup.adapters.keys.ed25519 import read_public_key
 from bao_backup.core.catalog.names import attestation_key, receipt_key
-from bao_backup.flows.retention.continuity import compare_with_predecessors, write_mark
+from bao_backup.flows.retention.continuity import InventoryWatch, compare_with_predecessors, write_mark
 from bao_backup.flows.storage.read import read_receipt
 
 NO_TIMES = {"started": None, "stream_started": None}
@@ -145,3 +147,14 @@ def test_a_different_mark_from_the_same_second_is_kept_and_is_no_error():
     write_mark(target.store, receipt.key, receipt.sha256, replace(mark, previous=f"{full}.age"))
     empty = target.put(receipt)
     assert target.marked() == [empty]
+
+
+def test_with_trusted_keys_an_unsigned_acceptance_does_not_keep_a_run_from_marking_a_loss(tmp_path):
+    target = Timeline()
+    target.signing_key, pem = make_key(tmp_path)
+    full = target.back_up(0, 40)
+    target.signing_key = None
+    target.accept(target.back_up(1, 0))
+    watch = InventoryWatch(target.store, PREFIX, 50, trusted=[read_public_key(pem, "of the test")])
+    empty = target.put(watch.compare(receipt_for(2, 0)))
+    assert (target.marked(), watch.previous_key) == ([empty], full)

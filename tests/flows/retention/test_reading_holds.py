@@ -14,6 +14,7 @@ from bao_backup.adapters.keys.ed25519 import read_public_key
 from bao_backup.core.attestations.predicates import DamagedBackup, PastRestore
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import extract_backup_names, parse_attestation_key
+from bao_backup.core.errors.storage import StorageDeniedError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.retention.continuity import RESTORE_CAUSE_PHRASE
 from bao_backup.core.retention.holds import HoldKind
@@ -163,3 +164,13 @@ def test_a_release_of_a_moved_or_encrypted_backup_counts_only_once_the_pin_is_go
         read_release(store, parse_attestation_key(record_copy), ())
     store.delete(pin_copy)
     assert read_release(store, parse_attestation_key(record_copy), ()).by == "alice"
+
+
+def test_an_acceptance_does_not_count_while_the_store_denies_reading_a_mark_that_is_still_there(target):
+    mark = target.shrink(1, since=0)
+    body = target.body(mark)
+    target.release(1, AttestationKind.ACCEPTED)
+    target.store.create(mark, body)
+    store = FaultyStore(target.store, [Fault("get", StorageDeniedError("read", "denied"), key=mark, times=9)])
+    with pytest.raises(StorageDeniedError):
+        read_known_breaks(store, PREFIX, (), ())

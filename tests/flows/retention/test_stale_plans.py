@@ -43,6 +43,15 @@ def test_a_backup_pinned_after_planning_stays_and_is_not_recorded_as_deleted(pin
     assert recorded(site) == others
 
 
+def test_a_backup_pinned_after_planning_keeps_its_signature():
+    site = crowded()
+    signature = site.store.create(attestation_key(KEY, "taken", site.clock.now()), b"{}").key
+    plan = plan_of(site.store, NEWEST_ONLY, site.clock.now())
+    site.store.create(pin_key(KEY, FOREVER), b"{}")
+    assert execute_plan(site.store, plan).failed == ()
+    assert signature in site.visible()
+
+
 def test_a_newly_pinned_backup_that_does_not_get_its_receipt_back_is_a_failure():
     """The backup no longer counts as good, so somebody has to run `verify`."""
     site, failures = crowded(), []
