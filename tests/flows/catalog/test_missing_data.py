@@ -46,6 +46,14 @@ def test_a_second_loss_is_warned_of_although_the_first_was_undone_and_never_acce
     assert f"lacks 70 records that {keys[2]} holds" in warning_for(target, keys[3])
 
 
+def test_a_loss_is_warned_of_although_the_stream_before_the_marked_backup_lacks_the_data_too():
+    """Copies arrive by slot, so the missed slot gets the mark."""
+    target, (full,) = with_entries(40)
+    missed, _, newest = target.back_up(2, 0, streamed=4), target.back_up(3, 0), target.back_up(5, 0)
+    assert target.marked() == [missed]
+    assert f"lacks 40 records that {full} holds" in warning_for(target, newest)
+
+
 def test_after_a_small_loss_and_a_large_one_the_backup_before_the_large_one_is_named():
     target, keys = with_entries(100, 70, 10)
     assert f"lacks 60 records that {keys[1]} holds" in warning_for(target, keys[2])

@@ -146,8 +146,6 @@ def find_replacement(
             receipt = receipt or read_receipt(store, chosen.key)
             before = _first_valid_receipt(store, earlier, trusted)
             if before is not None and not _count_lost(before, receipt):
-                # The previous stream may be the new cluster's, too: a target marks the first backup that
-                # arrives, and copies arrive by slot.
                 before = _first_valid_receipt(store, earlier_slots, trusted)
             if before is None or before.cluster.id == receipt.cluster.id:
                 continue
@@ -174,15 +172,24 @@ def _shrunk_with_predecessors(
     All are newest first. The list by stream ends with that by slot, in case no receipt gives the order.
     """
     stream_order = _stream_order(store)
-    for position, backup in enumerate(backups):
+    for backup in backups:
         if not backup.shrunk:
             continue
         # Streams alone do not tell: `chosen` may be in another target, where its key has another suffix.
         if backup.taken > chosen.taken and stream_order(backup) > stream_order(chosen):
             continue
-        earlier_slots = list(good_backups(backups[position + 1 :]))
+        earlier_slots = _earlier_slots(backup, backups)
         if earlier := _predecessors(backup, backups, stream_order) + earlier_slots:
             yield backup, earlier, earlier_slots
+
+
+def _earlier_slots(marked: StoredBackup, backups: Sequence[StoredBackup]) -> list[StoredBackup]:
+    """Return the good backups whose keys are before that of `marked`, newest first.
+
+    A target marks the first backup that arrives, and copies arrive by slot. So the stream before the marked
+    one may lack the data, too, and only this order shows the loss.
+    """
+    return list(good_backups(backups[backups.index(marked) + 1 :]))
 
 
 def _stream_order(store: Readable) -> _StreamOrder:
@@ -239,8 +246,9 @@ def describe_missing_data(store: Readable, chosen: StoredBackup, backups: Sequen
     marked = [backup for backup in backups if backup.shrunk and stream_order(backup) <= stream_order(chosen)]
     # A restore may have undone the first loss, whose mark stays until `accept`.
     warnings = (
-        _describe_loss(store, chosen, backup, _predecessors(backup, backups, stream_order))
+        _describe_loss(store, chosen, backup, predecessors)
         for backup in sorted(marked, key=stream_order)
+        for predecessors in (_predecessors(backup, backups, stream_order), _earlier_slots(backup, backups))
     )
     return next(filter(None, warnings), "")
 
