@@ -345,3 +345,23 @@ def test_accept_reads_only_the_receipts_next_to_the_fork(history):
     history.accept(forked)
     receipts = {key for method, key in store.calls if method == "get" and key.endswith(".snap.json")}
     assert receipts == {receipt_key(previous), receipt_key(forked)}
+
+
+def test_an_unreachable_fallbacks_signed_backup_is_named_if_only_a_third_target_has_it(history):
+    """That target also has older backups, whose receipts are not read."""
+    offsite = MemoryStore(now=history.site.clock.now)
+
+    def copy_offsite(key, target):
+        for name in (key, receipt_key(key)):
+            offsite.create(name, b"".join(history.stores[target].get(name)))
+        return key
+
+    old = copy_offsite(history.back_up(90), "primary")
+    history.site.lose(old)
+    previous = copy_offsite(history.back_up(100), "primary")
+    last = copy_offsite(history.back_up(110, "spare"), "spare")
+    forked = history.back_up(40)
+    del history.stores["spare"]
+    store = history.stores["offsite"] = FaultyStore(offsite)
+    assert pins(history.accept(forked)) == [display_id(previous), f"{display_id(last)} --target-name offsite"]
+    assert [key for method, key in store.calls if method == "get"] == [receipt_key(last)]

@@ -14,7 +14,13 @@ from bao_backup.core import shell
 from bao_backup.core.attestations.predicates import ForkedBackup
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, parse_attestation_keys, plain_key
+from bao_backup.core.catalog.names import (
+    EXPLICIT_ONLY_KINDS,
+    folder_of,
+    parse_attestation_keys,
+    parse_key,
+    plain_key,
+)
 from bao_backup.core.catalog.selection import CLOCK_TOLERANCE
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.storage import StorageError
@@ -74,7 +80,7 @@ def describe_missing_pins(
         return []
     copies = _copies_by_name(targets)
     marks = [fork.mark for fork in forks if fork.mark]
-    streams, warnings = _read_fallback_streams(copies, min(fork.streamed for fork in forks))
+    streams, warnings = _read_fallback_streams(copies, marks, min(fork.streamed for fork in forks))
     if not marks:
         warnings.append("the fork's mark was unreadable, so find the last backup before the fork, and pin it")
     names = dict.fromkeys(name for mark in marks for name in _names_to_pin(mark, copies, streams))
@@ -101,16 +107,18 @@ def _copies_by_name(
 
 
 def _read_fallback_streams(
-    copies: Mapping[str, Sequence[_Copy]], forked_at: datetime
+    copies: Mapping[str, Sequence[_Copy]], marks: Sequence[ForkedBackup], forked_at: datetime
 ) -> tuple[list[_FallbackStream], list[str]]:
     """Return what fallback targets took before `forked_at`, and a warning for each unreadable receipt."""
+    previous_names = filter(None, (parse_key(mark.previous, folder_of(mark.previous)) for mark in marks))
+    previous_slot = min((name.taken for name in previous_names), default=forked_at)
     streams = []
     warnings = []
     for name, (first, *others) in copies.items():
         is_from_fallback = any(
             copy.backup.taken_by_fallback or copy.backup.relayed for copy in (first, *others)
         )
-        if not (is_from_fallback or _arrived_after_fork(first.backup, forked_at)):
+        if not (is_from_fallback or _may_be_unseen(first, previous_slot, forked_at)):
             continue
         try:
             receipt = read_receipt(first.store, first.backup.key)
@@ -124,13 +132,16 @@ def _read_fallback_streams(
     return streams, warnings
 
 
-def _arrived_after_fork(backup: StoredBackup, forked_at: datetime) -> bool:
-    """Whether a backup with an earlier slot was stored too late for the fork's mark to name it.
+def _may_be_unseen(copy: _Copy, previous_slot: datetime, forked_at: datetime) -> bool:
+    """Whether a backup may lie between a mark's previous one and the fork, although the mark omits it.
 
-    Nothing else reveals the copy of a fallback's signed backup, which has no `relayed` record.
+    It then reached the primary target after the fork, or is only in other targets. Nothing else reveals the
+    copy of a fallback's signed backup, which has no `relayed` record.
     """
-    spans_fork = backup.taken <= forked_at <= backup.modified + CLOCK_TOLERANCE
-    return spans_fork and backup.good and not backup.forked
+    backup = copy.backup
+    stored_since = forked_at if copy.target == PRIMARY else previous_slot
+    is_between = backup.taken <= forked_at and stored_since <= backup.modified + CLOCK_TOLERANCE
+    return is_between and backup.good and not backup.forked
 
 
 def _names_to_pin(
