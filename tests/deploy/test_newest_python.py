@@ -30,6 +30,7 @@ def run_pytest(cache: Path, *arguments: str) -> str:
 
 
 @pytest.mark.servers
+@pytest.mark.timeout(2700)  # compiles all code anew, and shares the cores with all other parts
 def test_all_quick_tests_are_collected_on_the_newest_python(tmp_path: Path) -> None:
     """A library that fails or warns on import would stop `make test` there."""
     assert " tests collected" in run_pytest(tmp_path, "--collect-only", "--part=quick")
