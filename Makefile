@@ -205,17 +205,26 @@ $(VENV)/release/.installed: requirements/release.lock $(INSTALLED)
 	@touch $@
 
 IMAGE ?= localhost/bao-backup:latest
+IMAGE_VERSION = $(shell sed -n 's/.*image\.version="\([^"]*\)".*/\1/p' deploy/Containerfile)
+IMAGE_REVISION = $(shell git rev-parse HEAD)
+IMAGE_CREATED = $(shell git log -1 --format=%cI)
+# The manifest inherits the base's annotations. Podman 4.8 cannot remove them, so they get the values of our labels.
 image:
 	podman build -f deploy/Containerfile $(if $(PLATFORMS),--platform $(PLATFORMS) --manifest,-t) $(IMAGE) \
-	  $(if $(LOCK),--build-arg LOCK=$(LOCK)) --build-arg REVISION="$$(git rev-parse HEAD)" \
-	  --build-arg CREATED="$$(git log -1 --format=%cI)" --build-arg SOURCE="$(SOURCE)" .
+	  $(if $(LOCK),--build-arg LOCK=$(LOCK)) --build-arg REVISION="$(IMAGE_REVISION)" \
+	  --build-arg CREATED="$(IMAGE_CREATED)" --build-arg SOURCE="$(SOURCE)" \
+	  --annotation org.opencontainers.image.version="$(IMAGE_VERSION)" \
+	  --annotation org.opencontainers.image.revision="$(IMAGE_REVISION)" \
+	  --annotation org.opencontainers.image.created="$(IMAGE_CREATED)" \
+	  --annotation org.opencontainers.image.source="$(SOURCE)" \
+	  --annotation org.opencontainers.image.url="$(SOURCE)" .
 
 # The export and the notes stay out of dist/, all of which is signed and uploaded.
 check-image: $(INSTALLED)
 	$(if $(PLATFORMS),,$(error PLATFORMS is not set; name the platforms that you gave to make image))
 	@rm -rf build/image && mkdir -p build
 	podman manifest push --all $(IMAGE) oci:build/image
-	$(BIN)/python -m tools.release.check_image --platforms $(PLATFORMS) --revision "$$(git rev-parse HEAD)" \
+	$(BIN)/python -m tools.release.check_image --platforms $(PLATFORMS) --revision "$(IMAGE_REVISION)" \
 	  $(IMAGE) build/image
 
 notes: $(INSTALLED)

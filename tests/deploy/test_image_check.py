@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 import sys
 from pathlib import Path
@@ -10,7 +9,6 @@ from pathlib import Path
 import pytest
 from tests.deploy.exports import archive, base_layer, elf, program_layer, write_export
 from tests.deploy.rendering import ROOT
-from tests.harness import debian
 from tests.project.nested import run_make
 from tools.release import project_version
 from tools.release.check_image import LIBRARY, PYTHON, export_problems, version_problems
@@ -29,25 +27,6 @@ ARG TARGETARCH
 ADD base-$TARGETARCH.tar /
 ADD program-$TARGETARCH.tar /
 """
-#: With a user namespace, buildah needs no root. The tmpfs keeps its cache out of the machine's /var/lib.
-BUILDAH = """\
-unshare --map-root-user --mount sh -ec 'mount -t tmpfs none /var/lib; TMPDIR="$PWD" exec "$@"' sh \\
-  {program} --root "$PWD/images" --runroot "$PWD/run" --storage-driver vfs "$@"
-"""
-
-
-@pytest.fixture
-def stub(tmp_path, monkeypatch):
-    """A function that puts a shell script on the PATH."""
-    programs = tmp_path / "programs"
-    programs.mkdir()
-    monkeypatch.setenv("PATH", str(programs), prepend=os.pathsep)
-
-    def write(name, script):
-        (programs / name).write_text(f"#!/bin/sh\n{script}\n")
-        (programs / name).chmod(0o700)
-
-    return write
 
 
 def problems_of(folder, *images, platforms=PLATFORMS):
@@ -139,6 +118,7 @@ def test_an_image_that_fails_or_prints_another_version_fails(stub, script, quote
 
 
 @pytest.mark.system
+@pytest.mark.usefixtures("buildah")
 @pytest.mark.parametrize(
     ("image_format", "arm64_base", "problem"),
     [("oci", "arm64", None), ("docker", "arm64", None), ("oci", "amd64", f"linux/arm64: {PYTHON}")],
@@ -148,7 +128,6 @@ def test_make_check_image_judges_a_list_that_buildah_built_and_exported(
     tmp_path, stub, image_format, arm64_base, problem
 ):
     """Podman builds and exports with buildah's code. The layers hold no real program, so `run` is a stub."""
-    stub("buildah", BUILDAH.format(program=debian.require("buildah", "buildah")))
     stub("podman", f"""if [ "$1" = run ]; then echo '{VERSION_LINE}'; else exec buildah "$@"; fi""")
     stub("git", f"echo {REVISION}")
     context = tmp_path / "context"
