@@ -102,6 +102,7 @@ def test_a_clients_connection_is_kept_alive_between_requests(proxy: ApiProxy) ->
     connection.close()
 
 
+@pytest.mark.usefixtures("many_open_files")
 def test_300_requests_can_be_in_flight_at_once_and_all_succeed(proxy: ApiProxy, stand_in: StandIn) -> None:
     """The harness's API proxy holds all of them, and forwards them once its hold rule is removed."""
     rule = proxy.hold(Match(), None, times=None)
