@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import socket
 import subprocess
 import sys
@@ -62,6 +63,10 @@ def test_a_process_in_the_callers_network_is_refused_as_not_isolated(tmp_path: P
 
 
 @pytest.mark.system
+@pytest.mark.skipif(
+    os.geteuid() != 0 and not os.access("/dev/net/tun", os.R_OK | os.W_OK),
+    reason="this user may not open /dev/net/tun",
+)
 def test_a_namespace_with_a_second_interface_is_refused_as_not_isolated(tmp_path: Path) -> None:
     """A drill's server must have only a loopback interface, since another may lead out of its network."""
     with (
