@@ -107,10 +107,17 @@ def kill_group(leader: int) -> None:
             raise
 
 
+def _threads_of(pid: int) -> list[Path]:
+    try:
+        return list(Path(f"/proc/{pid}/task").iterdir())
+    except (FileNotFoundError, ProcessLookupError):  # the process was just reaped, or there is no /proc
+        return []
+
+
 def children_of(pid: int) -> list[int]:
     """Return the pids of a process's children, including those that have exited but are not reaped yet."""
     found: list[int] = []
-    for thread in Path(f"/proc/{pid}/task").glob("*"):
+    for thread in _threads_of(pid):
         with contextlib.suppress(OSError):  # the thread has just exited
             found += [int(child) for child in (thread / "children").read_text(encoding="ascii").split()]
     return found
@@ -119,7 +126,7 @@ def children_of(pid: int) -> list[int]:
 def is_asleep(pid: int) -> bool:
     """Whether every thread of a process is sleeping. A thread that is waiting for a CPU does not count."""
     states = set()
-    for thread in Path(f"/proc/{pid}/task").glob("*"):
+    for thread in _threads_of(pid):
         with contextlib.suppress(OSError):  # the thread has just exited
             states.add((thread / "stat").read_text(encoding="utf-8").rpartition(")")[2].split()[0])
     return states == {"S"}
