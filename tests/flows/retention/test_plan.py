@@ -77,6 +77,15 @@ def test_a_planted_backup_with_a_copied_receipt_does_not_count_for_retention() -
     assert dropped(site, THREE) == {EARLIER, KEY, KEYS[0]}
 
 
+def test_max_age_keeps_the_last_good_backup_behind_two_newer_ones_with_invalid_receipts() -> None:
+    """The first invalid receipt must still be in doubt when a later round of planning finds the second."""
+    site = crowded()
+    for key in KEYS[2:]:
+        site.store.put(receipt_key(key), iter([b"junk"]))
+    site.clock.pass_(timedelta(days=30).total_seconds())
+    assert dropped(site, RetentionPolicy(max_age=timedelta(days=1))) == GOOD - {KEYS[1]}
+
+
 def test_retention_neither_counts_nor_deletes_backups_with_another_cluster_id() -> None:
     """Two clusters with the same name share the folder."""
     site = crowded()
@@ -109,7 +118,7 @@ def test_a_backup_whose_receipt_returns_403_is_kept_reported_and_not_counted() -
     site = crowded()
     denied = StorageDeniedError("read", "403")
     store = FaultyStore(site.store, [Fault("get", denied, key=receipt_key(KEYS[3]), times=9)])
-    plan, unread, _ = build_justified_plan(
+    plan, unread, *_ = build_justified_plan(
         store, site.catalogue(), RetentionPolicy(max_count=1), site.clock.now()
     )
     assert unread == {KEYS[3]: denied}
@@ -119,7 +128,7 @@ def test_a_backup_whose_receipt_returns_403_is_kept_reported_and_not_counted() -
 def test_a_plan_deletes_nothing_if_no_receipt_can_be_read() -> None:
     site = crowded()
     store = FaultyStore(site.store, [Fault("get", StorageDeniedError("read", "403"), times=99)])
-    plan, unread, _ = build_justified_plan(
+    plan, unread, *_ = build_justified_plan(
         store, site.catalogue(), RetentionPolicy(max_count=1), site.clock.now()
     )
     assert plan.dropped == ()
