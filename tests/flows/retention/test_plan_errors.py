@@ -15,10 +15,15 @@ from tests.flows.retention.test_prune import KEYS, crowded
 from tests.flows.site import EARLIER, KEY, PREFIX, Site, plan_of
 
 from bao_backup.core.catalog.listing import build_catalog
-from bao_backup.core.catalog.names import receipt_key
+from bao_backup.core.catalog.names import backup_key, receipt_key
 from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES, ClusterIdentity
 from bao_backup.core.errors.base import InterruptedRunError
-from bao_backup.core.errors.storage import StorageClockError, StorageDeniedError, StorageUnavailableError
+from bao_backup.core.errors.storage import (
+    ObjectLockedError,
+    StorageClockError,
+    StorageDeniedError,
+    StorageUnavailableError,
+)
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.storage.objects import Stored
@@ -87,13 +92,41 @@ def test_an_expired_backup_that_looks_lost_is_kept_while_its_snapshot_may_exist(
     assert {each.backup.key for each in plan.dropped} == {KEY, *KEYS[:3]}
 
 
-def test_a_backup_whose_signature_cannot_be_deleted_is_kept_and_reported_as_failed(tmp_path: Path) -> None:
+def test_a_signature_that_cannot_be_deleted_is_no_failure_and_goes_with_the_next_dropped_backup(tmp_path):
     site = SignedSite(tmp_path)
     (signature,) = (key for key in site.visible() if f"{KEY}.taken-" in key)
-    store = FaultyStore(site.store, [Fault("delete", DENIED, key=signature)])
-    plan = plan_of(site.store, RetentionPolicy(max_count=1), site.clock.now())
-    assert execute_plan(store, plan).failed == (f"{KEY}: 403",)
-    assert KEY in site.proven()
+    store = FaultyStore(site.store, [Fault("delete", DENIED, key=signature, times=9)])
+    outcome = execute_plan(store, plan_of(site.store, RetentionPolicy(max_count=1), site.clock.now()))
+    assert (outcome.failed, KEY in outcome.dropped) == ((), True)
+    assert {key for key in site.visible() if key.startswith(KEY)} == {signature}
+    site.clock.pass_(timedelta(hours=2).total_seconds())
+    site.run(key=backup_key(PREFIX, site.clock.now(), "0000000f"))
+    assert execute_plan(
+        site.store, plan_of(site.store, RetentionPolicy(max_count=1), site.clock.now())
+    ).dropped
+    assert signature not in site.visible()
+
+
+class IgnoringStore(FaultyStore):
+    """Accepts the deletion of the snapshot `KEY`, but keeps it."""
+
+    def delete_many(self, keys):
+        return super().delete_many([key for key in keys if key != KEY])
+
+
+@pytest.mark.parametrize("refusal", [DENIED, ObjectLockedError("delete", "a legal hold"), None])
+def test_a_backup_that_the_store_does_not_delete_keeps_its_signature_until_it_does(tmp_path, refusal):
+    site = SignedSite(tmp_path)
+    objects = {key for key in site.visible() if key.startswith(KEY)}
+    holding = IgnoringStore(site.store)
+    if refusal:
+        holding = FaultyStore(site.store, [Fault("delete", refusal, key=KEY, times=9)])
+    for store, left in ((holding, objects), (holding, objects), (site.store, set())):
+        plan, *_ = build_justified_plan(
+            store, site.catalogue(), RetentionPolicy(max_count=1), site.clock.now(), trusted=site.trusted()
+        )
+        assert bool(execute_plan(store, plan).failed) is bool(left)
+        assert {key for key in site.visible() if key.startswith(KEY)} == left
 
 
 def test_a_failed_deletion_writes_back_no_receipt_if_another_prune_deleted_it_first() -> None:

@@ -1,7 +1,7 @@
 """Executes a retention plan: deletes backups, receipts first, and saves their evidence in the history.
 
 Each batch checks for changes since the plan was made: new pins, and damage to the newest good backup.
-Afterwards, orphaned attestations are deleted. They remain if a lock outlasts their backup, or if a pin
+Afterwards, orphaned attestations are deleted. They remain if the store refuses to delete them, or if a pin
 arrives too late.
 """
 
@@ -231,7 +231,7 @@ def _delete_snapshots_and_attestations(
     receipt_errors: Mapping[str, StorageError],
     pinned: Mapping[str, BaoBackupError],
 ) -> dict[str, BaoBackupError]:
-    """Delete snapshots and attestations, except of pinned backups and those whose receipts remain.
+    """Delete snapshots and then attestations, except of pinned backups and those whose receipts remain.
 
     Returns the errors by backup.
     """
@@ -241,29 +241,23 @@ def _delete_snapshots_and_attestations(
         for backup in backups
         if receipt_key(backup.key) in receipt_errors
     }
-    errors |= _delete_attestations(store, [backup for backup in backups if backup.key not in errors])
     remaining = [backup for backup in backups if backup.key not in errors]
     # If the snapshot of a lost backup has come back, it stays, and gets its receipt back.
     errors |= _delete_snapshots(store, [backup.key for backup in remaining if not backup.lost])
     errors |= _find_undeleted(store, [backup.key for backup in remaining if backup.key not in errors])
+    # These go last, since a snapshot that stays needs its signature.
+    _delete_attestations(store, [backup for backup in remaining if backup.key not in errors])
     return errors
 
 
-def _delete_attestations(store: Store, backups: Sequence[StoredBackup]) -> dict[str, StorageError]:
-    """Delete the backups' attestations, except releases. Returns the errors by backup.
+def _delete_attestations(store: Store, backups: Sequence[StoredBackup]) -> None:
+    """Delete the attestations of deleted backups, except releases.
 
-    A locked attestation does not prevent the deletion of its backup. A later prune deletes it, as well as the
-    `accepted` and `unpinned` attestations.
+    Those that the store refuses to delete are orphans. A later prune deletes them, as well as the `accepted`
+    and `unpinned` attestations.
     """
-    backup_by_attestation = {
-        key: backup.key for backup in backups for key in backup.attestations if not _is_release(key)
-    }
-    errors = store.delete_many(list(backup_by_attestation)) if backup_by_attestation else {}
-    return {
-        backup_by_attestation[key]: error
-        for key, error in errors.items()
-        if not isinstance(error, ObjectLockedError)
-    }
+    if keys := [key for backup in backups for key in backup.attestations if not _is_release(key)]:
+        store.delete_many(keys)
 
 
 def _cancellation_error(stop: Cancellation | None) -> BaoBackupError | None:
