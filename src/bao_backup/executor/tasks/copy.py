@@ -45,6 +45,7 @@ from bao_backup.executor.targets.copy_route import (
 from bao_backup.executor.targets.selected import OpenTarget
 from bao_backup.executor.tasks import prune
 from bao_backup.executor.tasks.verdicts import result_from_verdicts
+from bao_backup.flows.catalog.unmanaged import read_cluster_id
 from bao_backup.flows.retention.holds import describe_fork, describe_loss
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.real_times import with_real_times
@@ -124,10 +125,7 @@ def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> Cop
             copies = list_backups(destination, prefix)
     error = next((outcome.error for outcome in outcomes if outcome.error), planned.error)
     if error is None and handed_over and rules and rules.prunes:
-        newest_key = next(
-            (backup.key for source in planned.sources for backup in newest_good(source.backups)), ""
-        )
-        error = _prune_destination(request, rules, copies, newest_key, context)
+        error = _prune_destination(request, rules, copies, planned.sources, context)
     warnings = [*planned.warnings, *(warning for outcome in outcomes for warning in outcome.warnings)]
     warnings += _describe_gap(destination, too_old, planned.copies)
     return CopyOutcome(
@@ -231,13 +229,15 @@ def _prune_destination(
     request: CopyRequest,
     rules: SecondaryRules,
     copies: Sequence[StoredBackup],
-    newest_key: str,
+    sources: Sequence[CopySource],
     context: RunContext,
 ) -> BaoBackupError | None:
     """Apply the destination's retention, considering only its own backups. Return the error, if any.
 
-    The copy of `newest_key` is always kept, regardless of the store's timestamps.
+    The copy of the sources' newest backup is always kept, regardless of the store's timestamps. Retention
+    acts on the cluster of the destination's newest backup, so it is skipped if that is not the sources'.
     """
+    newest_key = next((backup.key for source in sources for backup in newest_good(source.backups)), "")
     in_destination = replace(select_in_target(request.selected, request.destination), listed=tuple(copies))
     prune_request = prune.PruneRequest(in_destination, rules.policy)
     try:
@@ -246,6 +246,13 @@ def _prune_destination(
             context.reporter.report(f"retention in the target {rules.name} defers {count} to a later run")
             return None
         justified = prune.plan(prune_request, context)
+        # Planning for the sources' cluster instead would delete a lost cluster's backups.
+        if justified.cluster_id and _read_source_cluster_id(sources) not in {"", justified.cluster_id}:
+            context.reporter.report(
+                f"retention in the target {rules.name} is skipped: its newest backup belongs to another "
+                f"cluster ({justified.cluster_id})"
+            )
+            return None
         pruned = prune.execute(
             prune_request, justified._replace(plan=spare_backup(justified.plan, newest_key)), context
         )
@@ -254,6 +261,12 @@ def _prune_destination(
     if pruned.outcome.dropped_count:
         context.reporter.report(f"retention in the target {rules.name}: {pruned.summary}")
     return pruned.error
+
+
+def _read_source_cluster_id(sources: Sequence[CopySource]) -> str:
+    """Return the cluster id of the sources' newest good backup, trying them in order. Empty if unknown."""
+    cluster_ids = (read_cluster_id(source.selected.store, source.backups) for source in sources)
+    return next(filter(None, cluster_ids), "")
 
 
 def _describe_gap(

@@ -52,6 +52,8 @@ class JustifiedPlan(NamedTuple):
     read_errors: dict[str, BaoBackupError]
     #: The receipts of the backups to delete, up to `MAX_CACHED_RECEIPT_BYTES`.
     receipts: dict[str, bytes]
+    #: The cluster whose backups the plan counts. Empty if that is unknown, or if no receipt had to be read.
+    cluster_id: str = ""
 
 
 def build_justified_plan(
@@ -111,7 +113,7 @@ def build_justified_plan(
             doubts |= _signature_doubts(store, receipts, trusted)
         if not doubts.keys().isdisjoint(keys):
             plan = plan_retention(backups, policy, now, doubts)
-    return JustifiedPlan(plan, read_errors, cached_receipts)
+    return JustifiedPlan(plan, read_errors, cached_receipts, cluster_id)
 
 
 def _cache_receipts(cache: dict[str, bytes], bodies: Mapping[str, bytes]) -> None:
