@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 
 from msgspec.structs import replace
@@ -16,6 +16,7 @@ from bao_backup.core.catalog.names import (
     is_object_name,
     parse_attestation_key,
     parse_key,
+    plain_key,
 )
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
@@ -198,6 +199,11 @@ def _is_damage_mark_outdated(
     return backup.modified - mark_time >= MTIME_TOLERANCE and any(
         moment >= written for moment in verified_times
     )
+
+
+def find_forms(backups: Iterable[StoredBackup], key: str) -> Iterator[StoredBackup]:
+    """Yield the backup `key` in each form that a target has: plain, encrypted, or both as twins."""
+    return (backup for backup in backups if plain_key(backup.key) == plain_key(key))
 
 
 def is_broken(backup: StoredBackup) -> bool:

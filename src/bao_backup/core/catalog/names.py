@@ -173,6 +173,11 @@ def stored_key(key: str, *, encrypted: bool) -> str:
     return plain_key(key) + (_AGE_SUFFIX if encrypted else "")
 
 
+def twin_key(key: str) -> str:
+    """Return the key of a backup's twin: its encrypted form if `key` is plain, and the other way round."""
+    return stored_key(key, encrypted=not is_encrypted(key))
+
+
 def companion_key_for(backup: str, key: str) -> str:
     """Return the key that a receipt or attestation has in another target, which may differ in encryption.
 

@@ -16,7 +16,7 @@ from enum import StrEnum
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key
-from bao_backup.core.catalog.names import parse_attestation_keys
+from bao_backup.core.catalog.names import attestation_key, parse_attestation_keys
 from bao_backup.core.formatting import format_time
 from bao_backup.core.snapshot.inventory_diff import AreaChange
 from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES, ExpiryRule, SparedPins
@@ -134,6 +134,11 @@ class Release(Value, frozen=True, kw_only=True, omit_defaults=False):
             f"{_format_attribution('', self.by, self.time, self.reason)} "
             f"(was {'; '.join(self.ended)}){signed}"
         )
+
+
+def pin_keys(attestations: Iterable[str]) -> list[str]:
+    """Return the keys of the pins among the keys of a backup's attestations."""
+    return [attestation_key(*name) for name in parse_attestation_keys(attestations, {PINNED})]
 
 
 def marked_backups(backups: Iterable[StoredBackup], now: datetime) -> list[StoredBackup]:

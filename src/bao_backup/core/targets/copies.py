@@ -19,6 +19,7 @@ from bao_backup.core.catalog.names import (
     is_encrypted,
     parse_attestation_keys,
     plain_key,
+    twin_key,
 )
 from bao_backup.core.catalog.selection import Selection, newest_good
 from bao_backup.core.formatting import format_count
@@ -143,7 +144,7 @@ def kept_by_target(
     """Filter out the missing backups that the destination's policy has no use for.
 
     A hold stops deletions, but is no reason to copy the source's whole history. Each mark only adds the
-    backups around its loss or fork.
+    backups around its loss or fork. A broken copy that is pinned in the destination is always repaired.
     """
     missing = missing_copies(wanted, copies)
     missing_keys = {backup.key for backup in missing}
@@ -153,7 +154,8 @@ def kept_by_target(
     kept = _kept_without_holds(backups, policy, now)
     for marked in marked_backups(backups, now):
         kept |= _kept_around_break(marked, backups, copies, policy)
-    dropped = missing_keys - kept
+    pinned = {copy.key for copy in copies if copy.is_pinned(now)}
+    dropped = missing_keys - kept - pinned - set(map(twin_key, pinned))
     return tuple(backup for backup in wanted if backup.key not in dropped)
 
 

@@ -135,6 +135,7 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
             acceptance_source,
         ),
         decrypt_keys=route.decrypt_keys,
+        copies=route.copies,
     )
     missing = route.missing
     if missing:

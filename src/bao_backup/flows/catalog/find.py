@@ -25,7 +25,7 @@ from bao_backup.core.catalog.name_matching import (
     qualify_key,
     similar_backups,
 )
-from bao_backup.core.catalog.names import BACKUP_SUFFIXES, is_encrypted, plain_key, stored_key
+from bao_backup.core.catalog.names import BACKUP_SUFFIXES, plain_key, twin_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import (
     Selection,
@@ -217,7 +217,7 @@ def find_encryption_variant(store: Readable, prefix: str, key: str) -> str:
     key = qualify_key(prefix, key).removeprefix(f"{store.location}/")
     if not is_backup_key(key) or _exists(store, key):
         return ""
-    variant = stored_key(key, encrypted=not is_encrypted(key))
+    variant = twin_key(key)
     return variant if _exists(store, variant) else ""
 
 

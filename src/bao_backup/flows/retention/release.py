@@ -29,6 +29,7 @@ from bao_backup.core.catalog.names import (
     companion_key_for,
     parse_attestation_keys,
     plain_key,
+    twin_key,
 )
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
@@ -210,14 +211,16 @@ def _propagate_release(
 ) -> bool:
     """Repeat the source's release `name` for the backup `copy_key` in the destination.
 
-    Copies the release's attestation, and deletes the marks or pins that it cleared in the source. Returns
-    False, without a change, if the destination has none of them.
+    Copies the release's attestation, and deletes the marks or pins that it cleared in the source,
+    unless the backup's twin there still has them. Returns False, without a change, if the destination has
+    none of them.
     """
     marks = releasable_marks(name, read_attestation(source, name, ReleasedBackup).predicate)
-    in_force = marks_still_stored(source, marks)
-    to_delete = marks_still_stored(
-        destination, (_mark_for_copy(copy_key, mark) for mark in marks if mark not in in_force)
+    forms = (name.backup, twin_key(name.backup))
+    ended = (
+        mark for mark in marks if not marks_still_stored(source, [_mark_for_copy(key, mark) for key in forms])
     )
+    to_delete = marks_still_stored(destination, (_mark_for_copy(copy_key, mark) for mark in ended))
     if not to_delete:
         return False
     signed = read_attestation(source, name, ReleasedBackup, trusted).predicate
@@ -228,8 +231,9 @@ def _propagate_release(
     _copy_attestation(source, destination, attestation_key(*name), copy_key)
     for mark in to_delete:
         destination.delete(mark.key)
-        with suppress(ObjectNotFoundError):  # it exists if a user pinned it again with the same expiry
-            _copy_attestation(source, destination, companion_key_for(name.backup, mark.key), copy_key)
+        for key in forms:
+            with suppress(ObjectNotFoundError):  # it exists if a user pinned it again with the same expiry
+                _copy_attestation(source, destination, companion_key_for(key, mark.key), copy_key)
     return True
 
 

@@ -19,6 +19,7 @@ from bao_backup.core.catalog.names import (
     parse_attestation_keys,
     plain_key,
     receipt_key,
+    twin_key,
 )
 from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES, Receipt, decode_receipt, encode_receipt
 from bao_backup.core.errors.base import InternalError
@@ -29,7 +30,7 @@ from bao_backup.core.errors.storage import (
     StorageError,
 )
 from bao_backup.core.errors.verification import DecryptedDiffersError, StoredDiffersError, VerificationError
-from bao_backup.core.retention.holds import MARK_KINDS
+from bao_backup.core.retention.holds import MARK_KINDS, MARKS_BY_RELEASE, PINNED, pin_keys
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
@@ -76,6 +77,8 @@ _STORE_LOCAL_KINDS: set[str] = {
 }
 #: The kinds that are not added to an existing copy: a user may accept a mark in only one of the stores.
 _UNSYNCED_KINDS = _STORE_LOCAL_KINDS | MARK_KINDS
+#: Holds and releases. Each target may have its own under the same name, which a copy leaves alone.
+_HOLD_KINDS = {PINNED, *MARK_KINDS, *MARKS_BY_RELEASE}
 
 
 def _good_copies_by_plain_key(copies: Iterable[StoredBackup]) -> dict[str, StoredBackup]:
@@ -86,14 +89,23 @@ def _good_copies_by_plain_key(copies: Iterable[StoredBackup]) -> dict[str, Store
 def missing_attestations(
     backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
 ) -> dict[str, tuple[str, ...]]:
-    """Map each backup's key to the keys of its pins and attestations that its good copy is missing."""
+    """Map each backup's key to the keys of its pins and attestations that its good copy is missing.
+
+    A backup that is not good passes on only its pins: the copy may be all that is left of it.
+    """
     good_copies = _good_copies_by_plain_key(copies)
     missing = {}
     for backup in backups:
         copy = good_copies.get(plain_key(backup.key))
-        if not backup.good or copy is None:
+        if copy is None:
             continue
-        expected = (*_exclude_kinds(sorted(backup.attestations), _UNSYNCED_KINDS), *sorted(backup.unknown))
+        if backup.good:
+            expected = [
+                *_exclude_kinds(sorted(backup.attestations), _UNSYNCED_KINDS),
+                *sorted(backup.unknown),
+            ]
+        else:
+            expected = pin_keys(backup.attestations)
         present = copy.attestations + copy.unknown
         missing[backup.key] = tuple(
             key for key in expected if companion_key_for(copy.key, key) not in present
@@ -140,6 +152,7 @@ class CopyFlow:
         recipients: plain backups are encrypted to them. Encrypted ones are copied byte for byte.
         continuity: marks a copy that does not continue the backups in the destination.
         decrypt_keys: the keys of encrypted backups to store in plaintext, using the context's identities.
+        copies: the backups in the destination. A copy that becomes the twin of one of them gets its pins.
     """
 
     def __init__(  # noqa: PLR0913 - the last ones are optional
@@ -154,7 +167,9 @@ class CopyFlow:
         continuity: CopyContinuity | None = None,
         *,
         decrypt_keys: Container[str] = (),
+        copies: Iterable[StoredBackup] = (),
     ) -> None:
+        self._attestations_by_copy = {copy.key: copy.attestations for copy in copies}
         self._keys_to_decrypt = decrypt_keys
         self._continuity = continuity
         self._writer = SnapshotWriter(destination, recipients, context, limit)
@@ -238,7 +253,7 @@ class CopyFlow:
                 for name in names:
                     with suppress(ObjectNotFoundError):  # deleted since the LIST
                         if not was_released(self._source, self._destination, name, existing_keys):
-                            self._copy_attestation(name, copy_key)
+                            self._copy_attestation(self._source, name, copy_key)
             except (StorageError, VerificationError) as error:
                 yield failed_verdict(key, error)
 
@@ -272,10 +287,13 @@ class CopyFlow:
     def _open(self, store: Store, key: str) -> SnapshotSource:
         return SnapshotSource(store, store.head(key), self._context, read_receipt(store, key))
 
-    def _copy_attestation(self, name: str, copy_key: str) -> None:
-        self._write_small(
-            companion_key_for(copy_key, name), read_small(self._source, name, MAX_ATTESTATION_BYTES)
-        )
+    def _copy_attestation(self, origin: Store, name: str, copy_key: str) -> None:
+        body = read_small(origin, name, MAX_ATTESTATION_BYTES)
+        try:
+            self._write_small(companion_key_for(copy_key, name), body)
+        except ObjectExistsError:
+            if not parse_attestation_keys([name], _HOLD_KINDS):
+                raise
 
     def _has_receipt(self, key: str) -> bool:
         """Whether the backup's receipt is still in the source. Retention deletes the receipt first."""
@@ -312,8 +330,12 @@ class CopyFlow:
         """Write the attestations and marks that a copy needs before its `receipt` makes it count."""
         # Write `relayed` again: during the upload, a prune may have deleted it as an orphan.
         self._record_relay(backup, receipt.key, receipt)
+        # The twin's pins go first: an `unpin` of the broken file releases only the pins that no twin has.
+        for name in pin_keys(self._attestations_by_copy.get(twin_key(receipt.key), ())):
+            with suppress(ObjectNotFoundError):  # unpinned since the LIST
+                self._copy_attestation(self._destination, name, receipt.key)
         for name in (*_exclude_kinds(backup.attestations, _STORE_LOCAL_KINDS), *backup.unknown):
-            self._copy_attestation(name, receipt.key)
+            self._copy_attestation(self._source, name, receipt.key)
         if self._continuity is not None:
             self._continuity.admit(backup, receipt, read_breaks(self._source, backup))
 

@@ -76,7 +76,7 @@ class TargetListings:
         self.names = [*self.authoritative, *self.copy_only]
         #: The errors of unavailable targets, by name. Filled only as their results are requested.
         self.errors: dict[str, BaoBackupError] = {}
-        self._settings = {target.name: target.settings for target in targets}
+        self.settings = {target.name: target.settings for target in targets}
         self._listed: dict[str, ListedTarget] = {}
         self._started = time.monotonic()
         self._calls = {
@@ -88,7 +88,7 @@ class TargetListings:
 
         If `text` is a backup's URL, targets in other stores are ruled out.
         """
-        return [name for name in names if matches_target(text, self.prefix, self._settings[name])]
+        return [name for name in names if matches_target(text, self.prefix, self.settings[name])]
 
     def wait_for(self, names: Sequence[str]) -> list[ListedTarget]:
         """Wait for these targets, however long they take, and return those that respond, in order."""

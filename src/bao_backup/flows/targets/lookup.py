@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import is_broken
+from bao_backup.core.catalog.listing import find_forms, is_broken
 from bao_backup.core.catalog.name_matching import find_backups, is_id_prefix, parse_backup_path
 from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, display_id, is_encrypted, plain_key
 from bao_backup.core.catalog.receipt import Fingerprint, Receipt
@@ -560,9 +560,7 @@ class Lookup:
 def _find_copies(key: str, targets: Iterable[ListedTarget]) -> Iterator[BackupCopy]:
     """Yield the backup's copies in these targets, whether they are encrypted or not."""
     for target in targets:
-        yield from (
-            BackupCopy(target, copy) for copy in target.backups if plain_key(copy.key) == plain_key(key)
-        )
+        yield from (BackupCopy(target, copy) for copy in find_forms(target.backups, key))
 
 
 def _unique_backups(targets: Sequence[ListedTarget]) -> list[BackupCopy]:
