@@ -32,6 +32,7 @@ from bao_backup.core.retention.holds import (
 )
 from bao_backup.core.storage.facts import EXPIRY_TAG, UnknownFact
 from bao_backup.core.storage.providers import Provider
+from bao_backup.flows.storage.read import read_small
 from bao_backup.ports import Store
 
 #: The attestations that must be exempted with a backup. Without them it would not count, would look better
@@ -74,6 +75,20 @@ def pin_backup(store: Store, backup: StoredBackup, until: datetime, body: bytes)
         raise ObjectNotFoundError(
             f"pin {backup.key}", "retention is deleting the backup", hint=hint
         ) from None
+
+
+def renew_pin(store: Store, key: str, body: bytes) -> str | None:
+    """Rewrite the pin `key`, so that no earlier `unpin` matches it. Returns a warning on failure."""
+    try:
+        if read_small(store, key, len(body)) != body:
+            store.replace(store.head(key), body)
+    except StorageError as error:
+        return (
+            f"the earlier pin in {store.location} was not rewritten: {error.why}. If you have unpinned the "
+            "backup in the primary target, the next copy removes that pin; "
+            "to prevent that, pin it with a different --until"
+        )
+    return None
 
 
 def _delete_if_orphaned(store: Store, key: str, pin: str) -> None:

@@ -11,16 +11,14 @@ from bao_backup.adapters.audit_trail import current_user
 from bao_backup.cli.selection.backups import key_argument
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
-from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.catalog.selection import describe_fault, parse_future_time
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.formatting import format_time
 from bao_backup.core.retention.holds import Pin
-from bao_backup.flows.retention.pins import exempt_pinned, pin_backup, remove_exemption
-from bao_backup.flows.retention.release import release_hold
-from bao_backup.terminal.output import output_option, print_message, print_result
+from bao_backup.executor.pin import PinRequest, pin, unpin
+from bao_backup.terminal.output import output_option, print_result, print_warnings
 
 PIN_EPILOG = """\b
 Examples:
@@ -63,14 +61,10 @@ def pin_command(*, source: ClusterSelection, key: str, until: str | None, reason
     if backup.lost:
         hint = selected.describe_repair(backup.key) or "bao-backup list shows the other backups"
         raise ConfigurationError(f"pin {backup.key}", describe_fault(backup), hint=hint)
-    pin = Pin(key=backup.key, time=now, by=current_user(), reason=one_line(reason))
-    pin_backup(selected.store, backup, expiry, msgspec.json.encode(pin) + b"\n")
-    exemption = exempt_pinned(
-        selected.store, selected.target.target, backup, expiry, tags_are_known=not source.target
-    )
-    if exemption.warning:
-        print_message(f"warning: {exemption.warning}")
-    summary = _describe_pin(expiry, is_safe=exemption.is_safe)
+    body = msgspec.json.encode(Pin(key=backup.key, time=now, by=current_user(), reason=one_line(reason)))
+    outcome = pin(PinRequest(selected, backup, expiry, body + b"\n", by_url=bool(source.target)))
+    print_warnings(outcome.warnings)
+    summary = _describe_pin(expiry, is_safe=outcome.is_safe)
     print_result(output, f"{backup.key}\n{summary}", {"key": backup.key, "pinnedUntil": expiry})
 
 
@@ -86,25 +80,8 @@ def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: st
     """
     selected = select_backups(source, key=key, allow_foreign=False, failover=False)
     backup = selected.find(key)
-    if backup.pinned_until is None:
-        raise ConfigurationError(
-            f"unpin {backup.key}",
-            "the backup is not pinned",
-            hint="bao-backup list shows which backups are pinned",
-        )
-    if warning := remove_exemption(selected.store, selected.target.target, backup):
-        print_message(f"warning: {warning}")
-    warning = release_hold(
-        selected.store,
-        backup,
-        AttestationKind.UNPINNED,
-        by=current_user(),
-        reason=one_line(reason),
-        now=datetime.now(UTC),
-        signing_key=selected.signing_key,
-    )
-    if warning:
-        print_message(f"warning: {warning}")
+    warnings = unpin(selected, backup, by=current_user(), reason=one_line(reason), now=datetime.now(UTC))
+    print_warnings(filter(None, warnings))
     print_result(output, f"{backup.key}\nunpinned", {"key": backup.key, "pinnedUntil": None})
 
 
