@@ -9,12 +9,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from datetime import datetime
+from functools import partial
 from typing import NamedTuple
 
 from bao_backup import __version__
 from bao_backup.core.attestations.predicates import DiscardedBackup
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import is_broken
+from bao_backup.core.catalog.listing import find_forms, is_broken
 from bao_backup.core.catalog.name_matching import find_backups, is_id_prefix
 from bao_backup.core.catalog.names import (
     BREAK_GLASS_KIND,
@@ -47,7 +49,7 @@ from bao_backup.executor.tasks import drill
 from bao_backup.flows.barrier.prove import prove, raise_if_unreadable
 from bao_backup.flows.catalog.discard_filter import DiscardFilter, select_by_filter
 from bao_backup.flows.catalog.last_good import find_last_good, last_good_error
-from bao_backup.flows.retention.discard import check_not_held, discard
+from bao_backup.flows.retention.discard import check_not_held, discard, suggest_unpin
 from bao_backup.flows.retention.prune import BATCH_SIZE
 from bao_backup.flows.retention.verdicts import PolicyVerdicts
 from bao_backup.flows.run_context import RunContext
@@ -247,17 +249,41 @@ def _check_backup(
 ) -> Deletion:
     """Find out why the backup may be deleted. Raises if it may not, as when one of `marked` holds it."""
     receipt = find_receipt(target.store, backup.key)
-    check_not_held(backup, marked, receipt, context.clock.now())
+    now = context.clock.now()
+    may_be_good = request.allow_good or backup.kind in _NEVER_PRUNED_CLASSES
+    hint_if_pinned = partial(_hint_for_pinned, target, now, may_be_good=may_be_good)
+    check_not_held(backup, marked, receipt, now, hint_if_pinned)
     snapshot = head_if_exists(target.store, backup.key)
     if snapshot is None:
         cause = DiscardCause(ObjectNotFoundError.reason, "the snapshot is missing")
-    elif request.allow_good or backup.kind in _NEVER_PRUNED_CLASSES:
+    elif may_be_good:
         cause = _judge_by_policy(target, verdicts, backup, receipt)
     else:
         source = SnapshotSource(target.store, snapshot, context, receipt, target.recorder)
         fault = _confirm_damage(source, request.drill_request_for)
         cause = DiscardCause(fault.reason, fault.why)
     return Deletion(target, backup, snapshot, receipt, cause)
+
+
+def _hint_for_pinned(
+    target: SelectedBackups, now: datetime, backup: StoredBackup, *, may_be_good: bool
+) -> str:
+    """Say what to do about a pinned backup. Discarding a broken file must not release its good copies."""
+    if backup.proven and not may_be_good:  # as after a repair
+        return "it is not recorded as damaged; to delete a good backup, unpin it, and add --good"
+    if any(form.proven and form.is_pinned(now) for form in find_forms(target.backups(), backup.key)):
+        return suggest_unpin(backup)
+    lookup = target.lookup()
+    if lookup is None:
+        return f"unless another target has a good copy to repair it from, {suggest_unpin(backup)}"
+    lookup.targets.wait_for(lookup.targets.names)
+    if repair := target.describe_repair(backup.key):
+        return f"do not unpin it, since that may release its good copy, too; {repair}"
+    if lookup.targets.errors:
+        return (
+            "an unavailable target may have a good copy to repair it from, so retry once all targets respond"
+        )
+    return suggest_unpin(backup)
 
 
 def _find_last_good(

@@ -59,7 +59,7 @@ def discard_earlier(site, store=None, *, backups=None):
 @pytest.mark.parametrize(
     ("hold", "remedy"),
     [
-        (pin_key(EARLIER, FOREVER), f"bao-backup unpin {display_id(EARLIER)}"),
+        (pin_key(EARLIER, FOREVER), f"bao-backup unpin {EARLIER.rpartition('/')[2]}"),
         (attestation_key(KEY, "shrunk", SLOT), f"bao-backup accept {display_id(KEY)}"),
         (attestation_key(KEY, "forked", SLOT), f"bao-backup accept {display_id(KEY)}"),
         (f"{EARLIER}.later.json", "newer bao-backup"),

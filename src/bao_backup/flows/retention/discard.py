@@ -36,8 +36,17 @@ from bao_backup.flows.storage.read import head_if_exists
 from bao_backup.ports import Store
 
 
+def suggest_unpin(backup: StoredBackup) -> str:
+    """Return the hint to unpin this file. Its ID would select a good twin instead."""
+    return f"run bao-backup unpin {shell.operands(backup.key.rpartition('/')[2])} first"
+
+
 def check_not_held(
-    backup: StoredBackup, backups: Sequence[StoredBackup], receipt: Receipt | None, now: datetime
+    backup: StoredBackup,
+    backups: Sequence[StoredBackup],
+    receipt: Receipt | None,
+    now: datetime,
+    hint_if_pinned: Callable[[StoredBackup], str] = suggest_unpin,
 ) -> None:
     """Check that no pin, `shrunk` or `forked` mark, unknown attestation or lock protects the backup.
 
@@ -45,8 +54,7 @@ def check_not_held(
     """
     doing = f"discard {backup.key}"
     if backup.is_pinned(now):
-        hint = f"run bao-backup unpin {shell.operands(display_id(backup.key))} first"
-        raise ConfigurationError(doing, "the backup is pinned", hint=hint)
+        raise ConfigurationError(doing, "the backup is pinned", hint=hint_if_pinned(backup))
     for marked in marked_backups(backups, now):
         if is_held_by(marked, backup):
             name = shell.operands(display_id(marked.key))
