@@ -3,11 +3,12 @@
 import pytest
 from msgspec.structs import replace
 from tests.flows.backup.test_signatures import make_key
-from tests.flows.retention.timeline import Timeline, receipt_for
+from tests.flows.retention.timeline import Timeline, encrypted, receipt_for
 
 from bao_backup.adapters.keys.ed25519 import read_public_key
 from bao_backup.core.catalog.names import receipt_key
-from bao_backup.flows.catalog.latest_checks import find_replacement
+from bao_backup.flows.catalog.latest_checks import describe_missing_data, find_replacement
+from bao_backup.flows.storage.read import read_receipt
 
 
 @pytest.fixture
@@ -111,3 +112,41 @@ def test_a_recovered_backup_is_not_refused_by_a_marked_target_that_has_no_copy_o
     recovered = receipt_for(2, 40, "old")
     chosen = primary.backup(primary.put(recovered))
     assert find_replacement(target.store, chosen, target.backups(), (), recovered) is None
+
+
+@pytest.fixture
+def after_fallback(target):
+    """The keys of two full backups, a fallback's empty one that arrived last, and the marked one."""
+    full = back_up_all(target, (40, "old"), (45, "old"))
+    marked = target.back_up(3, 0, "new")
+    relayed = target.put(receipt_for(2, 0, "new"))
+    assert target.marked() == [marked]
+    return [*full, relayed, marked]
+
+
+def test_an_empty_backup_from_a_fallback_does_not_hide_the_new_cluster(target, after_fallback):
+    _, full, _, marked = after_fallback
+    assert offered_instead(target, marked) == full
+    assert full in describe_missing_data(target.store, target.backup(marked), target.backups())
+
+
+def test_the_backup_before_the_marks_previous_one_is_offered_if_that_is_unusable(target, after_fallback):
+    older, full, _, marked = after_fallback
+    target.spoil(receipt_key(full), "invalid")
+    assert offered_instead(target, marked) == older
+
+
+def test_a_marks_previous_backup_is_found_although_the_target_has_encrypted_it(target, after_fallback):
+    _, full, _, marked = after_fallback
+    copy = target.put(encrypted(read_receipt(target.store, full)))
+    for key in (receipt_key(full), full):
+        target.bucket.delete(key)
+    assert offered_instead(target, marked) == copy
+
+
+@pytest.mark.parametrize("how", ["invalid", "vanished", "archived", "denied"])
+def test_a_new_clusters_backup_is_still_refused_if_its_mark_is_unreadable(target, how):
+    full, empty = back_up_all(target, (40, "old"), (0, "new"))
+    (mark,) = target.backup(empty).attestations
+    target.spoil(mark, how)
+    assert offered_instead(target, empty) == full

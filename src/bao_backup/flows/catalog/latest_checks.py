@@ -10,14 +10,14 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import cache
-from itertools import islice
+from itertools import dropwhile, islice
 from typing import NamedTuple, TypeAlias
 
-from bao_backup.core.attestations.predicates import ForkedBackup
+from bao_backup.core.attestations.predicates import ForkedBackup, ShrunkBackup
 from bao_backup.core.attestations.statement import AttestationKind, PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key
-from bao_backup.core.catalog.names import parse_attestation_keys
+from bao_backup.core.catalog.names import folder_of, parse_attestation_keys, plain_key, relocate_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.errors.base import BaoBackupError
@@ -178,18 +178,34 @@ def _shrunk_with_predecessors(
         # Streams alone do not tell: `chosen` may be in another target, where its key has another suffix.
         if backup.taken > chosen.taken and stream_order(backup) > stream_order(chosen):
             continue
-        earlier_slots = _earlier_slots(backup, backups)
+        earlier_slots = _earlier_slots(store, backup, backups)
         if earlier := _predecessors(backup, backups, stream_order) + earlier_slots:
             yield backup, earlier, earlier_slots
 
 
-def _earlier_slots(marked: StoredBackup, backups: Sequence[StoredBackup]) -> list[StoredBackup]:
-    """Return the good backups whose keys are before that of `marked`, newest first.
+def _earlier_slots(
+    store: Readable, marked: StoredBackup, backups: Sequence[StoredBackup]
+) -> list[StoredBackup]:
+    """Return the good backups by slot, newest first: from the mark's `previous` one, then before `marked`.
 
     A target marks the first backup that arrives, and copies arrive by slot. So the stream before the marked
-    one may lack the data, too, and only this order shows the loss.
+    one may lack the data, too, and only this order shows the loss. A fallback's backup may arrive even later,
+    in a slot between the two backups that were compared.
     """
-    return list(good_backups(backups[backups.index(marked) + 1 :]))
+    previous = _read_previous_key(store, marked)
+    from_previous = dropwhile(lambda backup: plain_key(backup.key) != previous, backups)
+    candidates = (*from_previous, *backups[backups.index(marked) + 1 :])
+    return [backup for backup in good_backups(candidates) if backup != marked]
+
+
+def _read_previous_key(store: Readable, marked: StoredBackup) -> str | None:
+    """Return the plain key of the backup that a `shrunk` mark names. None if the mark is unreadable."""
+    *_, name = parse_attestation_keys(marked.attestations, {AttestationKind.SHRUNK})
+    try:
+        previous = read_attestation(store, name, ShrunkBackup).predicate.previous
+    except (StorageError, VerificationError):
+        return None
+    return plain_key(relocate_key(folder_of(marked.key), previous))
 
 
 def _stream_order(store: Readable) -> _StreamOrder:
@@ -248,7 +264,10 @@ def describe_missing_data(store: Readable, chosen: StoredBackup, backups: Sequen
     warnings = (
         _describe_loss(store, chosen, backup, predecessors)
         for backup in sorted(marked, key=stream_order)
-        for predecessors in (_predecessors(backup, backups, stream_order), _earlier_slots(backup, backups))
+        for predecessors in (
+            _predecessors(backup, backups, stream_order),
+            _earlier_slots(store, backup, backups),
+        )
     )
     return next(filter(None, warnings), "")
 
