@@ -411,7 +411,7 @@ class Catalogue:
                 replacement = find_replacement(self._store, backup, backups, self._trusted)
                 if ambiguity := replacement or find_fork(self._store, backup, backups):
                     raise ambiguity.to_error(ApiHints())
-            return BackupChoice(key=backup.key)
+            return BackupChoice(key=backup.key, key_is_latest=key == LATEST)
         if key == LATEST:
             return BackupChoice(latest=True)
         self._select_backups().check_url_matches_store(key)

@@ -183,6 +183,12 @@ def losses_since_peaks(peaks: Iterable[Peak], after: Inventory, percent: int) ->
     return _select_losses(_with_kinds(_diff_areas(peak_areas.values(), current_areas), after), after, percent)
 
 
+def count_lasting_entries(inventory: Inventory) -> int:
+    """Count the entries that stay until a user deletes them. Parts lie inside areas, so they do not add."""
+    lasting = _lasting_areas(inventory)
+    return sum(lasting[area.name].entries for area in inventory.areas if area.name in lasting)
+
+
 def is_loss(change: AreaChange, percent: int) -> bool:
     """Whether the area lost more than `percent` of its entries, and at least `MIN_LOST_ENTRIES`."""
     return change.lost >= MIN_LOST_ENTRIES and change.lost * 100 > change.entries_before * percent

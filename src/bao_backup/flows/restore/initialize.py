@@ -146,7 +146,7 @@ class InitFlow:
         seal = require_backup_seal(contents.inventory, keys_given=self._check_keys is not None)
         configured, former = self._wait_for_new_server(seal, backup.receipt)
         nodes, absent = split_new_and_absent(configured)
-        warnings = list(self.warnings)
+        warnings = [*self.warnings, *self._source.check_earlier_clusters(backup)]
         for node in nodes:
             check_new_node(node, contents.inventory, seal)
             warnings += self._compare_versions(backup, node)

@@ -195,6 +195,7 @@ class RestoreFlow:
 
         proposal = self._server.retry(check_server)
         cluster_warnings = self._source.check_shared_folder(backup, proposal.leader.cluster_id)
+        cluster_warnings += self._source.check_earlier_clusters(backup)
         self._safety.resolve_recipients(proposal)
         proposal = replace(proposal, warnings=(*proposal.warnings, *cluster_warnings))
         self._warn(proposal.warnings)

@@ -42,6 +42,7 @@ from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
+from bao_backup.flows.catalog.earlier_clusters import describe_earlier_clusters
 from bao_backup.flows.catalog.find import (
     complete_key,
     describe_nearby_folders,
@@ -199,6 +200,19 @@ class BackupSource:
             if candidate_id not in {"", selected_id} and not warning:
                 warning = f"the folder also has backups of the cluster {candidate_id}, as {candidate.key}"
         return (warning,) if warning else ()
+
+    def check_earlier_clusters(self, backup: VerifiedSource) -> tuple[str, ...]:
+        """Return warnings if `latest` or `before` selected a backup with less data than an earlier cluster's.
+
+        All targets are searched, since the disaster may have emptied the primary target, too. Never raises.
+        """
+        choice = self._settings.choice
+        folder = self._settings.source
+        is_named = bool(choice.key) and not choice.key_is_latest
+        if folder is None or backup.receipt is None or is_named or choice.cluster_id:
+            return ()
+        stores = [target.store for target in self._copies.available] if self._copies else [self._source]
+        return describe_earlier_clusters(stores, folder.prefix, backup.receipt, self._trusted, self._hints)
 
     def find(self) -> tuple[Stored, str]:
         """Return the selected object and its display location, without reading it.

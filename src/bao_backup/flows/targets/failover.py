@@ -73,6 +73,8 @@ class FailoverCopies:
         self.fork: Fork | None = None
         #: For "latest": set if a former cluster's backup has more data.
         self.replacement: ClusterReplacement | None = None
+        #: For "latest": the targets that responded, in order of preference.
+        self.available: Sequence[ListedTarget] = ()
         self._alternatives: Iterator[BackupCopy] = iter(alternatives)
         self._on_failover = on_failover
         #: The errors of the current copy, from its readers.

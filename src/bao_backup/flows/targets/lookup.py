@@ -140,7 +140,11 @@ class Lookup:
             choice.original if choice.fault else choice.copy, alternatives, self._warn_about_failover
         )
         copies.fork = self._find_fork(choice.original.backup)
-        copies.replacement = self._find_replacement(choice)
+        copies.available = [
+            *self.targets.wait_for(self.targets.authoritative),
+            *self.targets.wait_briefly(self.targets.copy_only),
+        ]
+        copies.replacement = self._find_replacement(choice, copies.available)
         if choice.fault:
             copies.switch_to(choice.copy, choice.fault)
         return copies
@@ -291,7 +295,9 @@ class Lookup:
                 targets.warn(f"{chosen.key} may be of either side of a fork: {mark}")
         return None
 
-    def _find_replacement(self, choice: _Choice) -> ClusterReplacement | None:
+    def _find_replacement(
+        self, choice: _Choice, available: Sequence[ListedTarget]
+    ) -> ClusterReplacement | None:
         """Detect that the chosen backup comes from a newly initialised cluster, which lacks the former data.
 
         All targets are checked, since the disaster may have emptied the primary target too. So a copy-only
@@ -299,7 +305,6 @@ class Lookup:
         """
         targets = self.targets
         chosen = choice.original
-        available = [*targets.wait_for(targets.authoritative), *targets.wait_briefly(targets.copy_only)]
         primary = [target for target in available if target.name == targets.names[0]]
         for target in available:
             replacement = find_replacement(

@@ -1,0 +1,36 @@
+"""Finds the clusters that a backup's cluster may have replaced, and that held more data."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import takewhile
+
+from bao_backup.core.catalog.backups import FOREVER
+from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.snapshot.inventory_diff import count_lasting_entries
+
+
+def find_fuller_earlier_clusters(selected: Receipt, receipts: Iterable[Receipt]) -> list[Receipt]:
+    """Return each earlier cluster's newest backup, if it has more lasting entries than `selected`.
+
+    A cluster is earlier if all its backups were taken before the first one of the selected cluster. A live
+    neighbour is not, nor is the empty cluster that a recovered one has replaced.
+
+    `receipts` are those of the folder, oldest first if their times are equal. The fullest is returned first.
+    """
+    cluster_id = selected.cluster.id
+    if not cluster_id:
+        return []
+    by_time = sorted((*receipts, selected), key=lambda receipt: receipt.taken or FOREVER)
+    before_first = list(takewhile(lambda receipt: receipt.cluster.id != cluster_id, by_time))
+    later_ids = {receipt.cluster.id for receipt in by_time[len(before_first) :]}
+    newest_by_id = {receipt.cluster.id: receipt for receipt in before_first}
+    # An adopted backup has no cluster id.
+    earlier_ids = sorted(newest_by_id.keys() - later_ids - {""})
+    newest = [newest_by_id[earlier_id] for earlier_id in earlier_ids]
+    fuller = [receipt for receipt in newest if _lasting_entries(receipt) > _lasting_entries(selected)]
+    return sorted(fuller, key=_lasting_entries, reverse=True)
+
+
+def _lasting_entries(receipt: Receipt) -> int:
+    return count_lasting_entries(receipt.inventory)

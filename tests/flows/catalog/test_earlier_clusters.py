@@ -1,0 +1,128 @@
+"""Which earlier clusters `latest` warns of, whether or not a backup is marked."""
+
+import pytest
+from msgspec.structs import replace
+from tests.fakes.store import Fault, FaultyStore
+from tests.flows.backup.test_signatures import make_key
+from tests.flows.retention.timeline import Timeline, encrypted, receipt_for
+from tests.flows.site import PREFIX
+
+from bao_backup.adapters.keys.ed25519 import read_public_key
+from bao_backup.core.catalog.names import receipt_key
+from bao_backup.core.errors.storage import StorageUnavailableError
+from bao_backup.core.snapshot.contents import Area
+from bao_backup.flows.catalog.earlier_clusters import describe_earlier_clusters
+from bao_backup.flows.catalog.hints import DocumentLookupHints
+
+NEW = receipt_for(9, 1, "new")
+
+
+def warnings_for(selected, *targets, trusted=()):
+    stores = [target.store for target in targets]
+    return describe_earlier_clusters(stores, PREFIX, selected, trusted, DocumentLookupHints())
+
+
+def named(warnings):
+    """Return the backups that the warnings say to restore."""
+    return [warning.split()[-1] for warning in warnings if "spec.source.key" in warning]
+
+
+def holding(*receipts):
+    target = Timeline()
+    for receipt in receipts:
+        target.put(receipt)
+    return target
+
+
+#: The slot, entries and cluster id of each backup, the position of the selected one, and those to be named.
+HISTORIES = {
+    "one entry more": ([(0, 2, "old"), (1, 1, "new")], 1, [0]),
+    "as many entries": ([(0, 1, "old"), (1, 1, "new")], 1, []),
+    "one cluster that shrank": ([(0, 9, "old"), (1, 1, "old")], 1, []),
+    "the newest backup is named": ([(0, 9, "old"), (1, 3, "old"), (2, 1, "new")], 2, [1]),
+    "only the newest backup counts": ([(0, 9, "old"), (1, 1, "old"), (2, 1, "new")], 2, []),
+    "refilled": ([(0, 3, "old"), (1, 1, "new"), (2, 3, "new")], 2, []),
+    "initialised twice": ([(0, 3, "old"), (1, 1, "second"), (2, 1, "third")], 2, [0]),
+    "the fullest comes first": ([(0, 2, "a"), (1, 4, "b"), (2, 3, "c"), (3, 1, "new")], 3, [1, 2, 0]),
+    "a live neighbour": ([(0, 9, "other"), (1, 1, "own"), (2, 9, "other"), (3, 1, "own")], 3, []),
+    "a neighbour that lives on after --before": ([(0, 9, "other"), (1, 1, "own"), (2, 9, "other")], 1, []),
+    "beside a live neighbour": ([(0, 3, "old"), (1, 1, "new"), (2, 9, "other"), (3, 1, "new")], 3, [0]),
+    "recovered": ([(0, 2, "old"), (1, 5, "new"), (2, 2, "old")], 2, []),
+    "an adopted backup before": ([(0, 9, ""), (1, 1, "new")], 1, []),
+    "an adopted backup is selected": ([(0, 9, "old"), (1, 1, "")], 1, []),
+    "a weekend of hourly backups": ([(0, 3, "old"), *((hour, 1, "new") for hour in range(1, 65))], 64, [0]),
+}
+
+
+@pytest.mark.parametrize(("series", "selected", "expected"), HISTORIES.values(), ids=HISTORIES)
+def test_only_an_earlier_clusters_newest_backup_with_more_entries_is_named(series, selected, expected):
+    receipts = [receipt_for(*backup) for backup in series]
+    warnings = warnings_for(receipts[selected], holding(*receipts))
+    assert (named(warnings), len(warnings)) == ([receipts[each].key for each in expected], len(expected))
+
+
+def test_clusters_are_ordered_by_their_streams_and_not_by_their_slots():
+    late_slot = receipt_for(1, 4, "old", streamed=4)
+    missed_slot = receipt_for(2, 1, "new", streamed=5)
+    target = holding(receipt_for(3, 3, "old"), late_slot, missed_slot, NEW)
+    assert named(warnings_for(NEW, target)) == [late_slot.key]
+
+
+@pytest.mark.parametrize(
+    ("areas", "parts"),
+    [
+        ({"logical/a": 2, "sys/token/id": 12, "sys/expire/id": 12}, {}),
+        ({"auth/a": 14}, {"auth/a/passing": 12}),
+        ({"logical/a": 2}, {"logical/a/names": 1, "logical/a/values": 1}),
+        ({"namespaces/a": 2}, {"namespaces/a/logical/b": 2}),
+    ],
+    ids=["logins", "secret ids", "a secret in KV 2", "a mount in a namespace"],
+)
+def test_transient_entries_do_not_count_and_no_entry_counts_twice(areas, parts):
+    old = receipt_for(0, 3, "old")
+    new = receipt_for(1, areas, "new")
+    counted = tuple(Area(name=name, entries=count, size=count) for name, count in parts.items())
+    new = replace(new, size=old.size + 100, inventory=replace(new.inventory, parts=counted))
+    assert named(warnings_for(new, holding(old, new))) == [old.key]
+
+
+def test_a_backup_in_several_targets_is_named_once_by_its_key_in_the_first():
+    old = receipt_for(0, 3, "old")
+    assert named(warnings_for(NEW, holding(old, NEW), holding(encrypted(old)))) == [old.key]
+
+
+def test_a_neighbours_later_backup_counts_in_whichever_target_it_is():
+    primary = holding(receipt_for(0, 9, "other"), receipt_for(1, 1, "new"), NEW)
+    assert warnings_for(NEW, primary, holding(receipt_for(2, 9, "other"))) == ()
+
+
+@pytest.mark.parametrize(
+    ("how", "failures"), [("invalid", 0), ("vanished", 0), ("archived", 0), ("denied", 1)]
+)
+def test_an_unreadable_receipt_hides_no_older_backup(how, failures):
+    older, newer = receipt_for(0, 3, "old"), receipt_for(1, 3, "old")
+    target = holding(older, newer, NEW)
+    target.spoil(receipt_key(newer.key), how)
+    warnings = warnings_for(NEW, target)
+    assert (named(warnings), len(warnings)) == ([older.key], 1 + failures)
+
+
+@pytest.mark.parametrize("call", ["list", "get"])
+def test_a_failing_target_is_reported_and_the_next_one_is_searched(call):
+    old = receipt_for(0, 3, "old")
+    failing = holding(old, NEW)
+    failing.store = FaultyStore(
+        failing.bucket, [Fault(call, StorageUnavailableError("read", "down"), times=9)]
+    )
+    warning, failure = warnings_for(NEW, failing, holding(old))
+    assert (named([warning]), "down" in failure) == ([old.key], True)
+
+
+def test_with_trusted_keys_an_unsigned_backup_is_never_named(tmp_path):
+    signing_key, pem = make_key(tmp_path)
+    target = Timeline()
+    target.signing_key = signing_key
+    signed = target.put(receipt_for(0, 3, "old"))
+    target.signing_key = None
+    target.put(receipt_for(1, 3, "old"))
+    assert named(warnings_for(NEW, target, trusted=[read_public_key(pem, "of the test")])) == [signed]
