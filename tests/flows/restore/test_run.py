@@ -234,6 +234,15 @@ def test_latest_refuses_another_clusters_backup_unless_its_cluster_id_is_given()
     assert site.run(choice=BackupChoice(latest=True, cluster_id="staging")).key == NEWER
 
 
+def test_before_is_not_refused_for_a_backup_of_this_server_that_was_taken_too_late() -> None:
+    """The new cluster has caught up on a slot that is before the requested time."""
+    site = RestoreSite()
+    site.cluster.cluster_id = "new"
+    site.backup(NEWER, after=7200)
+    assert site.run(choice=BackupChoice(before=hours(3))).key == EARLIER
+    site.check(data="old", submissions=1, safety=True)
+
+
 def test_latest_on_a_new_server_warns_if_the_folder_has_backups_of_two_clusters() -> None:
     """The newest backup may be from the wrong cluster. Only the user knows which one was lost."""
     site = RestoreSite()

@@ -186,9 +186,12 @@ class BackupSource:
         backups = build_catalog(store.list(folder.prefix), folder.prefix)
         for candidate in eligible_backups(choice, backups)[:_MAX_RECEIPTS_TO_SEARCH]:
             try:
-                candidate_id = read_receipt(store, candidate.key).cluster.id
+                candidate_receipt = read_receipt(store, candidate.key)
             except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
                 continue
+            if taken_too_late(choice, candidate_receipt):
+                continue
+            candidate_id = candidate_receipt.cluster.id
             if candidate_id == cluster_id:
                 raise BackupUnexpectedError(
                     f"restore {backup.location}",
