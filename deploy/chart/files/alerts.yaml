@@ -99,6 +99,7 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.name }} has lost much of its data, and the newest backups lack it."
           description: >-
             `bao-backup diff` shows the loss. If `bao-backup status` also shows `ClusterForked`, follow its steps first.
+            If the cluster came back empty, restore the earlier backup before you accept.
             Restore what is missing, or run `bao-backup accept`. Until then, retention keeps the older backups.
       - alert: BaoBackupDamaged
         expr: openbao_backup_finding{code="ScrubFailed", severity="critical"}

@@ -50,6 +50,13 @@ def test_the_hint_for_a_loss_suggests_accept_unless_that_backup_has_forked_in_so
     assert (FOLLOW_FORK_STEPS in hint) == has_forked
 
 
+def test_the_hint_for_a_loss_covers_an_empty_cluster_but_prints_no_restore_command():
+    """People would paste that command after an ordinary loss."""
+    before_accept, _, _ = loss_hint(LOSS).partition("bao-backup accept")
+    assert "empty" in before_accept
+    assert "bao-backup restore" not in loss_hint(LOSS)
+
+
 def test_the_hint_for_a_loss_suggests_restoring_the_data_unless_a_restore_removed_it():
     cause = describe_restore_cause(PastRestore(time=NOW, restored="old.snap"))
     assert "restore any data" in loss_hint(LOSS)

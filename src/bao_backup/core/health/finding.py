@@ -127,7 +127,9 @@ CODES = {
         "only once the pin has succeeded, run bao-backup accept",
     ),
     Code.INVENTORY_DROPPED: CodeFacts(
-        _WARNING, "review the loss with bao-backup diff; restore what is missing, then run bao-backup accept"
+        _WARNING,
+        "review the loss with bao-backup diff; restore what is missing, or the earlier backup if the cluster "
+        "came back empty, then run bao-backup accept",
     ),
     Code.ENCRYPTION_STOPPED: CodeFacts(
         _WARNING, "turn encryption back on; if intended, this clears in 30 days"

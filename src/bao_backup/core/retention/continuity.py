@@ -119,7 +119,10 @@ def loss_hint(loss: str, *forks: str) -> str:
     review = f"bao-backup diff {other_ids[0]} {shrunk_id}" if other_ids else f"bao-backup show {shrunk_id}"
     if RESTORE_CAUSE_PHRASE in loss:
         return f"do not undo the restore if it was intended: check with {review}, and {last_step}"
-    return f"review the loss with {review}; restore any data deleted by mistake, and {last_step}"
+    return (
+        f"review the loss with {review}; if the cluster came back empty, restore the earlier backup before "
+        f"you accept; restore any data deleted by mistake, and {last_step}"
+    )
 
 
 def describe_loss_hold(loss: str, fork: str) -> str:
