@@ -33,7 +33,7 @@ pytestmark = pytest.mark.servers
 KEPT = {"password": "kept"}
 
 
-def lose_cluster(folder, name, authority, seal=""):
+def lose_cluster(folder, name, authority, seal="", *, empty=False):
     """Back up a new cluster and stop it.
 
     Without an automatic seal, it needs three of its five unseal keys.
@@ -47,7 +47,8 @@ def lose_cluster(folder, name, authority, seal=""):
             node.call_api("PUT", "sys/unseal", {"key": key})
         old.wait_for_leader()
         old.call_api("PUT", "sys/mounts/secret", {"type": "kv"})
-        old.write_secret("app", KEPT)
+        if not empty:
+            old.write_secret("app", KEPT)
         (folder / "backups").mkdir()
         (folder / "keys").write_text("\n".join(keys))
         target = f"file://{folder / 'backups'}"
@@ -206,6 +207,16 @@ def test_the_printed_join_and_unseal_commands_work_with_client_certificates(
             subprocess.run(words, env={"HOME": str(tmp_path)}, check=True, timeout=60 * SLOWER)
         cluster.wait_for_leader(60)
     assert_serves(cluster, lost)
+
+
+@pytest.mark.parametrize("server_name", [OPENBAO], indirect=True)
+def test_restore_init_warns_of_an_earlier_cluster_with_more_data(site, lost, new, authority, tmp_path):
+    """One secret is too small a loss for a `shrunk` mark."""
+    empty = lose_cluster(tmp_path / "empty", lost.name, authority, empty=True)
+    shutil.copytree(lost.file.parent, empty.file.parent, dirs_exist_ok=True)
+    ended = begin(site, empty, new(), "--unseal-keys", empty.keys_file).wait(120)
+    assert (ended.code, ended.result["key"]) == (0, empty.key), ended.err
+    assert any(lost.key in warning for warning in ended.result["warnings"])
 
 
 @pytest.mark.parametrize("primary_is_lost", [False, True])
