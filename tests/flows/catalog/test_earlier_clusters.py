@@ -5,7 +5,6 @@ from msgspec.structs import replace
 from tests.fakes.store import Fault, FaultyStore
 from tests.flows.backup.test_signatures import make_key
 from tests.flows.retention.timeline import Timeline, encrypted, receipt_for
-from tests.flows.site import PREFIX
 
 from bao_backup.adapters.keys.ed25519 import read_public_key
 from bao_backup.core.catalog.names import receipt_key
@@ -19,7 +18,7 @@ NEW = receipt_for(9, 1, "new")
 
 def warnings_for(selected, *targets, trusted=()):
     stores = [target.store for target in targets]
-    return describe_earlier_clusters(stores, PREFIX, selected, trusted, DocumentLookupHints())
+    return describe_earlier_clusters(stores, selected, trusted, DocumentLookupHints())
 
 
 def named(warnings):

@@ -136,6 +136,17 @@ def test_the_backup_before_the_marks_previous_one_is_offered_if_that_is_unusable
     assert offered_instead(target, marked) == older
 
 
+def test_a_marked_slot_is_not_its_own_predecessor_if_the_previous_backup_is_unusable(target):
+    """The previous backup has a later slot than the marked one, which the new cluster caught up on."""
+    older = target.back_up(0, 40, "old")
+    full = target.back_up(2, 40, "old")
+    target.back_up(1, 0, "new", streamed=4)
+    target.put(receipt_for(3, 0, "new"))
+    newest = target.back_up(5, 0, "new")
+    target.spoil(receipt_key(full), "invalid")
+    assert offered_instead(target, newest) == older
+
+
 def test_a_marks_previous_backup_is_found_although_the_target_has_encrypted_it(target, after_fallback):
     _, full, _, marked = after_fallback
     copy = target.put(encrypted(read_receipt(target.store, full)))

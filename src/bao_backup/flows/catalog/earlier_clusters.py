@@ -11,7 +11,7 @@ from itertools import islice
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.earlier_clusters import find_fuller_earlier_clusters
 from bao_backup.core.catalog.listing import build_catalog
-from bao_backup.core.catalog.names import plain_key
+from bao_backup.core.catalog.names import folder_of, plain_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.errors.base import BaoBackupError
@@ -26,11 +26,7 @@ MAX_BACKUPS = 200
 
 
 def describe_earlier_clusters(
-    stores: Iterable[Readable],
-    prefix: str,
-    selected: Receipt,
-    trusted: Sequence[PublicKey],
-    hints: LookupHints,
+    stores: Iterable[Readable], selected: Receipt, trusted: Sequence[PublicKey], hints: LookupHints
 ) -> tuple[str, ...]:
     """Return a warning for each earlier cluster whose newest backup has more data than `selected`.
 
@@ -40,7 +36,7 @@ def describe_earlier_clusters(
     failures = []
     for store in stores:
         try:
-            _add_receipts(receipts, store, prefix, trusted)
+            _add_receipts(receipts, store, folder_of(selected.key), trusted)
         except BaoBackupError as error:
             failures.append(f"cannot check {store.location} for an earlier cluster's backups: {error.why}")
     warnings = (

@@ -136,12 +136,9 @@ def find_replacement(
     `backups` are one target's, newest first. If none is marked, the store is not read. `receipt` is that of
     `chosen`, which may be in another target.
     """
-    losses = list(_shrunk_with_predecessors(store, chosen, backups))
-    if not losses:
-        return None
     replacement: ClusterReplacement | None = None
     fullest: Receipt | None = None
-    for marked, earlier, earlier_slots in losses:
+    for marked, earlier, earlier_slots in _shrunk_with_predecessors(store, chosen, backups):
         try:
             receipt = receipt or read_receipt(store, chosen.key)
             before = _first_valid_receipt(store, earlier, trusted)
@@ -192,10 +189,12 @@ def _earlier_slots(
     one may lack the data, too, and only this order shows the loss. A fallback's backup may arrive even later,
     in a slot between the two backups that were compared.
     """
+    position = backups.index(marked)
+    later = backups[:position]
+    earlier = backups[position + 1 :]
     previous = _read_previous_key(store, marked)
-    from_previous = dropwhile(lambda backup: plain_key(backup.key) != previous, backups)
-    candidates = (*from_previous, *backups[backups.index(marked) + 1 :])
-    return [backup for backup in good_backups(candidates) if backup != marked]
+    from_previous = dropwhile(lambda backup: plain_key(backup.key) != previous, (*later, *earlier))
+    return list(good_backups((*from_previous, *earlier)))
 
 
 def _read_previous_key(store: Readable, marked: StoredBackup) -> str | None:

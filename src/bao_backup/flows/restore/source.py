@@ -210,12 +210,11 @@ class BackupSource:
         All targets are searched, since the disaster may have emptied the primary target, too. Never raises.
         """
         choice = self._settings.choice
-        folder = self._settings.source
         is_named = bool(choice.key) and not choice.key_is_latest
-        if folder is None or backup.receipt is None or is_named or choice.cluster_id:
+        if backup.receipt is None or is_named or choice.cluster_id:
             return ()
         stores = [target.store for target in self._copies.available] if self._copies else [self._source]
-        return describe_earlier_clusters(stores, folder.prefix, backup.receipt, self._trusted, self._hints)
+        return describe_earlier_clusters(stores, backup.receipt, self._trusted, self._hints)
 
     def find(self) -> tuple[Stored, str]:
         """Return the selected object and its display location, without reading it.
