@@ -65,7 +65,9 @@ def shrink(reader):
     printed = reader.run("bao-backup backup --config clusters.yaml", SHRUNK)
     assert "bao-backup accept" in printed
     follow(reader, printed.replace("bao-backup accept", ""))  # the page's own step accepts it
-    reader.choose(reader.site.backups()[-1])
+    # Both backups may be from the same second, so their keys do not give the order.
+    (marked,) = set(reader.site.backups()) & set(printed.splitlines())
+    reader.choose(marked)
 
 
 @cue(how_to("everyday"), "bao-backup accept")
