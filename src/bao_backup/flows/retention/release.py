@@ -211,9 +211,8 @@ def _propagate_release(
 ) -> bool:
     """Repeat the source's release `name` for the backup `copy_key` in the destination.
 
-    Copies the release's attestation, and deletes the marks or pins that it cleared in the source,
-    unless the backup's twin there still has them. Returns False, without a change, if the destination has
-    none of them.
+    Copies the release's attestation, and deletes the marks or pins that it cleared in the source, unless
+    the backup's twin there still has them. Returns False, without a change, if the destination has none.
     """
     marks = releasable_marks(name, read_attestation(source, name, ReleasedBackup).predicate)
     forms = (name.backup, twin_key(name.backup))
@@ -228,12 +227,12 @@ def _propagate_release(
         raise UntrustedBackupError(
             f"read {attestation_key(*name)}", "the attestation changed while it was being read"
         )
-    _copy_attestation(source, destination, attestation_key(*name), copy_key)
+    copy_unless_present(source, destination, attestation_key(*name), copy_key)
     for mark in to_delete:
         destination.delete(mark.key)
         for key in forms:
             with suppress(ObjectNotFoundError):  # it exists if a user pinned it again with the same expiry
-                _copy_attestation(source, destination, companion_key_for(key, mark.key), copy_key)
+                copy_unless_present(source, destination, companion_key_for(key, mark.key), copy_key)
     return True
 
 
@@ -241,7 +240,8 @@ def _mark_for_copy(copy_key: str, mark: ClearedMark) -> ClearedMark:
     return replace(mark, key=companion_key_for(copy_key, mark.key))
 
 
-def _copy_attestation(source: Store, destination: Store, key: str, copy_key: str) -> None:
+def copy_unless_present(source: Store, destination: Store, key: str, copy_key: str) -> None:
+    """Copy the pin, mark or release `key` to the backup `copy_key`, unless that has its own of this name."""
     with suppress(ObjectExistsError):
         destination.create(companion_key_for(copy_key, key), read_small(source, key, MAX_ATTESTATION_BYTES))
 

@@ -38,7 +38,7 @@ from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.attestations.statements import read_attestation, record_fallback, record_verification
 from bao_backup.flows.retention.copy_continuity import CopyContinuity
 from bao_backup.flows.retention.holds import read_breaks
-from bao_backup.flows.retention.release import was_released
+from bao_backup.flows.retention.release import copy_unless_present, was_released
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import (
     check_against_receipt,
@@ -253,7 +253,7 @@ class CopyFlow:
                 for name in names:
                     with suppress(ObjectNotFoundError):  # deleted since the LIST
                         if not was_released(self._source, self._destination, name, existing_keys):
-                            self._copy_attestation(self._source, name, copy_key)
+                            self._copy_attestation(name, copy_key)
             except (StorageError, VerificationError) as error:
                 yield failed_verdict(key, error)
 
@@ -287,13 +287,12 @@ class CopyFlow:
     def _open(self, store: Store, key: str) -> SnapshotSource:
         return SnapshotSource(store, store.head(key), self._context, read_receipt(store, key))
 
-    def _copy_attestation(self, origin: Store, name: str, copy_key: str) -> None:
-        body = read_small(origin, name, MAX_ATTESTATION_BYTES)
-        try:
+    def _copy_attestation(self, name: str, copy_key: str) -> None:
+        if parse_attestation_keys([name], _HOLD_KINDS):
+            copy_unless_present(self._source, self._destination, name, copy_key)
+        else:
+            body = read_small(self._source, name, MAX_ATTESTATION_BYTES)
             self._write_small(companion_key_for(copy_key, name), body)
-        except ObjectExistsError:
-            if not parse_attestation_keys([name], _HOLD_KINDS):
-                raise
 
     def _has_receipt(self, key: str) -> bool:
         """Whether the backup's receipt is still in the source. Retention deletes the receipt first."""
@@ -333,9 +332,9 @@ class CopyFlow:
         # The twin's pins go first: an `unpin` of the broken file releases only the pins that no twin has.
         for name in pin_keys(self._attestations_by_copy.get(twin_key(receipt.key), ())):
             with suppress(ObjectNotFoundError):  # unpinned since the LIST
-                self._copy_attestation(self._destination, name, receipt.key)
+                copy_unless_present(self._destination, self._destination, name, receipt.key)
         for name in (*_exclude_kinds(backup.attestations, _STORE_LOCAL_KINDS), *backup.unknown):
-            self._copy_attestation(self._source, name, receipt.key)
+            self._copy_attestation(name, receipt.key)
         if self._continuity is not None:
             self._continuity.admit(backup, receipt, read_breaks(self._source, backup))
 
