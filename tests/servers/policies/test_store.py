@@ -703,9 +703,12 @@ def test_retention_keeps_a_backup_under_legal_hold_and_deletes_the_next_one(open
     hold = b"<LegalHold><Status>ON</Status></LegalHold>"
     digest = base64.b64encode(hashlib.md5(hold, usedforsecurity=False).digest()).decode()
     locking.root.call_api("PUT", f"/held/{held}", {"legal-hold": ""}, hold, {"content-md5": digest})
+    assert site.run("verify", CLUSTER, held).code == 0
+    (attestation,) = (key for key in least.place.visible() if key.startswith(f"{held}.verified-"))
     second, third = least.back_up().result, least.back_up().result
     assert third["retention"]["dropped"] == [second["key"]]
     assert proven(least) == {held, third["key"]}
+    assert attestation in least.place.visible()
 
 
 def test_discard_with_the_prune_policy_is_refused_until_a_legal_hold_is_lifted(openbao, site, locking):
