@@ -1,4 +1,4 @@
-"""The administrator, who holds the root token and the store's root keys, and runs what `policy` prints."""
+"""The administrator, who manages the server's logins and the store's users, and runs what `policy` prints."""
 
 import secrets
 import tempfile

@@ -4,16 +4,28 @@ from __future__ import annotations
 
 import os
 import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from tests.fakes.cloud_tools import SHELLS
 from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.logins import create_token
 from tests.servers.places import FolderPlace
 from tests.servers.program import Ended, Site
 
 CLUSTER = "least"
+#: What the administrator of Vault's tutorial on policies may do with policies and logins. It may list the
+#: auth methods, but may not read any single one.
+ADMINISTRATOR = """
+path "sys/policies/acl" { capabilities = ["list"] }
+path "sys/policies/acl/*" { capabilities = ["create", "read", "update", "delete", "list", "sudo"] }
+path "auth/*" { capabilities = ["create", "read", "update", "delete", "list", "sudo"] }
+path "sys/auth" { capabilities = ["read"] }
+path "sys/auth/*" { capabilities = ["create", "update", "delete", "sudo"] }
+"""
 
 
 @dataclass
@@ -59,6 +71,18 @@ def tokens(cluster: RaftCluster) -> set[str]:
     return set(cluster.call_api("LIST", "auth/token/accessors")["data"]["keys"])
 
 
+@contextmanager
+def administrator(cluster: RaftCluster, rules: str = ADMINISTRATOR) -> Iterator[str]:
+    """Yield a token with these rules. Afterwards, revoke it and delete its policy."""
+    cluster.policy("script-runner", rules)
+    token = create_token(cluster, ["script-runner"])
+    try:
+        yield token
+    finally:
+        cluster.call_api("PUT", "auth/token/revoke", {"token": token})
+        cluster.call_api("DELETE", "sys/policies/acl/script-runner")
+
+
 def paste(
     cluster: RaftCluster,
     script: str,
@@ -70,25 +94,22 @@ def paste(
 ) -> str:
     """Run a script in this folder, where `bao` is the server's own command line. Returns its standard error.
 
-    Without `token`, it runs with the root token.
+    Without `token`, it runs as the `ADMINISTRATOR`, because a root token would hide missing permissions.
     """
     tools = folder / "tools"
     if not tools.exists():
         tools.mkdir(parents=True)
         (tools / "bao").symlink_to(cluster.binary)
-    given = {
-        "ADDR": cluster.leader().url,
-        "TOKEN": token or cluster.root_token,
-        "CACERT": str(cluster.ca_file),
-    }
-    variables = {f"{tool}_{name}": value for tool in ("VAULT", "BAO") for name, value in given.items()}
-    done = subprocess.run(
-        [*shell.split(), "-c", script],
-        cwd=folder,
-        env=variables | {"PATH": f"{tools}:{os.environ['PATH']}", "HOME": str(folder)},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
+    with nullcontext(token) if token else administrator(cluster) as login:
+        given = {"ADDR": cluster.leader().url, "TOKEN": login, "CACERT": str(cluster.ca_file)}
+        variables = {f"{tool}_{name}": value for tool in ("VAULT", "BAO") for name, value in given.items()}
+        done = subprocess.run(
+            [*shell.split(), "-c", script],
+            cwd=folder,
+            env=variables | {"PATH": f"{tools}:{os.environ['PATH']}", "HOME": str(folder)},
+            capture_output=True,
+            text=True,
+            check=False,
+        )
     assert bool(done.returncode) == fails, done.stdout + done.stderr
     return done.stderr

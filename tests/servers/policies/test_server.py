@@ -18,7 +18,7 @@ from tests.harness.process import wait_until
 from tests.harness.storage.identities import OpenIdIssuer
 from tests.project.tree import ROOT
 from tests.servers.places import FolderPlace
-from tests.servers.policies.site import CLUSTER, Printed, by_secret, tokens
+from tests.servers.policies.site import ADMINISTRATOR, CLUSTER, Printed, administrator, by_secret, tokens
 from tests.servers.program import Site
 
 from bao_backup.adapters.openbao import HttpBao
@@ -42,6 +42,8 @@ pytestmark = pytest.mark.servers
 
 _number = itertools.count(1)
 
+JSON_FORMAT = "export BAO_FORMAT=json VAULT_FORMAT=json\n"
+
 Rules = dict[str, tuple[str, ...]]
 
 
@@ -63,10 +65,13 @@ def printed(openbao: RaftCluster, site: Site, in_folder: FolderPlace) -> Printed
 def test_the_printed_script_creates_a_login_that_backs_up_without_warnings(
     printed: Printed, tmp_path: Path, method: str, files: tuple[str, ...], shell: str
 ) -> None:
-    """The script is pasted unchanged into each shell, and the backup leaves no token behind."""
+    """The script is pasted unchanged into each shell, and the backup leaves no token behind.
+
+    The shell's output format must not put quotes into the files.
+    """
     printed.describe(by_secret(method, printed.mount if method != "token" else ""))
     script = printed.script()
-    printed.paste(script, tmp_path / "pasted", shell=shell)
+    printed.paste(JSON_FORMAT + script, tmp_path / "pasted", shell=shell)
     # Neither a second run nor a run in which every command fails may harm the first login.
     printed.paste(script, tmp_path / "again", shell=shell)
     printed.paste(f"set +e\n{script}", tmp_path / "pasted", token="expired", fails=True)
@@ -75,6 +80,34 @@ def test_the_printed_script_creates_a_login_that_backs_up_without_warnings(
     ended = printed.back_up()
     assert (ended.code, ended.result.get("warnings", [])) == (0, []), ended.err
     assert tokens(printed.openbao) == before
+
+
+def test_the_script_for_restores_saves_a_valid_token_if_the_shells_format_is_json(printed, tmp_path):
+    printed.describe(by_secret("approle", printed.mount))
+    printed.paste(JSON_FORMAT + printed.script("--for", "restore"), tmp_path)
+    token = (tmp_path / "token").read_text()
+    assert printed.openbao.call_api("GET", LOOKUP_PATH, token=token)["data"]["policies"] == ["bao-restore"]
+
+
+def test_the_script_runs_twice_with_a_token_that_may_read_its_auth_method_but_no_list(printed, tmp_path):
+    printed.describe(by_secret("approle", printed.mount))
+    only_this_mount = f"""
+        path "sys/auth" {{ capabilities = ["deny"] }}
+        path "sys/auth/{printed.mount}" {{ capabilities = ["read", "update", "sudo"] }}
+    """
+    with administrator(printed.openbao, ADMINISTRATOR + only_this_mount) as token:
+        for folder in ("first", "second"):
+            printed.paste(printed.script(), tmp_path / folder, token=token)
+            assert (tmp_path / folder / "secret_id").read_text()
+
+
+def test_the_script_enables_a_nested_mount_once_although_another_has_a_similar_path(printed, tmp_path):
+    mount = f"{printed.mount}/app.role"
+    printed.openbao.call_api("POST", f"sys/auth/{mount}-old", {"type": "approle"})
+    printed.describe(by_secret("approle", f"{mount}/"))
+    for _ in range(2):
+        printed.paste(printed.script(), tmp_path)
+    assert printed.openbao.call_api("LIST", f"auth/{mount}/role")["data"]["keys"] == ["bao-backup"]
 
 
 def test_the_script_shows_permission_denied_if_it_may_not_read_the_auth_method(printed, tmp_path):

@@ -31,6 +31,8 @@ _TOKEN_TTL = "768h"  # noqa: S105 - a duration
 #: What `bao read` says of a path that holds nothing.
 _NO_VALUE = "No value found"
 _DENIED = "Code: 403"
+#: For output that a script parses or saves. With BAO_FORMAT=json, `-field` would print its value in quotes.
+_PLAIN_TEXT = "-format=table"
 #: What the method ldap reports as its URL while it has no configuration.
 _DEFAULT_LDAP_URL = "ldap://127.0.0.1"
 #: How a command writes a token setting of each type.
@@ -113,12 +115,11 @@ def _kubernetes_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[
 def _approle_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     role = f"auth/{auth.mount}/role/{auth.role}"
     write = shell_command("bao", "write", role, *_token_parameters(request, policy))
+    new_secret_id = shell_command("bao", "write", "-f", _PLAIN_TEXT, "-field=secret_id", f"{role}/secret-id")
     credentials = (
         "umask 077",
-        save_output(shell_command("bao", "read", "-field=role_id", f"{role}/role-id"), "role_id"),
-        save_output(
-            shell_command("bao", "write", "-f", "-field=secret_id", f"{role}/secret-id"), "secret_id"
-        ),
+        save_output(_read_field(f"{role}/role-id", "role_id"), "role_id"),
+        save_output(new_secret_id, "secret_id"),
     )
     steps = (
         _enable_method_step(auth),
@@ -134,7 +135,13 @@ def _approle_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Pol
     if request.purpose is not Purpose.RESTORE:
         return steps
     login = shell_command(
-        "bao", "write", "-field=token", f"auth/{auth.mount}/login", "role_id=@role_id", "secret_id=@secret_id"
+        "bao",
+        "write",
+        _PLAIN_TEXT,
+        "-field=token",
+        f"auth/{auth.mount}/login",
+        "role_id=@role_id",
+        "secret_id=@secret_id",
     )
     why = "For restore --token-file, log in and write the token to a file."
     return (*steps, PolicyStep(why=why, commands=(save_output(login, "token"),)))
@@ -256,6 +263,7 @@ def _token_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Polic
         "-no-default-policy",
         f"-policy={policy}",
         f"{lifetime}={_TOKEN_TTL}",
+        _PLAIN_TEXT,
         "-field=token",
     )
     if request.purpose is Purpose.RESTORE:
@@ -317,7 +325,10 @@ def _enable_method_step(
     With `body`, it writes that JSON instead, and only compares `settings` with an existing configuration.
     """
     enable = shell_command("bao", "auth", "enable", f"-path={auth.mount}", auth.method)
-    read = shell_command("bao", "read", f"sys/auth/{auth.mount}")
+    # Some administrators may read only this mount, and others only the list of all mounts.
+    read_mount = shell_command("bao", "read", f"sys/auth/{auth.mount}")
+    find_in_list = _read_field("sys/auth", f"{auth.mount}/")
+    read = f"{{ {read_mount} || {find_in_list}; }}"
     why = "Enable the auth method, unless it is already enabled."
     if not settings:
         return PolicyStep(why=why, commands=(subshell(create_if_missing(read, enable)),))
@@ -347,8 +358,7 @@ def _compare_setting(path: str, setting: str) -> str:
 
 
 def _read_field(path: str, field: str) -> str:
-    # With BAO_FORMAT=json, the value would come in quotes.
-    return shell_command("bao", "read", "-format=table", f"-field={field}", path)
+    return shell_command("bao", "read", _PLAIN_TEXT, f"-field={field}", path)
 
 
 def token_settings(request: PolicyRequest, policy: str) -> dict[str, Any]:

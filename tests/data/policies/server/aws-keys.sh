@@ -27,7 +27,7 @@ bao policy write bao-backup bao-backup.hcl
 # 2. Enable the auth method, unless it is already enabled.
 (
   set -e
-  if output=$(bao read sys/auth/approle 2>&1); then
+  if output=$({ bao read sys/auth/approle || bao read -format=table -field=approle/ sys/auth; } 2>&1); then
     :
   else
     bao auth enable -path=approle approle || { printf '%s\n' "$output" >&2; exit 1; }
@@ -43,11 +43,11 @@ bao write auth/approle/role/bao-backup token_policies=bao-backup token_no_defaul
 umask 077
 (
   set -e
-  output=$(bao read -field=role_id auth/approle/role/bao-backup/role-id)
+  output=$(bao read -format=table -field=role_id auth/approle/role/bao-backup/role-id)
   printf %s "$output" > role_id
 )
 (
   set -e
-  output=$(bao write -f -field=secret_id auth/approle/role/bao-backup/secret-id)
+  output=$(bao write -f -format=table -field=secret_id auth/approle/role/bao-backup/secret-id)
   printf %s "$output" > secret_id
 )

@@ -31,7 +31,7 @@ bao policy write bao-backup bao-backup.hcl
   configure() {
     bao write auth/kubernetes/config kubernetes_host=https://kubernetes.default.svc
   }
-  if output=$(bao read sys/auth/kubernetes 2>&1); then
+  if output=$({ bao read sys/auth/kubernetes || bao read -format=table -field=kubernetes/ sys/auth; } 2>&1); then
     if output=$(bao read auth/kubernetes/config 2>&1); then
       found=$(bao read -format=table -field=kubernetes_host auth/kubernetes/config)
       [ "$found" = https://kubernetes.default.svc ] || printf 'warning: %s\n' \

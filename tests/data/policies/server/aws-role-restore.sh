@@ -59,7 +59,7 @@ bao policy write bao-restore bao-restore.hcl
       oidc_discovery_url=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC \
       bound_issuer=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC
   }
-  if output=$(bao read sys/auth/jwt-operator 2>&1); then
+  if output=$({ bao read sys/auth/jwt-operator || bao read -format=table -field=jwt-operator/ sys/auth; } 2>&1); then
     if output=$(bao read auth/jwt-operator/config 2>&1); then
       found=$(bao read -format=table -field=oidc_discovery_url auth/jwt-operator/config)
       [ "$found" = https://oidc.eks.eu-central-1.amazonaws.com/id/ABC ] || printf 'warning: %s\n' \

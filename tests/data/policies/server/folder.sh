@@ -36,6 +36,7 @@ bao policy write bao-backup bao-backup.hcl
 umask 077
 (
   set -e
-  output=$(bao token create -orphan -no-default-policy -policy=bao-backup -period=768h -field=token)
+  output=$(bao token create -orphan -no-default-policy -policy=bao-backup -period=768h -format=table \
+    -field=token)
   printf %s "$output" > token
 )

@@ -27,7 +27,7 @@ bao policy write bao-backup bao-backup.hcl
 # 2. Enable the auth method, unless it is already enabled.
 (
   set -e
-  if output=$(bao read sys/auth/userpass 2>&1); then
+  if output=$({ bao read sys/auth/userpass || bao read -format=table -field=userpass/ sys/auth; } 2>&1); then
     :
   else
     bao auth enable -path=userpass userpass || { printf '%s\n' "$output" >&2; exit 1; }
