@@ -37,11 +37,45 @@ def test_a_converted_configuration_passes_check_and_backup_without_edits(
         assert command(name, config=Path(NEW)).code == 0
 
 
-def test_converting_a_chart_prints_the_command_for_its_new_role_before_check(command, world):
+def test_converting_a_chart_prints_the_command_for_its_new_role_before_kubectl(command, world):
     (world.folder / "values.yaml").write_text(yaml.safe_dump({"snapshotAgent": {"enabled": True}}))
     *_, first, last = command("convert", "values.yaml", "--file", NEW, config=None).err.splitlines()
     script = command(*first.partition("bao-backup ")[2].split(), config=None).out
-    assert ("auth/kubernetes/role/bao-backup " in script, "bao-backup check" in last) == (True, True)
+    assert "auth/kubernetes/role/bao-backup " in script
+    assert last.endswith(f"kubectl apply -f {NEW}")
+
+
+def agent_file(auth):
+    return {"vault": {"auth": auth}, "snapshots": {"storages": {"gcp": {"bucket": "b"}}}}
+
+
+@pytest.mark.parametrize(
+    ("old", "asks", "next_program"),
+    [
+        ({"snapshotAgent": {"enabled": True}}, True, "kubectl apply"),
+        ({"snapshotAgent": {"enabled": True}, "global": {"namespace": "safe"}}, False, "kubectl apply"),
+        ({"config": agent_file({"approle": {"role": "r", "secret": "s"}})}, True, "kubectl apply"),
+        (agent_file({"kubernetes": {"role": "r"}}), True, "kubectl apply"),
+        (
+            {"vault_auth_method": "k8s", "k8s_auth_role": "r", "google_storage": {"bucket": "b"}},
+            True,
+            "kubectl apply",
+        ),
+        (agent_file({"token": "t"}), False, "bao-backup check"),
+    ],
+    ids=["chart", "chart with namespace", "chart with AppRole", "agent", "older agent", "token"],
+)
+def test_a_document_for_kubernetes_asks_for_its_namespace_and_is_applied_next(
+    command, world, old, asks, next_program
+):
+    """The request is only a comment, since a placeholder would make `policy` fail."""
+    (world.folder / "old.yaml").write_text(yaml.safe_dump(old))
+    answer = command("convert", "old.yaml", "--file", NEW, config=None)
+    text = (world.folder / NEW).read_text()
+    assert (answer.code, text.count("# CHECK: metadata.namespace")) == (0, int(asks))
+    assert yaml.safe_load(text)["metadata"].get("namespace") == old.get("global", {}).get("namespace")
+    assert next_program in answer.err.splitlines()[-1]
+    assert command("policy", "server", config=Path(NEW)).code == 0
 
 
 def test_convert_lists_the_secrets_that_the_old_configuration_lacks(command: Command, world: World) -> None:

@@ -30,8 +30,8 @@ from bao_backup.user_input import load_toml, read_text
 
 EPILOG = """\b
 Examples:
-  vault read -format=json sys/storage/raft/snapshot-auto/config/daily \\
-    > daily.json
+  vault read -namespace=/ -format=json \\
+    sys/storage/raft/snapshot-auto/config/daily > daily.json
   bao-backup convert daily.json --address https://vault-0.example:8200
   bao-backup convert /etc/vault.d/snapshots.yaml --name production
   helm get values openbao -n openbao -o yaml | bao-backup convert -
@@ -39,9 +39,7 @@ Secrets are written to files in the folder `secrets`, which only you can read.
 On Kubernetes, create each Secret from its folder:
   kubectl -n openbao create secret generic NAME --from-file secrets/NAME
 """
-_FILE_HEADER = (
-    "# Created by `bao-backup convert` from {old}. Test it with `bao-backup check`.\n" + SCHEMA_COMMENT
-)
+_FILE_HEADER = "# Created by `bao-backup convert` from {old}.\n" + SCHEMA_COMMENT
 
 
 @click.command("convert", epilog=EPILOG)
@@ -93,8 +91,12 @@ def convert_command(*, configuration: Path, file: Path, name: str, addresses: tu
     print_message("for production, add encryption, or use init --production: it adds drills and a safe, too")
     if conversion.has_new_role:
         command = shell.join(["bao-backup", "policy", "server", "--config", str(file)])
-        print_message(f"first, create the role with the script of: {command}")
-    print_message(f"next: bao-backup check --config {shell.quote(str(file))}")
+        print_message(f"review the CHECK comments first, then create the role with the script of: {command}")
+    if conversion.is_for_kubernetes:
+        # `check` would fail here: only a pod has the ServiceAccount's token and the Secrets.
+        print_message(f"next: install the manager, and run: kubectl apply -f {shell.quote(str(file))}")
+    else:
+        print_message(f"next: bao-backup check --config {shell.quote(str(file))}")
 
 
 def _describe_destination(cluster: OpenBaoCluster) -> str:

@@ -34,6 +34,11 @@ SCHEDULE_FIELD = "spec.backup.schedule"
 TARGET_FIELD = "spec.backup.target"
 RETENTION_FIELD = "spec.backup.retention"
 
+_NAMESPACE_FIELD = "metadata.namespace"
+_MISSING_NAMESPACE_ADVICE = (
+    "not set; set it to the agent's Kubernetes namespace before you print any script with "
+    '`bao-backup policy`, or the script grants access to the namespace "default"'
+)
 _OWN_ROLE = "bao-backup"
 _ALTERNATIVE_ROLE = "bao-backup-runs"
 _ENV_SCHEME = "env://"
@@ -110,6 +115,8 @@ class Conversion:
     incomplete: bool = False
     #: Whether the documents name a role that the user must create first.
     has_new_role: bool = False
+    #: Whether the documents are for the manager: they come from a chart, or have a Kubernetes login.
+    is_for_kubernetes: bool = False
 
     @property
     def notes(self) -> list[str]:
@@ -261,9 +268,13 @@ class Conversion:
         backup = {"schedule": schedule, **login, "target": target}
         if any(retention.values()):
             backup["retention"] = retention
+        if login.get("auth", {}).get("method") == "kubernetes":
+            self.is_for_kubernetes = True
         metadata = {"name": name}
         if namespace:
             metadata["namespace"] = namespace
+        elif self.is_for_kubernetes:
+            self.note(f"{_NAMESPACE_FIELD}: {_MISSING_NAMESPACE_ADVICE}", _NAMESPACE_FIELD)
         self.documents.append(
             {
                 "apiVersion": API_VERSION,

@@ -81,6 +81,7 @@ def convert_openbao_chart(conversion: Conversion, values: Settings, name: str) -
 
     `name` is the cluster's name. The chart's other values only provide the server address and the namespace.
     """
+    conversion.is_for_kubernetes = True
     agent = values.section("snapshotAgent")
     if not agent.flag("enabled"):
         conversion.note(

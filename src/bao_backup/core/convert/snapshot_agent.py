@@ -303,6 +303,7 @@ def convert_agent_chart(conversion: Conversion, values: Settings, name: str) -> 
     environment variables. `convert_snapshot_agent` converts that. Finally, notes are added for what belonged
     to the agent's pod: its volumes, ServiceAccount and secret sources.
     """
+    conversion.is_for_kubernetes = True
     pod = values.section("deployment").section("spec")
     variables = {entry.text("name"): entry for entry in pod.sections("extraEnv")}
     config = _merge_values(_CHART_DEFAULTS, values.section("config").content)
