@@ -324,7 +324,7 @@ def test_init_without_unseal_keys_exits_0_and_gives_the_unseal_command(run, docu
     result = run.end(restore=document, bao=replace(access, connection=connection))
     assert (result.exit_code, result.reason, result.awaiting_keys) == (0, "RestoreAwaitingKeys", True)
     trust = "" if document else " '-ca-cert=/etc/ssl/bao ca.crt' -tls-server-name=bao"
-    assert f"`bao operator unseal -address=https://node0:8200{trust}`" in result.next_step
+    assert f"`bao operator unseal -address=https://node0:8200{trust} -namespace=/`" in result.next_step
     assert ("operator unseal" in result.message) == (not document)
     body = encode_result(result)
     assert len(body) <= MAX_RESULT_BYTES

@@ -73,4 +73,4 @@ def test_unseal_commands_address_nodes_by_ip_when_they_share_a_host_name(ips, fl
         NodeStatus(address="https://all:8200", ip=ip, state=NodeState.NOT_INITIALISED) for ip in ips
     )
     steps = remaining_init_steps(replace(PROPOSAL, new_nodes=nodes), JOINS, sealed=True, waiting=nodes[1:])
-    assert re.findall("`bao operator unseal (.*?)`", " ".join(steps)) == flags
+    assert re.findall("`bao operator unseal (.*?) -namespace=/`", " ".join(steps)) == flags

@@ -41,6 +41,7 @@ def test_commands_in_the_first_backup_guide_succeed_and_print_the_documented_out
         "LANG": "C.UTF-8",
         "TERM": "dumb",
         "COLUMNS": "120",
+        "BAO_NAMESPACE": "team",
     }
     with Terminal(tmp_path / "work", environment) as terminal:
         for block in blocks_of(PAGE):

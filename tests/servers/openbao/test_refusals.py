@@ -206,7 +206,7 @@ def test_a_locked_out_approle_gets_a_hint_whose_command_unlocks_it(client: Clien
     bao = client.open(AuthMethod.APPROLE, role_id=role.role_id, secret_id=role.secret_id)
     error = client.refusal(bao)
     assert isinstance(error, LoginError)
-    path = re.search(r"bao write -f (\S+)", error.hint)[1]
+    path = re.search(r"bao write -namespace=/ -f (\S+)", error.hint)[1]
     accessor = cluster.call_api("GET", "sys/auth")["data"]["approle/"]["accessor"]
     listed = json.dumps(cluster.call_api("GET", "sys/locked-users"))
     assert accessor in listed

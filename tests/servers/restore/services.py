@@ -49,7 +49,8 @@ class Console:
             self.go_to(node)
             keys = [(KEY_PROMPT, self._cluster.unseal_key)] if "unseal" in commands else []
             # The node's machine does not have the variables of the shell that ran the restore.
-            done = self.terminal.paste(f"(\nunset BAO_CACERT VAULT_CACERT\n{commands})", keys)
+            variables = "unset BAO_CACERT VAULT_CACERT; export BAO_NAMESPACE=team"
+            done = self.terminal.paste(f"(\n{variables}\n{commands})", keys)
             assert done.failed == "", done.printed
         return [name for name, _ in steps]
 

@@ -228,6 +228,7 @@ def test_the_disaster_page_restores_an_encrypted_backup_with_only_age_and_bao(di
     assert f"`{decrypt}`" in FOR_MACHINES
     (user.folder / "FILE").write_bytes(old.place.read(old.key))
     user.run(decrypt)
+    user.run("export BAO_FORMAT=json BAO_NAMESPACE=team")
     for number in (1, 2, 3):
         user.paste(BY_HAND, number)
     for node in nodes:
@@ -239,6 +240,7 @@ def test_the_disaster_page_restores_an_encrypted_backup_with_only_age_and_bao(di
         for key in old.keys:
             user.paste(BY_HAND, 5, [(KEY_PROMPT, key)])
         user.cluster.wait_for_leader(60)
+    user.run("unset BAO_FORMAT BAO_NAMESPACE")
     finish(user)
 
 
@@ -280,7 +282,11 @@ def make_root_token(user: User) -> None:
     user.paste(NO_LOGIN, 1, user.keys)
     user.paste(NO_LOGIN, 2)
     assert OLD["whose"] in user.run('bao kv get "$KNOWN" && child=$(bao token create -field=token)')
+    if user.cluster.program.is_openbao:
+        # In another namespace, the server reports success and revokes nothing.
+        user.run("bao namespace create team && export BAO_NAMESPACE=team")
     user.paste(NO_LOGIN, 3)
+    user.run("unset BAO_NAMESPACE")
     user.run('! bao token lookup && printf %s "$child" | bao login -no-print -')
 
 
@@ -341,8 +347,8 @@ def adopt_unproven(user: User) -> None:
 
 def change_keys(user: User, command: str) -> None:
     """Replace the unseal keys, as the page advises if they were exposed."""
-    rotate = f"bao operator {command}"
-    assert "`bao operator rotate-keys -init -key-shares=3" in FOR_MACHINES
+    rotate = f"bao operator {command} -namespace=/"
+    assert "`bao operator rotate-keys -namespace=/ -init -key-shares=3" in FOR_MACHINES
     assert f"`{rotate}`" in FOR_MACHINES
     user.run(f"{rotate} -init -key-shares=3 -key-threshold=2")
     for key in user.old.keys:

@@ -95,6 +95,7 @@ def admin(request, tmp_path):
         console = Console(tmp_path / "console", cluster)
         console.go_to(cluster.nodes[0])
         console.terminal.paste(f"unset BAO_TOKEN VAULT_TOKEN; export STATE_DIRECTORY={tmp_path / 'state'}")
+        console.terminal.paste("export BAO_FORMAT=json VAULT_FORMAT=json")
         yield Administrator(cluster, console, {block.name for block in REDO_BLOCKS})
         console.stop()
 
@@ -220,9 +221,11 @@ def search_audit_log(admin, log):
     joined.write_text(f"{entries[:50]}\n[INFO] core: vault is unsealed\n{entries}")
     admin.paste(AUDIT_SEARCH, AUDIT_LOG=str(joined))
     rows = []
+    admin.run("export BAO_NAMESPACE=team")
     for namespace in {role.partition("auth/")[0] for role in admin.approles}:
         admin.paste(AUDIT_SEARCH, 2, NS=namespace)
         rows += listed(admin)
+    assert admin.run("echo $BAO_NAMESPACE; unset BAO_NAMESPACE").split() == ["team"]
     return sorted(rows)
 
 
@@ -233,9 +236,9 @@ def run_the_loop(admin, rows, listed_token):
     """
     _, path, field, accessor = next(row for row in rows if row[2] == "secret_id_accessor")
     admin.write(path, **{field: accessor})
-    admin.run(f"export BAO_TOKEN={listed_token} VAULT_TOKEN={listed_token}")
+    admin.run(f"export BAO_TOKEN={listed_token} VAULT_TOKEN={listed_token} BAO_NAMESPACE=team")
     printed = admin.paste(TOKENS, 2)
-    admin.run("unset BAO_TOKEN VAULT_TOKEN")
+    admin.run("unset BAO_TOKEN VAULT_TOKEN BAO_NAMESPACE")
     assert re.findall(r"FAILED: (\S+)", printed) == [accessor]
     return printed
 

@@ -370,7 +370,7 @@ def recover_and_compare(survivor, cluster, console, folder):
     raft = survivor.place.cluster_url.removeprefix("https://")
     paste(fill_in, DATA=str(survivor.folder / "data"), NODE=survivor.name, RAFT=raft, COPY=f"{folder}/copy")
     for block in blocks:
-        key = [(KEY_PROMPT, cluster.unseal_key)] if block.text == "bao operator unseal" else []
+        key = [(KEY_PROMPT, cluster.unseal_key)] if block.text.startswith("bao operator unseal") else []
         paste(block, *key)
     back_up = re.search(r"`(bao-backup backup .*)`", SURVIVOR_PAGE)[1]
     new = BACKUP_ID.search(run(console, f"{back_up} 2> /dev/null"))[1]

@@ -31,13 +31,21 @@ def site(request, tmp_path, authority):
 
 @pytest.fixture
 def shell(site, tmp_path):
-    """Open an administrator's terminal, and run the "Start here" section of the safe's README."""
+    """Open an administrator's terminal, and run the "Start here" section of the safe's README.
+
+    The shell sets an output format, and on OpenBao a namespace.
+    """
     home = tmp_path / "home"
     home.mkdir()
     (home / "bao").symlink_to(site.cluster.binary)
     (home / ".vault-token").write_text(site.cluster.root_token)
     path = f"{home}:{forks.INSTALLED}:{os.environ['PATH']}"
-    with Terminal(home, plain_environment(HOME=str(home), PATH=path, TERM="dumb")) as terminal:
+    variables = plain_environment(HOME=str(home), PATH=path, TERM="dumb")
+    variables |= site.cluster.program.variables({"FORMAT": "json"})
+    if site.cluster.program.is_openbao:
+        site.cluster.call_api("PUT", "sys/namespaces/team")
+        variables["BAO_NAMESPACE"] = "team"
+    with Terminal(home, variables) as terminal:
         paste(terminal, f"cd '{site.safe}'\n{of_safe(site, 'Start here')}\nBACKUP=latest")
         yield terminal
 

@@ -61,7 +61,7 @@ def test_the_printed_commands_revoke_the_lost_hosts_login(host, new, tmp_path, s
     (tmp_path / "bao").symlink_to(server_binary)
 
     def paste(command):
-        variables = new.variables | {"PATH": f"{tmp_path}:{os.defpath}"}
+        variables = new.variables | {"PATH": f"{tmp_path}:{os.defpath}", "BAO_NAMESPACE": "team"}
         return subprocess.run(
             ["sh", "-c", command], env=variables, capture_output=True, text=True, check=False
         )

@@ -187,17 +187,19 @@ def _denied_login_hint(response: ApiResponse, request: LoginRequest) -> str | No
         if response.status == 403:  # a wrong secret id gets 400
             return (
                 "if several failed logins have locked the role out, correct their cause, and wait 15 "
-                "minutes or unlock it: bao write -f sys/locked-users/MOUNT_ACCESSOR/unlock/ROLE_ID (bao read "
-                "sys/locked-users lists both); otherwise check that approle is mounted at that path"
+                "minutes or unlock it: bao write -namespace=/ -f "
+                "sys/locked-users/MOUNT_ACCESSOR/unlock/ROLE_ID (bao read -namespace=/ sys/locked-users "
+                "lists both); otherwise check that approle is mounted at that path"
             )
         secret_id = request.body.get("secret_id")
         if secret_id is None:
             return "the AppRole requires a secret id: put it in the file secret_id, next to role_id"
         if secret_id.startswith(_TOKEN_PREFIXES):
-            return "the secret id is still wrapped: store the output of bao unwrap -field=secret_id"
+            unwrap = "bao unwrap -format=table -field=secret_id"
+            return f"the secret id is still wrapped: store the output of {unwrap}"
         return (
-            "create a new secret id (bao write -f auth/MOUNT/role/ROLE/secret-id): this one may be expired, "
-            "used up or bound to other addresses; otherwise check role_id"
+            "create a new secret id (bao write -namespace=/ -f auth/MOUNT/role/ROLE/secret-id): this one may "
+            "be expired, used up or bound to other addresses; otherwise check role_id"
         )
     if response.status == 403 and request.method is AuthMethod.USERPASS:
         return (

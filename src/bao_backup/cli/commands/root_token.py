@@ -25,7 +25,8 @@ Examples:
   bao-backup root-token > token
   bao-backup root-token --to https://vault-0.example:8200 \\
     --ca-file ca.crt > token
-  printf %s "$(cat token)" | bao write auth/token/revoke-orphan token=-
+  printf %s "$(cat token)" \\
+    | bao write -namespace=/ auth/token/revoke-orphan token=-
 Without a terminal, the keys are read from standard input, one per line.
 """
 

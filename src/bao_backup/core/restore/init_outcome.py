@@ -25,7 +25,7 @@ from bao_backup.core.restore.initialization import (
     describe_needed_keys,
     drop_challenge_step,
 )
-from bao_backup.core.restore.node_commands import cli_name
+from bao_backup.core.restore.node_commands import ROOT_NAMESPACE_FLAG, cli_name
 from bao_backup.core.restore.outcome import describe_self_seal_causes
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.node_status import NodeStatus
@@ -283,7 +283,7 @@ def _join_command(proposal: InitProposal, node: NodeStatus, leader: str) -> str:
 def _format_command(proposal: InitProposal, command: str, node: NodeStatus, *arguments: str) -> str:
     """Format a `bao` or `vault` command line for `node`, in backticks."""
     program = cli_name(proposal.leader.product)
-    words = [*_connection_flags(proposal, node), *arguments]
+    words = [*_connection_flags(proposal, node), ROOT_NAMESPACE_FLAG, *arguments]
     return f"`{program} {command} {shell.join(words)}`"
 
 

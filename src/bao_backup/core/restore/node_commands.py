@@ -23,6 +23,8 @@ _POD_HOST_PATTERN = re.compile(
 _SERVICE_HOST_PATTERN = re.compile(r"\.([a-z0-9-]+)\.svc\b")
 #: The Raft leader backs off from a node that was down, so it takes a while to count for the quorum.
 _WAIT_FOR_REJOIN = "sleep 15"
+#: OpenBao refuses to unseal or join a node if the user's shell sets BAO_NAMESPACE.
+ROOT_NAMESPACE_FLAG = "-namespace=/"
 
 
 class Pod(NamedTuple):
@@ -107,7 +109,8 @@ def restart_service_commands(
         if file
     )
     status = f"{program} status{flags}"
-    unseal = [_unseal_loop(status, f"{program} operator unseal{flags}")] if needs_keys else []
+    enter_key = f"{program} operator unseal{flags} {ROOT_NAMESPACE_FLAG}"
+    unseal = [_unseal_loop(status, enter_key)] if needs_keys else []
     # A node whose shell lacks the CA could not be unsealed from there.
     unless_untrusted = f"{status} 2>&1 | grep x509 || " if tls.ca_file else ""
     return (

@@ -186,7 +186,7 @@ export @{prefix}_TOKEN="$RECOVERY_TOKEN"
 Check that every server has joined the cluster:
 
 ```sh
-@client operator raft list-peers
+@client operator raft list-peers -namespace=/
 ```
 
 Continue with "Redo revocations and rotations".
@@ -224,9 +224,9 @@ steps. Also add `"${SERVERS[@@]}"` to each `secrets restore` command.
 
 1. List the revoked tokens and secret IDs: `bao-backup secrets diff ID "$SAFETY" --revoked`, with the ID of
    the restored backup. Review every row, because the bad change may have revoked healthy logins.
-   - Use a new token from `@client token create -orphan -ttl=4h`, because the list may include your own. If
-     your permissions come from an entity or a group, add `-policy=NAME`.
-   - For each `revoke` row, run `@client write PATH accessor=ACCESSOR`. For a secret ID, write
+   - Use a new token from `@client token create -namespace=/ -orphan -ttl=4h`, because the list may include
+     your own. If your permissions come from an entity or a group, add `-policy=NAME`.
+   - For each `revoke` row, run `@client write -namespace=/ PATH accessor=ACCESSOR`. For a secret ID, write
      `secret_id_accessor` instead of `accessor`.
    - The login of a `review` row still works, but revoking it could do harm. Read the row's cause first.
    - If you have no newer backup, or the restored backup has been deleted, search the audit log: see
@@ -274,7 +274,7 @@ those that you created with the root token:
 ```sh
 if [ -n "$RECOVERY_TOKEN" ]; then
   printf %s "$RECOVERY_TOKEN" |
-    @{prefix}_TOKEN="$RECOVERY_TOKEN" @client write auth/token/revoke-orphan token=-
+    @{prefix}_TOKEN="$RECOVERY_TOKEN" @client write -namespace=/ auth/token/revoke-orphan token=-
 fi
 ```
 

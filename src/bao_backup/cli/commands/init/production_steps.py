@@ -137,13 +137,13 @@ def _preview_step(plan: Plan) -> tuple[str, ...]:
 def _lost_host_steps(plan: Plan) -> Iterator[tuple[str, ...]]:
     client = "vault" if plan.answers.cluster.leader.product == VAULT else "bao"
     role = shell.quote(plan.logins[plan.answers.layout.secrets / layout.LOGIN].path)
-    accessors = f"{client} list -format=yaml {role}/secret-id | cut -c3-"
-    look_up = f"{client} write {role}/secret-id-accessor/lookup secret_id_accessor=$id"
+    accessors = f"{client} list -namespace=/ -format=yaml {role}/secret-id | cut -c3-"
+    look_up = f"{client} write -namespace=/ {role}/secret-id-accessor/lookup secret_id_accessor=$id"
     yield (
         "The lost host's secret ID still works. Find it by its host and time. The newest is this host's:",
         f"for id in $({accessors}); do {look_up}; done",
     )
     yield (
         "Revoke it by its accessor. If the host may be in other hands, replace the store's keys, too:",
-        f"{client} write {role}/secret-id-accessor/destroy secret_id_accessor=ACCESSOR",
+        f"{client} write -namespace=/ {role}/secret-id-accessor/destroy secret_id_accessor=ACCESSOR",
     )
