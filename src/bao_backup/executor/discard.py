@@ -14,6 +14,7 @@ from functools import partial
 from typing import NamedTuple
 
 from bao_backup import __version__
+from bao_backup.core import shell
 from bao_backup.core.attestations.predicates import DiscardedBackup
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import find_forms, is_broken
@@ -271,18 +272,20 @@ def _hint_for_pinned(
     """Say what to do about a pinned backup. Discarding a broken file must not release its good copies."""
     if backup.proven and not may_be_good:  # as after a repair
         return "it is not recorded as damaged; to delete a good backup, unpin it, and add --good"
-    if any(form.proven and form.is_pinned(now) for form in find_forms(target.backups(), backup.key)):
-        return suggest_unpin(backup)
-    lookup = target.lookup()
-    if lookup is None:
-        return f"unless another target has a good copy to repair it from, {suggest_unpin(backup)}"
-    lookup.targets.wait_for(lookup.targets.names)
-    if repair := target.describe_repair(backup.key):
-        return f"do not unpin it, since that may release its good copy, too; {repair}"
-    if lookup.targets.errors:
+    if good := next((form for form in find_forms(target.backups(), backup.key) if form.proven), None):
+        pin_twin = f"its good twin is not pinned; run bao-backup pin {shell.operands(good.id)} first"
+        return suggest_unpin(backup) if good.is_pinned(now) else pin_twin
+    if target.spec is None:
         return (
-            "an unavailable target may have a good copy to repair it from, so retry once all targets respond"
+            "unpinning it may release good copies in other targets, so repeat this with --config; "
+            "if there is no other target, unpin it first"
         )
+    if lookup := target.lookup():
+        lookup.targets.wait_for(lookup.targets.names)
+        if repair := target.describe_repair(backup.key):
+            return f"do not unpin it, since that may release its good copy, too; {repair}"
+        if lookup.targets.errors:
+            return "an unavailable target may have a good copy to repair it from; retry once it responds"
     return suggest_unpin(backup)
 
 

@@ -236,6 +236,16 @@ def test_the_unpin_that_discard_prints_releases_neither_the_good_twin_nor_the_co
     assert (twins.snapshots(twins.primary), twins.snapshots(twins.offsite)) == (set(), set())
 
 
+def test_discard_says_to_pin_a_twin_that_an_earlier_release_left_unpinned(twins):
+    (twins.primary.target / pin_key(f"{twins.key}.age", FOREVER)).unlink()
+    for suggested in ("pin", "unpin"):
+        assert twins.follow(twins.run("discard", twins.id, "--yes", code=1)) == suggested
+    twins.run("discard", twins.id, "--yes")
+    twins.next_day()
+    assert twins.snapshots(twins.primary) == {f"{twins.key}.age"}
+    assert twins.snapshots(twins.offsite) == {twins.key}
+
+
 def test_a_twins_different_pin_replaces_the_released_one_in_the_same_copy(twins):
     twins.run("pin", f"{twins.name}.age", by_url=twins.primary)
     twins.run("unpin", twins.name)
@@ -283,21 +293,25 @@ def test_discard_of_a_pinned_backup_with_a_good_copy_prints_the_repair_and_then_
     assert commands_in(site.run("discard", site.id, "--yes", code=1).err) == []
 
 
-def test_discard_prints_no_unpin_while_a_target_that_may_have_a_good_copy_is_unavailable(site):
+@pytest.mark.parametrize("obstacle", ["no document", "unavailable"])
+def test_discard_prints_no_unpin_if_it_cannot_see_a_target_that_may_have_a_good_copy(site, obstacle):
     site.run("pin", site.id)
     site.damage(site.primary)
-    site.offsite.target.rename(site.offsite.folder / "away")
-    assert commands_in(site.run("discard", site.id, "--yes", code=1).err) == []
+    if obstacle == "unavailable":
+        site.offsite.target.rename(site.offsite.folder / "away")
+    by_url = site.primary if obstacle == "no document" else None
+    assert commands_in(site.run("discard", site.id, "--yes", code=1, by_url=by_url).err) == []
 
 
-@pytest.mark.parametrize("case", ["damaged everywhere", "no document", "not needed"])
+@pytest.mark.parametrize("case", ["damaged everywhere", "one target", "not needed"])
 def test_discard_prints_an_unpin_that_works_if_it_knows_of_nothing_to_save(site, case):
     site.run("pin", site.id)
     site.next_day()
     for target in (site.primary, site.offsite) * (case != "not needed"):
         site.damage(target)
     discard = ("discard", site.id, "--yes", *["--good", "--target-name", "primary"] * (case == "not needed"))
-    by_url = site.primary if case == "no document" else None
-    assert site.follow(site.run(*discard, code=1, by_url=by_url)) == "unpin"
-    site.run(*discard, by_url=by_url)
+    if case == "one target":
+        site.primary.configure()
+    assert site.follow(site.run(*discard, code=1)) == "unpin"
+    site.run(*discard)
     assert site.snapshots(site.primary) == set()
