@@ -76,7 +76,8 @@ def pin_command(*, source: ClusterSelection, key: str, until: str | None, reason
 def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: str) -> None:
     """Remove a backup's pin, so that retention may delete it.
 
-    BACKUP is an ID from `list`, a key, or "latest". The next copy unpins it in the secondary target, too.
+    BACKUP is an ID from `list`, a key, or "latest". The next copy unpins it in the secondary targets, too,
+    except where you have pinned it separately.
     """
     selected = select_backups(source, key=key, allow_foreign=False, failover=False)
     backup = selected.find(key)
