@@ -80,10 +80,10 @@ def test_a_planted_backup_with_a_copied_receipt_does_not_count_for_retention() -
 def test_max_age_keeps_the_last_good_backup_behind_two_newer_ones_with_invalid_receipts() -> None:
     """The first invalid receipt must still be in doubt when a later round of planning finds the second."""
     site = crowded()
-    for key in KEYS[2:]:
-        site.store.put(receipt_key(key), iter([b"junk"]))
     site.clock.pass_(timedelta(days=30).total_seconds())
-    assert dropped(site, RetentionPolicy(max_age=timedelta(days=1))) == GOOD - {KEYS[1]}
+    for seconds in (1, 2):
+        plant(site, site.clock.now() - timedelta(seconds=seconds))
+    assert dropped(site, RetentionPolicy(max_age=timedelta(days=1))) == GOOD - {KEYS[3]}
 
 
 def test_retention_neither_counts_nor_deletes_backups_with_another_cluster_id() -> None:
