@@ -211,10 +211,15 @@ def test_the_printed_join_and_unseal_commands_work_with_client_certificates(
 
 @pytest.mark.parametrize("server_name", [OPENBAO], indirect=True)
 def test_restore_init_warns_of_an_earlier_cluster_with_more_data(site, lost, new, authority, tmp_path):
-    """One secret is too small a loss for a `shrunk` mark."""
+    """One secret is too small a loss for a `shrunk` mark. The lost cluster's keys get the warning, too."""
     empty = lose_cluster(tmp_path / "empty", lost.name, authority, empty=True)
     shutil.copytree(lost.file.parent, empty.file.parent, dirs_exist_ok=True)
-    ended = begin(site, empty, new(), "--unseal-keys", empty.keys_file).wait(120)
+    cluster = new()
+    refused = begin(site, empty, cluster, "--unseal-keys", lost.keys_file).wait(120)
+    assert (refused.result["reason"], f"--key {lost.key}" in refused.err) == ("KeysRefused", True), (
+        refused.err
+    )
+    ended = begin(site, empty, cluster, "--unseal-keys", empty.keys_file).wait(120)
     assert (ended.code, ended.result["key"]) == (0, empty.key), ended.err
     assert any(lost.key in warning for warning in ended.result["warnings"])
 

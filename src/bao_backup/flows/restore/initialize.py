@@ -142,11 +142,16 @@ class InitFlow:
         reading_seconds = self._context.clock.monotonic() - started
         self.key = backup.stored.key
         contents = backup.contents
-        self.warnings = (*self._lookup_warnings, *backup.warnings)  # set now, in case a check fails
+        # Set now, in case a check fails: the keys of an earlier cluster do not open this backup.
+        self.warnings = (
+            *self._lookup_warnings,
+            *backup.warnings,
+            *self._source.check_earlier_clusters(backup),
+        )
         seal = require_backup_seal(contents.inventory, keys_given=self._check_keys is not None)
         configured, former = self._wait_for_new_server(seal, backup.receipt)
         nodes, absent = split_new_and_absent(configured)
-        warnings = [*self.warnings, *self._source.check_earlier_clusters(backup)]
+        warnings = list(self.warnings)
         for node in nodes:
             check_new_node(node, contents.inventory, seal)
             warnings += self._compare_versions(backup, node)
