@@ -111,7 +111,7 @@ class CommandLineHints:
 
     def restore_key(self, key: str) -> str:
         """Suggest the same restore with --key."""
-        return self._rerun_hint("--key", key, without=("latest", "before"))
+        return self._rerun_hint("--key", key, without=("latest", "before", "expect_sha256"))
 
     def with_identity(self) -> str:
         """Suggest the same command with --identity."""

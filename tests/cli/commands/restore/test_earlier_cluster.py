@@ -46,6 +46,13 @@ def test_after_accept_the_warnings_command_restores_the_earlier_cluster(site):
     assert (answer.code, again.code, "s7" in site.data) == (0, 0, True)
 
 
+def test_the_warnings_command_omits_the_digest_of_the_selected_backup(site, small):
+    digest = site.command("show", "latest", "-o", "json").json["sha256"]
+    answer = site.command("restore", "--latest", "--yes", "--expect-sha256", digest)
+    (warning,) = naming(small, warning_lines(answer))
+    assert (site.command(*printed(warning), config=None).code, "s0" in site.data) == (0, True)
+
+
 def test_latest_warns_of_an_earlier_cluster_that_only_a_secondary_target_has(site):
     add_target(site.world, place(site.world, "far"))
     site.command("copy")
