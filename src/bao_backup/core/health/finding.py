@@ -128,8 +128,8 @@ CODES = {
     ),
     Code.INVENTORY_DROPPED: CodeFacts(
         _WARNING,
-        "review the loss with bao-backup diff; restore what is missing, or the earlier backup if the cluster "
-        "came back empty, then run bao-backup accept",
+        "review the loss with bao-backup diff; if the cluster came back empty, restore the earlier backup; "
+        "restore anything else that is missing, then run bao-backup accept",
     ),
     Code.ENCRYPTION_STOPPED: CodeFacts(
         _WARNING, "turn encryption back on; if intended, this clears in 30 days"
