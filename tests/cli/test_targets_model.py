@@ -1,7 +1,9 @@
 """Checks seeded random histories of three targets, with disasters, against a model that reads only files."""
 
+import errno
 import hashlib
 import json
+import os
 import random
 import re
 import shlex
@@ -14,6 +16,8 @@ import time_machine
 from tests.cli.commands.test_changed_documents import signing
 from tests.harness.age import key_pair
 from tests.servers.manual.output import commands_in
+
+from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 
 #: Each target's `maxCount`. `spare` is a fallback.
 KEEPS = {"primary": 3, "spare": 2, "offsite": 4}
@@ -37,7 +41,49 @@ WEIGHTS = {
     "sign": 1,
     "paste": 3,
 }
-OUR_STEPS = {"back_up", "back_up_by_hand", "forget_the_name", "copy", "prune", "accept", "paste"}
+#: Pins are lost only by several events on one backup, so these histories have fewer other disasters.
+WEIGHTS_WITH_PINS = {
+    "back_up": 7,
+    "copy": 4,
+    "prune": 2,
+    "accept": 1,
+    "pin": 7,
+    "unpin": 2,
+    "move_pin": 2,
+    "discard": 4,
+    "discard_good": 1,
+    "encrypt": 2,
+    "damage": 1,
+    "damage_pinned": 5,
+    "delete": 1,
+    "empty": 0.3,
+    "shrink": 0.3,
+    "rebuild": 0.3,
+    "recover": 0.3,
+    "take_down": 1,
+    "bring_up": 3,
+    "sign": 0.5,
+    "paste": 2,
+    "back_up_the_neighbour": 1.5,
+}
+STEPS_WITH_PINS = 28
+#: These seeds depend on the steps and weights above. Set MODEL_SEEDS to try that many instead.
+SEEDS_WITH_PINS = range(int(os.environ["MODEL_SEEDS"])) if "MODEL_SEEDS" in os.environ else (4, 12, 33, 49)
+#: After these steps, each target must still have what its policy requires.
+OUR_STEPS = {
+    "back_up",
+    "back_up_by_hand",
+    "back_up_the_neighbour",
+    "forget_the_name",
+    "copy",
+    "prune",
+    "accept",
+    "pin",
+    "unpin",
+    "move_pin",
+    "discard",
+    "paste",
+}
 #: The store's clock is the real one, and retention tolerates a minute of skew.
 FIRST_SKEW, STEP = timedelta(seconds=-25), timedelta(seconds=1.2)
 
@@ -61,11 +107,31 @@ class Backup:
         return self.number > other.number and self.cluster_id == other.cluster_id
 
 
+@dataclass
+class Pin:
+    """The model's record of a backup's last pin."""
+
+    until: datetime
+    #: The target that the user pinned it in.
+    target: str
+    #: The targets that must keep their good copies.
+    keepers: set[str]
+
+
+@dataclass(frozen=True)
+class Place:
+    """The target that a command acts on."""
+
+    target: str
+    #: "name" or "url". None if the command takes the first target that has the backup.
+    named_by: str | None
+
+
 class History:
     """The real targets, the steps that change them, and the invariants that are checked after each step."""
 
-    def __init__(self, command, world, cluster, seed, encrypted):
-        self.command, self.world, self.cluster = command, world, cluster
+    def __init__(self, command, world, cluster, neighbour, seed, encrypted):
+        self.command, self.world, self.cluster, self.neighbour = command, world, cluster, neighbour
         self.rng = random.Random(seed)
         self.owner = key_pair(world.folder / "identity.txt")
         self.backups, self.down, self.log = {}, set(), []
@@ -78,7 +144,13 @@ class History:
         self.printed, self.pasted = [], []
         #: For each backup, its files in the targets that were up when it was last read.
         self.read = {}
-        places = {name: {"provider": "file", "path": str(world.folder / name)} for name in KEEPS}
+        #: The last pin of each backup. It has no keepers once a user has unpinned the backup.
+        self.pins = {}
+        #: The pairs of a backup and a secondary target in which a user has unpinned it.
+        self.unpinned = set()
+        self.places = places = {
+            name: {"provider": "file", "path": str(world.folder / name)} for name in KEEPS
+        }
         for name, place in places.items():
             (world.folder / name).mkdir()
             place.update({"encryption": {"recipients": [self.owner.recipient]}} if name == encrypted else {})
@@ -98,23 +170,37 @@ class History:
         cluster.index = 1_000_000
         for number in range(400):
             cluster.write(f"app/{number}", {"value": number})
+            neighbour.cluster.write(f"app/{number}", {"value": number})
 
     # --- the state of the files ------------------------------------------------------------------
 
     def folder(self, target):
         return self.world.folder / (f"{target}.away" if target in self.down else target) / "default/prod"
 
+    def snapshots(self, target):
+        """Return the files of the snapshots that have their receipts, including the neighbour's."""
+        files = (*self.folder(target).glob("*.snap"), *self.folder(target).glob("*.snap.age"))
+        return [file for file in sorted(files) if receipt_of(file).exists()]
+
+    def files(self, target):
+        """Map the files of our snapshots to their backups. A backup may have a plain and an encrypted one."""
+        ours = (file for file in self.snapshots(target) if plain(file.name) in self.backups)
+        return {file: self.backups[plain(file.name)] for file in ours}
+
     def stored(self, target):
         """Map each backup that has both its snapshot and its receipt to the snapshot's file."""
-        files = (*self.folder(target).glob("*.snap"), *self.folder(target).glob("*.snap.age"))
-        return {self.backups[plain(file.name)]: file for file in files if receipt_of(file).exists()}
+        return {backup: file for file, backup in self.files(target).items()}
 
     def intact(self, target):
-        return {
-            backup
-            for backup, file in self.stored(target).items()
-            if digest(file) == json.loads(receipt_of(file).read_bytes())["sha256"]
-        }
+        return {backup for file, backup in self.files(target).items() if is_intact(file)}
+
+    def neighbours_copies(self):
+        return {file.name for file in self.snapshots("offsite") if plain(file.name) not in self.backups}
+
+    def has_trace(self, target, backup):
+        """Return whether the target has the backup's snapshot or its receipt."""
+        names = (backup.name + suffix for suffix in ("", ".json", ".age", ".age.json"))
+        return any((self.folder(target) / name).exists() for name in names)
 
     def marks(self):
         """Return the marks in the targets that are up, except those whose snapshot and receipt are gone."""
@@ -134,10 +220,15 @@ class History:
         return [target for target in KEEPS if target not in self.down]
 
     def run(self, *arguments, **options):
+        neighbours_copies = self.neighbours_copies()
         answer = self.command(*arguments, **options)
         self.printed += commands_in(answer.err if "json" in arguments else answer.out + answer.err)
         self.log.append(f"$ {' '.join(arguments)} -> {answer.code}\n{answer.err}")
         assert answer.code != 8, self.story()
+        if arguments[0] in {"backup", "copy"}:
+            assert neighbours_copies <= self.neighbours_copies(), (
+                f"{self.story()}\nthe neighbour lost a backup"
+            )
         return answer
 
     def story(self):
@@ -147,6 +238,7 @@ class History:
 
     def back_up(self):
         self.cluster.write("counter", {"value": len(self.backups)})
+        self.expect_pins_in(self.up())
         answer = self.run("backup", "-o", "json")
         assert (answer.code == 0) is not self.down.issuperset({"primary", "spare"}), self.story()
         if answer.code == 0:
@@ -180,13 +272,111 @@ class History:
         assert answer.code == 0, self.story()
         return answer.json
 
+    def back_up_the_neighbour(self):
+        """Back up another cluster of the same name, which has its own primary target but our `offsite`."""
+        folder = self.world.folder / "neighbour"
+        (folder / "secrets/token").mkdir(parents=True, exist_ok=True)
+        (folder / "secrets/token/token").write_text(self.neighbour.cluster.root_token)
+        offsite = {"name": "offsite", "retention": {"maxCount": 30}, "target": self.places["offsite"]}
+        document = self.world.document(
+            target={"provider": "file", "path": str(folder)}, secondaryTargets=[offsite]
+        )
+        document["spec"]["connection"] = {"addresses": [self.neighbour.address]}
+        (folder / "clusters.yaml").write_text(json.dumps(document))
+        for _ in range(1 if self.neighbours_copies() else KEEPS["offsite"] + 1):
+            assert self.command("backup", config=folder / "clusters.yaml").code == 0, self.story()
+
     def sign(self):
         self.signs = True
-        self.world.configure(self.world.document(**self.fields, **signing(self.world, "key")))
+        self.fields |= signing(self.world, "key")
+        self.world.configure(self.world.document(**self.fields))
+
+    def encrypt(self):
+        target = self.rng.choice(["primary", *KEEPS])
+        self.log.append(f"encrypting {target}")
+        self.places[target]["encryption"] = {"recipients": [self.owner.recipient]}
+        self.world.configure(self.world.document(**self.fields))
+
+    def pin(self):
+        if backup := self.some_backup():
+            until = self.rng.choice(["forever"] * 4 + ["2099-01-31", "1s"])
+            self.pin_in(self.some_place(backup), backup, until)
+
+    def pin_in(self, place, backup, until):
+        answer = self.run_in(place, "pin", backup, "--until", until)
+        if answer.code == 0:
+            file = self.folder(place.target) / answer.json["key"].rpartition("/")[2]
+            is_known_as_damaged = any(file.parent.glob(f"{file.name}.damaged-*")) and not is_intact(file)
+            keepers = {place.target}
+            if is_known_as_damaged and place.named_by != "url":
+                keepers |= {target for target in self.up() if backup in self.intact(target)}
+            self.pins[backup] = Pin(datetime.fromisoformat(answer.json["pinnedUntil"]), place.target, keepers)
+
+    def unpin(self):
+        if self.pins:
+            backup = self.rng.choice(list(self.pins))
+            self.unpin_in(self.some_place(backup), backup)
+
+    def unpin_in(self, place, backup):
+        if self.run_in(place, "unpin", backup).code == 0:
+            self.pins[backup].keepers.clear()
+            if place.target != "primary":
+                self.unpinned.add((backup, place.target))
+
+    def move_pin(self):
+        """Unpin a backup in the primary target, and pin it in a secondary one before the next copy."""
+        if pinned := [backup for backup, pin in self.pins.items() if "primary" in pin.keepers]:
+            backup = self.rng.choice(pinned)
+            self.unpin_in(Place("primary", "name"), backup)
+            place = Place(self.rng.choice(["spare", "offsite"]), self.rng.choice(["name", "url"]))
+            self.pin_in(place, backup, "forever")
+
+    def some_place(self, backup):
+        targets = [target for target in self.up() if self.has_trace(target, backup)] or ["primary"]
+        named_by = self.rng.choice([None, None, "name", "name", "url"])
+        return Place(self.rng.choice(targets) if named_by else targets[0], named_by)
+
+    def run_in(self, place, name, backup, *options):
+        arguments = (name, backup.name.removesuffix(".snap")[-8:], *options, "-o", "json")
+        if place.named_by == "url":
+            url = f"file://{self.world.folder / place.target}"
+            return self.run(*arguments, "--target", url, "--cluster", "prod", config=None)
+        return self.run(*arguments, *(("--target-name", place.target) if place.named_by else ()))
+
+    def expect_pins_in(self, destinations):
+        """Expect a copy from the primary target to pass its pins on, unless a user removed them there."""
+        for backup, pin in self.pins.items():
+            if pin.target == "primary" and "primary" in pin.keepers and "primary" in self.up():
+                pin.keepers |= {
+                    target
+                    for target in destinations
+                    if backup in self.intact(target) and (backup, target) not in self.unpinned
+                }
+
+    def discard(self):
+        """Discard a damaged file, and follow the advice. That never means to release the backup."""
+        damaged = [
+            (target, file) for target in self.up() for file in self.files(target) if not is_intact(file)
+        ]
+        if damaged:
+            target, file = self.rng.choice(damaged)
+            self.run("verify", file.name, "--target-name", target)
+            self.printed.clear()
+            for _ in range(2):
+                self.run("discard", file.name, "--target-name", target, "--yes")
+                self.run_printed()
+
+    def discard_good(self):
+        if backup := self.some_backup():
+            self.run("discard", "--good", backup.name, "--yes")
+            self.printed.clear()  # the user changes their mind if it is refused
 
     def paste(self):
-        """Run each printed command, and those that it prints, ignoring the advice's conditions."""
         self.run("check")
+        self.run_printed()
+
+    def run_printed(self):
+        """Run each printed command, and those that it prints, ignoring the advice's conditions."""
         done = []
         while self.printed:
             _, *words = shlex.split(self.printed.pop(0))
@@ -199,12 +389,13 @@ class History:
             else:
                 self.run(*words, *["--yes"] * (words[0] == "discard"), config=None)
             if words[0] == "accept" and self.marks() != marks:
-                (accepted,) = (each for name, each in self.backups.items() if plain(words[1]) in name)
-                self.accepted_era = max(self.accepted_era, accepted.era)
+                self.note_acceptance(plain(words[1]))
         self.pasted += done
 
     def copy(self):
-        self.run("copy", "--into", self.rng.choice(list(KEEPS)))
+        target = self.rng.choice(list(KEEPS))
+        self.expect_pins_in({target}.intersection(self.up()))
+        self.run("copy", "--into", target)
 
     def prune(self):
         self.run("prune")
@@ -214,7 +405,11 @@ class History:
             name = self.rng.choice(marks).name.partition(".snap")[0]
             assert self.run("accept", name).code == 0, self.story()
             assert not [mark for mark in self.marks() if name in mark.name], self.story()
-            self.accepted_era = max(self.accepted_era, self.backups[f"{name}.snap"].era)
+            self.note_acceptance(name)
+
+    def note_acceptance(self, name):
+        eras = [backup.era for backup in self.backups.values() if name in backup.name]
+        self.accepted_era = max([self.accepted_era, *eras])
 
     # --- faults of the cluster and the targets ---------------------------------------------------
 
@@ -256,9 +451,14 @@ class History:
 
     def damage(self):
         if file := self.some_file():
-            body = bytearray(file.read_bytes())
-            body[len(body) // 2] = (body[len(body) // 2] + 1) % 256
-            file.write_bytes(body)
+            corrupt(file)
+
+    def damage_pinned(self):
+        """Damage a backup that is or was pinned, and let `verify` find that."""
+        target = self.rng.choice(["primary", *KEEPS])
+        if files := [file for file, backup in self.files(target).items() if backup in self.pins]:
+            corrupt(file := self.rng.choice(files))
+            self.run("verify", file.name, "--target-name", target)
 
     def delete(self):
         if file := self.some_file():
@@ -272,6 +472,14 @@ class History:
         self.log.append(f"the victim is {file}")
         return file
 
+    def some_backup(self):
+        """Choose a backup that some target has, preferably one that was pinned before."""
+        stored = [
+            backup for backup in self.backups.values() if any(backup in self.stored(each) for each in KEEPS)
+        ]
+        familiar = [backup for backup in stored if backup in self.pins]
+        return self.rng.choice(stored + familiar * 4) if stored else None
+
     # --- invariants ------------------------------------------------------------------------------
 
     def step(self, name):
@@ -281,8 +489,24 @@ class History:
         if name in OUR_STEPS:
             self.check_policies(before)
             self.check_deletions(before)
-        self.check_reading()
-        self.check_health()
+        if name in OUR_STEPS | {"discard_good"}:
+            self.check_pins(before)
+            self.check_signatures()
+        for backup, pin in self.pins.items():  # a pin does not outlast its files
+            pin.keepers = {target for target in pin.keepers if self.has_trace(target, backup)}
+
+    def check_pins(self, before):
+        """Check that each target that a backup's last pin has reached keeps its good copy."""
+        for backup, pin in self.pins.items():
+            for target in pin.keepers:
+                if pin.until > datetime.now(UTC) and backup in before[target]:
+                    assert backup in self.intact(target), f"{self.story()}\n{target} lost the pinned {backup}"
+
+    def check_signatures(self):
+        for target in KEEPS:
+            for file, backup in self.files(target).items():
+                has_signature = any(file.parent.glob(f"{file.name}.taken-*"))
+                assert has_signature or not backup.signed, f"{self.story()}\n{file} lost its signature"
 
     def check_policies(self, before):
         """Check that each target keeps what its own policy requires.
@@ -305,7 +529,7 @@ class History:
                     for newer in self.stored(target)
                     if newer.succeeds(backup)
                     and newer.era <= max(backup.era, self.accepted_era)
-                    and newer.taken_by in {"primary", target}
+                    and (newer.signed or newer.taken_by in {"primary", target})
                 ]
                 assert len(successors) >= KEEPS[target], f"{self.story()}\n{backup} is lost in {target}"
 
@@ -363,18 +587,37 @@ def digest(file):
     return hashlib.sha256(file.read_bytes()).hexdigest()
 
 
+def is_intact(file):
+    return digest(file) == json.loads(receipt_of(file).read_bytes())["sha256"]
+
+
+def corrupt(file):
+    body = bytearray(file.read_bytes())
+    body[len(body) // 2] = (body[len(body) // 2] + 1) % 256
+    file.write_bytes(body)
+
+
 @pytest.fixture
-def begin(command, world, server, time_machine):
+def neighbour():
+    with DevelopmentServer(DevelopmentCluster()) as server:
+        yield server
+
+
+@pytest.fixture
+def begin(command, world, server, neighbour, time_machine):
     """A function that starts a history. Each step advances the clock, since keys have whole seconds."""
 
     def history(seed, encrypted):
         time_machine.move_to(datetime.now(UTC) + FIRST_SKEW)
-        begun = History(command, world, server.cluster, seed, encrypted)
+        begun = History(command, world, server.cluster, neighbour, seed, encrypted)
 
-        def take(*steps):
+        def take(*steps, reading=True):
             for name in steps:
                 time_machine.shift(STEP)
                 begun.step(name)
+                if reading:
+                    begun.check_reading()
+                    begun.check_health()
 
         return begun, take
 
@@ -392,6 +635,36 @@ def test_commands_lose_no_backup_that_retention_keeps_in_a_random_series_of_disa
     take(*["back_up"] * 5)
     assert (history.healthy, history.deletions) == (True, 1), "the checks must not pass idly"
     take(*history.rng.choices(list(WEIGHTS), list(WEIGHTS.values()), k=STEPS), "paste")
+
+
+@pytest.mark.parametrize("seed", SEEDS_WITH_PINS)
+def test_commands_lose_no_pinned_backup_and_none_of_the_neighbours(begin, seed):
+    """The default seeds pin a damaged backup, take back an unpin, discard a twin and share a folder."""
+    history, take = begin(seed, "")
+    # After these steps, only its pin keeps the first backup in any target.
+    take("back_up", "pin", *["back_up"] * max(KEEPS.values()), reading=False)
+    steps = history.rng.choices(list(WEIGHTS_WITH_PINS), list(WEIGHTS_WITH_PINS.values()), k=STEPS_WITH_PINS)
+    take(*steps, "bring_up", "paste", "back_up", "prune", reading=False)
+    history.check_reading()
+    history.check_health()
+
+
+def test_a_backup_that_no_target_may_delete_keeps_its_signature_everywhere(begin, monkeypatch):
+    history, take = begin(0, "")
+    take("sign", "back_up", reading=False)
+    (held,) = history.backups.values()
+    unlink = os.unlink
+
+    def unlink_unless_held(path, **options):
+        if path == held.name:
+            raise PermissionError(errno.EPERM, "the file is immutable")
+        unlink(path, **options)
+
+    monkeypatch.setattr(os, "unlink", unlink_unless_held)
+    take(*["back_up"] * max(KEEPS.values()), reading=False)
+    assert history.run("prune").code == 5
+    history.check_signatures()
+    assert all(held in history.intact(target) for target in KEEPS)
 
 
 @pytest.mark.thorough
