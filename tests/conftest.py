@@ -3,6 +3,7 @@
 import gc
 import os
 import signal
+import ssl
 import sys
 from collections.abc import Iterator
 
@@ -111,3 +112,20 @@ def pytest_configure(config: pytest.Config) -> None:
         config.addinivalue_line(
             "filterwarnings", "ignore:unclosed <ssl.SSLSocket (?!.*raddr):ResourceWarning"
         )
+
+
+@pytest.fixture
+def _strict_tls_defaults(monkeypatch):
+    """Give the default TLS context the flags of the least tolerant Python versions.
+
+    Since 3.13, it enforces RFC 5280. Before 3.13, it trusts no intermediate CA without its root.
+    """
+    create_default_context = ssl.create_default_context
+
+    def create_strict_context(*arguments, **options):
+        context = create_default_context(*arguments, **options)
+        context.verify_flags |= ssl.VERIFY_X509_STRICT
+        context.verify_flags &= ~ssl.VERIFY_X509_PARTIAL_CHAIN
+        return context
+
+    monkeypatch.setattr(ssl, "create_default_context", create_strict_context)

@@ -6,6 +6,7 @@ import ipaddress
 import ssl
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from enum import StrEnum
 from pathlib import Path
 
 from cryptography import x509
@@ -16,6 +17,17 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 #: Long enough to avoid an expiry warning, even with a yearly schedule.
 DAYS = 3650
 LOOPBACK = ("localhost", "127.0.0.1")
+
+
+class Quirk(StrEnum):
+    """A kind of CA that kubectl accepts, but the default TLS context of some Python versions does not."""
+
+    #: As on MicroK8s.
+    NO_KEY_USAGE = "no key usage"
+    #: As on old EKS clusters.
+    NO_KEY_IDENTIFIERS = "no key identifiers"
+    #: Clients trust it without its root.
+    INTERMEDIATE = "intermediate"
 
 
 @dataclass(frozen=True)
@@ -29,19 +41,25 @@ class Certificate:
 class Authority:
     """A certificate authority that keeps its files in one folder. Clients trust its `ca.crt`."""
 
-    def __init__(self, folder: Path, name: str = "test authority", *, days: float = DAYS) -> None:
+    def __init__(
+        self, folder: Path, name: str = "test authority", *, days: float = DAYS, quirk: Quirk | None = None
+    ) -> None:
         folder.mkdir(parents=True, exist_ok=True)
         self.folder = folder
         self.ca_file = folder / "ca.crt"
         self._key = ec.generate_private_key(ec.SECP256R1())
         self._name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
-        builder = (
-            _builder(self._name, self._name, self._key.public_key(), days)
-            .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
-            .add_extension(_key_usage(signs_certificates=True), critical=True)
-            .add_extension(x509.SubjectKeyIdentifier.from_public_key(self._key.public_key()), critical=False)
-        )
-        self.ca_file.write_bytes(_pem(builder.sign(self._key, hashes.SHA256())))
+        self._quirk = quirk
+        root = Authority(folder / "root", f"root of {name}") if quirk is Quirk.INTERMEDIATE else self
+        public_key = self._key.public_key()
+        builder = _builder(self._name, root._name, public_key, days)
+        builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+        if quirk is not Quirk.NO_KEY_USAGE:
+            builder = builder.add_extension(_key_usage(signs_certificates=True), critical=True)
+        if quirk is not Quirk.NO_KEY_IDENTIFIERS:
+            identifier = x509.SubjectKeyIdentifier.from_public_key(public_key)
+            builder = builder.add_extension(identifier, critical=False)
+        self.ca_file.write_bytes(_pem(builder.sign(root._key, hashes.SHA256())))
 
     def issue(
         self,
@@ -67,8 +85,9 @@ class Authority:
             .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
             .add_extension(_key_usage(signs_certificates=False), critical=True)
             .add_extension(x509.ExtendedKeyUsage(usages), critical=False)
-            .add_extension(issuer, critical=False)
         )
+        if self._quirk is not Quirk.NO_KEY_IDENTIFIERS:
+            builder = builder.add_extension(issuer, critical=False)
         if hosts:
             names = x509.SubjectAlternativeName([_general_name(host) for host in hosts])
             builder = builder.add_extension(names, critical=False)

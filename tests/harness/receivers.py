@@ -47,10 +47,14 @@ class Hook(HttpServer):
 
 
 class Mailbox(Running):
-    """An SMTP server. `status` works as in `Hook`. With a TLS `context`, it accepts the password SECRET."""
+    """An SMTP server. `status` works as in `Hook`. With a TLS `context`, it accepts the password SECRET.
 
-    def __init__(self, status=200, context=None):
-        self.status, self.accepted, self._context = status, [], context
+    It offers STARTTLS. With `implicit_tls`, it uses TLS from the start instead, as on port 465.
+    """
+
+    def __init__(self, status=200, context=None, *, implicit_tls=False):
+        self.status, self.accepted = status, []
+        self._context, self._implicit_context = (None, context) if implicit_tls else (context, None)
         self._ready = threading.Event()
         self._thread = threading.Thread(target=lambda: asyncio.run(self._serve()), daemon=True)
         self._thread.start()
@@ -67,7 +71,7 @@ class Mailbox(Running):
             sessions.append(SMTP(self, hostname="localhost", tls_context=self._context, authenticator=login))
             return sessions[-1]
 
-        server = await self._loop.create_server(session, "127.0.0.1", 0)
+        server = await self._loop.create_server(session, "127.0.0.1", 0, ssl=self._implicit_context)
         self.port = server.sockets[0].getsockname()[1]
         self._ready.set()
         await self._stopped.wait()

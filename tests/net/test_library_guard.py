@@ -8,8 +8,9 @@ from contextlib import contextmanager, suppress
 import apprise
 import pytest
 import requests
-from tests.harness.certificates import Authority
+from tests.harness.certificates import Authority, Quirk
 from tests.harness.http_server import HttpResponse, HttpServer
+from tests.harness.receivers import Mailbox
 
 from bao_backup.net.library_guard import MAX_LIBRARY_RESPONSE_BYTES, enforce_network_rules
 
@@ -82,3 +83,25 @@ def test_a_guarded_library_trusts_ssl_cert_file_and_requests_ca_bundle(variable,
         url = f"jsons://127.0.0.1:{server.port}"
         assert apprise.Apprise.instantiate(url).notify("text") is (variable != "OTHER")
         assert apprise.Apprise.instantiate(f"{url}?verify=no").notify("text")
+
+
+@pytest.mark.usefixtures("_strict_tls_defaults")
+@pytest.mark.parametrize("mode", ["starttls", "ssl"])
+@pytest.mark.parametrize("quirk", Quirk)
+def test_a_mail_server_with_an_unusual_ca_is_accepted_only_with_that_ca(quirk, mode, monkeypatch, tmp_path):
+    """Outside `enforce_network_rules`, Python's own defaults still apply."""
+    authority = Authority(tmp_path, quirk=quirk)
+
+    def send():
+        url = f"mailtos://127.0.0.1:{mailbox.port}?mode={mode}&from=a@example.com&to=b@example.com"
+        return apprise.Apprise.instantiate(url).notify("text")
+
+    with Mailbox(context=authority.server_context("mail"), implicit_tls=mode == "ssl") as mailbox:
+        monkeypatch.setenv("SSL_CERT_FILE", str(Authority(tmp_path / "other").ca_file))
+        with enforce_network_rules(60):
+            assert not send()
+        monkeypatch.setenv("SSL_CERT_FILE", str(authority.ca_file))
+        assert not send()
+        with enforce_network_rules(60):
+            assert send()
+    assert len(mailbox.accepted) == 1

@@ -1,7 +1,7 @@
 """Applies our network rules to libraries that open their own connections, such as apprise.
 
-They do not accept a client, so this module patches one method of `requests` and one of `smtplib`. Both behave
-normally, except in a thread that is inside `enforce_network_rules`.
+They do not accept a client, so this module patches one method each of `requests`, `smtplib` and `ssl`. These
+behave normally, except in a thread that is inside `enforce_network_rules`.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from urllib3 import HTTPResponse
 
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.net.client import Client, HttpResponse, NoResponseError
-from bao_backup.net.tls import create_tls_context
+from bao_backup.net.tls import apply_tls_policy, create_tls_context
 
 #: The size limit of one HTTP response, or of a mail server's responses to one message.
 MAX_LIBRARY_RESPONSE_BYTES = 1 << 20
@@ -47,8 +47,8 @@ def enforce_network_rules(
 ) -> Iterator[list[HttpResponse | NoResponseError | ConfigurationError]]:
     """Apply our network rules to `requests` and `smtplib` in this thread, for the duration of the block.
 
-    HTTP requests are sent through our `Client`, and responses are limited in size and time. The yielded list
-    collects the response or error of each HTTP request.
+    HTTP requests are sent through our `Client`, responses are limited in size and time, and TLS follows our
+    policy. The yielded list collects the response or error of each HTTP request.
 
     `timeout` is in seconds. It applies to each HTTP request that has no timeout of its own, and to all
     responses of a mail server together.
@@ -157,7 +157,19 @@ def _guarded_getreply(smtp: Any) -> tuple[int, bytes]:
     return _original_getreply(smtp)
 
 
+def _guarded_wrap_socket(context: ssl.SSLContext, *args: Any, **options: Any) -> ssl.SSLSocket:
+    """Start TLS on a socket. This function is patched in as `SSLContext.wrap_socket`.
+
+    Inside `enforce_network_rules`, our TLS policy also applies to a library's own context, as for mail.
+    """
+    if _GUARD.get():
+        apply_tls_policy(context)
+    return _original_wrap_socket(context, *args, **options)
+
+
 _original_send = HTTPAdapter.send
 _original_getreply = smtplib.SMTP.getreply
+_original_wrap_socket = ssl.SSLContext.wrap_socket
 HTTPAdapter.send = _guarded_send  # type: ignore[method-assign, assignment]
 smtplib.SMTP.getreply = _guarded_getreply  # type: ignore[method-assign, assignment]
+ssl.SSLContext.wrap_socket = _guarded_wrap_socket  # type: ignore[method-assign, assignment]

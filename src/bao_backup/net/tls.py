@@ -31,6 +31,11 @@ def create_tls_context(ca_certificates: str = "", *, unverified: bool = False) -
     return context
 
 
+def create_kubernetes_tls_context(ca_file: str | None, *, unverified: bool = False) -> ssl.SSLContext:
+    """Create a TLS context that, like kubectl, trusts only `ca_file`, or without one the system's CAs."""
+    return apply_tls_policy(ssl.create_default_context(cafile=ca_file), unverified=unverified)
+
+
 def apply_tls_policy(context: ssl.SSLContext, *, unverified: bool = False) -> ssl.SSLContext:
     """Configure and return a context, so that it verifies like obstore on every Python version.
 

@@ -23,8 +23,9 @@ from urllib.parse import quote
 import yaml
 from kubernetes_asyncio.client import Configuration
 from kubernetes_asyncio.config import ConfigException
-from kubernetes_asyncio.config.kube_config import ConfigNode, KubeConfigLoader
+from kubernetes_asyncio.config.kube_config import ConfigNode
 
+from bao_backup.adapters.kubernetes.api.openid import OpenIdVerifyingLoader
 from bao_backup.core.decoding import LimitError
 from bao_backup.core.errors.base import one_line
 from bao_backup.host.file_names import may_be_secret, redact_path
@@ -118,7 +119,8 @@ class Kubeconfig:
             "clusters": [ConfigNode(cluster_file, {"name": "it", "cluster": cluster}, cluster_file)],
             "users": [ConfigNode(user_file, {"name": "it", "user": user}, user_file)],
         }
-        await KubeConfigLoader(config, "it", config_base_path=None, config_persister=save).load_and_set(login)
+        config_loader = OpenIdVerifyingLoader(config, "it", config_base_path=None, config_persister=save)
+        await config_loader.load_and_set(login)
         return login
 
     def _resolve_credentials(self, user: dict[str, Any], user_file: str) -> dict[str, Any]:

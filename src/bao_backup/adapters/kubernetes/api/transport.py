@@ -11,7 +11,7 @@ from http import HTTPStatus
 from math import inf
 from typing import Any
 
-from aiohttp import ClientError, ClientResponse, ClientSession
+from aiohttp import ClientError, ClientResponse, ClientSession, TCPConnector
 from kubernetes_asyncio.client import ApiException, Configuration
 from kubernetes_asyncio.client.rest import RESTClientObject
 
@@ -21,6 +21,7 @@ from bao_backup.adapters.kubernetes.api.kubeconfigs import (
     describe_kubeconfig_error,
 )
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.net.tls import create_kubernetes_tls_context
 from bao_backup.user_input import MAX_LIST_BYTES, read_bytes
 
 #: How often credential files are reloaded, as in client-go. An exec plugin only runs again after a 401.
@@ -50,13 +51,21 @@ class _LimitedResponse(ClientResponse):
 
 
 def replace_session(transport: RESTClientObject, configuration: Configuration) -> RESTClientObject:
-    """Replace the library's session, which would send a password from ~/.netrc in place of the token."""
-    library_session = transport.pool_manager
-    headers = configuration.impersonation if isinstance(configuration, KubeconfigLogin) else None
-    transport.pool_manager = ClientSession(
-        connector=library_session.connector, headers=headers, response_class=_LimitedResponse
+    """Replace the library's session, which must still be unused.
+
+    It would send a password from ~/.netrc in place of the token, and reject CAs that kubectl accepts.
+    """
+    context = create_kubernetes_tls_context(
+        configuration.ssl_ca_cert, unverified=not configuration.verify_ssl
     )
-    library_session.detach()
+    if configuration.cert_file:
+        context.load_cert_chain(configuration.cert_file, configuration.key_file)
+    connector = TCPConnector(limit=configuration.connection_pool_maxsize, ssl=context)
+    headers = configuration.impersonation if isinstance(configuration, KubeconfigLogin) else None
+    transport.pool_manager.detach()
+    transport.pool_manager = ClientSession(
+        connector=connector, headers=headers, response_class=_LimitedResponse
+    )
     return transport
 
 
