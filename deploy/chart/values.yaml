@@ -132,7 +132,7 @@ notify:
 # json or text.
 logFormat: json
 
-# Extra arguments for `bao-backup operator`, e.g. ["--verbose"].
+# Extra arguments for `bao-backup operator`, e.g. ["--verbose"]. An IPv6 cluster needs ["--listen=[::]:9180"].
 extraArgs: []
 
 # Extra environment variables for the managers: a list of name and value.

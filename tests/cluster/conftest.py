@@ -20,8 +20,12 @@ def _plane_without_nodes(servers_folder: Path) -> Iterator[ControlPlane]:
     plane = ControlPlane(
         servers_folder / "operator-plane",
         parts=(Part.CONTROLLER_MANAGER,),
-        # Namespaces are emptied after each test.
-        api_arguments=("--delete-collection-workers", "8"),
+        api_arguments=(
+            # Namespaces are emptied after each test.
+            "--delete-collection-workers=8",
+            # As on OpenShift.
+            "--enable-admission-plugins=OwnerReferencesPermissionEnforcement",
+        ),
     )
     with plane:
         yield plane

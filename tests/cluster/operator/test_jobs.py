@@ -196,6 +196,24 @@ def test_a_job_refused_by_a_quota_fails_the_run_names_the_quota_and_frees_the_lo
         site.until("both runs in the metrics", lambda: counters <= set(operator.metrics().splitlines()))
 
 
+def test_the_hint_for_an_orphaned_account_and_policy_leads_to_a_successful_run(site: Site) -> None:
+    """The manager may not delete them, so OpenShift's check of owners does not let it adopt them."""
+    with site.managed():
+        site.add(trigger="please")
+        site.until_settled("bao")
+        site.plane.kubectl("delete", "openbaocluster", "bao", "-n", site.namespace, "--cascade=orphan")
+        site.add()
+        orphans = [("serviceaccount", "bao-backup-serviceaccount"), ("networkpolicy", "bao-bao-backup")]
+        for failures, (kind, name) in enumerate(orphans, 1):
+            site.trigger_backup(kind)
+            message = until_failed(site, "bao", "KubernetesDenied", failures=failures)["lastFailureMessage"]
+            assert f'"{name}" is forbidden' in message
+            assert message.endswith("delete it, and the next run creates it again")
+            site.plane.delete(kind, name, site.namespace)
+        site.trigger_backup("again")
+        site.until("the success", lambda: site.backup().get("consecutiveFailures", 0) == 0)
+
+
 def test_a_run_in_a_terminating_namespace_fails_without_affecting_other_namespaces(sites: Sites) -> None:
     """The reason is NamespaceTerminating, and the lock is released.
 

@@ -12,7 +12,7 @@ class KubernetesError(ConfigurationError):
     """A Kubernetes API request failed. Raised directly for temporary failures (5xx, throttling)."""
 
     reason = "KubernetesFailed"
-    default_hint = "check the API server; the request will be retried"
+    default_hint = "check the API server; a manager retries on its own, but a command must be run again"
     transient = True
 
 

@@ -334,6 +334,8 @@ def _error_hint(status: int, message: str) -> str | None:
         return EXPIRED_HINT
     if f'cannot list resource "{CLUSTERS[1]}"' in message and message.endswith("at the cluster scope"):
         return "grant access to all namespaces, or name those that are allowed with --namespace"
+    if "cannot set an ownerRef on a resource you can't delete" in message:
+        return "that object has lost its owner: delete it, and the next run creates it again"
     return None
 
 
