@@ -1,8 +1,10 @@
-"""Settings that cut the CPU time of the dozens of servers that share the cores during the tests."""
+"""Settings that cut and share out the CPU time of the dozens of servers that run during the tests."""
 
 import ctypes
 import os
 import sys
+from contextlib import suppress
+from pathlib import Path
 
 GO_VARIABLES = {
     # With one thread each, the servers use a third less CPU time. `RaftNode.configure` makes an exception.
@@ -15,6 +17,8 @@ GO_VARIABLES = {
 PR_SET_TIMERSLACK = 29
 #: Go's monitor thread sleeps for 20 microseconds at a time. With this slack, it wakes far less often.
 TIMER_SLACK_NANOSECONDS = 2_000_000
+#: A process with this nice value gets about five times the CPU time of an ordinary one.
+PRIORITIZED_NICE = -7
 
 
 def apply() -> None:
@@ -25,3 +29,12 @@ def apply() -> None:
     os.environ.update(GO_VARIABLES)
     if sys.platform == "linux":
         ctypes.CDLL(None).prctl(PR_SET_TIMERSLACK, ctypes.c_ulong(TIMER_SLACK_NANOSECONDS))
+
+
+def prioritize(pid: int) -> None:
+    """Give a server a larger share of busy cores, if this user may. It must lead a session of its own."""
+    with suppress(PermissionError):
+        os.setpriority(os.PRIO_PGRP, pid, PRIORITIZED_NICE)
+    # With autogroups, Linux divides the time among sessions first, whatever their processes' nice values.
+    with suppress(OSError):
+        Path(f"/proc/{pid}/autogroup").write_text(str(PRIORITIZED_NICE), encoding="ascii")

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from tests.harness import build, client
+from tests.harness import build, client, tuning
 from tests.harness.certificates import LOOPBACK, Authority
 from tests.harness.errors import HarnessError, RequestError
 from tests.harness.kubernetes import control_plane_commands, kubeconfig
@@ -142,6 +142,8 @@ class ControlPlane(Running):
     def start_api_server(self) -> None:
         """Start the API server, and wait until it is ready."""
         self.api_server.start()
+        # It abandons a request after 34 s, which no option extends, and applying our CRDs takes 2 s of CPU.
+        tuning.prioritize(self.api_server.pid)
         self.api_server.wait_ready(self.answers, seconds=90)
 
     def kill_api_server(self) -> None:
