@@ -133,7 +133,8 @@ def _pin_note(request: PolicyRequest, *, tagged: bool) -> str:
         return (
             "WARNING: the rule also deletes backups that are pinned with --until. For a pin without an end "
             "date, bao-backup pin sets a temporary hold, which the rule respects. That requires the "
-            "storage.objects.update permission, which the printed roles do not have."
+            "storage.objects.update permission, which the printed roles do not have. A bucket with a "
+            "hierarchical namespace does not support holds, so no pin protects a backup there."
         )
     return (
         "WARNING: the rule also deletes pinned backups. "

@@ -4,7 +4,8 @@
 #   later.
 # - WARNING: the rule also deletes backups that are pinned with --until. For a pin without an end
 #   date, bao-backup pin sets a temporary hold, which the rule respects. That requires the
-#   storage.objects.update permission, which the printed roles do not have.
+#   storage.objects.update permission, which the printed roles do not have. A bucket with a
+#   hierarchical namespace does not support holds, so no pin protects a backup there.
 # - If the bucket is versioned, deleted backups remain as noncurrent versions. Add a separate rule
 #   that deletes those and, on S3, expired delete markers (NoncurrentVersionExpiration,
 #   ExpiredObjectDeleteMarker).
