@@ -43,7 +43,8 @@ _KNOWN_ERRORS = (
     KnownError(
         "error verifying connection",
         "the server cannot log in to the database with these credentials: "
-        f"{_LOGIN_FAILURE_CAUSES}; try a newer backup",
+        f"{_LOGIN_FAILURE_CAUSES}; try another backup "
+        "(bao-backup secrets history shows when the connection's settings changed)",
     ),
     KnownError(
         "is not an allowed role", "the role is not in the allowed_roles of its connection; add it there"
