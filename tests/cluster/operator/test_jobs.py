@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 import pytest
+from tests.cluster.commands.test_manager import status
 from tests.cluster.conftest import Sites
 from tests.cluster.operator.program import Operator
 from tests.cluster.operator.run_writes import faults_in
@@ -209,6 +210,7 @@ def test_the_hint_for_an_orphaned_account_and_policy_leads_to_a_successful_run(s
             message = until_failed(site, "bao", "KubernetesDenied", failures=failures)["lastFailureMessage"]
             assert f'"{name}" is forbidden' in message
             assert message.endswith("delete it, and the next run creates it again")
+            assert "delete that object instead" in status(site).out
             site.plane.delete(kind, name, site.namespace)
         site.trigger_backup("again")
         site.until("the success", lambda: site.backup().get("consecutiveFailures", 0) == 0)

@@ -15,7 +15,8 @@ from bao_backup.core.errors import configuration, drill, keys, kubernetes, serve
 from bao_backup.core.errors.base import error_type_for_reason
 from bao_backup.core.run.job_reasons import JOB_FAILURE_REASONS
 
-#: For reasons that have no error type, or whose hint assumes that the user has just typed a command.
+#: For reasons that have no error type, or whose hint assumes that the user has just typed a command,
+#: or is not the same for every cause.
 _REMEDIES = {
     "NoLeader": "unseal the servers if they are sealed (bao operator unseal); otherwise check that they are "
     "running, that their addresses are correct, and that no firewall or network policy blocks them; "
@@ -24,6 +25,8 @@ _REMEDIES = {
     "InvalidConfiguration": "fix the setting or file in the message, then run bao-backup check",
     "Interrupted": "find out what stopped the run, and run it again",
     "InternalError": "check this machine's disk and memory; otherwise report a bug with the run's log",
+    "KubernetesDenied": f"{kubernetes.KubernetesDeniedError.default_hint}; "
+    "if the message says that an ownerRef cannot be set, delete that object instead",
     "ClusterNotRunning": "find out why the cluster's operator does not report it as Running",
     "RestoreHold": "check the restored cluster, and acknowledge the restore to the OpenBao operator",
     "BreakGlass": "follow the steps in status.breakGlass, and set spec.breakGlassAck to its nonce",
