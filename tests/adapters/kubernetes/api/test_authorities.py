@@ -168,6 +168,6 @@ def test_the_refresh_token_is_not_sent_to_an_openid_provider_of_another_ca(
 ):
     path = tmp_path / "config"
     write_openid_kubeconfig(path, provider, other.ca_file, given_as, monkeypatch)
-    with pytest.raises(ConfigurationError, match=r"OpenID provider.*certificate verify failed"):
+    with pytest.raises(ConfigurationError, match=r"idp-certificate-authority.*certificate verify failed"):
         asyncio.run(connect(str(path)))
     assert provider.requests == []

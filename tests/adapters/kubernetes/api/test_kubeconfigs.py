@@ -10,6 +10,7 @@ import yaml
 from aiohttp import web
 from aiohttp.test_utils import TestServer as Server
 from tests.harness import build
+from tests.harness.http_server import HttpServer, json_response
 
 from bao_backup.adapters.kubernetes.api.connection import IN_POD_VARIABLE, connect
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -150,3 +151,31 @@ def test_a_renewed_openid_token_is_used_and_the_new_refresh_token_is_saved(tmp_p
     assert asyncio.run(renewed()).api_key == {"BearerToken": "Bearer a.b.c"}
     (user,) = yaml.safe_load((tmp_path / "config").read_text())["users"]
     assert user["user"]["auth-provider"]["config"]["refresh-token"] == "next"
+
+
+def refresh_as_public_client(path, token_response):
+    """Load a kubeconfig without a client secret, whose issuer gives this response to the refresh."""
+
+    def answer(request):
+        if request.path == "/token":
+            return token_response
+        return json_response(200, {"token_endpoint": f"{issuer.url}/token"})
+
+    with HttpServer(answer) as issuer:
+        settings = {"client-id": "a", "refresh-token": "s3cr3t", "idp-issuer-url": issuer.url}
+        path.write_text(document({"auth-provider": {"name": "oidc", "config": settings}}))
+        return asyncio.run(connect(str(path)))
+
+
+def test_the_refresh_token_is_kept_if_the_issuer_returns_no_new_one(tmp_path):
+    login = refresh_as_public_client(tmp_path / "config", json_response(200, {"id_token": "a.b.c"}))
+    assert login.api_key == {"BearerToken": "Bearer a.b.c"}
+    (user,) = yaml.safe_load((tmp_path / "config").read_text())["users"]
+    assert user["user"]["auth-provider"]["config"]["refresh-token"] == "s3cr3t"
+
+
+def test_the_error_for_a_rejected_refresh_token_says_to_log_in_again_and_hides_the_token(tmp_path):
+    rejection = json_response(400, {"error": "invalid_grant", "error_description": "s3cr3t has expired"})
+    with pytest.raises(ConfigurationError, match="log in again") as raised:
+        refresh_as_public_client(tmp_path / "config", rejection)
+    assert "s3cr3t" not in raised.value.message

@@ -28,13 +28,13 @@ class OpenIdVerifyingLoader(KubeConfigLoader):
         if "refresh-token" not in settings:
             raise ConfigException("the OpenID token is missing or has expired, and there is no refresh-token")
         ca_file = FileOrData(settings, "idp-certificate-authority").as_file()
-        requestor = _VerifyingRequestor(
-            settings["client-id"], settings["client-secret"], settings["idp-issuer-url"], ca_file
-        )
+        secret = settings.value.get("client-secret", "")  # a public client has none
+        requestor = _VerifyingRequestor(settings["client-id"], secret, settings["idp-issuer-url"], ca_file)
         try:
             tokens = await requestor.refresh_token(settings["refresh-token"])
-        except ClientError as error:
-            raise ConfigException(f"the OpenID provider did not refresh the token: {error}") from error
+        except (ClientError, ConfigException) as error:
+            advice = "log in again, or check idp-issuer-url and idp-certificate-authority"
+            raise ConfigException(f"cannot refresh the OpenID token ({advice}): {error}") from error
         settings.value["id-token"] = tokens["id_token"]
-        settings.value["refresh-token"] = tokens["refresh_token"]
+        settings.value["refresh-token"] = tokens.get("refresh_token", settings["refresh-token"])
         self._config_persister(self._config.value)
