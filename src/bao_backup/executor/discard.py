@@ -275,17 +275,30 @@ def _hint_for_pinned(
     if good := next((form for form in find_forms(target.backups(), backup.key) if form.proven), None):
         pin_twin = f"its good twin is not pinned; run bao-backup pin {shell.operands(good.id)} first"
         return suggest_unpin(backup) if good.is_pinned(now) else pin_twin
+    return _hint_for_other_targets(target, backup)
+
+
+def _hint_for_other_targets(target: SelectedBackups, backup: StoredBackup) -> str:
+    """Say how to keep the copies that an unpin of this file would release. If there are none, suggest it."""
     if target.spec is None:
         return (
             "unpinning it may release good copies in other targets, so repeat this with --config; "
             "if there is no other target, unpin it first"
         )
     if lookup := target.lookup():
-        lookup.targets.wait_for(lookup.targets.names)
+        available = lookup.targets.wait_for(lookup.targets.names)
         if repair := target.describe_repair(backup.key):
             return f"do not unpin it, since that may release its good copy, too; {repair}"
         if lookup.targets.errors:
             return "an unavailable target may have a good copy to repair it from; retry once it responds"
+        # A copy from before signing, or without its receipt, repairs nothing, but may be intact.
+        for other in available:
+            copies = find_forms(other.backups, backup.key)
+            if other.name != target.target_name and not all(map(is_broken, copies)):
+                return (
+                    f"the target {other.name} has a copy that may be intact; to keep that copy, "
+                    f"pin it with --target-name {other.name} before you unpin this file"
+                )
     return suggest_unpin(backup)
 
 

@@ -3,6 +3,7 @@
 import shlex
 
 import pytest
+from tests.cli.commands.test_changed_documents import signing
 from tests.cli.commands.test_encryption import flip
 from tests.cli.world import World
 from tests.fakes.store import Fault, FaultyStore
@@ -36,8 +37,8 @@ class Site:
         self.days = 0
         self.run("copy")
 
-    def encrypt(self, *targets):
-        """Write the document, with a recipient for these targets."""
+    def encrypt(self, *targets, **fields):
+        """Write the document, with a recipient for these targets, and any further fields."""
         primary, offsite = (
             {"provider": "file", "path": str(each.target)}
             | ({"encryption": {"recipients": [self.owner.recipient]}} if each in targets else {})
@@ -45,8 +46,8 @@ class Site:
         )
         retention = {"maxCount": 1}
         secondary = {"name": "offsite", "retention": retention, "target": offsite}
-        document = self.primary.document(target=primary, retention=retention, secondaryTargets=[secondary])
-        self.primary.configure(document)
+        fields |= {"target": primary, "retention": retention, "secondaryTargets": [secondary]}
+        self.primary.configure(self.primary.document(**fields))
 
     def run(self, *arguments, code=0, by_url=None):
         options = ("--target", by_url.target.as_uri()) if by_url else ()
@@ -301,6 +302,28 @@ def test_discard_prints_no_unpin_if_it_cannot_see_a_target_that_may_have_a_good_
         site.offsite.target.rename(site.offsite.folder / "away")
     by_url = site.primary if obstacle == "no document" else None
     assert commands_in(site.run("discard", site.id, "--yes", code=1, by_url=by_url).err) == []
+
+
+@pytest.mark.parametrize("flaw", ["from before signing", "no receipt"])
+def test_discard_prints_no_unpin_if_a_copy_is_intact_but_unfit_for_a_repair(site, flaw):
+    """The copy keeps its pin if the user follows the hint."""
+    site.run("pin", site.id)
+    site.next_day()
+    site.damage(site.primary)
+    if flaw == "no receipt":
+        (site.offsite.target / f"{site.key}.json").unlink()
+    else:
+        site.encrypt(**signing(site.primary, "key"))
+    refusal = site.run("discard", site.id, "--yes", code=1).err
+    assert commands_in(refusal) == []
+    assert "pin it with --target-name offsite" in refusal
+    if flaw == "no receipt":
+        assert site.follow(site.run("pin", site.id, *OFFSITE, code=1)) == "verify"
+    site.run("pin", site.id, *OFFSITE)
+    site.run("unpin", site.id, "--target-name", "primary")
+    site.run("discard", site.id, "--yes", "--target-name", "primary")
+    site.run("copy")
+    assert site.pins(site.offsite)
 
 
 @pytest.mark.parametrize("case", ["damaged everywhere", "one target", "not needed"])
