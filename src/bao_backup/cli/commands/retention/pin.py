@@ -77,7 +77,7 @@ def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: st
     """Remove a backup's pin, so that retention may delete it.
 
     BACKUP is an ID from `list`, a key, or "latest". The next copy unpins it in the secondary targets, too,
-    except where you have pinned it separately.
+    except where you have pinned it separately since the last repair.
     """
     selected = select_backups(source, key=key, allow_foreign=False, failover=False)
     backup = selected.find(key)
