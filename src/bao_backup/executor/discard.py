@@ -297,7 +297,7 @@ def _hint_for_other_targets(target: SelectedBackups, backup: StoredBackup) -> st
             if other.name != target.target_name and not all(map(is_broken, copies)):
                 return (
                     f"the target {other.name} has a copy that may be intact; to keep that copy, "
-                    f"pin it with --target-name {other.name} before you unpin this file"
+                    f"pin it with --target-name {shell.quote(other.name)} before you unpin this file"
                 )
     return suggest_unpin(backup)
 
