@@ -1,24 +1,45 @@
 """Which earlier clusters `latest` warns of, whether or not a backup is marked."""
 
+import threading
+
 import pytest
 from msgspec.structs import replace
 from tests.fakes.store import Fault, FaultyStore
 from tests.flows.backup.test_signatures import make_key
 from tests.flows.retention.timeline import Timeline, encrypted, receipt_for
+from tests.flows.site import Site
+from tests.harness.process import SLOWER
 
 from bao_backup.adapters.keys.ed25519 import read_public_key
 from bao_backup.core.catalog.names import receipt_key
+from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.storage import StorageUnavailableError
 from bao_backup.core.snapshot.contents import Area
-from bao_backup.flows.catalog.earlier_clusters import describe_earlier_clusters
+from bao_backup.flows.catalog import earlier_clusters
+from bao_backup.flows.catalog.earlier_clusters import SearchedTarget, describe_earlier_clusters
 from bao_backup.flows.catalog.hints import DocumentLookupHints
+from bao_backup.flows.storage import long_wait
+from bao_backup.flows.storage.read import CONCURRENCY
 
 NEW = receipt_for(9, 1, "new")
 
 
-def warnings_for(selected, *targets, trusted=()):
-    stores = [target.store for target in targets]
-    return describe_earlier_clusters(stores, selected, trusted, DocumentLookupHints())
+def warnings_for(selected, *targets, trusted=(), listed=True, site=None):
+    searched = [SearchedTarget(target.store, target.backups() if listed else None) for target in targets]
+    context = (site or Site(earlier=False)).context
+    return describe_earlier_clusters(searched, selected, trusted, DocumentLookupHints(), context)
+
+
+class Delaying(FaultyStore):
+    """Calls `delay` with the key before each read."""
+
+    def __init__(self, store, delay):
+        super().__init__(store)
+        self._delay = delay
+
+    def get(self, key, *, etag=None):
+        self._delay(key)
+        return super().get(key, etag=etag)
 
 
 def named(warnings):
@@ -113,7 +134,7 @@ def test_a_failing_target_is_reported_and_the_next_one_is_searched(call):
     failing.store = FaultyStore(
         failing.bucket, [Fault(call, StorageUnavailableError("read", "down"), times=9)]
     )
-    warning, failure = warnings_for(NEW, failing, holding(old))
+    warning, failure = warnings_for(NEW, failing, holding(old), listed=False)
     assert (named([warning]), "down" in failure) == ([old.key], True)
 
 
@@ -125,3 +146,86 @@ def test_with_trusted_keys_an_unsigned_backup_is_never_named(tmp_path):
     target.signing_key = None
     target.put(receipt_for(1, 3, "old"))
     assert named(warnings_for(NEW, target, trusted=[read_public_key(pem, "of the test")])) == [signed]
+
+
+@pytest.mark.parametrize("listed", [True, False])
+def test_if_each_target_begins_with_the_selected_cluster_only_its_oldest_receipt_is_read(listed):
+    receipts = [receipt_for(slot, 1, "new") for slot in range(5)]
+    targets = [holding(*receipts), holding(*receipts[2:]), holding()]
+    for target in targets:
+        target.store = FaultyStore(target.bucket)
+    assert warnings_for(receipts[-1], *targets, listed=listed) == ()
+    reads = [[key for method, key in target.store.calls if method == "get"] for target in targets]
+    assert reads == [[receipt_key(receipts[0].key)], [receipt_key(receipts[2].key)], []]
+    assert [len(target.store.calls) for target in targets] == ([1, 1, 0] if listed else [2, 2, 1])
+
+
+def test_backups_from_before_signing_cause_no_search(tmp_path):
+    signing_key, pem = make_key(tmp_path)
+    target = holding(*(receipt_for(slot, 1, "new") for slot in range(3)))
+    target.signing_key = signing_key
+    for receipt in (receipt_for(3, 1, "new"), receipt_for(4, 1, "new"), NEW):
+        target.put(receipt)
+    target.store = FaultyStore(target.bucket)
+    assert warnings_for(NEW, target, trusted=[read_public_key(pem, "of the test")]) == ()
+    assert len(target.store.calls) == 2  # one receipt, and its signature
+
+
+def test_an_oldest_backup_with_an_untrusted_signature_hides_no_earlier_cluster(tmp_path):
+    target = Timeline()
+    target.signing_key, _ = make_key(tmp_path, "untrusted")
+    target.put(receipt_for(0, 1, "new"))
+    target.signing_key, pem = make_key(tmp_path)
+    old = target.put(receipt_for(1, 3, "old"))
+    assert named(warnings_for(NEW, target, trusted=[read_public_key(pem, "of the test")])) == [old]
+
+
+@pytest.mark.parametrize("how", ["invalid", "vanished", "archived", "denied"])
+def test_an_unreadable_oldest_receipt_hides_no_earlier_cluster(how):
+    oldest, old = receipt_for(0, 3, "old"), receipt_for(1, 3, "old")
+    target = holding(oldest, old, NEW)
+    target.spoil(receipt_key(oldest.key), how)
+    assert named(warnings_for(NEW, target)) == [old.key]
+
+
+def test_receipts_are_read_concurrently():
+    receipts = [receipt_for(slot, 3, "old") for slot in range(CONCURRENCY + 1)]
+    target = holding(*receipts)
+    all_reading = threading.Barrier(CONCURRENCY, timeout=10 * SLOWER)
+    oldest = receipt_key(receipts[0].key)
+    target.store = Delaying(target.bucket, lambda key: key == oldest or all_reading.wait())
+    assert named(warnings_for(NEW, target)) == [receipts[-1].key]
+
+
+@pytest.mark.parametrize("hanging", [0, 1], ids=["the oldest", "another"])
+def test_a_hanging_receipt_adds_a_warning_and_the_other_receipts_count(monkeypatch, hanging):
+    monkeypatch.setattr(earlier_clusters, "SEARCH_TIMEOUT", 2)
+    receipts = [receipt_for(slot, 3, "old") for slot in range(3)]
+    target = holding(*receipts, NEW)
+    ended = threading.Event()
+    target.store = Delaying(target.bucket, lambda key: receipts[hanging].key in key and ended.wait())
+    try:
+        warning, failure = warnings_for(NEW, target)
+    finally:
+        ended.set()
+    assert (named([warning]), target.bucket.location in failure) == ([receipts[2].key], True)
+
+
+def test_a_long_search_reports_the_target_that_it_waits_for(monkeypatch):
+    monkeypatch.setattr(long_wait, "MAX_SILENT_SECONDS", 0)
+    site = Site(earlier=False)
+    reported = threading.Event()
+    site.reporter.at_words = ("waiting for", reported.set)
+    target = holding(NEW)
+    target.store = Delaying(target.bucket, lambda _: reported.wait(5))
+    assert warnings_for(NEW, target, site=site) == ()
+    assert [target.bucket.location in message for message in site.reporter.words] == [True]
+
+
+def test_a_cancelled_search_raises_and_reads_no_further_receipt():
+    site = Site(earlier=False)
+    target = holding(receipt_for(0, 3, "old"), receipt_for(1, 3, "old"), NEW)
+    target.store = Delaying(target.bucket, lambda _: site.stop.cancel("SIGINT"))
+    with pytest.raises(InterruptedRunError):
+        warnings_for(NEW, target, site=site)
+    assert len(target.store.calls) == 1

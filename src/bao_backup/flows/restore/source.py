@@ -6,6 +6,7 @@ from collections.abc import Generator, Iterator, Sequence
 
 from bao_backup.core import shell
 from bao_backup.core.attestations.statement import PublicKey, SigningKey
+from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import describe_skipped_newer
@@ -42,7 +43,7 @@ from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
-from bao_backup.flows.catalog.earlier_clusters import describe_earlier_clusters
+from bao_backup.flows.catalog.earlier_clusters import SearchedTarget, describe_earlier_clusters
 from bao_backup.flows.catalog.find import (
     complete_key,
     describe_nearby_folders,
@@ -127,6 +128,8 @@ class BackupSource:
         self._block_digests: list[bytes] = []
         self._warnings: list[str] = []
         self._verified: SnapshotSource | None = None
+        #: The folder's backups, if `source` was listed to find the newest one.
+        self._listing: Sequence[StoredBackup] | None = None
 
     @property
     def store(self) -> Readable:
@@ -207,14 +210,18 @@ class BackupSource:
     def check_earlier_clusters(self, backup: VerifiedSource) -> tuple[str, ...]:
         """Return warnings if `latest` or `before` selected a backup with less data than an earlier cluster's.
 
-        All targets are searched, since the disaster may have emptied the primary target, too. Never raises.
+        All targets are searched, since the disaster may have emptied the primary target, too. Raises only the
+        cancellation's error.
         """
         choice = self._settings.choice
         is_named = bool(choice.key) and not choice.key_is_latest
         if backup.receipt is None or is_named or choice.cluster_id:
             return ()
-        stores = [target.store for target in self._copies.available] if self._copies else [self._source]
-        return describe_earlier_clusters(stores, backup.receipt, self._trusted, self._hints)
+        if self._copies:
+            targets = [SearchedTarget(target.store, target.backups) for target in self._copies.available]
+        else:
+            targets = [SearchedTarget(self._source, self._listing)]
+        return describe_earlier_clusters(targets, backup.receipt, self._trusted, self._hints, self._context)
 
     def find(self) -> tuple[Stored, str]:
         """Return the selected object and its display location, without reading it.
@@ -428,6 +435,7 @@ class BackupSource:
         choice = self._settings.choice
         receipt_errors: list[BaoBackupError] = []
         backups = build_catalog(self._source.list(location.prefix), location.prefix)
+        self._listing = backups
         if not backups and (nearby := describe_nearby_folders(self._source, location.prefix)):
             doing = f"find the newest good backup below {location.prefix}/"
             raise ObjectNotFoundError(doing, "there is no backup in this folder", hint=nearby)

@@ -13,6 +13,7 @@ from bao_backup.host.blocking import BackgroundCall
 from bao_backup.ports import Store
 
 T = TypeVar("T")
+S = TypeVar("S")
 
 #: Seconds added to the target's request timeout.
 TIMEOUT_MARGIN = 45.0
@@ -28,6 +29,16 @@ def open_fail_fast_store(
     return cast("Store", _FailFastStore(open_store, target.request_timeout_seconds + margin))
 
 
+def with_own_timeout(store: S, seconds: float) -> S:
+    """Wrap `store` for optional work, which gives up after `seconds` of stalls and failures.
+
+    That time does not count against the timeout of a fail-fast `store`. Its wrapper is bypassed, since an
+    abandoned call would run on in there, and later fail all other calls.
+    """
+    bare = store.bare if isinstance(store, _FailFastStore) else cast("Store", store)
+    return cast("S", _FailFastStore(lambda: bare, seconds))
+
+
 class _FailFastStore:
     """Wraps a store, and limits the total time spent in stalled or failing calls.
 
@@ -39,11 +50,11 @@ class _FailFastStore:
         self._doing = "open the target"
         #: The total time spent in failed calls. Retries at several levels would add up to many minutes.
         self._failed_seconds = 0.0
-        self._store = self._call_with_timeout(lambda _: open_store())
-        self._doing = f"access {self._store.location}"
+        self.bare = self._call_with_timeout(lambda _: open_store())
+        self._doing = f"access {self.bare.location}"
 
     def __getattr__(self, name: str) -> Any:
-        attribute = getattr(self._store, name)
+        attribute = getattr(self.bare, name)
         if not callable(attribute):
             return attribute
         return lambda *arguments, **options: self._call_with_timeout(
@@ -63,12 +74,12 @@ class _FailFastStore:
                     last_progress[0] = None
                 last_progress[0] = time.monotonic()
 
-            return self._store.put(key, tracked_chunks())
+            return self.bare.put(key, tracked_chunks())
 
         return self._call_with_timeout(upload)
 
     def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
-        chunks = self._call_with_timeout(lambda _: self._store.get(key, etag=etag))
+        chunks = self._call_with_timeout(lambda _: self.bare.get(key, etag=etag))
         while (chunk := self._call_with_timeout(lambda _: next(chunks, None))) is not None:
             yield chunk
 
@@ -77,7 +88,7 @@ class _FailFastStore:
 
         def gather(last_progress: Any) -> tuple[Stored, ...]:
             objects = []
-            for stored in self._store.list(prefix, after=after):
+            for stored in self.bare.list(prefix, after=after):
                 last_progress[0] = time.monotonic()
                 objects.append(stored)
             return tuple(objects)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager
 from datetime import UTC, datetime
 
 import click
@@ -20,6 +21,7 @@ from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.snapshot.inventory_diff import DEFAULT_DROP_PERCENT
 from bao_backup.flows.catalog.unmanaged import find_mismatches, read_cluster_id
 from bao_backup.flows.retention.release import accept_everywhere, unique_backup_names
+from bao_backup.flows.storage.long_wait import report_long_wait
 from bao_backup.ports import Store
 from bao_backup.terminal.output import output_option, print_message, print_result, print_warnings
 from bao_backup.terminal.progress import LogReporter
@@ -89,12 +91,17 @@ def _describe_leftovers(
     for name, (store, backups) in listings.items():
         target_name = name if selected.spec else None
         try:
-            cluster_id = read_cluster_id(store, backups)
-            found = find_mismatches(store, backups, cluster_id, selected.trusted, now, target_name)
-            lines += (f"{store.location}: {unmanaged.message}" for unmanaged in found)
+            with _report_waiting_for_receipts(store):
+                cluster_id = read_cluster_id(store, backups)
+                found = find_mismatches(store, backups, cluster_id, selected.trusted, now, target_name)
+                lines += (f"{store.location}: {unmanaged.message}" for unmanaged in found)
         except StorageError as error:
             lines.append(f"warning: the earlier backups in {store.location} were not checked: {error.why}")
     return lines
+
+
+def _report_waiting_for_receipts(store: Store) -> AbstractContextManager[None]:
+    return report_long_wait(LogReporter(), lambda: f"{store.location} to send the earlier backups' receipts")
 
 
 def _list_targets(source: ClusterSelection) -> dict[str, tuple[Store, Sequence[StoredBackup]]]:
