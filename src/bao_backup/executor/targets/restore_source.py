@@ -28,6 +28,8 @@ from bao_backup.wiring import credentials_for_commands, load_signing_key, parse_
 
 #: Seconds to wait for the primary target's response before a fallback takes the safety backup.
 SAFETY_GRACE_SECONDS = 10.0
+#: Seconds that a restore by `latest` or `before` waits for the listing of a target that only holds copies.
+LISTING_TIMEOUT = 10.0
 
 
 class LocatedRestore(NamedTuple):
@@ -63,12 +65,16 @@ def locate_restore(
     context: RunContext,
     hints: LookupHints,
     safety_key: str = "",
+    *,
+    compare_only: bool = False,
 ) -> LocatedRestore:
     """Find the backup to restore, and an available target for the safety backup.
 
-    `safety_key` names an existing safety backup, whose target is then used for safety backups. Raises like
-    `Lookup.find`. An unattended restore also raises the error of an unavailable target that may have a newer
-    backup.
+    `safety_key` names an existing safety backup, whose target is then used for safety backups. With
+    `compare_only`, nothing will be restored, so slow targets are awaited only as long as by other commands.
+
+    Raises like `Lookup.find`. An unattended restore also raises the error of an unavailable target that may
+    have a newer backup.
     """
     primary = settings.source
     if primary is None or not settings.other_sources:
@@ -96,7 +102,7 @@ def locate_restore(
     targets = TargetListings(named_targets, primary.prefix, context, warn=warnings.append)
     lookup = Lookup(targets, parse_trusted_keys(settings.trusted_keys), hints)
     try:
-        copies = _find_backup_to_restore(settings, lookup)
+        copies = _find_backup_to_restore(settings, lookup, compare_only=compare_only)
     except BaoBackupError:
         for warning in warnings:  # there will be no proposal to show them
             context.reporter.report(f"warning: {warning}")
@@ -142,7 +148,9 @@ def _unmounted_targets(settings: RestoreSettings) -> list[str]:
     ]
 
 
-def _find_backup_to_restore(settings: RestoreSettings, lookup: Lookup) -> FailoverCopies | None:
+def _find_backup_to_restore(
+    settings: RestoreSettings, lookup: Lookup, *, compare_only: bool
+) -> FailoverCopies | None:
     """Find the backup that the settings select. None if the primary target alone must be searched."""
     choice = settings.choice
     targets = lookup.targets
@@ -160,4 +168,7 @@ def _find_backup_to_restore(settings: RestoreSettings, lookup: Lookup) -> Failov
         raise type(error)(
             "find the newest backup", why, hint="; ".join(filter(None, (hint, location_hint)))
         ) from error
+    if not compare_only:
+        # If a disaster has emptied the primary target, only another target shows that data is missing.
+        targets.wait_or_warn(targets.copy_only, LISTING_TIMEOUT)
     return lookup.find(LATEST, choice.before)

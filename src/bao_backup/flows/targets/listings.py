@@ -116,6 +116,15 @@ class TargetListings:
         ended = [name for name in names if self._calls[name].wait(0)]
         return [target for name in ended if (target := self._result_or_warn(name))]
 
+    def wait_or_warn(self, names: Sequence[str], seconds: float) -> None:
+        """Wait like `wait_briefly`, and warn of each target that has not responded by then.
+
+        Its listing goes on, so it can still serve as a failover.
+        """
+        self.wait_briefly(names, seconds)
+        for name in self.pending(names):
+            self._warn_unavailable(name, f"it did not list the backups within {seconds:g} s")
+
     def pending(self, names: Iterable[str]) -> list[str]:
         """Return the names of the targets that have neither responded nor failed yet."""
         return [name for name in names if not self._calls[name].wait(0)]
@@ -159,5 +168,8 @@ class TargetListings:
             self._calls[name].raise_if_failed()
         except BaoBackupError as error:
             self.errors[name] = error
-            self.warn(f"the target {name} is unavailable: {error.summary}")
+            self._warn_unavailable(name, error.summary)
         return self._listed.get(name)
+
+    def _warn_unavailable(self, name: str, why: str) -> None:
+        self.warn(f"the target {name} is unavailable: {why}")

@@ -81,6 +81,7 @@ def find_out(
             context,
             hints_for_current_command(source),
             former,
+            compare_only=True,
         )
         settings = located.settings_with_key()
         source_store, safety_store = open_restore_stores(settings, os.environ, ports)
