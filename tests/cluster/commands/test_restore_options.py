@@ -117,7 +117,7 @@ def test_the_undo_command_after_a_restore_from_a_secondary_target_uses_that_targ
 
 def test_a_failed_jobs_hint_is_printed_as_a_command_that_restores_the_suggested_key(site):
     """The Job's hint names a field of the restore document, which `restore` turns into a command to paste."""
-    hint = f"for the one with more data, {DocumentLookupHints().restore_key(f'vault/prod/{KEY}')}"
+    hint = f"for the last one before the loss, {DocumentLookupHints().restore_key(f'vault/prod/{KEY}')}"
     site.node.decide(site.namespace, "bao", pod_fates.Fails("BackupUnexpected", f"choose: no; {hint}", 6))
     add(site)
     with site.managed():

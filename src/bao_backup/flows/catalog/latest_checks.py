@@ -116,7 +116,7 @@ class ClusterReplacement(NamedTuple):
         """Build the error for a non-interactive restore, in which nobody can confirm the backup."""
         hint = (
             "nothing was restored; if the newest backup is the right one, name its key; "
-            f"for the one with more data, {hints.restore_key(self.pre_loss_key)}"
+            f"for the last one before the loss, {hints.restore_key(self.pre_loss_key)}"
         )
         return BackupUnexpectedError("choose the newest backup", self.description, hint=hint)
 
@@ -148,7 +148,10 @@ def find_replacement(
                 continue
             after = _first_valid_receipt(store, [marked], ()) or receipt
         except (StorageError, VerificationError) as error:
-            why = f"{marked.key} has shrunk, and may be from a new, empty cluster: {error.why}"
+            why = (
+                f"{marked.key} has shrunk, and may be from a new, empty cluster; "
+                f"whether {chosen.key} has the data again could not be checked: {error.why}"
+            )
             return replacement or ClusterReplacement("", marked.key, earlier[0].key, why)
         # After several new clusters, an older loss counts only if the fuller backup so far has it, too.
         if before.cluster.id == after.cluster.id or _is_data_restored(before, after, fullest or receipt):

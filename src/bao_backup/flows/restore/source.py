@@ -184,27 +184,29 @@ class BackupSource:
         selected_id = receipt.cluster.id
         if not selected_id or not cluster_id or selected_id == cluster_id:
             return ()
-        warning = ""
         store = self._copies.original.target.store if self._copies else self._source
-        backups = build_catalog(store.list(folder.prefix), folder.prefix)
-        for candidate in eligible_backups(choice, backups)[:_MAX_RECEIPTS_TO_SEARCH]:
-            try:
-                candidate_receipt = read_receipt(store, candidate.key)
-            except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
-                continue
-            if taken_too_late(choice, candidate_receipt):
-                continue
-            candidate_id = candidate_receipt.cluster.id
-            if candidate_id == cluster_id:
-                raise BackupUnexpectedError(
-                    f"restore {backup.location}",
-                    f"the backup is from the cluster {selected_id}, but {candidate.key} is from this"
-                    f" server's cluster {cluster_id}",
-                    hint="restore that one by its key, or accept this one with"
-                    f" --expect-cluster-id {shell.quote(selected_id)}",
-                )
-            if candidate_id not in {"", selected_id} and not warning:
-                warning = f"the folder also has backups of the cluster {candidate_id}, as {candidate.key}"
+        waiting_for = f"{store.location} to send receipts, to check for backups of this server's cluster"
+        warning = ""
+        with report_long_wait(self._context.reporter, lambda: waiting_for):
+            backups = build_catalog(store.list(folder.prefix), folder.prefix)
+            for candidate in eligible_backups(choice, backups)[:_MAX_RECEIPTS_TO_SEARCH]:
+                try:
+                    candidate_receipt = read_receipt(store, candidate.key)
+                except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
+                    continue
+                if taken_too_late(choice, candidate_receipt):
+                    continue
+                candidate_id = candidate_receipt.cluster.id
+                if candidate_id == cluster_id:
+                    raise BackupUnexpectedError(
+                        f"restore {backup.location}",
+                        f"the backup is from the cluster {selected_id}, but {candidate.key} is from this"
+                        f" server's cluster {cluster_id}",
+                        hint="restore that one by its key, or accept this one with"
+                        f" --expect-cluster-id {shell.quote(selected_id)}",
+                    )
+                if candidate_id not in {"", selected_id} and not warning:
+                    warning = f"the folder also has backups of the cluster {candidate_id}, as {candidate.key}"
         return (warning,) if warning else ()
 
     def check_earlier_clusters(self, backup: VerifiedSource) -> tuple[str, ...]:

@@ -8,7 +8,7 @@ a digest that an authoritative target confirms.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from datetime import datetime
 from itertools import islice
 from typing import NamedTuple
@@ -273,9 +273,11 @@ class Lookup:
         """Warn about backups that are newer than the chosen one, or have more data."""
         target = chosen.target
         backup = chosen.backup
+        with self._report_waiting_for_receipts(target):
+            missing_data_warning = describe_missing_data(target.store, backup, target.backups)
         for warning in (
             *describe_skipped_newer(backup, [copy.backup for copy in all_backups], before),
-            describe_missing_data(target.store, backup, target.backups),
+            missing_data_warning,
             self._describe_newer_elsewhere(backup, before),
         ):
             if warning:
@@ -285,7 +287,9 @@ class Lookup:
         """Warn about a fork in any target, and return it if it is in an authoritative one."""
         targets = self.targets
         for target in targets.wait_for(targets.authoritative):
-            if fork := find_fork(target.store, chosen, target.backups):
+            with self._report_waiting_for_receipts(target):
+                fork = find_fork(target.store, chosen, target.backups)
+            if fork:
                 targets.warn(fork.warning)
                 return fork
         for target in targets.wait_briefly(targets.copy_only):
@@ -307,9 +311,10 @@ class Lookup:
         chosen = choice.original
         primary = [target for target in available if target.name == targets.names[0]]
         for target in available:
-            replacement = find_replacement(
-                target.store, chosen.backup, target.backups, self._trusted, choice.copy.receipt
-            )
+            with self._report_waiting_for_receipts(target):
+                replacement = find_replacement(
+                    target.store, chosen.backup, target.backups, self._trusted, choice.copy.receipt
+                )
             if replacement is None:
                 continue
             # If the primary target has both backups, its verdict wins: an `accept` there reaches the other
@@ -327,6 +332,10 @@ class Lookup:
                 targets.warn(replacement.description)
             return replacement
         return None
+
+    def _report_waiting_for_receipts(self, target: ListedTarget) -> AbstractContextManager[None]:
+        waiting_for = f"the target {target.name} to send receipts, to check a shrunk or forked backup"
+        return report_long_wait(self._context.reporter, lambda: waiting_for)
 
     def _describe_newer_elsewhere(self, chosen: StoredBackup, before: datetime | None) -> str:
         """Return a warning if a copy-only target has a newer backup than `chosen`, and "" otherwise."""

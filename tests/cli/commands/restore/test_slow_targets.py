@@ -7,7 +7,7 @@ import time
 import pytest
 from msgspec.structs import replace
 from tests.cli.commands.restore.test_command import job
-from tests.cli.commands.restore.test_replaced_cluster import fill, lose_all
+from tests.cli.commands.restore.test_replaced_cluster import back_up, fill, lose_all
 from tests.cli.commands.test_encryption import place
 from tests.cli.commands.test_lookup import add_target
 
@@ -129,3 +129,25 @@ def test_accept_reports_that_it_waits_for_the_earlier_receipts(site, delay, monk
     answer = site.command("accept", empty)
     waits = [line for line in answer.err.splitlines() if "waiting for" in line and "receipts" in line]
     assert (answer.code, [str(site.world.target) in line for line in waits]) == (0, [True])
+
+
+@pytest.mark.parametrize("check", ["a mark in the primary", "a mark in the secondary", "a shared folder"])
+def test_a_restore_reports_the_target_whose_old_receipt_it_waits_for(site, far, delay, monkeypatch, check):
+    fill(site)
+    if check == "a shared folder":
+        site.cluster.id = "new"
+    else:
+        lose_all(site, "new")
+    monkeypatch.setattr(long_wait, "MAX_SILENT_SECONDS", 0.1)
+    folder = far if check == "a mark in the secondary" else site.world.target
+    if folder == far:
+        shutil.rmtree(site.world.target / "default")
+        back_up(site)
+    delay("get", f"{folder}/{site.key}.json", 0.5)
+    expected = {
+        "a mark in the primary": "the target primary",
+        "a mark in the secondary": "the target far",
+        "a shared folder": "to check for backups of this server's cluster",
+    }
+    waits = site.command("restore", "--latest", "--dry-run", "--yes").err.splitlines()
+    assert any(expected[check] in line and "to send receipts" in line for line in waits), waits
