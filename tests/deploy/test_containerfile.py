@@ -11,6 +11,9 @@ import tomllib
 from pathlib import Path
 
 import pytest
+from tests.adapters.keys.sealed_snapshots import DATA_KEY, sealed_by
+from tests.adapters.keys.stand_in import AWS_KEY, GOOGLE_KEY, KeyService
+from tests.cli.world import NO_METADATA_SERVICES
 from tests.deploy.rendering import ROOT
 from tests.harness import build
 from tests.harness.environment import for_downloads
@@ -140,10 +143,11 @@ def test_the_build_lock_file_pins_the_build_system_with_the_dev_lock_files_hashe
     assert build == {requirement: development[requirement] for requirement in build}
 
 
-def test_the_run_lock_file_includes_the_base_and_the_operator_dependencies() -> None:
-    """One image then serves both the manager and its runs."""
+def test_the_run_lock_file_includes_the_base_dependencies_and_every_extra() -> None:
+    """The image and the Debian package have no pip with which a user could add one."""
     names = {requirement.split("==")[0] for requirement in lock_of("run.lock")}
-    needed = [*PROJECT["project"]["dependencies"], *PROJECT["project"]["optional-dependencies"]["operator"]]
+    extras = PROJECT["project"]["optional-dependencies"].values()
+    needed = [*PROJECT["project"]["dependencies"], *(each for extra in extras for each in extra)]
     assert {re.split(r"[\[<>=~]", each)[0] for each in needed} <= names
 
 
@@ -185,16 +189,16 @@ def test_only_the_builder_has_run_instructions() -> None:
     assert of("RUN", INSTRUCTIONS[builder:final]) == of("RUN")
 
 
-def test_the_executor_lock_file_is_a_subset_of_run_lock_without_operator_libraries() -> None:
+def test_the_executor_lock_file_is_a_subset_of_run_lock_without_the_extras() -> None:
     everything, runs = lock_of("run.lock"), lock_of("executor.lock")
     assert runs == {requirement: everything[requirement] for requirement in runs}
     without = {requirement.split("==")[0] for requirement in everything.keys() - runs.keys()}
-    assert {"aiohttp", "kubernetes-asyncio"} <= without
+    assert {"aiohttp", "kubernetes-asyncio", "google-cloud-kms", "azure-keyvault-keys"} <= without
 
 
 @pytest.mark.servers
 def test_a_backup_succeeds_with_only_the_libraries_of_the_executor_lock(tmp_path: Path) -> None:
-    """The cloud logins and AES-GCM also load, while `operator` exits 1 and names the missing extra."""
+    """The cloud logins and AES-GCM also load, and an AWS seal opens. What needs an extra exits 1."""
     libraries, target = tmp_path / "libraries", tmp_path / "target"
     target.mkdir()
     options = ("--quiet", "--no-index", "--find-links", build.binary("image-wheels"), "--target", libraries)
@@ -227,3 +231,19 @@ def test_a_backup_succeeds_with_only_the_libraries_of_the_executor_lock(tmp_path
     operator = call("operator", "--no-lease", "--image", "registry.example/bao-backup:1")
     assert operator.returncode == 1
     assert "[operator]" in operator.stderr
+
+    snapshot = tmp_path / "backup.snap"
+    with KeyService(DATA_KEY) as service:
+        snapshot.write_bytes(sealed_by("awskms", AWS_KEY, service.wrapped))
+        login = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", **NO_METADATA_SERVICES}
+        done = call("prove", str(snapshot), "--kms", AWS_KEY, "--kms-endpoint", service.url, **login)
+    assert done.returncode == 0, done.stderr
+    for seal, key, extra in (
+        ("gcpckms", GOOGLE_KEY, "[gcp]"),
+        ("azurekeyvault", "https://127.0.0.1:9/keys/seal", "[azure]"),
+    ):
+        snapshot.write_bytes(sealed_by(seal, "1", b"wrapped"))
+        done = call("prove", str(snapshot), "--kms", key, **NO_METADATA_SERVICES)
+        assert (done.returncode, "ExtraMissing" in done.stderr) == (1, True), done.stderr
+        assert "the full image" in done.stderr
+        assert extra in done.stderr.split()[-1]

@@ -15,6 +15,7 @@ import pytest
 from tests.deploy.rendering import ROOT
 from tests.harness import debian
 from tests.harness.environment import for_downloads
+from tests.harness.modules import LOAD_KEY_SERVICES
 
 pytestmark = pytest.mark.servers
 
@@ -43,6 +44,7 @@ eventually env BAO_TOKEN="$TOKEN" bao token lookup
 apt-get install --quiet --yes /trial/bao-backup_*.deb >/dev/null
 bao-backup --version
 kubectl-bao_backup --version
+/usr/lib/bao-backup/bin/python /trial/load_key_services.py
 systemd-analyze verify --man=no /usr/lib/systemd/system/bao-backup.service
 
 # The package's own unit, with a document that was written by hand.
@@ -155,8 +157,11 @@ def test_the_installed_deb_package_runs_backups_and_drills_under_systemd(
     (package,) = trial.glob("*.deb")
     system = platform.freedesktop_os_release()
     assert f"_{system['ID']}{system.get('VERSION_ID', '')}" in package.name
+    # gRPC needs it. This machine has it anyway, so the trial would not miss it.
+    assert "libstdc++6" in run("dpkg-deb", "--field", package, "Depends")
     shutil.copy(server_binary, trial / "bao")
     (trial / "server.json").write_text(json.dumps(SERVER))
+    (trial / "load_key_services.py").write_text(LOAD_KEY_SERVICES)
     (trial / "run").write_text(TRIAL)
     machine.mkdir()
     own = ("unshare", "--mount", "--cgroup", "--propagation", "private")

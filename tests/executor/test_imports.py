@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from tests.cli.world import World, finish, plain_environment, start
 from tests.contracts.storage.stores import s3_credentials
 from tests.core.snapshot.archives import GENUINE
-from tests.harness.modules import DECRYPTING, ModuleRecorder
+from tests.harness.modules import DECRYPTING, KEY_SERVICE_LIBRARIES, ModuleRecorder
 from tests.harness.process import SLOWER
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
@@ -33,6 +33,7 @@ LIBRARIES = {"azure.core", "botocore", "cryptography", "google.auth", "requests"
 UNUSED = {
     *LIBRARIES,
     *DECRYPTING,
+    *KEY_SERVICE_LIBRARIES,
     "asyncio",
     "bao_backup.adapters.devserver",
     "bao_backup.adapters.local",

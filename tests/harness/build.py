@@ -107,8 +107,6 @@ TARGETS: dict[str, AnyTarget] = {
         Target("versitygw", "versitygw", "github.com/versity/versitygw/cmd/versitygw"),
         Target("fake-gcs-server", "fake-gcs-server", "github.com/fsouza/fake-gcs-server"),
         Target("pause", "pause", "."),
-        # Not a server: the vendors' libraries that the extras `aws`, `gcp`, `azure` and `age` install.
-        PythonProgram("key-services", REQUIREMENTS / "key-services.lock"),
         # Not a server: the tools that list and sign the contents of a release.
         PythonProgram("release", REQUIREMENTS / "release.lock"),
         # Not a server: the generator of the documentation site.

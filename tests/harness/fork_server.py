@@ -41,6 +41,7 @@ LAZY = (
 NOT_YET = (
     "__main__",
     "federation",
+    "key_services",
     "profile",
     "token_services",
     "cloud_auth.aws",

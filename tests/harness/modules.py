@@ -11,6 +11,17 @@ DECRYPTING = (
     "bao_backup.executor.keys",
     "bao_backup.adapters.keys.aes_gcm",
 )
+#: The clients of the clouds' key services. AWS's is botocore, which stores use, too.
+KEY_SERVICE_LIBRARIES = ("azure.keyvault.keys.crypto", "google.cloud.kms", "google.protobuf", "grpc")
+#: A script that fails unless an installation can load the library of each key service.
+LOAD_KEY_SERVICES = """
+from bao_backup.adapters.keys.key_services import open_azure, open_google
+from botocore.session import Session
+
+Session().get_service_model("kms").operation_model("Decrypt")
+open_google("projects/p/locations/l/keyRings/r/cryptoKeys/k", "")
+open_azure("https://127.0.0.1:9/keys/k", "")
+"""
 _AT_EXIT = """
 import atexit, json, os, sys
 

@@ -28,7 +28,7 @@ HOMES = {
         "adapters/openbao/connection.py",
     ),
     r"aiohttp|kubernetes_asyncio\.client\.rest": ("adapters/kubernetes/api/",),
-    # These try one identity after another. Only a user at a terminal calls a seal's key service.
+    # These try one identity after another. A seal's key service has no credentials in a document.
     r"google\.auth\.default|(DefaultAzure|ChainedToken)Credential\(\)": ("adapters/keys/key_services.py",),
     r"google\.auth\.transport": (),
     VARIABLE: ("net/proxy.py",),
@@ -36,7 +36,9 @@ HOMES = {
 #: Libraries that open connections, and what a module that uses them must also use.
 COMPANIONS = {
     r"apprise|requests|smtplib|google\.cloud|azure\.keyvault": GUARD,
-    r"boto3|ApiClient\(\)": PROXY,
+    r"ApiClient\(\)": PROXY,
+    # A profile's session gets our transport as a registered handler.
+    r"botocore\.session": rf"{PROXY}|{TRANSPORT}|register\(\)",
     r"(S3|GCS|Azure|HTTP)Store\(\)": r"client_options\(\)",
     r"azure\.identity": f"{TRANSPORT}|{GUARD}",
     r"botocore\.utils\.\w+Fetcher": TRANSPORT,

@@ -21,12 +21,18 @@ class KeyService(HttpServer):
         self.disabled = False
         #: The Authorization header of the last request.
         self.authorization = ""
+        #: How often AWS's container credentials were fetched from `/credentials`.
+        self.logins = 0
         self._plaintext = b64encode(key).decode()
         super().__init__(self._decrypt)
 
     def _decrypt(self, request: HttpRequest) -> HttpResponse:
         if request.path == "/token":
             return json_response(200, {"access_token": "of-the-stand-in", "expires_in": 3600})
+        if request.path == "/credentials":
+            self.logins += 1
+            keys = {"AccessKeyId": "key", "SecretAccessKey": "secret", "Token": "token"}
+            return json_response(200, keys | {"Expiration": "2100-01-01T00:00:00Z"})
         self.authorization = request.headers.get("authorization", "")
         if request.headers.get("x-amz-target") == "TrentService.Decrypt":
             return self._as_amazon(json.loads(request.body))

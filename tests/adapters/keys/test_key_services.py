@@ -3,10 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
-import subprocess
-import sys
-from base64 import b64decode
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -15,49 +11,17 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 from tests.adapters.keys import azure_vault
 from tests.adapters.keys.azure_vault import AzureVault
+from tests.adapters.keys.sealed_snapshots import DATA_KEY, sealed_by
 from tests.adapters.keys.stand_in import AWS_KEY, GOOGLE_KEY, KeyService
-from tests.cli.world import Answer, plain_environment
-from tests.core.snapshot.archives import GENUINE, records_of
-from tests.harness import build
+from tests.cli.world import Answer, finish, plain_environment, start
 from tests.harness.certificates import Authority
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO_BEFORE, VAULT, program
 
-from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
-from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_CONFIG_KEY
-from bao_backup.core.snapshot.seal_blob import read_seal_blobs
-from bao_backup.core.snapshot.writer import build_archive, varint
-
 pytestmark = pytest.mark.servers
 
-#: Runs the program with the vendors' libraries appended to its path, as if all extras were installed.
-PROGRAM = "import sys; sys.path.append(sys.argv.pop(1)); from bao_backup.cli.main import run; run()"
 #: The key for each seal type.
 SEALS = {"awskms": AWS_KEY, "gcpckms": GOOGLE_KEY}
-DATA_KEY = bytes(range(32))
-AES = load_aes_gcm()
-
-
-def field(number: int, value: bytes) -> bytes:
-    """Encode a bytes field of a protobuf message."""
-    return varint(number << 3 | 2) + varint(len(value)) + value
-
-
-def sealed_by(seal: str, key_id: str, wrapped: bytes) -> bytes:
-    """Return the genuine snapshot, with root key and checksums sealed by a key service as a server would."""
-
-    def encrypt(text: bytes) -> bytes:
-        sealed = AES.encrypt(DATA_KEY, bytes(12), text)
-        key = field(3, key_id.encode()) + field(5, wrapped)
-        return field(1, sealed[12:]) + field(2, sealed[:12]) + field(5, key)
-
-    records = records_of(GENUINE.read_bytes())
-    key = b64decode(json.loads(GENUINE.with_name("snapshot.json").read_text())["unseal_key"])
-    root = AES.decrypt(key, read_seal_blobs(records[SEAL_BLOB_KEY])[0].ciphertext)
-    assert root is not None
-    records[SEAL_BLOB_KEY] = encrypt(root)
-    records[SEAL_CONFIG_KEY] = json.dumps({"type": seal, "secret_shares": 1, "secret_threshold": 1}).encode()
-    return b"".join(build_archive(list(records.items()), sealed=encrypt))
 
 
 @pytest.fixture
@@ -85,16 +49,8 @@ def prove(snapshot: Path, key: str, service: KeyService, login: dict[str, str]) 
 
 
 def run(*order: str, login: dict[str, str]) -> Answer:
-    """Run the program with the vendors' libraries, in its own process."""
-    libraries = build.binary("key-services")
-    done = subprocess.run(
-        [sys.executable, "-c", PROGRAM, str(libraries), *order],
-        env=plain_environment(**login) | {"PATH": os.environ["PATH"]},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    return Answer(done.returncode, done.stdout, done.stderr)
+    """Run the program in its own process, since the vendors' libraries cache what they find."""
+    return finish(start(*order, environment=plain_environment(**login)))
 
 
 @pytest.mark.parametrize("seal", SEALS)
@@ -136,6 +92,17 @@ def test_a_bare_aws_key_id_uses_aws_region_rather_than_aws_default_region(tmp_pa
         snapshot.write_bytes(sealed_by("awskms", AWS_KEY, service.wrapped))
         answer = prove(snapshot, AWS_KEY.rpartition("/")[2], service, login | regions)
     assert (answer.code, "/eu-central-1/kms/" in service.authorization) == (0, True), answer.err
+
+
+def test_opening_two_backups_with_one_aws_key_logs_in_once(tmp_path):
+    snapshots = [tmp_path / "first.snap", tmp_path / "second.snap"]
+    with KeyService(DATA_KEY) as service:
+        for snapshot in snapshots:
+            snapshot.write_bytes(sealed_by("awskms", AWS_KEY, service.wrapped))
+        options = ("--kms", AWS_KEY, "--kms-endpoint", service.url)
+        login = {"AWS_CONTAINER_CREDENTIALS_FULL_URI": f"{service.url}/credentials"}
+        answer = run("secrets", "diff", *map(str, snapshots), *options, login=login)
+    assert (answer.code, service.logins) == (0, 1), answer.err
 
 
 def test_prove_uses_the_given_kms_key_and_not_the_one_named_in_the_archive(

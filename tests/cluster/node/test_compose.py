@@ -6,12 +6,12 @@ import shlex
 import shutil
 import subprocess
 import sys
-import tarfile
 from datetime import UTC, datetime
 
 import pytest
 from tests.cluster.node import compose_engine
 from tests.harness import build, debian
+from tests.harness.node.image import unpack_image
 from tests.harness.node.image_layers import Layer, add_programs
 from tests.harness.node.sandbox import Sandbox
 from tests.harness.openbao.cluster import RaftCluster
@@ -78,17 +78,14 @@ def docker(image_archive, sandbox, project, tmp_path):
 
 def unpack(image_archive, rootfs):
     """Unpack the image and return its settings. Adds bash, which only the real base image has."""
-    extract = ["tar", "--extract", "--directory", rootfs, "--file"]
     shell = Layer()
     add_programs(shell, "bash")
     shell.save(rootfs.with_name("bash.tar"))
-    subprocess.run([*extract, rootfs.with_name("bash.tar")], check=True)
+    subprocess.run(
+        ["tar", "--extract", "--directory", rootfs, "--file", rootfs.with_name("bash.tar")], check=True
+    )
     rootfs.chmod(0o755)
-    with tarfile.open(image_archive) as archive:
-        (manifest,) = json.load(archive.extractfile("manifest.json"))
-        for layer in manifest["Layers"]:
-            subprocess.run([*extract, "-"], input=archive.extractfile(layer).read(), check=True)
-        return json.load(archive.extractfile(manifest["Config"]))["config"]
+    return unpack_image(image_archive, rootfs)
 
 
 class Reader:

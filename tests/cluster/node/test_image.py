@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import re
+import shutil
+import subprocess
 import tarfile
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -11,7 +13,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.harness.node.image import PROJECT
+from tests.harness import debian
+from tests.harness.modules import LOAD_KEY_SERVICES
+from tests.harness.node.image import PROJECT, unpack_image
 
 pytestmark = pytest.mark.servers
 
@@ -100,3 +104,18 @@ def test_the_image_has_a_compiled_file_for_each_module(built: Image) -> None:
     compiled = {name for name in built.entries if re.search(r"/site-packages/bao_backup/.*\.pyc$", name)}
     assert sources
     assert len(compiled) == len(sources)
+
+
+def test_the_image_loads_the_library_of_each_key_service(image_archive: Path, tmp_path: Path) -> None:
+    """The script runs on the image's files alone, so a missing shared library fails it, too."""
+    rootfs = tmp_path / "rootfs"
+    rootfs.mkdir()
+    settings = unpack_image(image_archive, rootfs)
+    done = subprocess.run(
+        [shutil.which("chroot", path=debian.PATH), rootfs, "python", "-c", LOAD_KEY_SERVICES],
+        env=dict(variable.split("=", 1) for variable in settings["Env"]),
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == 0, done.stderr

@@ -16,6 +16,7 @@ import tarfile
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from tests.harness import build
 from tests.harness.errors import HarnessError
@@ -135,3 +136,13 @@ def write_image(output: Path, name: str, layers: Sequence[Layer], start: Start) 
             tar.add(file, f"{digest}.tar")
             file.unlink()
     return output
+
+
+def unpack_image(image: Path, rootfs: Path) -> dict[str, Any]:
+    """Extract an image's layers into the folder `rootfs`, and return the image's settings."""
+    extract = ["tar", "--extract", "--directory", rootfs, "--file", "-"]
+    with tarfile.open(image) as archive:
+        (manifest,) = json.load(archive.extractfile("manifest.json"))
+        for layer in manifest["Layers"]:
+            subprocess.run(extract, input=archive.extractfile(layer).read(), check=True)
+        return json.load(archive.extractfile(manifest["Config"]))["config"]

@@ -32,7 +32,10 @@ _LEFT_OUT_ENDINGS = (".a", ".opt-1.pyc", ".opt-2.pyc")
 #: Libraries that the C library loads by name at run time.
 _LOADED_BY_NAME = ("libnss_files.so.2", "libnss_dns.so.2", "libresolv.so.2", "libgcc_s.so.1")
 #: Libraries that a Linux wheel may expect on any machine: https://peps.python.org/pep-0600/
-_EXPECTED_BY_WHEELS = ("libpthread.so.0", "libdl.so.2", "librt.so.1", "libutil.so.1", "libm.so.6")
+_EXPECTED_BY_WHEELS = (
+    *("libpthread.so.0", "libdl.so.2", "librt.so.1", "libutil.so.1", "libm.so.6"),
+    "libstdc++.so.6",
+)
 _SYSTEM_FILES = {
     "etc/passwd": "root:x:0:0:root:/root:/sbin/nologin\nrunner:x:1000:1000:runner:/tmp:/sbin/nologin\n",
     "etc/group": "root:x:0:\nrunner:x:1000:\n",

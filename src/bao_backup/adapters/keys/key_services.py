@@ -14,13 +14,17 @@ import re
 from base64 import urlsafe_b64decode
 from collections.abc import Callable
 from contextlib import AbstractContextManager
-from functools import partial
+from functools import cache, partial
 from types import ModuleType
 from typing import Any
 
+from botocore.config import Config
+from botocore.exceptions import BotoCoreError, ClientError, NoRegionError
+from botocore.session import Session
+
 from bao_backup.core.barrier.seal_key import Unwrap
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.keys import ExtraMissingError, KeyServiceError
+from bao_backup.core.errors.keys import ExtraMissingError, KeyServiceError, missing_extra_hint
 from bao_backup.core.snapshot.seal_blob import SealBlob
 from bao_backup.net.proxy import proxy_for
 
@@ -42,30 +46,32 @@ def open_aws(key_id: str, endpoint: str) -> Unwrap:
 
     The region comes from the key's ARN, or else from the environment. An empty `endpoint` selects AWS's own.
     """
-    boto3 = _import_extra("boto3", "aws")
-    errors = _import_extra("botocore.exceptions", "aws")
+
+    @cache  # one session, and so one login, for all backups
+    def connect() -> Any:
+        arn = _ARN.match(key_id)
+        # botocore reads only AWS_DEFAULT_REGION. AWS's other tools prefer this variable.
+        region = arn[1] if arn else os.environ.get("AWS_REGION", "").strip() or None
+        session = Session()
+        create_client = partial(session.create_client, "kms", region, endpoint_url=endpoint or None)
+        proxy = proxy_for(create_client().meta.endpoint_url)
+        proxies = dict.fromkeys(("http", "https"), proxy.url) if proxy else {}
+        return create_client(config=Config(proxies=proxies))
 
     def unwrap(blob: SealBlob) -> bytes | None:
         doing = f"decrypt with the AWS KMS key {key_id}"
-        arn = _ARN.match(key_id)
-        # boto3 reads only AWS_DEFAULT_REGION. AWS's other tools prefer this variable.
-        region = arn[1] if arn else os.environ.get("AWS_REGION", "").strip() or None
         try:
-            create_client = partial(boto3.client, "kms", region_name=region, endpoint_url=endpoint or None)
-            proxy = proxy_for(create_client().meta.endpoint_url)
-            proxies = dict.fromkeys(("http", "https"), proxy.url) if proxy else {}
-            client = create_client(config=_import_extra("botocore.config", "aws").Config(proxies=proxies))
-            key: bytes = client.decrypt(KeyId=key_id, CiphertextBlob=blob.wrapped_key)["Plaintext"]
-        except errors.ClientError as error:
+            key: bytes = connect().decrypt(KeyId=key_id, CiphertextBlob=blob.wrapped_key)["Plaintext"]
+        except ClientError as error:
             code = str(error.response.get("Error", {}).get("Code", ""))
             if code in _AWS_WRONG_KEY_CODES:
                 return None
             raise KeyServiceError(doing, f"AWS KMS returned {code}") from None
-        except errors.NoRegionError:
+        except NoRegionError:
             raise KeyServiceError(
                 doing, "the key's region is unknown", hint="set AWS_REGION, or specify the key by its ARN"
             ) from None
-        except (errors.BotoCoreError, OSError) as error:  # an OSError's text may quote a variable's value
+        except (BotoCoreError, OSError) as error:  # an OSError's text may quote a variable's value
             raise KeyServiceError(
                 doing, f"the request to the key service failed ({type(error).__name__})"
             ) from None
@@ -178,7 +184,7 @@ def _import_extra(module: str, extra: str) -> ModuleType:
     try:
         return importlib.import_module(module)
     except ImportError:
-        hint = f"install the extra: pip install '/path/to/bao-backup[{extra}]'"
+        hint = missing_extra_hint(extra)
         why = f"the library {module} is not installed"
         raise ExtraMissingError("open the backup's seal", why, hint=hint) from None
 

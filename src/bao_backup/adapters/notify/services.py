@@ -14,7 +14,7 @@ from typing import Any
 from urllib.parse import parse_qs
 
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
-from bao_backup.core.errors.keys import ExtraMissingError
+from bao_backup.core.errors.keys import ExtraMissingError, missing_extra_hint
 from bao_backup.core.health.finding import Severity
 from bao_backup.core.notify.message import Message, MessageKind, escape_markdown, escape_text
 from bao_backup.core.notify.receivers import Receiver
@@ -148,7 +148,7 @@ def _instantiate_plugin(receiver: Receiver) -> Any:
     try:
         import apprise  # noqa: PLC0415 - an extra
     except ModuleNotFoundError as error:
-        hint = "install the extra: pip install '/path/to/bao-backup[notify]'"
+        hint = missing_extra_hint("notify")
         raise ExtraMissingError(doing, f"{error.name} is not installed", hint=hint) from error
     for name in _SILENCED_LOGGERS:
         logger = logging.getLogger(name)

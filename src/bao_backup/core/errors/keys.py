@@ -5,12 +5,19 @@ from __future__ import annotations
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.verification import VerificationError
 
+_FULL_IMAGE_HINT = "a container needs the full image, not the slim one"
+
 
 class ExtraMissingError(ConfigurationError):
     """A library that only some commands need is not installed."""
 
     reason = "ExtraMissing"
-    default_hint = "install the extra that provides the missing library"
+    default_hint = f"{_FULL_IMAGE_HINT}; elsewhere, install the extra that provides the missing library"
+
+
+def missing_extra_hint(extra: str) -> str:
+    """Return the hint of an ExtraMissingError, which ends with the command that installs `extra`."""
+    return f"{_FULL_IMAGE_HINT}; elsewhere, install the extra: pip install '/path/to/bao-backup[{extra}]'"
 
 
 class KeysUnusableError(ConfigurationError):
