@@ -41,6 +41,7 @@ from bao_backup.core.restore.preconditions import (
     explain_no_leader,
     unavailable_node_warnings,
 )
+from bao_backup.core.restore.rewording import options_to_fields
 from bao_backup.core.restore.settings import BackupChoice
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 from bao_backup.core.snapshot.contents import Contents, Inventory, Seal
@@ -244,6 +245,7 @@ def test_compatible_seals_warn_only_about_other_shamir_shares_or_an_unnamed_seal
         (sealed(SHAMIR), STATIC_SERVER, ("a",)),
         (sealed(STATIC, "a"), STATIC_SERVER, ("b",)),
         (sealed(TRANSIT, "v1"), STATIC_SERVER, ("b",)),
+        (sealed(replace(STATIC, type="awskms"), "a"), replace(STATIC, type="gcpckms"), ("b",)),
     ],
 )
 def test_another_seal_warns_and_a_forced_restore_of_it_needs_explicit_acceptance(
@@ -252,10 +254,26 @@ def test_another_seal_warns_and_a_forced_restore_of_it_needs_explicit_acceptance
     """With force, the server would accept the backup and then fail to start with its current seal."""
     (warning,) = compare_seals(backup, server, server_keys, LEADER, force=False, accepted=False)
     assert "the server will refuse it" in warning
-    with pytest.raises(OtherSealError, match="configure the backup's seal before the next start"):
+    with pytest.raises(OtherSealError, match="configure the backup's seal before the next start") as caught:
         compare_seals(backup, server, server_keys, LEADER, force=True, accepted=False)
+    assert "without --force" not in caught.value.message
     (warning,) = compare_seals(backup, server, server_keys, LEADER, force=True, accepted=True)
     assert "before the next start" in warning
+
+
+@pytest.mark.parametrize("kind", ["awskms", "azurekeyvault", "gcpckms"])
+def test_another_key_of_the_same_cloud_is_refused_with_the_advice_to_omit_force_first(kind):
+    """A rotated key or a replica has another name. Only the server can tell whether it is the same key."""
+    seal = replace(STATIC, type=kind)
+    with pytest.raises(OtherSealError) as caught:
+        compare_seals(sealed(seal, "version-1"), seal, ("version-2",), LEADER, force=True, accepted=False)
+    message = caught.value.message
+    assert message.index("without --force") < message.index("configur")
+    assert "without spec.force: true" in options_to_fields(message)
+    (warning,) = compare_seals(
+        sealed(seal, "version-1"), seal, ("version-2",), LEADER, force=True, accepted=True
+    )
+    assert warning.index("one key") < warning.index("configure")
 
 
 @pytest.mark.parametrize(

@@ -97,10 +97,11 @@ class OtherSealError(OtherKeysError):
     """The server's configured seal does not open the backup, so the restored server would not start."""
 
     reason = "OtherSeal"
-    default_hint = (
-        "nothing was changed; use a server with the backup's seal in its configuration; or accept, with "
+    remedies = (
+        "use a server with the backup's seal in its configuration; or accept, with "
         "acceptOtherKeys: true (--accept-other-keys), to reconfigure every server before the next start"
     )
+    default_hint = f"nothing was changed; {remedies}"
 
 
 class RestoreSealedError(RestoreError):

@@ -15,7 +15,7 @@ from bao_backup.core.errors.restore import (
 from bao_backup.core.products import product_from_version
 from bao_backup.core.restore.settings import BackupChoice
 from bao_backup.core.server.nodes import Leader
-from bao_backup.core.snapshot.contents import Contents, Inventory, Seal, Server
+from bao_backup.core.snapshot.contents import CLOUD_SEALS, Contents, Inventory, Seal, Server
 from bao_backup.core.snapshot.inventory import version_sort_key
 
 #: A slower read of the backup causes a warning: by default, a server stops reading a request after 30 s
@@ -23,6 +23,12 @@ from bao_backup.core.snapshot.inventory import version_sort_key
 SLOW_READ_SECONDS = 20.0
 CONFIGURE_SEAL_HINT = "configure the backup's seal before the next start (no seal stanza for shamir)"
 _REJECTION_WARNING = "the server will refuse it"
+#: A cloud's key has another name after a rotation, and as a replica in another region.
+_MAY_BE_SAME_KEY = "these may be versions or replicas of one key"
+_WITHOUT_FORCE_HINT = (
+    "nothing was changed; first restore without --force, so that the server checks the key; if the server "
+    f"refuses the backup, {OtherSealError.remedies}"
+)
 _ENTERPRISE_SUFFIX = "+ent"
 _NEWER_SERIES_HINT = (
     "restore into a server of that version: an older server accepts it with force, but never becomes active"
@@ -198,8 +204,13 @@ def compare_seals(
         return (f"{seals}: {consequence}",)
     if not force:
         return (f"{seals}: {_REJECTION_WARNING}",)
+    doing = f"restore into {leader.address}"
+    if inventory.seal.type == server_seal.type and server_seal.type in CLOUD_SEALS:
+        if not accepted:
+            raise OtherSealError(doing, f"{seals}: {_MAY_BE_SAME_KEY}", hint=_WITHOUT_FORCE_HINT)
+        return (f"{seals}: {_MAY_BE_SAME_KEY}; if they are not, {CONFIGURE_SEAL_HINT}",)
     if not accepted:
-        raise OtherSealError(f"restore into {leader.address}", f"{seals}: {CONFIGURE_SEAL_HINT}")
+        raise OtherSealError(doing, f"{seals}: {CONFIGURE_SEAL_HINT}")
     return (f"{seals}: {CONFIGURE_SEAL_HINT}",)
 
 

@@ -34,6 +34,10 @@ class Area(Value, frozen=True, kw_only=True):
     size: int
 
 
+#: The types of the seals whose key is in a cloud's key service.
+CLOUD_SEALS = frozenset({"alicloudkms", "awskms", "azurekeyvault", "gcpckms", "ocikms"})
+
+
 class Seal(Value, frozen=True, kw_only=True):
     """A seal, from `core/seal-config` in a snapshot or from a server's `sys/seal-status`.
 
