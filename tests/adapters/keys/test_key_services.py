@@ -13,7 +13,7 @@ from tests.adapters.keys import azure_vault
 from tests.adapters.keys.azure_vault import AzureVault
 from tests.adapters.keys.sealed_snapshots import DATA_KEY, sealed_by
 from tests.adapters.keys.stand_in import AWS_KEY, GOOGLE_KEY, KeyService
-from tests.cli.world import Answer, finish, plain_environment, start
+from tests.cli.world import Answer, World, finish, plain_environment, start
 from tests.harness.certificates import Authority
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO_BEFORE, VAULT, program
@@ -22,6 +22,7 @@ pytestmark = pytest.mark.servers
 
 #: The key for each seal type.
 SEALS = {"awskms": AWS_KEY, "gcpckms": GOOGLE_KEY}
+PERMISSIONS = {"awskms": "kms:Decrypt", "gcpckms": "cloudkms.cryptoKeyVersions.useToDecrypt"}
 
 
 @pytest.fixture
@@ -40,11 +41,16 @@ def login(tmp_path: Path) -> dict[str, str]:
     }
 
 
-def prove(snapshot: Path, key: str, service: KeyService, login: dict[str, str]) -> Answer:
-    """Run `prove --kms` with the mock in place of AWS or Google."""
+def use_token_service(service: KeyService, login: dict[str, str]) -> None:
+    """Let Google's service account get its tokens from the mock."""
     account = Path(login["GOOGLE_APPLICATION_CREDENTIALS"])
     known = json.loads(account.read_text())
     account.write_text(json.dumps(known | {"token_uri": f"{service.url}/token"}))
+
+
+def prove(snapshot: Path, key: str, service: KeyService, login: dict[str, str]) -> Answer:
+    """Run `prove --kms` with the mock in place of AWS or Google."""
+    use_token_service(service, login)
     return run("prove", str(snapshot), "--kms", key, "--kms-endpoint", service.url, login=login)
 
 
@@ -65,10 +71,92 @@ def test_prove_kms_exits_0_with_the_right_key_1_if_denied_and_6_with_a_wrong_key
         assert "these keys open it" in answer.out
         service.denied = True
         answer = prove(snapshot, SEALS[seal], service, login)
-        assert (answer.code, "KeyServiceFailed" in answer.err) == (1, True)
+        assert_denied(answer, PERMISSIONS[seal])
         service.denied, service.wrapped = False, b"of another key"
         answer = prove(snapshot, SEALS[seal], service, login)
         assert (answer.code, "KeysRefused" in answer.err) == (6, True)
+        assert "your own servers' seal" in answer.err
+        assert "rekey" not in answer.err
+
+
+def assert_denied(answer: Answer, permission: str) -> None:
+    """Assert that the error names the permission, its cost, and the other cause of a denial."""
+    assert (answer.code, "KeyServiceFailed" in answer.err) == (1, True)
+    assert [words for words in (permission, "every secret", "enabled") if words not in answer.err] == []
+
+
+@pytest.mark.parametrize("seal", SEALS)
+def test_without_credentials_the_hint_names_workload_identity(seal, tmp_path):
+    snapshot = tmp_path / "backup.snap"
+    with KeyService(DATA_KEY) as service:
+        snapshot.write_bytes(sealed_by(seal, SEALS[seal], service.wrapped))
+        nobody = {
+            "GOOGLE_APPLICATION_CREDENTIALS": "",
+            "NO_GCE_CHECK": "true",
+            "GCE_METADATA_IP": "127.0.0.1:9",
+        }
+        options = ("--kms", SEALS[seal], "--kms-endpoint", service.url)
+        answer = run("prove", str(snapshot), *options, login=nobody)
+    assert (answer.code, "KeyServiceFailed" in answer.err) == (1, True)
+    assert "workloadIdentity" in answer.err
+
+
+@pytest.mark.parametrize("seal", SEALS)
+def test_an_unreachable_key_service_is_no_reason_to_grant_a_permission(seal, tmp_path, login):
+    snapshot = tmp_path / "backup.snap"
+    with KeyService(DATA_KEY) as service:
+        snapshot.write_bytes(sealed_by(seal, SEALS[seal], service.wrapped))
+        use_token_service(service, login)
+        options = ("--kms", SEALS[seal], "--kms-endpoint", "http://127.0.0.1:9")
+        answer = run("prove", str(snapshot), *options, login=login | {"AWS_MAX_ATTEMPTS": "1"})
+    assert (answer.code, "KeyServiceFailed" in answer.err) == (1, True)
+    assert ("egressRules" in answer.err, "permission" in answer.err) == (True, False)
+
+
+def test_the_stores_ca_bundle_is_named_if_it_keeps_aws_kms_from_being_trusted(tmp_path, login, azure):
+    """Azure's mock stands in for any service with another CA."""
+    snapshot = tmp_path / "backup.snap"
+    snapshot.write_bytes(sealed_by("awskms", AWS_KEY, b"wrapped"))
+    (tmp_path / "store").mkdir()
+    Authority(tmp_path / "store").server_context("store")
+    variables = {"AWS_CA_BUNDLE": str(tmp_path / "store/ca.crt"), "AWS_MAX_ATTEMPTS": "1"}
+    answer = run(
+        "prove", str(snapshot), "--kms", AWS_KEY, "--kms-endpoint", azure.url, login=login | variables
+    )
+    assert (answer.code, "AWS_CA_BUNDLE" in answer.err) == (1, True)
+
+
+@pytest.mark.parametrize(
+    "name", ["k", "p/global/r/k", f"{GOOGLE_KEY}/", f"//kms.example/{GOOGLE_KEY}", AWS_KEY]
+)
+def test_a_google_key_without_its_full_name_exits_1_with_the_form_of_that_name(name, tmp_path, login):
+    snapshot = tmp_path / "backup.snap"
+    with KeyService(DATA_KEY) as service:
+        snapshot.write_bytes(sealed_by("gcpckms", GOOGLE_KEY, service.wrapped))
+        answer = prove(snapshot, name, service, login)
+    assert (answer.code, "InvalidConfiguration" in answer.err) == (1, True)
+    assert "projects/PROJECT/locations/REGION/keyRings/RING/cryptoKeys/KEY" in answer.err
+
+
+def test_a_google_key_may_be_named_with_its_version(tmp_path, login):
+    snapshot = tmp_path / "backup.snap"
+    with KeyService(DATA_KEY) as service:
+        snapshot.write_bytes(sealed_by("gcpckms", GOOGLE_KEY, service.wrapped))
+        answer = prove(snapshot, f"{GOOGLE_KEY}/cryptoKeyVersions/2", service, login)
+    assert answer.code == 0, answer.err
+
+
+def test_history_does_not_blame_a_rekey_for_a_backup_under_a_former_cloud_key(tmp_path, login):
+    world = World(tmp_path)
+    world.configure()
+    with KeyService(DATA_KEY) as service:
+        former = world.add(0, body=sealed_by("awskms", AWS_KEY, b"of the former key"))
+        world.add(1, body=sealed_by("awskms", AWS_KEY, service.wrapped))
+        options = ("--config", str(world.config), "--kms", AWS_KEY, "--kms-endpoint", service.url)
+        answer = run("secrets", "history", "secret/app/7", *options, "--output", "json", login=login)
+    (gap,) = answer.json["notOpened"]
+    assert (answer.code, gap["key"], gap["reason"]) == (0, former, "KeysRefused")
+    assert ("replaced" in gap["hint"], "rekey" in gap["hint"]) == (True, False)
 
 
 def test_a_disabled_google_key_version_exits_1_instead_of_counting_as_a_wrong_key(tmp_path, login):
@@ -169,10 +257,12 @@ def test_prove_kms_exits_1_if_azure_denies_access_or_there_is_no_managed_identit
     azure.denied = True
     answer = prove_azure(tmp_path, azure)
     assert (answer.code, "returned 403" in answer.err) == (1, True)
+    assert_denied(answer, "unwrapKey")
     before = len(answer.err.splitlines())
     azure.has_identity = False
     answer = prove_azure(tmp_path, azure)
     assert (answer.code, "KeyServiceFailed" in answer.err) == (1, True)
+    assert "workloadIdentity" in answer.err
     assert len(answer.err.splitlines()) == before
 
 

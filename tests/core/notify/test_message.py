@@ -52,6 +52,21 @@ def test_the_remedy_for_a_damaged_backup_suggests_repair_first_and_discard_last(
     assert "discard" not in failure_finding(Code.BACKUP_FAILING, NOW, "backup", "ArchiveCorrupt", why).remedy
 
 
+@pytest.mark.parametrize(
+    ("reason", "wanted", "unwanted"),
+    [
+        ("KeyServiceFailed", "can read every secret", "has permission"),
+        ("KeysRefused", "your own servers' seal", "rekey"),
+        ("ExtraMissing", "the full image", "/path/to"),
+    ],
+)
+def test_the_remedy_for_a_drill_that_could_not_open_a_seal_fits_a_cloud_seal(reason, wanted, unwanted):
+    """The remedy follows from the reason alone, so it must be true for every seal."""
+    failed = failure_finding(Code.DRILL_FAILED, NOW, "drill", reason, "cannot open it")
+    remedy = message(failed).text.splitlines()[1]
+    assert (wanted in remedy, unwanted in remedy) == (True, False)
+
+
 def test_the_documented_error_and_backup_reasons_have_a_remedy_except_reasons_to_wait():
     """The reasons come from the errors page, up to its section on how a restore ends.
 

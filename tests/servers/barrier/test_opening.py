@@ -102,6 +102,7 @@ def test_prove_fails_with_a_reason_for_a_wrong_key_too_few_shares_or_a_bad_token
     code, _, err = run("prove", str(filled.snapshot), options=(filled.options[0], str(file)))
     few = len(Path(filled.options[1]).read_bytes().split(b"\n")) > 1 and "--unseal-keys" in filled.options
     assert (code, ("1 of the 3" if few else "KeysRefused") in err) == (1 if few else 6, True)
+    assert ("a rekey" in err) == (not few and "--unseal-keys" in filled.options)
 
 
 def test_prove_exits_6_and_reports_a_forgery_if_a_record_was_removed_from_the_snapshot(

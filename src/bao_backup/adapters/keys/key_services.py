@@ -19,18 +19,52 @@ from types import ModuleType
 from typing import Any
 
 from botocore.config import Config
-from botocore.exceptions import BotoCoreError, ClientError, NoRegionError
+from botocore.exceptions import BotoCoreError, ClientError, HTTPClientError, NoRegionError, SSLError
+from botocore.exceptions import ConnectionError as AwsConnectionError
 from botocore.session import Session
 
 from bao_backup.core.barrier.seal_key import Unwrap
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.keys import ExtraMissingError, KeyServiceError, missing_extra_hint
+from bao_backup.core.errors.keys import (
+    SHARED_IDENTITY_WARNING,
+    ExtraMissingError,
+    KeyServiceError,
+    missing_extra_hint,
+)
 from bao_backup.core.snapshot.seal_blob import SealBlob
 from bao_backup.net.proxy import proxy_for
 
+_DENIED_HINT = (
+    "check that the key exists and is enabled, and that the identity has the permission {permission} on it; "
+    + SHARED_IDENTITY_WARNING
+)
+_AWS_DENIED_HINT = _DENIED_HINT.format(permission="kms:Decrypt")
+_GOOGLE_DENIED_HINT = _DENIED_HINT.format(permission="cloudkms.cryptoKeyVersions.useToDecrypt")
+_AZURE_DENIED_HINT = _DENIED_HINT.format(permission="unwrapKey")
+_LOGIN_HINT = (
+    "use your own cloud login, or give the machine an identity; on Kubernetes, set the target's "
+    "workloadIdentity: the target's Secret is not used for the key service"
+)
+_UNAVAILABLE_HINT = (
+    "check the key service's address, and that the service is up; on Kubernetes, a drill may need "
+    "spec.network.egressRules to reach it"
+)
+#: The error codes of AWS KMS, and of the token service that botocore logs in to -> their hints.
+_AWS_HINTS = {
+    "AccessDeniedException": _AWS_DENIED_HINT,
+    "DisabledException": _AWS_DENIED_HINT,
+    "KMSInvalidStateException": _AWS_DENIED_HINT,
+    "NotFoundException": _AWS_DENIED_HINT,
+    "AccessDenied": _LOGIN_HINT,
+    "ExpiredTokenException": _LOGIN_HINT,
+    "InvalidIdentityToken": _LOGIN_HINT,
+    "InvalidSignatureException": _LOGIN_HINT,
+    "UnrecognizedClientException": _LOGIN_HINT,
+}
 #: AWS's error codes for a data key that was not encrypted with the given key.
 _AWS_WRONG_KEY_CODES = {"InvalidCiphertextException", "IncorrectKeyException"}
 _ARN = re.compile(r"arn:[\w-]+:kms:([\w-]+):")
+_GOOGLE_KEY_NAME = re.compile(r"projects/[^/]+/locations/[^/]+/keyRings/[^/]+/cryptoKeys/[^/]+")
 #: An Azure key, with or without its version.
 _AZURE_KEY_URL = re.compile(r"(https://[\w.-]+(?::\d+)?/keys/[\w-]+)(?:/\w*)?", re.ASCII)
 _AZURE_VERSION = re.compile(r"\w+", re.ASCII)
@@ -66,29 +100,40 @@ def open_aws(key_id: str, endpoint: str) -> Unwrap:
             code = str(error.response.get("Error", {}).get("Code", ""))
             if code in _AWS_WRONG_KEY_CODES:
                 return None
-            raise KeyServiceError(doing, f"AWS KMS returned {code}") from None
+            hint = _AWS_HINTS.get(code, _UNAVAILABLE_HINT)
+            raise KeyServiceError(doing, f"AWS KMS returned {code}", hint=hint) from None
         except NoRegionError:
             raise KeyServiceError(
                 doing, "the key's region is unknown", hint="set AWS_REGION, or specify the key by its ARN"
             ) from None
-        except (BotoCoreError, OSError) as error:  # an OSError's text may quote a variable's value
-            raise KeyServiceError(
-                doing, f"the request to the key service failed ({type(error).__name__})"
-            ) from None
+        except SSLError as error:
+            hint = "if AWS_CA_BUNDLE is set, it must contain the key service's CA, too, or be unset"
+            raise _request_error(doing, error, hint) from None
+        except (AwsConnectionError, HTTPClientError) as error:
+            raise _request_error(doing, error, _UNAVAILABLE_HINT) from None
+        except (BotoCoreError, OSError) as error:  # no credentials, a broken profile, a missing token file
+            raise _request_error(doing, error, _LOGIN_HINT) from None
         return key
 
     return unwrap
 
 
 def open_google(key_id: str, endpoint: str) -> Unwrap:
-    """Return a function that decrypts a seal blob's data key with a Google Cloud KMS key."""
+    """Return a function that decrypts a seal blob's data key with a Google Cloud KMS key.
+
+    `key_id` is the key's full resource name.
+    """
+    # The service finds the version by itself.
+    name = key_id.partition("/cryptoKeyVersions/")[0]
+    if not _GOOGLE_KEY_NAME.fullmatch(name):
+        why = "the key must have the form projects/PROJECT/locations/REGION/keyRings/RING/cryptoKeys/KEY"
+        hint = "build the name from project, region, key_ring and crypto_key in your servers' seal block"
+        raise ConfigurationError("open the backup's seal with Google Cloud KMS", why, hint=hint)
     kms = _import_extra("google.cloud.kms", "gcp")
     errors = _import_extra("google.api_core.exceptions", "gcp")
     auth_errors = _import_extra("google.auth.exceptions", "gcp")
 
     def unwrap(blob: SealBlob) -> bytes | None:
-        # The service finds the version by itself.
-        name = key_id.partition("/cryptoKeyVersions/")[0]
         doing = f"decrypt with the Google Cloud KMS key {name}"
         options = {"api_endpoint": endpoint} if endpoint else None
         try:
@@ -102,8 +147,12 @@ def open_google(key_id: str, endpoint: str) -> Unwrap:
             why = "the key version is disabled, destroyed or unavailable (FAILED_PRECONDITION)"
             hint = "find the version with gcloud kms keys versions list, and enable or restore it"
             raise KeyServiceError(doing, why, hint=hint) from None
-        except (errors.GoogleAPIError, auth_errors.GoogleAuthError, OSError) as error:
-            raise KeyServiceError(doing, f"the decrypt request failed ({type(error).__name__})") from None
+        except (errors.Forbidden, errors.NotFound) as error:
+            raise _request_error(doing, error, _GOOGLE_DENIED_HINT) from None
+        except (errors.Unauthorized, auth_errors.GoogleAuthError) as error:
+            raise _request_error(doing, error, _LOGIN_HINT) from None
+        except (errors.GoogleAPIError, OSError) as error:
+            raise _request_error(doing, error, _UNAVAILABLE_HINT) from None
         return key
 
     return unwrap
@@ -125,8 +174,9 @@ def open_azure(key_id: str, endpoint: str) -> Unwrap:
     doing = "open the backup's seal with Azure Key Vault"
     match = _AZURE_KEY_URL.fullmatch(key_id)
     if match is None:
-        hint = "use the form https://VAULT.vault.azure.net/keys/KEY"
-        raise ConfigurationError(doing, "--kms is not a key URL", hint=hint)
+        why = "the key must be a URL of the form https://VAULT.vault.azure.net/keys/KEY"
+        hint = "build the URL from vault_name and key_name in your servers' seal block"
+        raise ConfigurationError(doing, why, hint=hint)
     if endpoint:
         why = "--kms-endpoint does not apply to Azure: the key URL contains the address"
         raise ConfigurationError(doing, why, hint="remove --kms-endpoint")
@@ -150,17 +200,15 @@ def open_azure(key_id: str, endpoint: str) -> Unwrap:
             ):
                 key: bytes = client.unwrap_key("RSA-OAEP-256", _decode_azure_key(blob.wrapped_key)).key
         except errors.ClientAuthenticationError:
-            raise KeyServiceError(
-                doing, "Azure rejected the credentials from the environment, or none were found"
-            ) from None
+            why = "Azure rejected the credentials from the environment, or none were found"
+            raise KeyServiceError(doing, why, hint=_LOGIN_HINT) from None
         except errors.HttpResponseError as error:
             if error.status_code in _AZURE_WRONG_KEY_STATUSES:
                 return None
-            raise KeyServiceError(doing, f"Azure Key Vault returned {error.status_code}") from None
+            hint = _AZURE_DENIED_HINT if error.status_code == 403 else _UNAVAILABLE_HINT
+            raise KeyServiceError(doing, f"Azure Key Vault returned {error.status_code}", hint=hint) from None
         except (errors.AzureError, OSError, ValueError) as error:
-            raise KeyServiceError(
-                doing, f"the request to the key service failed ({type(error).__name__})"
-            ) from None
+            raise _request_error(doing, error, _UNAVAILABLE_HINT) from None
         return key
 
     return unwrap
@@ -171,6 +219,12 @@ def _decode_azure_key(stored: bytes) -> bytes:
     if not _BASE64_URL.fullmatch(stored):
         return stored
     return urlsafe_b64decode(stored + b"=" * (-len(stored) % 4))
+
+
+def _request_error(doing: str, error: Exception, hint: str) -> KeyServiceError:
+    """Wrap a library's error. Only its type is named, because its text may quote a variable's value."""
+    why = f"the request to the key service failed ({type(error).__name__})"
+    return KeyServiceError(doing, why, hint=hint)
 
 
 def _guard_requests() -> AbstractContextManager[object]:

@@ -17,7 +17,7 @@ from bao_backup.core.barrier.keyring import (
     parse_root_key,
 )
 from bao_backup.core.barrier.record_forms import RecordForm, classify_record
-from bao_backup.core.errors.keys import RecordsUnreadableError, SealUnsupportedError
+from bao_backup.core.errors.keys import KeysRefusedError, RecordsUnreadableError, SealUnsupportedError
 from bao_backup.core.snapshot.contents import Seal
 from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_CONFIG_KEY, parse_seal_config
 from bao_backup.core.snapshot.seal_blob import SealBlob, read_seal_blobs
@@ -61,6 +61,13 @@ class SealedBarrier(Value, frozen=True, kw_only=True):
     def is_complete(self) -> bool:
         """Whether it has all records that are needed to open it."""
         return bool(self.seal_blob and self.keyring)
+
+    @property
+    def wrong_keys_hint(self) -> str:
+        """The hint for keys that do not open it. A rekey does not change the key of an automatic seal."""
+        seal = self.seal
+        is_automatic = seal is not None and seal.automatic
+        return KeysRefusedError.automatic_seal_hint if is_automatic else KeysRefusedError.default_hint
 
 
 class BarrierCollector:

@@ -6,6 +6,10 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.verification import VerificationError
 
 _FULL_IMAGE_HINT = "a container needs the full image, not the slim one"
+#: Belongs beside any advice to grant a cloud's permission to decrypt: the backups' identity takes snapshots.
+SHARED_IDENTITY_WARNING = (
+    "drills share their cloud identity with backups: once that identity may decrypt, it can read every secret"
+)
 
 
 class ExtraMissingError(ConfigurationError):
@@ -70,6 +74,12 @@ class KeysRefusedError(VerificationError):
 
     reason = "KeysRefused"
     default_hint = "use the keys that this cluster had when the backup was taken: a rekey changes them"
+    #: Never advises the key that the backup names, because a forged archive names its own.
+    automatic_seal_hint = (
+        "use the key of your own servers' seal, as it was when the backup was taken; the key may be "
+        "mistyped, replaced or deleted, its alias may have moved, or a transit key's min_decryption_version "
+        "may have been raised"
+    )
 
 
 class ArchiveForgedError(VerificationError):

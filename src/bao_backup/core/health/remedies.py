@@ -23,6 +23,10 @@ _REMEDIES = {
     "if servers are gone for good, pin the last backup; if a server still has its data, "
     'see "Most servers are gone" in the manual',
     "InvalidConfiguration": "fix the setting or file in the message, then run bao-backup check",
+    "KeyServiceFailed": "follow the hint in the message; before you grant a permission in a cloud, note that "
+    + keys.SHARED_IDENTITY_WARNING,
+    "KeysRefused": "use the keys that your own servers' seal had when the backup was taken; the message "
+    "names the likely causes",
     "Interrupted": "find out what stopped the run, and run it again",
     "InternalError": "check this machine's disk and memory; otherwise report a bug with the run's log",
     "KubernetesDenied": f"{kubernetes.KubernetesDeniedError.default_hint}; "

@@ -176,7 +176,7 @@ class KeySource:
             key = _combine_auto_seal_keys(keys, [], barrier)
         root_key = None if key is None else key.decrypt(barrier.blobs)
         if root_key is None:
-            raise KeysRefusedError(doing, "these keys do not open its root key")
+            raise KeysRefusedError(doing, "these keys do not open its root key", hint=barrier.wrong_keys_hint)
         open_barrier(barrier, root_key, aes)
 
     def _load_auto_seal_keys(self, aes: AesGcm, seal_type: str) -> list[SealKey]:

@@ -110,7 +110,8 @@ def _build_copy(
 ) -> Iterator[bytes]:
     root_key_blob = unsealed.seal_key.decrypt(unsealed.barrier.blobs)
     if root_key_blob is None:
-        raise KeysRefusedError(f"open {source.stored.key}", "the seal's key no longer opens the backup")
+        why = "the seal's key no longer opens the backup"
+        raise KeysRefusedError(f"open {source.stored.key}", why, hint=unsealed.barrier.wrong_keys_hint)
     replacements = {
         **seal.replacements(unsealed.barrier, root_key_blob, unsealed.keyrings.root),
         **overrides,

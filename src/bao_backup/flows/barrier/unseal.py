@@ -112,7 +112,8 @@ def _unseal_barrier(
     seal_key = find_seal_key(barrier)
     plaintext = None if seal_key is None else seal_key.decrypt(barrier.blobs)
     if seal_key is None or plaintext is None:
-        raise KeysRefusedError(f"open {source.stored.key}", f"these keys do not open {description}")
+        why = f"these keys do not open {description}"
+        raise KeysRefusedError(f"open {source.stored.key}", why, hint=barrier.wrong_keys_hint)
     try:
         return seal_key, open_barrier(barrier, plaintext, aes)
     except RecordsUnreadableError as error:

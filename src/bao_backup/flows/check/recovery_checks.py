@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from bao_backup.core.barrier.sealed import SealedBarrier
-from bao_backup.core.check.report import CheckLine, passed_line, skipped_line
+from bao_backup.core.check.report import CheckLine, passed_line, skipped_line, warning_line
+from bao_backup.core.errors.keys import ExtraMissingError, KeyServiceError
 from bao_backup.core.errors.server import LoginError
 from bao_backup.core.restore.preconditions import SNAPSHOT_PATH, check_may_restore
 from bao_backup.flows.check.lines import CheckLines
@@ -13,6 +14,7 @@ from bao_backup.ports import Bao
 
 DRILL_KEYS = "drill keys"
 RESTORE_LOGIN = "restore login"
+_WRONG_KEYS_REMEDY = "put the current keys of the cluster's seal in the Secret of restoreTest.unseal"
 
 
 def check_drill_keys(
@@ -27,10 +29,11 @@ def check_drill_keys(
         try_keys(barrier)
         return passed_line(DRILL_KEYS, "the keys of restoreTest.unseal will open new backups")
 
-    remedy = (
-        "drills will fail: put the current keys of the cluster's seal in the Secret of restoreTest.unseal"
-    )
-    lines.attempt_or_warn(DRILL_KEYS, check, remedy)
+    if error := lines.attempt(DRILL_KEYS, check):
+        # Other keys in the Secret would not help against these errors.
+        has_own_remedy = isinstance(error, KeyServiceError | ExtraMissingError)
+        remedy = error.hint if has_own_remedy else _WRONG_KEYS_REMEDY
+        lines.replace(warning_line(DRILL_KEYS, error.summary, f"drills will fail: {remedy}"))
 
 
 def check_restore_login(lines: CheckLines, connect: Callable[[], Bao]) -> None:

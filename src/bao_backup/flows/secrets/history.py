@@ -41,7 +41,7 @@ from bao_backup.flows.verify.source import DamageRecorder, SnapshotSource, open_
 
 T = TypeVar("T")
 
-_OLD_KEYS_HINT = "for backups from before a rekey, also pass the old keys: the key options can be repeated"
+_OLD_KEYS_HINT = "to pass both the old and the current keys of one kind of seal, repeat the key option"
 
 
 @dataclass(frozen=True)
@@ -142,7 +142,7 @@ class HistoryFlow:
             error = backup.error
             if len(errors) < len(entries) and isinstance(error, KeysRefusedError | KeysUnusableError):
                 why = f"the backup needs different keys ({error.why})"
-                backup.error = type(error)(error.doing, why, hint=_OLD_KEYS_HINT)
+                backup.error = type(error)(error.doing, why, hint=f"{error.hint}; {_OLD_KEYS_HINT}")
             self._warn_if_failed(backup)
         for warning in _wrong_key_warnings(checks):
             self.warn(warning)
