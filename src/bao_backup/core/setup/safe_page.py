@@ -14,6 +14,7 @@ from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.products import VAULT
 from bao_backup.core.setup import layout
 from bao_backup.core.setup.logins import DEFAULT_ROLE_PREFIX
+from bao_backup.core.snapshot.contents import CLOUD_SEALS
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import CREDENTIAL_NAMES
 
@@ -85,7 +86,7 @@ permission to write the secret:
 ```sh
 @client login -no-print
 ```
-
+@key_service_login
 Set `SECRET` to the secret's path, and list its history:
 
 ```sh
@@ -220,7 +221,7 @@ run each restore with `--dry-run` first. After an intrusion, review each revocat
 new database passwords, and use recovered keys only to decrypt.
 
 Log in as an administrator. Add `--identity "$IDENTITY" @open_keys` to each `bao-backup` command in these
-steps. Also add `"${SERVERS[@@]}"` to each `secrets restore` command.
+steps. Also add `"${SERVERS[@@]}"` to each `secrets restore` command.@key_service_note
 
 1. List the revoked tokens and secret IDs: `bao-backup secrets diff ID "$SAFETY" --revoked`, with the ID of
    the restored backup. Review every row, because the bad change may have revoked healthy logins.
@@ -350,6 +351,28 @@ bao-backup download "$BACKUP" unsigned.snap --identity "$IDENTITY"
 Then replace `"$BACKUP"` with `--from unsigned.snap` in the `bao-backup restore` command, and delete
 `unsigned.snap` afterwards.
 """
+_KEY_SERVICE_LOGIN = _Page("""
+The seal's key is in a cloud, so the next commands need **your own cloud login**, with permission to decrypt
+with that key. Do not grant that permission to the backups' identity, which could then read every secret.
+
+If your own cloud login cannot read the store, download the backup now. Skip `secrets history` below, because
+it reads the store, and delete `backup.snap` afterwards:
+
+```sh
+bao-backup download "$BACKUP" backup.snap --identity "$IDENTITY" && BACKUP="backup.snap"
+```
+@switch_login""")
+_UNSET_STORE_LOGIN = _Page("""
+In either case, unset the store's variables, so that they are not used for the key service. Then log in to the
+cloud. Before you go on to another section, paste the blocks of "Start here" again.
+
+```sh
+unset @names
+```
+""")
+_KEY_SERVICE_NOTE = """
+The key service needs your own cloud login, as "A lost secret" describes. If that login cannot read the store,
+download both backups first, and name their files instead of their IDs."""
 _STORE_LOGIN = _Page("""
 Enter the store credentials that the host uses for backups:
 
@@ -436,7 +459,7 @@ def safe_page(site: Site) -> str:
         )
     prefix = () if site.role_prefix == DEFAULT_ROLE_PREFIX else ("--role-prefix", site.role_prefix)
     return _PAGE.substitute(
-        product | seal,
+        product | seal | _key_service_parts(site),
         cluster=site.cluster,
         target=format_target_url(site.target),
         variables="\n".join(lines),
@@ -485,12 +508,32 @@ def _variables(site: Site, prefix: str) -> list[str]:
     return lines + [f"export {name}={shell.quote(value)}" for name, value in tls.items() if value]
 
 
+def _key_service_parts(site: Site) -> dict[str, str]:
+    """Return the passages on the login to a cloud's key service. They are empty for other seals."""
+    if site.seal_type not in CLOUD_SEALS:
+        return {"key_service_login": "", "key_service_note": ""}
+    names = _store_variables(site.credential_names)
+    if "caCert" in site.credential_names:
+        names.append("AWS_CA_BUNDLE")
+    unset = _UNSET_STORE_LOGIN.substitute(names=" ".join(names)) if names else ""
+    return {
+        "key_service_login": _KEY_SERVICE_LOGIN.substitute(switch_login=unset),
+        "key_service_note": _KEY_SERVICE_NOTE,
+    }
+
+
+def _store_variables(names: Collection[str]) -> list[str]:
+    """Return the variables that the page sets for these credentials of the store."""
+    if "credentials.json" in names:
+        return ["GOOGLE_APPLICATION_CREDENTIALS"]
+    # A credential's second spelling is its variable. The CA has none.
+    return [variable for name in names for variable in CREDENTIAL_NAMES[name][1:2]]
+
+
 def _store_login(target: Target, names: Collection[str]) -> str:
     if "credentials.json" in names:
         return _GOOGLE_LOGIN
-    # A credential's second spelling is its variable. The CA has none.
-    variables = [variable for name in names for variable in CREDENTIAL_NAMES[name][1:2]]
-    if variables:
+    if variables := _store_variables(names):
         return _STORE_LOGIN.substitute(names=" ".join(variables))
     login = _OWN_LOGINS.get(target.provider)
     return _CLOUD_IDENTITY.substitute(login=login) if login else ""
