@@ -16,10 +16,12 @@ from bao_backup.core.documents.target_url import target_options
 from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InterruptedRunError
 from bao_backup.core.errors.storage import CopiesMissingError, ObjectArchivedError
 from bao_backup.core.formatting import format_count
+from bao_backup.core.storage.facts import EXPIRY_TAG
 from bao_backup.core.targets.copies import keys_to_decrypt, missing_copies
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks.verdicts import collect_verdicts
 from bao_backup.flows.retention.copy_continuity import CopyContinuity
+from bao_backup.flows.retention.pins import exempt_pinned_copies
 from bao_backup.flows.retention.release import propagate_acceptances, propagate_releases
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.printed_target import target_for_commands
@@ -143,6 +145,8 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
     verdicts, interrupted = collect_verdicts(_run_copy_steps(flow, route))
     if interrupted is None and route.role is SourceRole.PRIMARY:
         warnings += _propagate_releases(route, percent, context)
+    if interrupted is None and _needs_exemptions(route, flow, context):
+        warnings += exempt_pinned_copies(destination.store, source.prefix, context)
     copied = [verified.key for verified in verdicts if verified.verdict is VerifyVerdict.COPIED]
     earlier_copies = () if routine and target.recipients else route.copies
     warnings += recipient_warnings(
@@ -236,6 +240,12 @@ def _propagate_releases(route: Route, percent: int, context: RunContext) -> list
             source.store, store, source.prefix, locally_marked, percent, source.trusted, context
         )
     return list(dict.fromkeys(warnings))
+
+
+def _needs_exemptions(route: Route, flow: CopyFlow, context: RunContext) -> bool:
+    """Whether the destination tags its objects for a lifecycle rule, and may have a pinned copy now."""
+    had_pin = any(copy.is_pinned(context.clock.now()) for copy in route.copies)
+    return EXPIRY_TAG in route.destination.target.tags and (had_pin or flow.may_have_copied_pin)
 
 
 def _interruption_error(

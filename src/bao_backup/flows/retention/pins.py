@@ -32,6 +32,7 @@ from bao_backup.core.retention.holds import (
 )
 from bao_backup.core.storage.facts import EXPIRY_TAG, UnknownFact
 from bao_backup.core.storage.providers import Provider
+from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import read_small
 from bao_backup.ports import Store
 
@@ -148,6 +149,34 @@ def exempt_pinned(
         f"does not stop it{failure}; in that case: {PIN_EXEMPTION_HINT}"
     )
     return Exemption(False, warning)
+
+
+def exempt_pinned_copies(store: Store, prefix: str, context: RunContext) -> list[str]:
+    """Exempt each backup below `prefix` whose pin is in force. Returns a warning if any of that fails.
+
+    Earlier pins are included: that retries a failure, and a repaired object has the target's tags again.
+    """
+    try:
+        copies = build_catalog(store.list(prefix), prefix)
+    except StorageError as error:
+        return [_describe_unexempted(store, error)]
+    warnings = []
+    for copy in copies:
+        if copy.is_pinned(context.clock.now()):
+            context.cancellation.raise_if_cancelled()
+            try:
+                with suppress(ObjectNotFoundError):  # the copy is lost
+                    _set_exemption(store, _essential_keys(copy), copy.pinned_until)
+            except StorageError as error:
+                warnings.append(_describe_unexempted(store, error))
+    return warnings[:1]
+
+
+def _describe_unexempted(store: Store, error: StorageError) -> str:
+    return (
+        f"a lifecycle rule may delete pinned backups in {store.location}, because they were not exempted "
+        f"({'; '.join(filter(None, (error.why, error.hint)))}); the next copy into that target tries again"
+    )
 
 
 def remove_exemption(store: Store, target: Target, backup: StoredBackup) -> str:

@@ -153,6 +153,9 @@ class CopyFlow:
         continuity: marks a copy that does not continue the backups in the destination.
         decrypt_keys: the keys of encrypted backups to store in plaintext, using the context's identities.
         copies: the backups in the destination. A copy that becomes the twin of one of them gets its pins.
+
+    Attributes:
+        may_have_copied_pin: whether it has tried to copy a pin. A failed write may still have stored it.
     """
 
     def __init__(  # noqa: PLR0913 - the last ones are optional
@@ -178,6 +181,7 @@ class CopyFlow:
         self._context = context
         self._trusted = trusted
         self._recorder = recorder
+        self.may_have_copied_pin = False
 
     def sweep(self, prefix: str) -> None:
         """Remove unfinished uploads of killed runs from the destination. A failure is only reported."""
@@ -288,6 +292,7 @@ class CopyFlow:
         return SnapshotSource(store, store.head(key), self._context, read_receipt(store, key))
 
     def _copy_attestation(self, name: str, copy_key: str) -> None:
+        self.may_have_copied_pin |= bool(pin_keys([name]))
         if parse_attestation_keys([name], _HOLD_KINDS):
             copy_unless_present(self._source, self._destination, name, copy_key)
         else:

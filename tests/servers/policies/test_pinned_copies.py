@@ -1,0 +1,160 @@
+"""A copy exempts pinned backups from the printed lifecycle rule, on MinIO with the printed permissions."""
+
+import re
+
+import pytest
+from tests.harness.age import key_pair
+from tests.harness.process import wait_until
+from tests.servers.backup.test_clouds import AzurePlace
+from tests.servers.policies.test_lifecycle_rules import NAME, Bucket
+
+pytestmark = pytest.mark.servers
+
+TAGS = {"tags": {"bao-backup-expires": "true"}}
+FAR = ("--target-name", "far")
+
+
+def tag_values(xml):
+    return re.findall(r"<Value>(\w+)</Value>", xml.decode())
+
+
+class TaggedBucket(Bucket):
+    """A bucket whose objects have the expiry tag. The cluster's other target is a folder."""
+
+    def __init__(self, site, place, openbao, folder):
+        super().__init__(site, place, openbao)
+        self.folder = folder
+
+    def as_secondary(self, fields=TAGS, **far):
+        far |= {"name": "far", "target": self.target | fields}
+        self.describe(self.folder.target(self.site), secondaryTargets=[far])
+        self.grant(*FAR)
+
+    def as_primary(self, **far):
+        far |= {"name": "far", "target": self.folder.target(self.site)}
+        self.describe(self.target | TAGS, retention={"maxAge": "30d"}, secondaryTargets=[far])
+        self.grant()
+
+    def run(self, command, *arguments, code=0):
+        ended = self.site.run(command, NAME, *arguments)
+        assert ended.code == code, ended.out + ended.err
+        return ended
+
+    def back_up(self):
+        return self.run("backup", "--output", "json").json["key"]
+
+    def tags(self, key):
+        """Return the values of the tag on the backup's snapshot, receipt and pins."""
+        root, bucket = self.place.minio.root, self.place.bucket
+        essential = re.compile(rf"{re.escape(key)}(\.age)?(\.json|\.pinned-.*)?")
+        keys = filter(essential.fullmatch, self.place.visible())
+        answers = (root.call_api("GET", f"/{bucket}/{each}", {"tagging": ""}) for each in keys)
+        return [value for answer in answers for value in tag_values(answer.body)]
+
+
+PINNED, EXPIRING = ["pinned"] * 3, ["true"] * 2
+
+
+@pytest.fixture
+def tagged(site, in_bucket, in_folder, openbao):
+    return TaggedBucket(site, in_bucket, openbao, in_folder)
+
+
+@pytest.mark.parametrize(
+    "command", [("backup",), ("copy",), ("copy", "--into", "far")], ids=["backup", "copy", "into"]
+)
+def test_each_command_that_passes_on_a_pin_exempts_only_that_copy(tagged, command):
+    tagged.as_secondary()
+    key, other = tagged.back_up(), tagged.back_up()
+    tagged.run("pin", key)
+    assert "lifecycle" not in tagged.run(*command).err
+    assert (tagged.tags(key), tagged.tags(other)) == (PINNED, EXPIRING)
+
+
+def test_a_managers_copy_run_exempts_a_copy_whose_target_has_the_tag_under_s3(tagged, site):
+    tagged.as_secondary({"s3": TAGS}, schedule="@every 2s")
+    key = tagged.back_up()
+    tagged.run("pin", key)
+    state = ("--state", str(site.folder / "state"), "--listen", "127.0.0.1:0")
+    site.begin("serve", *site.source(NAME)[:4], *state)
+    wait_until("the exemption", lambda: tagged.tags(key), equals=PINNED, seconds=60, every=0.5)
+
+
+def test_an_encrypted_twin_of_a_damaged_pinned_copy_is_exempted(tagged, tmp_path):
+    tagged.as_secondary()
+    key = tagged.back_up()
+    tagged.run("pin", key)
+    tagged.run("copy")
+    tagged.place.minio.root.put(tagged.place.bucket, key, b"overwritten")
+    tagged.run("verify", key, *FAR, code=6)
+    tagged.as_secondary(TAGS | {"encryption": {"recipients": [key_pair(tmp_path / "key").recipient]}})
+    tagged.run("copy")
+    assert tagged.tags(f"{key}.age") == PINNED
+
+
+@pytest.mark.parametrize("loss", ["emptied", "damaged"])
+def test_a_refill_or_repair_of_the_primary_target_exempts_its_pinned_backup(tagged, loss):
+    tagged.as_primary()
+    key = tagged.back_up()
+    tagged.run("pin", key)
+    tagged.run("copy")
+    if loss == "emptied":
+        tagged.place.minio.root.empty(tagged.place.bucket)
+    else:
+        tagged.place.minio.root.put(tagged.place.bucket, key, b"overwritten")
+        tagged.run("verify", key, "--target-name", "primary", code=6)
+    tagged.run("copy", *FAR, "--into", "primary")
+    assert tagged.tags(key) == PINNED
+
+
+@pytest.mark.parametrize("command", [("backup",), ("copy", "--into", "primary")], ids=["backup", "copy"])
+def test_a_pinned_backup_that_a_fallback_hands_over_is_exempted(tagged, command):
+    tagged.as_primary(fallback=True)
+    tagged.grant(lacking="s3:PutObject")
+    key = tagged.back_up()
+    tagged.grant()
+    tagged.run("pin", key)
+    assert tagged.tags(key) == []
+    tagged.run(*command)
+    assert tagged.tags(key) == PINNED
+
+
+@pytest.mark.parametrize("command", ["backup", "copy"])
+def test_a_denied_exemption_exits_0_names_the_bucket_and_is_repeated(tagged, command):
+    tagged.as_secondary()
+    key = tagged.back_up()
+    tagged.run("pin", key)
+    tagged.grant(*FAR, lacking="s3:GetObjectTagging")
+    (warning,) = (line for line in tagged.run(command).err.splitlines() if "s3:GetObjectTagging" in line)
+    assert ("warning" in warning, f"s3://{tagged.place.bucket}" in warning) == (True, True)
+    tagged.grant(*FAR)
+    tagged.run(command)
+    assert tagged.tags(key) == PINNED
+
+
+def test_only_an_unpin_in_the_copys_own_target_resets_its_tag(tagged):
+    """An `unpin` that a copy passes on leaves the tag, and `discard --good` then deletes the copy."""
+    tagged.as_secondary(retention={"maxAge": "90d"})
+    passed_on, reset, _ = (tagged.back_up() for _ in range(3))
+    for key in (passed_on, reset):
+        tagged.run("pin", key)
+    tagged.run("copy")
+    tagged.run("unpin", reset, *FAR)
+    tagged.run("copy")
+    assert tagged.tags(reset) == EXPIRING
+    for key in (passed_on, reset):
+        tagged.run("unpin", key)
+    tagged.run("copy")
+    assert (tagged.tags(passed_on), tagged.tags(reset)) == (["pinned"] * 2, EXPIRING)
+    tagged.run("discard", passed_on, "--good", "--yes")
+    assert tagged.tags(passed_on) == []
+
+
+def test_a_copy_exempts_a_pinned_backup_on_azure(site, openbao, in_folder, azurite, container):
+    far = {"name": "far", "target": AzurePlace(azurite, container).target(site) | TAGS}
+    site.describe(NAME, openbao, in_folder.target(site), secondaryTargets=[far])
+    key = site.backup(NAME).json["key"]
+    assert [site.run(*words).code for words in (("pin", NAME, key), ("copy", NAME))] == [0, 0]
+    assert tag_values(azurite.root.call_api("GET", f"/{container}/{key}", {"comp": "tags"}).body) == [
+        "pinned"
+    ]
