@@ -589,6 +589,17 @@ def test_an_expiry_rule_comes_with_a_note_that_it_can_delete_the_last_good_backu
     assert expires == any("can delete the last good backups" in note for note in sheet.notes)
 
 
+def test_the_advice_to_add_the_expiry_tag_names_the_target_that_the_rule_is_for() -> None:
+    retention = {"maxAge": "720h"}
+    requests = (
+        policy_request(cluster({"bucket": "b"}, retention=retention)),
+        secondary({"bucket": "far"}, retention=retention),
+    )
+    of_primary, of_offsite = (" ".join(lifecycle.lifecycle_bundle(request).notes) for request in requests)
+    assert "spec.backup.target.tags" in of_primary
+    assert ("spec.backup.target" in of_offsite, "offsite" in of_offsite) == (False, True)
+
+
 @pytest.mark.parametrize(("seconds", "days"), [(60, 1), (86_400, 1), (86_401, 2), (10**6, 7)])
 def test_abandoned_uploads_expire_after_the_run_deadline_clamped_to_one_to_seven_days(
     seconds: float, days: int

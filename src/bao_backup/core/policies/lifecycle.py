@@ -126,8 +126,10 @@ def _pin_note(request: PolicyRequest, *, tagged: bool) -> str:
     """
     if tagged:
         return (
-            f"The rule skips pinned backups: bao-backup pin changes their {EXPIRY_TAG} tag, which requires "
-            "permission to read and write tags. Backups taken before you configured the tag do not expire."
+            f"The rule skips pinned backups: bao-backup pin and copy change their {EXPIRY_TAG} tag, which "
+            "requires permission to read and write tags. If a pin expires, or a copy passes on an unpin, the "
+            "rule still skips that backup: retention or bao-backup discard --good deletes it. Backups taken "
+            "before you configured the tag do not expire."
         )
     if "tags" in request.target.provider.facts.unsupported_fields:
         return (
@@ -136,8 +138,11 @@ def _pin_note(request: PolicyRequest, *, tagged: bool) -> str:
             "storage.objects.update permission, which the printed roles do not have. A bucket with a "
             "hierarchical namespace does not support holds, so no pin protects a backup there."
         )
+    field = "spec.backup.target.tags"
+    if request.target_name:
+        field = f"target.tags of {request.target_name} in spec.backup.secondaryTargets"
     return (
         "WARNING: the rule also deletes pinned backups. "
         f'To protect them, add {EXPIRY_TAG}: "{EXPIRY_TAG_EXPIRES}" '
-        "to spec.backup.target.tags, and print the policies again."
+        f"to {field}, and print the policies again."
     )
