@@ -11,7 +11,7 @@ from bao_backup.core.restore.standby_check import RestoreChanges
 from bao_backup.core.server.nodes import Leader, NodeResponse
 from bao_backup.core.server.routes import Balancing, Route
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.restore.standbys import check_nodes
+from bao_backup.flows.restore.standbys import check_nodes, read_membership
 
 NOTHING = RestoreChanges(frozenset(), frozenset())
 MOUNTS = "sys/mounts"
@@ -55,7 +55,8 @@ class TwoStandbys:
 
 def states(bao, undone=NOTHING):
     """Check the nodes, and return a map from each node's name to its verdict."""
-    found = check_nodes(bao, Leader(address=A), lambda: undone, Cancellation(SystemClock()))
+    leader, cancellation = Leader(address=A), Cancellation(SystemClock())
+    found = check_nodes(bao, leader, read_membership(bao, leader, cancellation), lambda: undone, cancellation)
     return {each.node.name: each.state for each in found}
 
 

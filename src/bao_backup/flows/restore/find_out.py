@@ -37,7 +37,9 @@ from bao_backup.flows.restore.printed_tls import tls_for_commands
 from bao_backup.flows.restore.session import RestoreRetryPolicy, RestoreServer
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.restore.standbys import (
+    Membership,
     check_nodes,
+    find_direct_leader,
     find_lagging_standbys,
     find_standbys_and_leader,
     read_membership,
@@ -47,6 +49,8 @@ from bao_backup.flows.storage.read import Readable
 from bao_backup.flows.storage.real_times import read_backup_time
 from bao_backup.ports import Bao, Store
 
+#: Every server has this policy. It shows whether a login may read policies.
+_POLICY_PROBE_PATH = "sys/policies/acl/default"
 _SAFETY_BACKUP_HINT = (
     "give the safety backup of the restore: --former KEY; bao-backup list --class pre-restore shows it"
 )
@@ -123,6 +127,10 @@ def find_out(
         better_match = neighbours.find_better_match(compare_with) if check_neighbours else None
         return leader, comparison, better_match
 
+    @cache
+    def get_membership() -> Membership:
+        return read_membership(bao, find_direct_leader(bao) or bao.find_leader(), context.cancellation)
+
     def check_standbys() -> tuple[tuple[NodeCheck, ...], StaleStandbys | None]:
         leader = bao.find_leader()
         server.login.ensure(leader)
@@ -130,10 +138,14 @@ def find_out(
             lambda: _read_restore_changes(backup, before, source, stored.key, bao.members(leader), context)
         )
         if standbys_serve_reads(leader):
-            nodes = check_nodes(bao, leader, get_changes, context.cancellation)
+            # Before the login changes: the usual administrator may read policies, but not the Raft members.
+            membership = get_membership()
+            if server.login.denied and bao.read_without_forwarding(leader, _POLICY_PROBE_PATH).status != 200:
+                server.login.use_denied_login(leader)
+            nodes = check_nodes(bao, leader, membership, get_changes, context.cancellation)
         else:
             nodes = find_lagging_standbys(bao, leader, bao.nodes(), context.cancellation)
-        return nodes, _find_nodes_to_restart(settings, bao, leader, nodes, get_changes, context)
+        return nodes, _find_nodes_to_restart(settings, bao, leader, nodes, get_changes, get_membership)
 
     nodes: tuple[NodeCheck, ...] = ()
     stale = None
@@ -210,7 +222,7 @@ def _find_nodes_to_restart(
     leader: Leader,
     nodes: Sequence[NodeCheck],
     get_changes: Callable[[], RestoreChanges | None],
-    context: RunContext,
+    get_membership: Callable[[], Membership],
 ) -> StaleStandbys | None:
     """Return the nodes that need a restart, or None if no node is stale.
 
@@ -222,7 +234,7 @@ def _find_nodes_to_restart(
     if not stale:
         return None
     behind = lagging_nodes(nodes)
-    membership = read_membership(bao, leader, context.cancellation)
+    membership = get_membership()
     leader_node = None
     if behind or (changes := get_changes()) is None or changes.identity_changed:
         standbys, leader_node = find_standbys_and_leader(bao, leader, bao.nodes(), membership)

@@ -130,6 +130,7 @@ class RestoreLogin:
     Attributes:
         lost: whether the login that sent the snapshot has stopped working.
         exhausted: whether no known login works.
+        denied: the logins that work, but were passed over because they may not read snapshots.
     """
 
     def __init__(self, bao: Bao, logins: Sequence[ServerAccess], reporter: Reporter) -> None:
@@ -139,6 +140,7 @@ class RestoreLogin:
         self._logged_in = False
         self.lost = False
         self.exhausted = False
+        self.denied: list[ServerAccess] = []
 
     def ensure(self, leader: Leader) -> None:
         """Log in, unless the token from an earlier login is still usable.
@@ -187,18 +189,30 @@ class RestoreLogin:
         while True:
             try:
                 return self._naming_source(read)
-            except (LoginError, SnapshotDeniedError):
+            except (LoginError, SnapshotDeniedError) as error:
                 self.lost = True
                 if not self._others:
                     self.exhausted = True
                     raise
-            refused = self._current
+                refused = self._current
+                why = "does not work now"
+                if isinstance(error, SnapshotDeniedError):
+                    why = "may not read snapshots"
+                    self.denied.append(refused)
             self._reporter.report(
-                f"the login from {refused.login_source} does not work now;"
+                f"the login from {refused.login_source} {why};"
                 f" comparing with the one from {self._others[0].login_source}"
             )
             self._switch_to(self._others[0])
             self._others.remove(refused)
+
+    def use_denied_login(self, leader: Leader) -> None:
+        """Return to the first of the `denied` logins, and log in. Raises LoginError, LeaderLostError."""
+        login = self.denied[0]
+        self.denied.clear()
+        self._others.append(login)
+        self._switch_to(login)
+        self.ensure(leader)
 
     def _may_update(self, leader: Leader, path: str) -> bool | None:
         """Whether the login works and may update `path`. None if it cannot look up its capabilities."""

@@ -173,8 +173,19 @@ def _check_replication(
     return NodeCheck(node=node, state=Freshness.STALE, why=f"{why}, and its index stands still", behind=True)
 
 
+def find_direct_leader(bao: Bao) -> Leader | None:
+    """Return the leader at an address that leads to no other node, or None. Raises LeaderLostError."""
+    active = [node.leader for node in bao.nodes() if node.leader]
+    direct = [candidate for candidate in active if bao.route(candidate).balancing is Balancing.NONE]
+    return direct[0] if direct else None
+
+
 def check_nodes(
-    bao: Bao, leader: Leader, get_changes: Callable[[], RestoreChanges | None], cancellation: Cancellation
+    bao: Bao,
+    leader: Leader,
+    membership: Membership,
+    get_changes: Callable[[], RestoreChanges | None],
+    cancellation: Cancellation,
 ) -> tuple[NodeCheck, ...]:
     """Check whether each node serves fresh data, and return the verdicts, the leader's first.
 
@@ -182,12 +193,9 @@ def check_nodes(
     returns None if the data from before the restore is unknown. Raises LeaderLostError.
     """
     # Through a load balancer, a stale standby could respond in place of the leader.
-    active = [node.leader for node in bao.nodes() if node.leader]
-    direct = [candidate for candidate in active if bao.route(candidate).balancing is Balancing.NONE]
-    if direct:
-        leader = direct[0]
+    direct = find_direct_leader(bao)
+    leader = direct or leader
     nodes = bao.nodes()
-    membership = read_membership(bao, leader, cancellation)
     standbys, unmatched = _match_members(bao, leader, nodes, membership)
     if not standbys:
         return ()
