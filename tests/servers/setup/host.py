@@ -21,7 +21,6 @@ class Host:
         self.folder, self.safe, self.target = folder / name, folder / "my safe", folder / "target"
         self.document = self.folder / "clusters.yaml"
         self.prefix = f"r{uuid.uuid5(uuid.NAMESPACE_URL, str(folder)).hex[:8]}"
-        self.role = f"auth/approle/role/{self.prefix}-backup"
         self.variables = plain_environment(
             BAO_ADDR=cluster.leader().url,
             BAO_CACERT=str(cluster.ca_file),
@@ -53,6 +52,11 @@ class Host:
         done = forks.run(command, env=plain_environment())
         assert done.returncode == 0, done.stdout + done.stderr
         return done
+
+    @property
+    def role(self):
+        """Return the API path of the backup role."""
+        return f"auth/approle/role/{self.prefix}-backup"
 
     @property
     def spec(self):

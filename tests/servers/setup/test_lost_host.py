@@ -2,12 +2,16 @@
 
 import os
 import re
+import shlex
 import subprocess
+from functools import partial
 
 import pytest
+import yaml
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.proxies.http_proxy import FaultyProxy
 from tests.servers.setup.host import Host, contents
+from tests.servers.setup.neighbours import NEIGHBOUR, SERVICE, needs_root
 
 pytestmark = pytest.mark.servers
 
@@ -54,24 +58,138 @@ def test_the_commands_that_init_lists_for_a_new_host_before_its_first_backup_exi
         new.run(command, *options.split())
 
 
+def paste_as(host, folder, server_binary, command):
+    """Run a printed command in the administrator's shell, which is set to another namespace."""
+    if not (folder / "bao").exists():
+        (folder / "bao").symlink_to(server_binary)
+    variables = host.variables | {"PATH": f"{folder}:{os.defpath}", "BAO_NAMESPACE": "team"}
+    return subprocess.run(["sh", "-c", command], env=variables, capture_output=True, text=True, check=False)
+
+
 def test_the_printed_commands_revoke_the_lost_hosts_login(host, new, tmp_path, server_binary):
     """`init --production` prints them on a new host. Without an accessor filled in, they revoke nothing."""
     (lost,) = host.secret_ids()
     find, revoke = (line for line in new.init().stderr.splitlines() if "secret-id-accessor" in line)
-    (tmp_path / "bao").symlink_to(server_binary)
-
-    def paste(command):
-        variables = new.variables | {"PATH": f"{tmp_path}:{os.defpath}", "BAO_NAMESPACE": "team"}
-        return subprocess.run(
-            ["sh", "-c", command], env=variables, capture_output=True, text=True, check=False
-        )
-
+    paste = partial(paste_as, new, tmp_path, server_binary)
     assert lost in paste(find).stdout
     paste(revoke)
     assert len(host.secret_ids()) == 2
     paste(revoke.replace("ACCESSOR", lost))
     assert lost not in host.secret_ids()
     new.run("backup")
+
+
+@pytest.mark.parametrize("case", ["first run", "repeated", "a replacement is lost"])
+def test_with_another_role_prefix_the_printed_commands_still_revoke_the_lost_login(
+    host, new, tmp_path, server_binary, case
+):
+    """A repeated run finds the new role in place. A lost replacement used that role, and not the safe's."""
+    lost_host = host
+    if case == "a replacement is lost":
+        lost_host = Host(tmp_path, host.cluster, "second")
+        lost_host.prefix += "-2"
+        lost_host.init()
+    (lost,) = lost_host.secret_ids()
+    host.cluster.call_api("PUT", host.role, {"secret_id_ttl": "720h"})
+    assert "--role-prefix" in new.init(code=1).stderr
+    new.prefix += "-2"
+    if case == "repeated":
+        new.init()
+        new.document.unlink()  # as after a kill, since it is written last
+    stderr = new.init().stderr
+    assert re.findall(r"newest (.*)is this host's", stderr) == [f"in {new.prefix}-backup "]
+    paste = partial(paste_as, new, tmp_path, server_binary)
+    assert lost in paste("\n".join(re.findall(".*accessor/lookup.*", stderr))).stdout
+    paste("\n".join(re.findall(".*accessor/destroy.*", stderr)).replace("ACCESSOR", lost))
+    found = host.cluster.leader().request(
+        "LIST", f"{lost_host.role}/secret-id", token=host.cluster.root_token
+    )
+    assert found.status == (200 if case == "a replacement is lost" else 404)
+    assert lost not in paste("\n".join(re.findall(".*accessor/lookup.*", stderr))).stdout
+    new.run("backup")
+
+
+def test_an_unreadable_page_in_the_safe_does_not_stop_a_new_host(new):
+    (new.safe / "README.md").write_bytes(b"caf\xe9\n")
+    assert f"{new.role}/secret-id" in new.init().stderr
+
+
+def far(secret):
+    return {"bucket": "b", "endpoint": "https://127.0.0.1:9", "credentialsSecretRef": {"name": secret}}
+
+
+def add_to_safe(host, **fields):
+    """Add fields to `spec.backup` of the safe's document."""
+    file = host.safe / "clusters.yaml"
+    document = yaml.safe_load(file.read_text())
+    document["spec"]["backup"] |= fields
+    file.write_text(yaml.safe_dump(document))
+
+
+def first_step(stderr):
+    return stderr.partition("Your own token is not saved.")[2].split("\n\n")[1]
+
+
+PRUNED = {
+    "retention": {"maxCount": 1},
+    "prune": {"schedule": "@daily", "credentialsSecretRef": {"name": "extra"}},
+}
+UNSEALED = {"schedule": "@weekly", "server": {}, "unseal": {"secretRef": {"name": "extra"}}}
+FURTHER = {
+    "secondary": {"secondaryTargets": [{"name": "far", "target": far("extra")}]},
+    "prune": {"secondaryTargets": [{"name": "far", "target": far("login"), **PRUNED}]},
+    "copy": {"copy": {"schedule": "@daily", "target": far("extra")}},
+    "unseal": {"restoreTest": UNSEALED},
+    "signing": {"signing": {"secretRef": {"name": "extra"}}},
+}
+
+
+@pytest.mark.parametrize("kind", FURTHER)
+def test_the_first_step_on_a_new_host_names_each_kind_of_further_secret(new, tmp_path, server_binary, kind):
+    """It does not name a Secret that `init` has written itself."""
+    (tmp_path / "bao").symlink_to(server_binary)
+    new.variables["PATH"] = str(tmp_path)
+    add_to_safe(new, **FURTHER[kind])
+    step = first_step(new.init().stderr).replace(str(new.folder), "")
+    assert ("extra" in step, "login" in step, "manual" in step) == (True, False, kind == "signing")
+
+
+def test_a_secret_that_the_new_host_has_or_no_longer_needs_is_not_named(new):
+    """An empty folder is no Secret. Without a server's program, the host gets no drills."""
+    targets = [{"name": name, "target": far(f"{name}-keys") | {"bucket": name}} for name in ("has", "lacks")]
+    add_to_safe(
+        new, secondaryTargets=targets, restoreTest=UNSEALED, signing={"secretRef": {"name": "has-keys"}}
+    )
+    for name in ("has-keys", "lacks-keys"):
+        (new.folder / "secrets" / name).mkdir(parents=True)
+    (new.folder / "secrets/has-keys/accessKeyId").write_text("id")
+    step = first_step(new.init().stderr).replace(str(new.folder), "")
+    assert re.findall(r"\w+-keys|extra|manual", step) == ["lacks-keys"]
+
+
+def test_an_empty_name_is_no_secret_and_does_not_give_the_service_a_neighbours_file(new):
+    add_to_safe(new, secondaryTargets=[{"name": "far", "target": far("")}])
+    (new.folder / "secrets").mkdir(parents=True)
+    (new.folder / "secrets/tls.key").touch()
+    (command,) = (line for line in new.init().stderr.splitlines() if line.startswith("  chgrp"))
+    assert not {str(new.folder), str(new.folder / "secrets")} & set(shlex.split(command))
+
+
+@needs_root
+@pytest.mark.parametrize("exists_before", [False, True])
+def test_the_printed_chgrp_covers_a_further_secret_but_not_a_neighbours_file(openbao, machine, exists_before):
+    Host(machine.folder, openbao).init()
+    new = Host(machine.folder, openbao, "new")
+    add_to_safe(new, **FURTHER["secondary"])
+    create = "install -d -m 700 new/secrets/extra; install -m 600 /dev/null new/secrets/extra/accessKeyId"
+    assert machine.succeeds(
+        f"install -d -g {NEIGHBOUR} -m 751 new new/secrets;"
+        f" install -g {NEIGHBOUR} -m 640 /dev/null new/secrets/tls.key; {create if exists_before else ''}"
+    )
+    (command,) = (line for line in new.init().stderr.splitlines() if line.startswith("  chgrp"))
+    assert machine.succeeds(f"{create}; {command}")
+    assert machine.succeeds("cat new/secrets/extra/accessKeyId", SERVICE)
+    assert not machine.succeeds("cat new/secrets/tls.key", SERVICE)
 
 
 def test_a_new_host_with_other_server_addresses_needs_accept_other_addresses(new, authority):

@@ -37,7 +37,7 @@ def describe_differences(old: Fields, new: Fields) -> Iterator[str]:
 def further_secrets(document: Fields) -> list[str]:
     """Return the names of the document's Secrets that neither `init` nor the safe's own files provide."""
     fields = ((path, value) for path, value in _flatten(document) if not path.startswith(_OF_HOST))
-    return sorted({value for path, value in fields if path.lower().endswith("secretref.name")})
+    return sorted({value for path, value in fields if value and path.lower().endswith("secretref.name")})
 
 
 def _flatten(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:

@@ -70,11 +70,14 @@ def find_other_service(folder: Path) -> Path | None:
 
 
 def own_parts(path: Path, own: Collection[Path]) -> Iterator[Path]:
-    """Yield the largest files and folders at or below `path` that hold nothing but the `own` paths."""
+    """Yield the largest files and folders at or below `path` that hold nothing but the `own` paths.
+
+    An own path need not exist yet, but its folder must.
+    """
     if path in own:
         yield path
     elif any(path in file.parents for file in own):
-        entries = sorted(path.iterdir())
+        entries = sorted({*path.iterdir(), *(file for file in own if file.parent == path)})
         parts = [part for entry in entries for part in own_parts(entry, own)]
         yield from [path] if parts == entries else parts
 

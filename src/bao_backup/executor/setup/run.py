@@ -22,6 +22,7 @@ from bao_backup.core.notify.receivers import RECEIVERS_SECRET
 from bao_backup.core.policies.request import Purpose
 from bao_backup.core.setup import layout
 from bao_backup.core.setup.addresses import missing_from
+from bao_backup.core.setup.differences import further_secrets
 from bao_backup.core.setup.document import (
     Fields,
     cron_jobs,
@@ -37,7 +38,12 @@ from bao_backup.executor.setup.cluster import Cluster, ServerChange, issue_login
 from bao_backup.executor.setup.document_text import format_document
 from bao_backup.executor.setup.host import find_drill_program, is_closed_to_service, own_command
 from bao_backup.executor.setup.identities import ensure_identity
-from bao_backup.executor.setup.safe import SavedSetup, check_cluster_of_backups, check_cluster_of_safe
+from bao_backup.executor.setup.safe import (
+    SavedSetup,
+    check_cluster_of_backups,
+    check_cluster_of_safe,
+    read_role_prefix,
+)
 from bao_backup.executor.setup.safe_content import ca_and_receivers, connection_fields, safe_content
 from bao_backup.executor.setup.store import ExistingBackups
 from bao_backup.executor.setup.variables import find_ca_variables, find_proxy_variables
@@ -113,8 +119,15 @@ class Plan:
     other_addresses: tuple[str, ...]
     #: The safe's recipients that new backups lose: above all, the lost host's drill identity.
     dropped_recipients: tuple[str, ...]
+    #: The role for backups under the safe's prefix. A lost host may have used it instead of this host's.
+    former_role: AppRole
     identities: NewFiles
     files: NewFiles
+
+    @property
+    def further_secrets(self) -> list[Path]:
+        """The folders of the document's further Secrets, which the user provides."""
+        return [self.answers.layout.secrets / name for name in further_secrets(self.document)]
 
 
 def plan_setup(answers: Answers) -> Plan:
@@ -160,6 +173,7 @@ def plan_setup(answers: Answers) -> Plan:
         proxy_variables=proxy_variables,
         other_addresses=other_addresses,
         dropped_recipients=tuple(sorted(set(saved.recipients) - set(recipients))) if saved else (),
+        former_role=define_role(document, Purpose.BACKUP, read_role_prefix(paths.safe)),
         identities=identities,
         files=files,
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -12,7 +13,15 @@ from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.setup.document import Fields
-from bao_backup.core.setup.layout import SAFE_CLUSTER_ID, SAFE_DOCUMENT, SAFE_IDENTITY, SETUP_ACTION
+from bao_backup.core.setup.layout import (
+    SAFE_CLUSTER_ID,
+    SAFE_DOCUMENT,
+    SAFE_IDENTITY,
+    SAFE_PAGE,
+    SETUP_ACTION,
+)
+from bao_backup.core.setup.logins import DEFAULT_ROLE_PREFIX
+from bao_backup.core.setup.safe_page import role_prefix_of
 from bao_backup.executor.setup.identities import read_recipient
 from bao_backup.executor.setup.store import ExistingBackups
 from bao_backup.user_input import read_text
@@ -49,6 +58,14 @@ def read_safe(safe: Path) -> SavedSetup | None:
         raise ConfigurationError(doing, f"{SAFE_IDENTITY} is no recipient of {file.name}", hint=hint)
     cluster = f"{document.metadata.namespace}/{document.metadata.name}"
     return SavedSetup(content, cluster, connection, backup, recipients)
+
+
+def read_role_prefix(safe: Path) -> str:
+    """Return the role prefix that the safe's page names, or the default one if it has no readable page."""
+    file = safe / SAFE_PAGE
+    with suppress(ConfigurationError):  # a damaged page must not hold up a new host's backups
+        return role_prefix_of(read_text(file, f"read {file}"))
+    return DEFAULT_ROLE_PREFIX
 
 
 def check_apart(safe: Path, folder: Path, role: str) -> None:

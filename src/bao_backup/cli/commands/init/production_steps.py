@@ -30,6 +30,7 @@ _OWN_LOGIN = (
     "These commands and cron use your own cloud login if you have one, but the service does not. To use only"
     f" the machine's identity, put {USER_LOGIN_VARIABLE}=false in front of each command."
 )
+_SIGNING_KEY_SECTION = '"Replace the lost host\'s signing key" in the manual'
 _CRON_LIMITS = "which needs plain cron schedules and goes by this machine's time zone"
 
 
@@ -46,6 +47,8 @@ def _steps(plan: Plan) -> Iterator[tuple[str, ...]]:
     answers = plan.answers
     paths = answers.layout
     config = f"--config {shell.quote(str(paths.document))}"
+    if missing := [folder.name for folder in plan.further_secrets if not any(folder.glob("*"))]:
+        yield _secrets_step(plan, missing)
     can_serve = find_other_service(paths.folder) is None
     if can_serve and not is_shared_with_service(paths.folder):
         yield _service_user_step(plan)
@@ -87,10 +90,23 @@ def _steps(plan: Plan) -> Iterator[tuple[str, ...]]:
     yield (f"Move the safe, {paths.safe}, off this machine. {guide} says how to recover.",)
 
 
+def _secrets_step(plan: Plan, missing: list[str]) -> tuple[str, ...]:
+    step = (
+        f"The document needs Secrets that this host lacks: {', '.join(missing)}. Create a folder for each in"
+        f" {plan.answers.layout.secrets}, with a file for each key, and the same group and permissions as the"
+        " other Secrets."
+    )
+    signing = plan.document["spec"]["backup"].get("signing")
+    if signing and (name := signing["secretRef"].get("name")) in missing:
+        step += f" For the signing key in {name}, follow {_SIGNING_KEY_SECTION}."
+    return (step,)
+
+
 def _service_user_step(plan: Plan) -> tuple[str, ...]:
     """A folder that also holds other files keeps its group, which their readers may need."""
     folder = plan.answers.layout.folder
-    parts = list(own_parts(folder, {*plan.files.paths, *plan.identities.paths, *plan.logins}))
+    own = {*plan.files.paths, *plan.identities.paths, *plan.logins, *plan.further_secrets}
+    parts = list(own_parts(folder, own))
     files = shell.join(map(str, parts))
     enter = "" if parts == [folder] else f" It must be able to enter {folder}, which holds others, too."
     return (
@@ -135,15 +151,33 @@ def _preview_step(plan: Plan) -> tuple[str, ...]:
 
 
 def _lost_host_steps(plan: Plan) -> Iterator[tuple[str, ...]]:
+    """The lost host used the safe's role, or this host's if it was itself a replacement."""
     client = "vault" if plan.answers.cluster.leader.product == VAULT else "bao"
-    role = shell.quote(plan.logins[plan.answers.layout.secrets / layout.LOGIN].path)
+    own, former = plan.logins[plan.answers.layout.secrets / layout.LOGIN], plan.former_role
+    roles = [shell.quote(own.path)]
+    find = "Find it by its host and time. The newest is this host's:"
+    revoke = "Revoke it by its accessor."
+    if former.name != own.name:
+        roles.insert(0, shell.quote(former.path))
+        find = (
+            f"Find it by its host and time, in the safe's role, {former.name}, or in this host's, {own.name}."
+            f" The newest in {own.name} is this host's:"
+        )
+        revoke = "Revoke it by its accessor, with the command for its role."
+    yield (
+        f"The lost host's secret ID still works. {find}",
+        *(_list_secret_ids_command(client, role) for role in roles),
+    )
+    yield (
+        f"{revoke} If the host may be in other hands, replace the store's keys, too:",
+        *(
+            f"{client} write -namespace=/ {role}/secret-id-accessor/destroy secret_id_accessor=ACCESSOR"
+            for role in roles
+        ),
+    )
+
+
+def _list_secret_ids_command(client: str, role: str) -> str:
     accessors = f"{client} list -namespace=/ -format=yaml {role}/secret-id | cut -c3-"
     look_up = f"{client} write -namespace=/ {role}/secret-id-accessor/lookup secret_id_accessor=$id"
-    yield (
-        "The lost host's secret ID still works. Find it by its host and time. The newest is this host's:",
-        f"for id in $({accessors}); do {look_up}; done",
-    )
-    yield (
-        "Revoke it by its accessor. If the host may be in other hands, replace the store's keys, too:",
-        f"{client} write -namespace=/ {role}/secret-id-accessor/destroy secret_id_accessor=ACCESSOR",
-    )
+    return f"for id in $({accessors}); do {look_up}; done"
