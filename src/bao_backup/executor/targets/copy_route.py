@@ -143,10 +143,12 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
     if missing:
         flow.sweep(source.prefix)
     verdicts, interrupted = collect_verdicts(_run_copy_steps(flow, route))
-    if interrupted is None and route.role is SourceRole.PRIMARY:
-        warnings += _propagate_releases(route, percent, context)
-    if interrupted is None and _needs_exemptions(route, flow, context):
-        warnings += exempt_pinned_copies(destination.store, source.prefix, context)
+    if interrupted is None:
+        if route.role is SourceRole.PRIMARY:
+            warnings += _propagate_releases(route, percent, context)
+        # After the releases, so that a copy that was just unpinned is not exempted.
+        if _needs_exemptions(route, flow, context):
+            warnings += exempt_pinned_copies(destination.store, source.prefix, context)
     copied = [verified.key for verified in verdicts if verified.verdict is VerifyVerdict.COPIED]
     earlier_copies = () if routine and target.recipients else route.copies
     warnings += recipient_warnings(

@@ -176,8 +176,7 @@ def _check_replication(
 def find_direct_leader(bao: Bao) -> Leader | None:
     """Return the leader at an address that leads to no other node, or None. Raises LeaderLostError."""
     active = [node.leader for node in bao.nodes() if node.leader]
-    direct = [candidate for candidate in active if bao.route(candidate).balancing is Balancing.NONE]
-    return direct[0] if direct else None
+    return next((leader for leader in active if bao.route(leader).balancing is Balancing.NONE), None)
 
 
 def check_nodes(
