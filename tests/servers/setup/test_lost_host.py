@@ -4,10 +4,12 @@ import os
 import re
 import shlex
 import subprocess
+import sys
 from functools import partial
 
 import pytest
 import yaml
+from tests.harness import forks
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.proxies.http_proxy import FaultyProxy
 from tests.servers.setup.host import Host, contents
@@ -107,6 +109,21 @@ def test_with_another_role_prefix_the_printed_commands_still_revoke_the_lost_log
     assert found.status == (200 if case == "a replacement is lost" else 404)
     assert lost not in paste("\n".join(re.findall(".*accessor/lookup.*", stderr))).stdout
     new.run("backup")
+
+
+def test_after_the_printed_update_of_the_safe_a_third_prefix_finds_the_second_hosts_login(
+    host, new, tmp_path, server_binary
+):
+    new.prefix += "-2"
+    (update,) = re.findall("bao-backup (init .*--update-safe.*)", new.init().stderr)
+    command = [sys.executable, "-m", "bao_backup", *shlex.split(update), "--non-interactive"]
+    updated = forks.run(command, env=new.variables)
+    assert updated.returncode == 0, updated.stderr
+    third = Host(tmp_path, host.cluster, "third")
+    third.prefix += "-3"
+    find = "\n".join(re.findall(".*accessor/lookup.*", third.init().stderr))
+    (lost,) = new.secret_ids()
+    assert lost in paste_as(third, tmp_path, server_binary, find).stdout
 
 
 def test_an_unreadable_page_in_the_safe_does_not_stop_a_new_host(new):

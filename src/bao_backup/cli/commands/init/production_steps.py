@@ -77,14 +77,10 @@ def _steps(plan: Plan) -> Iterator[tuple[str, ...]]:
         yield (_OWN_LOGIN,)
     if any(watched_command(Receiver(name, url)) for name, url in answers.receivers.items()):
         yield ("See the scheduler's own ping arrive: within a minute, or at the time of cron's backup.",)
+    if plan.other_addresses:
+        yield "Put the new addresses into the safe:", _update_safe_command(plan, "--accept-other-addresses")
     if plan.dropped_recipients:
         yield from _lost_host_steps(plan)
-    if plan.other_addresses:
-        files = shell.join(("--file", str(paths.document), "--safe", str(paths.safe)))
-        yield (
-            "Put the new addresses into the safe:",
-            f"bao-backup init --production --update-safe {files} --accept-other-addresses",
-        )
     has_page = (paths.safe / layout.SAFE_PAGE).exists()  # a safe that was made by hand has none
     guide = f"Its {layout.SAFE_PAGE}" if has_page else "The manual"
     yield (f"Move the safe, {paths.safe}, off this machine. {guide} says how to recover.",)
@@ -98,7 +94,7 @@ def _secrets_step(plan: Plan, missing: list[str]) -> tuple[str, ...]:
     )
     signing = plan.document["spec"]["backup"].get("signing")
     if signing and (name := signing["secretRef"].get("name")) in missing:
-        step += f" For the signing key in {name}, follow {_SIGNING_KEY_SECTION}."
+        step += f" The Secret {name} holds the signing key: follow {_SIGNING_KEY_SECTION}."
     return (step,)
 
 
@@ -157,7 +153,8 @@ def _lost_host_steps(plan: Plan) -> Iterator[tuple[str, ...]]:
     roles = [shell.quote(own.path)]
     find = "Find it by its host and time. The newest is this host's:"
     revoke = "Revoke it by its accessor."
-    if former.name != own.name:
+    has_other_role = former.name != own.name
+    if has_other_role:
         roles.insert(0, shell.quote(former.path))
         find = (
             f"Find it by its host and time, in the safe's role, {former.name}, or in this host's, {own.name}."
@@ -175,6 +172,17 @@ def _lost_host_steps(plan: Plan) -> Iterator[tuple[str, ...]]:
             for role in roles
         ),
     )
+    if has_other_role:
+        yield (
+            "Put this host's role into the safe, so that the next replacement host looks there:",
+            _update_safe_command(plan, "--role-prefix", plan.answers.role_prefix),
+        )
+
+
+def _update_safe_command(plan: Plan, *options: str) -> str:
+    paths = plan.answers.layout
+    files = ("--file", str(paths.document), "--safe", str(paths.safe))
+    return shell.join(("bao-backup", "init", "--production", "--update-safe", *files, *options))
 
 
 def _list_secret_ids_command(client: str, role: str) -> str:
