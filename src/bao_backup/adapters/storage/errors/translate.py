@@ -288,8 +288,10 @@ class ErrorTranslator:
         # These credentials may lack it on purpose. Google also asks for it to overwrite an object.
         if verb == "delete" or permission == self._store.permissions.get("delete"):
             return f"this needs {permission}; if there is a prune Secret, use that, and let only that delete"
-        whole = "bao-backup policy store prints the whole policy, and with --for prune that of a prune Secret"
-        return f"grant these credentials {permission}; {whole}"
+        return (
+            f"grant these credentials {permission}; bao-backup policy store prints the whole policy; "
+            "a secondary target needs --target-name, and a prune Secret --for prune"
+        )
 
 
 def _first_group(pattern: re.Pattern[str], text: str) -> str:
