@@ -42,8 +42,9 @@ _AWS_DENIED_HINT = _DENIED_HINT.format(permission="kms:Decrypt")
 _GOOGLE_DENIED_HINT = _DENIED_HINT.format(permission="cloudkms.cryptoKeyVersions.useToDecrypt")
 _AZURE_DENIED_HINT = _DENIED_HINT.format(permission="unwrapKey")
 _LOGIN_HINT = (
-    "use your own cloud login, or give the machine an identity; on Kubernetes, set the target's "
-    "workloadIdentity: the target's Secret is not used for the key service"
+    "use your own cloud login, or give the machine an identity; keep the store's keys out of the "
+    "environment, where they override both; on Kubernetes, set the target's workloadIdentity: the target's "
+    "Secret is not used for the key service"
 )
 _UNAVAILABLE_HINT = (
     "check the key service's address, and that the service is up; on Kubernetes, a drill may need "

@@ -355,8 +355,10 @@ _KEY_SERVICE_LOGIN = _Page("""
 The seal's key is in a cloud, so the next commands need **your own cloud login**, with permission to decrypt
 with that key. Do not grant that permission to the backups' identity, which could then read every secret.
 
-If your own cloud login cannot read the store, download the backup now. Skip `secrets history` below, because
-it reads the store, and delete `backup.snap` afterwards:
+If your own cloud login cannot read the store, or the store has a private CA, download the backup now. First
+set `BACKUP` to the ID of one from before the damage, by its time in `bao-backup list`. Below, skip
+`secrets history`, which reads the store, and do not change `BACKUP` again. Delete `backup.snap` afterwards.
+If you do not know when the damage happened, see "A cloud's key service" in the manual.
 
 ```sh
 bao-backup download "$BACKUP" backup.snap --identity "$IDENTITY" && BACKUP="backup.snap"
@@ -364,15 +366,15 @@ bao-backup download "$BACKUP" backup.snap --identity "$IDENTITY" && BACKUP="back
 @switch_login""")
 _UNSET_STORE_LOGIN = _Page("""
 In either case, unset the store's variables, so that they are not used for the key service. Then log in to the
-cloud. Before you go on to another section, paste the blocks of "Start here" again.
+cloud. For another backup or another section, open a new terminal, and begin again with "Start here".
 
 ```sh
 unset @names
 ```
 """)
 _KEY_SERVICE_NOTE = """
-The key service needs your own cloud login, as "A lost secret" describes. If that login cannot read the store,
-download both backups first, and name their files instead of their IDs."""
+The key service needs your own cloud login, as "A lost secret" describes. If that section says to download the
+backup, download both backups first, and name their files instead of their IDs."""
 _STORE_LOGIN = _Page("""
 Enter the store credentials that the host uses for backups:
 
