@@ -8,11 +8,14 @@ from base64 import b64encode
 
 import pytest
 from tests.harness import build
-from tests.harness.openbao.cluster import NOT_INITIALISED, RaftCluster
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.node import NOT_INITIALISED, SEALED
+from tests.harness.openbao.seals import static_seal
 from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.harness.process import wait_until
 
 from bao_backup.adapters.keys.unseal_keys import read_shares
+from bao_backup.cli.main import main
 from bao_backup.core.errors.keys import KeysUnusableError
 
 pytestmark = pytest.mark.servers
@@ -107,6 +110,41 @@ def test_pgp_encrypted_keys_are_refused_with_a_hint_whose_command_decrypts_them(
                 read_shares(shell(f"gpg -q {options} < FILE"))
     finally:
         shell("gpgconf --kill gpg-agent")
+
+
+def test_recovery_keys_open_a_backup_as_the_hint_says_after_a_migration_to_shamir(tmp_path, capfd):
+    """The migration turns the recovery keys into unseal keys, but the output of init keeps their labels."""
+    seal = static_seal(tmp_path / "seal", "static")
+    cluster = RaftCluster(tmp_path / "server", program(OPENBAO), tls=False, seal=seal)
+    [node] = cluster.nodes
+    try:
+        node.start()
+        wait_until("the node", node.health, equals=NOT_INITIALISED, seconds=60, log=node.process.log)
+        printed = in_terminal(cluster, "init", "-format=json", "-recovery-shares=3", "-recovery-threshold=2")
+        init = json.loads(printed)
+        cluster.wait_for_leader()
+        cluster.stop()
+        configuration = node.folder / "server.hcl"
+        disabled = seal.replace("{", "{\ndisabled = true", 1)
+        configuration.write_text(configuration.read_text().replace(seal, disabled))
+        node.start()
+        wait_until("the sealed node", node.health, equals=SEALED, seconds=60, log=node.process.log)
+        for key in init["recovery_keys_b64"][:2]:
+            node.call_api("PUT", "sys/unseal", {"key": key, "migrate": True})
+        cluster.wait_for_leader()
+        cluster.root_token = init["root_token"]
+        snapshot = tmp_path / "migrated.snap"
+        cluster.command("operator", "raft", "snapshot", "save", str(snapshot))
+    finally:
+        cluster.stop()
+
+    keys = tmp_path / "keys"
+    prove = ["prove", str(snapshot), "--unseal-keys", str(keys)]
+    keys.write_bytes(printed)
+    assert main(prove) == 1
+    assert "pass them one per line" in " ".join(capfd.readouterr().err.split())
+    keys.write_text("\n".join(init["recovery_keys_b64"]))
+    assert main(prove) == 0, capfd.readouterr().err
 
 
 @pytest.mark.parametrize("form", ["yaml", "json"])

@@ -80,10 +80,12 @@ def find_shares(
         raise KeysUnusableError(_DOING, why, hint="check that this is the right file")
     unseal_keys = [candidate for candidate in candidates if not candidate.is_recovery]
     if candidates and not unseal_keys and not allow_recovery:
-        why = "these are recovery keys, which cannot open a backup: the cluster has an automatic seal"
-        raise KeysUnusableError(
-            _DOING, why, hint="use the option for that seal, such as --static-key or --transit"
+        why = "these are recovery keys, which cannot open a backup that has an automatic seal"
+        hint = (
+            "use the option for that seal, such as --static-key or --transit; for a backup taken after a "
+            "migration to Shamir, these are the unseal keys: pass them one per line, without their labels"
         )
+        raise KeysUnusableError(_DOING, why, hint=hint)
     shares: list[bytes | KeysUnusableError] = []
     for number, candidate in enumerate(unseal_keys or candidates, 1):
         if isinstance(candidate.key, KeyProblem):
