@@ -64,7 +64,7 @@ def drill(
 def _key_location(file: object) -> str:
     """Return a key file's absolute path for a `KeySource`. "-" names a file here: the API never prompts."""
     if not isinstance(file, str | PathLike):
-        why = f"expected the path of a file, not a {type(file).__name__}"
+        why = f"expected the path of a file, but got {type(file).__name__}"
         raise ConfigurationError("read the unseal keys", why, hint="write the keys into a file, one per line")
     return str(Path(file).absolute()) if str(file) == "-" else absolute_unless_secret(Path(file))
 

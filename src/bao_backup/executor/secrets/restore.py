@@ -428,7 +428,7 @@ class _Planner:
     def _add_unrestorable_contents(self, stored: OpenEngine) -> None:
         """Add the row for a mount of a type that cannot be restored. It is left out if something is lost."""
         path = stored.mount.full_path
-        why = f"the contents of a {stored.mount.type} mount cannot be restored"
+        why = f"the contents of {stored.mount.type} mounts cannot be restored"
         if not (count := sum(1 for _ in stored.names())):
             return
         if self._session.is_absent(path):
