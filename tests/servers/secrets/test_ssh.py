@@ -40,7 +40,8 @@ def signer(site, role):
 def test_a_disabled_ssh_engine_is_restored_and_signs_with_the_same_cas(site):
     """The token has only the documented capabilities. OpenBao's roles keep their issuers.
 
-    A deleted CA can also be restored alone, but a newer CA is not replaced, even with --overwrite.
+    A deleted CA can also be restored alone, but a newer CA is not replaced, even with --overwrite. It must be
+    deleted first.
     """
     site.call_api("PUT", "sys/mounts/hosts", {"type": "ssh"})
     site.call_api("PUT", "hosts/config/ca", {"key_type": "ed25519"})
@@ -91,6 +92,9 @@ def test_a_disabled_ssh_engine_is_restored_and_signs_with_the_same_cas(site):
     newer = signer(site, "staff")
     refused = site.restore("hosts/config/ca", "--overwrite")
     assert (refused.code, "a different CA" in refused.err, signer(site, "staff")) == (1, True, newer)
+    site.call_api("DELETE", "hosts/config/ca")
+    assert site.restore("hosts/config/ca").code == 0
+    assert signer(site, "staff") == before[0]["staff"]
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
