@@ -76,11 +76,11 @@ def test_prove_reads_unseal_keys_from_stdin() -> None:
         (OTHER_KEY, 6, "KeysRefused"),
         ("mistyped", 1, "share 1 is not 32 or 33 bytes"),
         ("", 1, "contains no keys"),
-        ('{"recovery_keys_b64": ["' + OTHER_KEY + '"]}', 1, "recovery keys, which cannot open a backup"),
+        ('{"recovery_keys_b64": ["' + OTHER_KEY + '"]}', 1, "labelled as recovery keys"),
         (
             f"Recovery Key 1: {OTHER_KEY}\n\nInitial Root Token: s.x\n",
             1,
-            "recovery keys, which cannot open a backup",
+            "labelled as recovery keys",
         ),
         ("{", 1, "neither the JSON output of operator init"),
         (f"{KEY[:-1]}", 1, "share 1 is not"),

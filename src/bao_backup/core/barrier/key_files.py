@@ -80,10 +80,11 @@ def find_shares(
         raise KeysUnusableError(_DOING, why, hint="check that this is the right file")
     unseal_keys = [candidate for candidate in candidates if not candidate.is_recovery]
     if candidates and not unseal_keys and not allow_recovery:
-        why = "these are recovery keys, which cannot open a backup that has an automatic seal"
+        # Callers reject a backup with an automatic seal before they read any keys.
+        why = "they are labelled as recovery keys, but the seal is Shamir"
         hint = (
-            "use the option for that seal, such as --static-key or --transit; for a backup taken after a "
-            "migration to Shamir, these are the unseal keys: pass them one per line, without their labels"
+            "if the cluster was migrated to Shamir, they are now its unseal keys: pass them one per line, "
+            "without their labels; otherwise, use the unseal keys from the time of the backup"
         )
         raise KeysUnusableError(_DOING, why, hint=hint)
     shares: list[bytes | KeysUnusableError] = []
