@@ -356,9 +356,9 @@ The seal's key is in a cloud, so the next commands need **your own cloud login**
 with that key. Do not grant that permission to the backups' identity, which could then read every secret.
 
 If your own cloud login cannot read the store, or the store has a private CA, download the backup now. First
-set `BACKUP` to the ID of one from before the damage, by its time in `bao-backup list`. Below, skip
-`secrets history`, which reads the store, and do not change `BACKUP` again. Delete `backup.snap` afterwards.
-If you do not know when the damage happened, see "A cloud's key service" in the manual.
+set `BACKUP` to the ID of one from before the damage, by its time in `bao-backup list`. Below, set `SECRET`,
+but skip `secrets history`, which reads the store, and do not change `BACKUP` again. Delete `backup.snap`
+afterwards. If you do not know when the damage happened, see "A cloud's key service" in the manual.
 
 ```sh
 bao-backup download "$BACKUP" backup.snap --identity "$IDENTITY" && BACKUP="backup.snap"
