@@ -26,9 +26,11 @@ _RETRIED = ("retried", "Vault's autopilot deadlock")
 
 
 def is_deadlocked(dump: str) -> bool:
-    """Whether a goroutine dump shows the deadlock.
+    """Whether a goroutine dump shows the deadlock, in either of its forms.
 
-    `StopAutopilot` holds the backend's lock, and waits for an autopilot round that is waiting for that lock.
+    Usually, `StopAutopilot` holds the backend's lock, and waits for an autopilot round that is waiting for
+    that lock. Rarely, it is still waiting for the lock, which blocks a round's `KnownServers` that holds the
+    read lock and takes it again.
     """
     stacks = dump.split("\n\n")
 
@@ -37,7 +39,9 @@ def is_deadlocked(dump: str) -> bool:
 
     stop_waits = some_stack_has("[chan receive", "(*RaftBackend).StopAutopilot(")
     round_waits = some_stack_has("[sync.RWMutex.", "vault/physical/raft.(*", "raft-autopilot.(*Autopilot).")
-    return stop_waits and round_waits
+    stop_locks = some_stack_has("[sync.RWMutex.Lock", "(*RaftBackend).StopAutopilot(")
+    round_relocks = some_stack_has("[sync.RWMutex.RLock", "(*RaftBackend).", "(*Delegate).KnownServers(")
+    return (stop_waits and round_waits) or (stop_locks and round_relocks)
 
 
 def _hangs(server: ServerProcess) -> bool:

@@ -62,6 +62,11 @@ github.com/hashicorp/vault/physical/raft.(*Delegate).AutopilotConfig()
 github.com/hashicorp/raft-autopilot.(*Autopilot).pruneDeadServers()"""
 TRACKER = """goroutine 893 [sync.RWMutex.RLock]:
 github.com/hashicorp/vault/physical/raft.(*RaftBackend).startFollowerHeartbeatTracker()"""
+LOCKING_STOP = STOP.replace("chan receive", "sync.RWMutex.Lock")
+RELOCKING_ROUND = """goroutine 766 [sync.RWMutex.RLock]:
+github.com/hashicorp/vault/physical/raft.(*RaftBackend).UpgradeVersion()
+github.com/hashicorp/vault/physical/raft.(*Delegate).KnownServers()
+github.com/hashicorp/raft-autopilot.(*Autopilot).gatherNextStateInputs()"""
 
 
 @pytest.mark.servers
@@ -79,3 +84,10 @@ def test_a_goroutine_dump_is_a_deadlock_only_if_stop_and_autopilot_both_wait():
     assert is_deadlocked(f"{TRACKER}\n\n{ROUND}\n\n{STOP}")
     assert not is_deadlocked(f"{TRACKER}\n\n{ROUND.replace('sync.RWMutex.RLock', 'runnable')}\n\n{STOP}")
     assert not is_deadlocked(f"{TRACKER}\n\n{ROUND}")
+
+
+def test_a_stop_that_waits_for_the_lock_is_a_deadlock_only_if_a_round_takes_it_twice():
+    """A round that does not hold the read lock yet merely queues behind the stop."""
+    assert is_deadlocked(f"{TRACKER}\n\n{RELOCKING_ROUND}\n\n{LOCKING_STOP}")
+    assert not is_deadlocked(f"{TRACKER}\n\n{ROUND}\n\n{LOCKING_STOP}")
+    assert not is_deadlocked(f"{TRACKER}\n\n{RELOCKING_ROUND}")
