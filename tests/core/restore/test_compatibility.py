@@ -28,6 +28,7 @@ from bao_backup.core.restore.compatibility import (
     compare_seals,
     compare_versions,
     may_be_from_other_nodes,
+    resolve_server_seal,
     safety_backup_warnings,
     snapshot_version,
 )
@@ -44,7 +45,7 @@ from bao_backup.core.restore.preconditions import (
 from bao_backup.core.restore.rewording import options_to_fields
 from bao_backup.core.restore.settings import BackupChoice
 from bao_backup.core.server.nodes import Leader, Node, NodeState
-from bao_backup.core.snapshot.contents import Contents, Inventory, Seal
+from bao_backup.core.snapshot.contents import UNKNOWN_SEAL, Contents, Inventory, Seal
 from bao_backup.core.snapshot.inventory import version_sort_key
 
 CONTENTS = prove(GENUINE.read_bytes())
@@ -259,6 +260,44 @@ def test_another_seal_warns_and_a_forced_restore_of_it_needs_explicit_acceptance
     assert "without --force" not in caught.value.message
     (warning,) = compare_seals(backup, server, server_keys, LEADER, force=True, accepted=True)
     assert "before the next start" in warning
+
+
+UNKNOWN_SERVER = replace(STATIC_SERVER, type=UNKNOWN_SEAL)
+AWS = replace(STATIC, type="awskms")
+
+
+@pytest.mark.parametrize(
+    ("backup", "server_keys", "generation", "without_force", "with_force"),
+    [
+        (sealed(AWS, "a"), ("a",), "other", "awskms", "awskms"),
+        (sealed(AWS, "a", "b"), ("b", "c"), "other", "awskms", "awskms"),
+        (sealed(AWS, "a"), ("b",), "other", "awskms", UNKNOWN_SEAL),
+        (sealed(AWS, "a"), (), "", "awskms", UNKNOWN_SEAL),
+        (sealed(AWS), ("a",), "other", "awskms", UNKNOWN_SEAL),
+        (sealed(AWS), (), "other", "awskms", UNKNOWN_SEAL),
+        (sealed(TRANSIT, "v1"), ("v1",), "same", "transit", "transit"),
+        (sealed(TRANSIT, "v1"), ("v1",), "other", "transit", UNKNOWN_SEAL),
+        (sealed(SHAMIR), ("a",), "other", UNKNOWN_SEAL, UNKNOWN_SEAL),
+        (sealed(None), ("a",), "other", UNKNOWN_SEAL, UNKNOWN_SEAL),
+    ],
+)
+def test_a_seal_of_unknown_type_takes_the_backups_type_but_with_force_only_for_the_same_key(
+    backup, server_keys, generation, without_force, with_force
+):
+    """A seal that the server names is never changed."""
+    backup = replace(backup, key_generation="same")
+    for force, expected in ((False, without_force), (True, with_force)):
+        resolved = resolve_server_seal(backup, UNKNOWN_SERVER, server_keys, generation, force=force)
+        assert resolved == replace(UNKNOWN_SERVER, type=expected)
+        for named in (SHAMIR, STATIC_SERVER):
+            assert resolve_server_seal(backup, named, server_keys, generation, force=force) == named
+
+
+@pytest.mark.parametrize("seal", [AWS, TRANSIT, SHAMIR], ids=lambda seal: seal.type)
+def test_a_seal_of_unknown_type_refuses_force_and_advises_omitting_it_unless_the_backup_is_shamir(seal):
+    with pytest.raises(OtherSealError) as caught:
+        compare_seals(sealed(seal), UNKNOWN_SERVER, ("a",), LEADER, force=True, accepted=False)
+    assert ("without --force" in caught.value.hint) == seal.automatic
 
 
 @pytest.mark.parametrize("kind", ["awskms", "azurekeyvault", "gcpckms"])

@@ -26,6 +26,7 @@ from bao_backup.adapters.openbao.leader import Resolve, probe_all, resolve
 from bao_backup.adapters.openbao.responses import is_unknown_token
 from bao_backup.adapters.openbao.restore import upload_snapshot
 from bao_backup.adapters.openbao.route import ROUTE_SAMPLES, sample_health
+from bao_backup.adapters.openbao.seal_status import read_seal_type
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import KeysRefusedError
@@ -157,7 +158,7 @@ class HttpNewNode:
             initialized=seal.get("initialized") is not False,
             version=version,
             product=detect_server_product(version, health),
-            seal_type=str(seal.get("type") or ""),
+            seal_type=read_seal_type(seal),
             storage_type=str(seal.get("storage_type") or ""),
         )
 

@@ -10,6 +10,7 @@ from email.utils import parsedate_to_datetime
 from bao_backup.adapters.openbao.calls import ApiResponse, call, default_headers, send_once
 from bao_backup.adapters.openbao.connection import ServerConnection, as_leader_lost
 from bao_backup.adapters.openbao.responses import classify_error_response, is_unknown_token
+from bao_backup.adapters.openbao.seal_status import read_seal_type
 from bao_backup.core.bounds import assume_utc, bounded_time
 from bao_backup.core.errors.server import LeaderLostError, UnknownTokenError
 from bao_backup.core.server.auth_methods import TokenInfo
@@ -57,7 +58,7 @@ def fetch_seal(connection: ServerConnection) -> Seal:
         raise LeaderLostError(
             doing, f"the server returned {response.describe()}, which is not an OpenBao response"
         )
-    return Seal(type=str(status.get("type", "")), shares=shares, threshold=threshold)
+    return Seal(type=read_seal_type(status), shares=shares, threshold=threshold)
 
 
 def fetch_server_time(connection: ServerConnection) -> datetime | None:

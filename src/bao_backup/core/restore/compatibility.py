@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.restore import (
@@ -15,7 +17,7 @@ from bao_backup.core.errors.restore import (
 from bao_backup.core.products import product_from_version
 from bao_backup.core.restore.settings import BackupChoice
 from bao_backup.core.server.nodes import Leader
-from bao_backup.core.snapshot.contents import CLOUD_SEALS, Contents, Inventory, Seal, Server
+from bao_backup.core.snapshot.contents import CLOUD_SEALS, UNKNOWN_SEAL, Contents, Inventory, Seal, Server
 from bao_backup.core.snapshot.inventory import version_sort_key
 
 #: A slower read of the backup causes a warning: by default, a server stops reading a request after 30 s
@@ -147,6 +149,33 @@ def compare_versions(
     return tuple(warnings)
 
 
+def resolve_server_seal(
+    inventory: Inventory, server_seal: Seal, server_keys: tuple[str, ...], generation: str, *, force: bool
+) -> Seal:
+    """Return the server's seal, with the type of the backup's automatic seal if its own is unknown.
+
+    Without force, the server checks the key. With force, another key's backup would seal the server, so the
+    type stays unknown unless both seals name the same key.
+
+    Args:
+        inventory: the backup's inventory.
+        server_seal: the seal that the server reports.
+        server_keys: the names of the server's seal keys. Empty if they are unknown.
+        generation: the key generation of the server's data. Empty if it is unknown.
+        force: whether the restore is forced.
+    """
+    backup_seal = inventory.seal
+    if server_seal.type != UNKNOWN_SEAL or backup_seal is None or not backup_seal.automatic:
+        return server_seal
+    has_same_key = bool(set(inventory.seal_keys) & set(server_keys))
+    if backup_seal.type == "transit":
+        # It names only its key's version, such as "v1", which unrelated keys have, too.
+        has_same_key &= generation == inventory.key_generation
+    if force and not has_same_key:
+        return server_seal
+    return replace(server_seal, type=backup_seal.type)
+
+
 def needs_other_seal(inventory: Inventory, server_seal: Seal, server_keys: tuple[str, ...]) -> bool:
     """Whether the server's configured seal could not open the backup's data at the next start.
 
@@ -205,7 +234,9 @@ def compare_seals(
     if not force:
         return (f"{seals}: {_REJECTION_WARNING}",)
     doing = f"restore into {leader.address}"
-    if inventory.seal.type == server_seal.type and server_seal.type in CLOUD_SEALS:
+    is_same_cloud = inventory.seal.type == server_seal.type and server_seal.type in CLOUD_SEALS
+    may_be_same_type = inventory.seal.automatic and server_seal.type == UNKNOWN_SEAL
+    if is_same_cloud or may_be_same_type:
         if not accepted:
             raise OtherSealError(doing, f"{seals}: {_MAY_BE_SAME_KEY}", hint=_WITHOUT_FORCE_HINT)
         return (f"{seals}: {_MAY_BE_SAME_KEY}; if they are not, {CONFIGURE_SEAL_HINT}",)

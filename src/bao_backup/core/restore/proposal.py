@@ -14,7 +14,7 @@ from bao_backup.core.restore.compatibility import (
 )
 from bao_backup.core.restore.preconditions import restore_path
 from bao_backup.core.server.nodes import Leader, Node, StaleStandbys
-from bao_backup.core.snapshot.contents import Contents, Seal
+from bao_backup.core.snapshot.contents import UNKNOWN_SEAL, Contents, Seal
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Moment, Value
 
@@ -130,8 +130,8 @@ class Proposal(Value, frozen=True, kw_only=True):
         if inventory.seal is None:
             return "the server will need the backup's keys; the backup does not say which seal it uses"
         if inventory.seal.automatic:
-            same_type = inventory.seal.type == self.seal.type
-            caveat = _UNKNOWN_SEAL_KEY_NOTE if same_type else ", NOT the current one"
+            may_be_same_type = self.seal.type in (inventory.seal.type, UNKNOWN_SEAL)
+            caveat = _UNKNOWN_SEAL_KEY_NOTE if may_be_same_type else ", NOT the current one"
             return (
                 f"the server will need the backup's seal ({inventory.seal_in_words}){caveat}; "
                 f"{_RECOVERY_KEYS_NOTE}"

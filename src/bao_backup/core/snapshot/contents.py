@@ -36,6 +36,8 @@ class Area(Value, frozen=True, kw_only=True):
 
 #: The types of the seals whose key is in a cloud's key service.
 CLOUD_SEALS = frozenset({"alicloudkms", "awskms", "azurekeyvault", "gcpckms", "ocikms"})
+#: The type of an automatic seal whose server does not report which one it is.
+UNKNOWN_SEAL = "unknown"
 
 
 class Seal(Value, frozen=True, kw_only=True):
@@ -63,7 +65,8 @@ class Seal(Value, frozen=True, kw_only=True):
             return f"{self.type}, {self.threshold} of {self.shares} shares"
         # A transit seal records only the version of its key.
         label = "key version" if self.type == "transit" else "key"
-        return f"{self.type}, {label} {', '.join(keys)}" if keys else self.type
+        name = "automatic (type unknown)" if self.type == UNKNOWN_SEAL else self.type
+        return f"{name}, {label} {', '.join(keys)}" if keys else name
 
 
 class Inventory(Value, frozen=True, kw_only=True):

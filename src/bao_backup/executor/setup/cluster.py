@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.new_file import NewFiles
 from bao_backup.adapters.openbao.administration import Administration
+from bao_backup.adapters.openbao.seal_status import read_seal_type
 from bao_backup.core import shell
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -103,7 +104,7 @@ def find_cluster(given: ConnectionSpec, token: str, *, only_nodes: bool = False)
     if len(given.addresses) < len(advertised):
         left_out += [f"the node {address} is left out: {doubt}" for address, doubt in doubts.items() if doubt]
     administration = Administration(_access(connection), leader, token)
-    return Cluster(connection, leader, status["type"], administration, left_out, given.addresses)
+    return Cluster(connection, leader, read_seal_type(status), administration, left_out, given.addresses)
 
 
 def find_leader_address(connection: ConnectionSpec) -> str:

@@ -15,6 +15,7 @@ from bao_backup.core.restore.compatibility import (
     has_automatic_seal,
     is_from_other_cluster,
     may_be_from_other_nodes,
+    resolve_server_seal,
     safety_backup_warnings,
     snapshot_version,
 )
@@ -94,6 +95,7 @@ def propose_restore(
     warnings += safety_decision.warnings
     may_read = has_capability(capabilities, SNAPSHOT_PATH, "read")
     keys = ServerKeys() if may_read is False else _read_keys(bao, leader, cancellation, force=force)
+    seal = resolve_server_seal(inventory, seal, keys.seal_keys, keys.generation, force=force)
     accepted = settings.accept_other_keys
     if accepted and not force:
         warnings.append("--accept-other-keys has no effect without --force")
