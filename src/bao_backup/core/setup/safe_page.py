@@ -14,7 +14,7 @@ from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.products import VAULT
 from bao_backup.core.setup import layout
 from bao_backup.core.setup.logins import DEFAULT_ROLE_PREFIX
-from bao_backup.core.snapshot.contents import CLOUD_SEALS
+from bao_backup.core.snapshot.contents import CLOUD_SEALS, UNKNOWN_SEAL
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import CREDENTIAL_NAMES
 
@@ -351,10 +351,20 @@ bao-backup download "$BACKUP" unsigned.snap --identity "$IDENTITY"
 Then replace `"$BACKUP"` with `--from unsigned.snap` in the `bao-backup restore` command, and delete
 `unsigned.snap` afterwards.
 """
-_KEY_SERVICE_LOGIN = _Page("""
+_KEY_SERVICE_LOGIN = """
 The seal's key is in a cloud, so the next commands need **your own cloud login**, with permission to decrypt
 with that key. Do not grant that permission to the backups' identity, which could then read every secret.
+"""
+_UNKNOWN_SEAL_LOGIN = """
+**The seal's type is unknown**, because these servers only report that they unseal themselves. The `seal`
+block in their configuration names it. For a transit seal, set `SEAL=(--transit URL --transit-token FILE)`.
 
+If the key is in a cloud, the next commands need **your own cloud login**, with permission to decrypt with
+that key. Do not grant that permission to the backups' identity, which could then read every secret. If the
+store's credentials are for the same cloud, or the store has a private CA, first read "A cloud's key service"
+in the manual.
+"""
+_DOWNLOAD_FIRST = _Page("""
 If your own cloud login cannot read the store, or the store has a private CA, download the backup now. First
 set `BACKUP` to the ID of one from before the damage, by its time in `bao-backup list`. Below, set `SECRET`,
 but skip `secrets history`, which reads the store, and do not change `BACKUP` again. Delete `backup.snap`
@@ -375,6 +385,8 @@ unset @names
 _KEY_SERVICE_NOTE = """
 The key service needs your own cloud login, as "A lost secret" describes. If that section says to download the
 backup, download both backups first, and name their files instead of their IDs."""
+_UNKNOWN_SEAL_NOTE = """
+"A lost secret" says how to set `SEAL`, and which login the key service needs."""
 _STORE_LOGIN = _Page("""
 Enter the store credentials that the host uses for backups:
 
@@ -424,6 +436,10 @@ _FOR_AUTOMATIC_SEAL = {"open_keys": '"${SEAL[@]}"', "unseal_keys": "", "root_key
 #: The server does not report where its seal's key is.
 _SEAL_OPTIONS = {"static": "--static-key FILE", "transit": "--transit URL --transit-token FILE"}
 _KMS_OPTIONS = "--kms KEY"
+#: The store in the same cloud as each seal's key service.
+_STORES_OF_SEALS = {"awskms": Provider.S3, "gcpckms": Provider.GCS, "azurekeyvault": Provider.AZURE}
+#: Azure's credentials that work only for storage. Key Vault's client ignores them.
+_AZURE_STORAGE_KEYS = frozenset({"accountKey", "connectionString", "sasToken"})
 #: What an update takes over from the former page. The pages of all releases have these forms.
 _SEAL_LINE = re.compile(r"^[ \t]*(SEAL=\(([^)]*)\)[^\r\n]*)", re.MULTILINE)
 _ROLE_PREFIX_OPTION = re.compile(r"^bao-backup init .* --role-prefix ([a-z0-9.-]+)", re.MULTILINE)
@@ -512,16 +528,33 @@ def _variables(site: Site, prefix: str) -> list[str]:
 
 def _key_service_parts(site: Site) -> dict[str, str]:
     """Return the passages on the login to a cloud's key service. They are empty for other seals."""
+    if site.seal_type == UNKNOWN_SEAL:
+        return {"key_service_login": _UNKNOWN_SEAL_LOGIN, "key_service_note": _UNKNOWN_SEAL_NOTE}
     if site.seal_type not in CLOUD_SEALS:
         return {"key_service_login": "", "key_service_note": ""}
+    download = _download_first(site) if _shares_login(site) else ""
+    return {"key_service_login": _KEY_SERVICE_LOGIN + download, "key_service_note": _KEY_SERVICE_NOTE}
+
+
+def _shares_login(site: Site) -> bool:
+    """Whether the key service's client would use the store's credentials, identity or CA."""
+    names = site.credential_names
+    if not site.target.provider.facts.remote:
+        return False
+    if site.seal_type == "awskms" and "caCert" in names:
+        return True  # the page exports any store's CA as AWS_CA_BUNDLE
+    if site.target.provider is not _STORES_OF_SEALS.get(site.seal_type):
+        return False
+    return "clientId" in names or _AZURE_STORAGE_KEYS.isdisjoint(names)
+
+
+def _download_first(site: Site) -> str:
+    """Return the steps that download the backup, and then unset the store's variables."""
     names = _store_variables(site.credential_names)
     if "caCert" in site.credential_names:
         names.append("AWS_CA_BUNDLE")
     unset = _UNSET_STORE_LOGIN.substitute(names=" ".join(names)) if names else ""
-    return {
-        "key_service_login": _KEY_SERVICE_LOGIN.substitute(switch_login=unset),
-        "key_service_note": _KEY_SERVICE_NOTE,
-    }
+    return _DOWNLOAD_FIRST.substitute(switch_login=unset)
 
 
 def _store_variables(names: Collection[str]) -> list[str]:
