@@ -13,6 +13,8 @@ from xml.etree import ElementTree as ET
 import pytest
 from tests.contracts.storage.operations import KEY as NAME
 from tests.contracts.storage.operations import MIB, blocks, read
+from tests.harness.proxies.calls import Call
+from tests.harness.proxies.http_proxy import FaultyProxy
 from tests.harness.storage.azure_locks import Immutable, Policy
 from tests.harness.storage.azurite import ACCOUNT, KEY, Azurite
 
@@ -159,3 +161,13 @@ def test_pinning_and_unpinning_change_the_expiry_tag_and_keep_other_tags(azurite
         assert {tag[0].text: tag[1].text for tag in tags.iter("Tag")} == {"team": "a", EXPIRY_TAG: value}
     azurite.root.put(container, "untagged", b"x")
     assert not store.exempt("untagged", FOREVER)
+
+
+@pytest.mark.servers
+def test_the_expiry_tag_is_written_only_if_its_value_changes(azurite, container):
+    opened(azurite.url, container, tags={EXPIRY_TAG: EXPIRY_TAG_EXPIRES}).create(NAME, b"x")
+    with FaultyProxy(azurite.url.removesuffix(f"/{ACCOUNT}")) as proxy:
+        store = opened(f"{proxy.url}/{ACCOUNT}", container)
+        for until, writes in ((None, 0), (FOREVER, 1), (FOREVER, 1), (None, 2), (None, 2)):
+            assert store.exempt(NAME, until)
+            assert proxy.count(Call.PUT) == writes

@@ -108,10 +108,10 @@ class AzureTiers(NamedTuple):
             tags = parse_xml(self.request("tag", "GET", key, {"comp": "tags"}, b"").body)
         except ValueError as error:
             raise StorageError(self.translator.format_action("inspect", key), str(error)) from error
-        if not update_expiry_tag(tags, until):
-            return False
+        return update_expiry_tag(tags, until, partial(self._put_tags, key, tags))
+
+    def _put_tags(self, key: str, tags: ET.Element) -> None:
         self.request("tag", "PUT", key, {"comp": "tags"}, ET.tostring(tags, "utf-8", xml_declaration=True))
-        return True
 
     def _fetch_page(self, prefix: str, token: str) -> ListingPage:
         query = blobs_query("", token)

@@ -71,12 +71,14 @@ def _is_needed_for_restore(key: str, backup_key: str) -> bool:
     )
 
 
-def update_expiry_tag(tags: ET.Element, until: datetime | None) -> bool:
+def update_expiry_tag(tags: ET.Element, until: datetime | None, save: Callable[[], object]) -> bool:
     """Set `EXPIRY_TAG` in an S3 or Azure tag set, in place, to control whether lifecycle rules apply.
 
     If `until` is None, the tag lets the object expire. Any time marks it as pinned; the time itself is not
-    stored. Returns False if the tag is missing or has an unrecognized value.
+    stored. Calls `save` only if the value changes. Returns False if the tag is missing or has an unrecognized
+    value.
     """
+    wanted = EXPIRY_TAG_EXPIRES if until is None else EXPIRY_TAG_PINNED
     for tag in tags.iter("Tag"):
         value = tag.find("Value")
         if (
@@ -84,6 +86,8 @@ def update_expiry_tag(tags: ET.Element, until: datetime | None) -> bool:
             and value is not None
             and value.text in {EXPIRY_TAG_EXPIRES, EXPIRY_TAG_PINNED}
         ):
-            value.text = EXPIRY_TAG_EXPIRES if until is None else EXPIRY_TAG_PINNED
+            if value.text != wanted:
+                value.text = wanted
+                save()
             return True
     return False

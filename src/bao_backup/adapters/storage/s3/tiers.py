@@ -89,14 +89,14 @@ class S3Tiers:
         changes nothing, if the object does not have that tag.
         """
         tags = self._request_with_retries("tag", "GET", key, {"tagging": ""})
-        if not update_expiry_tag(tags, until):
-            return False
+        return update_expiry_tag(tags, until, partial(self._put_tags, key, tags))
+
+    def _put_tags(self, key: str, tags: ET.Element) -> None:
         tags.set("xmlns", XML_NAMESPACE)
         body = ET.tostring(tags)
         digest = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
         headers = {"content-md5": digest, "content-type": "application/xml"}
         self._request_with_retries("tag", "PUT", key, {"tagging": ""}, headers, body)
-        return True
 
     def _fetch_page(self, prefix: str, token: str) -> ListingPage:
         """Fetch one page of a listing, and set each object's `archived` flag.
