@@ -15,6 +15,7 @@ from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.storage.providers import Provider
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.flows.retention.pins import exempt_pinned, pin_backup, remove_exemption, renew_pin
 from bao_backup.flows.retention.release import release_hold
@@ -126,9 +127,20 @@ def unpin(
     if not pinned:
         hint = "bao-backup list shows which backups are pinned"
         raise ConfigurationError(f"unpin {backup.key}", "the backup is not pinned", hint=hint)
-    for form in pinned:
-        yield remove_exemption(selected.store, selected.target.target, form)
+    store, target = selected.store, selected.target.target
+
+    def delete_pins(form: StoredBackup) -> str:
         kind = AttestationKind.UNPINNED
-        yield release_hold(
-            selected.store, form, kind, by=by, reason=reason, now=now, signing_key=selected.signing_key
+        return release_hold(
+            store, form, kind, by=by, reason=reason, now=now, signing_key=selected.signing_key
         )
+
+    for form in pinned:
+        if form.is_pinned(now) and target.provider is not Provider.GCS:
+            # If the deletion fails, the backup is still pinned, and must stay exempt from lifecycle rules.
+            yield delete_pins(form)
+            yield remove_exemption(store, target, form, pins_are_deleted=True)
+        else:
+            # Google's hold blocks the pin's deletion. An expired pin protects nothing, even if it remains.
+            yield remove_exemption(store, target, form)
+            yield delete_pins(form)

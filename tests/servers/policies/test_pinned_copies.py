@@ -150,6 +150,37 @@ def test_only_an_unpin_in_the_copys_own_target_resets_its_tag(tagged):
     assert tagged.tags(passed_on) == []
 
 
+@pytest.mark.parametrize("chosen", [(), FAR], ids=["primary", "secondary"])
+def test_an_unpin_that_may_not_delete_the_pin_leaves_the_backup_exempt(tagged, chosen):
+    if chosen:
+        tagged.as_secondary(retention={"maxAge": "90d"})
+    else:
+        tagged.as_primary()
+    key = tagged.back_up()
+    tagged.run("pin", key, *chosen)
+    tagged.grant(*chosen, lacking="s3:DeleteObject")
+    tagged.run("unpin", key, *chosen, code=5)
+    assert tagged.tags(key) == PINNED
+    tagged.grant(*chosen)
+    assert "lifecycle" not in tagged.run("unpin", key, *chosen).err
+    assert tagged.tags(key) == EXPIRING
+
+
+def test_a_copy_writes_only_the_tags_that_must_change(tagged):
+    """The store would refuse any write of a tag, and the copy would warn."""
+    tagged.as_secondary()
+    key = tagged.back_up()
+    tagged.run("pin", key)
+    tagged.run("copy")
+    tagged.grant(*FAR, lacking="s3:PutObjectTagging")
+    assert "lifecycle" not in tagged.run("copy").err
+    tagged.mc("tag", "set", f"store/{tagged.place.bucket}/{key}.json", "bao-backup-expires=true")
+    assert "lifecycle" in tagged.run("copy").err
+    tagged.grant(*FAR)
+    tagged.run("copy")
+    assert tagged.tags(key) == PINNED
+
+
 def test_a_copy_exempts_a_pinned_backup_on_azure(site, openbao, in_folder, azurite, container):
     far = {"name": "far", "target": AzurePlace(azurite, container).target(site) | TAGS}
     site.describe(NAME, openbao, in_folder.target(site), secondaryTargets=[far])

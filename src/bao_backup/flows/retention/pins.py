@@ -179,13 +179,17 @@ def _describe_unexempted(store: Store, error: StorageError) -> str:
     )
 
 
-def remove_exemption(store: Store, target: Target, backup: StoredBackup) -> str:
+def remove_exemption(
+    store: Store, target: Target, backup: StoredBackup, *, pins_are_deleted: bool = False
+) -> str:
     """Let lifecycle rules expire the backup again. Returns a warning if its tags cannot be reset.
 
     An object hold that cannot be removed needs no warning: the store then refuses to delete the pin.
     """
+    # Amazon S3 is reported to answer 405, not 404, for the tags of a delete marker.
+    kinds = _ESSENTIAL_KINDS - {PINNED} if pins_are_deleted else _ESSENTIAL_KINDS
     try:
-        _set_exemption(store, _essential_keys(backup), None)
+        _set_exemption(store, _essential_keys(backup, kinds), None)
     except StorageError as error:
         if EXPIRY_TAG in target.tags:
             return f"the backup is still exempt from lifecycle rules: {error.why}"
@@ -214,9 +218,9 @@ def delete_mark(store: Store, mark_key: str) -> None:
         store.delete(mark_key)
 
 
-def _essential_keys(backup: StoredBackup) -> list[str]:
+def _essential_keys(backup: StoredBackup, kinds: set[str] = _ESSENTIAL_KINDS) -> list[str]:
     """Return the keys of the snapshot and of the objects that must stay with it."""
-    names = parse_attestation_keys(backup.attestations, _ESSENTIAL_KINDS)
+    names = parse_attestation_keys(backup.attestations, kinds)
     return [backup.key, receipt_key(backup.key), *(attestation_key(*name) for name in names)]
 
 
