@@ -9,7 +9,7 @@ import pytest
 from tests.cli.world import plain_environment
 from tests.harness import forks
 from tests.harness.openbao.cluster import RaftCluster
-from tests.harness.openbao.logins import allow_snapshots, create_token
+from tests.harness.openbao.logins import allow_snapshots, create_token, enable_approle
 from tests.harness.openbao.server_program import OPENBAO, program
 from tests.harness.process import wait_until
 from tests.servers.restore.test_standbys import NARROW, WIDE, write_document
@@ -36,6 +36,8 @@ class RolledBack:
             "backups": create_token(cluster, [allow_snapshots(cluster)]),
             "root": cluster.root_token,
         }
+        # Before the backup, or the roll-back would erase it.
+        self.role = enable_approle(cluster, [allow_snapshots(cluster)])
         self.config = write_document(folder, cluster, "token").split()
         (folder / "secrets/login").mkdir(parents=True)
         self.run("backup", document="backups")
@@ -48,12 +50,12 @@ class RolledBack:
         self.run("restore", "--latest", "--yes", document="root")
         cluster.settle()
 
-    def run(self, *arguments, document, shell=None):
+    def run(self, command, *arguments, document, shell=None):
         """Run a command that must succeed, with these tokens in the document and in the shell."""
         (self.folder / "secrets/login/token").write_text(self.tokens[document])
         login = {"BAO_ADDR": self.cluster.leader().url, "BAO_TOKEN": self.tokens[shell]} if shell else {}
-        command = [sys.executable, "-m", "bao_backup", *arguments, *self.config]
-        done = forks.run(command, env=plain_environment(**login))
+        words = [sys.executable, "-m", "bao_backup", command, *self.config, *arguments]
+        done = forks.run(words, env=plain_environment(**login))
         assert done.returncode == 0, done.stderr
         return done
 
@@ -99,6 +101,26 @@ def test_the_usual_administrators_token_file_finds_the_stale_standbys_and_stays_
     result, _ = site.find_out("--token-file", str(site.folder / "own"))
     assert states(result) == ["fresh", "stale", "stale"]
     assert site.cluster.leader().request("GET", "sys/mounts", token=site.tokens["usual"]).status == 200
+
+
+def test_the_documents_new_token_is_revoked_on_returning_to_the_administrators_login(site, tmp_path):
+    cluster = site.cluster
+    document = json.loads((site.folder / "clusters.json").read_text())
+    document["spec"]["backup"]["auth"]["method"] = "approle"
+    (tmp_path / "clusters.json").write_text(json.dumps(document))
+    login = tmp_path / "secrets/login"
+    login.mkdir(parents=True)
+    (login / "role_id").write_text(site.role.role_id)
+    (login / "secret_id").write_text(site.role.secret_id)
+
+    def accessors():
+        return set(cluster.call_api("LIST", "auth/token/accessors")["data"]["keys"])
+
+    before = accessors()
+    result, _ = site.find_out("--config", str(tmp_path / "clusters.json"), shell="usual")
+    # Only the AppRole may compare the records, and only the administrator may ask the standbys.
+    assert states(result) == ["fresh", "stale", "stale"]
+    assert accessors() == before
 
 
 def test_the_usual_administrator_is_told_of_a_standby_whose_address_was_not_given(site):
