@@ -7,6 +7,7 @@ import re
 import signal
 import subprocess
 from base64 import b64decode
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -96,17 +97,21 @@ def test_a_process_that_reads_a_key_disables_core_dumps_and_leaks_nothing_on_abo
     folder: Path, command: tuple[str, ...]
 ) -> None:
     """`prove`, `root-token` and `verify` each get a key on stdin, and are then aborted with SIGABRT."""
-    process = start(*command, cwd=folder, stdin=subprocess.PIPE, environment=plain_environment())
-    assert process.stdin is not None
-    process.stdin.write(FACTS["unseal_key"])
-    process.stdin.flush()
-    proc = Path(f"/proc/{process.pid}")
-    no_core = re.compile(r"Max core file size +0 +0 ")  # the soft limit alone is usually 0 anyway
-    wait_until("its limit", lambda: no_core.search((proc / "limits").read_text()), seconds=30)
-    seen = (proc / "cmdline").read_bytes() + (proc / "environ").read_bytes()
-    assert not [secret for secret in SECRETS if secret in seen]
-    process.send_signal(signal.SIGABRT)
-    answer = finish(process)
+    with start(*command, cwd=folder, stdin=subprocess.PIPE, environment=plain_environment()) as process:
+        try:
+            process.stdin.write(FACTS["unseal_key"])
+            process.stdin.flush()
+            proc = Path(f"/proc/{process.pid}")
+            no_core = re.compile(r"Max core file size +0 +0 ")  # the soft limit alone is usually 0 anyway
+            wait_until("its limit", lambda: no_core.search((proc / "limits").read_text()), seconds=30)
+            seen = (proc / "cmdline").read_bytes()
+            with suppress(PermissionError):  # once its memory is private, only root may read this
+                seen += (proc / "environ").read_bytes()
+            assert not [secret for secret in SECRETS if secret in seen]
+            process.send_signal(signal.SIGABRT)
+            answer = finish(process)
+        finally:
+            process.kill()
     assert answer.code == -signal.SIGABRT
     assert not [file for file in folder.rglob("*core*") if file.is_file()]
     assert leaks(folder, answer.out, answer.err) == []
