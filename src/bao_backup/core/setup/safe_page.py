@@ -376,7 +376,8 @@ bao-backup download "$BACKUP" backup.snap --identity "$IDENTITY" && BACKUP="back
 @switch_login""")
 _UNSET_STORE_LOGIN = _Page("""
 In either case, unset the store's variables, so that they are not used for the key service. Then log in to the
-cloud. For another backup or another section, open a new terminal, and begin again with "Start here".
+cloud. For another backup or another section, delete `backup.snap`, open a new terminal, and begin again with
+"Start here".
 
 ```sh
 unset @names
