@@ -59,6 +59,7 @@ class TieredS3(HttpServer):
             return HttpResponse(200, headers={"ETag": _etag(file)})
         if request.method == "DELETE":
             file.unlink(missing_ok=True)
+            self.tags.pop(key, None)
             return HttpResponse(204)
         return self._of_object(request, key) if file.is_file() else _error(404, "NoSuchKey")
 
