@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import sys
+import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
@@ -103,6 +104,7 @@ def _average_requests(stage: Stage, source: Source, name: str, setup: Setup, cou
             _fill(stage, bucket, fullest[bucket] - 1, settings, signing_key)
         average = 0.0
         for deletes in (False, True):
+            time.sleep(1)  # two backups of the same second would cost further reads, to find their order
             proxy.seen.clear()
             _back_up(stage, document, managed=setup.managed)
             for bucket, batch in batches.items():
