@@ -110,11 +110,17 @@ class S3:
 
     def keys_in(self, bucket: str, prefix: str = "") -> list[str]:
         """Return the keys of all objects that start with `prefix`."""
-        found: list[str] = []
+        return list(self.modified_times(bucket, prefix))
+
+    def modified_times(self, bucket: str, prefix: str = "") -> dict[str, str]:
+        """Return the modification time, in ISO 8601, of each object whose key starts with `prefix`."""
+        found: dict[str, str] = {}
         query = {"list-type": "2", "prefix": prefix}
         while True:
             page = _xml(self.call_api("GET", f"/{bucket}", query))
-            found += [each.text or "" for each in page.findall("s3:Contents/s3:Key", NAMESPACE)]
+            for each in page.findall("s3:Contents", NAMESPACE):
+                key = each.findtext("s3:Key", "", NAMESPACE)
+                found[key] = each.findtext("s3:LastModified", "", NAMESPACE)
             token = page.findtext("s3:NextContinuationToken", None, NAMESPACE)
             if token is None:
                 return found

@@ -116,9 +116,12 @@ class ManualSite:
     def backups(self, bucket=BUCKET, kind=""):
         """Return the keys of a bucket's backups of one class, oldest first."""
         receipt = re.compile(rf".*/{kind}[\d-]+T[\d-]+Z-\w{{8}}\.snap(\.age)?\.json")
-        return [
-            key.removesuffix(".json") for key in self.minio.root.keys_in(bucket) if receipt.fullmatch(key)
-        ]
+        modified = self.minio.root.modified_times(bucket)
+        # The ID at the end of a key is random, so it cannot order backups of the same second.
+        keys = sorted(
+            filter(receipt.fullmatch, modified), key=lambda key: (key.rpartition("-")[0], modified[key])
+        )
+        return [key.removesuffix(".json") for key in keys]
 
     @contextmanager
     def awaiting_a_copy(self):
