@@ -99,6 +99,8 @@ class RestoreSite:
         #: The key that signs backups, including safety backups, and the keys that restores trust.
         self.signing_key: SigningKey | None = None
         self.trusted: Sequence[PublicKey] = ()
+        #: The backups in the cluster's other targets.
+        self.listed = ()
         self.stop = Cancellation(self.clock)
         self.reporter = Listener()
         self.store = SmallChunks(now=self.clock.now)
@@ -180,6 +182,7 @@ class RestoreSite:
             retry=retry,
             signing_key=self.signing_key,
             trusted=self.trusted,
+            listed=self.listed,
         )
         return self.last
 

@@ -303,6 +303,11 @@ def short_id(cluster_uid: str, slot: datetime, attempt: int) -> str:
     return _short_hash(cluster_uid, _to_utc(slot).isoformat(timespec="seconds"), str(attempt))
 
 
+def safety_backup_id(document: Iterable[str], number: int) -> str:
+    """Derive the 8 hex digits of a safety backup from what identifies its OpenBaoRestore, and a counter."""
+    return _short_hash(*document, str(number))
+
+
 def run_nonce(secret: str, key: str) -> str:
     """Derive 32 hex digits that prove that the writer of the receipt for `key` knew `secret`."""
     return sha256(f"{secret}\n{key}".encode()).hexdigest()[:32]

@@ -54,6 +54,7 @@
     │       ├── InitIncompleteError     InitIncomplete: initialised, but without the backup
     │       ├── NodesNotJoinedError     NodesNotJoined: restored, but other nodes have not joined
     │       ├── SafetyBackupError       SafetyBackupFailed: the current data was not backed up
+    │       ├── RestoreRepeatedError    RestoreRepeated: this OpenBaoRestore has run before
     │       ├── RestoreNotAppliedError  RestoreNotApplied: the server still has its old data
     │       └── RestoreSealedError      RestoreSealed: forced, and the server is sealed now
     ├── StorageError 5              StorageFailed

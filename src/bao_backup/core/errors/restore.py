@@ -76,6 +76,16 @@ class SafetyBackupError(RestoreError):
     default_hint = "remove the cause, or skip the safety backup: safetyBackup: false (--no-safety-backup)"
 
 
+class RestoreRepeatedError(RestoreError):
+    """An OpenBaoRestore was recreated after it had run, and would overwrite the cluster again."""
+
+    reason = "RestoreRepeated"
+    default_hint = (
+        "nothing was changed; if the document is kept in Git, remove it there; to restore again on purpose,"
+        " rename the document"
+    )
+
+
 class RestoreNotAppliedError(RestoreError):
     """The server received the snapshot, but its new leader still has the old data."""
 

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import folder_of
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError
@@ -28,7 +29,7 @@ from bao_backup.wiring import credentials_for_commands, load_signing_key, parse_
 
 #: Seconds to wait for the primary target's response before a fallback takes the safety backup.
 SAFETY_GRACE_SECONDS = 10.0
-#: Seconds that a restore by `latest` or `before` waits for the listing of a target that only holds copies.
+#: Seconds that a restore waits for the listing of a target that it can do without.
 LISTING_TIMEOUT = 10.0
 
 
@@ -43,6 +44,8 @@ class LocatedRestore(NamedTuple):
     warnings: Sequence[str] = ()
     #: The name of the target for the safety backup, if it differs from the configured one.
     safety_target: str = ""
+    #: For an OpenBaoRestore: the backups in all targets. Any of them may have its earlier safety backup.
+    listed: Sequence[StoredBackup] = ()
 
     def add_target_names(self, result: Result) -> Result:
         """Return the result with the targets that supplied the backup and took the safety backup."""
@@ -107,8 +110,9 @@ def locate_restore(
         for warning in warnings:  # there will be no proposal to show them
             context.reporter.report(f"warning: {warning}")
         raise
+    listed = _list_all_backups(targets) if settings.accepted and settings.safety else []
     if copies is None:
-        return LocatedRestore(settings, None, warnings)
+        return LocatedRestore(settings, None, warnings, listed=listed)
     if copies.current.target.name != PRIMARY:
         context.reporter.report(f"the backup is in the target {copies.current.target.name}")
     safety = settings.safety
@@ -123,7 +127,14 @@ def locate_restore(
             safety = locations[fallback.name]
             safety_target = fallback.name
     source = locations[copies.current.target.name]
-    return LocatedRestore(replace(settings, source=source, safety=safety), copies, warnings, safety_target)
+    settings = replace(settings, source=source, safety=safety)
+    return LocatedRestore(settings, copies, warnings, safety_target, listed)
+
+
+def _list_all_backups(targets: TargetListings) -> list[StoredBackup]:
+    """Return the backups of the targets that respond in time. The others cause a warning."""
+    targets.wait_or_warn(targets.names, LISTING_TIMEOUT)
+    return [backup for target in targets.wait_briefly(targets.names, 0) for backup in target.backups]
 
 
 @contextmanager

@@ -14,6 +14,7 @@ from typing import ClassVar, Self
 from msgspec.structs import replace
 
 from bao_backup.core.attestations.statement import PublicKey, SigningKey
+from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.restore import RestoreRefusedError, RestoreSealedError, RestoreUnknownError
@@ -85,6 +86,7 @@ class RestoreFlow:
         trusted: if not empty, only a backup signed by one of these keys is restored.
         copies: the copies of the backup that the lookup across targets found.
         lookup_warnings: warnings from that lookup. The sequence grows while the copies are read.
+        listed: the backups in the cluster's other targets, which may show that a document has run before.
         hints: formats the hints in errors.
     """
 
@@ -104,10 +106,12 @@ class RestoreFlow:
         trusted: Sequence[PublicKey] = (),
         copies: FailoverCopies | None = None,
         lookup_warnings: Sequence[str] = (),
+        listed: Sequence[StoredBackup] = (),
         hints: LookupHints | None = None,
     ) -> None:
         self._settings = settings
         self._lookup_warnings = lookup_warnings
+        self._listed = listed
         self._context = context
         self._server = RestoreServer(bao, settings.logins, context, retry or RestoreRetryPolicy())
         self._safety = SafetyBackup(
@@ -174,7 +178,7 @@ class RestoreFlow:
 
         Raises if the restore is impossible or not allowed: ConfigurationError, StorageError,
         VerificationError, LeaderError, LoginError, SnapshotNewerError, RestoreDeniedError, SafetyBackupError,
-        OtherKeysError; InterruptedRunError.
+        OtherKeysError, RestoreRepeatedError; InterruptedRunError.
         """
         if self._safety.is_misconfigured:
             raise ConfigurationError(self._doing, "the safety backup's location and store do not match")
@@ -194,6 +198,7 @@ class RestoreFlow:
             return proposal
 
         proposal = self._server.retry(check_server)
+        self._safety.check_history(proposal, self._listed)
         cluster_warnings = self._source.check_shared_folder(backup, proposal.leader.cluster_id)
         cluster_warnings += self._source.check_earlier_clusters(backup)
         self._safety.resolve_recipients(proposal)

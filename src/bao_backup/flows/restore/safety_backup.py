@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime
 
 from bao_backup.core.attestations.statement import SigningKey
-from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.catalog.backups import StoredBackup, Trigger
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import PRE_RESTORE_KIND, backup_key, is_encrypted, short_id
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.restore import RestoreUnknownError, SafetyBackupError
-from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.errors.storage import StorageDeniedError, StorageError
 from bao_backup.core.restore.proposal import Proposal
+from bao_backup.core.restore.repetition import DocumentHistory, check_not_repeated, read_history
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
+from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.flows.backup.run import BackupFlow, RetryPolicy
 from bao_backup.flows.restore.compare import StoredSnapshot
@@ -57,6 +61,8 @@ class SafetyBackup:
         self._signing_key = signing_key
         #: The encryption recipients for a target that names none. Set by `resolve_recipients`.
         self._recipients: tuple[str, ...] = ()
+        #: Set by `check_history`. None for a restore by command.
+        self._history: DocumentHistory | None = None
         self.key = ""
         self.warnings: tuple[str, ...] = ()
 
@@ -88,6 +94,24 @@ class SafetyBackup:
                 self.warnings += (f"safety backup: {why}",)
                 return None
         return before
+
+    def check_history(self, proposal: Proposal, listed: Sequence[StoredBackup]) -> None:
+        """Look for earlier safety backups of an OpenBaoRestore, in the store and in `listed`. Writes nothing.
+
+        Raises RestoreRepeatedError if the document has run before, and SafetyBackupError if the store fails.
+        """
+        settings = self._settings
+        if settings.accepted is None or settings.safety is None or self._store is None:
+            return
+        prefix = settings.safety.prefix
+        try:
+            listed = (*listed, *build_catalog(self._store.list(prefix), prefix))
+        except StorageDeniedError as error:  # a restore by key needs no list permission
+            self.warnings += (f"{NOT_CHECKED_PREFIX}whether this document has run before: {error.summary}",)
+        except StorageError as error:
+            raise SafetyBackupError(_describe_action(proposal), str(error)) from error
+        self._history = read_history(settings, settings.accepted, listed)
+        check_not_repeated(settings.restore, self._history, proposal)
 
     def resolve_recipients(self, proposal: Proposal) -> None:
         """Determine the encryption recipients, if the target names none. Writes nothing.
@@ -124,6 +148,10 @@ class SafetyBackup:
         policy = self._server.retry_policy
         if store is None:
             raise InternalError("take a safety backup", "there is no store for it")
+        own = self._history.own if self._history else None
+        if own and own.proven:  # it may be in another target
+            self.key = own.key
+            raise self._second_start_error()
         self._context.reporter.report("backing up the old data")
         flow = BackupFlow(
             self._run_settings(proposal, self._context.clock.now()),
@@ -145,11 +173,12 @@ class SafetyBackup:
         finally:
             self.warnings += tuple(f"safety backup: {warning}" for warning in flow.warnings)
         if result.already_existed:
-            why = (
-                f"another start of this run took the safety backup {self.key}, and may have sent the snapshot"
-            )
-            raise RestoreUnknownError(f"restore {self._settings.namespace}/{self._settings.name}", why)
+            raise self._second_start_error()
         self._context.reporter.report(f"the safety backup is {self.key}")
+
+    def _second_start_error(self) -> RestoreUnknownError:
+        why = f"another start of this run took the safety backup {self.key}, and may have sent the snapshot"
+        return RestoreUnknownError(f"restore {self._settings.namespace}/{self._settings.name}", why)
 
     def _infer_recipients(
         self, store: Store, proposal: Proposal, location: BackupLocation
@@ -183,14 +212,11 @@ class SafetyBackup:
     def _run_settings(self, proposal: Proposal, now: datetime) -> RunSettings:
         """Build the settings of the backup run that takes the safety backup."""
         settings = self._settings
-        # Each restore by command gets a new key, even within the same second.
-        moment = settings.accepted or now
-        taken = moment.replace(microsecond=0)
-        # For an OpenBaoRestore, the safety backup's key must stay the same if the pod starts twice. So it
-        # must not depend on the restored backup: "latest" may select another one the second time.
-        restored_key = "" if settings.accepted is not None else proposal.stored.key
-        seed = f"{settings.uid}/{settings.restore}/{restored_key}/{moment.isoformat()}"
-        backup_id = short_id(seed, taken, 1)
+        taken = (settings.accepted or now).replace(microsecond=0)
+        if self._history:
+            backup_id = self._history.backup_id
+        else:  # each restore by command gets a new key, even within the same second
+            backup_id = short_id(f"{settings.uid}/{proposal.stored.key}/{now.isoformat()}", taken, 1)
         if settings.safety is None:
             raise InternalError("take a safety backup", "it has no location")
         target = settings.safety.target
