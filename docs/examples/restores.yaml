@@ -8,7 +8,7 @@ kind: OpenBaoRestore
 metadata:
   name: back-to-the-latest
   namespace: production
-  labels: {velero.io/exclude-from-backup: "true"}  # creating a finished one again restores again
+  labels: {velero.io/exclude-from-backup: "true"}  # keeps Velero from recreating it
 spec:
   cluster: bao                    # required: the OpenBaoCluster that is overwritten, of the same namespace
   source: {latest: true}          # default false: true is the newest good backup of this cluster

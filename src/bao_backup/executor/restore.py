@@ -272,6 +272,7 @@ def _locate_and_restore(
         trusted=parse_trusted_keys(settings.trusted_keys),
         copies=located.copies,
         lookup_warnings=located.warnings,
+        listed=located.listed,
         hints=ports.hints,
     )
     try:
