@@ -1,4 +1,4 @@
-"""Which earlier clusters `latest` warns of, whether or not a backup is marked."""
+"""Which earlier clusters `latest` warns of, and which stop it, whether or not a backup is marked."""
 
 import threading
 
@@ -16,7 +16,7 @@ from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.storage import StorageUnavailableError
 from bao_backup.core.snapshot.contents import Area
 from bao_backup.flows.catalog import earlier_clusters
-from bao_backup.flows.catalog.earlier_clusters import SearchedTarget, describe_earlier_clusters
+from bao_backup.flows.catalog.earlier_clusters import SearchedTarget, search_earlier_clusters
 from bao_backup.flows.catalog.hints import DocumentLookupHints
 from bao_backup.flows.storage import long_wait
 from bao_backup.flows.storage.read import CONCURRENCY
@@ -24,10 +24,20 @@ from bao_backup.flows.storage.read import CONCURRENCY
 NEW = receipt_for(9, 1, "new")
 
 
-def warnings_for(selected, *targets, trusted=(), listed=True, site=None):
+def search(selected, *targets, trusted=(), listed=True, site=None):
     searched = [SearchedTarget(target.store, target.backups() if listed else None) for target in targets]
     context = (site or Site(earlier=False)).context
-    return describe_earlier_clusters(searched, selected, trusted, DocumentLookupHints(), context)
+    return search_earlier_clusters(searched, selected, trusted, DocumentLookupHints(), context)
+
+
+def warnings_for(*args, **options):
+    return search(*args, **options).warnings
+
+
+def lost(*args, **options):
+    """Return the backup whose loss stops an unattended restore, or None."""
+    replacement = search(*args, **options).replacement
+    return replacement and replacement.pre_loss_key
 
 
 class Delaying(FaultyStore):
@@ -79,6 +89,112 @@ def test_only_an_earlier_clusters_newest_backup_with_more_entries_is_named(serie
     receipts = [receipt_for(*backup) for backup in series]
     warnings = warnings_for(receipts[selected], holding(*receipts))
     assert (named(warnings), len(warnings)) == ([receipts[each].key for each in expected], len(expected))
+
+
+#: The areas of the earlier cluster and of its successor, and whether an unattended restore stops.
+SUCCESSORS = {
+    "a tenth is missing": ({"logical/a": 10}, {"logical/a": 9}, True),
+    "less is missing": ({"logical/a": 11}, {"logical/a": 10}, False),
+    "the same secrets in new mounts": ({"logical/a": 6}, {"logical/b": 2, "logical/c": 4}, False),
+    "fewer policies and roles": ({"logical/a": 3, "sys/policy": 9, "auth/a": 9}, {"logical/a": 3}, False),
+    "more policies hide no loss": ({"logical/a": 5}, {"logical/a": 3, "sys/policy": 9, "auth/a": 9}, True),
+    "no engines in either": ({"sys/policy": 9}, {"sys/policy": 2}, False),
+}
+
+
+@pytest.mark.parametrize(("before", "after", "stops"), SUCCESSORS.values(), ids=SUCCESSORS)
+def test_a_successor_that_lacks_a_tenth_of_the_engines_entries_is_a_loss(before, after, stops):
+    old, new = receipt_for(0, before, "old"), receipt_for(1, after, "new")
+    assert lost(new, holding(old, new)) == (old.key if stops else None)
+
+
+def with_inventory(receipt, **changes):
+    return replace(receipt, inventory=replace(receipt.inventory, **changes))
+
+
+@pytest.mark.parametrize(
+    ("parts", "stops"),
+    [
+        ({"namespaces/a/logical/b": 4}, True),
+        ({"namespaces/a/auth/b": 4}, False),
+        ({"namespaces/a/logical/b": 4, "namespaces/a/logical/b/passing": 4}, False),
+        (None, True),
+    ],
+    ids=["an engine", "an auth method", "cubbyholes", "unknown"],
+)
+def test_only_the_lasting_entries_of_a_namespaces_engines_count(parts, stops):
+    counted = parts and tuple(Area(name=name, entries=count, size=count) for name, count in parts.items())
+    old = with_inventory(receipt_for(0, {"logical/a": 1, "namespaces/a": 4}, "old"), parts=counted)
+    assert lost(NEW, holding(old, NEW)) == (old.key if stops else None)
+
+
+def test_an_incomplete_inventory_shows_no_loss():
+    assert lost(with_inventory(NEW, complete=False), holding(receipt_for(0, 3, "old"))) is None
+
+
+@pytest.mark.parametrize(("days", "stops"), [(29, True), (31, False)])
+def test_after_30_days_a_loss_is_only_a_warning(days, stops):
+    old = receipt_for(-24 * days, 3, "old")
+    warnings, replacement = search(NEW, holding(old, NEW))
+    assert (named(warnings), replacement is not None) == ([old.key], stops)
+
+
+@pytest.mark.parametrize(("days", "found"), [(29, True), (31, False)])
+def test_all_backups_of_30_days_are_searched(monkeypatch, days, found):
+    monkeypatch.setattr(earlier_clusters, "MIN_BACKUPS", 2)
+    old = receipt_for(-24 * days, 3, "old")
+    target = holding(old, receipt_for(0, 1, "new"), receipt_for(1, 1, "new"), NEW)
+    assert named(warnings_for(NEW, target)) == [old.key] * found
+
+
+def accepting(*series, streamed=None):
+    """Return a target with backups of these slots, entries and cluster ids. The second one is accepted."""
+    target = Timeline()
+    keys = [target.back_up(*series[0]), target.back_up(*series[1], streamed=streamed)]
+    target.accept(keys[1])
+    return target, keys + [target.back_up(*backup) for backup in series[2:]]
+
+
+@pytest.mark.parametrize(
+    ("series", "expected"),
+    [
+        ([(0, 40, "old"), (1, 1, "new")], None),
+        ([(0, 40, "older"), (1, 3, "old")], 1),
+        ([(0, 40, "old"), (1, 3, "old"), (2, 3, "old")], 2),
+    ],
+    ids=["this loss", "the previous replacement", "a loss within the earlier cluster"],
+)
+def test_an_accepted_mark_excuses_only_the_clusters_before_it(series, expected):
+    target, keys = accepting(*series)
+    assert lost(NEW, target) == (expected and keys[expected])
+
+
+def test_an_acceptance_counts_if_the_successor_filled_a_missed_slot():
+    target, _ = accepting((3, 40, "old"), (2, 1, "new"), streamed=4)
+    assert lost(NEW, target) is None
+
+
+def test_an_acceptance_in_one_target_counts_for_a_later_backup_in_another():
+    primary, _ = accepting((0, 40, "old"), (2, 1, "new"))
+    assert lost(NEW, holding(receipt_for(1, 40, "old")), primary) is None
+
+
+def test_a_loss_stands_if_the_acceptances_cannot_be_read():
+    old = receipt_for(0, 3, "old")
+    target = holding(old, NEW)
+    searched = SearchedTarget(
+        FaultyStore(target.bucket, [Fault("list", StorageUnavailableError("list", "down"))]), target.backups()
+    )
+    found = search_earlier_clusters([searched], NEW, (), DocumentLookupHints(), Site(earlier=False).context)
+    assert (found.replacement.pre_loss_key, "down" in found.warnings[-1]) == (old.key, True)
+
+
+def test_a_search_that_fails_stops_nothing():
+    old = receipt_for(0, 3, "old")
+    target = holding(old, NEW)
+    target.spoil(receipt_key(old.key), "denied")
+    warnings, replacement = search(NEW, target)
+    assert (len(warnings), replacement) == (1, None)
 
 
 def test_clusters_are_ordered_by_their_streams_and_not_by_their_slots():

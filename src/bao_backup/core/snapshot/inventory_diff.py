@@ -189,6 +189,15 @@ def count_lasting_entries(inventory: Inventory) -> int:
     return sum(lasting[area.name].entries for area in inventory.areas if area.name in lasting)
 
 
+def count_engine_entries(inventory: Inventory) -> int:
+    """Count the lasting entries of all secrets engines. Without parts, a namespace counts as one engine."""
+    return sum(
+        area.entries
+        for name, area in _lasting_areas(inventory).items()
+        if name.split("/")[-2] == "logical" or (inventory.parts is None and _is_namespace(name))
+    )
+
+
 def is_loss(change: AreaChange, percent: int) -> bool:
     """Whether the area lost more than `percent` of its entries, and at least `MIN_LOST_ENTRIES`."""
     return change.lost >= MIN_LOST_ENTRIES and change.lost * 100 > change.entries_before * percent

@@ -103,9 +103,11 @@ def _newest_key_per_side(
 class ClusterReplacement(NamedTuple):
     """An unaccepted loss that coincides with a change of the cluster id."""
 
-    #: The cluster id of the backup that "latest" chose. Empty if it is unknown.
+    #: The key of the backup that "latest" chose.
+    chosen_key: str
+    #: Its cluster id. Empty if it is unknown.
     cluster_id: str
-    #: The key of the backup that is marked as shrunk.
+    #: The key of the backup that is marked as shrunk. `chosen_key` if the loss was too small for a mark.
     marked_key: str
     #: The key of the last backup before the loss.
     pre_loss_key: str
@@ -115,7 +117,8 @@ class ClusterReplacement(NamedTuple):
     def to_error(self, hints: LookupHints) -> BackupUnexpectedError:
         """Build the error for a non-interactive restore, in which nobody can confirm the backup."""
         hint = (
-            "nothing was restored; if the newest backup is the right one, name its key; "
+            "nothing was restored; "
+            f"if the newest backup is the right one, {hints.restore_key(self.chosen_key)}; "
             f"for the last one before the loss, {hints.restore_key(self.pre_loss_key)}"
         )
         return BackupUnexpectedError("choose the newest backup", self.description, hint=hint)
@@ -152,7 +155,7 @@ def find_replacement(
                 f"{marked.key} has shrunk, and may be from a new, empty cluster; "
                 f"whether {chosen.key} has the data again could not be checked: {error.why}"
             )
-            return replacement or ClusterReplacement("", marked.key, earlier[0].key, why)
+            return replacement or ClusterReplacement(chosen.key, "", marked.key, earlier[0].key, why)
         # After several new clusters, an older loss counts only if the fuller backup so far has it, too.
         if before.cluster.id == after.cluster.id or _is_data_restored(before, after, fullest or receipt):
             continue
@@ -160,7 +163,7 @@ def find_replacement(
         lost = _count_lost(before, receipt)
         missing = format_count(lost, "record") if lost else "data"
         why = f"{chosen.key} is from a new cluster, and lacks {missing} that {before.key} holds"
-        replacement = ClusterReplacement(receipt.cluster.id, marked.key, before.key, why)
+        replacement = ClusterReplacement(chosen.key, receipt.cluster.id, marked.key, before.key, why)
     return replacement
 
 

@@ -43,7 +43,7 @@ from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
-from bao_backup.flows.catalog.earlier_clusters import SearchedTarget, describe_earlier_clusters
+from bao_backup.flows.catalog.earlier_clusters import SearchedTarget, search_earlier_clusters
 from bao_backup.flows.catalog.find import (
     complete_key,
     describe_nearby_folders,
@@ -212,8 +212,8 @@ class BackupSource:
     def check_earlier_clusters(self, backup: VerifiedSource) -> tuple[str, ...]:
         """Return warnings if `latest` or `before` selected a backup with less data than an earlier cluster's.
 
-        All targets are searched, since the disaster may have emptied the primary target, too. Raises only the
-        cancellation's error.
+        All targets are searched, since the disaster may have emptied the primary target, too. Raises
+        BackupUnexpectedError for a recent loss in an unattended restore, and the cancellation's error.
         """
         choice = self._settings.choice
         is_named = bool(choice.key) and not choice.key_is_latest
@@ -223,7 +223,9 @@ class BackupSource:
             targets = [SearchedTarget(target.store, target.backups) for target in self._copies.available]
         else:
             targets = [SearchedTarget(self._source, self._listing)]
-        return describe_earlier_clusters(targets, backup.receipt, self._trusted, self._hints, self._context)
+        earlier = search_earlier_clusters(targets, backup.receipt, self._trusted, self._hints, self._context)
+        self._reject_ambiguous_if_unattended(None, earlier.replacement)
+        return earlier.warnings
 
     def find(self) -> tuple[Stored, str]:
         """Return the selected object and its display location, without reading it.
@@ -272,7 +274,7 @@ class BackupSource:
         """
         settings = self._settings
         choice = settings.choice
-        if not (settings.unattended or settings.restore) or choice.sha256:
+        if not (settings.unattended or settings.restore or choice.key_is_latest) or choice.sha256:
             return
         if replacement is not None:
             is_expected = bool(choice.cluster_id) and choice.cluster_id == replacement.cluster_id

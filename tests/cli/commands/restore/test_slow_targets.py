@@ -102,8 +102,8 @@ def test_other_commands_do_not_wait_for_a_hanging_secondary(site, far, delay, mo
 def test_a_hanging_old_receipt_does_not_fail_a_restore_that_is_confirmed_late(site, far, delay, monkeypatch):
     """The abandoned request outlasts the timeout of the restore's own store."""
     store_timeout = 4
-    small = fill(site, 1)
-    lose_all(site, "new")
+    earlier = fill(site)
+    assert site.command("accept", lose_all(site, "new")).code == 0
     catalogue, server = open_api(site, far)
 
     def open_with_short_timeout(open_store, target):
@@ -118,7 +118,7 @@ def test_a_hanging_old_receipt_does_not_fail_a_restore_that_is_confirmed_late(si
     delay("get", f"{site.world.target}/{site.key}.json")
     restored = catalogue.restore("latest", server, confirm=confirm_late)
     assert site.cluster.submissions == 1
-    assert [text in str(restored.warnings) for text in (small, str(site.world.target))] == [True, True]
+    assert [text in str(restored.warnings) for text in (earlier, str(site.world.target))] == [True, True]
 
 
 def test_accept_reports_that_it_waits_for_the_earlier_receipts(site, delay, monkeypatch):
