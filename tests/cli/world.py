@@ -102,10 +102,10 @@ class World:
         secret.mkdir(parents=True, exist_ok=True)
         (secret / "token").write_text(token)
 
-    def add(self, day: int, *, proven: bool = True, body: bytes | None = None) -> str:
+    def add(self, day: int, *, proven: bool = True, body: bytes | None = None, kind: str = "") -> str:
         """Store a backup taken `day` days after `FIRST`, and return its key."""
         taken = FIRST + day * DAY
-        key = backup_key("default/prod", taken, short_id("uid", taken, 1))
+        key = backup_key("default/prod", taken, short_id("uid", taken, 1), kind)
         body = b"".join(build_archive(RECORDS, index=100 + day, term=2)) if body is None else body
         place = self.target / key
         place.parent.mkdir(parents=True, exist_ok=True)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from bao_backup.core.attestations.statement import AttestationKind, Predicate
-from bao_backup.core.catalog.unmanaged import is_backup_key, operator_retention_warnings
+from bao_backup.core.catalog.unmanaged import is_backup_key
 from bao_backup.core.catalog.unsigned import is_signed
 from bao_backup.core.errors.storage import ObjectExistsError, StorageError
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.flows.attestations.statements import attest
-from bao_backup.flows.verify.source import SnapshotSource
+from bao_backup.flows.verify.source import SnapshotSource, may_record
 
 UNSIGNED_WARNING = (
     "the result is not signed, so it is ignored while trustedKeys is set: "
@@ -23,13 +23,18 @@ def record_attestation(
     sha256: str,
     predicate: Predicate,
 ) -> list[str]:
-    """Write an attestation for the backup. Return warnings, such as that the write failed or is unsigned."""
+    """Write an attestation for the backup, unless it may be another tool's.
+
+    Returns warnings, such as that the write failed or is unsigned.
+    """
     key = source.stored.key
-    if not is_backup_key(key):  # the snapshot of another tool
+    if not is_backup_key(key):
         return []
     signing_key = selected.signing_key
-    warnings = operator_retention_warnings(selected.listed or ()) if source.receipt is None else []
+    warnings = []
     try:
+        if not may_record(source):
+            return []
         attest(selected.store, kind, key, sha256, predicate, signing_key)
     except ObjectExistsError:
         return []  # an attestation from the same second exists

@@ -202,7 +202,8 @@ def test_verify_adopts_an_encrypted_backup_without_a_receipt_only_with_an_identi
     receipt = world.target / f"{key}.json"
     written = json.loads(receipt.read_text())
     receipt.unlink()
-    assert (command("verify", key).code, command("verify", key, *anna.option).code) == (1, 0)
+    adopt = ("verify", "--adopt", key)
+    assert (command(*adopt).code, command(*adopt, *anna.option).code) == (1, 0)
     adopted = json.loads(receipt.read_text())
     assert (adopted["sha256"], adopted["encryption"]) == (
         written["sha256"],

@@ -170,13 +170,13 @@ def test_show_latest_exits_5_if_the_only_backup_has_no_receipt(command: Command,
     assert "no good backup among 1 backup" in answer.error_line
 
 
-def test_show_of_a_backup_without_a_receipt_exits_5_and_suggests_verify(
+def test_show_of_a_backup_without_a_receipt_exits_5_and_suggests_inspect(
     command: Command, world: World
 ) -> None:
     name = Path(world.add(0, proven=False)).name
     answer = command("show", name)
     assert (answer.code, answer.out) == (5, "")
-    assert f"bao-backup verify {name[-13:-5]} --config {world.config} verifies" in answer.error_line
+    assert f"bao-backup inspect {name[-13:-5]} --config {world.config} reads" in answer.error_line
 
 
 def test_show_exits_6_for_a_malformed_receipt(command: Command, world: World) -> None:

@@ -145,11 +145,13 @@ def test_after_prove_list_shows_which_backups_the_keys_cover_and_which_were_reke
     assert "differ from those that opened" in command("show", "latest").out
 
 
-@pytest.mark.parametrize("proven", [True, False])
-def test_proving_a_snapshot_without_a_receipt_warns_about_the_operators_max_count(
-    command, world, keys, proven
+@pytest.mark.parametrize("beside_ours", [True, False])
+def test_a_snapshot_without_a_receipt_is_recorded_as_opened_only_beside_our_backups(
+    command, world, keys, beside_ours
 ):
-    """The OpenBao operator may have made the snapshot, and its retention would count the attestation."""
-    key = world.add(0, proven=proven, body=GENUINE.read_bytes())
+    """The OpenBao operator's retention would count the attestation."""
+    key = world.add(0, proven=False, body=GENUINE.read_bytes())
+    world.add(1, proven=beside_ours)
+    before = world.files()
     answer = command("prove", key, "--unseal-keys", str(keys))
-    assert (answer.code, "maxCount" in answer.err) == (0, not proven)
+    assert (answer.code, len(world.files() - before), "warning" in answer.err) == (0, beside_ours, False)

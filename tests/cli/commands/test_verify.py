@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import shlex
 import shutil
 from pathlib import Path
 
@@ -167,7 +169,7 @@ def test_verify_read_only_gives_its_verdict_without_modifying_the_target(
     before = modification_times(world.target)
     answer = command("verify", selection.replace("KEY", key), "--read-only", "--output", "json")
     assert (answer.code, answer.json[0]["verdict"]) == (code, "Failed" if code else "Proven")
-    assert ("maxCount" if steps else "warning: ") not in answer.err
+    assert steps or "warning: " not in answer.err
     assert modification_times(world.target) == before
 
 
@@ -191,15 +193,63 @@ def test_verify_read_only_finds_a_damaged_copy_and_modifies_neither_target(comma
     assert (modification_times(world.target), modification_times(far)) == before
 
 
-def test_verify_warns_once_that_new_receipts_may_count_against_the_operators_max_count(command, world):
-    """It warns only for a folder without any receipt, which may belong to the OpenBao operator.
+@pytest.mark.parametrize(
+    ("kind", "neighbour", "adopts"),
+    [
+        ("", "without a receipt", False),
+        ("pre-upgrade", "without a receipt", False),
+        ("pre-restore", "good", False),
+        ("break-glass", "good", False),
+        ("", "good", True),
+        ("pre-upgrade", "good", True),
+        ("", "damaged", True),
+        ("", "lost", True),
+    ],
+)
+def test_verify_writes_only_into_a_folder_with_a_regular_backup_of_ours(
+    command, world, kind, neighbour, adopts
+):
+    other = world.add(1, proven=neighbour != "without a receipt", kind=kind)
+    if neighbour == "damaged":
+        mark_failed_drill(world, other)
+    elif neighbour == "lost":
+        (world.target / other).unlink()
+    key = world.add(0, proven=False)
+    before = world.files()
+    answer = command("verify", key, "--output", "json")
+    assert (answer.code, answer.json[0]["verdict"]) == (0, "Adopted" if adopts else "Proven")
+    assert (world.files() != before, "--adopt" in answer.json[0]["message"]) == (adopts, not adopts)
 
-    The warning comes before the first read.
-    """
-    keys = [world.add(day, proven=False) for day in range(2)]
-    answer = command("verify", "--all")
-    assert (answer.code, answer.err.count("maxCount")) == (0, 1)
-    assert answer.err.index("maxCount") < answer.err.index("reading ")
-    assert set(map(receipt_key, keys)) <= world.files()
-    world.add(2, proven=False)
-    assert "maxCount" not in command("verify", "--unproven").err
+
+@pytest.mark.parametrize("damaged", [False, True])
+@pytest.mark.parametrize("arguments", ["verify --all", "scrub", "download KEY FILE", "inspect KEY"])
+def test_reading_a_safety_backup_in_the_operators_folder_records_nothing(command, world, arguments, damaged):
+    world.add(0, proven=False)
+    key = world.add(1, kind="pre-restore")
+    if damaged:
+        flip(world.target / key, -20)
+    before = modification_times(world.target)
+    answer = command(*arguments.replace("KEY", key).replace("FILE", str(world.folder / "file")).split())
+    assert (answer.code, modification_times(world.target)) == (6 if damaged else 0, before)
+    assert "now marked" not in answer.out + answer.err
+
+
+@pytest.mark.parametrize(("kind", "beside"), [("pre-restore", ""), ("break-glass", "break-glass")])
+def test_damage_of_a_special_backup_is_marked_in_our_own_folder(command, world, kind, beside):
+    world.add(0, kind=beside)
+    key = world.add(1, kind=kind)
+    flip(world.target / key, -20)
+    assert command("verify", key).code == 6
+    assert [name for name in world.files() if name.startswith(f"{key}.damaged-")]
+
+
+def test_after_the_loss_of_all_receipts_the_command_that_pin_advises_makes_a_pin_possible(command, world):
+    key = world.add(0, proven=False)
+    (advice,) = re.findall(r"bao-backup (verify .*) first", command("pin", key).err)
+    assert command(*shlex.split(advice), config=None).code == 0
+    assert command("pin", key).code == 0
+
+
+def test_read_only_overrides_adopt(command, world):
+    key = world.add(0, proven=False)
+    assert (command("verify", key, "--adopt", "--read-only").code, world.files()) == (0, {key})

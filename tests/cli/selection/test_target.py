@@ -62,7 +62,7 @@ def test_show_latest_finds_a_backup_that_lost_its_receipt_after_verify_unproven(
 ) -> None:
     key = moved(world, "security/vault")
     (world.target / receipt_key(key)).unlink()
-    assert command("verify", "--unproven", *target, config=None).code == 0
+    assert command("verify", "--unproven", "--adopt", *target, config=None).code == 0
     assert "security/vault" in command("show", "latest", *target, config=None).out
 
 

@@ -65,13 +65,13 @@ def test_eligible_backups_are_newest_first_without_unproven_late_or_safety_ones(
     assert [(each.taken - NOON) // timedelta(hours=1) for each in found] == hours
 
 
-UNPROVEN = "there is only 1 backup without a receipt (bao-backup verify can write it)"
+UNPROVEN = "there is only 1 backup without a receipt (select it by its ID or key)"
 NOTHING: dict[str, tuple[tuple[StoredBackup, ...], BackupChoice, str]] = {
     "nothing at all": ((), LATEST, "there is no backup"),
     "unproven ones": (
         (backup(1, proven=False), backup(2, proven=False)),
         LATEST,
-        "there are only 2 backups without a receipt (bao-backup verify can write it)",
+        "there are only 2 backups without a receipt (select it by its ID or key)",
     ),
     "one of before a restore": (
         (backup(1, kind=PRE_RESTORE_KIND),),

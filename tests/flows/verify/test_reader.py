@@ -188,5 +188,6 @@ def test_verify_makes_a_damaged_backup_good_once_its_mismatching_receipt_is_dele
     site = Site()
     record_damage(source_in(site, site.store), StoredDiffersError("compare it", "another SHA-256"))
     site.store.delete(receipt_key(EARLIER))
-    list(VerifyFlow("default", "prod", site.store, site.context).verify_all(backups_in(site.store)))
+    flow = VerifyFlow("default", "prod", site.store, site.context, adopt=True)
+    list(flow.verify_all(backups_in(site.store)))
     assert [each.good for each in backups_in(site.store)] == [True]

@@ -290,7 +290,7 @@ def adopted(least: Least) -> Ended:
     """Delete a backup's receipt, and return the outcome of the `verify` that should adopt the backup."""
     receipt = next(key for key in least.place.visible() if key.startswith(PREFIX) and key.endswith(".json"))
     least.place.minio.root.call_api("DELETE", f"/{least.place.bucket}/{receipt}")
-    return least.site.run("verify", CLUSTER, "--all")
+    return least.site.run("verify", CLUSTER, "--all", "--adopt")
 
 
 def counts_again(least: Least) -> bool:

@@ -101,12 +101,6 @@ class OldCluster:
         keys = [key for key in self.place.visible() if key.endswith(".snap.age" if self.owner else ".snap")]
         return [key for key in keys if "/pre-restore-" not in key]
 
-    def add_unproven(self) -> str:
-        """Add a copy of the backup without a receipt, as another tool would leave it, and return its key."""
-        key = f"{self.key.rpartition('/')[0]}/2026-01-01T00-00-00Z-0a1b2c3d.snap{'.age' * bool(self.owner)}"
-        self.place.minio.root.put(self.place.bucket, key, self.place.read(self.key))
-        return key
-
 
 def _rekey(cluster: RaftCluster) -> list[str]:
     """Rekey the cluster to several key shares, as in production, and return them."""

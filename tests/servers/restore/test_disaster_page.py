@@ -61,7 +61,6 @@ AUTOMATIC, NO_CONFIGURATION, NO_LOGIN = (
     "No login of that time",
 )
 NO_BUCKET, BY_HAND = "The servers do not reach the bucket", "Without bao-backup"
-UNPROVEN = "Unproven backups only"
 ROLL_BACK_CHOOSE, ROLL_BACK = "Choose the backup", "Restore"
 WITH_KEYS = " --unseal-keys -"
 OWN_SEAL = 'seal "shamir" {\n  shares = 3\n  threshold = 2\n}'
@@ -99,8 +98,8 @@ def test_the_pages_restore_command_with_unseal_keys_recovers_all_three_nodes(
 ) -> None:
     """The command is on the disaster recovery page, and prints no further steps for the user.
 
-    The user then makes a root token, rolls back, adopts an unproven backup and replaces the unseal keys. With
-    OpenBao, only an encrypted off-site target has survived.
+    The user then makes a root token, rolls back and replaces the unseal keys. With OpenBao, only
+    an encrypted off-site target has survived.
     """
     user = disaster(server, off_site=server == OPENBAO)
     assert user.old.key in user.paste(CHOOSE)
@@ -110,7 +109,6 @@ def test_the_pages_restore_command_with_unseal_keys_recovers_all_three_nodes(
     finish(user)
     restart_a_standby(user)
     roll_back(user)
-    adopt_unproven(user)
     change_keys(user, "rekey" if server == VAULT else "rotate-keys")
 
 
@@ -338,13 +336,6 @@ def roll_back(user: User) -> None:
     assert cluster.call_api("GET", KNOWN)["data"] == OLD
 
 
-def adopt_unproven(user: User) -> None:
-    """Add a backup without a receipt, and assert that the page's command writes one."""
-    key = user.old.add_unproven()
-    assert key in user.paste(UNPROVEN, KEY=key)
-    assert f"{key}.json" in user.old.place.visible()
-
-
 def change_keys(user: User, command: str) -> None:
     """Replace the unseal keys, as the page advises if they were exposed."""
     rotate = f"bao operator {command} -namespace=/"
@@ -362,7 +353,7 @@ def test_the_disaster_pages_have_the_expected_number_of_command_blocks_per_secti
     The lost-quorum page's sections "With systemd" and "On Kubernetes" are not counted.
     """
     pasted = {FILL_IN: 1, CHOOSE: 1, RESTORE: 1, LOOK: 2, BACK_UP: 1, AUTOMATIC: 1, NO_CONFIGURATION: 4}
-    pasted |= {NO_LOGIN: 3, NO_BUCKET: 2, BY_HAND: 5, UNPROVEN: 1, ROLL_BACK_CHOOSE: 1, ROLL_BACK: 3}
+    pasted |= {NO_LOGIN: 3, NO_BUCKET: 2, BY_HAND: 5, ROLL_BACK_CHOOSE: 1, ROLL_BACK: 3}
     pasted |= {PIN_LAST_BACKUP: 1, COMPARE_SURVIVOR: 1}  # by `test_standbys`
     pasted |= {"A lost host": 1}  # by `servers/manual`
     pasted |= Counter(block.heading for block in REDO_BLOCKS) + Counter(

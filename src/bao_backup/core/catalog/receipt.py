@@ -244,7 +244,7 @@ def decode_receipt(body: bytes, key: str) -> Receipt:
     the original folder.
     """
     doing = f"read the receipt of {key}"
-    hint = "delete the receipt; bao-backup verify then reads the backup and writes a new one"
+    hint = "delete the receipt; bao-backup verify --adopt then reads the backup and writes a new one"
     if len(body) > MAX_RECEIPT_BYTES:
         raise VerificationError(doing, f"not a receipt: larger than {MAX_RECEIPT_BYTES} bytes", hint=hint)
     try:

@@ -14,19 +14,14 @@ from typing import NamedTuple
 
 from bao_backup.core import shell
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import ClusterBackups
-from bao_backup.core.catalog.names import parse_key
+from bao_backup.core.catalog.listing import ClusterBackups, is_broken
+from bao_backup.core.catalog.names import BREAK_GLASS_KIND, EXPLICIT_ONLY_KINDS, parse_key
 from bao_backup.core.formatting import format_count, format_time
 from bao_backup.core.snapshot.wrapping import SIDECAR_PATTERN
 from bao_backup.core.storage.objects import Stored
 
 _SNAPSHOT_NAME_PATTERN = re.compile(
     r"snap|raft|vault|bao|backup|\.(t?gz|tar|zst|xz|bz2|zip|gpg|age|enc)$", re.IGNORECASE
-)
-_OPERATOR_RETENTION_WARNING = (
-    "if a running OpenBao operator backs up into this folder, remove its spec.backup.retention.maxCount "
-    "before its next backup: up to about its release 0.5.0, it counts the files that this command writes "
-    "as backups, and drops real ones to make room; verify --read-only writes nothing"
 )
 
 
@@ -155,11 +150,12 @@ def foreign_key_candidates(text: str, *folders: str) -> tuple[str, ...]:
     return tuple(key for key in keys if not is_backup_key(key))
 
 
-def operator_retention_warnings(listed: Iterable[StoredBackup]) -> list[str]:
-    """Return the warning for a write next to a snapshot, unless a listed backup has a receipt.
+def is_own_folder(backups: Sequence[StoredBackup]) -> bool:
+    """Whether a folder with these backups is known to be bao-backup's, and not the OpenBao operator's.
 
-    The OpenBao operator names its snapshots as we do, and writes no receipts.
+    That operator names its snapshots as we do, but writes no receipts. Its retention counts every object, so
+    each record that we add makes it delete a snapshot. A restore or `reseal` may have left a backup there.
     """
-    if any(backup.proven or backup.damaged or backup.lost for backup in listed):
-        return []
-    return [_OPERATOR_RETENTION_WARNING]
+    with_receipt = (backup for backup in backups if backup.proven or is_broken(backup))
+    has_regular_backup = any(backup.kind not in EXPLICIT_ONLY_KINDS for backup in with_receipt)
+    return has_regular_backup or all(backup.kind == BREAK_GLASS_KIND for backup in backups)

@@ -112,7 +112,7 @@ def _describe_existing(backups: list[StoredBackup], choice: BackupChoice) -> str
     ordinary = [backup for backup in good if backup.kind not in EXPLICIT_ONLY_KINDS]
     without_receipt = len(backups) - len(good) - damaged_or_misdated
     parts = [
-        _count_with_remark(without_receipt, "backup", " without a receipt (bao-backup verify can write it)"),
+        _count_with_remark(without_receipt, "backup", " without a receipt (select it by its ID or key)"),
         _count_with_remark(damaged_or_misdated, "damaged or misdated one", " (select it by its ID or key)"),
     ]
     for kind in sorted(EXPLICIT_ONLY_KINDS):

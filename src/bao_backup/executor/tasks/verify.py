@@ -14,7 +14,6 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.unmanaged import is_backup_key, operator_retention_warnings
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.formatting import format_count
 from bao_backup.core.run.outcome import Result
@@ -43,6 +42,8 @@ class VerifyRequest(NamedTuple):
     stored: int = 0
     #: Whether to leave the target unchanged.
     read_only: bool = False
+    #: Whether to write even into a folder that may be the OpenBao operator's.
+    adopt: bool = False
 
 
 class VerifyOutcome(NamedTuple):
@@ -57,12 +58,8 @@ class VerifyOutcome(NamedTuple):
 
 
 def plan(request: VerifyRequest, context: RunContext) -> VerifyFlow:
-    """Build the flow. No backup is read yet, so a warning comes before the first write."""
+    """Build the flow. No backup is read yet."""
     selected = request.selected
-    may_adopt = any(is_backup_key(backup.key) and not backup.proven for backup in request.backups)
-    if may_adopt and not request.read_only:
-        for warning in operator_retention_warnings(selected.backups()):
-            context.reporter.report(f"warning: {warning}")
     return VerifyFlow(
         selected.namespace,
         selected.name,
@@ -71,6 +68,7 @@ def plan(request: VerifyRequest, context: RunContext) -> VerifyFlow:
         selected.signing_key,
         selected.recorder,
         read_only=request.read_only,
+        adopt=request.adopt,
     )
 
 

@@ -62,7 +62,10 @@ def pin_backup(store: Store, backup: StoredBackup, until: datetime, body: bytes)
     backup at this moment, and StorageError.
     """
     if not (backup.proven or backup.damaged):
-        hint = f"run bao-backup verify {shell.operands(backup.id)} first"
+        hint = (
+            f"run bao-backup verify --adopt {shell.operands(backup.id)} first; in the folder of a running "
+            "OpenBao operator, which may count a pin as a backup, download the backup instead"
+        )
         raise ConfigurationError(f"pin {backup.key}", "the backup has no receipt", hint=hint)
     name = pin_key(backup.key, until)
     with suppress(ObjectExistsError):  # the same pin exists

@@ -31,7 +31,7 @@ from bao_backup.core.errors.verification import (
 from bao_backup.flows.attestations.history import save_attestation_to_history
 from bao_backup.flows.attestations.statements import attest, read_attestation
 from bao_backup.flows.retention.pins import delete_mark, exempt_if_pinned
-from bao_backup.flows.verify.source import SnapshotSource
+from bao_backup.flows.verify.source import SnapshotSource, may_record
 from bao_backup.ports import Store
 
 E = TypeVar("E", bound=VerificationError)
@@ -39,6 +39,8 @@ E = TypeVar("E", bound=VerificationError)
 #: The damage that any full read detects. Other damage needs the keys or a server, so `verify` cannot clear
 #: it.
 CORRUPTION_ERRORS = (ArchiveError, ArchiveTruncatedError, StoredDiffersError)
+#: Why nothing is recorded where `may_record` forbids it.
+FOREIGN_FOLDER = "this may be the OpenBao operator's folder"
 
 
 def record_damage(source: SnapshotSource, error: E, reason: str = "") -> E:
@@ -51,8 +53,7 @@ def record_damage(source: SnapshotSource, error: E, reason: str = "") -> E:
     if source.receipt is None:
         return error
     if source.recorder and source.recorder.read_only:
-        hint = f"{error.hint}; a read-only verification does not mark the backup as damaged"
-        return type(error)(error.doing, error.why, hint=hint, details=error.details)
+        return _extend_hint(error, "a read-only verification does not mark the backup as damaged")
     damaged = DamagedBackup(
         time=source.stored.modified,
         found=source.context.clock.now(),
@@ -64,6 +65,8 @@ def record_damage(source: SnapshotSource, error: E, reason: str = "") -> E:
     key = source.stored.key
     sha256 = source.receipt.sha256
     try:
+        if not may_record(source):
+            return _extend_hint(error, f"the backup is not marked as damaged, since {FOREIGN_FOLDER}")
         mark_key = attest(store, AttestationKind.DAMAGED, key, sha256, damaged, _load_signing_key(source))
     except ObjectExistsError:
         outcome = f"the backup is already marked as damaged; {_repair_hint(source)}"
@@ -78,6 +81,10 @@ def record_damage(source: SnapshotSource, error: E, reason: str = "") -> E:
         outcome = f"the backup is now marked as damaged, and no longer counts as good; {_repair_hint(source)}"
         if warning := exempt_if_pinned(store, key, mark_key):
             source.context.reporter.report(f"warning: {key} is marked as damaged; {warning}")
+    return _extend_hint(error, outcome)
+
+
+def _extend_hint(error: E, outcome: str) -> E:
     return type(error)(error.doing, error.why, hint=f"{error.hint}; {outcome}", details=error.details)
 
 

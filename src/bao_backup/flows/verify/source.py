@@ -9,8 +9,10 @@ from msgspec.structs import replace
 
 from bao_backup.core import shell
 from bao_backup.core.attestations.statement import SigningKey
+from bao_backup.core.catalog.listing import build_catalog
+from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, folder_of, parse_key
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.catalog.unmanaged import is_backup_key
+from bao_backup.core.catalog.unmanaged import is_backup_key, is_own_folder
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url
@@ -73,6 +75,18 @@ class SnapshotSource:
         if self.recorder and self.recorder.credentials:
             options += ("--credentials", self.recorder.credentials)
         return shell.join(("bao-backup", name, *options, *arguments))
+
+
+def may_record(source: SnapshotSource) -> bool:
+    """Whether the result of a check may be written next to this backup. See `is_own_folder`.
+
+    A regular backup with a receipt needs no request. Raises StorageError.
+    """
+    folder = folder_of(source.stored.key)
+    name = parse_key(source.stored.key, folder)
+    if name and source.receipt and name.kind not in EXPLICIT_ONLY_KINDS:
+        return True
+    return is_own_folder(build_catalog(source.store.list(folder), folder))
 
 
 def find_object(store: Readable, key: str, recorder: DamageRecorder) -> Stored:

@@ -1,7 +1,7 @@
 """Verifies stored backups by reading them back. Adopts those without a receipt.
 
 The result is stored next to the backup as a `verified` or `damaged` attestation. A damaged backup does not
-count as good until a later verification succeeds.
+count as good until a later verification succeeds. In what may be another tool's folder, nothing is stored.
 """
 
 from __future__ import annotations
@@ -42,12 +42,19 @@ from bao_backup.flows.storage.read import (
 )
 from bao_backup.flows.verify.damage import (
     CORRUPTION_ERRORS,
+    FOREIGN_FOLDER,
     clear_damage,
     content_damage_error,
     find_content_damage,
 )
 from bao_backup.flows.verify.reader import check_backup
-from bao_backup.flows.verify.source import DamageRecorder, SnapshotSource, find_object, find_receipt
+from bao_backup.flows.verify.source import (
+    DamageRecorder,
+    SnapshotSource,
+    find_object,
+    find_receipt,
+    may_record,
+)
 from bao_backup.ports import Store
 
 _TOOL = f"bao-backup {__version__}"
@@ -120,16 +127,19 @@ class VerifyFlow:
         recorder: DamageRecorder | None = None,
         *,
         read_only: bool = False,
+        adopt: bool = False,
     ) -> None:
         """`signing_key` signs the attestations. `recorder` supplies the hints for a damaged backup.
 
-        With `read_only`, nothing in the store is written or deleted.
+        With `read_only`, nothing in the store is written or deleted. Otherwise, `adopt` also writes into a
+        folder that may be the OpenBao operator's.
         """
         self._namespace = namespace
         self._name = name
         self._store = store
         self._context = context
         self._signing_key = signing_key
+        self._adopts_anywhere = adopt
         self._recorder = replace(
             recorder or DamageRecorder(), signing_key=lambda: signing_key, read_only=read_only
         )
@@ -156,16 +166,21 @@ class VerifyFlow:
         if contents is not None and not is_backup_key(key):
             note = "intact; another tool stored it, so it gets no receipt and does not count as a backup"
             return self._verdict_without_receipt(key, contents, note)
+        read_only = self._recorder.read_only
+        note = ""
+        if not (read_only or self._adopts_anywhere or may_record(source)):
+            read_only = True
+            note = f"intact; not recorded without --adopt, since {FOREIGN_FOLDER}"
         if contents is not None and receipt is None:
-            if self._recorder.read_only:
-                return self._verdict_without_receipt(key, contents)
+            if read_only:
+                return self._verdict_without_receipt(key, contents, note)
             source = replace(source, receipt=self._adopt(head, contents))
         assert source.receipt is not None  # noqa: S101 - without one, only the contents verify a backup
         decrypted = contents is not None and is_encrypted(key)
         if damaged:
-            self._review_damage_marks(source, decrypted=decrypted)
-        if self._recorder.read_only:
-            message = "intact, but a read-only verification leaves it marked as damaged" if damaged else ""
+            self._review_damage_marks(source, decrypted=decrypted, read_only=read_only)
+        if read_only:
+            message = "intact, but it stays marked as damaged, since nothing is recorded" if damaged else note
         else:
             message = self._record_verification(head, source.receipt.sha256, decrypted=decrypted)
         return VerifiedBackup(
@@ -187,13 +202,10 @@ class VerifyFlow:
             decrypted=needs_identity(self._store, key, self._context.identities) or None,
         )
 
-    def _review_damage_marks(self, source: SnapshotSource, *, decrypted: bool) -> None:
+    def _review_damage_marks(self, source: SnapshotSource, *, decrypted: bool, read_only: bool) -> None:
         """Clear the marks that a good read disproves, unless read-only. Raises for any other mark."""
         ruled_out = (*CORRUPTION_ERRORS, DecryptedDiffersError) if decrypted else CORRUPTION_ERRORS
-        if self._recorder.read_only:
-            remaining = find_content_damage(source, ruled_out)
-        else:
-            remaining = clear_damage(source, *ruled_out)
+        remaining = find_content_damage(source, ruled_out) if read_only else clear_damage(source, *ruled_out)
         if remaining:
             raise content_damage_error(source, remaining)
 

@@ -34,7 +34,7 @@ def prove_command(*, opening: SnapshotOpener, output: str, what: str) -> None:
 
     The command checks every key that you pass, and decrypts every record without printing any. It needs no
     server. FILE|BACKUP is a local file, a stored backup, or "latest". A stored backup is then recorded as
-    opened.
+    opened, unless its folder may be the OpenBao operator's.
     """
     with opening.open(what) as snapshot:
         proven = prove(snapshot.source, snapshot.unsealed)

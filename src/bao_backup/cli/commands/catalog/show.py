@@ -79,10 +79,8 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
             default_hint = "bao-backup list shows the other backups"
         else:
             why = "the backup has no receipt"
-            default_hint = (
-                f"bao-backup verify {shell.operands(display_id(backup.key))} verifies the backup "
-                "and writes its receipt"
-            )
+            name = shell.operands(display_id(backup.key))
+            default_hint = f"bao-backup inspect {name} reads the snapshot itself"
         hint = selected.describe_other_location(backup.key) or default_hint
         raise ObjectNotFoundError(f"read the receipt of {backup.key}", why, hint=hint)
     receipt = read_receipt(selected.store, backup.key)

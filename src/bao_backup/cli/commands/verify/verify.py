@@ -54,7 +54,8 @@ Examples:
   bao-backup verify ./vault.snap
 An intact backup without a receipt is adopted: verify writes its receipt.
 A damaged backup no longer counts, neither as "latest" nor for retention.
-With --read-only, neither happens: use it in the folder of another tool.
+Neither happens with --read-only, or in a folder where only safety backups
+have receipts, if any: the OpenBao operator would count our files as backups.
 The exit code is that of the first backup that failed: 6 if it is damaged.
 With --all, it is 5 if the cluster has no backups.
 """
@@ -77,6 +78,11 @@ _RECEIVER_OPTIONS = {"notify", "notify_file", "ping"}
 @click.option(
     "--read-only", is_flag=True, help="Write nothing to any target: no receipt, and no record of the result."
 )
+@click.option(
+    "--adopt",
+    is_flag=True,
+    help="Write receipts even if the folder has none. Not in the folder of a running OpenBao operator.",
+)
 @time_options
 @click.option("--timeout", metavar="DURATION", help="Stop after this time. Default: no limit.")
 @quiet_option
@@ -90,6 +96,7 @@ def verify_command(  # noqa: PLR0913 - one for each option
     everything: bool,
     unproven: bool,
     read_only: bool,
+    adopt: bool,
     selection: Selection,
     timeout: str | None,
     quiet: bool,
@@ -130,7 +137,7 @@ def verify_command(  # noqa: PLR0913 - one for each option
         ]
         skipped = damaged if is_dynamic else ()
         identities = load_identities(source.identity_files)
-        return VerifyRequest(selected, backups, identities, skipped, len(stored), read_only)
+        return VerifyRequest(selected, backups, identities, skipped, len(stored), read_only, adopt)
 
     is_file = key is not None and _is_file(key, source)
     with create_reporter(quiet=quiet) as reporter:
