@@ -106,7 +106,9 @@ def test_retention_caps_its_receipt_cache_and_still_deletes_all_due_backups(run)
     padding = MAX_RECEIPT_BYTES // 2
     older = add_older(run.site, range(MAX_CACHED_RECEIPT_BYTES // padding + 1), padding)
     policy = RetentionPolicy(max_count=1)
-    plan, _, receipts, _ = build_justified_plan(run.store, run.site.catalogue(), policy, run.site.clock.now())
+    plan, _, receipts, *_ = build_justified_plan(
+        run.store, run.site.catalogue(), policy, run.site.clock.now()
+    )
     assert sum(map(len, receipts.values())) <= MAX_CACHED_RECEIPT_BYTES
     assert sorted(execute_plan(run.store, plan, receipts=receipts).dropped) == sorted(older)
 

@@ -41,6 +41,25 @@ def test_scheduled_scrubs_pass_a_good_backup_and_report_a_truncated_one(site: Si
         assert manager.end() == 0
 
 
+def test_a_scheduled_prune_deletes_only_backups_of_the_cluster_that_the_manager_backed_up(site: Site) -> None:
+    """Neither the newest backup nor the server tells the ID: both are the neighbour's by then."""
+    site.configure(site.document())
+    with serving(site):
+        for _ in range(2):
+            assert run_command(site, "trigger", "bao", "--wait").returncode == 0
+        own = site.backups()
+        site.server.cluster.id = "neighbour"
+        for _ in range(2):
+            options = ("--config", str(site.config), "--secrets", str(site.secrets))
+            assert run_command(site, "backup", *options).returncode == 0
+        stored = set(site.backups())
+        prune = {"schedule": "@every 2s", "credentialsSecretRef": {"name": "token"}}
+        site.configure(site.document(retention={"maxCount": 1}, prune=prune))
+        site.until("the prune", lambda: set(site.backups()) != stored)
+        (deleted,) = stored - set(site.backups())
+        assert deleted in own
+
+
 def test_a_drill_runs_after_a_backup_and_its_pass_shows_in_status_and_metrics(site: Site) -> None:
     """A real server restores the backup."""
     drills = {"everySuccessfulBackups": 1, "server": {"binary": str(build.binary("bao-2.7.2"))}}

@@ -231,7 +231,8 @@ class Catalogue:
     ) -> RetentionOutcome:
         """Delete the backups that the retention policy does not keep.
 
-        If the folder has backups of several clusters, `cluster_id` selects one of these clusters.
+        If the folder has backups of several clusters, `cluster_id` selects one. The default is that of the
+        newest backup, but if clusters took turns in the folder, nothing is deleted without `cluster_id`.
         """
         return tasks.prune(self._select_backups(), policy, cluster_id, progress)
 

@@ -42,9 +42,9 @@ from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.formatting import format_count
 from bao_backup.core.retention.holds import marked_backups
 from bao_backup.core.retention.policy import EVIDENCE_DAYS, RetentionPolicy
-from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.snapshot.reader import GZIP_MAGIC
 from bao_backup.core.storage.objects import Stored
+from bao_backup.executor.own_cluster import find_own_cluster_id
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.executor.tasks import drill
 from bao_backup.flows.barrier.prove import prove, raise_if_unreadable
@@ -59,8 +59,6 @@ from bao_backup.flows.transfer.age import AGE_MAGIC
 from bao_backup.flows.verify.damage import CORRUPTION_ERRORS, find_content_damage
 from bao_backup.flows.verify.reader import check_backup, read_contents
 from bao_backup.flows.verify.source import SnapshotSource, find_receipt
-from bao_backup.host.blocking import call_with_timeout
-from bao_backup.wiring import connect_for_run
 
 #: The errors that concern one backup only. It stays, and the others are still deleted.
 _REFUSALS = (
@@ -84,8 +82,6 @@ _NEVER_PRUNED_CLASSES = {
 }
 _KEPT = "the policy would keep it"
 _NOT_KEPT = "the policy would not keep it"
-#: Seconds to wait for the server's cluster ID. It only serves a warning, and the server may be gone.
-_SERVER_TIMEOUT = 3.0
 
 
 class DiscardCause(NamedTuple):
@@ -158,8 +154,7 @@ def discard_backups(
 
 def plan_discard(request: DiscardRequest, context: RunContext) -> tuple[list[Deletion], list[BaoBackupError]]:
     """Check the requested backups in each target. Return the deletions, and the errors of the others."""
-    if request.filter.cluster_ids and (settings := request.targets[0].settings):
-        _warn_of_running_cluster(settings, request.filter.cluster_ids, context)
+    own_id = _ask_cluster_id(request, context)
     named_keys = {key for name in request.names for key in _resolve_name(request, name)}
     deletions: list[Deletion] = []
     errors: list[BaoBackupError] = []
@@ -172,7 +167,7 @@ def plan_discard(request: DiscardRequest, context: RunContext) -> tuple[list[Del
         requested = (
             [backup for backup in backups if backup.key in named_keys]
             if request.names
-            else select_by_filter(target.store, backups, request.filter, target.trusted, context)
+            else select_by_filter(target.store, backups, request.filter, target.trusted, context, own_id)
         )
         marked = [*primary_marks, *marked_backups(backups, context.clock.now())]
         policy = target.retention or RetentionPolicy()
@@ -197,19 +192,20 @@ def plan_discard(request: DiscardRequest, context: RunContext) -> tuple[list[Del
     return deletions, errors
 
 
-def _warn_of_running_cluster(settings: RunSettings, cluster_ids: Sequence[str], context: RunContext) -> None:
-    """Warn if the document's server reports one of these IDs, or none at all. Needs no login."""
-    try:
-        leader = call_with_timeout(_SERVER_TIMEOUT, lambda: connect_for_run(settings).find_leader())
-    except (BaoBackupError, TimeoutError) as error:
-        why = error.why if isinstance(error, BaoBackupError) else error.strerror
-        context.reporter.report(f"warning: cannot ask the document's server for its cluster ID: {why}")
-        return
-    if leader.cluster_id in cluster_ids:
+def _ask_cluster_id(request: DiscardRequest, context: RunContext) -> str:
+    """Return the server's cluster ID, if the filter depends on it. Warn if the filter names that ID."""
+    wanted = request.filter
+    if not (wanted.cluster_ids or wanted.untrusted):
+        return ""
+    own_id = find_own_cluster_id(
+        request.targets[0].settings, lambda failure: context.reporter.report(f"warning: {failure}")
+    )
+    if own_id in wanted.cluster_ids:
         context.reporter.report(
-            f"warning: these are backups of the running cluster: the document's server {leader.address} "
-            f"reports the ID {leader.cluster_id} now"
+            f"warning: these are backups of the running cluster: the document's server "
+            f"reports the ID {own_id} now"
         )
+    return own_id
 
 
 def _judge_by_policy(

@@ -42,7 +42,7 @@ def apply_retention(
             reporter.report(f"retention defers {count} to a later run, to delete in batches")
             return RetentionOutcome(kept=len(backups))
         cluster_id = completed.receipt.cluster.id
-        plan, read_errors, receipts, _ = build_justified_plan(
+        plan, read_errors, receipts, *_ = build_justified_plan(
             store, backups, policy, clock.now(), cluster_id=cluster_id, trusted=trusted, stop=cancellation
         )
         plan = spare_backup(plan, completed.receipt.key)

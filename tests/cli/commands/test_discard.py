@@ -369,6 +369,19 @@ def set_cluster_id(world, key, cluster_id):
     file.write_text(json.dumps(receipt | {"cluster": receipt["cluster"] | {"id": cluster_id}}))
 
 
+def test_discard_untrusted_spares_a_neighbour_that_shares_the_signing_key(command, world, server):
+    server.cluster.index = 1000
+    ours, theirs = world.add(-2), world.add(-1)
+    set_cluster_id(world, ours, "staging")
+    set_cluster_id(world, theirs, "production")
+    world.configure(world.document(**signing(world, "key")))
+    server.cluster.id = "production"
+    assert command("backup").code == 0
+    server.cluster.id = "staging"
+    assert command("discard", "--good", "--untrusted", "--yes").code == 0
+    assert world.files() & {ours, theirs} == {theirs}
+
+
 def test_discard_by_cluster_id_applies_retention_to_that_clusters_unsigned_backups_alone(command, world):
     """A dry run says that retention would keep the old cluster's newest backup, although newer ones exist."""
     for day, cluster_id in enumerate(("old", "old", "new", "new")):

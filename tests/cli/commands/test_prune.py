@@ -27,7 +27,7 @@ def test_a_prune_dry_run_prints_the_plan_with_reasons_and_deletes_nothing(
     assert [row.split()[0] for row in rows] == ["keep", "keep", "drop", "drop"]
     assert rows[0].endswith("newest good backup, within the newest 2")
     assert rows[3].endswith("not among the newest 2")
-    assert answer.err == "2 to keep, 2 to drop; a dry run deletes nothing\n"
+    assert answer.err.endswith("\n2 to keep, 2 to drop; a dry run deletes nothing\n")
     assert world.files() == both(*keys)
 
 
@@ -37,7 +37,7 @@ def test_prune_deletes_old_backups_with_their_receipts_but_no_foreign_file(
     notes = world.target / "default/prod/notes.txt"
     notes.write_text("mine")
     answer = command("prune")
-    assert (answer.code, answer.err) == (0, "2 kept, 2 dropped\n")
+    assert (answer.code, answer.err.splitlines()[-1]) == (0, "2 kept, 2 dropped")
     assert world.files() == {*both(*keys[2:]), "default/prod/notes.txt"}
 
 

@@ -51,7 +51,7 @@ def pruned(
     """Plan and execute a prune, and return its outcome."""
     store = store or site.store
     backups = build_catalog(store.list(PREFIX), PREFIX)
-    plan, _, receipts, _ = build_justified_plan(store, backups, policy, site.clock.now())
+    plan, _, receipts, *_ = build_justified_plan(store, backups, policy, site.clock.now())
     return prune.execute_plan(store, plan, receipts=receipts, batch_size=batch)
 
 

@@ -70,6 +70,8 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     number: int = 1
     #: A backup that the target has: see `core.documents.status.StartRun`.
     earlier: str = ""
+    #: For prunes and copies: the cluster's ID, if the manager knows it from its last backup.
+    cluster_id: str = ""
     bao: ServerAccess
     target: Target
     credentials: CredentialFiles = CredentialFiles()

@@ -6,7 +6,7 @@ It carries out the plan that `executor.targets.copy_plan` makes.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import NamedTuple
 
@@ -47,6 +47,8 @@ from bao_backup.executor.tasks import prune
 from bao_backup.executor.tasks.verdicts import result_from_verdicts
 from bao_backup.flows.catalog.unmanaged import read_cluster_id
 from bao_backup.flows.retention.holds import describe_fork, describe_loss
+from bao_backup.flows.retention.plan import JustifiedPlan
+from bao_backup.flows.retention.turns import check_no_turns
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.flows.verify.verify import VerifiedBackup
@@ -234,20 +236,22 @@ def _prune_destination(
 ) -> BaoBackupError | None:
     """Apply the destination's retention, considering only its own backups. Return the error, if any.
 
-    The copy of the sources' newest backup is always kept, regardless of the store's timestamps. Retention
-    acts on the cluster of the destination's newest backup, so it is skipped if that is not the sources'.
+    The copy of the sources' newest backup is always kept, regardless of the store's timestamps. If nobody
+    tells the cluster's ID, retention acts on the cluster of the destination's newest backup. It is then
+    skipped if that is not the sources' cluster.
     """
     newest_key = next((backup.key for source in sources for backup in newest_good(source.backups)), "")
-    in_destination = replace(select_in_target(request.selected, request.destination), listed=tuple(copies))
+    in_destination = select_in_target(request.selected, request.destination)
     prune_request = prune.PruneRequest(in_destination, rules.policy)
     try:
         if deferred_count := count_deferred_deletions(copies, prune_request.policy, context.clock.now()):
             count = format_count(deferred_count, "backup")
             context.reporter.report(f"retention in the target {rules.name} defers {count} to a later run")
             return None
-        justified = prune.plan(prune_request, context)
+        cluster_id = prune.identify_cluster(request.selected.settings, copies, prune_request.policy, context)
+        justified = prune.justify(in_destination, copies, prune_request.policy, cluster_id, context)
         # Planning for the sources' cluster instead would delete a lost cluster's backups.
-        if justified.cluster_id and _read_source_cluster_id(sources) not in {"", justified.cluster_id}:
+        if not cluster_id and not _is_for_sources_cluster(justified, sources, context):
             context.reporter.report(
                 f"retention in the target {rules.name} is skipped: its newest backup belongs to another "
                 f"cluster ({justified.cluster_id})"
@@ -263,10 +267,23 @@ def _prune_destination(
     return pruned.error
 
 
-def _read_source_cluster_id(sources: Sequence[CopySource]) -> str:
-    """Return the cluster id of the sources' newest good backup, trying them in order. Empty if unknown."""
-    cluster_ids = (read_cluster_id(source.selected.store, source.backups) for source in sources)
-    return next(filter(None, cluster_ids), "")
+def _is_for_sources_cluster(
+    justified: JustifiedPlan, sources: Sequence[CopySource], context: RunContext
+) -> bool:
+    """Whether the plan is for the cluster of the sources' newest good backup, or either one is unknown.
+
+    Raises if the destination has several clusters' backups, and clusters take turns in that source. A
+    recovery is allowed for, since `copy` has no option that names the cluster.
+    """
+    if not justified.cluster_id:
+        return True
+    for source in sources:
+        store = source.selected.store
+        if source_id := read_cluster_id(store, source.backups):
+            if set(justified.receipt_ids.values()) - {"", justified.cluster_id}:
+                check_no_turns(store, source.backups, {}, context.cancellation, allow_recovery=True)
+            return source_id == justified.cluster_id
+    return True
 
 
 def _describe_gap(

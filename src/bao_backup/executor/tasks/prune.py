@@ -3,20 +3,25 @@
 from __future__ import annotations
 
 import secrets
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
 from msgspec.structs import replace
 
+from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.retention.plan import Plan, depends_on_time
+from bao_backup.core.retention.plan import Plan, depends_on_time, plan_retention
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.outcome import Outcome, Result, RetentionOutcome
 from bao_backup.core.run.result import build_failure_result
+from bao_backup.core.run.settings import RunSettings
+from bao_backup.executor.own_cluster import find_own_cluster_id
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.flows.retention.plan import JustifiedPlan, build_justified_plan, check_store_clock
 from bao_backup.flows.retention.prune import execute_plan
+from bao_backup.flows.retention.turns import check_no_turns
 from bao_backup.flows.run_context import RunContext
 
 
@@ -27,7 +32,7 @@ class PruneRequest:
     selected: SelectedBackups
     #: None if the cluster has no retention policy, which is an error.
     rules: RetentionPolicy | None
-    #: Whose backups to prune, if clusters share the folder. Empty: the newest backup's cluster.
+    #: Whose backups to prune, if clusters share the folder. Empty: `plan` finds out.
     cluster_id: str = ""
 
     @property
@@ -58,15 +63,45 @@ class PruneOutcome:
 
 
 def plan(request: PruneRequest, context: RunContext) -> JustifiedPlan:
-    """Decide which backups to keep, and read the receipts that justify the deletions."""
+    """Decide which of the cluster's backups to keep, and read the receipts that justify the deletions.
+
+    If nobody tells the cluster's ID, it is that of the newest backup. Raises if clusters then took turns.
+    """
     selected = request.selected
     policy = request.policy
+    backups = selected.backups(context.reporter)
+    cluster_id = request.cluster_id or identify_cluster(selected.settings, backups, policy, context)
+    justified = justify(selected, backups, policy, cluster_id, context)
+    if justified.receipt_ids and not cluster_id:
+        check_no_turns(selected.store, backups, justified.receipt_ids, context.cancellation)
+    return justified
+
+
+def identify_cluster(
+    settings: RunSettings | None,
+    backups: Sequence[StoredBackup],
+    policy: RetentionPolicy,
+    context: RunContext,
+) -> str:
+    """Return the ID of the document's cluster. Empty if it is unknown, or if the policy keeps everything."""
+    has_deletions = plan_retention(backups, policy, context.clock.now()).dropped
+    return find_own_cluster_id(settings, context.reporter.report) if has_deletions else ""
+
+
+def justify(
+    selected: SelectedBackups,
+    backups: Sequence[StoredBackup],
+    policy: RetentionPolicy,
+    cluster_id: str,
+    context: RunContext,
+) -> JustifiedPlan:
+    """Plan for the cluster with this ID. Without one, plan for the newest backup's cluster."""
     return build_justified_plan(
         selected.store,
-        selected.backups(context.reporter),
+        backups,
         policy,
         context.clock.now(),
-        cluster_id=request.cluster_id,
+        cluster_id=cluster_id,
         trusted=selected.trusted,
         stop=context.cancellation,
     )

@@ -30,7 +30,7 @@ class DiscardFilter(Value, frozen=True, kw_only=True):
     cluster_ids: tuple[str, ...] = ()
     #: It was moved here from another path prefix.
     moved: bool = False
-    #: It belongs to the newest backup's cluster, and no trusted key signed it.
+    #: It belongs to the document's cluster, and no trusted key signed it.
     untrusted: bool = False
 
 
@@ -40,15 +40,17 @@ def select_by_filter(
     wanted: DiscardFilter,
     trusted: Sequence[PublicKey],
     context: RunContext,
+    own_id: str = "",
 ) -> list[StoredBackup]:
     """Return the backups that match, except pinned ones.
 
-    Safety backups and break-glass copies match only if the filter names their class. Raises a transient
-    StorageError, and ConfigurationError if untrusted backups are wanted and the newest one is among them.
+    Safety backups and break-glass copies match only if the filter names their class. `own_id` is the ID of
+    the document's cluster, by default that of the newest backup. Raises a transient StorageError, and
+    ConfigurationError if untrusted backups are wanted and the newest one is among them.
     """
     if wanted.untrusted:
         _require_newest_trusted(store, backups, trusted, context.clock.now())
-    own_cluster_ids = {"", read_cluster_id(store, backups)}
+    own_cluster_ids = {"", own_id or read_cluster_id(store, backups)}
 
     def receipt_matches(key: str) -> bool:
         receipt = read_receipt(store, key)

@@ -53,7 +53,9 @@ class JustifiedPlan(NamedTuple):
     #: The receipts of the backups to delete, up to `MAX_CACHED_RECEIPT_BYTES`.
     receipts: dict[str, bytes]
     #: The cluster whose backups the plan counts. Empty if that is unknown, or if no receipt had to be read.
-    cluster_id: str = ""
+    cluster_id: str
+    #: The cluster ID in each receipt that was read, by backup. Empty for a moved backup.
+    receipt_ids: dict[str, str]
 
 
 def build_justified_plan(
@@ -78,6 +80,7 @@ def build_justified_plan(
     read_errors: dict[str, BaoBackupError] = {}
     checked_keys: set[str] = set()
     cached_receipts: dict[str, bytes] = {}
+    receipt_ids: dict[str, str] = {}
     plan = plan_retention(backups, policy, now)
     while keys := [key for key in plan.evidence if key not in checked_keys][:RECEIPT_BATCH_SIZE]:
         checked_keys.update(keys)
@@ -99,8 +102,8 @@ def build_justified_plan(
             if by_key[key].lost:
                 lost_receipts.append(decoded)
                 continue
-            if not cluster_id and not decoded.moved:
-                cluster_id = decoded.cluster.id
+            receipt_ids[key] = "" if decoded.moved else decoded.cluster.id
+            cluster_id = cluster_id or receipt_ids[key]
             doubt = find_doubt(
                 by_key[key], decoded, cluster_id=cluster_id, count_adopted=policy.count_adopted
             )
@@ -113,7 +116,7 @@ def build_justified_plan(
             doubts |= _signature_doubts(store, receipts, trusted)
         if not doubts.keys().isdisjoint(keys):
             plan = plan_retention(backups, policy, now, doubts)
-    return JustifiedPlan(plan, read_errors, cached_receipts, cluster_id)
+    return JustifiedPlan(plan, read_errors, cached_receipts, cluster_id, receipt_ids)
 
 
 def _cache_receipts(cache: dict[str, bytes], bodies: Mapping[str, bytes]) -> None:

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from bao_backup.adapters.kubernetes.api.job_options import JobOptions
 from bao_backup.adapters.kubernetes.manifests.job import build_job, build_service_account
 from bao_backup.adapters.kubernetes.manifests.metadata import Manifest
@@ -74,11 +76,12 @@ def task_objects(
     earlier: str = "",
     target: str = "",
     source: str = "",
+    cluster_id: str = "",
 ) -> RunObjects:
     """Build the manifests for a task, such as a check: those of a backup, with a different command.
 
-    `earlier`, `target` and `source` are as in `StartTask`. Raises a DocumentError that names each field that
-    prevents a run on Kubernetes.
+    `earlier`, `target`, `source` and `cluster_id` are as in `StartTask`. Raises a DocumentError that names
+    each field that prevents a run on Kubernetes.
     """
     _raise_for_violations(document, cluster_violations(document, options.allowlist))
     task = task_of_run(name)
@@ -96,7 +99,7 @@ def task_objects(
         settings = with_expected_retention(with_verify_objective(settings, task_document), task_document)
     if task is Task.COPY:
         settings = settings_for_copy_job(task_document, settings, source)
-    work = build_task_work(task_document, name, settings)
+    work = build_task_work(task_document, name, replace(settings, cluster_id=cluster_id))
     return shared._replace(job=build_job(without_unused_volumes(work, document), options))
 
 

@@ -227,7 +227,9 @@ class KubernetesRuntime:
         if job_exists or document is None or run.name in self._rejected_runs.get(uid, {}):
             return
         try:
-            objects = task_objects(document, run.name, self._options, run.earlier, run.target, run.source)
+            objects = task_objects(
+                document, run.name, self._options, run.earlier, run.target, run.source, run.cluster_id
+            )
             await self.runs.create(uid, cached.namespace, objects)
         except (DocumentError, KubernetesDeniedError, KubernetesRefusedError) as error:
             now = self._clock.now()

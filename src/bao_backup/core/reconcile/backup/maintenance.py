@@ -88,7 +88,13 @@ def _start_task(context: ReconcileContext, kind: MaintenanceKind, name: str) -> 
     source = _fallback_copy_source(context, kind) if kind.task is Task.COPY else ""
     reads_primary = not source and (not kind.target or kind.task is Task.COPY)
     expected_backup = context.expected_backup_key if reads_primary else ""
-    context.add_action(StartTask(name=name, earlier=expected_backup, target=kind.target, source=source))
+    latest = context.status.latest_snapshot
+    cluster_id = latest.cluster_id if latest else ""
+    context.add_action(
+        StartTask(
+            name=name, earlier=expected_backup, target=kind.target, source=source, cluster_id=cluster_id
+        )
+    )
 
 
 def _get_spec(context: ReconcileContext, kind: MaintenanceKind) -> MaintenanceSpec | None:

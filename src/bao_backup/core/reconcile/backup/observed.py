@@ -147,6 +147,9 @@ class StartTask(Value, frozen=True, kw_only=True, tag=True):
     target: str = ""
     #: For a copy while the primary target fails: the fallback target that it reads from.
     source: str = ""
+    #: The cluster ID in the manager's last backup, which tells retention whose backups to delete. Empty:
+    #: unknown.
+    cluster_id: str = ""
 
 
 class DeleteRun(Value, frozen=True, kw_only=True, tag=True):
