@@ -53,7 +53,9 @@ def test_a_scheduled_prune_deletes_only_backups_of_the_cluster_that_the_manager_
             options = ("--config", str(site.config), "--secrets", str(site.secrets))
             assert run_command(site, "backup", *options).returncode == 0
         stored = set(site.backups())
-        prune = {"schedule": "@every 2s", "credentialsSecretRef": {"name": "token"}}
+        (site.secrets / "pruner").mkdir()
+        (site.secrets / "pruner" / "accessKeyId").write_text("a folder needs no key")
+        prune = {"schedule": "@every 2s", "credentialsSecretRef": {"name": "pruner"}}
         site.configure(site.document(retention={"maxCount": 1}, prune=prune))
         site.until("the prune", lambda: set(site.backups()) != stored)
         (deleted,) = stored - set(site.backups())
