@@ -88,6 +88,10 @@ class Store(Protocol):
         """List objects like `list`, and also set `archived` on backups. This may be slower."""
         ...
 
+    def read_tags(self, key: str, /) -> Mapping[str, str]:
+        """Return an object's tags, with one request. A store without tags returns none, and sends nothing."""
+        ...
+
     def exempt(self, key: str, until: datetime | None, /) -> bool:
         """Exempt an object from lifecycle rules until at least `until`. None removes the exemption.
 

@@ -59,6 +59,9 @@ class InFolder:
     def list_tiers(self, prefix):
         return map(self._inner, self._store.list_tiers(self._prefix(prefix)))
 
+    def read_tags(self, key):
+        return self._store.read_tags(self._key(key))
+
     def exempt(self, key, until):
         return self._store.exempt(self._key(key), until)
 

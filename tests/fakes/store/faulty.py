@@ -16,7 +16,9 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import ABANDONED_AFTER_SECONDS
 from bao_backup.ports import Store
 
-Method = Literal["put", "create", "replace", "get", "head", "list", "delete", "sweep", "describe", "exempt"]
+Method = Literal[
+    "put", "create", "replace", "get", "head", "list", "delete", "sweep", "describe", "read_tags", "exempt"
+]
 T = TypeVar("T")
 
 
@@ -95,6 +97,10 @@ class FaultyStore:
     def list_tiers(self, prefix: str) -> Iterator[Stored]:
         """Delegate to the inner store. Faults of `list` apply."""
         return self._listed(prefix, self._store.list_tiers(prefix))
+
+    def read_tags(self, key: str) -> Mapping[str, str]:
+        """Delegate to the inner store, unless a fault is due."""
+        return self._run(self._due("read_tags", key), lambda: self._store.read_tags(key))
 
     def exempt(self, key: str, until: datetime | None) -> bool:
         """Delegate to the inner store, unless a fault is due."""

@@ -17,7 +17,7 @@ from bao_backup.core.errors.storage import (
     ObjectNotFoundError,
     StorageError,
 )
-from bao_backup.core.storage.facts import StoreFacts
+from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_PINNED, StoreFacts
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import ABANDONED_AFTER_SECONDS, MIB, check_key, check_prefix
 
@@ -45,6 +45,8 @@ class MemoryStore:
         self.archived: set[str] = set()
         #: The keys of objects that are exempt from lifecycle rules.
         self.exempted: set[str] = set()
+        #: The tags with which all objects were written.
+        self.tags: Mapping[str, str] = {}
         #: The facts that `describe` returns.
         self.facts = StoreFacts(versioning=False, lock=locked_for is not None, lifecycle=())
 
@@ -101,6 +103,12 @@ class MemoryStore:
     def list_tiers(self, prefix: str) -> Iterator[Stored]:
         """List the objects, and flag those whose keys are in `archived`."""
         return (replace(stored, archived=stored.key in self.archived) for stored in self.list(prefix))
+
+    def read_tags(self, key: str) -> Mapping[str, str]:
+        """Return `tags`. In those of an exempted object, the expiry tag has changed."""
+        self.head(key)
+        is_retagged = EXPIRY_TAG in self.tags and key in self.exempted
+        return {**self.tags, EXPIRY_TAG: EXPIRY_TAG_PINNED} if is_retagged else self.tags
 
     def exempt(self, key: str, until: datetime | None) -> bool:
         """Add the key to `exempted`, or remove it if `until` is None."""

@@ -4,19 +4,19 @@ All other requests are forwarded. A policy request is forwarded too, so that Azu
 Azurite responds with 501 to a valid one, and with 403 otherwise. (With a shared access signature it responds
 with 500, because its permission table has no row for this request.) Source: Azure Storage REST API Reference,
 "Set Blob Immutability Policy".
+
+A blob cannot be deleted while its policy is active. Overwriting it makes a new version, which has no policy.
+Source: Azure Storage documentation, "Version-level WORM policies".
 """
 
 from __future__ import annotations
 
-from contextlib import closing
 from dataclasses import dataclass
+from email.utils import parsedate_to_datetime
 
-from tests.harness.client import connect
-from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
+from tests.harness.http_server import HttpRequest, HttpResponse
 from tests.harness.storage.azurite import ACCOUNT, Azurite
-
-#: Headers that apply to a single connection, and are therefore not forwarded.
-_CONNECTION_HEADERS = {"connection", "transfer-encoding", "keep-alive", "date", "server"}
+from tests.harness.storage.locking_proxy import LockingProxy
 
 
 @dataclass(frozen=True)
@@ -29,25 +29,28 @@ class Policy:
     version: str = ""
 
 
-class Immutable(HttpServer):
+class Immutable(LockingProxy):
     """A container with version-level immutability. With `heeds=False`, it acts like one without locks."""
 
-    def __init__(self, azurite: Azurite, *, heeds: bool = True) -> None:
-        self._azurite, self._heeds = azurite, heeds
+    def __init__(self, azurite: Azurite, *, heeds: bool = True, allows_tags: bool = True) -> None:
+        self._heeds, self._allows_tags = heeds, allows_tags
         self.policies: list[Policy] = []
-        super().__init__(self._pass_on)
+        super().__init__(azurite.url)
         self.url = f"{self.url}/{ACCOUNT}"
 
-    def _pass_on(self, request: HttpRequest) -> HttpResponse:
-        with closing(connect(self._azurite.url, timeout=60)) as connection:
-            connection.request(request.method, request.target, body=request.body, headers=request.headers)
-            answer = connection.getresponse()
-            content = answer.read()
-        if "comp=immutabilityPolicies" in request.target and answer.status in (500, 501):
+    def answer(self, request: HttpRequest) -> HttpResponse:
+        """Handle policies, and forward everything else."""
+        blob, operation = _blob_of(request), request.query.get("comp")
+        if request.method == "DELETE" and self.is_locked(blob):
+            return _refusal(409, "BlobImmutableDueToPolicy")
+        if operation == "tags" and not self._allows_tags:
+            return _refusal(403, "AuthorizationPermissionMismatch")
+        response = self.forward(request)
+        if operation == "immutabilityPolicies" and response.status in (500, 501):
             return HttpResponse(200, headers=self.lock(request))
-        ours = _CONNECTION_HEADERS if request.method == "HEAD" else {*_CONNECTION_HEADERS, "content-length"}
-        headers = {name: value for name, value in answer.getheaders() if name.lower() not in ours}
-        return HttpResponse(answer.status, content, headers)
+        if response.status == 201 and operation in (None, "blocklist"):
+            self.locks.pop(blob, None)
+        return response
 
     def lock(self, request: HttpRequest) -> dict[str, str]:
         """Record the requested policy, and return the response headers."""
@@ -56,5 +59,15 @@ class Immutable(HttpServer):
         mode = request.headers["x-ms-immutability-policy-mode"]
         until = request.headers["x-ms-immutability-policy-until-date"]
         version = request.query.get("versionid", "")
-        self.policies.append(Policy(request.path.split("/", 3)[3], mode, until, version))
+        self.policies.append(Policy(_blob_of(request), mode, until, version))
+        self.locks[_blob_of(request)] = parsedate_to_datetime(until)
         return {"x-ms-immutability-policy-mode": mode, "x-ms-immutability-policy-until-date": until}
+
+
+def _blob_of(request: HttpRequest) -> str:
+    """Return the path without the account and the container."""
+    return "/".join(request.path.split("/")[3:])
+
+
+def _refusal(status: int, code: str) -> HttpResponse:
+    return HttpResponse(status, f"<Error><Code>{code}</Code></Error>", {"x-ms-error-code": code})

@@ -138,7 +138,7 @@ class ResumableService(HttpServer):
 
     def head(self, path: str, _body: bytes, _extent: str) -> tuple[int, dict[str, str], str]:
         """Respond with an object's size and generation."""
-        found = self.objects.get(urlsplit(path).path.partition("/bucket/")[2])
+        found = self.objects.get(unquote(urlsplit(path).path).partition("/bucket/")[2])
         if found is None:
             return 404, {}, ""
         headers = {

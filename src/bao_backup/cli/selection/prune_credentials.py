@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from bao_backup.cli.selection.cluster import ClusterSelection, resolve_secrets_folder
-from bao_backup.core.errors.storage import StorageDeniedError
+from bao_backup.core.errors.storage import ObjectLockedError, StorageDeniedError
 from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.ports import Store
@@ -49,6 +49,8 @@ class _StoreWithPruneSecret:
         """Delete like `Store.delete`, with the `prune` Secret if the store's own credentials may not."""
         try:
             self._store.delete(key)
+        except ObjectLockedError:
+            raise  # a lock holds for any credentials
         except StorageDeniedError as error:
             if not os.path.isdir(self._folder):
                 hint = f"only the prune Secret may delete: run this where {self._folder} exists, too"

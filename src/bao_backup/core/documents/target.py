@@ -39,6 +39,8 @@ from bao_backup.core.documents.schema.checks import (
 from bao_backup.core.documents.schema.part import SIZE, STORED_DEFAULT, DocumentPart, with_rule
 from bao_backup.core.documents.schema.rules import IsSet, OneOf, Rule, only_if
 from bao_backup.core.plain_http import EXPECTED_HTTPS_TARGET, is_remote_plain_http
+from bao_backup.core.retention.holds import is_pin_or_mark, pin_keys
+from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_PINNED
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.providers.s3 import DEFAULT_REGION
 from bao_backup.core.storage.settings import MIN_BANDWIDTH, LockMode
@@ -291,6 +293,23 @@ class Target(DocumentPart, frozen=True, kw_only=True):
     def lock_days(self) -> int:
         """The number of days for which each object is locked. 0: no lock."""
         return self.object_lock.days if self.object_lock else 0
+
+    def lock_for(self, key: str) -> ObjectLock | None:
+        """Return the lock that the new object `key` gets, if any.
+
+        Pins and marks stay unlocked where a lock would block `unpin`, `accept` and `verify`.
+        """
+        must_stay_deletable = self.provider.facts.traits.lock_blocks_deletion and is_pin_or_mark(key)
+        return None if must_stay_deletable else self.object_lock
+
+    def tags_for(self, key: str) -> dict[str, str]:
+        """Return the tags of the new object `key`.
+
+        A pin is exempt from lifecycle rules from the start, so extending one needs no further exemption.
+        """
+        if EXPIRY_TAG in self.tags and pin_keys([key]):
+            return {**self.tags, EXPIRY_TAG: EXPIRY_TAG_PINNED}
+        return dict(self.tags)
 
     def locked_until(self, uploaded: datetime) -> datetime:
         """Return when the lock expires on an object whose upload started at `uploaded`.

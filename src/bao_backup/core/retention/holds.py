@@ -4,7 +4,7 @@ A hold is released by deleting its pin or mark, so write permission alone cannot
 `unpinned` attestation records that deletion, and makes `copy` repeat it in a secondary target.
 
 A store's lifecycle rules do not know about holds. `rule_deletes_before` and `can_exempt_pin` decide whether
-such a rule endangers a pinned backup.
+such a rule may endanger a pinned backup.
 """
 
 from __future__ import annotations
@@ -142,6 +142,11 @@ def pin_keys(attestations: Iterable[str]) -> list[str]:
     return [attestation_key(*name) for name in parse_attestation_keys(attestations, {PINNED})]
 
 
+def is_pin_or_mark(key: str) -> bool:
+    """Whether the key is that of a pin or a mark, which is deleted while its backup stays."""
+    return bool(parse_attestation_keys([key], {PINNED, AttestationKind.DAMAGED, *MARK_KINDS}))
+
+
 def marked_backups(backups: Iterable[StoredBackup], now: datetime) -> list[StoredBackup]:
     """Return the backups with a mark in force. Backups dated in the future are ignored."""
     return [backup for backup in backups if backup.marked and backup.taken <= now]
@@ -174,9 +179,18 @@ def _format_attribution(prefix: str, by: str, time: datetime | None, reason: str
 
 
 def rule_deletes_before(rule: ExpiryRule, backup: StoredBackup, until: datetime) -> bool:
-    """Whether the lifecycle rule would delete the backup before `until`, if nothing exempts it."""
+    """Whether the lifecycle rule would delete the backup before `until`, if nothing exempts it.
+
+    The rule's tags and unknown conditions are assumed to match.
+    """
+    has_name = backup.key.startswith(rule.prefix) and backup.key.endswith(rule.suffixes)
+    has_size = rule.larger_than < backup.size < rule.smaller_than
+    if rule.archive or not (has_name and has_size):
+        return False
     expires_earlier = (until - backup.modified) / timedelta(days=1) > rule.days
-    return not rule.archive and backup.key.startswith(rule.prefix) and expires_earlier
+    if rule.created_before:
+        return expires_earlier and backup.modified.isoformat() < rule.created_before
+    return expires_earlier and rule.date < until.isoformat()
 
 
 def can_exempt_pin(rule: ExpiryRule, until: datetime) -> bool:

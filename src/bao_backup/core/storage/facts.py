@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from enum import StrEnum
 
 from bao_backup.core.formatting import format_count
@@ -44,6 +45,15 @@ class ExpiryRule(Value, frozen=True, kw_only=True):
     conditional: bool = False
     #: The tags that an object must have, as keys and values.
     tags: frozenset[tuple[str, str]] = frozenset()
+    #: An object's size must be between these two, in bytes.
+    larger_than: int = -1
+    smaller_than: int = sys.maxsize
+    #: An object's key must end with one of these.
+    suffixes: tuple[str, ...] = ("",)
+    #: The rule applies only to objects from before this date. Empty: to objects of any date.
+    created_before: str = ""
+    #: Whether the rule has a further condition that a listing cannot answer, such as a storage class.
+    has_unknown_condition: bool = False
     #: The date on which the rule acts, regardless of an object's age. If it is set, `days` is 0.
     date: str = ""
     #: The archive class that it moves objects to. Empty: it deletes them.

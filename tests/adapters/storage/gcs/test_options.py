@@ -13,6 +13,8 @@ from tests.harness.storage.gcs_identities import AccountKey
 from tests.harness.storage.gcs_uploads import ResumableService
 
 from bao_backup.adapters.storage import open_store
+from bao_backup.core.attestations.statement import AttestationKind
+from bao_backup.core.catalog.names import attestation_key
 from bao_backup.core.documents.target import ObjectLock
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import StoredDiffersError
@@ -77,6 +79,21 @@ def test_uploads_set_the_configured_retention_mode_and_period_on_snapshot_and_re
             assert before <= sent.locked_until - timedelta(days=3) <= datetime.now(UTC)
             until = sent.locked_until.isoformat().replace("+00:00", "Z")
             assert service.object_metadata[sent.key]["retention"] == {"mode": word, "retainUntilTime": until}
+
+
+@pytest.mark.parametrize("kind", [*AttestationKind, "pinned"])
+def test_of_the_objects_beside_a_backup_only_pins_and_marks_are_left_unlocked(kind: str) -> None:
+    """S3 locks all of them, since it lets a locked object be deleted."""
+    key = attestation_key("a/2026-01-01T00-00-00Z-0a1b2c3d.snap.age", kind, datetime.now(UTC))
+    lock = ObjectLock(mode=LockMode.COMPLIANCE, days=3)
+    with ResumableService() as service:
+        opened(service, object_lock=lock).create(key, b"{}")
+        is_locked = "retention" in service.object_metadata[key]
+    assert is_locked == (kind not in {"pinned", "shrunk", "forked", "damaged"})
+    assert target_with(Provider.AZURE, bucket="b", object_lock=lock).lock_for(key) == (
+        lock if is_locked else None
+    )
+    assert target_with(Provider.S3, bucket="b", object_lock=lock).lock_for(key) == lock
 
 
 @pytest.mark.parametrize("key", ["body", "receipt"])

@@ -17,7 +17,7 @@ from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.http.request import HttpResponse, parse_xml
 from bao_backup.adapters.storage.object_store.conditional_writes import normalize_etag
 from bao_backup.adapters.storage.object_store.pages import ListingPage, clamp_listed_time, list_pages
-from bao_backup.adapters.storage.object_store.tiers import update_expiry_tag
+from bao_backup.adapters.storage.object_store.tiers import parse_tags, update_expiry_tag
 from bao_backup.core.bounds import parse_bounded_size
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.objects import Stored
@@ -98,17 +98,24 @@ class AzureTiers(NamedTuple):
             "Hot",
         )
 
+    def read_tags(self, key: str) -> dict[str, str]:
+        """Fetch a blob's tags."""
+        return parse_tags(self._fetch_tags(key))
+
     def exempt(self, key: str, until: datetime | None) -> bool:
         """Exempt a blob from lifecycle rules, or remove the exemption if `until` is None.
 
         This changes the value of the blob's `EXPIRY_TAG`, on which a rule may filter. Returns False, and
         changes nothing, if the blob does not have that tag.
         """
+        tags = self._fetch_tags(key)
+        return update_expiry_tag(tags, until, partial(self._put_tags, key, tags))
+
+    def _fetch_tags(self, key: str) -> ET.Element:
         try:
-            tags = parse_xml(self.request("tag", "GET", key, {"comp": "tags"}, b"").body)
+            return parse_xml(self.request("tag", "GET", key, {"comp": "tags"}, b"").body)
         except ValueError as error:
             raise StorageError(self.translator.format_action("inspect", key), str(error)) from error
-        return update_expiry_tag(tags, until, partial(self._put_tags, key, tags))
 
     def _put_tags(self, key: str, tags: ET.Element) -> None:
         self.request("tag", "PUT", key, {"comp": "tags"}, ET.tostring(tags, "utf-8", xml_declaration=True))

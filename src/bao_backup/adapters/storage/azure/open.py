@@ -148,9 +148,10 @@ def open_azure(
         delete_if_unchanged=lambda stored: _delete_blob(requests, stored.key, stored.etag),
         list_page=partial(_list_page, requests),
         validate_key=lambda key: check_key_unaltered(key, AZURE.traits.altered_key_pattern),
-        lock=partial(_lock_blob, requests) if target.object_lock else None,
+        lock=partial(_lock_blob, requests),
         describe=partial(_fetch_facts, requests),
         tiers=tiers,
+        read_tags=tiers.read_tags,
         exempt=tiers.exempt,
     )
     return AzureContainer(handle, requests)
@@ -228,12 +229,14 @@ def _send_checked(requests: AzureRequests, verb: str, key: str, request: BlobReq
     return call_with_retries(attempt, requests.target)
 
 
-def _lock_blob(requests: AzureRequests, stored: Stored, until: datetime) -> datetime:
-    """Lock this version of the blob, and check that the service confirms it.
+def _lock_blob(requests: AzureRequests, stored: Stored, until: datetime) -> datetime | None:
+    """Lock this version of the blob if the target asks for that, and check that the service confirms it.
 
     Source: Azure Storage REST API Reference, "Set Blob Immutability Policy".
     """
-    lock = requests.target.object_lock
+    lock = requests.target.lock_for(stored.key)
+    if lock is None:
+        return None
     query = {"comp": "immutabilityPolicies"}
     if stored.version:
         query["versionid"] = stored.version
@@ -242,7 +245,7 @@ def _lock_blob(requests: AzureRequests, stored: Stored, until: datetime) -> date
         _blob_url(requests, stored.key),
         query,
         {
-            "x-ms-immutability-policy-mode": LOCK_MODES[lock.mode] if lock else "",
+            "x-ms-immutability-policy-mode": LOCK_MODES[lock.mode],
             "x-ms-immutability-policy-until-date": f"{until:%a, %d %b %Y %H:%M:%S} GMT",
         },
     )

@@ -125,6 +125,10 @@ class FolderStore:
         """List the objects like `list`, since a folder has no tiers."""
         return self.list(prefix)
 
+    def read_tags(self, _key: str, /) -> Mapping[str, str]:
+        """Return no tags: files have none."""
+        return {}
+
     def exempt(self, _key: str, _until: datetime | None, /) -> bool:
         """Do nothing: a folder has no lifecycle rules."""
         return False

@@ -16,7 +16,9 @@ from bao_backup.core.errors import storage as storage_errors
 from bao_backup.core.errors.storage import StorageDeniedError, StorageLoginError
 
 _HELD = ErrorMeaning(
-    storage_errors.ObjectLockedError, "the object is protected by a hold", "release the hold"
+    storage_errors.ObjectLockedError,
+    "the object is protected by a hold",
+    "release the hold, which requires the storage.objects.update permission",
 )
 _REQUESTER_PAYS = ErrorMeaning(
     StorageDeniedError,

@@ -18,6 +18,9 @@ _ABANDONED_UPLOAD_RULES = (ExpiryRule(id="of Google", days=7),)
 _BASIC_CONDITIONS = {"age", "matchesPrefix", "isLive"}
 _IMMEDIATE_CONDITIONS = _BASIC_CONDITIONS | {"createdBefore", "matchesSuffix", "matchesStorageClass"}
 
+#: The conditions that an `ExpiryRule` represents. Only a `numNewerVersions` of 0 gets that far.
+_KNOWN_CONDITIONS = _BASIC_CONDITIONS | {"createdBefore", "matchesSuffix", "numNewerVersions"}
+
 
 class _Versioning(msgspec.Struct):
     enabled: bool = False
@@ -96,7 +99,7 @@ def _to_store_facts(bucket: _Bucket) -> StoreFacts:
             prefix
             for rule in bucket.lifecycle.rule
             if _deletes_old_versions(rule)
-            for prefix in _rule_prefixes(rule)
+            for prefix in _patterns(rule, "matchesPrefix")
         ),
         encryption=bucket.encryption.default_kms_key_name or "Google-managed keys",
     )
@@ -112,10 +115,18 @@ def _to_expiry_rules(rule: _Rule) -> list[ExpiryRule]:
     age = rule.condition.get("age", 0 if rule.condition.keys() <= _IMMEDIATE_CONDITIONS else None)
     if rule.action.type != "Delete" or not isinstance(age, int) or _spares_live_objects(rule):
         return []
-    conditional = bool(rule.condition.keys() - _BASIC_CONDITIONS)
     return [
-        ExpiryRule(prefix=prefix, days=age, conditional=conditional, date=date, spares=SparedPins.ENDLESS)
-        for prefix in _rule_prefixes(rule)
+        ExpiryRule(
+            prefix=prefix,
+            days=age,
+            conditional=bool(rule.condition.keys() - _BASIC_CONDITIONS),
+            suffixes=_patterns(rule, "matchesSuffix"),
+            created_before=str(rule.condition.get("createdBefore", "")),
+            has_unknown_condition=bool(rule.condition.keys() - _KNOWN_CONDITIONS),
+            date=date,
+            spares=SparedPins.ENDLESS,
+        )
+        for prefix in _patterns(rule, "matchesPrefix")
     ]
 
 
@@ -132,6 +143,7 @@ def _deletes_old_versions(rule: _Rule) -> bool:
     return rule.action.type == "Delete" and is_by_time and not rule.condition.get("isLive")
 
 
-def _rule_prefixes(rule: _Rule) -> list[str]:
-    prefixes = rule.condition.get("matchesPrefix")
-    return [str(prefix) for prefix in prefixes] if isinstance(prefixes, list) and prefixes else [""]
+def _patterns(rule: _Rule, condition: str) -> tuple[str, ...]:
+    """Return the rule's prefixes or suffixes. Without any, it has the empty one, which every key has."""
+    patterns = rule.condition.get(condition)
+    return tuple(map(str, patterns)) if isinstance(patterns, list) and patterns else ("",)

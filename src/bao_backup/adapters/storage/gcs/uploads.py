@@ -80,7 +80,7 @@ class GcsUploads:
 
     def put(self, key: str, chunks: Iterator[bytes]) -> CreatedObject:
         """Stream chunks as a resumable upload, with one part in memory. A failure leaves no object."""
-        metadata = self._build_metadata(datetime.now(UTC))
+        metadata = self._build_metadata(key, datetime.now(UTC))
         digest = hashlib.md5(usedforsecurity=False)
         part_size = max(self._target.part_size // PART_ALIGNMENT_BYTES, 1) * PART_ALIGNMENT_BYTES
         created = None
@@ -136,7 +136,7 @@ class GcsUploads:
             f"uploadType=multipart&ifGenerationMatch={generation}&name={quote(key, safe='')}"
         )
         digest = hashlib.md5(body, usedforsecurity=False).digest()
-        metadata = {**self._build_metadata(datetime.now(UTC)), "md5Hash": _base64(digest)}
+        metadata = {**self._build_metadata(key, datetime.now(UTC)), "md5Hash": _base64(digest)}
         boundary = secrets.token_hex(16)
         headers = {"Content-Type": f"multipart/related; boundary={boundary}"}
         request_body = _encode_multipart(boundary, msgspec.json.encode(metadata), body)
@@ -157,7 +157,7 @@ class GcsUploads:
         self._verify_created(created, key, digest)
         return created
 
-    def _build_metadata(self, now: datetime) -> dict[str, object]:
+    def _build_metadata(self, key: str, now: datetime) -> dict[str, object]:
         """Build a new object's metadata. Source: Cloud Storage documentation, "Objects: insert"."""
         target = self._target
         metadata: dict[str, object] = {}
@@ -165,9 +165,9 @@ class GcsUploads:
             metadata["storageClass"] = target.storage_class
         if target.metadata:
             metadata["metadata"] = target.metadata
-        if target.object_lock:
+        if lock := target.lock_for(key):
             metadata["retention"] = {
-                "mode": LOCK_MODES[target.object_lock.mode],
+                "mode": LOCK_MODES[lock.mode],
                 "retainUntilTime": f"{target.locked_until(now):%Y-%m-%dT%H:%M:%SZ}",
             }
         return metadata
@@ -182,7 +182,7 @@ class GcsUploads:
             error = StoredDiffersError(
                 self._format_action(key), "the store's MD5 does not match the uploaded data"
             )
-        elif self._target.object_lock and (
+        elif self._target.lock_for(key) and (
             created.retention is None or not created.retention.retain_until_time
         ):
             error = StorageError(

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 import obstore
 from isal.isal_zlib import crc32
@@ -37,23 +37,20 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-class ObjectOptions(NamedTuple):
-    """The options for each new object of a store."""
-
-    attributes: Mapping[str, str] | None
-    tags: Mapping[str, str] | None
-
-
 class SmallObjects:
     """Writes small objects into one bucket. Thread-safe."""
 
     def __init__(
-        self, client: ObjectStore, translator: ErrorTranslator, options: ObjectOptions, target: Target
+        self,
+        client: ObjectStore,
+        translator: ErrorTranslator,
+        attributes: Mapping[str, str] | None,
+        target: Target,
     ) -> None:
         self._target = target
         self.client = client
         self._translator = translator
-        self._options = options
+        self._attributes = attributes
         #: False once the store has rejected preconditions as unsupported.
         self.conditional = True
 
@@ -130,13 +127,12 @@ class SmallObjects:
         return None
 
     def _write(self, key: str, body: bytes, mode: PutMode) -> PutResult:
-        options = self._options
         return obstore.put(
             self.client,
             key,
             body,
-            attributes=dict(options.attributes) if options.attributes else None,
-            tags=dict(options.tags) if options.tags else None,
+            attributes=dict(self._attributes) if self._attributes else None,
+            tags=self._target.tags_for(key) or None,
             mode=mode,
             use_multipart=False,
         )

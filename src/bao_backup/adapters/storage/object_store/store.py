@@ -16,7 +16,6 @@ from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.http.connection import BLACKHOLE_PROXY_URL, call_with_retries
 from bao_backup.adapters.storage.object_store.chunks import ChunkSource, close_iterator
 from bao_backup.adapters.storage.object_store.conditional_writes import (
-    ObjectOptions,
     SmallObjects,
     find_written_object,
     normalize_etag,
@@ -53,8 +52,8 @@ _BROKEN_PAGINATION_HINT = "upgrade the store: its pagination is broken"
 Sweep = Callable[[str, float], int]
 #: Takes keys and a function that deletes one object. Returns the errors of the keys that may still exist.
 DeleteMany = Callable[[Sequence[str], Callable[[str], None]], Mapping[str, StorageError]]
-#: Locks a new object until the given time, or leaves that to the bucket. Returns when the lock expires, or
-#: raises StorageError.
+#: Locks a new object until the given time, or leaves that to the bucket. Returns when the lock expires, if
+#: there is one, or raises StorageError.
 Lock = Callable[[Stored, datetime], datetime | None]
 
 
@@ -84,6 +83,7 @@ class ObjectStoreHandle(NamedTuple):
     now: Callable[[str], datetime | None] = lambda _folder: None
     #: None: the store has no archive tier.
     tiers: Tiers | None = None
+    read_tags: Callable[[str], Mapping[str, str]] = lambda _key: {}
     exempt: Exempt = lambda _key, _until: False
     #: Returns another client for this upload, or None. It may read ahead in the source.
     upload_client: Callable[[str, ChunkSource], ObjectStore | None] | None = None
@@ -113,8 +113,7 @@ class CloudStore:
         self._target = target
         class_attribute = {"Storage-Class": target.storage_class} if target.storage_class else {}
         self._attributes = {**class_attribute, **target.metadata} or None
-        options = ObjectOptions(self._attributes, target.tags)
-        self._small_objects = SmallObjects(handle.client, handle.translator, options, target)
+        self._small_objects = SmallObjects(handle.client, handle.translator, self._attributes, target)
 
     @property
     def location(self) -> str:
@@ -318,6 +317,10 @@ class CloudStore:
         if self._tiers is None:
             return self.list(prefix)
         return self._tiers.list(f"{folder}/" if folder else "")
+
+    def read_tags(self, key: str) -> Mapping[str, str]:
+        """Fetch an object's tags, if the provider has tags."""
+        return self._handle.read_tags(self._validate_key(key))
 
     def exempt(self, key: str, until: datetime | None) -> bool:
         """Exempt an object from lifecycle rules, using the provider's tag or hold."""

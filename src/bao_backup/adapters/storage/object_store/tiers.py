@@ -71,6 +71,11 @@ def _is_needed_for_restore(key: str, backup_key: str) -> bool:
     )
 
 
+def parse_tags(tags: ET.Element) -> dict[str, str]:
+    """Return the keys and values of all S3 or Azure tags below an element."""
+    return {tag.findtext("Key", ""): tag.findtext("Value", "") for tag in tags.iter("Tag")}
+
+
 def update_expiry_tag(tags: ET.Element, until: datetime | None, save: Callable[[], object]) -> bool:
     """Set `EXPIRY_TAG` in an S3 or Azure tag set, in place, to control whether lifecycle rules apply.
 

@@ -6,11 +6,13 @@ Source: Amazon S3 API Reference, "GetBucketVersioning", "GetObjectLockConfigurat
 
 from __future__ import annotations
 
+import sys
 from xml.etree import ElementTree as ET
 
 from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.http.connection import call_with_retries
 from bao_backup.adapters.storage.http.request import HttpResponse
+from bao_backup.adapters.storage.object_store.tiers import parse_tags
 from bao_backup.adapters.storage.s3.client import S3Requests
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError, StorageRegionError
@@ -142,7 +144,7 @@ def _parse_rules(lifecycle: ET.Element, *actions: str) -> tuple[ExpiryRule, ...]
         prefixes = (rule.findtext(path) for path in ("Filter/And/Prefix", "Filter/Prefix", "Prefix"))
         prefix = next((text for text in prefixes if text), "")
         conditions = {part.tag for part in rule.iterfind("Filter//*")} - {"And", "Prefix"}
-        tags = {(tag.findtext("Key", ""), tag.findtext("Value", "")) for tag in rule.iter("Tag")}
+        tags = parse_tags(rule).items()
         for action in (child for child in rule if child.tag in actions):
             days = (
                 action.findtext("Days")
@@ -160,6 +162,8 @@ def _parse_rules(lifecycle: ET.Element, *actions: str) -> tuple[ExpiryRule, ...]
                         days=int(days) if days.isdecimal() else 0,
                         conditional=bool(conditions),
                         tags=frozenset(tags),
+                        larger_than=_parse_size(rule, "ObjectSizeGreaterThan", -1),
+                        smaller_than=_parse_size(rule, "ObjectSizeLessThan", sys.maxsize),
                         date=date,
                         archive=storage_class,
                         spares=SparedPins.ALL
@@ -168,6 +172,11 @@ def _parse_rules(lifecycle: ET.Element, *actions: str) -> tuple[ExpiryRule, ...]
                     )
                 )
     return tuple(rules)
+
+
+def _parse_size(rule: ET.Element, condition: str, default: int) -> int:
+    size = rule.findtext(f"Filter//{condition}", "")
+    return int(size) if size.isdecimal() else default
 
 
 def _version_expiry_prefixes(lifecycle: ET.Element) -> tuple[str, ...]:

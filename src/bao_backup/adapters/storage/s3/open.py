@@ -209,6 +209,7 @@ def _open_in_region(
         describe=partial(_fetch_facts, requests, target, translator, locks),
         now=partial(_fetch_store_time, requests, target),
         tiers=tiers,
+        read_tags=tiers.read_tags,
         exempt=tiers.exempt,
         upload_client=partial(choose_crc64_client, requests, config, connect) if has_verified_tls else None,
         fallback_client=fallback_client,

@@ -22,7 +22,7 @@ from bao_backup.adapters.storage.object_store.pages import (
     page_query,
     parse_listing_page,
 )
-from bao_backup.adapters.storage.object_store.tiers import update_expiry_tag
+from bao_backup.adapters.storage.object_store.tiers import parse_tags, update_expiry_tag
 from bao_backup.adapters.storage.s3.client import XML_NAMESPACE, S3Requests
 from bao_backup.core.catalog.names import BACKUP_SUFFIXES
 from bao_backup.core.documents.target import Target
@@ -82,14 +82,21 @@ class S3Tiers:
             request,
         )
 
+    def read_tags(self, key: str) -> dict[str, str]:
+        """Fetch an object's tags."""
+        return parse_tags(self._fetch_tags(key))
+
     def exempt(self, key: str, until: datetime | None) -> bool:
         """Exempt an object from lifecycle rules, or remove the exemption if `until` is None.
 
         This changes the value of the object's `EXPIRY_TAG`, on which a rule may filter. Returns False, and
         changes nothing, if the object does not have that tag.
         """
-        tags = self._request_with_retries("tag", "GET", key, {"tagging": ""})
+        tags = self._fetch_tags(key)
         return update_expiry_tag(tags, until, partial(self._put_tags, key, tags))
+
+    def _fetch_tags(self, key: str) -> ET.Element:
+        return self._request_with_retries("tag", "GET", key, {"tagging": ""})
 
     def _put_tags(self, key: str, tags: ET.Element) -> None:
         tags.set("xmlns", XML_NAMESPACE)

@@ -32,5 +32,12 @@ AZURE = ProviderFacts(
     # Azure drops the blocks of an unfinished upload after a week. It turns a backslash into a slash, and
     # drops dots at the end of a folder's name or a blob's (Azure Storage documentation, "Naming and
     # referencing containers, blobs, and metadata").
-    traits=StoreTraits(parts=True, sweeps=False, aborts=False, altered_key_pattern=r"\\|\.(?:/|$)"),
+    traits=StoreTraits(
+        parts=True,
+        sweeps=False,
+        aborts=False,
+        altered_key_pattern=r"\\|\.(?:/|$)",
+        lock_blocks_deletion=True,
+        reports_lifecycle_rules=False,
+    ),
 )

@@ -20,6 +20,12 @@ class StoreTraits(NamedTuple):
     aborts: bool = True
     #: Keys that match this regular expression are rejected, because the store would alter them.
     altered_key_pattern: str = ""
+    #: Whether the store may refuse to delete a locked object. Otherwise it hides it behind a delete marker.
+    lock_blocks_deletion: bool = False
+    #: Whether `exempt` sets an object hold, which blocks the object's deletion. Otherwise it changes a tag.
+    exempts_by_hold: bool = False
+    #: Whether `describe` can ever return the lifecycle rules.
+    reports_lifecycle_rules: bool = True
 
 
 class ProviderFacts(NamedTuple):

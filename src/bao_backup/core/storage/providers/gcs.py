@@ -21,5 +21,5 @@ GCS = ProviderFacts(
     login_method="gcp",
     identity_annotations=("iam.gke.io/gcp-service-account",),
     # Unfinished resumable uploads are invisible, and Google removes them after a week.
-    traits=StoreTraits(sweeps=False),
+    traits=StoreTraits(sweeps=False, lock_blocks_deletion=True, exempts_by_hold=True),
 )
