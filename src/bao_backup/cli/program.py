@@ -66,11 +66,12 @@ Environment:
 
 \b
 Exit codes:
-  0  success                          5  storage error
-  1  wrong configuration or usage     6  verification failed
-  2  login failed                     7  interrupted
-  3  no leader                        8  internal error
-  4  snapshot or restore call failed  9  restore outcome unknown
+  0  success                           6  verification failed
+  1  wrong configuration or usage      7  interrupted
+  2  login failed                      8  internal error
+  3  no leader                         9  restore outcome unknown
+  4  snapshot or restore call failed  10  done, but a guarantee failed
+  5  storage error
 """
 
 

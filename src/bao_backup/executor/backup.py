@@ -25,6 +25,7 @@ from bao_backup.executor.targets.nesting import describe_nesting
 from bao_backup.flows.backup.diagnosis import TargetDiagnosis, diagnose_target
 from bao_backup.flows.backup.run import BackupFlow, CompletedBackup, RetryPolicy
 from bao_backup.flows.retention.continuity import InventoryWatch
+from bao_backup.flows.retention.pins import retry_exemptions
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Clock, Reporter, Store
 from bao_backup.wiring import (
@@ -111,12 +112,14 @@ def execute_backup(
             )
             with_warnings = replace(completed, warnings=warnings + diagnosis.warnings)
             result = _finish_backup(settings, with_warnings, diagnosis, store, bao, context, trusted)
+            # After retention, which must not wait for a store that fails to tag.
+            unexempted = retry_exemptions(store, settings.target, diagnosis.backups, context)
             expiries = (
                 *bao.lifetimes().expiries,
                 *store_credential_expiries(settings.target, settings.credentials, environment),
                 *signing_key_expiries(settings, signing_key),
             )
-            return replace(result, expiries=sort_expiries(expiries))
+            return replace(result, warnings=(*result.warnings, *unexempted), expiries=sort_expiries(expiries))
 
         return completed, finish
 

@@ -14,8 +14,7 @@ from bao_backup.core.catalog.names import pin_key
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.storage import StorageError
-from bao_backup.core.storage.providers import Provider
+from bao_backup.core.errors.storage import PinNotExemptError, StorageError
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.flows.retention.pins import exempt_pinned, pin_backup, remove_exemption, renew_pin
 from bao_backup.flows.retention.release import release_hold
@@ -42,6 +41,8 @@ class PinOutcome(NamedTuple):
     #: Whether no lifecycle rule deletes what was pinned. False if that is unknown.
     is_safe: bool
     warnings: list[str]
+    #: One for each target in which a rule must be expected to delete the backup before its pin ends.
+    errors: list[PinNotExemptError]
 
 
 class _Copy(NamedTuple):
@@ -70,12 +71,14 @@ def _pin_copy(request: PinRequest, copy: _Copy, body: bytes) -> PinOutcome:
     exemption = exempt_pinned(
         copy.store, copy.settings, copy.backup, request.until, tags_are_known=not request.by_url
     )
-    return PinOutcome(exemption.is_safe, list(filter(None, (not_renewed, exemption.warning))))
+    if exemption.error:
+        return PinOutcome(False, list(filter(None, [not_renewed])), [exemption.error])
+    return PinOutcome(exemption.is_safe, list(filter(None, (not_renewed, exemption.warning))), [])
 
 
 def _pin_good_copies(request: PinRequest, outcome: PinOutcome) -> PinOutcome:
     """Pin the good copies of a damaged backup now, since a prune may come before the next copy."""
-    is_safe, warnings = outcome
+    is_safe, warnings, errors = outcome
     has_pinned_copy = False
     for copy in _find_good_copies(request.selected, request.backup.key):
         try:
@@ -87,13 +90,14 @@ def _pin_good_copies(request: PinRequest, outcome: PinOutcome) -> PinOutcome:
         else:
             has_pinned_copy = True
             is_safe &= pinned.is_safe
+            errors += pinned.errors
             warnings += (f"in {copy.store.location}: {warning}" for warning in pinned.warnings)
     if not has_pinned_copy:
         warnings.append(
             "only the damaged file is pinned. If another target has a good copy, pin that one, too, "
             "or retention may delete it"
         )
-    return PinOutcome(is_safe, warnings)
+    return PinOutcome(is_safe, warnings, errors)
 
 
 def _find_good_copies(selected: SelectedBackups, key: str) -> list[_Copy]:
@@ -136,11 +140,11 @@ def unpin(
         )
 
     for form in pinned:
-        if form.is_pinned(now) and target.provider is not Provider.GCS:
+        if form.is_pinned(now) and not target.provider.facts.traits.exempts_by_hold:
             # If the deletion fails, the backup is still pinned, and must stay exempt from lifecycle rules.
             yield delete_pins(form)
             yield remove_exemption(store, target, form, pins_are_deleted=True)
         else:
-            # Google's hold blocks the pin's deletion. An expired pin protects nothing, even if it remains.
+            # An object hold blocks the pin's deletion. An expired pin protects nothing, even if it remains.
             yield remove_exemption(store, target, form)
             yield delete_pins(form)

@@ -248,8 +248,52 @@ def test_policy_pin_and_check_warn_of_a_lifecycle_rule_that_deletes_pinned_backu
     )
     pinned = command("pin", key)
     assert ("after 300 days, despite the pin" in pinned.err, "forever" in pinned.out) == (True, False)
+    assert pinned.code == 10
     line = lifecycle_line(bucket, command)
     assert (line["state"], f"the pinned backup {key}" in line["words"]) == ("Warning", True)
+
+
+def rule_with(condition):
+    """Return a lifecycle configuration that deletes the objects with this condition after 300 days."""
+    rule = f"<Status>Enabled</Status><Filter>{condition}</Filter><Expiration><Days>300</Days></Expiration>"
+    return f"<LifecycleConfiguration><Rule>{rule}</Rule></LifecycleConfiguration>"
+
+
+def test_a_pin_that_a_rule_ignores_is_kept_and_its_json_and_audit_record_say_what_failed(
+    world, bucket, command, monkeypatch
+):
+    trail = world.folder / "audit.log"
+    monkeypatch.setenv("BAO_BACKUP_AUDIT_FILE", str(trail))
+    (key,) = old_backups(world, 1)
+    bucket.rules = rule_with("")
+    pinned = command("pin", key, "--output", "json")
+    result = pinned.json
+    assert (pinned.code, result["exitCode"], result["reason"], result["key"]) == (10, 10, "PinNotExempt", key)
+    assert pinned.err.splitlines() == [pinned.error_line]
+    assert "after 300 days" in result["message"]
+    assert command("list", "--output", "json").json["backups"][0]["pinnedUntil"] == result["pinnedUntil"]
+    assert "PinNotExempt" in trail.read_text().splitlines()[-1]
+
+
+@pytest.mark.parametrize(
+    ("condition", "code"),
+    [
+        ("<Tag><Key>team</Key><Value>blue</Value></Tag>", 10),
+        ("<Tag><Key>team</Key><Value>red</Value></Tag>", 0),
+        ("<ObjectSizeGreaterThan>10</ObjectSizeGreaterThan>", 10),
+        ("<ObjectSizeGreaterThan>9000000</ObjectSizeGreaterThan>", 0),
+        ("<And><Prefix/><ObjectSizeLessThan>10</ObjectSizeLessThan></And>", 0),
+    ],
+)
+def test_pin_fails_only_for_a_rule_whose_condition_the_stored_backup_meets(
+    world, bucket, command, condition, code
+):
+    """The document does not name the backup's tag."""
+    (key,) = old_backups(world, 1)
+    bucket.tags[key] = tag_set("team", "blue")
+    bucket.rules = rule_with(condition)
+    pinned = command("pin", key)
+    assert (pinned.code, bool(pinned.err)) == (code, bool(code))
 
 
 def test_pin_does_not_warn_if_the_lifecycle_rules_are_absent_or_unreadable(world, bucket, command):

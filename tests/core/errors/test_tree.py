@@ -24,7 +24,7 @@ MODULES = {module.name for module in pkgutil.iter_modules(errors.__path__, f"{er
 for _module in sorted(MODULES):
     importlib.import_module(_module)
 #: The exit codes that the design and the README promise.
-EXIT_CODES = range(1, 10)
+EXIT_CODES = range(1, 11)
 #: The modules that contain the manager's decisions and their reasons.
 DECIDING = (
     "reconcile/backup/config_check",
@@ -38,7 +38,7 @@ DECIDING = (
 )
 #: Strings in those modules that look like reasons, but are field values.
 VALUES = {"Backup", "False", "Running", "True", "Unknown"}
-TREE_LINE = re.compile(r"^    ([│ ├└─]*)(\w+Error)(?: (\d))?(?: {2,}(\w+)(?::.*)?)?$", re.MULTILINE)
+TREE_LINE = re.compile(r"^    ([│ ├└─]*)(\w+Error)(?: (\d+))?(?: {2,}(\w+)(?::.*)?)?$", re.MULTILINE)
 
 
 def all_types(root: type[BaoBackupError] = BaoBackupError) -> Iterator[type[BaoBackupError]]:
@@ -118,7 +118,7 @@ def test_the_errors_page_lists_exactly_the_existing_reasons_in_tree_order() -> N
 
 def test_the_errors_page_lists_every_exit_code_in_order_for_scripts() -> None:
     table = PAGE.partition("## For scripts")[2].partition("\n- ")[0]
-    assert [int(code) for code in re.findall(r"^\| (\d) \|", table, re.MULTILINE)] == [0, *EXIT_CODES]
+    assert [int(code) for code in re.findall(r"^\| (\d+) \|", table, re.MULTILINE)] == [0, *EXIT_CODES]
 
 
 def reasons_of_the_manager() -> list[str]:

@@ -18,6 +18,7 @@ from bao_backup.core.errors.storage import (
     StorageDeniedError,
     StorageUnavailableError,
 )
+from bao_backup.core.retention.exemption import Exemption
 from bao_backup.core.storage.facts import EXPIRY_TAG, ExpiryRule, SparedPins, StoreFacts, UnknownFact
 from bao_backup.core.storage.providers import Provider
 from bao_backup.flows.retention.pins import (
@@ -35,6 +36,7 @@ IN_90_DAYS = NOW + timedelta(days=90)
 BY_AGE = ExpiryRule(id="by-age", days=30)
 BY_TAG = ExpiryRule(id="by-tag", days=30, spares=SparedPins.ALL)
 UNLESS_HELD = ExpiryRule(id="unless-held", days=30, spares=SparedPins.ENDLESS)
+SAFE = Exemption(is_safe=True)
 YEARLY = ExpiryRule(id="yearly", days=365)
 
 
@@ -60,6 +62,7 @@ def test_a_denied_lifecycle_exemption_leaves_a_pin_unsafe_and_a_granted_one_make
     """
     memory = MemoryStore()
     memory.facts = StoreFacts(lifecycle=rules)
+    memory.tags = tags or {}
     memory.create(KEY, b"snapshot")
     (backup,) = build_catalog(memory.list("default/prod"), "default/prod")
     store = FaultyStore(memory, [Fault("exempt", StorageDeniedError("tag", "denied", hint="grant this"))])
@@ -69,7 +72,7 @@ def test_a_denied_lifecycle_exemption_leaves_a_pin_unsafe_and_a_granted_one_make
     )
     assert not denied.is_safe
     assert "grant this" in denied.warning if warns else denied.warning is None
-    assert (granted, memory.exempted) == ((True, None), {KEY})
+    assert (granted, memory.exempted) == (SAFE, {KEY})
 
 
 def test_a_damaged_backup_can_be_pinned():
@@ -116,6 +119,7 @@ def pin_and_exempt(held, provider=Provider.S3, tags=TAGGED, until=FOREVER, fault
     """Pin the backup of hour 1 as `pin` does, which lists the backups first. Returns the exemption."""
     backup = held.backup(1)
     held.pin(1, until)
+    held.store.tags = tags
     target = target_with(provider, bucket="bucket", tags=tags)
     return exempt_pinned(FaultyStore(held.store, faults), target, backup, until, tags_are_known=True)
 
@@ -129,11 +133,26 @@ def test_a_pin_exempts_the_snapshot_receipt_signature_marks_and_pins_until_it_is
     for key in (held.key(1), held.key(2)):
         for hour in (30, 31):
             held.store.create(attestation_key(key, kind, at(hour)), b"{}")
-    assert pin_and_exempt(held) == (True, None)
+    assert pin_and_exempt(held) == SAFE
     backup = held.backup(1)
     assert held.store.exempted == {backup.key, receipt_key(backup.key), *backup.attestations}
     assert remove_exemption(held.store, target_with(Provider.S3, bucket="b", tags=TAGGED), backup) == ""
     assert held.store.exempted == set()
+
+
+@pytest.mark.parametrize("call", [1, 2, 3])
+def test_after_a_failure_at_any_step_an_exempt_snapshot_still_means_that_all_is_exempt(call):
+    """The retry with each backup looks only at the snapshot."""
+    held = HeldTarget()
+    pin_and_exempt(held, faults=[Fault("exempt", DENIED, call=call)])
+    assert held.key(1) not in held.store.exempted
+    pin_backup(held.store, held.backup(1), FOREVER, b"{}")
+    target = target_with(Provider.S3, bucket="bucket", tags=TAGGED)
+    exempt_pinned(held.store, target, held.backup(1), FOREVER, tags_are_known=True)
+    assert remove_exemption(
+        FaultyStore(held.store, [Fault("exempt", DENIED, call=call)]), target, held.backup(1)
+    )
+    assert held.key(1) not in held.store.exempted or len(held.store.exempted) == 3
 
 
 def test_unpinning_a_backup_whose_receipt_is_gone_ends_the_exemption_of_its_other_objects():
@@ -170,20 +189,20 @@ def test_a_pin_is_unsafe_and_names_the_rule_only_if_that_would_still_delete_the_
     if named:
         assert (exemption.is_safe, named in exemption.warning) == (False, True)
     else:
-        assert exemption == (True, None)
+        assert exemption == SAFE
 
 
 @pytest.mark.parametrize("tags", [TAGGED, {}])
 def test_if_the_bucket_has_no_rule_yet_only_a_tagged_backup_is_exempted(tags):
     held = HeldTarget()
-    assert pin_and_exempt(held, tags=tags) == (True, None)
+    assert pin_and_exempt(held, tags=tags) == SAFE
     assert (held.key(1) in held.store.exempted) is bool(tags)
 
 
 def test_a_backup_from_before_the_target_had_the_tag_is_safe_from_the_rule_for_that_tag():
     held = HeldTarget(UntaggedStore)
     held.store.facts = StoreFacts(lifecycle=(BY_TAG,))
-    assert pin_and_exempt(held) == (True, None)
+    assert pin_and_exempt(held) == SAFE
 
 
 @pytest.mark.parametrize(("tags", "tags_are_known"), [(TAGGED, True), ({}, False)])
@@ -199,7 +218,7 @@ def test_a_pin_in_a_folder_is_safe_although_a_folder_reports_no_lifecycle_rules(
     held = HeldTarget(UntaggedStore)
     held.store.facts = StoreFacts(lifecycle=UnknownFact.NOT_OFFERED)
     target = parse_target_url("file:///backups")
-    assert exempt_pinned(held.store, target, held.backup(1), FOREVER, tags_are_known=False) == (True, None)
+    assert exempt_pinned(held.store, target, held.backup(1), FOREVER, tags_are_known=False) == SAFE
 
 
 @pytest.mark.parametrize(("until", "is_safe"), [(FOREVER, True), (IN_90_DAYS, False)])
@@ -231,8 +250,9 @@ def test_a_new_mark_is_exempted_only_if_its_own_backup_is_pinned_and_a_denial_wa
     assert held.store.exempted == ({mark} if pinned_hour == 1 and not denied else set())
 
 
-def test_deleting_a_mark_that_has_an_object_lock_fails():
+@pytest.mark.parametrize("faults", [[], [Fault("exempt", DENIED)]])
+def test_deleting_a_mark_that_has_an_object_lock_fails_as_locked_even_if_tags_are_denied(faults):
     store = MemoryStore(locked_for=timedelta(days=1))
     mark = store.create(attestation_key(KEY, "shrunk", NOW), b"{}").key
     with pytest.raises(ObjectLockedError):
-        delete_mark(store, mark)
+        delete_mark(FaultyStore(store, faults), mark)

@@ -6,7 +6,7 @@ import pytest
 from tests.harness.age import key_pair
 from tests.harness.process import wait_until
 from tests.servers.backup.test_clouds import AzurePlace
-from tests.servers.policies.test_lifecycle_rules import NAME, Bucket
+from tests.servers.policies.test_lifecycle_rules import NAME, PRUNE, Bucket
 
 pytestmark = pytest.mark.servers
 
@@ -130,6 +130,38 @@ def test_a_denied_exemption_exits_0_names_the_bucket_and_is_repeated(tagged, com
     tagged.grant(*FAR)
     tagged.run(command)
     assert tagged.tags(key) == PINNED
+
+
+@pytest.mark.parametrize("manager", ["cron", "serve"])
+def test_the_next_backup_exempts_a_backup_in_the_primary_target_that_pin_could_not(tagged, site, manager):
+    """The printed policy allows it, also beside a `prune` Secret."""
+    tagged.describe(tagged.target | TAGS, retention={"maxAge": "90d"}, prune=PRUNE, schedule="@every 2s")
+    tagged.add_rule("--expire-days", "30", "--tags", "bao-backup-expires=true")
+    tagged.grant()
+    key, other = tagged.back_up(), tagged.back_up()
+    tagged.grant(lacking="s3:GetObjectTagging")
+    assert "s3:GetObjectTagging" in tagged.run("pin", key, code=10).err
+    assert "s3:GetObjectTagging" in tagged.run("backup").err
+    assert tagged.tags(key) == [*EXPIRING, "pinned"]
+    tagged.grant()
+    if manager == "cron":
+        assert "lifecycle" not in tagged.run("backup").err
+    else:
+        state = ("--state", str(site.folder / "state"), "--listen", "127.0.0.1:0")
+        site.begin("serve", *site.source(NAME)[:4], *state)
+        wait_until("the exemption", lambda: tagged.tags(key), equals=PINNED, seconds=60, every=0.5)
+    assert (tagged.tags(key), tagged.tags(other)) == (PINNED, EXPIRING)
+
+
+def test_a_further_pin_of_an_exempt_backup_is_exempt_without_any_request_for_tags(tagged):
+    """The rule would otherwise delete the later pin, and retention then the backup."""
+    tagged.as_primary()
+    tagged.add_rule("--expire-days", "30", "--tags", "bao-backup-expires=true")
+    key = tagged.back_up()
+    tagged.run("pin", key, "--until", "60d")
+    tagged.grant(lacking="s3:GetObjectTagging")
+    tagged.run("pin", key, code=10)
+    assert tagged.tags(key) == [*PINNED, "pinned"]
 
 
 def test_only_an_unpin_in_the_copys_own_target_resets_its_tag(tagged):

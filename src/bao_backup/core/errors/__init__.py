@@ -94,8 +94,10 @@
     ├── InterruptedRunError 7       Interrupted
     │   └── DeadlineError             DeadlineExceeded
     ├── InternalError 8             InternalError: a bug in this program
-    └── RestoreUnknownError 9       RestoreUnknown
-        └── SecretWriteUnknownError   SecretWriteUnknown: the server may have stored the secret
+    ├── RestoreUnknownError 9       RestoreUnknown
+    │   └── SecretWriteUnknownError   SecretWriteUnknown: the server may have stored the secret
+    └── PartialSuccessError 10      PartialSuccess: the main work is done, but a guarantee failed
+        └── PinNotExemptError         PinNotExempt: a lifecycle rule deletes the pinned backup
 
 New code decides by type, not by text. `doing` names the action and its object, `why` the cause, and the
 hint the next step. None of them may hold a token, a key or a secret.

@@ -95,6 +95,22 @@ class InternalError(BaoBackupError):
         return wrapped
 
 
+class PartialSuccessError(BaoBackupError):
+    """The main work is done, but something that it had to guarantee failed.
+
+    A command prints its result before it raises this error. Its JSON output includes `result_fields`.
+    """
+
+    exit_code = 10
+    reason = "PartialSuccess"
+    default_hint = "the main work is done; fix the cause of this failure"
+
+    @property
+    def result_fields(self) -> dict[str, object]:
+        """What failed, with the field names of a run's result."""
+        return {"reason": self.reason, "message": self.message, "exitCode": self.exit_code}
+
+
 def wrap_if_unexpected(doing: str, error: BaseException) -> BaoBackupError:
     """Return one of this program's errors unchanged, and any other exception as an InternalError."""
     return error if isinstance(error, BaoBackupError) else InternalError.from_exception(doing, error)

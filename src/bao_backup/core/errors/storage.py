@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.base import BaoBackupError, PartialSuccessError
 
 
 class StorageError(BaoBackupError):
@@ -36,9 +36,7 @@ class ObjectLockedError(StorageDeniedError):
     """An object lock, a hold or a retention policy protects the object from changes."""
 
     reason = "ObjectLocked"
-    default_hint = (
-        "the lock works as intended: wait until the object's retention period ends, or remove the hold"
-    )
+    default_hint = "wait until the object's retention period ends; if it has a legal hold, remove that"
 
     #: When the lock expires, if the store reported it.
     until: datetime | None = None
@@ -196,3 +194,10 @@ class ObjectArchivedError(StorageError):
         "restore the object from the archive tier first, and exclude backups from lifecycle rules that "
         "archive objects"
     )
+
+
+class PinNotExemptError(PartialSuccessError):
+    """The pin is stored, but the store's lifecycle rule deletes the backup before the pin ends."""
+
+    reason = "PinNotExempt"
+    default_hint = "fix the cause, and pin the backup again"

@@ -2,13 +2,16 @@
 
 Retention does not delete a backup until its pin expires, even if a prune is already running. If a lifecycle
 rule may still delete it, the functions here return a warning.
+
+A snapshot is exempted after the objects that must stay with it, and loses its exemption before them. So its
+tag alone shows whether an exemption is complete.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from datetime import datetime
-from typing import NamedTuple
 
 from bao_backup.core import shell
 from bao_backup.core.attestations.statement import AttestationKind
@@ -16,6 +19,7 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import attestation_key, parse_attestation_keys, pin_key, receipt_key
 from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.base import BaoBackupError, wrap_if_unexpected
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
     ObjectExistsError,
@@ -23,15 +27,13 @@ from bao_backup.core.errors.storage import (
     ObjectNotFoundError,
     StorageError,
 )
+from bao_backup.core.retention.exemption import Exemption, ExemptionAttempt, Lifecycle, judge_exemption
 from bao_backup.core.retention.holds import (
     MARK_KINDS,
-    PIN_EXEMPTION_HINT,
     PINNED,
-    can_exempt_pin,
     rule_deletes_before,
 )
-from bao_backup.core.storage.facts import EXPIRY_TAG, UnknownFact
-from bao_backup.core.storage.providers import Provider
+from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES, UnknownFact
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import read_small
 from bao_backup.ports import Store
@@ -45,14 +47,6 @@ _ESSENTIAL_KINDS = {
     PINNED,
     *MARK_KINDS,
 }
-
-
-class Exemption(NamedTuple):
-    """The outcome of exempting a pinned backup from lifecycle rules."""
-
-    #: Whether it is exempt, or no rule would delete it. False if that is unknown.
-    is_safe: bool
-    warning: str | None = None
 
 
 def pin_backup(store: Store, backup: StoredBackup, until: datetime, body: bytes) -> None:
@@ -112,46 +106,40 @@ def exempt_pinned(
     """
     if not target.provider.facts.remote:
         return Exemption(is_safe=True)
-    unknown_reason = ""
-    try:
-        lifecycle = store.describe().lifecycle
-    except StorageError as error:
-        lifecycle = ()
-        unknown_reason = error.why
-    # Backups work without the permission to read the rules, so only `check` mentions that it is missing.
-    may_read_rules = lifecycle is not UnknownFact.NOT_PERMITTED
-    if isinstance(lifecycle, UnknownFact):
-        unknown_reason = "the store does not report them"
-        lifecycle = ()
-    rules = [rule for rule in lifecycle if rule_deletes_before(rule, backup, until)]
-    if not (rules or unknown_reason or EXPIRY_TAG in target.tags):
+    is_untagged = tags_are_known and EXPIRY_TAG not in target.tags
+    never_known = is_untagged and not target.provider.facts.traits.reports_lifecycle_rules
+    lifecycle = _read_lifecycle(store, backup, until, is_routinely_unknown=never_known)
+    if not (lifecycle.rules or lifecycle.unknown_reason or EXPIRY_TAG in target.tags):
         return Exemption(is_safe=True)
     is_exempt = False
-    failure = ""
+    failure = None
     try:
-        is_exempt = _set_exemption(store, [*_essential_keys(backup), pin_key(backup.key, until)], until)
+        is_exempt = _exempt(store, backup, until, pin_key(backup.key, until))
     except StorageError as error:
-        failure = f" (it was not exempted: {'; '.join(filter(None, (error.why, error.hint)))})"
-    for rule in rules:
-        if not can_exempt_pin(rule, until):
-            return Exemption(False, f"{rule.description}, despite the pin{failure}; {PIN_EXEMPTION_HINT}")
-    if failure and (rules or EXPIRY_TAG in target.tags):
-        danger = (
-            rules[0].description
-            if rules
-            else f"a lifecycle rule for the tag {EXPIRY_TAG} would delete the backup"
-        )
-        return Exemption(False, f"{danger}, despite the pin{failure}")
-    is_safe = is_exempt or not unknown_reason
-    # Azure never reports its rules, so each pin would warn.
-    is_untagged_azure = target.provider is Provider.AZURE and tags_are_known and EXPIRY_TAG not in target.tags
-    if is_safe or is_untagged_azure or not may_read_rules:
-        return Exemption(is_safe)
-    warning = (
-        f"the store's lifecycle rules are unknown: {unknown_reason}. If one expires backups, the pin "
-        f"does not stop it{failure}; in that case: {PIN_EXEMPTION_HINT}"
-    )
-    return Exemption(False, warning)
+        failure = _describe_failure(error)
+    tags: Mapping[str, str] | None = target.tags if tags_are_known else None
+    with suppress(StorageError):  # the printed policies allow this only if the target has tags
+        tags = store.read_tags(backup.key)
+    attempt = ExemptionAttempt(f"{store.location}/{backup.key}", until, is_exempt, failure, tags)
+    return judge_exemption(attempt, lifecycle)
+
+
+def _read_lifecycle(
+    store: Store, backup: StoredBackup, until: datetime, *, is_routinely_unknown: bool
+) -> Lifecycle:
+    try:
+        rules = store.describe().lifecycle
+    except StorageError as error:
+        return Lifecycle((), error.why, is_routinely_unknown)
+    if isinstance(rules, UnknownFact):
+        # Backups work without the permission to read the rules, so only `check` mentions that it is missing.
+        is_routinely_unknown |= rules is UnknownFact.NOT_PERMITTED
+        return Lifecycle((), "the store does not report them", is_routinely_unknown)
+    return Lifecycle(tuple(rule for rule in rules if rule_deletes_before(rule, backup, until)))
+
+
+def _describe_failure(error: BaoBackupError) -> str:
+    return "; ".join(filter(None, (error.why, error.hint)))
 
 
 def exempt_pinned_copies(store: Store, prefix: str, context: RunContext) -> list[str]:
@@ -162,23 +150,58 @@ def exempt_pinned_copies(store: Store, prefix: str, context: RunContext) -> list
     try:
         copies = build_catalog(store.list(prefix), prefix)
     except StorageError as error:
-        return [_describe_unexempted(store, error)]
-    warnings = []
-    for copy in copies:
-        if copy.is_pinned(context.clock.now()):
+        return [_describe_unexempted(store, error, "copy")]
+    errors = _exempt_all_pinned(store, copies, context, lambda _copy: True)
+    return [_describe_unexempted(store, error, "copy") for error in errors[:1]]
+
+
+def retry_exemptions(
+    store: Store, target: Target, backups: Iterable[StoredBackup], context: RunContext
+) -> list[str]:
+    """After a backup, exempt the pinned `backups` that are not exempt. Returns a warning if that fails.
+
+    A backup that is exempt costs one request. Without the tag on the target, none is sent.
+    """
+    if EXPIRY_TAG not in target.tags:
+        return []
+
+    def expires(backup: StoredBackup) -> bool:
+        return store.read_tags(backup.key).get(EXPIRY_TAG) == EXPIRY_TAG_EXPIRES
+
+    errors: list[BaoBackupError]
+    try:
+        errors = [*_exempt_all_pinned(store, backups, context, expires)]
+    except Exception as error:  # noqa: BLE001 - neither a signal nor a defect undoes the backup
+        errors = [wrap_if_unexpected("exempt pinned backups", error)]
+    return [_describe_unexempted(store, error, "backup") for error in errors[:1]]
+
+
+def _exempt_all_pinned(
+    store: Store,
+    backups: Iterable[StoredBackup],
+    context: RunContext,
+    needs_exemption: Callable[[StoredBackup], bool],
+) -> list[StorageError]:
+    """Exempt the backups whose pin is in force, and return the errors."""
+    errors = []
+    for backup in backups:
+        if backup.is_pinned(context.clock.now()) and not backup.lost:
             context.cancellation.raise_if_cancelled()
             try:
-                with suppress(ObjectNotFoundError):  # the copy is lost
-                    _set_exemption(store, _essential_keys(copy), copy.pinned_until)
+                with suppress(ObjectNotFoundError):  # deleted since the listing
+                    if needs_exemption(backup):
+                        _exempt(store, backup, backup.pinned_until)
             except StorageError as error:
-                warnings.append(_describe_unexempted(store, error))
-    return warnings[:1]
+                errors.append(error)
+                if error.transient:
+                    break  # each further backup would wait for the same retries
+    return errors
 
 
-def _describe_unexempted(store: Store, error: StorageError) -> str:
+def _describe_unexempted(store: Store, error: BaoBackupError, command: str) -> str:
     return (
         f"a lifecycle rule may delete pinned backups in {store.location}, because they were not exempted "
-        f"({'; '.join(filter(None, (error.why, error.hint)))}); the next copy into that target tries again"
+        f"({_describe_failure(error)}); the next {command} into that target tries again"
     )
 
 
@@ -192,7 +215,7 @@ def remove_exemption(
     # Amazon S3 is reported to answer 405, not 404, for the tags of a delete marker.
     kinds = _ESSENTIAL_KINDS - {PINNED} if pins_are_deleted else _ESSENTIAL_KINDS
     try:
-        _set_exemption(store, _essential_keys(backup, kinds), None)
+        _set_exemption(store, [backup.key, *_companion_keys(backup, kinds)], None)
     except StorageError as error:
         if EXPIRY_TAG in target.tags:
             return f"the backup is still exempt from lifecycle rules: {error.why}"
@@ -216,24 +239,29 @@ def delete_mark(store: Store, mark_key: str) -> None:
     try:
         store.delete(mark_key)
     except ObjectLockedError:
-        if not store.exempt(mark_key, None):
-            raise
+        # The obstacle may be a lock instead, so the error to report is that of the deletion.
+        with suppress(StorageError):
+            store.exempt(mark_key, None)
         store.delete(mark_key)
 
 
-def _essential_keys(backup: StoredBackup, kinds: set[str] = _ESSENTIAL_KINDS) -> list[str]:
-    """Return the keys of the snapshot and of the objects that must stay with it."""
+def _companion_keys(backup: StoredBackup, kinds: set[str] = _ESSENTIAL_KINDS) -> list[str]:
+    """Return the keys of the objects that must stay with the snapshot."""
     names = parse_attestation_keys(backup.attestations, kinds)
-    return [backup.key, receipt_key(backup.key), *(attestation_key(*name) for name in names)]
+    return [receipt_key(backup.key), *(attestation_key(*name) for name in names)]
 
 
-def _set_exemption(store: Store, keys: list[str], until: datetime | None) -> bool:
-    """Exempt the objects from lifecycle rules until the given time, or remove the exemption if it is None.
+def _exempt(store: Store, backup: StoredBackup, until: datetime | None, *new_keys: str) -> bool:
+    """Exempt the backup, and those of its objects that are newer than its listing, the snapshot last.
 
-    Returns the result of `Store.exempt` for the first key, which is the snapshot's.
+    Returns the result of `Store.exempt` for the snapshot.
     """
-    exempt = store.exempt(keys[0], until)
-    for key in keys[1:]:
+    _set_exemption(store, [*_companion_keys(backup), *new_keys], until)
+    return store.exempt(backup.key, until)
+
+
+def _set_exemption(store: Store, keys: list[str], until: datetime | None) -> None:
+    """Exempt the objects from lifecycle rules until the given time, or remove the exemption if it is None."""
+    for key in keys:
         with suppress(ObjectNotFoundError):
             store.exempt(key, until)
-    return exempt

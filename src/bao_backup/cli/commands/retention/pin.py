@@ -25,9 +25,11 @@ Examples:
   bao-backup pin --config clusters.yaml latest --reason "before the migration"
   bao-backup pin --config clusters.yaml 5c7ad90e --until 90d
 A pin is a small object beside the backup. It also exempts the backup from the
-store's lifecycle rules, or warns that it cannot, if it may read those rules.
-Anyone with delete permission can still delete the backup: only an object lock
-prevents that.
+store's lifecycle rules. Anyone with delete permission can still delete the
+backup: only an object lock prevents that.
+
+Exit code 10 means that the pin is stored, and retention respects it, but a
+lifecycle rule deletes the backup before the pin ends.
 """
 UNPIN_EPILOG = """\b
 Examples:
@@ -65,7 +67,15 @@ def pin_command(*, source: ClusterSelection, key: str, until: str | None, reason
     outcome = pin(PinRequest(selected, backup, expiry, body + b"\n", by_url=bool(source.target)))
     print_warnings(outcome.warnings)
     summary = _describe_pin(expiry, is_safe=outcome.is_safe)
-    print_result(output, f"{backup.key}\n{summary}", {"key": backup.key, "pinnedUntil": expiry})
+    text = f"{backup.key}\n{summary}"
+    fields = {"key": backup.key, "pinnedUntil": expiry}
+    if not outcome.errors:
+        print_result(output, text, fields)
+        return
+    error, *errors_of_copies = outcome.errors
+    print_warnings(other.message for other in errors_of_copies)
+    print_result(output, text, fields | error.result_fields)
+    raise error
 
 
 @click.command("unpin", epilog=UNPIN_EPILOG)

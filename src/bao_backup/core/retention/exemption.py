@@ -1,0 +1,90 @@
+"""Judges whether a store's lifecycle rules delete a pinned backup, after `pin` has tried to exempt it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+from typing import NamedTuple
+
+from bao_backup.core.errors.storage import PinNotExemptError
+from bao_backup.core.retention.holds import PIN_EXEMPTION_HINT, can_exempt_pin
+from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES, ExpiryRule
+
+_EXPIRING = {EXPIRY_TAG: EXPIRY_TAG_EXPIRES}
+
+
+class Exemption(NamedTuple):
+    """The outcome of exempting a pinned backup from lifecycle rules."""
+
+    #: Whether it is exempt, or no rule would delete it. False if that is unknown.
+    is_safe: bool
+    warning: str | None = None
+    #: Set if a rule must be expected to delete the backup before its pin ends. `warning` has its message.
+    error: PinNotExemptError | None = None
+
+
+class Lifecycle(NamedTuple):
+    """What is known of the lifecycle rules for one pinned backup."""
+
+    #: Those for which `rule_deletes_before` holds.
+    rules: tuple[ExpiryRule, ...] = ()
+    #: Why the rules are unknown. None if they are known.
+    unknown_reason: str | None = None
+    #: Whether it is normal for this target that they are unknown, so that each pin would warn.
+    is_routinely_unknown: bool = False
+
+
+class ExemptionAttempt(NamedTuple):
+    """What came of the attempt to exempt a pinned backup."""
+
+    #: The backup's URL, for messages.
+    location: str
+    until: datetime
+    is_exempt: bool
+    #: Why the attempt failed. None if it did not.
+    failure: str | None
+    #: The backup's tags, or else its target's. None if both are unknown.
+    tags: Mapping[str, str] | None
+
+
+def judge_exemption(attempt: ExemptionAttempt, lifecycle: Lifecycle) -> Exemption:
+    """Return whether the backup is safe, and otherwise a warning or an error.
+
+    It is an error if a known rule deletes the backup, or if the rules are unknown and a backup with our tag
+    was not exempted. Any other doubt is a warning.
+    """
+    failure = f" (it was not exempted: {attempt.failure})" if attempt.failure else ""
+    tags = attempt.tags or {}
+    # If the tags are unknown, a rule for our tag is taken to be meant for this backup.
+    likely_tags = _EXPIRING if attempt.tags is None else tags
+    doubt = None
+    for rule in lifecycle.rules:
+        can_exempt = can_exempt_pin(rule, attempt.until)
+        if can_exempt and not failure:
+            continue
+        if rule.tags <= likely_tags.items() and not rule.has_unknown_condition:
+            hint = None if can_exempt else PIN_EXEMPTION_HINT
+            return _endangered(attempt, f"{rule.description}, despite the pin{failure}", hint)
+        # The backup may be from a time when the target had our tag.
+        if rule.tags <= {**tags, **_EXPIRING}.items():
+            doubt = f"{rule.description}, which may include the backup, despite the pin{failure}"
+    if failure and EXPIRY_TAG in tags:
+        doubt = f"a lifecycle rule for the tag {EXPIRY_TAG} would delete the backup, despite the pin{failure}"
+        if lifecycle.unknown_reason:
+            return _endangered(attempt, doubt, None)
+    if doubt:
+        return Exemption(False, doubt)
+    is_safe = attempt.is_exempt or not lifecycle.unknown_reason
+    if is_safe or lifecycle.is_routinely_unknown:
+        return Exemption(is_safe)
+    warning = (
+        f"the store's lifecycle rules are unknown: {lifecycle.unknown_reason}. If one expires backups, the "
+        f"pin does not stop it{failure}; in that case: {PIN_EXEMPTION_HINT}"
+    )
+    return Exemption(False, warning)
+
+
+def _endangered(attempt: ExemptionAttempt, danger: str, hint: str | None) -> Exemption:
+    doing = f"exempt {attempt.location} from lifecycle rules"
+    error = PinNotExemptError(doing, f"the pin is stored, but {danger}", hint=hint)
+    return Exemption(False, error.message, error)

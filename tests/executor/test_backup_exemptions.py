@@ -1,0 +1,108 @@
+"""A backup retries the failed exemptions in its target, and never fails because of that."""
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from msgspec.structs import replace
+from tests.executor.runs import Run
+from tests.fakes.store import Fault, FaultyStore
+from tests.flows.site import KEY, SLOT
+
+from bao_backup.core.catalog.backups import FOREVER
+from bao_backup.core.catalog.names import backup_key, folder_of, pin_key, receipt_key
+from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.base import InterruptedRunError
+from bao_backup.core.errors.storage import StorageDeniedError, StorageUnavailableError
+from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.core.run.warnings import warnings_to_notify
+
+TAGS = {"bao-backup-expires": "true"}
+DENIED = StorageDeniedError("tag", "403")
+
+
+class TaggedRun(Run):
+    """Takes backups, an hour apart, into a target with the expiry tag."""
+
+    def __init__(self, folder):
+        super().__init__(folder)
+        self.bucket = self.site.store
+        self.bucket.tags = TAGS
+        self.settings = replace(self.settings, target=Target(tags=TAGS))
+        self._count = 0
+
+    def back_up(self, *faults):
+        """Take a backup, and return its result. `tag_requests` then has the requests for tags."""
+        self._count += 1
+        slot = SLOT + timedelta(hours=self._count)
+        self.settings = replace(self.settings, slot=slot, key=backup_key(folder_of(KEY), slot, "0a1b2c3d"))
+        self.store = FaultyStore(self.bucket, faults)
+        result = self.end().result
+        assert result.exit_code == 0
+        self.tag_requests = [call for call in self.store.calls if call[0] in {"read_tags", "exempt"}]
+        return result
+
+    def pin(self, key, until=FOREVER):
+        """Write a pin without an exemption, and return the keys that must be exempted."""
+        self.bucket.create(pin_key(key, until), b"{}")
+        return {key, receipt_key(key), pin_key(key, until)}
+
+
+@pytest.fixture
+def run(tmp_path):
+    return TaggedRun(tmp_path)
+
+
+@pytest.mark.parametrize("retention", [None, RetentionPolicy(max_count=9)])
+def test_a_backup_exempts_those_whose_pin_is_in_force_and_then_spends_one_request_on_each(run, retention):
+    run.settings = replace(run.settings, retention=retention)
+    endless, expiring, expired, lost, _ = (run.back_up().key for _ in range(5))
+    now = datetime.now(UTC)
+    expected = run.pin(endless) | run.pin(expiring, now + timedelta(days=1))
+    run.pin(expired, now - timedelta(days=1))
+    run.pin(lost)
+    run.bucket.delete(lost)
+    assert (run.back_up().warnings, run.bucket.exempted) == ((), expected)
+    run.back_up()
+    assert sorted(run.tag_requests) == [("read_tags", endless), ("read_tags", expiring)]
+
+
+def test_a_target_without_the_tag_gets_no_request_for_tags(run):
+    run.settings = replace(run.settings, target=Target(tags={"team": "blue"}))
+    run.pin(run.back_up().key)
+    run.back_up()
+    assert run.tag_requests == []
+
+
+def test_a_pinned_backup_from_before_the_target_had_the_tag_costs_one_request(run):
+    run.bucket.tags = {}
+    key = run.back_up().key
+    run.pin(key)
+    run.back_up()
+    assert run.tag_requests == [("read_tags", key)]
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        Fault("read_tags", DENIED),
+        *(Fault("exempt", DENIED, call=call) for call in (1, 2, 3)),
+        Fault("exempt", InterruptedRunError("tag", "SIGTERM"), call=2),
+        Fault("exempt", LookupError("a defect")),
+    ],
+)
+def test_a_failure_at_any_step_reaches_the_receivers_and_the_next_backup_makes_up_for_it(run, fault):
+    expected = run.pin(run.back_up().key)
+    (warning,) = warnings_to_notify(run.back_up(fault))
+    assert run.bucket.location in warning
+    assert run.bucket.exempted != expected
+    assert (run.back_up().warnings, run.bucket.exempted) == ((), expected)
+
+
+@pytest.mark.parametrize(
+    ("error", "goes_on"), [(DENIED, True), (StorageUnavailableError("tag", "503"), False)]
+)
+def test_only_an_unavailable_store_keeps_a_backup_from_trying_the_other_pins(run, error, goes_on):
+    older, newer = run.back_up().key, run.back_up().key
+    expected, _ = run.pin(older), run.pin(newer)
+    assert len(run.back_up(Fault("read_tags", error)).warnings) == 1
+    assert run.bucket.exempted == (expected if goes_on else set())
