@@ -190,6 +190,15 @@ def test_every_public_name_of_the_api_has_a_docstring() -> None:
         assert getattr(api, name).__doc__, name
 
 
+@pytest.mark.parametrize("adopt", [False, True])
+def test_in_a_folder_without_receipts_verify_writes_only_if_told_to_adopt(catalogue, server, tmp_path, adopt):
+    key = catalogue.back_up(server).key
+    (receipt,) = tmp_path.rglob(f"{key}.json")
+    receipt.unlink()
+    catalogue.verify(key, adopt=adopt)
+    assert (receipt.exists(), any(tmp_path.rglob("*.verified-*"))) == (adopt, adopt)
+
+
 def test_a_read_only_verification_is_not_recorded_but_an_ordinary_one_is(catalogue, server):
     catalogue.back_up(server)
     before = catalogue.backups()

@@ -135,16 +135,22 @@ class Catalogue:
     # --- reading a backup ----------------------------------------------------------------------
 
     def verify(
-        self, key: str = "latest", *, read_only: bool = False, progress: OnProgress | None = None
+        self,
+        key: str = "latest",
+        *,
+        read_only: bool = False,
+        adopt: bool = False,
+        progress: OnProgress | None = None,
     ) -> VerifiedBackup:
         """Read a backup back, and compare it with its checksums and receipt.
 
-        Writes a missing receipt and records the result, unless `read_only` is set.
+        Writes a missing receipt and records the result, unless `read_only` is set. In a folder that may be
+        the OpenBao operator's, it does so only with `adopt`.
         """
         with operation(progress) as context:
             selected = self._select_backups()
             backup = selected.find_backup_or_foreign(key, context.reporter)
-            request = VerifyRequest(selected, [backup], self._identities, read_only=read_only)
+            request = VerifyRequest(selected, [backup], self._identities, read_only=read_only, adopt=adopt)
             return plan_verification(request, context).verify(backup.key, damaged=backup.damaged)
 
     def download(
@@ -386,7 +392,7 @@ class Catalogue:
                 choice=self._restore_choice(key, context),
                 source=self._location,
                 other_sources=others,
-                unattended=bool(others),
+                unattended=True,
                 force=force,
                 initialize=initialize,
                 safety=self._location if safety_backup else None,

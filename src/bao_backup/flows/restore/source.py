@@ -274,7 +274,7 @@ class BackupSource:
         """
         settings = self._settings
         choice = settings.choice
-        if not (settings.unattended or settings.restore or choice.key_is_latest) or choice.sha256:
+        if not (settings.unattended or settings.restore) or choice.sha256:
             return
         if replacement is not None:
             is_expected = bool(choice.cluster_id) and choice.cluster_id == replacement.cluster_id

@@ -6,7 +6,7 @@ import shutil
 import pytest
 from msgspec.structs import replace
 from tests.cli.commands.restore.test_command import job
-from tests.cli.commands.restore.test_replaced_cluster import fill, lose_all
+from tests.cli.commands.restore.test_replaced_cluster import back_up, fill, lose_all
 from tests.cli.commands.test_encryption import place
 from tests.cli.commands.test_lookup import add_target, printed
 
@@ -58,6 +58,17 @@ def test_after_accept_the_warnings_command_restores_the_earlier_cluster(site):
     (warning,) = naming(full, warning_lines(answer))
     again = site.command(*printed(warning), config=None)
     assert (answer.code, again.code, "s7" in site.data) == (0, 0, True)
+
+
+def test_an_acceptance_still_counts_once_retention_has_deleted_the_marked_backup(site):
+    fill(site)
+    marked = lose_all(site, "new")
+    site.command("accept", marked)
+    for _ in range(2):
+        back_up(site)
+        site.command("prune", "--max-count", "1")
+    assert not (site.world.target / marked).exists()
+    assert site.command("restore", "--latest", "--yes").code == 0
 
 
 def test_the_warnings_command_omits_the_digest_of_the_selected_backup(site, small):
