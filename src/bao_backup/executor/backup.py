@@ -20,6 +20,7 @@ from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.run.result import build_backup_result, build_failure_result
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.schedule.credential_expiry import sort_expiries
+from bao_backup.core.targets.full import writing_to_target
 from bao_backup.executor.retention import apply_retention
 from bao_backup.executor.targets.nesting import describe_nesting
 from bao_backup.flows.backup.diagnosis import TargetDiagnosis, diagnose_target
@@ -124,7 +125,8 @@ def execute_backup(
         return completed, finish
 
     try:
-        completed, finish = context.cancellation.wait_for(take, abandon_if_blocked=True)
+        with writing_to_target(target_name):
+            completed, finish = context.cancellation.wait_for(take, abandon_if_blocked=True)
     except BaoBackupError as error:
         result = build_failure_result(
             error,

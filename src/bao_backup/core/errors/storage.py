@@ -7,6 +7,7 @@ always that of the subclass.
 from __future__ import annotations
 
 from datetime import datetime
+from typing import ClassVar
 
 from bao_backup.core.errors.base import BaoBackupError, PartialSuccessError
 
@@ -165,18 +166,28 @@ class StorageThrottledError(StorageUnavailableError):
     transient = True
 
 
+#: A store does not know which of a cluster's targets it is. `core.targets.full` has the hint for each.
+_LOWER_RETENTION = (
+    "lower the full target's own retention (for a secondary target, in spec.backup.secondaryTargets) "
+    "and run bao-backup prune"
+)
+
+
 class StorageFullError(StorageError):
     """No space is left, or a quota is reached."""
 
     reason = "StorageFull"
-    default_hint = "free up or add space, or lower spec.backup.retention and run bao-backup prune"
+    #: The part of the hint that applies to every target.
+    relief: ClassVar[str] = "free up or add space"
+    default_hint = f"{relief}, or {_LOWER_RETENTION}"
 
 
 class StorageQuotaError(StorageFullError):
     """A quota is reached. The store itself may have space."""
 
     reason = "StorageQuotaReached"
-    default_hint = "raise the quota, or lower spec.backup.retention and run bao-backup prune"
+    relief = "raise the quota"
+    default_hint = f"{relief}, or {_LOWER_RETENTION}"
 
 
 class StorageKeyError(StorageError):

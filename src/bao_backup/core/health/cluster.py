@@ -16,10 +16,12 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.secondary_targets import COPY
+from bao_backup.core.documents.secondary_targets import COPY, PRIMARY
 from bao_backup.core.documents.status import TARGET_LISTED, BackupStatus, MaintenanceStatus
+from bao_backup.core.errors.base import error_type_for_reason
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.errors.rewording import reword_for_cluster_document
+from bao_backup.core.errors.storage import StorageFullError
 from bao_backup.core.formatting import format_count, format_time
 from bao_backup.core.health.finding import (
     Code,
@@ -53,6 +55,7 @@ from bao_backup.core.run.observations import OBSERVED_CODES
 from bao_backup.core.schedule.credential_expiry import MIN_EXPIRY_NOTICE, Expiry, warning_start
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.targets.emptied import KnownHoldings
+from bao_backup.core.targets.full import full_target_hint
 
 _TRIGGER_COMMAND = "bao-backup trigger"
 #: Findings that a backup resolves, or the work that a manual backup retries. The next slot may be far away,
@@ -129,13 +132,25 @@ def assess(
         current += backup_findings(backup, status, first_seen)
     if backup is not None:
         maintenance = maintenance_findings(backup, status, objectives, first_seen)
-        current += maintenance.failed
+        current = [_name_full_target(finding, backup) for finding in (*current, *maintenance.failed)]
         deadline_findings += maintenance.overdue
     # If two findings have the same code and subject, the later one wins.
     due = {(finding.code, finding.subject): finding for finding in deadline_findings if finding.since <= now}
     change_times += (finding.since for finding in deadline_findings if finding.since > now)
     findings = map(_add_trigger_hint, (*current, *due.values()))
     return Assessment(worst_first(findings), min(change_times, default=None), deadline)
+
+
+def _name_full_target(finding: Finding, backup: BackupSpec) -> Finding:
+    """If the finding is about a full target, and it is certain which one, name that target's retention."""
+    error_type = error_type_for_reason(finding.reason)
+    is_copy = finding.code is Code.COPY_FAILED
+    # A fallback's copy also writes into the primary target, and a check writes into several targets.
+    is_ambiguous = finding.code is Code.CHECK_FAILED or (is_copy and finding.subject in backup.fallback_names)
+    if is_ambiguous or not issubclass(error_type, StorageFullError):
+        return finding
+    name = finding.subject or (COPY if is_copy else PRIMARY)
+    return replace(finding, remedy=full_target_hint(error_type, name))
 
 
 def _add_trigger_hint(finding: Finding) -> Finding:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
 from typing import NamedTuple
@@ -124,7 +124,7 @@ def open_copy_destination(
         hint = "pass --into URL, or set spec.backup.secondaryTargets in the document"
         raise ConfigurationError("copy backups", "there is no secondary target", hint=hint)
     if settings.secondary:
-        return open_target_fail_fast(location, environment)
+        return replace(open_target_fail_fast(location, environment), name=settings.secondary.name)
     return OpenTarget(open_store_at(location, environment), location.target, location.credentials)
 
 
@@ -257,7 +257,8 @@ def _plan_handover(
         return None
     fallback = CopySource(select_in_target(source.selected, request.destination), SourceRole.FALLBACK, copies)
     policy = rules.primary_policy or source.selected.retention
-    route = plan_route(fallback, source.selected.target, source.backups, Selection(), policy, now)
+    primary = replace(source.selected.target, name=PRIMARY)
+    route = plan_route(fallback, primary, source.backups, Selection(), policy, now)
     return route if route.missing else None
 
 

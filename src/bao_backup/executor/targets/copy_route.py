@@ -138,6 +138,7 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
         ),
         decrypt_keys=route.decrypt_keys,
         copies=route.copies,
+        destination_name=destination.name,
     )
     missing = route.missing
     if missing:

@@ -45,6 +45,8 @@ class OpenTarget:
     credentials: CredentialFiles
     #: Whether listings show which backups are archived. That is slower.
     tiers: bool = False
+    #: For the destination of a copy: its name in the document, if it has one.
+    name: str | None = None
 
     def objects(self, prefix: str) -> Iterator[Stored]:
         """List the objects below the folder."""

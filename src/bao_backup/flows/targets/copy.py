@@ -34,6 +34,7 @@ from bao_backup.core.retention.holds import MARK_KINDS, MARKS_BY_RELEASE, PINNED
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
+from bao_backup.core.targets.full import writing_to_target
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.attestations.statements import read_attestation, record_fallback, record_verification
 from bao_backup.flows.retention.copy_continuity import CopyContinuity
@@ -153,6 +154,7 @@ class CopyFlow:
         continuity: marks a copy that does not continue the backups in the destination.
         decrypt_keys: the keys of encrypted backups to store in plaintext, using the context's identities.
         copies: the backups in the destination. A copy that becomes the twin of one of them gets its pins.
+        destination_name: the destination's name in the document, for the hint if it is full.
 
     Attributes:
         may_have_copied_pin: whether it has tried to copy a pin. A failed write may still have stored it.
@@ -171,7 +173,9 @@ class CopyFlow:
         *,
         decrypt_keys: Container[str] = (),
         copies: Iterable[StoredBackup] = (),
+        destination_name: str | None = None,
     ) -> None:
+        self._destination_name = destination_name
         self._attestations_by_copy = {copy.key: copy.attestations for copy in copies}
         self._keys_to_decrypt = decrypt_keys
         self._continuity = continuity
@@ -219,7 +223,12 @@ class CopyFlow:
 
     def copy_all(self, backups: Sequence[StoredBackup]) -> Iterator[VerifiedBackup]:
         """Copy the backups, and yield a verdict for each, except those that retention deleted meanwhile."""
-        for verified in iter_verdicts(self._copy_order(backups), self.copy):
+
+        def copy(backup: StoredBackup) -> VerifiedBackup:
+            with writing_to_target(self._destination_name):
+                return self.copy(backup)
+
+        for verified in iter_verdicts(self._copy_order(backups), copy):
             if verified.reason != ObjectNotFoundError.reason or self._has_receipt(verified.key):
                 yield verified
 
@@ -255,7 +264,8 @@ class CopyFlow:
             existing_keys = copy.attestations if copy else ()
             try:
                 for name in names:
-                    with suppress(ObjectNotFoundError):  # deleted since the LIST
+                    # An attestation may have been deleted since the LIST.
+                    with suppress(ObjectNotFoundError), writing_to_target(self._destination_name):
                         if not was_released(self._source, self._destination, name, existing_keys):
                             self._copy_attestation(name, copy_key)
             except (StorageError, VerificationError) as error:

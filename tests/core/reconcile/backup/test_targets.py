@@ -95,6 +95,25 @@ def test_a_server_failure_or_an_interruption_does_not_try_the_fallback(reason, c
     assert (len(world.started), world.status.last_failure_reason) == (1, reason)
 
 
+@pytest.mark.parametrize("reason", ["StorageFull", "StorageQuotaReached"])
+@pytest.mark.parametrize(
+    ("secondary", "named"),
+    [
+        (None, "lower spec.backup.retention"),
+        (VAULTED, "--target-name vaulted"),
+        (NEAR, "the full target's own"),
+    ],
+    ids=["the backup", "a copy", "a fallback's copy, which also writes into the primary target"],
+)
+def test_the_remedy_for_a_full_target_names_no_other_targets_retention(secondary, named, reason):
+    world = at_the_first_slot(secondary or VAULTED)
+    finish(world, "" if secondary else reason)
+    if secondary:
+        end_task(world, reason)
+    (finding,) = assess(world.document, world.status, world.now).findings
+    assert (named in finding.remedy, "spec.backup.retention" in finding.remedy) == (True, not secondary)
+
+
 def test_if_all_targets_fail_the_slot_fails_once_with_the_primarys_reason():
     """The slot's retry starts with the primary target again."""
     world = at_the_first_slot(NEAR)
