@@ -16,11 +16,11 @@ from bao_backup.core.catalog.names import backup_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
+from bao_backup.core.run.full_target import writing_to_target
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.run.result import build_backup_result, build_failure_result
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.schedule.credential_expiry import sort_expiries
-from bao_backup.core.targets.full import writing_to_target
 from bao_backup.executor.retention import apply_retention
 from bao_backup.executor.targets.nesting import describe_nesting
 from bao_backup.flows.backup.diagnosis import TargetDiagnosis, diagnose_target

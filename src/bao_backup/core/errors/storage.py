@@ -166,7 +166,7 @@ class StorageThrottledError(StorageUnavailableError):
     transient = True
 
 
-#: A store does not know which of a cluster's targets it is. `core.targets.full` has the hint for each.
+#: A store does not know which of a cluster's targets it is. `core.run.full_target` has the hint for each.
 _LOWER_RETENTION = (
     "lower the full target's own retention (for a secondary target, in spec.backup.secondaryTargets) "
     "and run bao-backup prune"

@@ -51,11 +51,11 @@ from bao_backup.core.reconcile.backup.preflight import (
     is_leader_problem,
 )
 from bao_backup.core.reconcile.backup.run_status import INITIAL_RETRY_DELAY, RETRY_GRACE
+from bao_backup.core.run.full_target import full_target_hint
 from bao_backup.core.run.observations import OBSERVED_CODES
 from bao_backup.core.schedule.credential_expiry import MIN_EXPIRY_NOTICE, Expiry, warning_start
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.targets.emptied import KnownHoldings
-from bao_backup.core.targets.full import full_target_hint
 
 _TRIGGER_COMMAND = "bao-backup trigger"
 #: Findings that a backup resolves, or the work that a manual backup retries. The next slot may be far away,

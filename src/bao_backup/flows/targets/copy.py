@@ -31,10 +31,10 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.errors.verification import DecryptedDiffersError, StoredDiffersError, VerificationError
 from bao_backup.core.retention.holds import MARK_KINDS, MARKS_BY_RELEASE, PINNED, pin_keys
+from bao_backup.core.run.full_target import writing_to_target
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.targets.full import writing_to_target
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.attestations.statements import read_attestation, record_fallback, record_verification
 from bao_backup.flows.retention.copy_continuity import CopyContinuity
