@@ -127,6 +127,7 @@ spec:
       keepMonthly: 12             # default 0: months,
       keepYearly: 5               # default 0: and years
       minKeep: 5                  # default 1: always keep this number of good backups
+      keepBefore: 2026-01-01T00:00:00Z   # default: none; keep every backup from before this time
       countAdopted: false         # default false: true also counts backups that `verify` adopted
       evidenceDays: 400           # default 400: how long `report` knows of a deleted backup
       preUpgrade:                 # default: keep all backups from before an upgrade; else the same fields as above

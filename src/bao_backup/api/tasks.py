@@ -94,6 +94,10 @@ def _build_prune_request(selected: SelectedBackups, policy: RetentionPolicy, clu
             raise ConfigurationError(
                 "read the retention policy", f"invalid fields: {', '.join(invalid)}", hint=hint
             )
+    if policy.keep_before is not None and not getattr(policy.keep_before, "tzinfo", None):
+        raise ConfigurationError(
+            "read the retention policy", "`keep_before` is not a datetime with a time zone"
+        )
     return PruneRequest(selected, policy, cluster_id)
 
 

@@ -173,6 +173,7 @@ PARTS: dict[str, dict[str, Any]] = {
         "min_keep": 1,
         "count_adopted": False,
         "evidence_days": 400,
+        "keep_before": None,
         "pre_upgrade": None,
     },
     "spec.backup.jobTemplate": {

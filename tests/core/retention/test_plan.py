@@ -28,6 +28,17 @@ TABLE = """
 + 2026-01-01 unproven  : the policy has no rule
 + 1990-01-01           : the policy has no rule
 
+## Every backup from before keepBefore stays | max_age=24h pre_upgrade.max_count=1 keep_before=2026-11-01
++ 1h                     : newest good backup, not older than 24h
++ 2h pre-upgrade         : newest good backup, within the newest 1
+- 3h pre-upgrade         : not among the newest 1
+- 2026-11-02 unproven    : unproven, and older than 24h
+- 2026-11-01             : older than 24h
++ 2026-10-31             : from before 2026-11-01 00:00:00Z (keepBefore)
++ 2026-10-30 unproven    : from before 2026-11-01 00:00:00Z (keepBefore)
++ 2026-10-29 pre-upgrade : from before 2026-11-01 00:00:00Z (keepBefore)
++ 2026-10-28 lost        : from before 2026-11-01 00:00:00Z (keepBefore)
+
 ## What is locked stays until its lock ends | max_count=1 locked_for=48h
 + 1h                   : newest good backup, within the newest 1
 + 2h                   : locked until 2026-11-24 10:00:00 UTC, then: not among the newest 1
@@ -273,8 +284,9 @@ def read_policy(text: str) -> RetentionPolicy:
     for word in text.split():
         name, _, value = word.partition("=")
         fields = upgrade if name.startswith("pre_upgrade.") else ordinary
+        parse = parse_duration if name.endswith(("age", "for")) else int
         fields[name.removeprefix("pre_upgrade.")] = (
-            parse_duration(value) if name.endswith(("age", "for")) else int(value)
+            read_time(value) if name == "keep_before" else parse(value)
         )
     named = ClassPolicy(**upgrade) if upgrade else None  # type: ignore[arg-type] # names from the table
     return RetentionPolicy(pre_upgrade=named, **ordinary)  # type: ignore[arg-type] # names from the table

@@ -3,6 +3,8 @@
 import os
 import re
 import subprocess
+import time
+from datetime import UTC, datetime
 
 import pytest
 from tests.harness.openbao.cluster import RaftCluster
@@ -58,27 +60,33 @@ def test_init_replaces_a_load_balancers_address_with_the_nodes_and_reports_it(
     assert "is left out, since" not in Host(tmp_path / "direct", openbao_cluster).init().stderr
 
 
-def test_init_suggests_a_prune_dry_run_if_new_store_users_cannot_list_backups_yet(
-    host, minio, bucket, tmp_path
-):
-    """The dry run comes after the script that grants their permissions, and before the service starts."""
+def test_init_spares_earlier_backups_if_new_store_users_cannot_list_them_yet(host, minio, bucket, tmp_path):
+    """A new host takes the time from the safe. `check` finds another cluster before the service starts."""
     users = []
     for option, user in (("--credentials", "preview-maker"), ("--prune-credentials", "preview-pruner")):
         minio.add_user(user, "a-password", ["s3:GetObject"], ["none"])
         (tmp_path / user).write_text(f"AWS_ACCESS_KEY_ID={user}\nAWS_SECRET_ACCESS_KEY=a-password\n")
         users += [option, tmp_path / user]
-    stderr = host.init("--target", f"s3://{bucket}?endpoint={minio.url}&pathStyle=true", *users).stderr
+    options = ("--target", f"s3://{bucket}?endpoint={minio.url}&pathStyle=true", *users)
+    started = datetime.now(UTC).replace(microsecond=0)
+    stderr = host.init(*options).stderr
+    retention = host.spec["backup"]["retention"]
+    assert started <= datetime.fromisoformat(retention["keepBefore"]) <= datetime.now(UTC)
+    assert re.search(r"(?s)sh \S+permissions.sh.*bao-backup check .*systemctl", stderr)
+    assert "--dry-run" not in stderr
+
+    time.sleep(1)
+    new = Host(tmp_path, host.cluster, "new")
+    new.init(*options)
+    assert new.spec["backup"]["retention"] == retention
+    other = Host(tmp_path / "accepting", host.cluster)
+    other.init(*options, "--accept-existing-backups")
+    assert "keepBefore" not in other.spec["backup"]["retention"]
+
     minio.install_client(tmp_path / "bin")
     variables = {"MC_ALIAS": "store", "PATH": f"{tmp_path / 'bin'}:{os.defpath}"}
     subprocess.run(["sh", host.folder / "store-permissions.sh"], env=variables, check=True)
-    for command in re.findall(
-        r"bao-backup (check|prune) .*?( --dry-run)?\n", stderr.partition("systemctl")[0]
-    ):
-        printed = host.run(*"".join(command).split())
-        assert "Warning" not in printed.stdout
-    assert re.search(
-        r"(?s)delete earlier backups.*sh \S+permissions.sh.*prune .*--dry-run.*systemctl", stderr
-    )
+    assert "Warning" not in host.run("check").stdout
 
 
 def test_a_new_host_is_told_to_preview_the_retention_that_it_takes_from_the_safe(host, tmp_path):
@@ -87,6 +95,7 @@ def test_a_new_host_is_told_to_preview_the_retention_that_it_takes_from_the_safe
     The lost host kept more backups than its stale safe says, so the preview shows a backup to drop.
     """
     assert "--dry-run" not in host.init("--min-keep", "1").stderr
+    assert "keepBefore" not in host.spec["backup"]["retention"]
     for _ in range(3):
         host.document.write_text(host.document.read_text().replace("minKeep: 1", "minKeep: 9"))
         host.run("backup")

@@ -873,6 +873,13 @@ spec:
                         maximum: 36600
                         description: 'Days to keep the evidence of a deleted backup, for the report command. Default:
                           400.'
+                      keepBefore:
+                        type: string
+                        anyOf:
+                        - format: date-time
+                          pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                        - pattern: ^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z$
+                        description: Keep every backup from before this time, whatever the rules say.
                   retentionPolicy:
                     description: Alias of retention.
                     type: object
@@ -998,6 +1005,13 @@ spec:
                         maximum: 36600
                         description: 'Days to keep the evidence of a deleted backup, for the report command. Default:
                           400.'
+                      keepBefore:
+                        type: string
+                        anyOf:
+                        - format: date-time
+                          pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                        - pattern: ^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z$
+                        description: Keep every backup from before this time, whatever the rules say.
                   prune:
                     description: Apply retention in separate runs, with separate storage credentials.
                     type: object
@@ -2174,6 +2188,13 @@ spec:
                               maximum: 36600
                               description: 'Days to keep the evidence of a deleted backup, for the report command.
                                 Default: 400.'
+                            keepBefore:
+                              type: string
+                              anyOf:
+                              - format: date-time
+                                pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                              - pattern: ^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z$
+                              description: Keep every backup from before this time, whatever the rules say.
                         prune:
                           description: Apply this target's retention in separate runs, with separate storage credentials.
                           type: object

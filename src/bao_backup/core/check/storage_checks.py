@@ -58,6 +58,8 @@ class StoreExpectations(Value, frozen=True, kw_only=True):
     largest_size: int = 0
     #: The backups that are pinned now.
     pinned: tuple[StoredBackup, ...] = ()
+    #: The folder's backups, for comparing lifecycle rules with `keepBefore`.
+    backups: tuple[StoredBackup, ...] = ()
     #: Whether the store reported a lock on a new object. None: no object was written.
     lock_seen: bool | None = None
     #: Whether the identity deleted the probes, and so could prune.
@@ -227,6 +229,9 @@ def _retention_conflicts(rule: ExpiryRule, expected: StoreExpectations) -> Itera
     for label, key_prefix, days in classes:
         if not rule.archive and rule.days < days and rule.applies_to(f"{expected.prefix}/{key_prefix}"):
             yield f"retention keeps backups{label} for {format_count(days, 'day')}"
+    earlier = (backup for backup in expected.backups if retention.keeps_forever(backup.taken))
+    if not rule.archive and any(rule.applies_to(backup.key) for backup in earlier):
+        yield "retention keeps the backups from before keepBefore forever"
 
 
 def max_retention_days(policy: ClassPolicy | None, interval: timedelta = timedelta()) -> int:

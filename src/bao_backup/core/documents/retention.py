@@ -10,6 +10,7 @@ from bao_backup.core.documents.schema.checks import check_age
 from bao_backup.core.documents.schema.part import DocumentPart, with_rule
 from bao_backup.core.retention.policy import EVIDENCE_DAYS, ClassPolicy, RetentionPolicy
 from bao_backup.core.schedule.duration import parse_duration
+from bao_backup.core.values import Moment
 
 _MAX_INT32 = 2**31 - 1
 _Count = Annotated[int, Meta(ge=0, le=_MAX_INT32)]
@@ -71,6 +72,10 @@ class RetentionSpec(ClassRetention, frozen=True, kw_only=True):
             description="Days to keep the evidence of a deleted backup, for the report command.",
         ),
     ] = EVIDENCE_DAYS
+    keep_before: Annotated[
+        Moment | None,
+        Meta(description="Keep every backup from before this time, whatever the rules say."),
+    ] = None
 
     def policy(self, time_zone: str = "UTC") -> RetentionPolicy:
         """Build the policy for `plan_retention`. Days and weeks are counted in `time_zone`."""
@@ -78,4 +83,6 @@ class RetentionSpec(ClassRetention, frozen=True, kw_only=True):
             ClassPolicy(**self.pre_upgrade.policy_fields(), time_zone=time_zone) if self.pre_upgrade else None
         )
         fields = self.policy_fields() | {"time_zone": time_zone, "count_adopted": self.count_adopted}
-        return RetentionPolicy(pre_upgrade=pre_upgrade, evidence_days=self.evidence_days, **fields)
+        return RetentionPolicy(
+            pre_upgrade=pre_upgrade, evidence_days=self.evidence_days, keep_before=self.keep_before, **fields
+        )

@@ -38,12 +38,18 @@ def plan_expiries(request: PolicyRequest) -> tuple[tuple[LifecycleExpiry, ...], 
     """Translate the retention policy into lifecycle rules, and notes on what the rules cannot express.
 
     Ordinary and pre-upgrade backups each get a rule if their policy has `maxAge` and no setting such as
-    `keepDaily`, whose backups an age-based rule would delete.
+    `keepDaily` or `keepBefore`, whose backups an age-based rule would delete.
     """
     if request.retention is None:
         return (), (
             "There is no retention policy: all backups are kept, so no rule to expire them is printed.",
         )
+    if request.retention.keep_before is not None:
+        note = (
+            "Lifecycle rules cannot express keepBefore: an age-based rule would delete the backups that it "
+            "keeps. There is therefore no rule; runs or bao-backup prune must apply retention."
+        )
+        return (), (note,)
     expiries: list[LifecycleExpiry] = []
     limitations: list[str] = []
     classes: list[tuple[str, str, ClassPolicy]] = [("", CENTURY_PREFIX, request.retention)]

@@ -39,7 +39,7 @@ def override_retention(
     a new one. `overrides` maps fields of the policy to the values from the command line.
 
     Overriding one rule, such as `keep_daily`, clears all other rules. The time zone, `min_keep`,
-    `count_adopted` and the lock are kept unless they are overridden themselves.
+    `count_adopted`, `keep_before` and the lock are kept unless they are overridden themselves.
     """
     if policy is None:
         if overrides.keys() <= {"time_zone"}:

@@ -22,6 +22,7 @@ The rules, in this order, separately for each class of backups (ordinary and `pr
 7. A relayed backup, which came unsigned from a fallback target, counts only for itself: good backups may
    displace it, but it displaces none, not even another relayed one.
 8. A class that the policy does not name is neither counted nor dropped. No policy can name `pre-restore`.
+9. A backup from before `keep_before` stays, whatever its class and its state.
 
 Hours, days, ISO weeks, months and years are those of the policy's time zone. Foreign objects never get here.
 
@@ -45,6 +46,7 @@ from bao_backup.core.catalog.doubts import Doubt
 from bao_backup.core.catalog.listing import age_sort_key
 from bao_backup.core.catalog.names import PRE_UPGRADE_KIND, plain_key
 from bao_backup.core.errors.base import InternalError
+from bao_backup.core.formatting import format_time
 from bao_backup.core.retention.holds import describe_mark, is_held_by, marked_backups
 from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.schedule.duration import format_duration
@@ -128,6 +130,7 @@ def plan_retention(
     for kind in sorted({backup.kind for backup in ordered}):
         class_backups = [backup for backup in ordered if backup.kind == kind]
         decisions += _plan_class(class_backups, classes.get(kind), now, doubts)
+    decisions = [_keep_if_earlier(decision, policy) for decision in decisions]
     decisions = [_keep_if_pinned(decision, now) for decision in decisions]
     decisions = [_keep_if_locked(decision, policy.locked_for, now) for decision in decisions]
     decisions = [_keep_if_unknown_companion(decision) for decision in decisions]
@@ -168,6 +171,13 @@ def depends_on_time(plan: Plan, policy: RetentionPolicy) -> bool:
 def policies_by_class(policy: RetentionPolicy) -> dict[str, ClassPolicy | None]:
     """Map each backup class that a policy can name to its rules."""
     return {"": policy, PRE_UPGRADE_KIND: policy.pre_upgrade}
+
+
+def _keep_if_earlier(decision: RetentionDecision, policy: RetentionPolicy) -> RetentionDecision:
+    """Turn a decision to delete into one to keep, if the backup is from before `keep_before`."""
+    if decision.keep or not policy.keeps_forever(decision.backup.taken):
+        return decision
+    return _keep(decision.backup, f"from before {format_time(policy.keep_before)} (keepBefore)")
 
 
 def _keep_if_pinned(decision: RetentionDecision, now: datetime) -> RetentionDecision:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from datetime import datetime, timedelta
 
-from bao_backup.core.values import Value
+from bao_backup.core.values import Moment, Value
 
 #: How long the history keeps the evidence of a deleted backup: a year, and the time to audit it.
 EVIDENCE_DAYS = 400
@@ -72,6 +72,12 @@ class RetentionPolicy(ClassPolicy, frozen=True, kw_only=True):
     count_adopted: bool = False
     #: How long the history keeps the evidence of a deleted backup.
     evidence_days: int = EVIDENCE_DAYS
+    #: Every backup from before this time stays, whatever the rules say.
+    keep_before: Moment | None = None
+
+    def keeps_forever(self, taken: datetime) -> bool:
+        """Whether `keep_before` protects a backup with this slot."""
+        return self.keep_before is not None and taken < self.keep_before
 
 
 def deletes_backups(retention: RetentionPolicy | None) -> bool:

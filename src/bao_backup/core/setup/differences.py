@@ -12,7 +12,7 @@ from bao_backup.core.setup.document import Fields
 _PUBLIC_FIELDS = frozenset(
     (
         *("addresses", "bucket", "endpoint", "path", "pathPrefix", "provider", "recipients"),
-        *("maxAge", "schedule", "timeZone", "publicKey", "notBefore", "notAfter"),
+        *("maxAge", "keepBefore", "schedule", "timeZone", "publicKey", "notBefore", "notAfter"),
     )
 )
 #: What a new host gets from `init`, and so the safe lacks on purpose. The CA is copied.

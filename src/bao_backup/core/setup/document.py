@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime
 from typing import Any
 
 from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
@@ -69,6 +70,14 @@ def retention_of(backup: Fields) -> Fields:
     """Return the retention under either of its names. It is empty if all backups are kept."""
     retention: Fields = backup.get("retention") or backup.get("retentionPolicy", {})
     return retention
+
+
+def sparing_earlier_backups(backup: Mapping[str, Any], now: datetime) -> Fields:
+    """Return the fields of a new `spec.backup` with a retention that keeps every backup from before `now`."""
+    if not backup.get("retention"):
+        return dict(backup)
+    keep_before = f"{now.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"
+    return {**backup, "retention": backup["retention"] | {"keepBefore": keep_before}}
 
 
 def with_storage_account(document: Fields, account: str) -> Fields:

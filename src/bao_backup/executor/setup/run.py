@@ -45,7 +45,7 @@ from bao_backup.executor.setup.safe import (
     read_role_prefix,
 )
 from bao_backup.executor.setup.safe_content import ca_and_receivers, connection_fields, safe_content
-from bao_backup.executor.setup.store import ExistingBackups
+from bao_backup.executor.setup.store import ExistingBackups, may_have_backups
 from bao_backup.executor.setup.variables import find_ca_variables, find_proxy_variables
 from bao_backup.host.ownership import describe_os_error
 
@@ -92,14 +92,18 @@ class Answers:
 
     @property
     def takes_over_backups(self) -> bool:
-        """Whether a new set-up would apply its retention to the backups of an earlier one."""
+        """Whether a new set-up would share its folder with the backups of an earlier one."""
         return self.saved is None and self.existing is not None and self.existing.number > 0
 
     @property
     def may_delete_earlier_backups(self) -> bool:
-        """Whether there is a retention, and the cluster's folder is not known to be empty."""
-        is_empty = self.existing is not None and self.existing.is_empty
-        return bool(retention_of(self.base["spec"]["backup"])) and not is_empty
+        """Whether the retention applies to backups that the cluster's folder may have.
+
+        A safe's `keepBefore` does not cover the backups that were made since.
+        """
+        retention = retention_of(self.base["spec"]["backup"])
+        spares_all = self.saved is None and "keepBefore" in retention
+        return bool(retention) and not spares_all and may_have_backups(self.existing)
 
 
 @dataclass(frozen=True)

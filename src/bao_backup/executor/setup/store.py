@@ -24,6 +24,11 @@ class ExistingBackups(NamedTuple):
     is_empty: bool = True
 
 
+def may_have_backups(existing: ExistingBackups | None) -> bool:
+    """Whether the folder is not known to be empty. None means that the store denies access."""
+    return existing is None or not existing.is_empty
+
+
 def find_backups(target: Target, prefix: str, credentials: Mapping[str, str]) -> ExistingBackups | None:
     """Return what the folder holds, or None if the store accepts the credentials but denies access.
 

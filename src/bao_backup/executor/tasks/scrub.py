@@ -86,7 +86,10 @@ def _warn_of_lifecycle_conflicts(selected: SelectedBackups, context: RunContext)
         context.reporter.report(f"cannot read the store's lifecycle rules: {error.why}")
         return
     interval = Schedule.parse(retention.schedule, retention.time_zone).average_interval(context.clock.now())
-    expected = StoreExpectations(prefix=selected.prefix, retention=retention.policy, backup_interval=interval)
+    backups = selected.backups() if retention.policy.keep_before else ()
+    expected = StoreExpectations(
+        prefix=selected.prefix, retention=retention.policy, backup_interval=interval, backups=backups
+    )
     for warning in describe_lifecycle_conflicts(facts, expected, settings.target.tags):
         context.reporter.report(WARNING_PREFIX + warning)
 

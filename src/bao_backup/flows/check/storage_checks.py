@@ -241,7 +241,7 @@ class StoreCheck:
         largest = max((backup.size for backup in backups), default=0)
         now = self._clock.now()
         pinned = tuple(backup for backup in backups if backup.is_pinned(now))
-        self._expected = replace(self._expected, largest_size=largest, pinned=pinned)
+        self._expected = replace(self._expected, largest_size=largest, pinned=pinned, backups=backups)
         self._check_missing_object(store)
         deleted = self._delete_stale_probes(store, objects)
         note = (

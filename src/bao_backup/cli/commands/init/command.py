@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -44,7 +45,7 @@ from bao_backup.core.policies.from_document import policy_request_for_document
 from bao_backup.core.policies.openbao import acl_rules, to_hcl
 from bao_backup.core.policies.request import Accounts, Purpose
 from bao_backup.core.server.auth_methods import AuthMethod
-from bao_backup.core.setup.document import new_document
+from bao_backup.core.setup.document import new_document, sparing_earlier_backups
 from bao_backup.core.storage.settings import find_credentials
 from bao_backup.executor.setup.document_text import format_document
 from bao_backup.executor.setup.finished import is_finished
@@ -205,7 +206,7 @@ def init_command(  # noqa: PLR0913 - one for each option
     )
     auth = Auth(method=method, secret_ref=SecretName(name=login_secret_name(method)))
     files.add_secret(secrets / auth.secret, login_prompt.credentials)
-    store = _prompt_target(prompter, target, files, secrets)
+    store, has_backups = _prompt_target(prompter, target, files, secrets)
     schedule = prompter.read_until_valid(
         "Schedule (cron)",
         schedule,
@@ -214,8 +215,7 @@ def init_command(  # noqa: PLR0913 - one for each option
         as_default=True,
     )
     backup = {"schedule": schedule, "timeZone": time_zone, "auth": auth, "target": store}
-    backup["retention"], kept = _prompt_retention(prompter, keep)
-    print_message(kept)
+    backup = _with_retention(prompter, backup, keep, has_backups=has_backups)
     spec = {"connection": connection, "backup": _without_empty(backup)}
     text = format_document(new_document({"name": CLUSTER_NAME}, spec))
     document = parse_cluster(yaml.safe_load(text), strict=True)
@@ -267,15 +267,17 @@ def _prompt_server(prompter: Prompter, options: ServerOptions) -> ConnectionSpec
 
 def _prompt_target(
     prompter: Prompter, option_value: str | None, files: NewFiles, secrets: Path
-) -> dict[str, Any]:
-    """Prompt for the target, and return the fields of `spec.backup.target`.
+) -> tuple[dict[str, Any], bool]:
+    """Prompt for the target. Return the fields of `spec.backup.target`, and whether it has backups.
 
     `option_value` is the value of --target. Storage credentials that the user enters are added to `files`, as
     a Secret in the folder `secrets`.
     """
     credentials: dict[str, str] = {}
+    has_backups = False
 
     def validate(answer: str) -> str:
+        nonlocal has_backups
         url = target_url_from_input(answer, os.environ)
         credentials.clear()
         if prompter.interactive:
@@ -285,7 +287,8 @@ def _prompt_target(
                     for name in missing_credential_names(url, os.environ)
                 }
             )
-        return probe_target(url, {**os.environ, **credentials})
+        status, has_backups = probe_target(url, {**os.environ, **credentials})
+        return status
 
     answer = prompter.read_until_valid(
         "Target, as s3://bucket/prefix or a folder", option_value, "--target", validate
@@ -304,7 +307,20 @@ def _prompt_target(
             "the store's credentials were not saved: every command, including serve, needs them in its"
             " environment"
         )
-    return target
+    return target, has_backups
+
+
+def _with_retention(
+    prompter: Prompter, backup: dict[str, Any], defaults: dict[str, int], *, has_backups: bool
+) -> dict[str, Any]:
+    """Prompt for the retention policy, and add it to `backup`. It spares the backups that the target has."""
+    retention, kept = _prompt_retention(prompter, defaults)
+    print_message(kept)
+    backup = backup | {"retention": retention}
+    if not has_backups:
+        return backup
+    print_message("the backups that the target has now will all stay")
+    return sparing_earlier_backups(backup, datetime.now(UTC))
 
 
 def _prompt_retention(prompter: Prompter, defaults: dict[str, int]) -> tuple[dict[str, int], str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -36,7 +37,7 @@ from bao_backup.core.errors.server import ServerUntrustedError
 from bao_backup.core.notify.receivers import PING_RECEIVER, RECEIVERS_SECRET, parse_receivers
 from bao_backup.core.policies.request import Purpose
 from bao_backup.core.setup import layout
-from bao_backup.core.setup.document import Fields, new_document, with_storage_account
+from bao_backup.core.setup.document import Fields, new_document, sparing_earlier_backups, with_storage_account
 from bao_backup.core.setup.layout import SETUP_ACTION
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import find_credentials
@@ -44,6 +45,7 @@ from bao_backup.executor.setup.cluster import Cluster, find_cluster, find_servin
 from bao_backup.executor.setup.host import installation_warnings
 from bao_backup.executor.setup.run import Answers, Layout, Plan, apply, plan_setup
 from bao_backup.executor.setup.safe import SavedSetup, check_apart, check_cluster_of_safe, read_safe
+from bao_backup.executor.setup.store import may_have_backups
 from bao_backup.terminal.output import print_error, print_message, print_warnings, write_data
 
 _TARGET_QUESTION = "Target, as s3://BUCKET/PREFIX?endpoint=URL&pathStyle=true, another URL, or a folder"
@@ -82,6 +84,8 @@ def set_up_production(
     else:
         name = _ask_name(prompter, options.cluster)
         target = _ask_target(prompter, store, target_option, paths.safe, name)
+        if may_have_backups(store.existing) and not options.accept_existing_backups:
+            backup = sparing_earlier_backups(backup, datetime.now(UTC))
         base = _base_document(name, target, backup)
     if account := storage_account_of_shell(target, store.users[Purpose.BACKUP]):
         base = with_storage_account(base, account)

@@ -126,7 +126,7 @@ def _warnings(plan: Plan) -> Iterator[str]:
         yield "nobody is notified when backups fail: give a ping and a receiver, or --notify-file"
     if answers.takes_over_backups:
         yield (
-            "this retention will also delete the backups that are there, and a new safe cannot decrypt them;"
+            "a new safe cannot decrypt the backups that are there;"
             " after the loss of a host, give its --safe; a copy of a cluster needs a target of its own"
         )
     if is_taken_on_host(answers.layout.folder, answers.name, answers.target):

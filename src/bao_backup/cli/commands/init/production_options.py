@@ -78,7 +78,7 @@ _OPTIONS = (
     click.option(
         "--accept-existing-backups",
         is_flag=True,
-        help="With a new safe and --non-interactive: let the retention apply to earlier backups.",
+        help="With a new safe: let the retention apply to earlier backups.",
     ),
 )
 

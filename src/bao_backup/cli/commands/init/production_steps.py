@@ -18,12 +18,11 @@ from bao_backup.executor.setup.run import Plan
 from bao_backup.terminal.output import print_message
 
 _ADD_USER = f"useradd --system --home-dir /var/lib/bao-backup --shell /usr/sbin/nologin {SERVICE_USER}"
-_PREVIEW = (
-    "If this target has earlier backups, see whose they are, and which ones the retention will delete. To"
-    " keep them, first raise it in the document. If they are another cluster's, delete the store's two users,"
-    " and start over with new ones and another name:"
+_NEIGHBOURS = (
+    "If this target has earlier backups, see whose they are. If they are another cluster's, delete the"
+    " store's two users, and start over with new ones and another name:"
 )
-_PREVIEW_ON_NEW_HOST = (
+_PREVIEW = (
     "See which earlier backups the retention will delete. To keep them, first raise it in the document:"
 )
 _OWN_LOGIN = (
@@ -55,8 +54,11 @@ def _steps(plan: Plan) -> Iterator[tuple[str, ...]]:
     if plan.proxy_variables:
         yield _proxy_step(plan)
     yield _store_step(plan)
+    # After a lost host, `check` fails until a backup is encrypted to the new drill identity.
+    if answers.existing is None and not plan.dropped_recipients:
+        yield _NEIGHBOURS, f"bao-backup check {config}"
     if answers.may_delete_earlier_backups:
-        yield _preview_step(plan)
+        yield _PREVIEW, f"bao-backup prune {config} --dry-run"
     cron = f"This host's service backs up another cluster, so use cron, {_CRON_LIMITS}:"
     if can_serve:
         yield (
@@ -135,15 +137,6 @@ def _store_step(plan: Plan) -> tuple[str, ...]:
     variables = "".join(f"{name}=NAME " for name in script.variables)
     file = shell.quote(str(plan.answers.layout.folder / layout.STORE_SCRIPT))
     return " ".join(sentences), f"{variables}sh {file}"
-
-
-def _preview_step(plan: Plan) -> tuple[str, ...]:
-    """After a lost host, `check` fails until a backup is encrypted to the new drill identity."""
-    config = f"--config {shell.quote(str(plan.answers.layout.document))}"
-    preview = f"bao-backup prune {config} --dry-run"
-    if plan.dropped_recipients:
-        return _PREVIEW_ON_NEW_HOST, preview
-    return _PREVIEW, f"bao-backup check {config}", preview
 
 
 def _lost_host_steps(plan: Plan) -> Iterator[tuple[str, ...]]:

@@ -17,6 +17,7 @@ from bao_backup.adapters.notify.receivers import open_notifier, send_test
 from bao_backup.adapters.storage import open_store
 from bao_backup.cli.help.options import reword_range_error
 from bao_backup.cli.printed_commands import standby_hint
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -208,14 +209,18 @@ def probe_server(connection: ConnectionSpec) -> str:
     return f"the leader is {leader.address}, version {leader.version or 'unknown'}"
 
 
-def probe_target(url: str, credentials: Mapping[str, str]) -> str:
-    """List the cluster's folder, and return a status message. Raises ConfigurationError or StorageError."""
+def probe_target(url: str, credentials: Mapping[str, str]) -> tuple[str, bool]:
+    """List the cluster's folder. Return a status message, and whether the folder has backups.
+
+    Raises ConfigurationError or StorageError.
+    """
     target = parse_target_url(url)
     store = open_store(target, credentials)
     # The permissions that `policy` prints allow no listing above that folder.
     prefix = cluster_prefix(target.path_prefix, "default", CLUSTER_NAME)
-    objects = format_count(sum(1 for _ in store.list(prefix)), "object")
-    return f"{store.location}/{prefix} is reachable, and has {objects}"
+    objects = list(store.list(prefix))
+    status = f"{store.location}/{prefix} is reachable, and has {format_count(len(objects), 'object')}"
+    return status, bool(build_catalog(objects, prefix))
 
 
 def missing_credential_names(url: str, environment: Mapping[str, str]) -> tuple[str, ...]:
