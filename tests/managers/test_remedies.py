@@ -236,7 +236,7 @@ def a_fork(user):
     user.serve()
     user.trigger()
     user.hear()
-    user.follow("pin", "accept", "trigger")
+    user.follow("accept", "trigger")
 
 
 @scenario(Code.CLUSTER_FORKED)
@@ -250,7 +250,7 @@ def a_fork_with_a_loss(user):
     finding = lose_an_import(user, fall_behind)
     assert "InventoryDropped" in finding["text"]
     assert finding["text"].count("bao-backup accept") == 1
-    user.follow("pin", "accept", "trigger")
+    user.follow("accept", "trigger")
 
 
 def lose_an_import(user, undo):

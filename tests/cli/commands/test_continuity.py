@@ -127,63 +127,43 @@ def test_a_fork_is_reported_and_holds_all_backups_in_all_targets_until_accepted(
     assert "which has forked" in command("show", max(later)).out
     assert "retention continues" in command("accept", forked).out
     targets.back_up()
-    assert ([len(targets.names(name)) for name in ("primary", "offsite")], targets.findings()) == (
-        [2, 2],
-        set(),
-    )
-
-
-@pytest.mark.parametrize("primary_emptied", [False, True])
-def test_backup_and_health_advise_pinning_before_accepting_a_fork(command, targets, primary_emptied):
-    """If the primary target was emptied, only the copies to the other targets can report the fork."""
-    if primary_emptied:
-        shutil.rmtree(targets.folder("primary"))
-    targets.cluster.index = 30
-    forked = targets.back_up()
-    for report in (targets.answer.err, command("health", "--max-age", "1h", "--json").out):
-        assert re.search(rf"pin it first.* bao-backup accept \S*{forked[-13:-5]}", report), report
+    for name in ("primary", "offsite"):
+        assert (len(targets.names(name)), targets.full & targets.names(name)) == (3, {max(targets.full)})
+    assert targets.findings() == set()
 
 
 @pytest.mark.parametrize("marked_target", ["primary", "spare"])
 @pytest.mark.parametrize("also_shrunk", [False, True])
-def test_accepting_a_fork_prints_a_command_that_pins_the_backup_before_it(
-    command, targets, marked_target, also_shrunk
-):
-    """Once pinned, that backup survives retention. This holds whether or not the data has also shrunk.
-
-    The shrunk case matters because its hints recommend `accept`, which releases a fork's hold as well.
-    """
+def test_accepting_a_fork_pins_the_backup_before_it(command, targets, marked_target, also_shrunk):
+    """The shrunk case matters because its hints recommend `accept`, which releases a fork's hold as well."""
     if marked_target != "primary":
         shutil.rmtree(targets.folder("primary"))
     if also_shrunk:
         targets.cluster.secrets.clear()
     targets.cluster.index = 30
-    accept_and_run_printed_pins(command, targets.back_up())
+    assert command("accept", targets.back_up()).code == 0
     for _ in range(3):
         targets.back_up()
     assert targets.full & targets.names(marked_target) == {max(targets.full)}
 
 
 @pytest.mark.parametrize("fallback_took_the_fork", [False, True])
-def test_accepting_a_fork_prints_a_command_that_pins_the_last_backup_before_the_fork(
+def test_accepting_a_fork_pins_the_last_backup_that_a_fallback_took_before_it(
     command, targets, fallback_took_the_fork
 ):
-    """The fallback took that backup while the primary target was down. Once pinned, it survives retention.
-
-    So does the older backup that the primary target's mark names.
-    """
+    """So it does the older backup that the primary target's mark names."""
     with targets.down("primary"):
         last = targets.back_up()
         targets.cluster.index = 30
         if fallback_took_the_fork:
             targets.back_up()
-    accept_and_run_printed_pins(command, targets.back_up())
+    assert command("accept", targets.back_up()).code == 0
     for _ in range(3):
         targets.back_up()
     assert {last, *targets.full} & targets.names("primary") == {last, max(targets.full)}
 
 
-def test_accept_names_no_stale_backup_if_the_primary_was_down_throughout_the_recovery(command, targets):
+def test_accept_pins_no_stale_backup_if_the_primary_was_down_throughout_the_recovery(command, targets):
     """The fallback has no earlier backup, so it marks none of the stale ones that it takes."""
     shutil.rmtree(targets.folder("spare"))
     targets.cluster.index = 30
@@ -192,7 +172,7 @@ def test_accept_names_no_stale_backup_if_the_primary_was_down_throughout_the_rec
     assert targets.marks("spare") == set()
     marked = targets.back_up()
     assert stale <= targets.names("primary")
-    accept_and_run_printed_pins(command, marked)
+    assert command("accept", marked).code == 0
     assert targets.having("primary", "*.pinned-*") == {max(targets.full)}
     assert targets.having("spare", "*.pinned-*") == set()
 
@@ -200,10 +180,9 @@ def test_accept_names_no_stale_backup_if_the_primary_was_down_throughout_the_rec
 @pytest.mark.parametrize("report", ["backup", "next backup", "notification", "health"])
 @pytest.mark.parametrize("marked_target", ["primary", "spare"])
 @pytest.mark.parametrize("also_shrunk", [False, True])
-def test_pasting_the_printed_pin_and_accept_in_order_keeps_the_backup_before_the_fork(
+def test_pasting_the_printed_accept_keeps_the_backup_before_the_fork(
     command, targets, report, marked_target, also_shrunk
 ):
-    """No `accept` may come before the pin, not even that of a loss in the same backup."""
     if marked_target != "primary":
         shutil.rmtree(targets.folder("primary"))
     if also_shrunk:
@@ -218,22 +197,34 @@ def test_pasting_the_printed_pin_and_accept_in_order_keeps_the_backup_before_the
         text = "\n".join(json.loads(request.body)["text"].replace("\\", "") for request in hook.accepted)
     if report == "health":
         text = command("health", "--max-age", "1h", "--json").out
-    printed = re.findall(r'bao-backup ((?:pin|accept) [^;"\n]*)', text)
-    assert [line.split()[0] for line in printed] == ["pin", "accept"] * (len(printed) // 2 or 1)
-    for line in printed[:2]:
-        pasted = command(*shlex.split(line), config=None)
-        assert (pasted.code, "warning" in pasted.err) == (0, False), pasted.err
+    printed = re.search(r'bao-backup (accept [^;,"\n]*)', text)[1]
+    pasted = command(*shlex.split(printed), config=None)
+    assert (pasted.code, "warning" in pasted.err) == (0, False), pasted.err
     for _ in range(3):
         targets.back_up()
     assert targets.full & targets.names(marked_target) == {max(targets.full)}
 
 
-def accept_and_run_printed_pins(command, marked):
-    """Accept a marked backup, and run the `pin` commands in the warnings as printed."""
-    accepted = command("accept", marked)
-    assert accepted.code == 0
-    for pin in re.findall(r"bao-backup (pin [^;]*)", accepted.err):
-        assert command(*shlex.split(pin), config=None).code == 0
+def test_accept_with_no_pin_ends_the_hold_and_releases_the_backup_before_the_fork(command, targets):
+    targets.cluster.index = 30
+    assert command("accept", targets.back_up(), "--no-pin").code == 0
+    targets.back_up()
+    assert [targets.full & targets.names(name) for name in ("primary", "spare", "offsite")] == [set()] * 3
+
+
+def test_accept_fails_if_it_cannot_pin_and_each_way_out_works_as_pasted(command, targets):
+    """A backup without a receipt cannot be pinned."""
+    earlier = max(targets.full)
+    targets.configure(TWO)
+    targets.cluster.index = 30
+    forked = targets.back_up()
+    targets.folder("primary").joinpath(f"{earlier}.json").unlink()
+    refused = command("accept", forked)
+    assert (refused.code, targets.marks("primary")) == (1, {forked})
+    verify, pin, _, without_pin = re.findall(r"bao-backup (.*?)(?: first|$)", refused.err, re.MULTILINE)
+    for line in (verify, pin, without_pin):
+        assert command(*shlex.split(line), config=None).code == 0
+    assert (targets.marks("primary"), targets.having("primary", "*.pinned-*")) == (set(), {earlier})
 
 
 def test_pinning_a_backup_without_a_receipt_prints_a_verify_command_that_makes_it_possible(command, targets):
@@ -245,7 +236,7 @@ def test_pinning_a_backup_without_a_receipt_prints_a_verify_command_that_makes_i
     assert command("pin", earlier).code == 0
 
 
-def test_accept_does_not_warn_if_the_backup_before_the_fork_is_pinned(command, targets):
+def test_accept_adds_no_pin_if_the_backup_before_the_fork_is_pinned(command, targets):
     """The manual's procedure pins that backup first."""
     assert command("pin", max(targets.full)).code == 0
     targets.cluster.index = 30

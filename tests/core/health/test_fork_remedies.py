@@ -35,18 +35,13 @@ def loss_finding(name, previous, cause=""):
 
 
 @pytest.mark.parametrize(
-    ("message", "expected"),
-    [
-        (FORK, ["pin 5c7ad90e", "accept 3879de12"]),
-        (FORK[:-10] + "…", ["accept 3879de12"]),
-        (f"{MARKED} has forked: its record cannot be read", ["accept 3879de12"]),
-    ],
+    "message",
+    [FORK, FORK[:-10] + "…", f"{MARKED} has forked: its record cannot be read"],
     ids=["complete", "truncated", "unreadable mark"],
 )
-def test_a_forks_remedy_pins_the_earlier_backup_before_accept_if_its_id_is_known(message, expected):
+def test_a_forks_remedy_accepts_the_marked_backup(message):
     finding = fork_finding(message)
-    assert (commands(finding), finding.causes) == (expected, (MARKED,))
-    assert "pin it first" in finding.remedy
+    assert (commands(finding), finding.causes) == (["accept 3879de12"], (MARKED,))
 
 
 @pytest.mark.parametrize("cause", ["", "; the likely cause is the restore of x at noon"])

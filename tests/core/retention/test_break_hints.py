@@ -28,9 +28,9 @@ def describe_fork(server_before, server_after):
 
 
 @pytest.mark.parametrize("server", ["prod:8201", "clone:8201"])
-def test_the_hint_for_a_fork_pins_the_previous_backup_and_then_accepts_the_marked_one(server):
+def test_the_hint_for_a_fork_accepts_the_marked_backup(server):
     hint = fork_hint(f"{NEW} has forked: {describe_fork('prod:8201', server)}")
-    assert hint.index("bao-backup pin aaaaaaaa") < hint.index("bao-backup accept bbbbbbbb")
+    assert "bao-backup accept bbbbbbbb" in hint
 
 
 def test_the_description_of_a_fork_names_the_servers_only_if_they_differ():
@@ -43,7 +43,7 @@ def test_the_description_of_a_fork_names_the_servers_only_if_they_differ():
     ("forks", "has_forked"), [((), False), ((LATER_FORK,), False), ((LATER_FORK, OWN_FORK), True)]
 )
 def test_the_hint_for_a_loss_suggests_accept_unless_that_backup_has_forked_in_some_target(forks, has_forked):
-    """`accept` would also clear the fork's mark, before the earlier backup is pinned."""
+    """`accept` would also clear the fork's mark, before anybody has reviewed the fork."""
     hint = loss_hint(LOSS, *forks)
     assert "bao-backup diff aaaaaaaa bbbbbbbb" in hint
     assert ("bao-backup accept bbbbbbbb" in hint) != has_forked

@@ -1,10 +1,10 @@
-"""After a fork, `accept` names the earlier backups that may hold newer data and are not pinned."""
+"""Before `accept` releases a fork, it pins the earlier backups that may hold newer data."""
 
 import re
 from datetime import timedelta
 
 import pytest
-from tests.fakes.store import FaultyStore, MemoryStore
+from tests.fakes.store import Fault, FaultyStore, MemoryStore
 from tests.flows.retention.test_inventory_watch import watched
 from tests.flows.retention.test_plan import rewrite
 from tests.flows.site import PREFIX, Site, snapshot
@@ -14,11 +14,16 @@ from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import attestation_key, backup_key, display_id, pin_key, receipt_key
 from bao_backup.core.catalog.selection import CLOCK_TOLERANCE
+from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.storage import StorageDeniedError, StorageFullError, StorageUnavailableError
 from bao_backup.flows.attestations.statements import record_fallback
+from bao_backup.flows.retention.automatic_pins import TargetBackups
 from bao_backup.flows.retention.release import accept_everywhere
 from bao_backup.flows.storage.read import read_receipt
 
 HOUR = 3600
+DAY = 24 * HOUR
 
 
 class History:
@@ -56,25 +61,37 @@ class History:
         self.stores[target].delete(key)
         self.stores[target].create(key, b"garbage")
 
-    def accept(self, key):
-        """Accept the backup, check that no mark remains, and return the warnings."""
-        targets = {
-            name: (store, build_catalog(store.list(PREFIX), PREFIX)) for name, store in self.stores.items()
-        }
-        now = self.site.clock.now()
-        result = accept_everywhere(targets, key, 50, by="alice", reason="", now=now, signing_key=None)
-        assert not [
-            stored
-            for store in self.stores.values()
-            for stored in store.list(PREFIX)
-            if ".forked-" in stored.key
+    def accept(self, key, *, prefix=PREFIX, pin=True):
+        """Accept the backup, check that no mark remains, and return each new pin as arguments of `pin`."""
+        targets = [
+            TargetBackups(name, store, Target(bucket="bucket"), build_catalog(store.list(prefix), prefix))
+            for name, store in self.stores.items()
         ]
-        return result.warnings
+        now = self.site.clock.now()
+        before = self.objects(".pinned-", prefix)
+        self.result = accept_everywhere(
+            targets, key, 50, by="alice", reason="", now=now, signing_key=None, pin=pin
+        )
+        assert not self.objects(".forked-", prefix)
+        pinned = []
+        for name, pin_name in sorted(self.objects(".pinned-", prefix) - before):
+            backup = pin_name.partition(".pinned-")[0]
+            assert pin_name == pin_key(backup, now + timedelta(days=30))
+            pinned.append(display_id(backup) + ("" if name == "primary" else f" --target-name {name}"))
+        return sorted(pinned)
 
+    def objects(self, part, prefix=PREFIX):
+        """Return the target and the key of each object with this part in its key."""
+        return {
+            (name, stored.key)
+            for name, store in self.stores.items()
+            for stored in store.list(prefix)
+            if part in stored.key
+        }
 
-def pins(warnings):
-    """Return the arguments of each `pin` command in the warnings."""
-    return re.findall(r"bao-backup pin ([^;]*)", "\n".join(warnings))
+    def fail_pins(self, target, error):
+        """Make the target's next write fail. `accept` writes its pins first."""
+        self.stores[target] = FaultyStore(self.stores[target], [Fault("create", error)])
 
 
 def in_spare(key):
@@ -87,49 +104,49 @@ def history():
 
 
 @pytest.mark.parametrize("target", ["primary", "spare"])
-def test_a_missed_slot_that_was_backed_up_after_the_fork_is_not_named(history, target):
+def test_a_missed_slot_that_was_backed_up_after_the_fork_is_not_pinned(history, target):
     """Its key lies between the last backup before the outage and the marked one."""
     last = history.back_up(100)
     forked = history.back_up(40)
     missed = history.back_up(120, target, minutes_late=90)
     assert last < missed < forked
-    assert pins(history.accept(forked)) == [display_id(last)]
+    assert history.accept(forked) == [display_id(last)]
 
 
-def test_a_backup_from_before_the_fork_is_named_although_the_marked_one_has_an_earlier_key(history):
+def test_a_backup_from_before_the_fork_is_pinned_although_the_marked_one_has_an_earlier_key(history):
     history.back_up(90)
     last = history.back_up(100)
     forked = history.back_up(40, minutes_late=90)
     assert forked < last
-    assert pins(history.accept(forked)) == [display_id(last)]
+    assert history.accept(forked) == [display_id(last)]
 
 
-def test_the_fallbacks_last_backup_before_the_fork_is_named_after_the_marks_previous_one(history):
+def test_the_fallbacks_last_backup_before_the_fork_is_pinned_after_the_marks_previous_one(history):
     """The last one is a retried slot, so its key is the earliest of all."""
     previous = history.back_up(100)
     history.back_up(110, "spare")
     last = history.back_up(120, "spare", minutes_late=150)
-    assert pins(history.accept(history.back_up(40))) == [display_id(previous), in_spare(last)]
+    assert history.accept(history.back_up(40)) == [display_id(previous), in_spare(last)]
 
 
 @pytest.mark.parametrize("indexes", [(110, 120, 130), (100, 100, 100)], ids=["busy cluster", "idle cluster"])
 @pytest.mark.parametrize("minutes_late", [0, 90, 150], ids=["latest key", "middle key", "earliest key"])
-def test_of_a_fallbacks_backups_the_one_taken_last_is_named_whatever_its_key(history, indexes, minutes_late):
+def test_of_a_fallbacks_backups_the_one_taken_last_is_pinned_whatever_its_key(history, indexes, minutes_late):
     previous = history.back_up(100)
     for index in indexes[:-1]:
         history.back_up(index, "spare")
     last = history.back_up(indexes[-1], "spare", minutes_late=minutes_late)
-    assert pins(history.accept(history.back_up(40))) == [display_id(previous), in_spare(last)]
+    assert history.accept(history.back_up(40)) == [display_id(previous), in_spare(last)]
 
 
-def test_a_stale_backup_that_the_fallback_took_before_the_marked_one_is_not_named(history):
+def test_a_stale_backup_that_the_fallback_took_before_the_marked_one_is_not_pinned(history):
     """The primary target was down during the recovery, and the fallback had nothing to compare with."""
     previous = history.back_up(100)
     history.back_up(40, "spare")
-    assert pins(history.accept(history.back_up(45))) == [display_id(previous)]
+    assert history.accept(history.back_up(45)) == [display_id(previous)]
 
 
-def test_a_fallbacks_backup_that_started_while_the_marked_one_was_uploading_is_not_named(history):
+def test_a_fallbacks_backup_that_started_while_the_marked_one_was_uploading_is_not_pinned(history):
     """The fork is dated by the start of the marked backup's stream, not by its mark."""
     previous = history.back_up(100)
     forked = history.back_up(40)
@@ -138,18 +155,18 @@ def test_a_fallbacks_backup_that_started_while_the_marked_one_was_uploading_is_n
     rewrite(history.site, forked, finished=history.site.clock.now() + timedelta(hours=2))
     watched(history.site, forked)
     history.back_up(120, "spare")
-    assert pins(history.accept(forked)) == [display_id(previous)]
+    assert history.accept(forked) == [display_id(previous)]
 
 
-def test_a_fallbacks_backup_from_before_the_marks_previous_one_is_not_named(history):
+def test_a_fallbacks_backup_from_before_the_marks_previous_one_is_not_pinned(history):
     """Its higher index belongs to the cluster's history before an earlier fork."""
     history.back_up(500, "spare")
     previous = history.back_up(100)
-    assert pins(history.accept(history.back_up(40))) == [display_id(previous)]
+    assert history.accept(history.back_up(40)) == [display_id(previous)]
 
 
 @pytest.mark.parametrize("state", ["pinned", "gone"])
-def test_nothing_is_named_if_the_marks_previous_backup_is_pinned_or_gone(history, state):
+def test_nothing_is_pinned_if_the_marks_previous_backup_is_pinned_or_gone(history, state):
     history.back_up(90)
     previous = history.back_up(100)
     forked = history.back_up(40)
@@ -161,9 +178,16 @@ def test_nothing_is_named_if_the_marks_previous_backup_is_pinned_or_gone(history
 
 
 @pytest.mark.parametrize(
-    ("seconds_left", "is_named"), [((-HOUR,), True), ((0,), True), ((1,), False), ((-HOUR, HOUR), False)]
+    ("seconds_left", "is_pinned"),
+    [
+        ((-HOUR,), True),
+        ((HOUR,), True),
+        ((29 * DAY,), True),
+        ((29 * DAY + 1,), False),
+        ((-HOUR, 90 * DAY), False),
+    ],
 )
-def test_a_backup_whose_pins_have_all_expired_is_named_like_an_unpinned_one(history, seconds_left, is_named):
+def test_a_backup_whose_pins_end_too_soon_gets_another(history, seconds_left, is_pinned):
     """The pins were still in force when the cluster forked."""
     previous = history.back_up(100)
     last = history.back_up(110, "spare")
@@ -173,26 +197,29 @@ def test_a_backup_whose_pins_have_all_expired_is_named_like_an_unpinned_one(hist
         until = history.site.clock.now() + timedelta(seconds=seconds)
         history.stores["primary"].create(pin_key(previous, until), b"{}")
         history.stores["spare"].create(pin_key(last, until), b"{}")
-    assert pins(history.accept(forked)) == [display_id(previous), in_spare(last)] * is_named
+    assert history.accept(forked) == [display_id(previous), in_spare(last)] * is_pinned
 
 
 @pytest.mark.parametrize("suffix", ["", ".age"], ids=["plain", "encrypted"])
-def test_nothing_is_named_if_a_copy_in_another_target_is_pinned(history, suffix):
-    copy = history.back_up(100) + suffix
-    history.stores["spare"].create(copy, b"snapshot")
-    history.stores["spare"].create(pin_key(copy, FOREVER), b"{}")
-    assert history.accept(history.back_up(40)) == []
+@pytest.mark.parametrize("is_good", [True, False])
+def test_a_pin_in_another_target_is_enough_if_that_copy_is_good(history, suffix, is_good):
+    previous = history.back_up(100)
+    forked = history.back_up(40)
+    copy = previous + suffix
+    for key in (copy, pin_key(copy, FOREVER), *[receipt_key(copy)] * is_good):
+        history.stores["spare"].create(key, b"{}")
+    assert history.accept(forked) == ([] if is_good else [display_id(previous)])
 
 
 @pytest.mark.parametrize("missing", ["nothing", "receipt", "snapshot"])
-def test_the_primarys_copy_is_named_unless_only_another_targets_copy_is_good(history, missing):
+def test_the_primarys_copy_is_pinned_unless_only_another_targets_copy_is_good(history, missing):
     previous = history.back_up(100)
     history.copy(previous, "primary", "spare")
     forked = history.back_up(40)
     if missing != "nothing":
         history.site.store.delete(previous if missing == "snapshot" else receipt_key(previous))
     expected = display_id(previous) if missing == "nothing" else in_spare(previous)
-    assert pins(history.accept(forked)) == [expected]
+    assert history.accept(forked) == [expected]
 
 
 @pytest.mark.parametrize("state", ["lost", "safety backup"])
@@ -203,20 +230,20 @@ def test_a_fallbacks_lost_or_safety_backup_does_not_hide_the_one_before_it(histo
     newer = history.back_up(120, "spare", kind="pre-restore" if state == "safety backup" else "")
     if state == "lost":
         history.stores["spare"].delete(newer)
-    assert pins(history.accept(history.back_up(40))) == [display_id(previous), in_spare(last)]
+    assert history.accept(history.back_up(40)) == [display_id(previous), in_spare(last)]
 
 
-def test_a_stale_backup_between_two_targets_marks_of_one_fork_is_not_named(history):
+def test_a_stale_backup_between_two_targets_marks_of_one_fork_is_not_pinned(history):
     """Its index has passed that of the fallback's last backup before the fork."""
     in_fallback = history.back_up(60, "spare")
     previous = history.back_up(100)
     history.back_up(40, "spare")
     history.back_up(70, "spare")
-    assert pins(history.accept(history.back_up(80))) == [display_id(previous), in_spare(in_fallback)]
+    assert history.accept(history.back_up(80)) == [in_spare(in_fallback), display_id(previous)]
 
 
 @pytest.mark.parametrize("evidence", ["original", "relayed", "stored just before the fork"])
-def test_a_fallbacks_backup_that_was_copied_to_a_third_target_is_named(history, evidence):
+def test_a_fallbacks_backup_that_was_copied_to_a_third_target_is_pinned(history, evidence):
     """Only the original and a `relayed` record show its origin. Without them, the time of the copy does."""
     previous = history.back_up(100)
     last = history.back_up(110, "spare")
@@ -231,25 +258,25 @@ def test_a_fallbacks_backup_that_was_copied_to_a_third_target_is_named(history, 
     if evidence != "original":
         del history.stores["spare"]
     expected = in_spare(last) if evidence == "original" else f"{display_id(last)} --target-name offsite"
-    assert pins(history.accept(history.back_up(40))) == [display_id(previous), expected]
+    assert history.accept(history.back_up(40)) == [display_id(previous), expected]
 
 
-def test_a_fallbacks_marked_backup_is_not_named_even_if_it_is_ahead_of_the_primarys_last_one(history):
+def test_a_fallbacks_marked_backup_is_not_pinned_even_if_it_is_ahead_of_the_primarys_last_one(history):
     previous = history.back_up(50)
     last = history.back_up(110, "spare")
     history.back_up(60, "spare")
-    assert pins(history.accept(history.back_up(45))) == [display_id(previous), in_spare(last)]
+    assert history.accept(history.back_up(45)) == [display_id(previous), in_spare(last)]
 
 
-def test_a_fallbacks_backup_from_before_a_late_previous_one_is_not_named(history):
+def test_a_fallbacks_backup_from_before_a_late_previous_one_is_not_pinned(history):
     """Only the good copy's receipt shows that the previous backup was taken long after its slot."""
     history.back_up(100, "spare")
     previous = history.back_up(100, minutes_late=90)
     history.stores["spare"].create(previous, b"a copy without its receipt")
-    assert pins(history.accept(history.back_up(40))) == [display_id(previous)]
+    assert history.accept(history.back_up(40)) == [display_id(previous)]
 
 
-def test_the_marks_previous_backup_is_named_after_a_move_to_another_path_prefix(history):
+def test_the_marks_previous_backup_is_pinned_after_a_move_to_another_path_prefix(history):
     """The mark still has that backup's original key. The move keeps the modification times."""
     previous = history.back_up(100)
     forked = history.back_up(40)
@@ -259,41 +286,31 @@ def test_the_marks_previous_backup_is_named_after_a_move_to_another_path_prefix(
     moved, prefix = MemoryStore(now=lambda: next(times, now)), f"moved/{PREFIX}"
     for stored in objects:
         moved.create(f"moved/{stored.key}", history.site.body(stored.key))
-    targets = {"primary": (moved, build_catalog(moved.list(prefix), prefix))}
-    result = accept_everywhere(targets, f"moved/{forked}", 50, by="", reason="", now=now, signing_key=None)
-    assert pins(result.warnings) == [display_id(previous)]
+    history.stores = {"primary": moved}
+    assert history.accept(f"moved/{forked}", prefix=prefix) == [display_id(previous)]
 
 
 def test_a_fallbacks_backup_whose_receipt_has_no_times_is_dated_by_its_slot(history):
     previous = history.back_up(100)
     last = history.back_up(110, "spare")
     rewrite(history.site, last, started=None, stream_started=None)
-    assert pins(history.accept(history.back_up(40))) == [display_id(previous), in_spare(last)]
+    assert history.accept(history.back_up(40)) == [display_id(previous), in_spare(last)]
 
 
-def test_a_fallbacks_backup_with_an_archived_receipt_is_reported_as_unknown(history):
+def test_a_fallbacks_backup_with_an_archived_receipt_is_pinned_in_doubt(history):
     previous = history.back_up(100)
     unknown = history.back_up(110, "spare")
     history.stores["spare"].archived.add(receipt_key(unknown))
-    first, *others = history.accept(history.back_up(40))
-    assert (display_id(unknown) in first, pins(others)) == (True, [display_id(previous)])
-
-
-def test_the_marks_previous_backup_is_named_even_if_its_receipt_is_gone(history):
-    """The snapshot is still there, and `maxAge` may delete it."""
-    previous = history.back_up(100)
-    forked = history.back_up(40)
-    history.site.store.delete(receipt_key(previous))
-    assert pins(history.accept(forked)) == [display_id(previous)]
+    assert history.accept(history.back_up(40)) == [display_id(previous), in_spare(unknown)]
 
 
 def test_pinning_the_marks_previous_backup_does_not_hide_the_fallbacks_later_one(history):
     history.site.store.create(pin_key(history.back_up(100), FOREVER), b"{}")
     last = history.back_up(110, "spare")
-    assert pins(history.accept(history.back_up(40))) == [in_spare(last)]
+    assert history.accept(history.back_up(40)) == [in_spare(last)]
 
 
-def test_unreadable_receipts_do_not_fail_accept_and_the_unknown_backup_is_reported(history):
+def test_unreadable_receipts_do_not_fail_accept_and_the_unknown_backup_is_pinned(history):
     previous = history.back_up(100)
     readable = history.back_up(110, "spare")
     unknown = history.back_up(120, "spare")
@@ -301,21 +318,64 @@ def test_unreadable_receipts_do_not_fail_accept_and_the_unknown_backup_is_report
     history.corrupt(receipt_key(previous))
     history.corrupt(receipt_key(forked))
     history.corrupt(receipt_key(unknown), "spare")
-    first, *others = history.accept(forked)
-    assert display_id(unknown) in first
-    assert pins(others) == [display_id(previous), in_spare(readable)]
+    assert history.accept(forked) == [display_id(previous), in_spare(readable), in_spare(unknown)]
 
 
-def test_an_unreadable_mark_is_accepted_with_a_warning_that_guesses_no_backup(history):
-    history.back_up(100)
+@pytest.mark.parametrize("fault", ["unreadable mark", "no receipt"])
+def test_if_the_earlier_backup_cannot_be_found_or_pinned_only_no_pin_ends_the_hold(history, fault):
+    previous = history.back_up(100)
     forked = history.back_up(40)
-    (mark,) = (key for key in history.site.visible() if ".forked-" in key)
-    history.corrupt(mark)
-    (warning,) = history.accept(forked)
-    assert ("pin it" in warning, pins([warning])) == (True, [])
+    marks = history.objects(".forked-")
+    if fault == "no receipt":
+        history.site.store.delete(receipt_key(previous))
+    else:
+        history.corrupt(min(marks)[1])
+    with pytest.raises(ConfigurationError) as caught:
+        history.accept(forked)
+    assert f"bao-backup accept {display_id(forked)} --no-pin" in caught.value.hint
+    assert history.objects(".forked-") == marks
+    assert history.accept(forked, pin=False) == []
 
 
-def test_the_primarys_copy_of_an_unreachable_fallbacks_signed_backup_is_named(history):
+@pytest.mark.parametrize("target", ["primary", "spare"])
+@pytest.mark.parametrize("error_type", [StorageDeniedError, StorageFullError, StorageUnavailableError])
+def test_a_failed_pin_keeps_the_marks_of_all_targets_and_names_its_command(history, target, error_type):
+    """Other keys mend a denial, so its hint does not offer to give up the backup."""
+    previous = history.back_up(100)
+    last = history.back_up(110, "spare")
+    history.back_up(40, "spare")
+    forked = history.back_up(45)
+    marks = history.objects(".forked-")
+    history.fail_pins(target, error_type("write", "no"))
+    with pytest.raises(error_type) as caught:
+        history.accept(forked)
+    assert ({name for name, _ in marks}, history.objects(".forked-")) == ({"primary", "spare"}, marks)
+    missing = display_id(previous) if target == "primary" else in_spare(last)
+    assert re.findall(r"bao-backup pin ([^;]*)", caught.value.hint.replace(" --until 30d", "")) == [missing]
+    assert ("--no-pin" in caught.value.hint) == (error_type is not StorageDeniedError)
+    assert history.accept(forked) == [missing]
+
+
+def test_a_backup_is_pinned_in_another_target_if_the_primary_one_is_full(history):
+    previous = history.back_up(100)
+    history.copy(previous, "primary", "spare")
+    forked = history.back_up(40)
+    history.fail_pins("primary", StorageFullError("write", "no space"))
+    assert history.accept(forked) == [in_spare(previous)]
+
+
+def test_a_pin_that_cannot_be_extended_does_not_fail_accept(history):
+    """The keys for pruning may accept but not pin, and a restore has pinned the backup days ago."""
+    previous = history.back_up(100)
+    forked = history.back_up(40)
+    history.site.store.create(pin_key(previous, history.site.clock.now() + timedelta(days=20)), b"{}")
+    history.fail_pins("primary", StorageDeniedError("write", "403"))
+    assert history.accept(forked) == []
+    (warning,) = history.result.warnings
+    assert display_id(previous) in warning
+
+
+def test_the_primarys_copy_of_an_unreachable_fallbacks_signed_backup_is_pinned(history):
     """The copy of a signed backup has no `relayed` record."""
     previous = history.back_up(100)
     last = history.back_up(110, "spare")
@@ -323,7 +383,7 @@ def test_the_primarys_copy_of_an_unreachable_fallbacks_signed_backup_is_named(hi
     spare = history.stores.pop("spare")
     for key in (last, receipt_key(last)):
         history.stores["primary"].create(key, b"".join(spare.get(key)))
-    assert pins(history.accept(forked)) == [display_id(previous), display_id(last)]
+    assert history.accept(forked) == [display_id(previous), display_id(last)]
 
 
 def test_a_damaged_copy_of_an_unreachable_fallbacks_backup_does_not_hide_the_good_one_before_it(history):
@@ -334,7 +394,7 @@ def test_a_damaged_copy_of_an_unreachable_fallbacks_backup_does_not_hide_the_goo
         history.copy(key, "spare", "primary")
     del history.stores["spare"]
     history.site.store.create(attestation_key(damaged, "damaged", history.site.clock.now()), b"{}")
-    assert pins(history.accept(forked)) == [display_id(previous), display_id(good)]
+    assert history.accept(forked) == [display_id(previous), display_id(good)]
 
 
 def test_accept_reads_only_the_receipts_next_to_the_fork(history):
@@ -347,7 +407,7 @@ def test_accept_reads_only_the_receipts_next_to_the_fork(history):
     assert receipts == {receipt_key(previous), receipt_key(forked)}
 
 
-def test_an_unreachable_fallbacks_signed_backup_is_named_if_only_a_third_target_has_it(history):
+def test_an_unreachable_fallbacks_signed_backup_is_pinned_if_only_a_third_target_has_it(history):
     """That target also has older backups, whose receipts are not read."""
     offsite = MemoryStore(now=history.site.clock.now)
 
@@ -363,5 +423,5 @@ def test_an_unreachable_fallbacks_signed_backup_is_named_if_only_a_third_target_
     forked = history.back_up(40)
     del history.stores["spare"]
     store = history.stores["offsite"] = FaultyStore(offsite)
-    assert pins(history.accept(forked)) == [display_id(previous), f"{display_id(last)} --target-name offsite"]
+    assert history.accept(forked) == [display_id(previous), f"{display_id(last)} --target-name offsite"]
     assert [key for method, key in store.calls if method == "get"] == [receipt_key(last)]

@@ -12,6 +12,7 @@ from bao_backup.adapters.keys.ed25519 import read_public_key
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.catalog.names import parse_attestation_key, parse_attestation_keys, pin_key, receipt_key
+from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
     ObjectLockedError,
@@ -22,6 +23,7 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.retention.holds import ReleasedBackup
 from bao_backup.flows.attestations.statements import read_attestation
+from bao_backup.flows.retention.automatic_pins import TargetBackups
 from bao_backup.flows.retention.holds import read_release
 from bao_backup.flows.retention.release import accept_everywhere, release_hold, unique_backup_names
 from bao_backup.flows.storage.read import read_receipt
@@ -37,8 +39,13 @@ def releases(target, trusted=()):
 
 
 def accept(key, signing_key=None, **targets):
-    listings = {name: (target.store, target.backups()) for name, target in targets.items()}
-    return accept_everywhere(listings, key, 50, by="alice", reason="why", now=NOW, signing_key=signing_key)
+    listings = [
+        TargetBackups(name, target.store, Target(bucket="bucket"), target.backups())
+        for name, target in targets.items()
+    ]
+    return accept_everywhere(
+        listings, key, 50, by="alice", reason="why", now=NOW, signing_key=signing_key, pin=False
+    )
 
 
 def places(entries):

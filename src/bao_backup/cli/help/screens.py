@@ -62,7 +62,7 @@ COMMON_OPTIONS = {
     "prune": "--config --cluster --target --max-count --keep-daily --max-age --dry-run",
     "pin": "--config --cluster --target --until --reason",
     "unpin": "--config --cluster --target --reason",
-    "accept": "--config --cluster --target --reason",
+    "accept": "--config --cluster --target --reason --no-pin",
     "discard": "--config --cluster --target --good --cluster-id --reason --dry-run --yes",
     "copy": "--config --cluster --target --into --since --encrypt-to",
     "reseal": "--config --static-key --kms --shares --threshold --file --into",

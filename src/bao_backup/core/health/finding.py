@@ -122,9 +122,8 @@ CODES = {
     ),
     Code.CLUSTER_FORKED: CodeFacts(
         _WARNING,
-        "run bao-backup pin for the backup before the fork, and for a later one if a fallback took it; "
         "if a restored clone writes to this target, give it its own target and back up the original; "
-        "only once the pin has succeeded, run bao-backup accept",
+        "then run bao-backup accept, which pins the backup before the fork for 30 days",
     ),
     Code.INVENTORY_DROPPED: CodeFacts(
         _WARNING,

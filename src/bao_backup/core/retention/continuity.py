@@ -136,17 +136,13 @@ def describe_loss_hold(loss: str, fork: str) -> str:
 def fork_hint(fork: str) -> str:
     """Return the hint for a message of the form "NAME has forked: ... in NAME".
 
-    The second name is missing if the mark was unreadable or the message was truncated. With its options, the
-    hint must fit a notification of 1,024 characters.
+    With its options, the hint must fit a notification of 1,024 characters.
     """
-    forked_id, *earlier_ids = (shell.operands(backup_id) for backup_id in _backup_ids(fork) or ["ID"])
-    command = f" with bao-backup pin {earlier_ids[0]}" if earlier_ids else ""
+    forked_id = shell.operands(next(iter(_backup_ids(fork)), "ID"))
     return (
-        f"the backup before the fork may hold newer data, so pin it first{command}; "
-        "if a fallback took a later one before the fork, pin that, too; "
-        "compare old and new with secrets diff; "
+        "the backup before the fork may hold newer data, so compare old and new with secrets diff; "
         "if a restored clone writes to this target, give it its own target and back up the original; "
-        f"only once the pin has succeeded, run bao-backup accept {forked_id}"
+        f"then run bao-backup accept {forked_id}, which pins the earlier backup for 30 days"
     )
 
 

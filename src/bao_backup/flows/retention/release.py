@@ -7,7 +7,7 @@ functions.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import NamedTuple
@@ -44,6 +44,7 @@ from bao_backup.core.errors.verification import UntrustedBackupError, Verificati
 from bao_backup.core.retention.continuity import break_from_mark, is_explained, is_same_event
 from bao_backup.core.retention.holds import MARK_KINDS, MARKS_BY_RELEASE, ClearedMark, ReleasedBackup
 from bao_backup.flows.attestations.statements import attest, read_attestation
+from bao_backup.flows.retention.automatic_pins import TargetBackups
 from bao_backup.flows.retention.holds import (
     marks_still_stored,
     read_acceptances,
@@ -53,7 +54,7 @@ from bao_backup.flows.retention.holds import (
     read_hold,
     releasable_marks,
 )
-from bao_backup.flows.retention.missing_pins import MarkedFork, describe_missing_pins, read_forks
+from bao_backup.flows.retention.missing_pins import pin_before_forks, read_forks
 from bao_backup.flows.retention.pins import delete_mark
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import Readable, read_receipt, read_small
@@ -283,10 +284,12 @@ class AcceptResult(NamedTuple):
     #: The backups that are still marked: for other events, or in targets where the release failed.
     remaining: list[MarkedBackup]
     warnings: list[str]
+    #: A line for each backup that was pinned.
+    pin_messages: list[str]
 
 
 def accept_everywhere(
-    targets: Mapping[str, tuple[Store, Sequence[StoredBackup]]],
+    targets: Sequence[TargetBackups],
     key: str,
     percent: int,
     *,
@@ -294,18 +297,20 @@ def accept_everywhere(
     reason: str,
     now: datetime,
     signing_key: SigningKey | None,
+    pin: bool,
 ) -> AcceptResult:
     """Release the marks on the backup `key`, and those that the same event left on other backups.
 
     Another backup's mark stays if its loss exceeds the accepted loss by more than `percent` of a mount's
-    entries. `targets` has the store and the backups of each target, the primary one first.
+    entries. `targets` start with the primary one. `pin` first pins the backups from before a fork.
 
-    Raises ConfigurationError if no target has marked the backup, and StorageError if the first release fails.
+    Raises ConfigurationError if no target has marked the backup, StorageError if the first release fails, and
+    like `pin_before_forks`. All marks stay in these cases.
     """
     marked = [
-        MarkedBackup(target, store, backup)
-        for target, (store, backups) in targets.items()
-        for backup in backups
+        MarkedBackup(target.name, target.store, backup)
+        for target in targets
+        for backup in target.backups
         if backup.marked
     ]
     requested = [entry for entry in marked if plain_key(entry.backup.key) == plain_key(key)]
@@ -313,17 +318,30 @@ def accept_everywhere(
         hint = f"marked: {', '.join(unique_backup_names(marked))}" if marked else "no backup is marked"
         raise ConfigurationError(f"accept {key}", "the backup is not marked as shrunk or forked", hint=hint)
     events = [event for entry in requested for event in read_breaks(entry.store, entry.backup)]
-    result = AcceptResult([], [], [])
-    released_forks: list[MarkedFork] = []
-    others = [entry for entry in marked if entry not in requested]
-    for entry in (*requested, *others):
+    result = AcceptResult([], [], [], [])
+
+    def leave_marked(entry: MarkedBackup, error: StorageError) -> None:
+        result.remaining.append(entry)
+        result.warnings.append(
+            f"{entry.name} is still marked in the target {entry.target}: {error.why}; "
+            "run accept again with credentials that can delete the mark there"
+        )
+
+    accepted = list(requested)
+    for entry in (other for other in marked if other not in requested):
         try:
-            if entry not in requested and not all(
-                is_explained(event, events, percent) for event in read_breaks(entry.store, entry.backup)
-            ):
-                result.remaining.append(entry)
-                continue
-            forks = read_forks(entry.store, entry.backup)  # the release deletes their marks
+            breaks = read_breaks(entry.store, entry.backup)
+            is_same = all(is_explained(event, events, percent) for event in breaks)
+            (accepted if is_same else result.remaining).append(entry)
+        except StorageError as error:
+            leave_marked(entry, error)
+    if pin:
+        forks = [fork for entry in accepted for fork in read_forks(entry.store, entry.backup)]
+        notes = pin_before_forks(key, forks, targets, by=by, now=now)
+        result.pin_messages.extend(notes.messages)
+        result.warnings.extend(notes.warnings)
+    for entry in accepted:
+        try:
             kind = AttestationKind.ACCEPTED
             warning = release_hold(
                 entry.store, entry.backup, kind, by=by, reason=reason, now=now, signing_key=signing_key
@@ -331,17 +349,11 @@ def accept_everywhere(
         except StorageError as error:
             if not result.released:
                 raise
-            result.remaining.append(entry)
-            result.warnings.append(
-                f"{entry.name} is still marked in the target {entry.target}: {error.why}; "
-                "run accept again with credentials that can delete the mark there"
-            )
+            leave_marked(entry, error)
         else:
             result.released.append(entry)
-            released_forks += forks
             if warning:
                 result.warnings.append(warning)
-    result.warnings.extend(describe_missing_pins(released_forks, targets, now))
     return result
 
 

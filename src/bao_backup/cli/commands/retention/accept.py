@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from datetime import UTC, datetime
 
@@ -14,12 +14,12 @@ from bao_backup.cli.selection.backups import key_argument
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.lookup import open_lookup
 from bao_backup.cli.selection.target import SelectedBackups, select_backups
-from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.snapshot.inventory_diff import DEFAULT_DROP_PERCENT
 from bao_backup.flows.catalog.unmanaged import find_mismatches, read_cluster_id
+from bao_backup.flows.retention.automatic_pins import TargetBackups
 from bao_backup.flows.retention.release import accept_everywhere, unique_backup_names
 from bao_backup.flows.storage.long_wait import report_long_wait
 from bao_backup.ports import Store
@@ -39,12 +39,17 @@ primary target ends it in the others.
 @selection_options
 @key_argument
 @reason_option
+@click.option(
+    "--no-pin",
+    is_flag=True,
+    help="Do not pin the backups from before a fork. Retention may then delete them.",
+)
 @output_option
-def accept_command(*, source: ClusterSelection, key: str, reason: str, output: str) -> None:
+def accept_command(*, source: ClusterSelection, key: str, reason: str, no_pin: bool, output: str) -> None:
     """Accept that a backup has shrunk or forked, so that retention continues.
 
     BACKUP is an ID from `list`, a key, or "latest". Review it first with `show` and `diff`. The backup
-    before a fork may hold newer data, so `pin` that one first.
+    before a fork may hold newer data, so it is first pinned for 30 days.
     """
     selected = select_backups(source, key=key, allow_foreign=False, failover=False)
     backup = selected.find(key)
@@ -58,7 +63,10 @@ def accept_command(*, source: ClusterSelection, key: str, reason: str, output: s
         reason=one_line(reason),
         now=now,
         signing_key=selected.signing_key,
+        pin=not no_pin,
     )
+    for line in result.pin_messages:
+        print_message(line)
     print_warnings(result.warnings)
     targets = list(dict.fromkeys(entry.target for entry in result.released))
     in_targets = "" if targets == [source.target_name or PRIMARY] else f" in {', '.join(targets)}"
@@ -84,11 +92,11 @@ def accept_command(*, source: ClusterSelection, key: str, reason: str, output: s
 
 
 def _describe_leftovers(
-    listings: Mapping[str, tuple[Store, Sequence[StoredBackup]]], selected: SelectedBackups, now: datetime
+    listings: Sequence[TargetBackups], selected: SelectedBackups, now: datetime
 ) -> list[str]:
     """Describe the backups that retention keeps even without a hold, such as a rebuilt cluster's old ones."""
     lines: list[str] = []
-    for name, (store, backups) in listings.items():
+    for name, store, _, backups in listings:
         target_name = name if selected.spec else None
         try:
             with _report_waiting_for_receipts(store):
@@ -104,11 +112,15 @@ def _report_waiting_for_receipts(store: Store) -> AbstractContextManager[None]:
     return report_long_wait(LogReporter(), lambda: f"{store.location} to send the earlier backups' receipts")
 
 
-def _list_targets(source: ClusterSelection) -> dict[str, tuple[Store, Sequence[StoredBackup]]]:
-    """Return the store and the backups of each selected target that responds, by name."""
+def _list_targets(source: ClusterSelection) -> list[TargetBackups]:
+    """List the backups of each selected target that responds."""
     selected = select_backups(source)
     lookup = open_lookup(source, selected)
     if lookup is None:
-        return {source.target_name or PRIMARY: (selected.store, selected.backups(LogReporter()))}
-    available = lookup.targets.wait_for(lookup.targets.names)
-    return {target.name: (target.store, target.backups) for target in available}
+        backups = selected.backups(LogReporter())
+        return [TargetBackups(source.target_name or PRIMARY, selected.store, selected.target.target, backups)]
+    targets = lookup.targets
+    return [
+        TargetBackups(target.name, target.store, targets.settings[target.name], target.backups)
+        for target in targets.wait_for(targets.names)
+    ]
