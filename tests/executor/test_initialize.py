@@ -167,13 +167,6 @@ def test_init_retries_a_transient_store_error_while_loading_the_snapshot(run):
     assert (run.end().exit_code, run.first.loads) == (0, 2)
 
 
-def test_init_by_key_succeeds_and_warns_but_names_no_backup_to_pin_if_listing_is_denied(run):
-    run.store = FaultyStore(run.site.store, [Fault("list", StorageDeniedError("list", "403"), times=99)])
-    result = run.end(choice=BackupChoice(key=EARLIER))
-    assert (result.exit_code, result.to_pin) == (0, ())
-    assert any("403" in warning for warning in result.warnings)
-
-
 def test_a_store_denial_while_init_loads_the_backup_exits_5_and_reports_the_empty_server(run):
     fault = Fault("get", StorageDeniedError("read", "403"), key=EARLIER, after=700)
     fail_second_reading(run, fault)

@@ -39,7 +39,7 @@ def execute_init(
     flow: InitFlow,
     context: RunContext,
     review: Callable[[Proposal], Proposal],
-    hold: Callable[[], AbstractContextManager[None]] | None,
+    hold: Callable[[Proposal], AbstractContextManager[None]] | None,
 ) -> tuple[Result, BaoBackupError | None, CompletedInit | None, Proposal | None]:
     """Execute a restore into new servers, or only run its checks.
 
@@ -55,7 +55,7 @@ def execute_init(
         plan = review(proposal)
         if hold is None:
             return build_dry_run_result(plan, flow.started, context.clock.now()), None, None, plan
-        with hold():
+        with hold(plan):
             completed = cancellation.wait_for(lambda: flow.execute(proposal))
     except BaseException as error:
         if isinstance(error, KeyboardInterrupt | SystemExit):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from functools import partial
 from typing import TypeVar
 
@@ -48,49 +48,33 @@ class NextBackup:
         """Return the proposal, with a warning added if the restore will make the next backup shrink.
 
         The backup to restore is compared with the cluster's newest backup, in the first target that responds.
-        That target and the fallbacks after it are remembered for `recording`.
+        That target and the fallbacks after it are remembered for `record`.
         """
         if (own_backups := self._own_backups) is None:
             return proposal
 
-        def compare(location: BackupLocation) -> tuple[str, str]:
+        def compare(location: BackupLocation) -> str:
             newest = find_newest_backup(self._open_store(location), location.prefix)
-            if newest is None:
-                return "", ""
-            return newest.backup.key, inventory_drop_warning(newest, proposal, own_backups.drop_percent)
+            return inventory_drop_warning(newest, proposal, own_backups.drop_percent) if newest else ""
 
         # The next backup goes to the first target that responds.
         locations = (own_backups.location, *own_backups.fallbacks)
         for index, location in enumerate(locations):
             try:
-                newest_key, forecast = call_with_timeout(STEP_TIMEOUT, partial(compare, location))
+                forecast = call_with_timeout(STEP_TIMEOUT, partial(compare, location))
             except Exception as error:  # noqa: BLE001 - not even a defect here may stop a restore
                 where = " in a fallback target" if index else ""
                 self._context.reporter.report(
-                    f"not compared with the cluster's newest backup{where}: {_describe_error(error)}"
+                    f"not compared with the cluster's newest backup{where}: {describe_error(error)}"
                 )
                 continue
             self._proposal = proposal
             self._locations = locations[index:]
             self._forecast = (forecast,) if forecast else ()
-            return replace(proposal, newest_key=newest_key, warnings=(*proposal.warnings, *self._forecast))
+            return replace(proposal, warnings=(*proposal.warnings, *self._forecast))
         return proposal
 
-    @contextmanager
-    def recording(self, hold: Callable[[], AbstractContextManager[None]]) -> Iterator[None]:
-        """Run the `with` block under `hold`, and record the restore if the server may have applied it.
-
-        The record is written while `hold` still keeps backups from starting.
-        """
-        with hold():
-            try:
-                yield
-            except (RestoreSealedError, NodesNotJoinedError, RestoreUnknownError):
-                self._record()
-                raise
-            self._record()
-
-    def _record(self) -> None:
+    def record(self) -> None:
         """Record the restore in the cluster's targets. A failure is reported, and never raised."""
         own_backups = self._own_backups
         proposal = self._proposal
@@ -111,14 +95,26 @@ class NextBackup:
                 call_with_timeout(STEP_TIMEOUT, partial(write, location))
             except Exception as error:  # noqa: BLE001 - the server has the backup
                 where = "a fallback target" if index else "the cluster's target"
-                unrecorded = f"the restore was not recorded in {where}: {_describe_error(error)}"
+                unrecorded = f"the restore was not recorded in {where}: {describe_error(error)}"
                 if self._forecast and not index:
                     self.warnings += (f"the finding will not name this restore as its cause; {unrecorded}",)
                 else:
                     self._context.reporter.report(unrecorded)
 
 
-def _describe_error(error: Exception) -> str:
+@contextmanager
+def after_restore(step: Callable[[], None]) -> Iterator[None]:
+    """Do the step after the restore in the `with` block, if the server may have applied it."""
+    try:
+        yield
+    except (RestoreSealedError, NodesNotJoinedError, RestoreUnknownError):
+        step()
+        raise
+    step()
+
+
+def describe_error(error: Exception) -> str:
+    """Return why a step failed."""
     if isinstance(error, TimeoutError):
         return f"no response within {STEP_TIMEOUT:g} s"
     return wrap_if_unexpected("restore", error).why

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Mapping
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -24,7 +24,8 @@ from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import build_dry_run_result, build_failure_result, build_restore_result
 from bao_backup.executor.initialize import execute_init, former_server_access
-from bao_backup.executor.next_backup import NextBackup
+from bao_backup.executor.next_backup import NextBackup, after_restore
+from bao_backup.executor.restore_pins import RestorePins
 from bao_backup.executor.runner import run_with_result
 from bao_backup.executor.targets.restore_source import (
     LocatedRestore,
@@ -112,6 +113,8 @@ class RestoreOutcome(NamedTuple):
 ConfirmProposal = Callable[[Proposal, Cancellation], None]
 #: Entered before the first change, and left at the end in every case.
 HoldLocks = Callable[[], AbstractContextManager[None]]
+#: The same, for the confirmed proposal.
+HoldForProposal = Callable[[Proposal], AbstractContextManager[None]]
 
 
 def run_restore(  # noqa: PLR0913 - all but one are named
@@ -165,7 +168,7 @@ def execute_restore(
     ports: RestorePorts,
 ) -> RestoreOutcome:
     """Execute one restore, and return its outcome. `environment` may hold the store's credentials."""
-    return _restore_with_drop_forecast(settings, context, environment, confirm, hold, ports)
+    return _restore_with_next_backup(settings, context, environment, confirm, hold, ports)
 
 
 def plan_restore(
@@ -180,12 +183,12 @@ def plan_restore(
     def open_read_only(location: BackupLocation, variables: Mapping[str, str]) -> Store:
         return read_only_store(ports.store(location, variables))
 
-    return _restore_with_drop_forecast(
+    return _restore_with_next_backup(
         settings, context, environment, show, None, ports._replace(store=open_read_only)
     )
 
 
-def _restore_with_drop_forecast(
+def _restore_with_next_backup(
     settings: RestoreSettings,
     context: RunContext,
     environment: Mapping[str, str],
@@ -193,16 +196,20 @@ def _restore_with_drop_forecast(
     hold: HoldLocks | None,
     ports: RestorePorts,
 ) -> RestoreOutcome:
-    """Run the restore, together with the two steps that concern the cluster's next backup.
+    """Run the restore, together with the steps that concern the cluster's next backup.
 
     Restoring older data can make the next backup smaller than the last one, which causes the finding
     InventoryDropped. So the proposal gets a warning about that, and afterwards the restore is recorded in the
-    store, so that the finding can name it as the cause. If `hold` is None, this is a dry run.
+    store, so that the finding can name it as the cause. That backup's retention could also delete what the
+    restore undid, which pins prevent. If `hold` is None, this is a dry run.
     """
     ports = _with_store_cache(ports)
-    next_backup = NextBackup(
-        settings.own_backups, lambda location: ports.store(location, environment), context
-    )
+
+    def open_store(location: BackupLocation) -> Store:
+        return ports.store(location, environment)
+
+    next_backup = NextBackup(settings.own_backups, open_store, context)
+    pins = RestorePins(settings, open_store, context)
 
     def review(proposal: Proposal) -> Proposal:
         cancellation = context.cancellation
@@ -210,9 +217,16 @@ def _restore_with_drop_forecast(
         confirm(with_forecast, cancellation)
         return with_forecast
 
-    hold_and_record = partial(next_backup.recording, hold) if hold else None
-    outcome = _locate_and_restore(settings, context, environment, review, hold_and_record, ports)
-    return outcome.with_warnings(next_backup.warnings)
+    @contextmanager
+    def restoring(hold_locks: HoldLocks, proposal: Proposal) -> Iterator[None]:
+        # The locks keep backups from starting until the pins and the record are written.
+        with hold_locks(), after_restore(next_backup.record), pins.pinning(proposal):
+            yield
+
+    hold_for_proposal = partial(restoring, hold) if hold else None
+    outcome = _locate_and_restore(settings, context, environment, review, hold_for_proposal, ports)
+    outcome = outcome._replace(result=replace(outcome.result, to_pin=tuple(pins.unpinned)))
+    return outcome.with_warnings((*pins.warnings, *next_backup.warnings))
 
 
 def _with_store_cache(ports: RestorePorts) -> RestorePorts:
@@ -235,7 +249,7 @@ def _locate_and_restore(
     context: RunContext,
     environment: Mapping[str, str],
     review: Callable[[Proposal], Proposal],
-    hold: HoldLocks | None,
+    hold: HoldForProposal | None,
     ports: RestorePorts,
 ) -> RestoreOutcome:
     """Locate the backup, run the restore flow, and convert its result or error to an outcome.
@@ -286,7 +300,7 @@ def _locate_and_restore(
                 plan = replace(plan, warnings=tuple(dict.fromkeys((*plan.warnings, *flow.warnings))))
                 result = build_dry_run_result(plan, started, context.clock.now())
                 return RestoreOutcome(located.add_target_names(result), plan=plan)
-            with hold():
+            with hold(plan):
                 completed = _execute_flow(settings, flow, proposal, cancellation)
     except BaseException as error:
         if isinstance(error, KeyboardInterrupt | SystemExit):

@@ -70,14 +70,10 @@ def test_the_cloud_identity_guide_backs_up_restores_and_pins_without_access_keys
         (back_up,) = (command for command in commands("5") if "trigger" in command)
         for command in (GRANT.text, *commands("3", "4"), back_up):
             site.paste(command)
-        key = site.status()["lastBackupName"]
         try_the_restore_job(site)
         use_a_profile(site, tmp_path)
 
-        printed = restore_into_an_empty_server(site)
-        (pin,) = set(re.findall(r"bao-backup pin .*", printed))
-        site.paste(pin)
-        assert site.store.root.keys_in(BUCKET, f"{key}.pinned")
+        assert "bao-backup pin" not in restore_into_an_empty_server(site)
         for unseal_key in site.unseal_keys:
             site.call_api("PUT", "sys/unseal", {"key": unseal_key})
         assert site.pods.until_answers(site.first_pod, SECRET, token=site.root_token)["data"] == OLD

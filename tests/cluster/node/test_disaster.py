@@ -166,13 +166,12 @@ def bring_one_secret_back(site):
 def roll_back(site):
     """Roll the cluster back by a Job, with the role for restores and the cluster's identity."""
     site.call_api("PUT", SECRET, NEW)
-    *pin, step = (step for step in STEPS if step.matches("Roll the cluster back"))
-    site.paste("\n".join(command.text for command in pin))
-    assert site.store.root.keys_in(BUCKET, f"{site.status()['lastBackupName']}.pinned-")
+    (step,) = (step for step in STEPS if step.matches("Roll the cluster back"))
     shown = site.for_product(step.prints)
     printed = site.paste(step.text, [confirmation(site)], shown)
     assert not_printed(shown, printed) == [], printed
     assert site.call_api("GET", SECRET)["data"] == OLD
+    assert site.store.root.keys_in(BUCKET, f"{site.status()['lastBackupName']}.pinned-")
 
 
 def assert_quiet(site):
@@ -222,7 +221,7 @@ def recover(site, pods):
     change.
     """
     # The page says to skip the new issuer's step for this login. tests/servers/policies covers that step.
-    fill_in, volumes, install, prepare, restore, store_keys, *after_restore = DISASTER
+    fill_in, volumes, install, prepare, restore, *after_restore = DISASTER
     choose_pod, join, unseal, ready, peers, back_up, _ = after_restore
     site.save_values(VALUES)
     for block in (fill_in, volumes, install, prepare):
@@ -234,11 +233,7 @@ def recover(site, pods):
     (document,) = site.plane.objects("openbaorestores", site.namespace)
     assert (document["status"]["phase"], document["status"]["reason"]) == ("Completed", "RestoreAwaitingKeys")
     restored = document["status"]["snapshotKey"]
-
-    keys = {"AWS_ACCESS_KEY_ID": "<access key of backup>", "AWS_SECRET_ACCESS_KEY": "<secret key of backup>"}
-    site.paste(with_values(store_keys.text, keys))
-    site.paste("\n".join(re.findall(r"bao-backup pin .*", printed)))
-    assert site.store.root.keys_in(BUCKET, f"{restored}.pinned")
+    assert "bao-backup pin" not in printed
 
     # The restored pod is unsealed with the restore's printed commands, the others with the page's.
     answers = [(HIDDEN, key) for key in site.unseal_keys]

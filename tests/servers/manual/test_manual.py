@@ -46,8 +46,8 @@ def test_a_site_set_up_by_the_manual_restores_a_lost_cluster_and_keeps_good_back
     """A site that follows the production page recovers from a lost cluster, which is the product's main job.
 
     After the loss, somebody backs up an empty replacement cluster, so for a while the newest backup is of the
-    wrong cluster. The reader restores the last real backup and pastes the suggested commands, including `pin`
-    and `discard`.
+    wrong cluster. The reader restores the last real backup and pastes the suggested commands, including
+    `discard`.
     """
     site = reader.site
     walk(reader, production_steps())
@@ -79,7 +79,7 @@ def test_a_site_set_up_by_the_manual_restores_a_lost_cluster_and_keeps_good_back
 
     for bucket in (BUCKET, SECOND_BUCKET):
         assert set(wanted) <= set(site.backups(bucket))
-    assert {"pin", "discard"} <= {command.split()[1] for command in reader.followed}
+    assert "discard" in {command.split()[1] for command in reader.followed}
     # Warnings are expected during a disaster, but no command may fail, and the site must be healthy
     # afterwards.
     assert [fault for fault in reader.faults if "failed with" in fault] == []

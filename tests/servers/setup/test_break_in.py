@@ -108,7 +108,7 @@ def test_the_updated_safe_refuses_backups_not_signed_with_a_key_that_the_host_tr
     assert signed in try_the_safe(site).stdout
 
     test = of_safe(site, "Test the safe")
-    _pin, roll_back, _check = section(site.safe / "README.md", "A roll-back")
+    roll_back, _check = section(site.safe / "README.md", "A roll-back")
     paste(shell, f"BACKUP={unsigned}\n{test}", failed="6:bao-backup")
     paste(shell, of_safe(site, "A backup is not trusted"))
     printed = paste(shell, roll_back.replace('"$BACKUP"', "--from unsigned.snap"), CONFIRMATION)

@@ -23,8 +23,6 @@ from bao_backup.core.server.nodes import NodeState, Standby
 from bao_backup.core.snapshot.contents import Contents, Inventory, Seal
 
 UNCHANGED_HINT = "nothing was changed"
-#: How long the suggested pins last.
-PIN_DURATION = "30d"
 _INIT_ACTION = "initialise a new cluster"
 
 
@@ -40,8 +38,6 @@ class InitProposal(Proposal, frozen=True, kw_only=True):
     absent: tuple[NodeStatus, ...] = ()
     #: Whether unseal keys were given. They open the backup.
     has_keys: bool = False
-    #: The IDs of this backup and of the newest one in its target, which retention should keep for a while.
-    to_pin: tuple[str, ...] = ()
     #: The TLS settings for printed commands.
     tls: ClientTls = ClientTls()
     #: Two of these settings, as the Python API offers them. Empty if there are none.
@@ -86,8 +82,6 @@ class CompletedInit(CompletedRestore, frozen=True, kw_only=True):
     restart_required: bool = False
     #: The other nodes that have joined and are unsealed.
     joined: tuple[str, ...] = ()
-    #: The IDs of the backups to pin before the next backup: the restored one, and the newest in its target.
-    to_pin: tuple[str, ...] = ()
     #: What could not be confirmed without a login.
     not_checked: tuple[str, ...] = ()
 

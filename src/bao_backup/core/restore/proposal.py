@@ -55,8 +55,6 @@ class Proposal(Value, frozen=True, kw_only=True):
     safety: str = ""
     #: The standbys that will need a restart. None if there are none, or if every server will need one.
     stale_standbys: StaleStandbys | None = None
-    #: The key of the newest backup where the cluster's next one will be stored. Empty if it is unknown.
-    newest_key: str = ""
     #: Warnings to show before the user confirms.
     warnings: tuple[str, ...] = ()
 

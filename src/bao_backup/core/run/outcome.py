@@ -132,7 +132,7 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     restart_required: bool = False
     #: For such a restore: what the user must do before all nodes serve the data. Empty: nothing.
     next_step: str = ""
-    #: For such a restore: the IDs of the restored backup and of the newest one, to pin in their target.
+    #: For a restore: the IDs of the backups that it could not pin.
     to_pin: tuple[str, ...] = ()
     #: For a drill: the measured recovery time.
     recovery_seconds: float = 0.0

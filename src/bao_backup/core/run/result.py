@@ -126,7 +126,6 @@ def build_init_result(restore: CompletedInit, *, in_job: bool) -> Result:
         awaiting_keys=restore.awaiting_keys,
         restored_node=restore.node,
         restart_required=restore.restart_required,
-        to_pin=restore.to_pin,
         next_step="; ".join(restore.next_steps),
     )
 

@@ -115,14 +115,8 @@ an administrator's token.
   `listener` block.
 - @roll_back_risk
 
-Pin the backup first, and note its ID. You need it afterwards to list the revoked logins, and retention could
-delete it. If the pin fails, restore anyway, and pin the backup by its ID as soon as you can.
-
-```sh
-bao-backup pin "$BACKUP" --until 30d
-```
-
-Restore the backup:
+Restore the backup, and note its ID. You need it afterwards to list the revoked logins, so the command pins
+the backup for 30 days.
 
 ```sh
 bao-backup restore "$BACKUP" "${SERVERS[@@]}" --identity "$IDENTITY"
@@ -151,7 +145,7 @@ roll-back also erases the safe's own login if it was created after the backup.
 If a server still has its data, do not restore: see "Most servers are gone" in the manual.
 
 If this is a rehearsal, first isolate the new servers from production and its databases. Otherwise, they
-rotate production's passwords. In a rehearsal, also skip the `pin` commands and "A lost host".
+rotate production's passwords. In a rehearsal, also skip any `pin` command and "A lost host".
 
 1. Keep the old servers off. The restore prints a warning to remind you. Also stop any automatic unsealer.
 2. Prepare new servers with empty data folders and the server version that the backup was taken from. Upgrade
@@ -169,13 +163,7 @@ Restore the backup:
 bao-backup restore "$BACKUP" --init "${SERVERS[@@]}" --identity "$IDENTITY"@unseal_keys
 ```
 
-Follow the steps that the command prints. Pin the restored backup and the newest backup, so that retention
-does not delete them:
-
-```sh
-bao-backup pin "$BACKUP" --until 30d
-bao-backup pin latest --until 30d
-```
+Follow the steps that the command prints.
 
 Logins from the time of the backup work again. If you have none, generate a root token from the @root_keys:
 

@@ -15,7 +15,6 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.restore import RestoreError
-from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.restore.compatibility import (
     backup_product,
     compare_versions,
@@ -48,7 +47,6 @@ from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 from bao_backup.core.snapshot.contents import Seal
 from bao_backup.flows.restore.first_node import FirstNode
-from bao_backup.flows.restore.next_backup import find_backups_to_pin
 from bao_backup.flows.restore.other_nodes import OtherNodes
 from bao_backup.flows.restore.printed_tls import tls_for_commands
 from bao_backup.flows.restore.session import RestoreRetryPolicy
@@ -162,7 +160,6 @@ class InitFlow:
         _, former_absent = split_new_and_absent(former)
         warnings += describe_risks(contents, seal, (*absent, *former_absent))
         self.warnings = tuple(dict.fromkeys(warnings))
-        to_pin = self._find_backups_to_pin(backup)
         tls = tls_for_commands(self._settings)
         return InitProposal(
             namespace=self._settings.namespace,
@@ -180,21 +177,10 @@ class InitFlow:
             new_nodes=nodes,
             absent=absent,
             has_keys=bool(self._keys.shares),
-            to_pin=to_pin,
             tls=tls,
             ca_file=tls.ca_file,
             server_name=tls.server_name,
         )
-
-    def _find_backups_to_pin(self, backup: VerifiedSource) -> tuple[str, ...]:
-        """Return the IDs to pin in the backup's target. A failed listing must not stop the restore."""
-        if (folder := self._settings.source) is None:
-            return ()
-        try:
-            return find_backups_to_pin(self._source.store, folder.prefix, backup.stored.key)
-        except StorageError as error:
-            self.warnings += (f"pin this backup and the newest one before the next backup: {error.summary}",)
-            return ()
 
     def _wait_for_new_server(self, seal: Seal, receipt: Receipt | None) -> _ServerStatuses:
         """Poll the servers until an uninitialised one responds. Raises LeaderError on timeout."""
@@ -281,7 +267,6 @@ class InitFlow:
             warnings=(*self.warnings, *compare_cluster_ids(proposal, status)),
             not_checked=describe_unchecked(proposal, status),
             node=replace(member, address=status.address, ip=status.ip),
-            to_pin=proposal.to_pin,
             awaiting_keys=sealed,
             restart_required=proposal.seal.automatic,
             joined=tuple(other.name for other in others if other.is_unsealed),

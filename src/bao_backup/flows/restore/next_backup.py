@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from contextlib import suppress
 from datetime import datetime
-from itertools import islice
 from typing import NamedTuple
 
 from bao_backup import __version__
@@ -29,7 +28,7 @@ from bao_backup.core.snapshot.inventory_diff import (
     outermost_changes,
 )
 from bao_backup.flows.attestations.statements import attest
-from bao_backup.flows.storage.read import Readable, read_receipt
+from bao_backup.flows.storage.read import read_receipt
 from bao_backup.ports import Store
 
 
@@ -55,16 +54,6 @@ def find_newest_backup(store: Store, prefix: str) -> NewestBackup | None:
     """Return the cluster's newest good backup, or None. Raises StorageError and VerificationError."""
     newest = next(good_backups(build_catalog(store.list(prefix), prefix)), None)
     return NewestBackup(newest, read_receipt(store, newest.key)) if newest else None
-
-
-def find_backups_to_pin(store: Readable, prefix: str, restored_key: str) -> tuple[str, ...]:
-    """Return the IDs of the restored backup and of the newest good one, as far as they are below `prefix`.
-
-    The first backups of the recovered cluster may push both out of retention. Raises StorageError.
-    """
-    backups = build_catalog(store.list(prefix), prefix)
-    keys = {restored_key, *(backup.key for backup in islice(good_backups(backups), 1))}
-    return tuple(display_id(backup.key) for backup in backups if backup.key in keys)
 
 
 def inventory_drop_warning(newest: NewestBackup, proposal: Proposal, drop_percent: int) -> str:

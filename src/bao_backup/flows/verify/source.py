@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from msgspec.structs import replace
-
 from bao_backup.core import shell
 from bao_backup.core.attestations.statement import SigningKey
 from bao_backup.core.catalog.listing import build_catalog
@@ -15,13 +13,13 @@ from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.unmanaged import is_backup_key, is_own_folder
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target import Target
-from bao_backup.core.documents.target_url import format_target_url
+from bao_backup.core.documents.target_url import target_options
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.storage.printed_target import target_for_commands
+from bao_backup.flows.storage.printed_target import folder_options, target_for_commands
 from bao_backup.flows.storage.read import Readable, read_receipt
 
 
@@ -64,16 +62,12 @@ class SnapshotSource:
 
     def command(self, name: str, *arguments: str) -> str:
         """Format the shell command `bao-backup NAME ARGUMENTS`, with the options that select this store."""
-        target = self.recorder.target if self.recorder else None
-        options: tuple[str, ...] = ()
-        if target is not None and is_backup_key(self.stored.key):
-            *prefix_parts, namespace, cluster, _ = self.stored.key.split("/")
-            url = format_target_url(replace(target_for_commands(target), path_prefix="/".join(prefix_parts)))
-            options = ("--target", url, "--cluster", f"{namespace}/{cluster}")
-        elif target is not None:
-            options = ("--target", format_target_url(target_for_commands(target)))
-        if self.recorder and self.recorder.credentials:
-            options += ("--credentials", self.recorder.credentials)
+        recorder = self.recorder or DamageRecorder()
+        options: list[str] = []
+        if recorder.target and is_backup_key(self.stored.key):
+            options = folder_options(recorder.target, folder_of(self.stored.key), recorder.credentials)
+        elif recorder.target:
+            options = target_options(target_for_commands(recorder.target), recorder.credentials)
         return shell.join(("bao-backup", name, *options, *arguments))
 
 

@@ -139,7 +139,7 @@ def test_a_verbose_restore_describes_the_cluster_the_backup_and_the_safety_backu
     assert "holds 15 of the 16 records of the backup; the server itself changed the other one" in answer.out
 
 
-def test_without_verbose_restore_prints_only_its_18_essential_lines(site: RestoreWorld) -> None:
+def test_without_verbose_restore_prints_only_its_19_essential_lines(site: RestoreWorld) -> None:
     """The output fits one screen: the facts for the decision, the long steps, and what to do next.
 
     Lines that report waiting are not counted.
@@ -148,7 +148,7 @@ def test_without_verbose_restore_prints_only_its_18_essential_lines(site: Restor
     lines = [line for line in (answer.err + answer.out).splitlines() if not line.startswith("waiting for")]
     assert [line.split()[0] for line in lines] == [
         *["verifying", "the", "This", "server", "backup", "id", "taken", "contents", "also", "unseal"],
-        *["safety", "backing", "the", "sending", "next:", "next:", "To", site.key],
+        *["safety", "backing", "the", "sending", "pinned", "next:", "next:", "To", site.key],
     ]
 
 

@@ -1,7 +1,5 @@
 """A restore with `spec.initialize` waits like any other, and reports the next step for the pods."""
 
-import re
-
 import pytest
 from msgspec.structs import replace
 from tests.core.reconcile.restore.test_waiting import UPGRADE, backup
@@ -99,16 +97,6 @@ def test_for_a_server_outside_kubernetes_the_runs_own_next_step_is_shown():
     status = completed(awaiting_keys=True, restored_node=machine, next_step=step).status()
     assert status.condition("ActionRequired").message == step
     assert status.message.endswith(f"next: {step}; next: {revocations_reminder('')}")
-
-
-def test_action_required_lists_a_pin_command_for_each_backup_to_pin():
-    """A restore into new servers reports two backups to pin. The status message stays on one line."""
-    status = completed(awaiting_keys=True, to_pin=("5c7ad90e", "950b01fb")).status()
-    commands = re.findall(
-        r"bao-backup pin --target \S+ --cluster \S+ (.*)", status.condition("ActionRequired").message
-    )
-    assert commands == ["5c7ad90e --until 30d", "950b01fb --until 30d"]
-    assert "\n" not in status.message
 
 
 def test_a_required_restart_gets_a_command_that_deletes_only_unsealed_pods():

@@ -26,11 +26,7 @@ from bao_backup.cli.commands.restore.messages import (
     format_success,
 )
 from bao_backup.cli.commands.restore.request import RestoreRequest
-from bao_backup.cli.commands.restore.undo import (
-    format_find_out_command,
-    format_pin_commands,
-    format_undo_instructions,
-)
+from bao_backup.cli.commands.restore.undo import format_find_out_command, format_undo_instructions
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.lookup import hints_for_current_command
 from bao_backup.cli.selection.restore import (
@@ -195,12 +191,11 @@ class InteractiveRestoreRequest(RestoreRequest):
         """Return the last lines of `--init`. Its errors already describe the server's state."""
         if not isinstance(self.proposal, InitProposal):
             return self._suggest_other_target(outcome.error)
-        pin_lines = format_pin_commands(self.source, self.proposal, outcome.result.source_target)
         if isinstance(outcome.restored, CompletedInit):
-            return format_init_success(outcome.restored, pin_lines)
+            return format_init_success(outcome.restored)
         # An interrupted restore has steps once the server has the backup.
         has_steps = outcome.error and outcome.error.steps
-        return [format_reminder(), *pin_lines] if outcome.may_be_applied or has_steps else []
+        return [format_reminder()] if outcome.may_be_applied or has_steps else []
 
     def _suggest_other_target(self, error: BaoBackupError | None) -> list[str]:
         """If the backup was unreadable in the target of --target-name, suggest another that has it."""

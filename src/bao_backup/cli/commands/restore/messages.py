@@ -163,12 +163,11 @@ def format_init_proposal(proposal: InitProposal, now: datetime, *, verbose: bool
     ]
 
 
-def format_init_success(completed: CompletedInit, pin_lines: Sequence[str]) -> list[str]:
+def format_init_success(completed: CompletedInit) -> list[str]:
     """Describe a successful restore: the next steps, and last the result."""
     return [
         *(f"{name} has joined, and is unsealed" for name in completed.joined),
         *(f"next: {step}" for step in completed.next_steps),
         format_reminder(),
-        *pin_lines,
         one_line(completed.headline),
     ]

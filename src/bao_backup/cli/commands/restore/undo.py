@@ -1,12 +1,11 @@
-"""The commands that a restore suggests: one that undoes it, one that checks its outcome, and pins.
+"""The commands that a restore suggests: one that undoes it, and one that checks its outcome.
 
-The first two repeat every option of the restore, except those that are listed here.
+They repeat every option of the restore, except those that are listed here.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from itertools import pairwise
 
 from bao_backup.cli.commands.restore.messages import CHECK_PREFIX, UNDO_NEEDS_PREFIX, UNDO_PREFIX
@@ -15,8 +14,6 @@ from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.restore import RestoreChoice
 from bao_backup.cli.selection.server_options import TOKEN_FILE
 from bao_backup.core.catalog.names import display_id, is_encrypted, plain_key
-from bao_backup.core.documents.secondary_targets import PRIMARY
-from bao_backup.core.restore.initialization import PIN_DURATION, InitProposal
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.host.file_names import FILE_PLACEHOLDER, is_descriptor_path, redact_path
 
@@ -116,27 +113,6 @@ def format_find_out_command(
     if choice.follow_leader:
         arguments.append("--follow-leader")
     return CHECK_PREFIX + _format_restore_command(["--find-out", *arguments, *_other_options()])
-
-
-def format_pin_commands(source: ClusterSelection, proposal: InitProposal, source_target: str) -> list[str]:
-    """Return the lines that suggest a `pin` for the restored backup, and for the newest one.
-
-    `source_target` is the document's target in which a lookup found the backup. If that is a secondary one,
-    the primary target has a newest backup of its own.
-    """
-    read_from = source.without_config() if source.target else source
-    if source_target not in {"", PRIMARY}:
-        read_from = replace(source, target_name=source_target)
-    pins = [(read_from, name) for name in proposal.to_pin]
-    if proposal.newest_key:
-        pins.append((replace(source, target_name=None), display_id(proposal.newest_key)))
-    cluster = ["--cluster", f"{proposal.namespace}/{proposal.name}"]
-    lines = (
-        f"To keep the backup {name} from retention, run: "
-        + format_command(["pin", *_store_options(selection), *cluster, name, "--until", PIN_DURATION])
-        for selection, name in pins
-    )
-    return list(dict.fromkeys(lines))
 
 
 def _other_options() -> list[str]:

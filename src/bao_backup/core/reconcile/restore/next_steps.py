@@ -21,7 +21,6 @@ from bao_backup.core.errors.restore import AlreadyInitializedError, InitIncomple
 from bao_backup.core.errors.server import LeaderError
 from bao_backup.core.reconcile.backup.observed import RecordEvent
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
-from bao_backup.core.restore.initialization import PIN_DURATION
 from bao_backup.core.restore.node_commands import (
     Pod,
     find_pod,
@@ -104,7 +103,7 @@ def action_condition(observed: ObservedRestore, result: Result) -> Condition | N
         type=ACTION_REQUIRED,
         status="True",
         reason=UNSEAL_REASON if result.awaiting_keys else RESTART_REASON,
-        message="\n".join((steps, *_pin_steps(observed, result))),
+        message=steps,
         last_transition_time=result.finished,
         observed_generation=observed.generation,
     )
@@ -157,21 +156,6 @@ def _restart_steps(pod: Pod, product: str) -> str:
         f" join` to the restored pod {pod.name}"
     )
     return f"{format_step_with_commands(step, [restart_unsealed_pods_command(pod, product)])}\n{others}"
-
-
-def _pin_steps(observed: ObservedRestore, result: Result) -> list[str]:
-    """Return a step for each backup that the cluster's next backups could push out of retention."""
-    document = observed.document
-    cluster = observed.cluster_document
-    target = source_target(document, cluster, result.source_target) if document and cluster else None
-    if target is None:
-        return []
-    command = ["bao-backup", "pin", *_target_options(observed, target)]
-    return [
-        f"before these steps, keep the backup {name} from retention; run with write access to the target: "
-        + shell.join([*command, name, "--until", PIN_DURATION])
-        for name in result.to_pin
-    ]
 
 
 def find_out_command(observed: ObservedRestore) -> str:
