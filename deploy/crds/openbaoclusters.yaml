@@ -3283,6 +3283,9 @@ spec:
                     lastHandledManualTrigger:
                       type: string
                       description: The value of the last accepted request for a manual backup.
+                    lastAppliedTrigger:
+                      type: string
+                      description: The last accepted request from a deployment tool. It does not run again.
                     acceptedTrigger:
                       type: string
                       description: Accepted requests for a manual backup that are not cleared yet, one

@@ -164,6 +164,7 @@ OUR_STATUS = BackupStatus(
     secondary_targets=(TargetStatus(name="offsite", copy=UPKEEP, scrub=UPKEEP, prune=UPKEEP),),
     latest_snapshot=LatestSnapshot(digest="sha256:" + "0" * 64, cluster_id="c", version="2.7.2", size=1),
     last_handled_manual_trigger="a",
+    last_applied_trigger="b",
     accepted_trigger="b",
     attempt=ATTEMPT,
     deferred=ATTEMPT,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Iterator
 from copy import deepcopy
@@ -199,6 +200,23 @@ def test_the_failure_count_survives_a_manager_crash_with_the_existing_crds(
     site.node.decide(site.namespace, name, pod_fates.Succeeds())
     site.trigger_backup("third", name)
     site.until("the success", lambda: site.backup(name).get("consecutiveFailures") == 0)
+
+
+def test_an_applied_trigger_runs_once_although_the_existing_crds_prune_its_status_field(
+    existing_site: Site, operator: Operator
+) -> None:
+    site, name = existing_site, "in-git"
+    document = site.document(name, trigger="first")
+    del document["spec"]["connection"]
+    for _ in range(2):
+        site.plane.kubectl("apply", "--server-side", "-f", "-", stdin=json.dumps(document))
+        site.set_status(THEIRS, name)
+        site.until("the backup", lambda: site.backup(name).get("lastBackupTime"))
+        operator.kill()
+        operator.start()
+        site.until_at_rest()
+    assert (len(site.jobs(name)), "lastAppliedTrigger" in site.backup(name)) == (1, False)
+    assert site.cluster(name)["metadata"]["annotations"][TRIGGER_ANNOTATION] == "first"
 
 
 #: Cluster name -> a field, and an invalid value that the existing operator's CRDs accept.

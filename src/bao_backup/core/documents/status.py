@@ -261,6 +261,9 @@ class BackupStatus(Value, frozen=True, kw_only=True):
     last_handled_manual_trigger: Annotated[
         str, Meta(description="The value of the last accepted request for a manual backup.")
     ] = ""
+    last_applied_trigger: Annotated[
+        str, Meta(description="The last accepted request from a deployment tool. It does not run again.")
+    ] = ""
     accepted_trigger: Annotated[
         str, Meta(description="Accepted requests for a manual backup that are not cleared yet, one per line.")
     ] = ""

@@ -50,16 +50,37 @@ def test_an_accepted_backup_request_is_cleared_recorded_in_the_status_and_run_on
     assert len(world.started) == 1
 
 
-def test_a_repeated_trigger_value_warns_but_still_starts_a_backup() -> None:
-    world, warnings = world_with_request(), []
-    for value in ("from git", "from git", "another"):
-        world.trigger = value
+def test_each_applied_value_runs_once_even_if_another_request_replaces_it_for_a_while() -> None:
+    world = world_with_request("")
+    for applied, by_hand, runs in (("a", "", 1), ("a", "", 1), ("", "x", 2), ("a", "", 2), ("b", "y", 4)):
+        world.applied_trigger, world.trigger = applied, by_hand
+        for _ in range(2):
+            world.settle()
+            if not world.status.attempt.settled:
+                world.finish()
         world.settle()
-        world.finish()
-        world.settle()
-        warnings.append(len(world.event_messages("TriggerRepeated")))
-    assert (len(world.started), warnings) == (3, [0, 1, 1])
-    assert "kept in Git" in world.event_messages("TriggerRepeated")[0]
+        assert (len(world.started), world.trigger, world.status.accepted_trigger) == (runs, "", "")
+
+
+@pytest.mark.parametrize("crash", range(1, 6))
+def test_an_applied_value_runs_once_if_the_manager_crashes(crash: int) -> None:
+    world = world_with_request("")
+    world.applied_trigger, world.dies_at = "a", crash
+    world.round_or_death()
+    world.until(at("00:20"))
+    world.finish()
+    world.until(at("00:30"))
+    assert (len(world.started), world.status.last_applied_trigger) == (1, "a")
+
+
+def test_an_applied_value_waits_while_the_cluster_is_paused_and_keeps_its_class() -> None:
+    world = world_with_request("", spec__paused=True)
+    world.applied_trigger = "pre-upgrade-2"
+    world.until(at("00:30"))
+    assert (world.started, world.status.waiting.reason) == ([], "Paused")
+    world.edit(spec__paused=False)
+    world.until(at("00:31"))
+    assert [run.trigger for run in world.started] == [Trigger.PRE_UPGRADE]
 
 
 def test_a_backup_request_that_cannot_be_cleared_runs_once() -> None:

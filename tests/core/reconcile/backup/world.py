@@ -79,6 +79,7 @@ class World:
         self.started_checks: list[StartTask] = []
         self.events: list[RecordEvent] = []
         self.trigger = ""
+        self.applied_trigger = ""
         self.room = self.upkeep_room = True
         self.terminating = False
         #: Why runs cannot be created, or None if they can.
@@ -295,6 +296,7 @@ class World:
             runs=tuple(run for run in self.runs.values() if run.name not in self.forgotten),
             task_runs=tuple(run for run in self.checks.values() if run.name not in self.forgotten),
             trigger=self.trigger,
+            applied_trigger=self.applied_trigger,
             can_probe_health=self.health is not None,
             has_capacity=self.room,
             has_maintenance_capacity=self.upkeep_room,

@@ -37,6 +37,10 @@ BACKUP_TYPE = "openbao.org/backup-type"
 
 #: Annotation of a cluster: any value requests a manual run.
 TRIGGER_ANNOTATION = "openbao.org/trigger-backup"
+#: Annotation of a cluster: the same, for `bao-backup trigger` if a deployment tool uses TRIGGER_ANNOTATION.
+REQUEST_ANNOTATION = "openbao.org/trigger-request"
+#: kubectl and Argo CD keep the applied document here, with the fields that the API server dropped.
+LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 #: Annotation of a cluster: a gate's request, a space, and a heartbeat counter that it increments.
 GATE_ANNOTATION = "openbao.org/trigger-gate"
 #: Replaces that counter once the gate has stopped waiting.
@@ -139,6 +143,14 @@ def labels_of(metadata: JsonObject) -> dict[str, str]:
 def annotations_of(metadata: JsonObject) -> dict[str, str]:
     """Return the annotations in an object's metadata, where they may be missing or null."""
     return metadata.get("annotations") or {}
+
+
+def last_applied(metadata: JsonObject) -> object:
+    """Return the document of an object's last client-side apply, or None."""
+    try:
+        return msgspec.json.decode(annotations_of(metadata).get(LAST_APPLIED, "null"))
+    except (msgspec.DecodeError, RecursionError):
+        return None  # anybody may write the annotation
 
 
 def is_reserved_key(key: str) -> bool:

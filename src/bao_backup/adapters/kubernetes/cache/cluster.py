@@ -21,6 +21,7 @@ from bao_backup.adapters.kubernetes.api.objects import (
     annotations_of,
 )
 from bao_backup.adapters.kubernetes.api.status_patch import encode_saved_state
+from bao_backup.adapters.kubernetes.cache.triggers import read_triggers
 from bao_backup.core.admission.allowlist import with_plain_http
 from bao_backup.core.bounds import bounded_fields
 from bao_backup.core.documents.api_groups import API_VERSIONS, annotation_key
@@ -42,7 +43,6 @@ _MAX_SMALL_SPEC_BYTES = 2048
 _SCHEDULE_FIELD = "schedule"
 #: Only our CRD has these fields. One of them is set once a manager has reconciled the document.
 _OWN_CRD_FIELDS = frozenset({_SCHEDULE_FIELD, "observedGeneration"})
-_TRIGGER = "trigger-backup"
 _READY_SEVERITY = "ready-severity"
 _STATUS_FIELDS = msgspec.structs.fields(BackupStatus)
 #: API version, namespace, name, uid, generation, the annotations that matter, and the hosts with plain HTTP.
@@ -66,7 +66,7 @@ class CachedCluster(NamedTuple):
     resource_version: str
     spec: bytes
     status: bytes
-    #: The value of the annotation that requests a manual run; empty if there is none.
+    #: The value of the annotation that requests a manual run, unless a deployment tool owns it; else empty.
     trigger: str
     #: The annotation with the saved state, if the installed CRD lacks status fields; else empty.
     state_annotation: str
@@ -79,8 +79,10 @@ class CachedCluster(NamedTuple):
     state_override: str | None = None
     #: The API version of the ignored twin; empty if there is none.
     twin: str = ""
-    #: The request in the second API group's annotation, if both groups have one.
+    #: The request in another such annotation, if there are two.
     second_trigger: str = ""
+    #: The request in an annotation that a deployment tool owns; empty if there is none.
+    applied_trigger: str = ""
     #: The annotation with the heartbeat of a gate; empty when there is none.
     gate: str = ""
     #: The annotation with the lowest severity that makes `Ready` false; empty if there is none.
@@ -93,9 +95,8 @@ class CachedCluster(NamedTuple):
         """Create the entry from the API server's object."""
         metadata = body["metadata"]
         annotations = annotations_of(metadata)
-        trigger_key = annotation_key(annotations, _TRIGGER)
+        triggers = read_triggers(metadata)
         hold_key = annotation_key(annotations, RESTORE_HOLD)
-        second_trigger_key = annotation_key({**annotations, trigger_key: ""}, _TRIGGER)
         return cls(
             namespace=metadata["namespace"],
             name=metadata["name"],
@@ -104,12 +105,13 @@ class CachedCluster(NamedTuple):
             resource_version=metadata["resourceVersion"],
             spec=msgspec.json.encode(body.get("spec")),
             status=msgspec.json.encode(body.get("status")),
-            trigger=annotations.get(trigger_key, ""),
+            trigger=triggers.first.value,
             state_annotation=annotations.get(STATE_ANNOTATION, ""),
             api_version=sys.intern(body.get("apiVersion") or CLUSTERS[0]),
-            trigger_key=trigger_key,
+            trigger_key=triggers.first.key,
             hold=((hold_key, annotations[hold_key]),) if hold_key else (),
-            second_trigger=annotations.get(second_trigger_key, ""),
+            second_trigger=triggers.second.value,
+            applied_trigger=triggers.applied,
             gate=annotations.get(GATE_ANNOTATION, ""),
             ready_severity=annotations.get(annotation_key(annotations, _READY_SEVERITY), ""),
         )

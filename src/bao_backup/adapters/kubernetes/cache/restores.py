@@ -9,7 +9,7 @@ from typing import Any, NamedTuple, Self
 import msgspec
 
 from bao_backup.adapters.kubernetes.api.client import RESTORES, Kind
-from bao_backup.adapters.kubernetes.api.objects import EPOCH, annotations_of, labels_of
+from bao_backup.adapters.kubernetes.api.objects import EPOCH, annotations_of, labels_of, last_applied
 from bao_backup.adapters.kubernetes.cache.cluster import decode_object, is_newer_version
 from bao_backup.core.admission.allowlist import with_plain_http
 from bao_backup.core.documents.api_groups import API_VERSIONS
@@ -30,8 +30,6 @@ ClusterKey = tuple[str, str]
 RESTORED_BY_VELERO = "velero.io/restore-name"
 #: The OpenBao operator sets this annotation on each document that it moves to its new group.
 MOVED_BY_OPERATOR = "migration.kubebao.org/source-uid"
-#: kubectl and Argo CD keep the applied document here, with the fields that the API server dropped.
-LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 class CachedRestore(NamedTuple):
@@ -76,7 +74,7 @@ class CachedRestore(NamedTuple):
             spec=msgspec.json.encode(body.get("spec")),
             status=msgspec.json.encode(body.get("status")),
             api_version=body.get("apiVersion") or RESTORES[0],
-            initialize_pruned=_has_initialize(_decode_last_applied(metadata)) and not _has_initialize(body),
+            initialize_pruned=_has_initialize(last_applied(metadata)) and not _has_initialize(body),
         )
 
     @property
@@ -114,13 +112,6 @@ class CachedRestore(NamedTuple):
             return parse_restore(document, strict=False), ()
         except DocumentError as error:
             return None, error.problems
-
-
-def _decode_last_applied(metadata: Mapping[str, Any]) -> object:
-    try:
-        return msgspec.json.decode(annotations_of(metadata).get(LAST_APPLIED, "null"))
-    except (msgspec.DecodeError, RecursionError):
-        return None  # anybody may write the annotation
 
 
 def _has_initialize(document: object) -> bool:

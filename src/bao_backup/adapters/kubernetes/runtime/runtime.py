@@ -160,6 +160,7 @@ class KubernetesRuntime:
             trigger=cached.trigger,
             gate=self.gates.poll_pending_request(cached),
             second_trigger=cached.second_trigger,
+            applied_trigger=cached.applied_trigger,
             trigger_is_read_only=self.writer.is_trigger_read_only(cached),
             has_capacity=self._limit.admits(uid),
             terminating=uid in self._terminating,

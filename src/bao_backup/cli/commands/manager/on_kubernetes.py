@@ -19,7 +19,12 @@ from bao_backup.adapters.kubernetes.api.connection import (
     find_exec_plugin_login,
     open_client,
 )
-from bao_backup.adapters.kubernetes.api.objects import GATE_ANNOTATION, GATE_ENDED, TRIGGER_ANNOTATION
+from bao_backup.adapters.kubernetes.api.objects import (
+    GATE_ANNOTATION,
+    GATE_ENDED,
+    REQUEST_ANNOTATION,
+    TRIGGER_ANNOTATION,
+)
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 from bao_backup.adapters.kubernetes.cache.reader import (
     describe_run,
@@ -197,7 +202,10 @@ class _BackupRequest:
         value = build_request(self._printer.trigger, datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ"))
         self._request_id = value + (GATE_SUFFIX if self._printer.is_gate else "")
         self._run = None
-        await self._annotate({TRIGGER_ANNOTATION: self._request_id})
+        # A sync would overwrite the request in a tool's annotation. Older managers read no other.
+        is_used_by_tool = self._cluster.applied_trigger or self._cluster.read_status().last_applied_trigger
+        key = REQUEST_ANNOTATION if is_used_by_tool else TRIGGER_ANNOTATION
+        await self._annotate({key: self._request_id})
         self._printer.print_requested(self._request_id, note)
 
     async def wait(self, timeout_seconds: float) -> int:
@@ -287,7 +295,9 @@ class _BackupRequest:
                 # Also withdraw the request, because managers of earlier releases do not support gates.
                 cluster = await find_cluster(self._api, self._cluster.namespace, self._cluster.name)
                 if cluster.trigger == self._request_id:
-                    await self._annotate({TRIGGER_ANNOTATION: None}, resourceVersion=cluster.resource_version)
+                    await self._annotate(
+                        {cluster.trigger_key: None}, resourceVersion=cluster.resource_version
+                    )
 
     async def _annotate(self, annotations: Json, **conditions: str) -> None:
         """Patch the cluster's annotations. A value of None removes the annotation.

@@ -197,11 +197,7 @@ def _start_run(context: ReconcileContext, due: DueRun) -> None:
         last_attempt_time=context.now,
     )
     if due.request:
-        _warn_of_repeated_request(context, due.request)
-        accepted = format_accepted_requests(context, due.request)
-        context.update_status(accepted_trigger=accepted, last_handled_manual_trigger=due.request)
-        context.add_event("BackupManualTriggerAccepted", f"requested by {due.request!r}")
-        context.add_action(ClearTrigger(value=due.request))
+        _accept_request(context, due.request)
     if due.trigger is Trigger.SCHEDULED:
         mark_slot_handled(context, due.slot)
     context.add_action(attempt)
@@ -211,18 +207,15 @@ def _start_run(context: ReconcileContext, due: DueRun) -> None:
 # --- requests, restores, the lock --------------------------------------------------------------
 
 
-def _warn_of_repeated_request(context: ReconcileContext, request: str) -> None:
-    """Warn if the request has the same value as the previous one.
-
-    The manager removes the annotation, so a GitOps tool would put the same value back on every sync.
-    """
-    if request == context.status.last_handled_manual_trigger:
-        message = (
-            f"{request!r} also requested the previous manual backup; if the annotation trigger-backup is kept"
-            " in Git, remove it there: every sync starts a backup, and with retention.maxCount these replace"
-            " the older ones"
-        )
-        context.add_event("TriggerRepeated", message, warning=True)
+def _accept_request(context: ReconcileContext, request: str) -> None:
+    """Record the request in the status, so that it runs once. Clear it, unless a deployment tool owns it."""
+    accepted = format_accepted_requests(context, request)
+    context.update_status(accepted_trigger=accepted, last_handled_manual_trigger=request)
+    context.add_event("BackupManualTriggerAccepted", f"requested by {request!r}")
+    if request == context.observed.applied_trigger:
+        context.update_status(last_applied_trigger=request)
+    else:
+        context.add_action(ClearTrigger(value=request))
 
 
 def _clear_handled_request(context: ReconcileContext) -> None:

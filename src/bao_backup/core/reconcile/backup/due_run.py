@@ -84,7 +84,8 @@ def find_requested_run(context: ReconcileContext) -> DueRun | None:
         for value in _observed_requests(context)
         if value != withdrawn and not is_accepted(context, value)
     )
-    request = next(pending, "")
+    is_newly_applied = observed.applied_trigger != context.status.last_applied_trigger
+    request = next(pending, observed.applied_trigger if is_newly_applied else "")
     if not request:
         return None
     run_time = context.now.replace(microsecond=0)

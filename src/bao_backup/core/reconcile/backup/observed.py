@@ -109,8 +109,10 @@ class Observed(Value, frozen=True, kw_only=True):
     gate: Gate = Gate.WAITS
     #: Whether the runtime cannot clear `trigger`. It then counts once; a new run needs a new value.
     trigger_is_read_only: bool = False
-    #: The request in the other API group's annotation. It counts even while `trigger` cannot be cleared.
+    #: The request in another annotation. It counts even while `trigger` cannot be cleared.
     second_trigger: str = ""
+    #: The request that a deployment tool owns. It is never cleared, and runs when its value changes.
+    applied_trigger: str = ""
     #: Whether the runtime can probe the server. `health` is None until it has.
     can_probe_health: bool = False
     health: Health | None = None
