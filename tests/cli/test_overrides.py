@@ -51,6 +51,8 @@ BESIDE = {
     # This command writes to a server that only the options specify.
     "secrets restore": set(SERVER),
     "health": {"--max-age"},
+    # No field holds the ID: without the option, the document's servers are asked.
+    "prune": {"--cluster-id"},
 }
 
 

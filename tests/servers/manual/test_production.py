@@ -95,6 +95,7 @@ def compare_the_example(site):
     """Assert that the page's example equals the document that `init` wrote, including its comments."""
     (example,) = section(PRODUCTION, "The document")
     written = re.sub(r"age1\w+", "age1...", (site.safe / "clusters.yaml").read_text())
+    written = re.sub(r"keepBefore: .*", "keepBefore: '2026-11-22T09:30:00Z'", written)
     written = written.replace(site.minio.url, "https://s3.example")
     for number, address in enumerate(sorted(site.cluster.addresses)):
         written = written.replace(address, f"https://vault-{number}.example:8200")
