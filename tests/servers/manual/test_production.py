@@ -36,7 +36,7 @@ def test_the_safes_instructions_recover_a_lost_three_node_cluster_and_its_host(r
     """The safe is the folder with the recovery keys and a README, whose other sections then work too.
 
     They test the safe, roll back, restore a single secret and revoke the generated root token. Finally the
-    host is lost again and replaced as the manual describes, and a prune keeps the restored backup.
+    host is lost again and replaced as the manual describes, and a prune keeps the roll-back's backup.
     """
     site = reader.site
     walk(reader, production_steps())
@@ -64,6 +64,7 @@ def test_the_safes_instructions_recover_a_lost_three_node_cluster_and_its_host(r
     reader.interrupt("serve")
 
     page.paste("Test the safe")
+    rolled_back_to = site.backups()[-1]
     find_out, _undo = commands_in(undo_a_mistake(reader, page, "A roll-back"))
     restart_the_standbys(site)
     reader.run(find_out)
@@ -75,11 +76,11 @@ def test_the_safes_instructions_recover_a_lost_three_node_cluster_and_its_host(r
     replace_the_host_by_the_manual(reader)
     assert set(wanted) <= set(site.backups())
 
-    # Once there are `minKeep` newer backups, only its pin protects the restored backup.
+    # Once there are `minKeep` newer backups, only its pin protects the backup of the roll-back.
     for _ in range(4):
         reader.back_up()
     paste_command(reader, f"bao-backup prune --config {site.document}")
-    assert wanted[-1] in site.backups()
+    assert rolled_back_to in site.backups()
     assert not set(wanted) <= set(site.backups())
     reader.read_notifications()
     assert not reader.faults, "\n".join(reader.faults)
