@@ -22,12 +22,12 @@ def run_job(site, monkeypatch, tmp_path):
     """A function that writes new data, and runs the Job of a document that was created some minutes ago."""
     now = datetime.now(UTC).replace(microsecond=0)
 
-    def run(minutes, *options, **changes):
+    def run(minutes, **changes):
         site.cluster.write("x", dict(NEW))
         settings = replace(job(site), accepted=now - timedelta(minutes=minutes), **changes)
         for name, value in to_environment(settings).items():
             monkeypatch.setenv(name, value)
-        site.command("restore", "--result", str(tmp_path / "result"), *options, config=None)
+        site.command("restore", "--result", str(tmp_path / "result"), config=None)
         return msgspec.json.decode((tmp_path / "result").read_bytes(), type=Result)
 
     return run

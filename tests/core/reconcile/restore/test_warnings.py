@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 from tests.core.reconcile.restore.world import KEY, SAFETY, RestoreWorld
 
+from bao_backup.core.errors.restore import RestoreRepeatedError
 from bao_backup.core.health.one_time_findings import restore_findings
 from bao_backup.core.reconcile.restore.warnings import status_warnings
 from bao_backup.core.restore.outcome import revocations_reminder
@@ -88,3 +89,10 @@ def test_the_status_names_the_safety_backups_key_and_target_and_how_to_restore_i
     status = ended(safety_key=key, target=reported).status()
     assert (status.safety_backup_key, status.safety_backup_target) == (key, target)
     assert status.message.endswith(way)
+
+
+def test_the_status_of_a_repeated_restore_has_its_message_and_offers_no_undo():
+    message = f"it has run before; {RestoreRepeatedError.default_hint}"
+    status = ended(reason="RestoreRepeated", message=message).status()
+    assert (status.phase, status.reason, status.message) == ("Failed", "RestoreRepeated", message)
+    assert status.condition("RestoreComplete").status == "False"
