@@ -40,7 +40,7 @@ class Target:
         """Store the snapshot, and have `verify` write its receipt."""
         (self._folder / KEY).parent.mkdir(parents=True)
         (self._folder / KEY).write_bytes(body)
-        assert self.run("verify", KEY)[0] == 0
+        assert self.run("verify", "--adopt", KEY)[0] == 0
 
     def run(self, *words: str) -> tuple[int, dict, str]:
         """Run a command, and return its exit code, JSON output and stderr."""

@@ -348,7 +348,7 @@ def test_the_printed_policies_allow_prune_verify_and_drill_of_encrypted_backups(
     assert pruned.json["outcome"]["dropped"] == [old], pruned.out
     least.allow(least.printed("verify"))
     least.place.minio.root.call_api("DELETE", f"/{least.place.bucket}/{new}.json")
-    assert least.site.run("verify", CLUSTER, "--all", *owner.option).code == 0
+    assert least.site.run("verify", CLUSTER, "--all", "--adopt", *owner.option).code == 0
     (least.site.secrets / "decrypts").mkdir()
     owner.identity.rename(least.site.secrets / "decrypts" / "identity.txt")
     target = least.place.target(least.site, keys=least.user.keys, pathPrefix="backups", encryption=encryption)
