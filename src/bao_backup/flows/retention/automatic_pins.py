@@ -91,7 +91,8 @@ def ensure_pinned(copies: Sequence[Copy], notes: PinNotes, *, by: str, reason: s
             errors.append(error)
             continue
         notes.messages.append(f"pinned {backup.id}, {reason}, until {format_time(until)}")
-        exemption = exempt_pinned(target.store, target.settings, backup, until, tags_are_known=True)
+        # The target may come from a URL. A mere doubt is not reported, or Azure would always warn.
+        exemption = exempt_pinned(target.store, target.settings, backup, until, tags_are_known=False)
         if exemption.error:
             notes.warnings.append(exemption.error.message)
         return
