@@ -59,7 +59,7 @@ class Site:
     def runtime(
         self,
         clock: Clock | None = None,
-        environment: EnvironmentFactory = lambda _, __: {},
+        environment: EnvironmentFactory = lambda *_: {},
     ) -> LocalRuntime:
         """Return an in-process runtime whose document check always passes and whose servers are ready."""
         return LocalRuntime(

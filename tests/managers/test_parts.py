@@ -248,7 +248,7 @@ def test_an_overdue_run_is_killed_after_its_deadline_and_grace_by_monotonic_time
     server.rate = 1
     clock = SetClock()
 
-    def environment(document: OpenBaoCluster, run: StartRun) -> Mapping[str, str]:
+    def environment(document: OpenBaoCluster, run: StartRun, _cluster_id: str) -> Mapping[str, str]:
         settings = settings_from_document(document, str(site.secrets))
         return to_environment(replace(settings, key=run.key, slot=run.slot))
 

@@ -132,7 +132,9 @@ class LocalManager:
         # Raises an error for invalid addresses.
         connect_for_run(settings_from_document(document, self._secrets))
 
-    def _build_run_environment(self, document: OpenBaoCluster, run: StartRun) -> Mapping[str, str]:
+    def _build_run_environment(
+        self, document: OpenBaoCluster, run: StartRun, cluster_id: str
+    ) -> Mapping[str, str]:
         settings = settings_from_document(document, self._secrets)
         nonce = run_nonce(document.identity + self.runtime.database.secret, run.key)
         return to_environment(
@@ -145,6 +147,7 @@ class LocalManager:
                 number=run.number,
                 earlier=run.earlier,
                 fallback=run.target,
+                cluster_id=cluster_id,
             )
         )
 

@@ -83,7 +83,7 @@ class Memory:
             self.state,
             clock=SystemClock(),
             check=lambda _document: None,
-            environment=lambda _document, _run: {},
+            environment=lambda *_: {},
             health=lambda _document: Health(ready=True),
             report=lambda _cluster, _event: None,
             max_runs=most_runs,

@@ -10,6 +10,7 @@ import time
 from collections import Counter
 
 import pytest
+from msgspec.structs import replace
 from tests.cli.commands.test_copy_retention import add
 from tests.cli.conftest import move_to_closed_port
 from tests.cli.world import World
@@ -21,7 +22,7 @@ from bao_backup.cli.selection.cluster import load_settings
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectArchivedError, StorageDeniedError
-from bao_backup.core.run.environment import CLUSTER_ID_VARIABLE, to_environment
+from bao_backup.core.run.environment import SETTINGS_VARIABLE, to_environment
 from bao_backup.executor.own_cluster import SERVER_TIMEOUT
 
 ONE = {"maxCount": 1}
@@ -105,10 +106,13 @@ def test_the_api_needs_a_cluster_id_if_clusters_took_turns(world):
 def test_a_managers_prune_uses_the_id_that_it_is_given(command, world, monkeypatch):
     left = fill(world, "pspspp")
     world.configure(world.document(retention=ONE))
-    for name, value in to_environment(load_settings(world.config, None, None)).items():
+    settings = load_settings(world.config, None, None)
+    for name, value in to_environment(settings).items():
         monkeypatch.setenv(name, value)
     assert (command("prune", config=None).code, left()) == (1, "pspspp")
-    monkeypatch.setenv(CLUSTER_ID_VARIABLE, "s")
+    monkeypatch.setenv(
+        SETTINGS_VARIABLE, to_environment(replace(settings, cluster_id="s"))[SETTINGS_VARIABLE]
+    )
     answer = command("prune", config=None)
     assert (answer.code, left()) == (0, "p.pspp")
     assert "cannot ask" not in answer.err

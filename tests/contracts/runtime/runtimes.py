@@ -151,7 +151,7 @@ class OnThisMachine:
         runtime.apply_documents([self._site.document()], [])
         return runtime
 
-    def _environment(self, document: OpenBaoCluster, run: StartRun) -> dict[str, str]:
+    def _environment(self, document: OpenBaoCluster, run: StartRun, _cluster_id: str) -> dict[str, str]:
         settings = settings_from_document(document, str(self._site.secrets))
         return to_environment(replace(settings, key=run.key, slot=run.slot))
 

@@ -60,13 +60,9 @@ def test_backup_and_prune_jobs_mount_separate_secrets_and_only_prune_has_retenti
     assert container["args"][0] == "prune"
 
 
-def test_a_prune_job_gets_the_cluster_id_outside_the_settings_that_older_executors_parse() -> None:
+def test_a_prune_job_gets_the_cluster_id_that_the_manager_knows() -> None:
     job = task_objects(cluster(), "prune-prod-20261122-000000", OPTIONS, cluster_id="known-id").job
     assert settings_of(job).cluster_id == "known-id"
-    (container,) = job["spec"]["template"]["spec"]["containers"]
-    assert [each["name"] for each in container["env"] if "known-id" in each.get("value", "")] == [
-        "BACKUP_CLUSTER_ID"
-    ]
 
 
 def test_local_backup_and_prune_use_separate_secrets_and_only_prune_has_retention() -> None:

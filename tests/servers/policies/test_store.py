@@ -437,7 +437,11 @@ def test_commands_that_delete_objects_use_the_keys_of_the_prune_secret(least, pr
     earlier = probes()
     assert (check_lines(site, *chosen)["delete"]["state"], probes()) == ("Passed", earlier)
 
-    assert [site.run("accept", CLUSTER, key).code, site.run("unpin", CLUSTER, key, *chosen).code] == [0, 0]
+    assert (
+        site.run("accept", CLUSTER, key, "--no-pin").code
+        == site.run("unpin", CLUSTER, key, *chosen).code
+        == 0
+    )
     kinds = {each.removeprefix(f"{key}.").partition("-")[0] for each in place.visible()}
     assert kinds & {"forked", "pinned", "accepted", "unpinned"} == {"accepted", "unpinned"}
 

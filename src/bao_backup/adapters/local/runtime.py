@@ -33,12 +33,11 @@ from bao_backup.core.reconcile.backup.observed import (
     StartTask,
 )
 from bao_backup.core.reconcile.backup.preflight import restore_name_from_lock
-from bao_backup.core.run.environment import CLUSTER_ID_VARIABLE
 from bao_backup.core.run.tasks import build_task_command, document_for_run
 from bao_backup.ports import Clock
 
-#: Returns the environment of a run's executor.
-EnvironmentFactory = Callable[[OpenBaoCluster, StartRun], Mapping[str, str]]
+#: Returns the environment of a run's executor. The last argument is `StartTask.cluster_id`.
+EnvironmentFactory = Callable[[OpenBaoCluster, StartRun, str], Mapping[str, str]]
 
 
 class LocalRuntime:
@@ -201,7 +200,7 @@ class LocalRuntime:
             uid,
             run.name,
             deadline_seconds,
-            self._build_environment(document_for_run(None, document, run.target), run),
+            self._build_environment(document_for_run(None, document, run.target), run, ""),
         )
 
     async def start_task(self, uid: str, run: StartTask) -> None:
@@ -220,7 +219,7 @@ class LocalRuntime:
         document = document_for_run(task, document, run.target, run.source)
         assert document.spec.backup is not None  # noqa: S101 - `document_for_run` keeps it
         command = build_task_command(task, document.spec.backup)
-        environment = {**self._build_environment(document, start_run), CLUSTER_ID_VARIABLE: run.cluster_id}
+        environment = self._build_environment(document, start_run, run.cluster_id)
         self.executors.start(uid, run.name, command.deadline_seconds, environment, command.arguments)
 
     async def delete_run(self, uid: str, run: DeleteRun) -> None:

@@ -23,8 +23,6 @@ RETRIED_UNTIL_VARIABLE = "BACKUP_RETRIED_UNTIL"
 _PRUNE_VARIABLE = "BACKUP_PRUNE_FOLDER"
 #: Separate, so that an older executor still runs the scrub.
 _RETENTION_VARIABLE = "BACKUP_EXPECTED_RETENTION"
-#: Separate, so that an older executor still copies and prunes.
-CLUSTER_ID_VARIABLE = "BACKUP_CLUSTER_ID"
 
 
 def to_environment(settings: RunSettings) -> dict[str, str]:
@@ -33,10 +31,8 @@ def to_environment(settings: RunSettings) -> dict[str, str]:
     prune_variable = {_PRUNE_VARIABLE: settings.prune_folder} if settings.prune_folder else {}
     retention = settings.expected_retention
     retention_variable = {_RETENTION_VARIABLE: encode_settings(retention)} if retention else {}
-    id_variable = {CLUSTER_ID_VARIABLE: settings.cluster_id} if settings.cluster_id else {}
-    settings = replace(settings, prune_folder="", expected_retention=None, cluster_id="")
+    settings = replace(settings, prune_folder="", expected_retention=None)
     return {
-        **id_variable,
         **retention_variable,
         **prune_variable,
         **fallback_variable,
@@ -63,7 +59,6 @@ def from_environment(environment: Mapping[str, str]) -> RunSettings:
             settings,
             fallback=settings.fallback or environment.get(_FALLBACK_VARIABLE, ""),
             prune_folder=environment.get(_PRUNE_VARIABLE, ""),
-            cluster_id=environment.get(CLUSTER_ID_VARIABLE, ""),
         )
     # Most runs do not need this module, so load it only here.
     from bao_backup.core.run.operator_job import settings_from_operator_environment  # noqa: PLC0415
