@@ -16,8 +16,8 @@ from bao_backup.flows.storage.read import Readable, map_concurrently, read_recei
 
 _MAX_NAMED_CLUSTERS = 4
 _HINT = (
-    "give prune the --cluster-id of your cluster, or a document whose servers are up;"
-    ' "bao status" shows the ID'
+    "try again with a document whose servers are up and unsealed, or give prune the --cluster-id of your"
+    " cluster; bao-backup show prints the ID in one of its backups"
 )
 
 
