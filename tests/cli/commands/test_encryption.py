@@ -507,7 +507,8 @@ def test_a_restore_by_url_fails_rather_than_guess_the_safety_backups_recipients(
         assert "SafetyBackupFailed" in command(*restore, "--key", each, config=None).error_line
     assert world.files() == before
     assert command(*restore, "--key", plain, "--encrypt-to", anna.recipient, config=None).code == 0
-    assert {each.partition(".")[2] for each in world.files() - before} == {"snap.age", "snap.age.json"}
+    of_safety_backup = {each.partition(".")[2] for each in world.files() - before if "pre-restore" in each}
+    assert of_safety_backup == {"snap.age", "snap.age.json"}
 
 
 @pytest.mark.parametrize("name", ["vault.snap.age", "vault.snap"])

@@ -329,9 +329,9 @@ def roll_back(user: User) -> None:
     identity = str(user.old.owner.identity) if user.old.owner else ""
     user.paste(ROLL_BACK_CHOOSE, IDENTITY=identity, **values)
     user.paste(ROLL_BACK, 1, [(TOKEN_PROMPT, user.old.token)])
-    pinned = re.search(r"(\S+)\npinned until", user.paste(ROLL_BACK, 2))[1]
-    printed = user.paste(ROLL_BACK, 3, [CONFIRMATION])
-    assert f"{pinned} is restored" in printed, printed
+    printed = user.paste(ROLL_BACK, 2, [CONFIRMATION])
+    restored = re.search(r"-(\w{8})\.snap\S* is restored", printed)[1]
+    assert f"pinned {restored}" in printed, printed
     assert (", then restart the standbys " in printed) == cluster.program.is_openbao, printed
     assert cluster.call_api("GET", KNOWN)["data"] == OLD
 
@@ -353,7 +353,7 @@ def test_the_disaster_pages_have_the_expected_number_of_command_blocks_per_secti
     The lost-quorum page's sections "With systemd" and "On Kubernetes" are not counted.
     """
     pasted = {FILL_IN: 1, CHOOSE: 1, RESTORE: 1, LOOK: 2, BACK_UP: 1, AUTOMATIC: 1, NO_CONFIGURATION: 4}
-    pasted |= {NO_LOGIN: 3, NO_BUCKET: 2, BY_HAND: 5, ROLL_BACK_CHOOSE: 1, ROLL_BACK: 3}
+    pasted |= {NO_LOGIN: 3, NO_BUCKET: 2, BY_HAND: 5, ROLL_BACK_CHOOSE: 1, ROLL_BACK: 2}
     pasted |= {PIN_LAST_BACKUP: 1, COMPARE_SURVIVOR: 1}  # by `test_standbys`
     pasted |= {"A lost host": 1}  # by `servers/manual`
     pasted |= Counter(block.heading for block in REDO_BLOCKS) + Counter(

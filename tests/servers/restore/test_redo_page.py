@@ -131,8 +131,7 @@ def test_the_roll_back_page_repeats_the_revocations_and_rotations_a_restore_undi
 
     admin.paste("Choose the backup", BEFORE=before, **variables)
     admin.paste("Restore", 1)
-    admin.paste("Restore", 2)
-    safety = re.search(r"To undo .* --key (\w+)", admin.paste("Restore", 3))[1]
+    safety = re.search(r"To undo .* --key (\w+)", admin.paste("Restore", 2))[1]
     site.backup("vault")
     admin.run('bao-backup prune --config "$DOCUMENT" --max-count 1')  # only its pin keeps the restored backup
     revived = accessors(admin) - wanted
