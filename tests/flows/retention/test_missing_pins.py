@@ -351,7 +351,7 @@ def test_a_failed_pin_keeps_the_marks_of_all_targets_and_names_its_command(histo
         history.accept(forked)
     assert ({name for name, _ in marks}, history.objects(".forked-")) == ({"primary", "spare"}, marks)
     missing = display_id(previous) if target == "primary" else in_spare(last)
-    assert re.findall(r"bao-backup pin ([^;]*)", caught.value.hint.replace(" --until 30d", "")) == [missing]
+    assert re.findall(r"bao-backup pin ([^;,]*)", caught.value.hint.replace(" --until 30d", "")) == [missing]
     assert ("--no-pin" in caught.value.hint) == (error_type is not StorageDeniedError)
     assert history.accept(forked) == [missing]
 

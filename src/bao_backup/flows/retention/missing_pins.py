@@ -19,7 +19,7 @@ from bao_backup.core.catalog.selection import CLOCK_TOLERANCE
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.storage import StorageDeniedError, StorageError
+from bao_backup.core.errors.storage import StorageDeniedError, StorageError, StorageFullError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.flows.retention.automatic_pins import (
     PIN_ERRORS,
@@ -80,7 +80,7 @@ def pin_before_forks(
     marks = [fork.mark for fork in forks if fork.mark]
     if not marks:
         why = "the fork's mark is unreadable, so the backup before the fork is unknown"
-        hint = f"find that backup with bao-backup list, and pin it; then run {_accept_without_pins(key)}"
+        hint = f"find that backup with bao-backup list, and pin it; then run {_accept_command(key)} --no-pin"
         raise ConfigurationError(f"accept {key}", why, hint=hint)
     copies = copies_by_name(targets)
     streams, doubtful = _read_fallback_streams(copies, marks, min(fork.streamed for fork in forks))
@@ -104,14 +104,17 @@ def _explain_failures(key: str, failures: Sequence[tuple[Copy, BaoBackupError]])
     _, cause = failures[0]
     ids = " and ".join(copy.backup.id for copy, _ in failures)
     why = f"{ids} from before the fork may hold newer data, and cannot be pinned: {cause.why}"
-    retry = (*(f"run {_pin_command(copy)}" for copy, _ in failures), "then run bao-backup accept again")
+    pins = [f"run {_pin_command(copy)}" for copy, _ in failures]
+    accept = _accept_command(key)
     if isinstance(cause, StorageDeniedError):
-        steps = ("pin with the access keys for backups, since those for pruning may not", *retry)
+        # Naming the option keeps the denied keys out of the completed command.
+        other_keys = "with the access keys for backups, not for pruning, in the environment or --credentials"
+        steps = (*(f"{pin}, {other_keys}" for pin in pins), f"then run {accept}")
     else:
-        give_up = (
-            f"if no pin is possible, as on a full disk, download {ids} and run {_accept_without_pins(key)}"
-        )
-        steps = (cause.hint, *retry, give_up)
+        # A lower retention, which a full target's hint suggests, frees nothing during the hold.
+        mend = cause.relief if isinstance(cause, StorageFullError) else cause.hint
+        give_up = f"if no pin is possible, as on a full disk, download {ids} and run {accept} --no-pin"
+        steps = (mend, *pins, f"then run {accept}", give_up)
     error = type(cause)(f"accept {key}", why, hint="; ".join(steps), details=cause.details)
     error.steps = steps
     return error
@@ -122,8 +125,8 @@ def _pin_command(copy: Copy) -> str:
     return shell.join(("bao-backup", "pin", copy.backup.id, *PIN_OPTIONS, *in_target))
 
 
-def _accept_without_pins(key: str) -> str:
-    return shell.join(("bao-backup", "accept", display_id(key), "--no-pin"))
+def _accept_command(key: str) -> str:
+    return shell.join(("bao-backup", "accept", display_id(key)))
 
 
 def _read_fallback_streams(
