@@ -39,7 +39,7 @@ PIN_EXEMPTION_HINT = (
     f"on S3 and Azure, set the tag {EXPIRY_TAG}: "
     f'"{EXPIRY_TAG_EXPIRES}" in the target\'s tags, and use the rule of '
     "bao-backup policy lifecycle; on Google Cloud, pin without --until, unless the bucket has a "
-    "hierarchical namespace; or download the backup"
+    "hierarchical namespace; or remove the rule, or download the backup"
 )
 
 
