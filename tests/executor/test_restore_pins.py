@@ -6,6 +6,7 @@ import threading
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from msgspec.structs import replace
 from tests.executor.restores import RestoreRun
 from tests.executor.test_initialize import InitRun
 from tests.fakes.server import BaoFault
@@ -20,6 +21,7 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.restore import RestoreRefusedError
 from bao_backup.core.errors.storage import StorageDeniedError, StorageUnreachableError
 from bao_backup.core.restore.settings import BackupChoice, BackupLocation, OtherSource, OwnBackups
+from bao_backup.core.storage.settings import CredentialFiles
 
 DENIED = StorageDeniedError("write", "403")
 ELSEWHERE = BackupLocation(target=Target(bucket="elsewhere"), prefix=PREFIX)
@@ -125,10 +127,18 @@ def test_a_restore_of_a_file_finds_its_cluster_by_the_key_generation(run, tmp_pa
     file.write_bytes(run.site.old)
     expected = set()
     if has_later_backups:
-        expected = {back_up(run.site, 3)}
+        expected = {EARLIER, back_up(run.site, 3)}
         back_up(run.site, 4, successor=True)
     run.end(choice=BackupChoice(file=str(file)), source=None, safety=None, own=OwnBackups(location=PLACE))
     assert (run.site.data(), pinned(run.store)) == ("old", expected)
+
+
+def test_a_restore_of_a_file_without_any_target_prints_the_command_but_does_not_warn(run, tmp_path):
+    file = tmp_path / "backup.snap"
+    file.write_bytes(run.site.old)
+    result = run.end(choice=BackupChoice(file=str(file)), source=None, safety=None).result
+    assert (result.exit_code, printed_pins(result)) == (0, [])
+    assert any("bao-backup pin " in message for message in run.site.reporter.words)
 
 
 def test_a_later_backup_with_an_unreadable_receipt_is_pinned_in_doubt(run):
@@ -203,6 +213,15 @@ def test_pins_that_are_denied_do_not_fail_the_restore_and_their_commands_are_pri
     assert (result.exit_code, run.site.data(), result.to_pin) == (0, "old", ids)
     place = ["--target", "s3://bucket", "--cluster", "default/prod"]
     assert printed_pins(result) == [[*place, name, "--until", "30d"] for name in ids]
+
+
+@pytest.mark.parametrize("document", ["", "back"], ids=["command", "Job"])
+def test_only_a_command_repeats_the_folder_of_its_credentials(run, document):
+    place = replace(PLACE, credentials=CredentialFiles(folder="/keys"))
+    back_up(run.site, 3)
+    run.store = FaultyStore(run.store, [Fault("create", DENIED, times=99)])
+    commands = printed_pins(run.end(source=place, safety=None, restore=document).result)
+    assert ["/keys" in command for command in commands] == [not document] * 2
 
 
 @pytest.mark.parametrize("error", [DENIED, RuntimeError("a defect")], ids=["denied", "defect"])

@@ -32,7 +32,12 @@ from bao_backup.flows.storage.read import find_concurrently
 from bao_backup.flows.transfer.fail_fast import with_own_timeout
 from bao_backup.host.blocking import BackgroundCall, call_with_timeout
 from bao_backup.ports import Store
-from bao_backup.wiring import credentials_for_commands
+
+#: Not a warning: the file may be the only backup, in no target at all.
+_NO_TARGET_NOTE = (
+    "note: this restore knows no target, so it pinned nothing; if one has later backups of this cluster, "
+    f"before the next backup run: bao-backup pin --config FILE latest {shell.join(PIN_OPTIONS)}"
+)
 
 
 class RestorePins:
@@ -81,6 +86,8 @@ class RestorePins:
         stored_key = key if self._settings.source and is_backup_key(key) else None
         # A restore does not know its targets' names.
         places = {str(index): place for index, place in enumerate(find_places(self._settings, stored_key))}
+        if not places:
+            self._notes.messages.append(_NO_TARGET_NOTE)
         listed = find_concurrently(lambda name: self._list(name, places[name], stored_key), list(places))
         sources = [target for name, target in listed.items() if places[name].is_source]
         others = [target for name, target in listed.items() if not places[name].is_source]
@@ -95,9 +102,10 @@ class RestorePins:
             except PIN_ERRORS as error:
                 target, backup = copies[name][0]
                 self.unpinned.append(backup.id)
+                command = self._pin_command(places[target.name], backup.id)
                 self.warnings.append(
                     f"retention may delete {backup.id}, {reason}, which was not pinned: {error.why}; "
-                    f"with write access to the target, run: {_pin_command(places[target.name], backup.id)}"
+                    f"with write access to the target, run: {command}"
                 )
 
     def _list(self, name: str, place: Place, stored_key: str | None) -> TargetBackups | None:
@@ -112,13 +120,19 @@ class RestorePins:
             return call_with_timeout(STEP_TIMEOUT, list_backups)
         except (BaoBackupError, TimeoutError) as error:
             if not place.has_only_copies:
-                command = _pin_command(place, display_id(stored_key) if stored_key else LATEST)
+                command = self._pin_command(place, display_id(stored_key) if stored_key else LATEST)
                 self.warnings.append(
                     f"nothing was pinned in a target that cannot be listed: {describe_error(error)}; "
                     "unless it is lost, pin the cluster's last backup from before this restore there, "
                     f"and run: {command}"
                 )
             return None
+
+    def _pin_command(self, place: Place, backup: str) -> str:
+        # Nobody can reach the Secrets that a Job has mounted.
+        credentials = "" if self._settings.restore else place.location.credentials.folder
+        options = folder_options(place.location.target, place.folder, credentials)
+        return shell.join(("bao-backup", "pin", *options, backup, *PIN_OPTIONS))
 
 
 @contextmanager
@@ -130,9 +144,3 @@ def _meanwhile(work: Callable[[], None]) -> Iterator[None]:
     finally:
         while not call.wait():
             pass
-
-
-def _pin_command(place: Place, backup: str) -> str:
-    location = place.location
-    options = folder_options(location.target, place.folder, credentials_for_commands(location.credentials))
-    return shell.join(("bao-backup", "pin", *options, backup, *PIN_OPTIONS))

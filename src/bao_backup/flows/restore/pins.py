@@ -45,16 +45,19 @@ def choose_pins(
         for start in range(0, len(good), CONCURRENCY):
             yield from find_concurrently(receipt_of, good[start : start + CONCURRENCY]).values()
 
-    newest = receipt_of(good[0])
-    is_newest = newest is not None and newest.plain.sha256 == restored.contents.sha256
-    if is_newest and not has_safety_backup:
+    def is_restored(receipt: Receipt | None) -> bool:
+        return receipt is not None and receipt.plain.sha256 == restored.contents.sha256
+
+    if is_restored(receipt_of(good[0])) and not has_safety_backup:
         return {}
     found = find_last_of_cluster(restored, receipts())
     last = backup_name(found.key) if found else good[0]
     # A newer backup whose receipt is unreadable may be the cluster's real last one.
     doubtful = [name for name in good[: good.index(last)] if name in unreadable]
     reasons = dict.fromkeys((*doubtful[:1], last), "the last backup before a restore")
-    reasons[backup_name(restored.stored.key)] = "the restored backup"
+    # A file may have been downloaded from this folder.
+    original = restored.receipt or next(filter(is_restored, receipts()), restored.stored)
+    reasons[backup_name(original.key)] = "the restored backup"
     return {name: reason for name, reason in reasons.items() if name in copies}
 
 
