@@ -91,7 +91,7 @@ def test_pin_unpin_and_accept_work_and_backups_and_releases_stay_locked(far, kin
         assert far.run("pin", key, *FAR).err == ""
     assert (far.locked("pinned"), far.locked(kind)) == ([False], [False])
     far.run("unpin", key, *FAR)
-    far.run("accept", key)
+    far.run("accept", key, "--no-pin")  # the mark names no earlier backup
     assert (far.objects("pinned"), far.objects(kind)) == ([], [])
     assert (far.locked("unpinned"), far.locked("accepted")) == ([True], [True])
     assert all(far.store.is_locked(key + suffix) for key in far.keys for suffix in ("", ".json"))

@@ -28,7 +28,7 @@ def test_a_restored_copy_is_detected_as_a_fork_but_a_rolled_back_cluster_is_not(
     """The copy is a second cluster, restored from an old backup, with production's id and node names.
 
     Its backups into production's target are reported as forked and delete nothing, and `restore --latest` is
-    refused. After `accept`, retention applies again.
+    refused. After `accept`, retention applies again, but spares the backup before the fork.
     """
 
     def describe(cluster):
@@ -59,7 +59,8 @@ def test_a_restored_copy_is_detected_as_a_fork_but_a_rolled_back_cluster_is_not(
     assert refused.code != 0
     assert all(result["key"].rpartition("/")[2] in refused.err for result in (restored, first))
     assert site.run("accept", NAME, first["key"]).code == 0
-    assert (back_up(site)["forked"], len(proven(in_folder))) == ("", 2)
+    last = back_up(site)
+    assert (last["forked"], set(proven(in_folder))) == ("", {restored["key"], second["key"], last["key"]})
 
 
 def test_a_restore_succeeds_from_the_secondary_target_when_the_primary_is_lost(

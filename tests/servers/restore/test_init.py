@@ -134,11 +134,10 @@ def test_restore_init_turns_three_empty_nodes_into_the_lost_cluster(site, lost, 
     ended = begin(site, lost, cluster, "--unseal-keys", lost.keys_file).wait(120)
     assert ended.code == 0, ended.err
     first, *others = cluster.addresses
-    *rest, reminder, pin, headline = ended.out.splitlines()
+    *rest, reminder, headline = ended.out.splitlines()
     assert "Redo revocations" in reminder
     assert not ended.result.get("nextStep")
-    pinned = site.begin(*shlex.split(pin.partition("bao-backup ")[2]), "-o", "json").wait()
-    assert (pinned.code, pinned.json["key"]) == (0, lost.key), pinned.err
+    assert "bao-backup pin" not in ended.err, "the newest backup needs no pin"
     assert headline.endswith(f"is restored: {first} leads the cluster {lost.cluster_id}")
     assert rest == [f"{address} has joined, and is unsealed" for address in others]
     assert "not checked: secrets, logins" in ended.err
@@ -210,28 +209,22 @@ def test_the_printed_join_and_unseal_commands_work_with_client_certificates(
 
 
 @pytest.mark.parametrize("server_name", [OPENBAO], indirect=True)
-def test_restore_init_warns_of_an_earlier_cluster_with_more_data(site, lost, new, authority, tmp_path):
-    """One secret is too small a loss for a `shrunk` mark. The lost cluster's keys get the warning, too."""
+def test_restore_init_refuses_the_empty_successor_of_a_small_cluster(site, lost, new, authority, tmp_path):
+    """One secret is too small a loss for a `shrunk` mark. The successor's ID lets the restore pass."""
     empty = lose_cluster(tmp_path / "empty", lost.name, authority, empty=True)
     shutil.copytree(lost.file.parent, empty.file.parent, dirs_exist_ok=True)
     cluster = new()
     refused = begin(site, empty, cluster, "--unseal-keys", lost.keys_file).wait(120)
-    assert (refused.result["reason"], f"--key {lost.key}" in refused.err) == ("KeysRefused", True), (
-        refused.err
-    )
-    ended = begin(site, empty, cluster, "--unseal-keys", empty.keys_file).wait(120)
+    assert (refused.result["reason"], cluster.nodes[0].health()) == ("BackupUnexpected", NOT_INITIALISED)
+    assert f"--key {lost.key}" in refused.err
+    options = ("--unseal-keys", empty.keys_file, "--expect-cluster-id", empty.cluster_id)
+    ended = begin(site, empty, cluster, *options).wait(120)
     assert (ended.code, ended.result["key"]) == (0, empty.key), ended.err
-    assert any(lost.key in warning for warning in ended.result["warnings"])
 
 
 @pytest.mark.parametrize("primary_is_lost", [False, True])
-def test_the_printed_pin_commands_pin_the_restored_and_the_newest_backup(
-    site, new, openbao, tmp_path, primary_is_lost
-):
-    """`restore --init` of an older backup prints the commands.
-
-    They pin in the target that the restore read, which is the secondary one if the primary is lost.
-    """
+def test_restore_init_pins_the_restored_and_the_newest_backup(site, new, openbao, tmp_path, primary_is_lost):
+    """The pins are in the target that the restore read, which is the secondary one if the primary is lost."""
     near, far = tmp_path / "near by", tmp_path / "far"
     near.mkdir()
     far.mkdir()
@@ -246,9 +239,6 @@ def test_the_printed_pin_commands_pin_the_restored_and_the_newest_backup(
     site.describe("openbao", new(), target, auth=site.token(openbao), secondaryTargets=secondaries)
     ended = site.run("restore", "openbao", "--key", restored, "--init", "--yes", seconds=120)
     assert ended.code == 0, ended.err
-    for command in re.findall(r"run: bao-backup (pin .*)", ended.out):
-        pinned = site.begin(*shlex.split(command)).wait()
-        assert pinned.code == 0, pinned.err
     folder = far if primary_is_lost else near
     pins = [str(file.relative_to(folder)) for file in sorted(folder.rglob("*.pinned-*"))]
     assert [pin.partition(".pinned-")[0] for pin in pins] == [restored, newest]
