@@ -226,12 +226,14 @@ def test_only_a_command_repeats_the_folder_of_its_credentials(run, document):
 
 @pytest.mark.parametrize("error", [DENIED, RuntimeError("a defect")], ids=["denied", "defect"])
 def test_a_failed_listing_does_not_fail_the_restore_and_asks_for_the_pins(run, error):
-    run.on_proposal = lambda _: setattr(
-        run.site.store, "list", FaultyStore(run.store, [Fault("list", error, times=99)]).list
-    )
+    def fail(_prefix):
+        raise error
+
+    run.on_proposal = lambda _: setattr(run.store, "list", fail)
     result = run.end(safety=None).result
     assert (result.exit_code, run.site.data()) == (0, "old")
-    assert len([warning for warning in result.warnings if "pin the" in warning]) == 1
+    (warning,) = (warning for warning in result.warnings if "pin the" in warning)
+    assert (display_id(EARLIER) in warning) == (error is DENIED)
 
 
 @pytest.mark.parametrize("fallback", [False, True])
