@@ -226,7 +226,7 @@ def test_only_a_command_repeats_the_folder_of_its_credentials(run, document):
 
 @pytest.mark.parametrize("error", [DENIED, RuntimeError("a defect")], ids=["denied", "defect"])
 def test_a_failed_listing_does_not_fail_the_restore_and_asks_for_the_pins(run, error):
-    def fail(_prefix):
+    def fail(*_, **__):
         raise error
 
     run.on_proposal = lambda _: setattr(run.store, "list", fail)
