@@ -15,7 +15,7 @@ from tests.harness import client
 from tests.managers.conftest import server, site  # noqa: F401 - fixtures
 from tests.managers.serving import command, run_command, serving
 
-from bao_backup.core.documents.status import WaitingSlot
+from bao_backup.core.documents.status import TARGET_LISTED, Condition, WaitingSlot
 from bao_backup.core.health.finding import Code, build_finding
 from bao_backup.core.health.fleet import Delivery
 from bao_backup.managers.http import is_loopback
@@ -110,6 +110,24 @@ def test_the_pages_kubernetes_restore_command_names_the_last_backups_key() -> No
     with showing([known]) as (url, _):
         page = get(f"{url}cluster?namespace=a&name=b")
     assert f">bao-backup restore --kubernetes --cluster a/b --key {known.status.last_backup_name}<" in page
+
+
+LISTING = Condition(
+    type=TARGET_LISTED, status="Unknown", reason="Listing", message="-", last_transition_time=NOW
+)
+
+
+@pytest.mark.parametrize(("conditions", "state"), [((), "waiting"), ((LISTING,), "unknown")])
+def test_a_cluster_without_a_backup_keeps_the_headline_from_being_green(conditions, state) -> None:
+    new = cluster("a/new", last_backup_time=None, first_seen=NOW, conditions=conditions)
+    with showing([cluster("a/good"), new]) as (url, health):
+        fleet, own = get(url), get(f"{url}cluster?namespace=a&name=new")
+        assert names(get(f"{url}?state={state}")) == ["a/new"]
+        assert health.fleet().worst is None
+    assert f'class="verdict {state}"' in fleet
+    assert "1 of 2 clusters" in fleet
+    assert f'class="verdict {state}"' in own
+    assert "bao-backup restore" not in own
 
 
 def test_a_cluster_of_unknown_state_is_not_shown_as_healthy() -> None:

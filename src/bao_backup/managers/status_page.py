@@ -98,8 +98,8 @@ class StatusPage:
             return HTTPStatus.NOT_FOUND, notice_page(
                 "No such cluster", "This manager has no cluster with that name."
             )
-        last_backup = cluster.status.last_successful_backup
-        key = last_backup.key if last_backup else cluster.status.last_backup_name
+        backup = cluster.status.restorable
+        key = backup.key if backup else ""
         # The OpenBao operator's CRD of restores takes only a key.
         backup_options = ("--key", key) if key and "--kubernetes" in self._restore_options else ("--latest",)
         options = (*self._restore_options, "--cluster", f"{namespace}/{name}", *backup_options)

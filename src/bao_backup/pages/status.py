@@ -22,7 +22,9 @@ from bao_backup.pages.charts import build_charts, percent_elapsed
 from bao_backup.pages.rendering import render
 
 #: The states of a cluster, worst first.
-STATES = ("critical", "warning", "unknown", "healthy")
+STATES = ("critical", "warning", "unknown", "waiting", "healthy")
+#: The filter offers these only while a cluster has them.
+_RARE_STATES = ("unknown", "waiting")
 #: A browser needs seconds for a table of 10,000 rows, and nobody reads it.
 ROWS_PER_PAGE = 100
 MAX_SHOWN_DELIVERIES = 10
@@ -79,17 +81,21 @@ def fleet_page(fleet: Fleet, row_filter: Filter) -> str:
         matching = [cluster for cluster in matching if _contains_all(_search_text(cluster), search_terms)]
     pages = max((len(matching) + ROWS_PER_PAGE - 1) // ROWS_PER_PAGE, 1)
     page = min(max(row_filter.page, 1), pages)
-    backed_up = [cluster for cluster in fleet.clusters if cluster.status.last_backup_time]
+    backup_times = [
+        (backup.time, cluster.full_name)
+        for cluster in fleet.clusters
+        if (backup := cluster.status.restorable)
+    ]
     return render(
         "fleet.html",
         fleet=fleet,
         now=fleet.at,
-        state=fleet.worst or "healthy",
+        state=fleet.worst or min(counts, key=STATES.index, default="healthy"),
         headline=_headline(fleet, counts),
         deliveries=fleet.deliveries[::-1][:MAX_SHOWN_DELIVERIES],
-        counts={state: counts[state] for state in STATES if counts[state] or state != "unknown"},
-        oldest=min(backed_up, key=lambda cluster: cluster.status.last_backup_time or fleet.at, default=None),
-        without_backup=len(fleet.clusters) - len(backed_up),
+        counts={state: counts[state] for state in STATES if counts[state] or state not in _RARE_STATES},
+        oldest=min(backup_times, default=None),
+        without_backup=len(fleet.clusters) - len(backup_times),
         row_filter=row_filter._replace(page=page),
         pages=pages,
         matching=len(matching),
@@ -183,6 +189,10 @@ def _headline(fleet: Fleet, counts: Counter[str]) -> str:
     if warned := counts["warning"]:
         subject = f"{warned} more" if critical else f"{warned} of {total}"
         parts.append(f"{subject} {'needs' if warned == 1 else 'need'} attention")
+    if unknown := counts["unknown"]:
+        parts.append(f"the state of {unknown} of {total} is unknown")
+    if waiting := counts["waiting"]:
+        parts.append(f"{waiting} of {total} {'is' if waiting == 1 else 'are'} waiting for a backup")
     if removed := [finding.subject for finding in fleet.findings if finding.code is Code.DOCUMENT_REMOVED]:
         parts.append(f"{removed[0]} {'and others are' if removed[1:] else 'is'} no longer backed up")
     text = "; ".join(parts)
@@ -204,7 +214,9 @@ def _display_state(cluster: ClusterHealth, fleet: Fleet) -> str:
     if cluster.findings:
         return cluster.findings[0].severity.value
     stale = fleet.findings and summarize_state(cluster.status, (), fleet.findings) == "Unknown"
-    return "unknown" if stale or cluster.unknown_because else "healthy"
+    if stale or cluster.unknown_because:
+        return "unknown"
+    return "healthy" if cluster.status.restorable else "waiting"
 
 
 def _search_text(cluster: ClusterHealth) -> str:

@@ -11,6 +11,7 @@ from msgspec import Meta, field
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.catalog.last_good import LastGoodBackup
 from bao_backup.core.schedule.credential_expiry import Expiry
 from bao_backup.core.targets.emptied import KnownHoldings
 from bao_backup.core.values import Moment, Value
@@ -336,6 +337,15 @@ class BackupStatus(Value, frozen=True, kw_only=True):
     def last_own_backup_time(self) -> Moment | None:
         """`lastBackupTime`, unless it comes from a listing and not from a run."""
         return None if self.condition(TARGET_LISTED) else self.last_backup_time
+
+    @property
+    def restorable(self) -> LastGoodBackup | None:
+        """The backup that a restore would choose now. None if the manager knows of none."""
+        if self.last_backup_time is None:
+            return None
+        return LastGoodBackup(
+            time=self.last_backup_time, key=self.last_backup_name, size=self.last_backup_size
+        )
 
     def condition(self, type_: str) -> Condition | None:
         """Return the condition of this type, or None."""

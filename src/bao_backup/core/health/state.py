@@ -47,7 +47,7 @@ def last_backup_state(status: BackupStatus) -> LastBackup:
         return LastBackup.RUNNING
     if status.consecutive_failures:
         return LastBackup.FAILED
-    return LastBackup.GOOD if status.last_backup_time else LastBackup.NONE
+    return LastBackup.GOOD if status.restorable else LastBackup.NONE
 
 
 def summarize_state(
@@ -71,7 +71,7 @@ def summarize_state(
         "Suspended": Code.SUSPENDED in codes,
         "Warning": bool(findings),
         "Unknown": stale,
-        "Waiting": status.last_backup_time is None,
+        "Waiting": status.restorable is None,
     }
     return next((state for state, applies in states.items() if applies), "Ready")
 
@@ -128,12 +128,12 @@ def ready_condition(
         message = f"{worst.message}; {worst.remedy}{suffix}"
     elif status.schedule is None:
         return None
-    elif status.last_backup_time is None:
+    elif (backup := status.restorable) is None:
         reason = "AwaitingFirstBackup"
-        message = "no findings, and no backup yet"
+        message = "no findings, and no backup in the target yet"
     else:
         reason = "Healthy"
-        message = f"no findings; the last good backup was taken at {format_time(status.last_backup_time)}"
+        message = f"no findings; the last good backup was taken at {format_time(backup.time)}"
     return Condition(
         type=READY,
         status="False" if counted else "True",
