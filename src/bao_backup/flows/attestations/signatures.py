@@ -16,7 +16,7 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import AttestationName, folder_of, receipt_key, relocate_key
 from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES, Receipt
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
-from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
+from bao_backup.core.errors.verification import ReceiptVersionError, UntrustedBackupError, VerificationError
 from bao_backup.flows.attestations.statements import ValidAttestation, attest, read_attestation
 from bao_backup.flows.storage.read import Readable, read_receipt, read_small
 from bao_backup.ports import Store
@@ -49,6 +49,22 @@ def read_trusted_receipt(store: Readable, key: str, trusted: Sequence[PublicKey]
     receipt = read_receipt(store, key)
     if trusted:
         verify_receipt_signature(store, receipt, trusted)
+    return receipt
+
+
+def require_signed_receipt(store: Readable, key: str, trusted: Sequence[PublicKey]) -> Receipt:
+    """Read a backup's receipt. Raises UntrustedBackupError unless a trusted key signed it."""
+    doing = f"check the signature of {key}"
+    try:
+        receipt = read_receipt(store, key)
+    except ObjectNotFoundError as error:
+        store.head(key)  # a mistyped key is not an untrusted backup
+        raise UntrustedBackupError(doing, "it has no receipt") from error
+    except ReceiptVersionError:
+        raise
+    except VerificationError as error:
+        raise UntrustedBackupError(doing, f"its receipt is damaged: {error.why}") from error
+    verify_receipt_signature(store, receipt, trusted)
     return receipt
 
 

@@ -42,7 +42,7 @@ from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
-from bao_backup.flows.attestations.signatures import verify_receipt_signature
+from bao_backup.flows.attestations.signatures import require_signed_receipt
 from bao_backup.flows.catalog.earlier_clusters import SearchedTarget, search_earlier_clusters
 from bao_backup.flows.catalog.find import (
     complete_key,
@@ -404,7 +404,7 @@ class BackupSource:
         With trusted keys, a signed receipt is required.
         """
         if self._trusted:
-            return self._load_signed_receipt(key)
+            return require_signed_receipt(self._source, key, self._trusted)
         try:
             return find_receipt(self._source, key)
         except ReceiptVersionError:
@@ -415,21 +415,6 @@ class BackupSource:
         except ObjectArchivedError:
             self._warnings.append("the backup's receipt is archived, so only its own checksums were verified")
             return None
-
-    def _load_signed_receipt(self, key: str) -> Receipt:
-        """Read the backup's receipt. Raises UntrustedBackupError unless a trusted key signed it."""
-        doing = f"check the signature of {key}"
-        try:
-            receipt = read_receipt(self._source, key)
-        except ObjectNotFoundError as error:
-            self._source.head(key)  # a mistyped key is not an untrusted backup
-            raise UntrustedBackupError(doing, "it has no receipt") from error
-        except ReceiptVersionError:
-            raise
-        except VerificationError as error:
-            raise UntrustedBackupError(doing, f"its receipt is damaged: {error.why}") from error
-        verify_receipt_signature(self._source, receipt, self._trusted)
-        return receipt
 
     def _find_newest(self, location: BackupLocation) -> tuple[str, Receipt]:
         """Return the key and receipt of the newest backup that matches the settings.
@@ -449,7 +434,8 @@ class BackupSource:
         ):
             try:
                 if self._trusted and isinstance(receipt_or_error, BaoBackupError):
-                    receipt = self._load_signed_receipt(backup.key)  # reports the failure as a trust error
+                    # This reports the failure as a trust error.
+                    receipt = require_signed_receipt(self._source, backup.key, self._trusted)
                 else:
                     receipt = require_valid_receipt(self._source, receipt_or_error, self._trusted)
             except ReceiptVersionError:
