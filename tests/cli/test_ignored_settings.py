@@ -57,20 +57,18 @@ def test_the_encrypt_to_option_warns_if_it_drops_a_recipient_of_the_variable(
 
 
 @pytest.mark.parametrize("name", ["backup", "check"])
-@pytest.mark.parametrize("value", ["right", "wrong", ""])
-def test_the_encrypt_to_variable_with_a_document_causes_a_warning_even_if_quiet(
-    command, name, value, recipient, monkeypatch
+@pytest.mark.parametrize("value", ["wrong", ""])
+def test_the_encrypt_to_variable_without_a_key_beside_a_document_warns_even_if_quiet(
+    command, name, value, monkeypatch
 ):
-    monkeypatch.setenv("BAO_BACKUP_ENCRYPT_TO", recipient if value == "right" else value)
+    monkeypatch.setenv("BAO_BACKUP_ENCRYPT_TO", value)
     (warning,) = warnings_of(command(name, "--quiet"))
     assert f"BAO_BACKUP_ENCRYPT_TO {'has no effect' if value else 'is empty'}" in warning
 
 
 @pytest.mark.parametrize("name", ["backup", "check"])
-def test_misplaced_and_empty_encryption_fields_cause_warnings_with_line_numbers(
-    command, world, name, recipient
-):
-    world.spec["encryption"] = {"recipients": [recipient]}
+def test_misplaced_and_empty_encryption_fields_cause_warnings_with_line_numbers(command, world, name):
+    world.spec["encryption"] = {"enabled": True}
     world.configure(
         world.document(target={"provider": "file", "path": str(world.target), "encryption": None})
     )
@@ -138,14 +136,14 @@ def test_the_list_of_shared_variables_matches_those_used_in_the_source():
     """An unlisted variable might be taken for a misspelling of another."""
     texts = (file.read_text() for file in Path(bao_backup.__file__).parent.rglob("*.py"))
     used = {name for text in texts for name in re.findall(r'"(BAO_BACKUP_[A-Z_]+)"', text)}
-    assert used | {"BAO_BACKUP_ENCRYPT_TO"} == SHARED_VARIABLES
+    assert used == SHARED_VARIABLES
 
 
 def test_the_json_result_of_a_backup_has_the_warnings_about_ignored_settings(
     command, world, recipient, monkeypatch
 ):
     """This matters because pings and receivers get the result, whereas only cron's log gets stderr."""
-    world.spec["encryption"] = {"recipients": [recipient]}
+    world.spec["encryption"] = {"enabled": True}
     world.configure()
     monkeypatch.setenv("BAO_BACKUP_RECIPIENT", recipient)
     warnings = " ".join(command("backup", "-o", "json").json["warnings"])

@@ -9,13 +9,12 @@ from contextlib import AbstractContextManager
 
 import click
 
+from bao_backup.core.documents.encryption_requests import ENCRYPT_TO_VARIABLE
 from bao_backup.core.errors.base import one_line
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.warnings import WARNING_PREFIX, with_earlier_warnings
 
 VARIABLE_PREFIX = "BAO_BACKUP_"
-#: The recipients of every target that a URL names.
-ENCRYPT_TO_VARIABLE = f"{VARIABLE_PREFIX}ENCRYPT_TO"
 ENCRYPT_TO_IGNORED_WARNING = (
     f"{ENCRYPT_TO_VARIABLE} has no effect on the targets of a document: "
     "set encryption.recipients there instead"

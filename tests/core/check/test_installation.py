@@ -47,6 +47,11 @@ def lines(cluster, status=UNSEEN, groups=("openbao.org",), problems=()):
     ("changes", "status", "expected"),
     [
         ({}, UNSEEN, ["cluster Passed default/prod in openbao.org is valid; no manager has seen it yet"]),
+        (
+            {"spec.encryption": {"recipients": ["age1"]}},
+            UNSEEN,
+            ["cluster Failed ", "mistake Warning "],
+        ),
         ({B: None}, UNSEEN, ["cluster Skipped default/prod in openbao.org has no spec.backup"]),
         (
             {"status.phase": "Failed"},

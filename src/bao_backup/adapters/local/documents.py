@@ -6,7 +6,12 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from bao_backup.core.documents.cluster import CLUSTER_KIND, OpenBaoCluster, parse_cluster
+from bao_backup.core.documents.cluster import (
+    CLUSTER_KIND,
+    OpenBaoCluster,
+    find_encryption_problems,
+    parse_cluster,
+)
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
 
 #: Adds file and line to the problems of a document.
@@ -23,6 +28,8 @@ class ClusterEntry(NamedTuple):
     #: The raw content of that document.
     content: Mapping[str, Any] | None
     problems: tuple[Problem, ...] = ()
+    #: The encryption settings without effect in a newer document that was rejected.
+    stray_encryption: tuple[Problem, ...] = ()
 
 
 class ClusterDocuments:
@@ -104,7 +111,9 @@ class ClusterDocuments:
             problems = (Problem("metadata.name", expected),)
         for uid, entry in previous.items():
             if (entry.namespace, entry.name) == (namespace, name):
-                return uid, entry._replace(problems=problems)
+                return uid, entry._replace(
+                    problems=problems, stray_encryption=find_encryption_problems(content)
+                )
         return f"{namespace}/{name}", ClusterEntry(namespace, name, None, None, problems)
 
     def _load_stored_entry(

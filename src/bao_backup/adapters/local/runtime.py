@@ -21,6 +21,7 @@ from bao_backup.adapters.local.runs import RunRow, RunTable
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import Task, is_maintenance_run, task_of_run
 from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND, Metadata, OpenBaoCluster
+from bao_backup.core.documents.encryption_requests import find_variable_request
 from bao_backup.core.documents.status import LOCK_HOLDER, BackupStatus, OperationLock, StartRun
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.reconcile.backup.concurrency_limit import ConcurrencyLimit
@@ -158,6 +159,7 @@ class LocalRuntime:
             generation=row.generation,
             document=entry.document,
             problems=entry.problems,
+            stray_encryption=(*entry.stray_encryption, *find_variable_request(os.environ)),
             status=row.status,
             lock=_foreign_lock(entry) or self._effective_lock(row),
             runs=tuple(run for run in runs if task_of_run(run.name) is None),

@@ -28,6 +28,7 @@ from bao_backup.cli.selection.cluster import (
 from bao_backup.cli.selection.encryption import (
     encrypt_option,
     identity_option,
+    plaintext_rule_for_url,
     reject_encrypt_to,
     with_environment_recipients,
 )
@@ -42,6 +43,7 @@ from bao_backup.cli.selection.without_document import cluster_name_for_target, f
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.check.report import CheckReport, LineState
 from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.encryption_requests import find_variable_request, require_requested_encryption
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -298,6 +300,7 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
     reject_server_options(server)
     reject_encrypt_to(source)
     settings, document = _load_settings_and_document(source)
+    require_requested_encryption(settings.target, find_variable_request(os.environ))
     print_warnings(settings.warnings)
     if source.config is not None:
         with suppress(BaoBackupError):  # the check itself reports a store that cannot be opened
@@ -360,7 +363,9 @@ def _plan_target_check(source: ClusterSelection, options: ServerOptions, leader_
     location = BackupLocation(target=target.target, credentials=target.credentials, prefix=prefix)
     bao = server.settings if server is not None else None
     trusted = parse_trusted_keys(read_trusted_keys(source.trusted_keys))
-    return prepare_check(namespace, name, location, bao, leader_wait=leader_wait)._replace(trusted=trusted)
+    rule = plaintext_rule_for_url()
+    prepared = prepare_check(namespace, name, location, bao, leader_wait=leader_wait, plaintext=rule)
+    return prepared._replace(trusted=trusted)
 
 
 def _load_settings_and_document(source: ClusterSelection) -> tuple[RunSettings, OpenBaoCluster | None]:
@@ -370,4 +375,5 @@ def _load_settings_and_document(source: ClusterSelection) -> tuple[RunSettings, 
     with open_document(source.config, source.cluster) as full_document:
         document = document_for_target(full_document, source.target_name)
         settings = settings_from_document(document, resolve_secrets_folder(source.config, source.secrets))
+        require_requested_encryption(settings.target, document.warnings)
     return settings, document

@@ -10,9 +10,11 @@ from pathlib import Path
 
 import click
 
-from bao_backup.cli.ignored_variables import ENCRYPT_TO_IGNORED_WARNING, ENCRYPT_TO_VARIABLE
+from bao_backup.cli.ignored_variables import ENCRYPT_TO_IGNORED_WARNING, VARIABLE_PREFIX
 from bao_backup.cli.selection.cluster import ClusterSelection, F
+from bao_backup.core.catalog.plaintext import PlaintextRule
 from bao_backup.core.documents.encryption import parse_recipients
+from bao_backup.core.documents.encryption_requests import ENCRYPT_TO_VARIABLE
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.terminal.output import print_message
 
@@ -64,6 +66,12 @@ def with_environment_recipients(source: ClusterSelection) -> ClusterSelection:
             return source
     print_message(f"warning: {ENCRYPT_TO_VARIABLE} is ignored: --encrypt-to replaces its recipients")
     return source
+
+
+def plaintext_rule_for_url() -> PlaintextRule:
+    """Return the rule for a plain backup to --target. An empty variable may have lost its recipients."""
+    values = map(os.environ.get, (ENCRYPT_TO_VARIABLE, f"{VARIABLE_PREFIX}BACKUP_ENCRYPT_TO"))
+    return PlaintextRule.ONLY_IF_PLAIN if "" in values else PlaintextRule.UNLESS_ENCRYPTED
 
 
 def reject_encrypt_to(source: ClusterSelection) -> None:

@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 from bao_backup.cli.selection.cluster import ClusterSelection, split_cluster_name
+from bao_backup.cli.selection.encryption import plaintext_rule_for_url
 from bao_backup.cli.selection.server_options import SelectedServer, ServerOptions, select_server
 from bao_backup.cli.selection.target_root import resolve_target_root
 from bao_backup.core.catalog.backups import Trigger
@@ -44,6 +45,7 @@ def settings_from_options(source: ClusterSelection, options: ServerOptions) -> R
         bao=server.settings,
         target=parse_target_url(source.target or "").encrypting_to(source.recipients),
         credentials=CredentialFiles(folder=folder),
+        plaintext=plaintext_rule_for_url(),
     )
 
 

@@ -147,6 +147,8 @@ def evaluate_document(observed: Observed, groups: Sequence[str], defaults: Allow
     if is_managed and condition is not None and condition.status == "False":
         hint = "correct the document, or the chart value `allowed`"
         yield failed_line("cluster", ConfigurationError(f"back up {label}", condition.message, hint=hint))
+    elif unmet := observed.unmet_encryption:
+        yield failed_line("cluster", DocumentError(f"encrypt the backups of {label} as requested", unmet))
     elif blocked := preflight(observed, Trigger.SCHEDULED):
         message = f"{label} is not being backed up: {blocked.message}"
         yield warning_line(

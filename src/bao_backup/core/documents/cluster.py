@@ -278,11 +278,9 @@ def parse_cluster(document: Mapping[str, object], *, strict: bool) -> OpenBaoClu
     cluster = read_document(OpenBaoCluster, document, strict_below)
     warnings = tuple(find_misspelt_fields(OpenBaoCluster, document))
     if cluster.spec.backup is not None:
-        encryption_warnings = {
-            problem.path: problem for problem in find_ignored_encryption(OpenBaoCluster, document)
-        }
+        encryption_warnings = {problem.path: problem for problem in find_encryption_problems(document)}
         warnings = (
-            *islice(encryption_warnings.values(), _MAX_ENCRYPTION_WARNINGS),
+            *encryption_warnings.values(),
             *(warning for warning in warnings if warning.path not in encryption_warnings),
             *find_short_max_ages(cluster.spec.backup),
         )
@@ -293,6 +291,11 @@ def parse_cluster(document: Mapping[str, object], *, strict: bool) -> OpenBaoClu
         if path not in warned_paths
     )
     return with_status(replace(cluster, warnings=warnings, ignored=ignored), document.get("status"))
+
+
+def find_encryption_problems(document: Mapping[str, object]) -> tuple[Problem, ...]:
+    """Return the encryption settings without effect in a raw document, which need not be valid."""
+    return tuple(islice(find_ignored_encryption(OpenBaoCluster, document), _MAX_ENCRYPTION_WARNINGS))
 
 
 def with_status(cluster: OpenBaoCluster, status: object) -> OpenBaoCluster:

@@ -113,6 +113,11 @@ def parse_key_line(line: str) -> ParsedKeyLine:
     return ParsedKeyLine(tuple(keys), problem)
 
 
+def mentions_key(text: str) -> bool:
+    """Whether the text contains something that looks like a key, valid or not."""
+    return _KEY_PATTERN.search(text) is not None
+
+
 def _is_valid_recipient(key: str) -> bool:
     try:
         check_recipient(key)

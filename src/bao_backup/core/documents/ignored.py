@@ -1,7 +1,7 @@
 """Finds the fields of a valid document that have no effect, so that they can be reported by name.
 
 Most belong to the OpenBao operator, whose CRD also preserves unknown fields of its later releases. Encryption
-settings without effect get a warning of their own, and backups continue.
+settings without effect get a warning of their own. Those that are an `EncryptionRequest` stop plain backups.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ from functools import lru_cache
 from itertools import islice
 
 from bao_backup.core.documents.backup import BackupSpec
-from bao_backup.core.documents.encryption import EncryptionSpec, parse_key_line
+from bao_backup.core.documents.encryption import EncryptionSpec, mentions_key, parse_key_line
+from bao_backup.core.documents.encryption_requests import EncryptionRequest
 from bao_backup.core.documents.schema.parsing import field_path, list_item_types, nested_part_types
 from bao_backup.core.documents.schema.part import DocumentPart
 from bao_backup.core.documents.target import Target
@@ -129,7 +130,9 @@ def find_ignored_encryption(
         if name in _GENERATED_FIELDS:
             continue
         if name not in parts:
-            if _looks_like_encryption_field(str(name)[:_MAX_NAME_LENGTH]) or _has_recipients(value):
+            if _requests_encryption(str(name), value):
+                yield EncryptionRequest(field, _IGNORED_ENCRYPTION_MESSAGE)
+            elif _looks_like_encryption_field(str(name)[:_MAX_NAME_LENGTH]) or _has_recipients(value):
                 yield Problem(field, _IGNORED_ENCRYPTION_MESSAGE)
         elif part_type is Target and name == "encryption" and value is None:
             yield Problem(field, _EMPTY_ENCRYPTION_MESSAGE)
@@ -163,6 +166,21 @@ def _find_ignored_encryption_in_item(
         and _ENCRYPTION_VARIABLE_PATTERN.search(str(item.get("name")))
     ):
         yield Problem(path, _IGNORED_ENCRYPTION_MESSAGE.replace("this field", "this variable"))
+
+
+def _requests_encryption(name: str, value: object, *, nested: bool = False) -> bool:
+    """Whether an unknown field is, or contains, an `encryption` with `recipients`.
+
+    A `nested` one may be another tool's, so it counts only with a key. `selfInit.requests` are data that the
+    OpenBao operator sends to the server.
+    """
+    if isinstance(value, list | tuple):
+        return name != "requests" and any(_requests_encryption(name, item, nested=nested) for item in value)
+    if not isinstance(value, Mapping):
+        return False
+    if name.lower() == "encryption" and (recipients := value.get("recipients")):
+        return not nested or mentions_key(str(recipients))
+    return any(_requests_encryption(str(key), item, nested=True) for key, item in value.items())
 
 
 @lru_cache(maxsize=1024)

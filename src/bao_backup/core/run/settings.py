@@ -8,6 +8,7 @@ import msgspec
 
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
 from bao_backup.core.catalog.names import check_run_hash, cluster_prefix
+from bao_backup.core.catalog.plaintext import PlaintextRule
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.documents.maintenance import RestoreTestSpec
 from bao_backup.core.documents.signing import TrustedKey
@@ -75,6 +76,7 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     bao: ServerAccess
     target: Target
     credentials: CredentialFiles = CredentialFiles()
+    plaintext: PlaintextRule = PlaintextRule.ALWAYS
     verify: VerifyLevel = VerifyLevel.HEAD
     retention: RetentionPolicy | None = None
     #: File with the private key that signs the backup. Empty: do not sign.

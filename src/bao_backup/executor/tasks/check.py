@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.barrier.sealed import SealedBarrier
+from bao_backup.core.catalog.plaintext import PlaintextRule
 from bao_backup.core.check.report import CheckReport
 from bao_backup.core.check.report import report_to_result as result_of_report
 from bao_backup.core.check.storage_checks import StoreExpectations
@@ -116,6 +117,7 @@ def prepare_check(
     *,
     run: RunSettings | None = None,
     leader_wait: float = 0.0,
+    plaintext: PlaintextRule = PlaintextRule.ALWAYS,
 ) -> PreparedCheck:
     """Prepare a check of the cluster `namespace/name`, its folder in a store, and optionally its server.
 
@@ -146,6 +148,7 @@ def prepare_check(
         method=bao.auth.method if bao is not None else None,
         expiries=expiries,
         recipients=target.recipients,
+        plaintext=plaintext,
     )
     if run is None:
         return PreparedCheck(request, location, bao)

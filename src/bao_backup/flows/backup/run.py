@@ -14,7 +14,9 @@ from math import inf
 from msgspec.structs import replace
 
 from bao_backup.core.attestations.statement import SigningKey
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import stored_key
+from bao_backup.core.catalog.plaintext import PlaintextRule, plaintext_refusal
 from bao_backup.core.catalog.receipt import Receipt, stored_fingerprint
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.server import (
@@ -118,6 +120,7 @@ class BackupFlow:
         with report_long_wait(self._context.reporter, lambda: f"{self._store.location} to respond"):
             receipt = self._backup_object.find_completed()
             if receipt is None:
+                self._check_plaintext()
                 self._sweep()
                 self._backup_object.probe_write()
         already_existed = receipt is not None
@@ -177,6 +180,21 @@ class BackupFlow:
         if leader is not None and isinstance(error, ArchiveTruncatedError):
             return diagnose_truncation(error, self._bao, leader)
         return error
+
+    def _check_plaintext(self) -> None:
+        """Raise ConfigurationError if the backup would be plain by accident. A failed listing only warns."""
+        settings = self._settings
+        if settings.target.recipients or settings.plaintext is PlaintextRule.ALWAYS:
+            return
+        try:
+            backups = build_catalog(self._store.list(settings.prefix), settings.prefix)
+        except StorageError as error:
+            self._backup_object.warnings.append(
+                f"cannot check whether earlier backups are encrypted: {error.why}"
+            )
+            return
+        if refusal := plaintext_refusal(settings.plaintext, backups):
+            raise refusal
 
     def _sweep(self) -> None:
         """Remove unfinished uploads of killed runs. A failure is a warning."""

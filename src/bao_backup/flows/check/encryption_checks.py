@@ -10,6 +10,7 @@ from contextlib import closing
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, is_encrypted
+from bao_backup.core.catalog.plaintext import PlaintextRule, plaintext_refusal
 from bao_backup.core.check.identities import IdentityTrial, evaluate_identities
 from bao_backup.core.check.report import (
     CheckLine,
@@ -44,15 +45,20 @@ StoreListing = tuple[Store, Sequence[StoredBackup]] | None
 _HEAD_BYTES = MAX_HEADER_BYTES + 65 * 1024
 
 
-def evaluate_recipients(recipients: Sequence[str], backups: Sequence[StoredBackup]) -> Iterator[CheckLine]:
+def evaluate_recipients(
+    recipients: Sequence[str], rule: PlaintextRule, listing: StoreListing
+) -> Iterator[CheckLine]:
     """Report whether new backups will be encrypted, and point out a mismatch with the stored backups.
 
-    `backups` are newest first. Yields nothing for a target that does not use encryption.
+    The line fails if `rule` would refuse a backup. Yields nothing for a target that does not use encryption.
     """
+    backups = listing[1] if listing else ()
     good_backups = [backup for backup in backups if backup.good]
     plain_count = sum(not is_encrypted(backup.key) for backup in good_backups)
     if not recipients:
-        if good_backups and is_encrypted(good_backups[0].key):
+        if listing and (refusal := plaintext_refusal(rule, backups)):
+            yield failed_line("recipients", refusal)
+        elif good_backups and is_encrypted(good_backups[0].key):
             message = (
                 "the newest backup in this target is encrypted, but a new one would be stored in plaintext"
             )

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.barrier.sealed import SealedBarrier
 from bao_backup.core.catalog.names import is_encrypted
+from bao_backup.core.catalog.plaintext import PlaintextRule
 from bao_backup.core.check.identities import missing_drill_identity_line
 from bao_backup.core.check.report import (
     CheckLine,
@@ -67,6 +68,7 @@ class CheckRequest(Value, frozen=True, kw_only=True):
     recipients: tuple[str, ...] = ()
     #: Those of the cluster's other targets, by the target's name.
     other_recipients: Mapping[str, tuple[str, ...]] = {}
+    plaintext: PlaintextRule = PlaintextRule.ALWAYS
     #: The server is checked with the primary target. Drills read it, so only it calls for an identity.
     is_primary: bool = True
     #: The target's name in the document, for printed commands. None without a document.
@@ -193,7 +195,7 @@ class CheckFlow:
     def _check_encryption(self) -> None:
         recipients = self._request.recipients
         listing = self._store.listing
-        for line in evaluate_recipients(recipients, listing[1] if listing else ()):
+        for line in evaluate_recipients(recipients, self._request.plaintext, listing):
             self._lines.add(line)
         if self._context.identities:
             for line in check_identities(recipients, self._request.other_recipients, listing, self._context):

@@ -230,3 +230,18 @@ def test_plain_http_to_server_and_store_sets_a_condition_and_an_event_for_each()
     world.settle()
     assert world.status.condition("StoreVerified") is None
     assert world.status.condition("ServerVerified") is not None
+
+
+def test_a_misplaced_encryption_stops_plain_backups_at_once_and_until_it_is_moved() -> None:
+    encryption = {"recipients": ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"]}
+    world = World()
+    world.edit(spec__encryption=encryption)
+    world.settle()
+    ready = world.status.condition("BackupReady")
+    assert (ready.status, ready.reason) == ("False", "InvalidDocument")
+    world.until(at("02:30"))
+    assert not world.started
+    assert len(world.event_messages("InvalidDocument")) == 1
+    world.edit(spec__backup__target__encryption=encryption)
+    world.settle()
+    assert world.started

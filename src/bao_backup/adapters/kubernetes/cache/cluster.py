@@ -17,15 +17,23 @@ import msgspec
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, Kind
 from bao_backup.adapters.kubernetes.api.objects import (
     GATE_ANNOTATION,
+    LAST_APPLIED,
     STATE_ANNOTATION,
     annotations_of,
+    last_applied,
 )
 from bao_backup.adapters.kubernetes.api.status_patch import encode_saved_state
 from bao_backup.adapters.kubernetes.cache.triggers import read_triggers
 from bao_backup.core.admission.allowlist import with_plain_http
 from bao_backup.core.bounds import bounded_fields
 from bao_backup.core.documents.api_groups import API_VERSIONS, annotation_key
-from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster, parse_operation_lock, with_status
+from bao_backup.core.documents.cluster import (
+    OpenBaoCluster,
+    find_encryption_problems,
+    parse_cluster,
+    parse_operation_lock,
+    with_status,
+)
 from bao_backup.core.documents.restore import OpenBaoRestore
 from bao_backup.core.documents.status import LOCK_HOLDER, BackupStatus, OperationLock
 from bao_backup.core.errors.configuration import DocumentError, Problem
@@ -89,6 +97,8 @@ class CachedCluster(NamedTuple):
     ready_severity: str = ""
     #: The hosts that its target may reach over plain HTTP.
     plain_http: tuple[str, ...] = ()
+    #: The encryption settings without effect in the last client-side apply, which shows pruned fields.
+    stray_encryption: tuple[Problem, ...] = ()
 
     @classmethod
     def from_json(cls, body: Mapping[str, Any]) -> Self:
@@ -114,6 +124,7 @@ class CachedCluster(NamedTuple):
             applied_trigger=triggers.applied,
             gate=annotations.get(GATE_ANNOTATION, ""),
             ready_severity=annotations.get(annotation_key(annotations, _READY_SEVERITY), ""),
+            stray_encryption=_find_applied_encryption_problems(metadata),
         )
 
     @property
@@ -205,6 +216,17 @@ class CachedCluster(NamedTuple):
             self.hold,
             self.plain_http,
         )
+
+
+def _find_applied_encryption_problems(metadata: Mapping[str, Any]) -> tuple[Problem, ...]:
+    """Return the encryption settings without effect in the document of the last client-side apply."""
+    if "recipients" not in annotations_of(metadata).get(LAST_APPLIED, ""):
+        return ()  # saves decoding it at every change of the status
+    applied = last_applied(metadata)
+    try:
+        return find_encryption_problems(applied) if isinstance(applied, dict) else ()
+    except RecursionError:
+        return ()  # anybody may write the annotation
 
 
 def _parse_spec(header: _Header, spec: bytes) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from datetime import datetime
@@ -31,6 +32,7 @@ from bao_backup.adapters.kubernetes.runtime.run_limit import RunLimit
 from bao_backup.adapters.kubernetes.runtime.write_failures import WriteFailures
 from bao_backup.core.catalog.names import task_of_run
 from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.encryption_requests import find_variable_request
 from bao_backup.core.documents.status import BackupStatus, Condition, OperationLock, StartRun
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import DocumentError, Problem
@@ -147,6 +149,7 @@ class KubernetesRuntime:
             generation=cached.generation,
             document=document,
             problems=problems,
+            stray_encryption=(*cached.stray_encryption, *find_variable_request(os.environ)),
             disallowed_fields=self._documents.disallowed_fields(document),
             status=cached.read_status(),
             lock=cached.read_lock(),

@@ -14,7 +14,6 @@ from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
 from bao_backup.adapters.keys.share_encryption import check_recipient, encrypt_pairwise
 from bao_backup.adapters.new_file import check_new_file, create_atomically
 from bao_backup.adapters.snapshot_file import SnapshotFile
-from bao_backup.cli.ignored_variables import ENCRYPT_TO_VARIABLE
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.destination import open_destination
 from bao_backup.cli.selection.encryption import encrypt_option
@@ -23,6 +22,7 @@ from bao_backup.core.barrier.reseal import ShamirSeal, ShareScheme
 from bao_backup.core.barrier.seal_key import LocalSealKey
 from bao_backup.core.barrier.shamir import combine
 from bao_backup.core.catalog.names import cluster_prefix, parse_key
+from bao_backup.core.documents.encryption_requests import ENCRYPT_TO_VARIABLE
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.flows.barrier.prove import ProvenBackup
 from bao_backup.flows.barrier.reseal import (

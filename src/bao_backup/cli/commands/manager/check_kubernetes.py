@@ -128,6 +128,7 @@ def _check_document(cached: CachedCluster) -> list[CheckLine]:
         generation=cached.generation,
         document=document,
         problems=problems,
+        stray_encryption=cached.stray_encryption,
         status=cached.read_status(),
         lock=cached.read_lock(),
     )

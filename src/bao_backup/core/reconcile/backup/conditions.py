@@ -17,7 +17,7 @@ from bao_backup.core.documents.status import BackupStatus, Condition
 from bao_backup.core.documents.target import SKIP_VERIFY_WARNING
 from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RecordEvent
-from bao_backup.core.reconcile.backup.preflight import describe_problems
+from bao_backup.core.reconcile.backup.preflight import check_encryption, describe_problems
 from bao_backup.core.retention.continuity import describe_loss_hold
 from bao_backup.core.run.observations import CLUSTER_FORKED, INVENTORY_DROPPED, observe
 from bao_backup.core.run.outcome import Result
@@ -44,8 +44,11 @@ def report_document_validity(context: ReconcileContext) -> None:
     context.set_condition(DOCUMENT_VALID, status, reason, message)
 
 
-def clear_invalid_document_reason(context: ReconcileContext) -> None:
-    """Reset `BackupReady` to Unknown if it was False because of a document that has been fixed."""
+def update_invalid_document_reason(context: ReconcileContext) -> None:
+    """Set `BackupReady` to False while the document stops backups, and to Unknown once it has been fixed."""
+    if blocked := check_encryption(context.observed):
+        context.set_condition("BackupReady", "False", blocked.reason, blocked.message)
+        return
     ready = context.status.condition("BackupReady")
     previous_validity = context.observed.status.condition(DOCUMENT_VALID)
     if (
@@ -61,6 +64,8 @@ def clear_invalid_document_reason(context: ReconcileContext) -> None:
 
 def _evaluate_document(observed: Observed) -> tuple[bool, str, str]:
     """Return whether the document is valid, and the reason and message for its condition."""
+    if blocked := check_encryption(observed):
+        return False, blocked.reason, blocked.message
     if observed.problems:
         last_valid_note = (
             "; the last valid version remains in effect" if observed.document is not None else ""

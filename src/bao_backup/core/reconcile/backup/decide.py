@@ -15,10 +15,10 @@ from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.status import LOCK_HOLDER, OperationLock, StartRun
 from bao_backup.core.reconcile.backup.clock_correction import correct_future_times
 from bao_backup.core.reconcile.backup.conditions import (
-    clear_invalid_document_reason,
     report_document_validity,
     report_insecure_connections,
     report_pending_pods,
+    update_invalid_document_reason,
 )
 from bao_backup.core.reconcile.backup.config_check import reconcile_config_check
 from bao_backup.core.reconcile.backup.context import ReconcileContext
@@ -91,7 +91,7 @@ def decide(observed: Observed, now: datetime) -> BackupDecision:
     track_schedule(context, document.spec.backup)
     record_missed_slots(context, document.schedule)
     if context.status.consecutive_failures == previous_failures:
-        clear_invalid_document_reason(context)
+        update_invalid_document_reason(context)
     due = find_due_run(context, document.schedule)
     requeue_at = None
     if due is not None:

@@ -7,6 +7,7 @@ from enum import StrEnum
 from typing import Generic, TypeVar
 
 from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.encryption_requests import unmet_requests
 from bao_backup.core.documents.status import BackupStatus, OperationLock, StartRun
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.run.outcome import Result
@@ -93,6 +94,9 @@ class Observed(Value, frozen=True, kw_only=True):
     problems: tuple[Problem, ...] = ()
     #: Fields of a valid document that have no effect, since the installer does not allow them.
     disallowed_fields: tuple[str, ...] = ()
+    #: Encryption settings that `document` does not show: in the manager's environment, in a newer version
+    #: that is not valid, or in fields that the API server has pruned.
+    stray_encryption: tuple[Problem, ...] = ()
     status: BackupStatus = BackupStatus()
     lock: OperationLock | None = None
     #: The cluster's restores whose status is not final, except those that were deleted before they had a run.
@@ -126,6 +130,14 @@ class Observed(Value, frozen=True, kw_only=True):
     terminating: bool = False
     #: Why the last start of the current attempt's run failed. It is retried.
     start_error: Blocked | None = None
+
+    @property
+    def unmet_encryption(self) -> tuple[Problem, ...]:
+        """The requests for encryption that a backup would ignore. They stop backups, and nothing else."""
+        document = self.document
+        if document is None or document.spec.backup is None:
+            return ()
+        return unmet_requests(document.spec.backup.target, (*document.warnings, *self.stray_encryption))
 
     @property
     def restore(self) -> str:

@@ -42,7 +42,8 @@ def preflight(observed: Observed, trigger: Trigger) -> Blocked | None:
     `trigger` matters for `suspend` only: it stops the schedule, not manual runs.
     """
     return (
-        _check_configured(observed, trigger)
+        check_encryption(observed)
+        or _check_configured(observed, trigger)
         or check_restore_hold(observed.document)
         or _check_phase(observed)
         or check_operator_status(observed.document)
@@ -88,6 +89,14 @@ def _check_configured(observed: Observed, trigger: Trigger) -> Blocked | None:
             message="no OpenBao login is configured: set spec.backup.auth, jwtAuthRole or tokenSecretRef",
         )
     return None
+
+
+def check_encryption(observed: Observed) -> Blocked | None:
+    """Return a `Blocked` if a backup would be plain although encryption was requested."""
+    if not (unmet := observed.unmet_encryption):
+        return None
+    message = f"no backup starts, because it would not be encrypted as requested: {describe_problems(unmet)}"
+    return Blocked(reason="InvalidDocument", message=message)
 
 
 def _check_phase(observed: Observed) -> Blocked | None:

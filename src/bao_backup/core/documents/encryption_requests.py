@@ -1,0 +1,38 @@
+"""Refuses a plain backup if the user has asked for encryption in a way that has no effect.
+
+Only backups and `check` are refused. The document stays valid, so that everything else works with it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from bao_backup.core.documents.encryption import mentions_key
+from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.configuration import DocumentError, Problem
+
+#: The recipients of every target that a URL names.
+ENCRYPT_TO_VARIABLE = "BAO_BACKUP_ENCRYPT_TO"
+
+
+class EncryptionRequest(Problem, frozen=True):
+    """A setting that has no effect, but clearly asks for encrypted backups."""
+
+
+def find_variable_request(environment: Mapping[str, str]) -> tuple[Problem, ...]:
+    """Return a request if the variable has a recipient. It has no effect on the targets of a document."""
+    expected = 'this variable does not apply to documents; unset it, or set "spec.backup.target.encryption"'
+    has_recipient = mentions_key(environment.get(ENCRYPT_TO_VARIABLE, ""))
+    return (EncryptionRequest(ENCRYPT_TO_VARIABLE, expected),) if has_recipient else ()
+
+
+def unmet_requests(target: Target, problems: Iterable[Problem]) -> tuple[Problem, ...]:
+    """Return the requests for encryption among `problems`, unless the target encrypts its backups."""
+    requests = dict.fromkeys(problem for problem in problems if isinstance(problem, EncryptionRequest))
+    return () if target.recipients else tuple(requests)
+
+
+def require_requested_encryption(target: Target, problems: Iterable[Problem]) -> None:
+    """Raise DocumentError if one of `problems` requests encryption, but a backup would be plain."""
+    if unmet := unmet_requests(target, problems):
+        raise DocumentError("encrypt the backup as requested", unmet)

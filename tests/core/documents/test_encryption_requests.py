@@ -1,0 +1,62 @@
+"""Which settings without effect ask for encryption so clearly that a plain backup is refused."""
+
+import pytest
+from tests.core.documents.samples import document
+
+from bao_backup.core.documents.cluster import parse_cluster
+from bao_backup.core.documents.encryption_requests import find_variable_request, unmet_requests
+
+RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
+ENCRYPTION = {"recipients": [RECIPIENT]}
+
+
+def unmet_paths(changes):
+    cluster = parse_cluster(document(changes), strict=False)
+    return [problem.path for problem in unmet_requests(cluster.spec.backup.target, cluster.warnings)]
+
+
+@pytest.mark.parametrize(
+    ("path", "value"),
+    [
+        ("encryption", ENCRYPTION),
+        ("metadata.encryption", ENCRYPTION),
+        ("spec.encryption", ENCRYPTION),
+        ("spec.Encryption", ENCRYPTION),
+        ("spec.encryption", {"recipients": RECIPIENT}),
+        ("spec.encryption", {"recipients": ["${RECIPIENT}"]}),
+        ("spec.restore.encryption", ENCRYPTION),
+        ("spec.backup.encryption", ENCRYPTION),
+        ("spec.backup.retention.encryption", ENCRYPTION),
+        ("spec.backup.target.Encryption", ENCRYPTION),
+        ("spec.target", {"encryption": ENCRYPTION}),
+        ("spec.secondaryTargets", [{"target": {"encryption": ENCRYPTION}}]),
+    ],
+)
+def test_a_misplaced_encryption_with_recipients_is_unmet_unless_the_target_encrypts(path, value):
+    assert unmet_paths({path: value}) == [path]
+    assert unmet_paths({path: value, "spec.backup.target.encryption": ENCRYPTION}) == []
+
+
+@pytest.mark.parametrize(
+    ("path", "value"),
+    [
+        ("spec.encryption", {"provider": "luks"}),
+        ("spec.encryption", {"recipients": []}),
+        ("spec.encryption", True),
+        ("spec.encryptionAtRest", ENCRYPTION),
+        ("spec.alertRecipients", ["ops@example.org"]),
+        ("spec.mail", {"encryption": {"recipients": ["ops@example.org"]}}),
+        ("spec.selfInit.requests", [{"data": {"encryption": ENCRYPTION}}]),
+        ("sops", {"age": [{"recipient": RECIPIENT}]}),
+    ],
+)
+def test_an_empty_field_or_one_of_another_tool_requests_nothing(path, value):
+    assert unmet_paths({path: value}) == []
+
+
+@pytest.mark.parametrize(
+    ("value", "requests"),
+    [(RECIPIENT, 1), (f"# anna\n{RECIPIENT}\n", 1), (RECIPIENT[:-3], 1), ("", 0), ("none", 0)],
+)
+def test_the_variable_requests_encryption_if_it_has_a_key_even_a_truncated_one(value, requests):
+    assert len(find_variable_request({"BAO_BACKUP_ENCRYPT_TO": value})) == requests
