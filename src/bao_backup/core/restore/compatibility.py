@@ -115,13 +115,13 @@ def compare_versions(
     Raises SnapshotNewerError for a newer snapshot, unless `force` is set. Even `force` does not allow a later
     release series: OpenBao 2.6 accepts the data of 2.7, but can never become active again.
 
-    Versions are compared as numbers, without build metadata such as "+ent". `products` is the pair
-    (snapshot's product, server's product).
+    Versions are compared as numbers, without a suffix such as "+ent" or "-rc1": OpenBao stores its version
+    without one. `products` is the pair (snapshot's product, server's product).
     """
     snapshot = _strip_v_prefix(snapshot)
     server = _strip_v_prefix(server)
-    snapshot_numbers = version_sort_key(snapshot)
-    server_numbers = version_sort_key(server)
+    snapshot_numbers = version_sort_key(snapshot)[:3]
+    server_numbers = version_sort_key(server)[:3]
     if not snapshot_numbers or not server_numbers:
         versions = f"the snapshot's is {snapshot or 'unknown'}, the server's {server or 'unknown'}"
         return (*compare_products(*products), f"the versions were not compared: {versions}")
