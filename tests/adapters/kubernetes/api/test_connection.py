@@ -28,6 +28,8 @@ PROXIES: list[tuple[dict[str, str], str, str | None]] = [
     ({"HTTPS_PROXY": "http://proxy.example:3128", "NO_PROXY": "10.0.0.0/8"}, "https://10.96.0.1:443", None),
     ({"HTTPS_PROXY": "proxy.example:3128"}, "https://api.example", "http://proxy.example:3128"),
     ({"ALL_PROXY": "socks5://proxy.example"}, "https://api.example", None),
+    ({"HTTP_PROXY": "proxy.example:3128"}, "http://api.example", "http://proxy.example:3128"),
+    ({"HTTP_PROXY": "proxy.example:3128"}, "http://localhost:8001", None),
 ]
 
 

@@ -32,6 +32,7 @@ from bao_backup.core.errors.kubernetes import (
     KubernetesTerminatingError,
     KubernetesUnreachableError,
 )
+from bao_backup.core.plain_http import is_remote_plain_http
 
 Json = dict[str, Any]
 
@@ -69,6 +70,7 @@ CUSTOM_RESOURCE_DEFINITIONS = ("apiextensions.k8s.io/v1", "customresourcedefinit
 Kind = tuple[str, str]
 
 EXPIRED_HINT = "the credentials are invalid or have expired: log in again, or renew them"
+PLAIN_HTTP_HINT = "credentials are not sent over plain HTTP: give the kubeconfig's server an https:// URL"
 _ERRORS_BY_STATUS: Mapping[int, type[KubernetesError]] = {
     401: KubernetesDeniedError,
     403: KubernetesDeniedError,
@@ -280,7 +282,11 @@ class KubernetesApi:
         try:
             yield
         except ApiException as error:
-            raise error_from_response(doing, error.status or 0, error.body) from None
+            failure = error_from_response(doing, error.status or 0, error.body)
+            server = str(self._client.configuration.host)
+            if isinstance(failure, KubernetesDeniedError) and is_remote_plain_http(server):
+                failure.hint = PLAIN_HTTP_HINT
+            raise failure from None
         except aiohttp.ClientResponseError as error:
             # Do not chain the library's error: it contains the request headers, including the token.
             raise KubernetesUnreachableError(doing, self._describe_error(error)) from None

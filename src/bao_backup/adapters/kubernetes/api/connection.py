@@ -6,6 +6,7 @@ import json
 import os
 from base64 import urlsafe_b64decode
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from kubernetes_asyncio.client import ApiClient, Configuration
 from kubernetes_asyncio.config import load_incluster_config
@@ -20,8 +21,9 @@ from bao_backup.adapters.kubernetes.api.kubeconfigs import (
 )
 from bao_backup.adapters.kubernetes.api.transport import RenewingTransport, replace_session
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.plain_http import is_remote_plain_http
 from bao_backup.host.file_names import redact_path
-from bao_backup.net.proxy import parse_proxy, proxy_for
+from bao_backup.net.proxy import Proxy, parse_proxy, proxy_for
 
 #: An environment variable that is set in every pod.
 IN_POD_VARIABLE = "KUBERNETES_SERVICE_HOST"
@@ -79,11 +81,12 @@ def context_namespace(configuration: Configuration) -> str:
 
 def _select_proxy(url: str, kubeconfig_proxy: str | None) -> str | None:
     """Return the proxy URL, if any. As in kubectl, NO_PROXY does not apply to a kubeconfig's proxy."""
-    proxy = (
-        parse_proxy("the kubeconfig", kubeconfig_proxy)
-        if kubeconfig_proxy
-        else proxy_for(url, all_proxy=False)
-    )
+    if kubeconfig_proxy:
+        proxy: Proxy | None = parse_proxy("the kubeconfig", kubeconfig_proxy)
+    elif urlsplit(url).scheme == "http" and not is_remote_plain_http(url):
+        proxy = None  # HTTP_PROXY would carry the credentials for loopback across the network
+    else:
+        proxy = proxy_for(url, all_proxy=False)
     if proxy and proxy.is_socks:  # the library would speak HTTP to it
         why = "the Kubernetes client does not support SOCKS proxies"
         hint = "use an HTTP proxy, or add the API server to NO_PROXY"

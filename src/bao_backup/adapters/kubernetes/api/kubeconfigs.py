@@ -28,6 +28,7 @@ from kubernetes_asyncio.config.kube_config import ConfigNode
 from bao_backup.adapters.kubernetes.api.openid import OpenIdVerifyingLoader
 from bao_backup.core.decoding import LimitError
 from bao_backup.core.errors.base import one_line
+from bao_backup.core.plain_http import is_remote_plain_http
 from bao_backup.host.file_names import may_be_secret, redact_path
 from bao_backup.user_input import MAX_DOCUMENT_BYTES, load_yaml, read_text
 
@@ -51,6 +52,8 @@ _STATIC_CREDENTIAL_FIELDS = (
     "client-certificate",
     "client-certificate-data",
 )
+#: The only fields of a user that kubectl sends over plain HTTP.
+_IMPERSONATION_FIELDS = ("as", "as-groups", "as-uid", "as-user-extra")
 
 
 class KubeconfigLogin(Configuration):
@@ -97,6 +100,8 @@ class Kubeconfig:
         context, _ = _find_entry(contents, "context", self._context)
         cluster, cluster_file = _find_entry(contents, "cluster", context.get("cluster"))
         user, user_file = _find_entry(contents, "user", context.get("user"), required=False)
+        if is_remote_plain_http(str(cluster.get("server"))):
+            user = {name: value for name, value in user.items() if name in _IMPERSONATION_FIELDS}
         user = self._resolve_credentials(user, user_file)
         original = deepcopy(contents)
 
