@@ -24,7 +24,7 @@ from bao_backup.flows.retention.holds import (
     describe_loss,
     read_holds,
     read_known_breaks,
-    read_release,
+    read_releases,
 )
 
 RESTORE = PastRestore(time=at(0), restored="the-restored-backup")
@@ -160,10 +160,11 @@ def test_a_release_of_a_moved_or_encrypted_backup_counts_only_once_the_pin_is_go
         store.create(key.replace(target.key(1), copy_key.format(target.name(1))), body).key
         for key, body in ((pin, b"{}"), (record, target.body(record)))
     )
-    with pytest.raises(VerificationError, match="still active"):
-        read_release(store, parse_attestation_key(record_copy), ())
+    name = parse_attestation_key(record_copy)
+    releases, rejected = read_releases(store, [name], ())
+    assert (releases, type(rejected[name])) == ([], VerificationError)
     store.delete(pin_copy)
-    assert read_release(store, parse_attestation_key(record_copy), ()).by == "alice"
+    assert [release.by for release in read_releases(store, [name], ())[0]] == ["alice"]
 
 
 def test_an_acceptance_does_not_count_while_the_store_denies_reading_a_mark_that_is_still_there(target):

@@ -24,7 +24,7 @@ from bao_backup.core.errors.storage import (
 from bao_backup.core.retention.holds import ReleasedBackup
 from bao_backup.flows.attestations.statements import read_attestation
 from bao_backup.flows.retention.automatic_pins import TargetBackups
-from bao_backup.flows.retention.holds import read_release
+from bao_backup.flows.retention.holds import read_releases
 from bao_backup.flows.retention.release import accept_everywhere, release_hold, unique_backup_names
 from bao_backup.flows.storage.read import read_receipt
 
@@ -35,7 +35,9 @@ DENIED = StorageDeniedError("change", "denied")
 def releases(target, trusted=()):
     """Return the target's releases as `report` reads them, oldest first."""
     names = parse_attestation_keys(target.objects(ACCEPTED, UNPINNED), {ACCEPTED, UNPINNED})
-    return [read_release(target.store, name, trusted) for name in names]
+    found, rejected = read_releases(target.store, names, trusted)
+    assert rejected == {}
+    return found
 
 
 def accept(key, signing_key=None, **targets):
@@ -100,9 +102,29 @@ def test_unpin_writes_a_valid_record_if_another_user_deletes_the_pin_at_the_same
 def test_releases_within_one_second_are_all_recorded_in_their_order():
     target = HeldTarget()
     for reason in ("first", "second", "third"):
-        target.pin(1)
+        target.pin(1, body=b'{"reason": "%s"}' % reason.encode())
         target.release(1, UNPINNED, reason=reason)
     assert [release.reason for release in releases(target)] == ["first", "second", "third"]
+
+
+@pytest.mark.parametrize("kind", [ACCEPTED, UNPINNED])
+@pytest.mark.parametrize("deleted_by_first", [0, 1])
+def test_a_failed_release_counts_only_for_what_no_later_one_deleted(kind, deleted_by_first):
+    target = HeldTarget()
+    if kind is ACCEPTED:
+        target.shrink(1, since=0)
+        target.fork(1, since=0)
+    else:
+        target.pin(1)
+        target.pin(1, NOW + timedelta(days=1))
+    store = target.store
+    target.store = FaultyStore(store, [Fault("delete", DENIED, call=deleted_by_first + 1)])
+    with pytest.raises(StorageDeniedError):
+        target.release(1, kind, reason="failed")
+    target.store = store
+    target.release(1, kind, reason="succeeded")
+    expected = [("failed", 1), ("succeeded", 1)] if deleted_by_first else [("succeeded", 2)]
+    assert [(release.reason, len(release.ended)) for release in releases(target)] == expected
 
 
 @pytest.mark.parametrize("error", [DENIED, StorageFullError("write", "no space")], ids=["denied", "full"])

@@ -35,7 +35,7 @@ from bao_backup.core.retention.holds import MARKS_BY_RELEASE, Release
 from bao_backup.flows.attestations.history import HistoryEntryStore, read_history_record
 from bao_backup.flows.attestations.statements import read_attestation
 from bao_backup.flows.report.examine import REJECTION_ERRORS, Examiner
-from bao_backup.flows.retention.holds import read_holds, read_release
+from bao_backup.flows.retention.holds import read_holds, read_releases
 from bao_backup.flows.storage.read import Readable, map_concurrently
 from bao_backup.flows.storage.real_times import with_real_times
 
@@ -129,15 +129,16 @@ class ReportFlow:
         Returns the valid releases, newest first, and the rejected attestations. Their backups may have been
         deleted since.
         """
-        releases = []
-        rejected = []
-        for name in reversed(parse_attestation_keys(keys, MARKS_BY_RELEASE)):
-            if name.moment >= self._since and name.backup.rpartition("/")[0] == prefix:
-                try:
-                    releases.append(read_release(self._store, name, self._trusted))
-                except REJECTION_ERRORS as error:
-                    rejected.append(RejectedAttestation(key=attestation_key(*name), why=error.why))
-        return releases, rejected
+        names = [
+            name
+            for name in parse_attestation_keys(keys, MARKS_BY_RELEASE)
+            if name.moment >= self._since and name.backup.rpartition("/")[0] == prefix
+        ]
+        releases, errors = read_releases(self._store, names, self._trusted)
+        rejected = [
+            RejectedAttestation(key=attestation_key(*name), why=error.why) for name, error in errors.items()
+        ]
+        return releases[::-1], rejected
 
     def _last_good_before_period(self, backups: Sequence[StoredBackup]) -> tuple[ReportedBackup, ...]:
         """Return the last good backup before the report period, if any: the first gap may start there."""

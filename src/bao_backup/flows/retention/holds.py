@@ -25,6 +25,7 @@ from bao_backup.core.catalog.names import (
     plain_key,
     relocate_key,
 )
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
 from bao_backup.core.retention.continuity import (
@@ -145,8 +146,44 @@ def _read_damage_hold(store: Readable, name: AttestationName) -> Hold:
     return Hold(kind=HoldKind.DAMAGED, backup=name.backup, time=damaged.found, reason=damaged.message)
 
 
-def read_release(store: Readable, name: AttestationName, trusted: Sequence[PublicKey]) -> Release:
-    """Read an `accepted` or `unpinned` attestation, which records that a user released a hold.
+def read_releases(
+    store: Readable, names: Sequence[AttestationName], trusted: Sequence[PublicKey]
+) -> tuple[list[Release], dict[AttestationName, BaoBackupError]]:
+    """Read the `accepted` and `unpinned` attestations `names`, which are sorted oldest first.
+
+    Returns the releases in the same order, and the error of each attestation that is rejected. A release is
+    recorded before its deletion, which may fail, so only the last record of each pin or mark counts.
+    """
+    releases = []
+    rejected: dict[AttestationName, BaoBackupError] = {}
+    cleared_later: set[tuple[str, str]] = set()
+    for name in reversed(names):
+        try:
+            released, signed_by = _read_completed_release(store, name, trusted)
+        except (VerificationError, ObjectNotFoundError, ObjectArchivedError) as error:
+            rejected[name] = error
+            continue
+        marks = {(mark.key, mark.sha256): mark.said for mark in releasable_marks(name, released)}
+        if ended := tuple(said for mark, said in marks.items() if mark not in cleared_later):
+            releases.append(
+                Release(
+                    kind=AttestationKind(name.kind),
+                    backup=name.backup,
+                    time=released.time,
+                    by=released.by,
+                    reason=released.reason,
+                    ended=ended,
+                    signed_by=signed_by,
+                )
+            )
+        cleared_later.update(marks)
+    return releases[::-1], rejected
+
+
+def _read_completed_release(
+    store: Readable, name: AttestationName, trusted: Sequence[PublicKey]
+) -> tuple[ReleasedBackup, str]:
+    """Return the record of a release, and the ID of the trusted key that signed it, if any.
 
     An unsigned one counts too, because the hold is gone either way. Raises VerificationError if the
     attestation is invalid or the marks that it lists still exist, and StorageError.
@@ -159,15 +196,7 @@ def read_release(store: Readable, name: AttestationName, trusted: Sequence[Publi
     if trusted:
         with suppress(UntrustedBackupError):
             signed_by = read_attestation(store, name, ReleasedBackup, trusted).signed_by
-    return Release(
-        kind=AttestationKind(name.kind),
-        backup=name.backup,
-        time=released.time,
-        by=released.by,
-        reason=released.reason,
-        ended=tuple(mark.said for mark in released.marks),
-        signed_by=next(iter(signed_by), ""),
-    )
+    return released, next(iter(signed_by), "")
 
 
 def releasable_marks(name: AttestationName, released: ReleasedBackup) -> list[ClearedMark]:

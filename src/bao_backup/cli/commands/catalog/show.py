@@ -22,7 +22,7 @@ from bao_backup.core.catalog.backups import FOREVER, StoredBackup, VerifyLevel
 from bao_backup.core.catalog.names import display_id, parse_attestation_keys
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.documents.secondary_targets import PRIMARY
-from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
+from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.formatting import format_size, format_time, humanize_duration
 from bao_backup.core.report.formatting import format_check_result
@@ -40,7 +40,7 @@ from bao_backup.flows.attestations.key_proof import find_last_prove_result
 from bao_backup.flows.attestations.signatures import describe_previous, verify_receipt_signature
 from bao_backup.flows.catalog.find import LATEST
 from bao_backup.flows.report.examine import Examiner
-from bao_backup.flows.retention.holds import read_holds, read_release
+from bao_backup.flows.retention.holds import read_holds, read_releases
 from bao_backup.flows.storage.read import read_receipt
 from bao_backup.terminal.output import (
     output_option,
@@ -86,7 +86,7 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
     receipt = read_receipt(selected.store, backup.key)
     backups = selected.backups()
     holds = list(_collect_holds(selected, backup, backups))
-    releases = list(_read_releases(selected, backup))
+    releases = _read_releases(selected, backup)
     if output == "json":
         extras = {"holds": holds, "releases": releases, "archived": backup.archived}
         nonempty_extras = {name: value for name, value in extras.items() if value}
@@ -162,12 +162,12 @@ def _hold_row(hold: Hold, backup: StoredBackup) -> tuple[str, str]:
     return label, hold.description
 
 
-def _read_releases(selected: SelectedBackups, backup: StoredBackup) -> Iterator[Release]:
-    for name in parse_attestation_keys(backup.attestations, MARKS_BY_RELEASE):
-        try:
-            yield read_release(selected.store, name, selected.trusted)
-        except (VerificationError, ObjectNotFoundError, ObjectArchivedError) as error:
-            print_message(f"warning: ignoring the statement that the backup was {name.kind}: {error.why}")
+def _read_releases(selected: SelectedBackups, backup: StoredBackup) -> list[Release]:
+    names = parse_attestation_keys(backup.attestations, MARKS_BY_RELEASE)
+    releases, rejected = read_releases(selected.store, names, selected.trusted)
+    for name, error in rejected.items():
+        print_message(f"warning: ignoring the statement that the backup was {name.kind}: {error.why}")
+    return releases
 
 
 def _format_pin_expiry(backup: StoredBackup) -> str:
