@@ -90,7 +90,7 @@ def test_the_documented_capabilities_suffice_and_a_missing_one_fails_before_any_
 ) -> None:
     """Each capability that `secrets restore` needs for KV v2 is removed in turn, and the error names it.
 
-    A dry run without access to `sys/capabilities-self` only warns that the restore would fail.
+    A dry run prints its plan, and fails alike.
     """
     secrets_site.put("a", {"v": 1})
     secrets_site.put("b", {"v": 1}, SETTINGS)
@@ -104,11 +104,13 @@ def test_the_documented_capabilities_suffice_and_a_missing_one_fails_before_any_
     for path in ("two/data/*", "two/metadata/*", "sys/capabilities-self"):
         for capability in RIGHTS[path]:
             grant(secrets_site, RIGHTS | {path: [each for each in RIGHTS[path] if each != capability]})
-            answer = secrets_site.restore("two/", "-r")
-            assert (answer.code, f"{capability} on {path.rstrip('*')}" in answer.err) == (1, True), answer.err
+            for flags in ((), ("--dry-run",)):
+                answer = secrets_site.restore("two/", "-r", *flags)
+                is_named = f"{capability} on {path.rstrip('*')}" in answer.err
+                assert (answer.code, is_named) == (1, True), answer.err
             assert secrets_site.call_api("LIST", "two/metadata")["data"]["keys"] == ["c"]
     dry = secrets_site.restore("two/", "-r", "--dry-run")
-    assert (dry.code, "the restore would fail" in dry.err) == (0, True)
+    assert (dry.code, "two/a" in dry.out, "SecretNotWritten" in dry.err) == (1, True, True)
     grant(secrets_site, RIGHTS)
     for path in ("two/", "one/", "sys/policies/acl/"):
         answer = secrets_site.restore(path, "-r")

@@ -17,7 +17,6 @@ from bao_backup.cli.printed_commands import CommandLine, format_secrets_restore
 from bao_backup.cli.selection.snapshot import OpenSnapshot
 from bao_backup.core.catalog.names import display_id
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.secrets.kv import Secret
 from bao_backup.core.secrets.plan import Action
@@ -103,13 +102,7 @@ def _remind_about_paused_retention(opened: OpenSnapshot, *, bulk: bool) -> None:
 
 def _execute_plan(opened: OpenSnapshot, restore: BulkRestore, options: RestoreOptions) -> None:
     """Check the token's capabilities, confirm and write unless this is a dry run, and print the outcome."""
-    try:
-        restore.check_capabilities()
-    except SecretNotWrittenError as error:
-        if not options.dry_run:
-            raise
-        with opened.reporter.hide_progress():
-            print_message(f"warning: the restore would fail: {error.why}")
+    restore.check_capabilities()
     if options.dry_run:
         outcome = "dry run: nothing was written"
     else:
