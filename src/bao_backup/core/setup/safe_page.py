@@ -292,13 +292,13 @@ in as an administrator. Then, in this folder, run
 If the store is lost, look for `secondaryTargets` in `clusters.yaml`. Copy the location of one secondary
 target into `target` in `restore.yaml`, and use that target's access keys in "Start here".
 
-If a CA has changed, replace its file in this folder. If the first block of "Start here" does not name that
-file, export the variable instead, with the path of the new CA certificate:
+If a CA has changed, put its new certificate into this folder. If the first block of "Start here" does not
+name that file, run its command, too:
 
-| CA of | file | variable |
+| CA of | file | command |
 |---|---|---|
-| the servers | `secrets/server-ca/ca.crt` | `@{prefix}_CACERT` |
-| the store | `secrets/store/caCert` | `AWS_CA_BUNDLE` |
+| the servers | `secrets/server-ca/ca.crt` | `export @{prefix}_CACERT="$PWD/secrets/server-ca/ca.crt"` |
+| the store | `secrets/store/caCert` | `@export_store_ca` |
 
 ## A signing key for a new host
 
@@ -470,6 +470,7 @@ def safe_page(site: Site) -> str:
         cluster=site.cluster,
         target=format_target_url(site.target),
         variables="\n".join(lines),
+        export_store_ca=_export_store_ca(site.target),
         store_login=_store_login(site.target, site.credential_names),
         trust_note=_TRUST_NOTE if site.has_trusted_keys else "",
         untrusted_backups=_UNTRUSTED_BACKUPS if site.has_trusted_keys else "",
@@ -506,13 +507,21 @@ def _variables(site: Site, prefix: str) -> list[str]:
     if connection.ca_file:
         lines.append(f'export {prefix}_CACERT="$PWD/{layout.SERVER_CA_FILE}"')
     if "caCert" in site.credential_names:
-        lines.append(f'export AWS_CA_BUNDLE="$PWD/{layout.STORE_CA_FILE}"')
+        lines.append(_export_store_ca(site.target))
     tls = {
         f"{prefix}_TLS_SERVER_NAME": connection.server_name,
         f"{prefix}_CLIENT_CERT": connection.client_cert_file,
         f"{prefix}_CLIENT_KEY": connection.client_key_file,
     }
     return lines + [f"export {name}={shell.quote(value)}" for name, value in tls.items() if value]
+
+
+def _export_store_ca(target: Target) -> str:
+    """Return the command that makes the shell trust the store's CA, besides the CAs that it has."""
+    if target.provider is Provider.S3:
+        return f'export AWS_CA_BUNDLE="$PWD/{layout.STORE_CA_FILE}"'
+    # Not SSL_CERT_FILE: it replaces the shell's CAs, and `init` would write it into a new host's jobs.
+    return f'export caCert="$(cat {layout.STORE_CA_FILE})"'
 
 
 def _key_service_parts(site: Site) -> dict[str, str]:
@@ -530,8 +539,6 @@ def _shares_login(site: Site) -> bool:
     names = site.credential_names
     if not site.target.provider.facts.remote:
         return False
-    if site.seal_type == "awskms" and "caCert" in names:
-        return True  # the page exports any store's CA as AWS_CA_BUNDLE
     if site.target.provider is not _STORES_OF_SEALS.get(site.seal_type):
         return False
     return "clientId" in names or _AZURE_STORAGE_KEYS.isdisjoint(names)
@@ -540,7 +547,7 @@ def _shares_login(site: Site) -> bool:
 def _download_first(site: Site) -> str:
     """Return the steps that download the backup, and then unset the store's variables."""
     names = _store_variables(site.credential_names)
-    if "caCert" in site.credential_names:
+    if "caCert" in site.credential_names and site.target.provider is Provider.S3:
         names.append("AWS_CA_BUNDLE")
     unset = _UNSET_STORE_LOGIN.substitute(names=" ".join(names)) if names else ""
     return _DOWNLOAD_FIRST.substitute(switch_login=unset)
