@@ -99,6 +99,8 @@ DOCUMENT, URL = "--config a.yaml --cluster x/y", "--target s3://b/p --credential
             "bao-backup list --class pre-restore shows it",
             "bao-backup list --class pre-restore --config FILE --cluster x/y shows it",
         ),
+        ("restore --config c.yaml --state s", "bao-backup list", "bao-backup list --config c.yaml"),
+        ("list --config c.yaml --state stored", "bao-backup health", "bao-backup health --config c.yaml"),
         (f"check {URL}", "bao-backup policy store", "bao-backup policy store --config FILE"),
     ],
 )

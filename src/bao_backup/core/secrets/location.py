@@ -50,9 +50,8 @@ def resolve_location(
         namespace: the selected namespace.
     """
     if not recursive and (not name or name.endswith("/")):
-        raise SecretNotInBackupError(
-            f"read {mount.path}{name}", "the path is a folder", hint="use --recursive"
-        )
+        hint = "use --recursive; for a single item, name it without a final slash"
+        raise SecretNotInBackupError(f"read {mount.path}{name}", "the path is a folder", hint=hint)
     if into:
         namespace = "" if into.startswith("/") else namespace
         path = namespace + into.removeprefix("/")

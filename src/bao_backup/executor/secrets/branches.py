@@ -277,7 +277,9 @@ def _select_part(
             return part, None
         if name == part.prefix or (is_folder and name.startswith(part.prefix)):
             if recursive:
-                raise ConfigurationError(doing, "the path is not a folder", hint="remove --recursive")
+                raise ConfigurationError(
+                    doing, "the path is not a folder", hint="remove --recursive, and any final slash"
+                )
             return part, name.removeprefix(part.prefix)
     paths = ", ".join(part.prefix + "NAME" if part.prefix.endswith("/") else part.prefix for part in parts)
     raise ConfigurationError(

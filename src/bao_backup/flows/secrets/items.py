@@ -85,7 +85,9 @@ def read_items(
         if enable and not name:
             return iter(())
         if first_names:
-            raise SecretNotInBackupError(doing, "the path is not a folder", hint="remove --recursive")
+            raise SecretNotInBackupError(
+                doing, "the path is not a folder", hint="remove --recursive, and any final slash"
+            )
         hint = similar_paths_hint(source, keyrings, mount, name)
         hint = hint or "to find the backups that have it, run bao-backup secrets history"
         raise SecretNotInBackupError(doing, "the backup has nothing at this path", hint=hint)

@@ -270,6 +270,15 @@ def test_a_read_only_sas_token_is_denied_writes_and_the_error_hides_the_signatur
     assert azurite.root.keys_in(container) == [NAME]
 
 
+@pytest.mark.parametrize("tags", [{}, {"team": "a"}])
+def test_a_denied_write_names_the_action_for_tags_only_if_it_has_tags(azurite, container, tags):
+    store = opened(azurite.url, {"sasToken": azurite.root.shared_access("rl")}, container, tags=tags)
+    for write in acts(store)[:2]:
+        with pytest.raises(StorageDeniedError) as raised:
+            write()
+        assert ("blobs/write" in raised.value.hint, "tags/write" in raised.value.hint) == (True, bool(tags))
+
+
 def test_an_expired_sas_token_raises_a_login_error_except_that_head_is_denied(
     azurite: Azurite, container: str
 ) -> None:

@@ -124,6 +124,7 @@ _CODES: tuple[CodeRow, ...] = (
 )
 
 _BLOB_ACTION_PREFIX = "Microsoft.Storage/storageAccounts/blobServices/containers/blobs"
+_TAGS_WRITE = "tags/write, which the role Storage Blob Data Contributor lacks"
 
 STORE_ERRORS = StoreErrors(
     _CODES,
@@ -134,9 +135,14 @@ STORE_ERRORS = StoreErrors(
         "inspect": f"{_BLOB_ACTION_PREFIX}/read (SAS permissions: r)",
         "list": f"{_BLOB_ACTION_PREFIX}/read (SAS permissions: l)",
         "delete": f"{_BLOB_ACTION_PREFIX}/delete (SAS permissions: d)",
-        "tag": f"{_BLOB_ACTION_PREFIX}/tags/read and tags/write (SAS permissions: t)",
+        "tag": f"{_BLOB_ACTION_PREFIX}/tags/read and {_TAGS_WRITE} (SAS permissions: t)",
         "lock": f"{_BLOB_ACTION_PREFIX}/immutableStorage/runAsSuperUser/action (SAS permissions: i)",
     },
+)
+_TAGGED_WRITE = f"{_BLOB_ACTION_PREFIX}/write and {_TAGS_WRITE} (SAS permissions: c, w and t)"
+#: For a target with `tags`. They are part of each upload, and a denial does not say which action is missing.
+TAGGED_STORE_ERRORS = StoreErrors(
+    _CODES, {**STORE_ERRORS.permissions, "upload": _TAGGED_WRITE, "create": _TAGGED_WRITE}
 )
 
 _FEDERATION_HINT = (

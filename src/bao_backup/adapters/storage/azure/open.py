@@ -12,7 +12,7 @@ from urllib.parse import quote
 from obstore.store import AzureStore
 
 from bao_backup.adapters.storage.adapter import StoreAdapter
-from bao_backup.adapters.storage.azure.codes import STORE_ERRORS
+from bao_backup.adapters.storage.azure.codes import STORE_ERRORS, TAGGED_STORE_ERRORS
 from bao_backup.adapters.storage.azure.credentials import (
     AzureCredentialProvider,
     BlobRequest,
@@ -109,7 +109,7 @@ def open_azure(
     ca_certificates = validate_ca_certificates(
         credentials.get("caCert", ""), "read caCert from the storage credentials"
     )
-    translator = ErrorTranslator(location, STORE_ERRORS)
+    translator = ErrorTranslator(location, TAGGED_STORE_ERRORS if target.tags else STORE_ERRORS)
     current_identity = ReloadedCredentials(
         account.identity,
         lambda reloaded: choose_account(target, reloaded, os.environ, doing).identity,

@@ -107,6 +107,7 @@ class ListedBackup(NamedTuple):
 @time_options
 @click.option(
     "--state",
+    "backup_state",  # in other commands, and in their hints, `state` is a folder
     type=click.Choice([Level.STORED.value, "unproven", "proven"]),
     metavar="[stored|unproven]",
     help="Only backups with a valid receipt (stored), or only the others (unproven).",
@@ -121,19 +122,19 @@ def list_command(  # noqa: PLR0913 - one for each option
     output: str,
     all_clusters: bool,
     selection: Selection,
-    state: str | None,
+    backup_state: str | None,
     limit: int | None,
     latest: bool,
     keys: bool,
     others: bool,
 ) -> None:
     """List backups, newest first."""
-    if latest and state == "unproven":
+    if latest and backup_state == "unproven":
         why = "--latest always selects a stored backup"
         raise ConfigurationError("select backups", why, hint="omit --state, or use --limit 1")
     selection = replace(
         selection,
-        proven=None if state is None else state != "unproven",
+        proven=None if backup_state is None else backup_state != "unproven",
         limit=limit,
         latest=latest,
     )
