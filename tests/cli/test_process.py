@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pty
+import shutil
 import signal
 import socket
 import subprocess
@@ -11,6 +12,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.cli.commands.test_verify import flip
 from tests.cli.world import TIMEOUT, Answer, World, finish, plain_environment, start
 from tests.core.snapshot.archives import GENUINE
 from tests.harness.process import SLOWER
@@ -31,7 +33,17 @@ def into_closed_pipe(*arguments: str) -> Answer:
         os.close(writing)
 
 
-@pytest.mark.parametrize("arguments", [["--help"], ["list"], ["inspect", str(GENUINE), "--keys"]])
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        ["--help"],
+        ["-h"],
+        ["--version"],
+        ["secrets", "get", "--help"],
+        ["list"],
+        ["inspect", str(GENUINE), "--keys"],
+    ],
+)
 def test_output_into_a_closed_pipe_exits_0_without_a_broken_pipe_error(
     world: World, arguments: list[str]
 ) -> None:
@@ -65,6 +77,28 @@ def test_closed_output_pipes_change_neither_a_backup_nor_its_exit_code(world: Wo
     world.set_token("s.wrong")
     assert finish(start("backup", *config, stdout=writing, stderr=writing)).code == 2
     os.close(writing)
+
+
+@pytest.mark.parametrize("output", ["table", "json"])
+def test_with_a_closed_pipe_verify_still_finds_damage_in_the_second_target(world, output):
+    key = world.add(0)
+    second = shutil.copytree(world.target, world.folder / "second")
+    flip(second / key, -20)
+    targets = [{"name": "second", "target": {"provider": "file", "path": str(second)}}]
+    world.configure(world.document(secondaryTargets=targets))
+    assert into_closed_pipe("verify", "--all", "--config", str(world.config), "-o", output).code == 6
+
+
+def test_watching_ends_when_its_reader_leaves():
+    program = (
+        "from bao_backup.cli.commands.manager.status import poll_and_show, write_out;"
+        "poll_and_show(str, write_out, str, interval=0, redraw=False)"
+    )
+    reading, writing = os.pipe()
+    os.close(reading)
+    with open(writing, "wb") as pipe:
+        done = subprocess.run([sys.executable, "-c", program], stdout=pipe, timeout=60 * SLOWER, check=False)
+    assert done.returncode == 0
 
 
 @pytest.mark.parametrize("closed", [1, 2])

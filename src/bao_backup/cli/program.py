@@ -33,10 +33,10 @@ from bao_backup.host.signals import handling_interrupts
 from bao_backup.terminal.errors import stderr_is_terminal
 from bao_backup.terminal.output import (
     completing_hints,
-    discard_output,
     print_error,
     use_non_blocking_paths,
     write_err,
+    write_out,
 )
 from bao_backup.terminal.warnings import current_target
 
@@ -144,7 +144,7 @@ def _print_version(context: click.Context, _: click.Parameter, wanted: bool) -> 
         from bao_backup.cli.commit import commit
 
         commit_id = commit()
-        click.echo(f"{PROGRAM_NAME}, version {__version__}" + (f" (commit {commit_id})" if commit_id else ""))
+        write_out(f"{PROGRAM_NAME}, version {__version__}" + (f" (commit {commit_id})" if commit_id else ""))
         context.exit()
 
 
@@ -185,12 +185,8 @@ def run_command_line(arguments: list[str]) -> int:
         except NoArgsIsHelpError as error:
             if not arguments and is_operator_job(os.environ):
                 return print_error(operator_job_error())
-            click.echo(short_help(error.ctx), err=True)
+            write_err(short_help(error.ctx))
             return 1
-        except BrokenPipeError:
-            # The reader of our output has closed the pipe.
-            discard_output()
-            return 0
         except Exception as error:  # noqa: BLE001 - the last place to replace a traceback by a message
             redact_error_filenames(error)
             if isinstance(error, click.ClickException) and stderr_is_terminal():

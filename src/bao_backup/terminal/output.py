@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import shutil
 import sys
+import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
@@ -35,6 +36,8 @@ from bao_backup.terminal.warnings import WARNING_PREFIX, filter_message
 _COLLECTED_JSON: ContextVar[list[Any] | None] = ContextVar("collected JSON", default=None)
 _HINT_COMPLETER: ContextVar[Callable[[str], str]] = ContextVar("completes the commands in hints", default=str)
 _PATH_CHECK_TIMEOUT = 2.0
+#: Set once standard output cannot be written. Only a command whose sole work is to print ends then.
+OUTPUT_DISCARDED = threading.Event()
 
 
 class NonBlockingPath(click.Path):
@@ -99,24 +102,25 @@ def _write_exactly(text: str | bytes, *, colour: bool | None = True) -> None:
     """Print a line on standard output, or bytes as they are. A closed standard output is ignored.
 
     `colour` says whether escape codes stay. None means only on a terminal.
-    Raises BrokenPipeError if the reader has closed the pipe, InternalError if writing fails.
+    If the reader has closed the pipe, the work goes on without output. Other errors raise InternalError.
     """
     try:
         click.echo(text, nl=isinstance(text, str), color=colour)
     except BrokenPipeError:
-        raise
+        _discard_output()
     except OSError as error:
-        discard_output()
+        _discard_output()
         why = describe_os_error(error)
-        hint = "check where the output is redirected; the command itself has finished its work"
+        hint = "check where the output is redirected; what the command has done so far is not undone"
         raise InternalError("write to standard output", why, hint=hint) from error
 
 
-def discard_output() -> None:
+def _discard_output() -> None:
     """Discard the rest of standard output, so that Python does not fail when it exits."""
     devnull = os.open(os.devnull, os.O_WRONLY)
     os.dup2(devnull, sys.stdout.fileno())
     os.close(devnull)
+    OUTPUT_DISCARDED.set()
 
 
 @contextmanager

@@ -47,7 +47,6 @@ from bao_backup.executor.targets.backup import TargetLog, run_backups
 from bao_backup.flows.backup.run import RetryPolicy
 from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
 from bao_backup.terminal.output import (
-    discard_output,
     output_option,
     print_error,
     print_json,
@@ -226,12 +225,8 @@ def _find_restoring_user(state: Path, read_lock: Callable[[], str]) -> str:
 
 
 def _print_backup_result(result: Result, output: str) -> None:
-    """Print the result. A closed output does not change the outcome of the run."""
-    try:
-        if output == "json":
-            print_json(result)
-        elif result.succeeded:
-            duration = humanize_duration(result.finished - result.started)
-            write_out(f"{result.key}\n{format_size(result.size)} in {duration}, sha256 {result.sha256}")
-    except BrokenPipeError:
-        discard_output()
+    if output == "json":
+        print_json(result)
+    elif result.succeeded:
+        duration = humanize_duration(result.finished - result.started)
+        write_out(f"{result.key}\n{format_size(result.size)} in {duration}, sha256 {result.sha256}")

@@ -22,6 +22,7 @@ from bao_backup.cli.aliases import describe_aliases
 from bao_backup.cli.command_table import COMMANDS, COMMANDS_BY_TASK, COMMON_COMMANDS
 from bao_backup.cli.help.options import OptionHelp, describe_option
 from bao_backup.cli.printed_commands import PROGRAM
+from bao_backup.terminal.output import write_out
 
 #: The short help shows as many examples as fit into this height.
 SCREEN_LINES = 30
@@ -88,9 +89,9 @@ SECTIONS = {
 SECTION_BY_OPTION = {name: title for title, names in SECTIONS.items() for name in names.split()}
 
 
-def _print_short_help(context: click.Context, _: click.Parameter, wanted: bool) -> None:
+def _print_help(context: click.Context, option: click.Parameter, wanted: bool) -> None:
     if wanted and not context.resilient_parsing:
-        click.echo(short_help(context))
+        write_out(short_help(context) if option is _SHORT_HELP_OPTION else context.get_help())
         context.exit()
 
 
@@ -100,7 +101,7 @@ _SHORT_HELP_OPTION = click.Option(
     is_eager=True,
     expose_value=False,
     allow_from_autoenv=False,
-    callback=_print_short_help,
+    callback=_print_help,
     help="Show the short help.",
 )
 
@@ -139,6 +140,7 @@ def _params_with_short_help(command: click.Command, context: click.Context) -> l
     *parameters, full_help = type(command).get_params(command, context)
     if isinstance(full_help, click.Option):
         full_help.help = "Show the full help."
+        full_help.callback = _print_help  # click's own fails on a closed pipe
     return [*parameters, _SHORT_HELP_OPTION, full_help]
 
 

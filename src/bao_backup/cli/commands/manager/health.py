@@ -44,7 +44,7 @@ from bao_backup.flows.catalog.unmanaged import read_cluster_id
 from bao_backup.flows.storage.read import map_concurrently
 from bao_backup.host.blocking import call_with_timeout
 from bao_backup.ports import Store
-from bao_backup.terminal.output import discard_output, output_option, print_error, print_result
+from bao_backup.terminal.output import output_option, print_error, print_result
 
 EPILOG = """\b
 Examples:
@@ -434,13 +434,10 @@ def _print_verdict(
     findings: Sequence[Finding] = (),
     clusters: Sequence[_Cluster] = (),
 ) -> int:
-    """Print the verdict and return its exit code, even if the output pipe is closed."""
+    """Print the verdict and return its exit code."""
     message = one_line(summary)
     fields = {"status": verdict.name, "exitCode": verdict.value, "message": message}
     # Nagios-compatible systems treat everything after a | as performance data.
     line = f"{verdict.name}: {message.replace('|', '/')}"
-    try:
-        print_result(output, line, {**fields, "findings": findings, "clusters": clusters})
-    except BrokenPipeError:
-        discard_output()
+    print_result(output, line, {**fields, "findings": findings, "clusters": clusters})
     return verdict.value

@@ -42,6 +42,7 @@ from bao_backup.core.reconcile.restore.warnings import status_warnings
 from bao_backup.core.values import Value
 from bao_backup.host.signals import until_interrupted
 from bao_backup.terminal.output import (
+    OUTPUT_DISCARDED,
     output_option,
     print_error,
     print_json,
@@ -396,7 +397,7 @@ def poll_and_show(
     interval: float,
     redraw: bool,
 ) -> None:
-    """Call `fetch` every `interval` seconds and show the result, until Ctrl-C.
+    """Call `fetch` every `interval` seconds and show the result, until Ctrl-C or until its reader leaves.
 
     With `redraw`, each result replaces the screen. Otherwise it is only shown if its `change_key` differs. An
     error of the first call is raised; later ones are printed.
@@ -404,7 +405,7 @@ def poll_and_show(
     result: T | BaoBackupError = fetch()
     previous_key: object = None
     with until_interrupted():
-        while True:
+        while not OUTPUT_DISCARDED.is_set():
             key = result.message if isinstance(result, BaoBackupError) else change_key(result)
             if redraw:
                 click.clear()

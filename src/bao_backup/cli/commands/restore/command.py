@@ -32,7 +32,6 @@ from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX
 from bao_backup.executor.restore import RestoreOutcome, RestorePorts, run_restore
 from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.terminal.output import (
-    discard_output,
     output_option,
     print_error,
     print_json,
@@ -296,18 +295,14 @@ def _run(
 
 
 def _print_outcome(outcome: RestoreOutcome, lines: Sequence[str], output: str, *, dry_run: bool) -> None:
-    """Print the result. A closed output does not change the outcome of the restore."""
-    try:
-        if output == "json" and dry_run:
-            plan = build_restore_plan(outcome.plan) if outcome.plan else None
-            print_json({"dryRun": True, **msgspec.to_builtins(outcome.result), "plan": plan})
-        elif output == "json":
-            print_json(outcome.result)
-        elif outcome.error is None and lines:
-            write_out("\n".join(lines))
-            return
-    except BrokenPipeError:
-        discard_output()
+    if output == "json" and dry_run:
+        plan = build_restore_plan(outcome.plan) if outcome.plan else None
+        print_json({"dryRun": True, **msgspec.to_builtins(outcome.result), "plan": plan})
+    elif output == "json":
+        print_json(outcome.result)
+    elif outcome.error is None and lines:
+        write_out("\n".join(lines))
+        return
     for line in lines:
         print_lines(line)
 
