@@ -108,14 +108,16 @@ class Crontab:
     def backup(self):
         """Run the backup job, and check that the open alerts match the state of each target that it tried."""
         code, alive = self.run("backup"), self.hook.status == 200
-        assert bool(code) == (self.denied or not (self.works(PRIMARY) or self.works(SPARE)))
-        if not code:
+        stored = code in {0, 10}
+        assert stored == (not self.denied and (self.works(PRIMARY) or self.works(SPARE)))
+        if stored:
+            assert code or all(self.works(name) or name in self.left for name in TARGETS)
             self.emptied |= self.created - self.left
         if not alive:
             return
-        assert self.ping_fails == bool(code)
-        self.expect("BackupFailing", "", bool(code))
-        if not code:
+        assert self.ping_fails == (not stored)
+        self.expect("BackupFailing", "", not stored)
+        if stored:
             self.expect("PrimaryTargetFailing", "", not self.works(PRIMARY))
             self.expect("CopyFailed", OFFSITE, OFFSITE not in self.left and not self.works(OFFSITE))
             if self.works(PRIMARY):

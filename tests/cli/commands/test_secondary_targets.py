@@ -73,13 +73,13 @@ def test_a_secondary_prunes_in_batches_and_its_pruned_backups_are_not_copied_aga
 def test_a_fallback_takes_the_backup_and_a_notification_fires_until_the_primary_is_back(
     command, world, configure
 ):
-    """The run exits 0. The other targets get the backup as soon as they can."""
+    """The run exits 10. The other targets get the backup as soon as they can."""
     configure(plain={}, offsite={"fallback": True})
     world.target.rmdir()
     with Hook() as hook:
         answer = command("backup", "-o", "json", "--notify", hook.address)
         key = answer.json["key"]
-        assert (answer.code, answer.json["target"], backups(world, "offsite")) == (0, "offsite", {key})
+        assert (answer.code, answer.json["target"], backups(world, "offsite")) == (10, "offsite", {key})
         assert "warning: the target primary failed" in answer.err
         assert backups(world, "plain") == {key}
         assert hook.notifications() == [("firing", "PrimaryTargetFailing", "default/prod")]
@@ -96,7 +96,7 @@ def test_an_unavailable_secondary_does_not_fail_the_backup_and_catches_up_later(
     (world.folder / "dead").rmdir()
     with Hook() as hook:
         answer = command("backup", "-o", "json", "--notify", hook.address)
-    assert (answer.code, [each["name"] for each in answer.json["failedTargets"]]) == (0, ["dead"])
+    assert (answer.code, [each["name"] for each in answer.json["failedTargets"]]) == (10, ["dead"])
     assert (hook.notifications(), len(backups(world, "alive"))) == (
         [("firing", "CopyFailed", "default/prod")],
         1,
@@ -161,7 +161,7 @@ def test_health_counts_a_fallbacks_backup_as_recent_and_warns_of_each_failing_ta
     configure(plain={}, offsite={"fallback": True})
     world.target.rmdir()
     assert health() == (3, set())
-    assert command("backup").code == 0
+    assert command("backup").code == 10
     failing = (1, {("PrimaryTargetFailing", "")})
     assert health() == failing
     world.target.mkdir()

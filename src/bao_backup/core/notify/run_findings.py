@@ -56,7 +56,7 @@ def run_findings(run: RunReport) -> Iterator[Finding]:
     finished = run.result.finished
     results = {run.selected_target: run.result} if command == "backup" else run.target_results
     for name, result in results.items():
-        if result.exit_code:
+        if not result.succeeded:
             work = _describe_work(command, name)
             code = FAILURE_CODE_BY_COMMAND[command]
             yield failure_finding(

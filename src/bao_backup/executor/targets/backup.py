@@ -15,12 +15,9 @@ from msgspec.structs import replace
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.documents.secondary_targets import PRIMARY
-from bao_backup.core.errors.base import (
-    DeadlineError,
-    InterruptedRunError,
-    wrap_if_unexpected,
-)
+from bao_backup.core.errors.base import wrap_if_unexpected
 from bao_backup.core.run.outcome import Result, TargetFailure
+from bao_backup.core.run.partial_success import judge_stored_backup
 from bao_backup.core.run.result import build_failure_result, may_be_target_failure
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.executor.backup import Ports, RunOutcome, execute_backup
@@ -102,7 +99,8 @@ def _back_up_and_copy(
 ) -> RunOutcome:
     """Back up into the first target that works, then copy the backup to the others.
 
-    Each attempt and each copy has its own deadline. Once a target has the backup, failures are only warnings.
+    Each attempt and each copy has its own deadline. Once a target has the backup, a failure makes the run a
+    partial success.
     """
     targets.names.extend({**runs.backups, **runs.copies})
     outcomes: dict[str, RunOutcome] = {}
@@ -144,9 +142,8 @@ def _back_up_and_copy(
             loss=result.loss or copied.loss,
             forked=result.forked or copied.forked,
         )
-    return RunOutcome(
-        replace(result, failed_targets=tuple(failures), warnings=(*warnings, *result.warnings)), None
-    )
+    result = replace(result, failed_targets=tuple(failures), warnings=(*warnings, *result.warnings))
+    return RunOutcome(*judge_stored_backup(result))
 
 
 def _with_retries_due(runs: SlotRuns, targets: TargetLog) -> SlotRuns:
@@ -184,10 +181,9 @@ def _copy_all(
         }
         copy = partial(_run_copy, run, runs.fallbacks.get(source), others, started, context, environment)
         try:
+            context.cancellation.raise_if_cancelled()
             result = context.cancellation.wait_for(copy)
         except Exception as error:  # noqa: BLE001 - the backup has succeeded, and the next target waits
-            if isinstance(error, InterruptedRunError) and not isinstance(error, DeadlineError):
-                return
             cause = wrap_if_unexpected("copy", error)
             result = build_failure_result(cause, started=started, finished=context.clock.now())
             failed_targets.add(name)

@@ -43,6 +43,7 @@ from bao_backup.core.notify.run_resolution import (
     classify_absence_after_run,
     update_job_notes,
 )
+from bao_backup.core.run.partial_success import failed_guarantees
 from bao_backup.core.targets.emptied import is_primary_emptied
 from bao_backup.flows.notify.saved_ledger import SavedLedger
 from bao_backup.ports import Clock
@@ -138,14 +139,16 @@ class RunNotifications:
         if self._receiver_names:
             self._update_ledger(run, cluster, current)
         notices = tuple(build_notice(key.cluster, finding) for key, (finding, _) in current.items())
+        # If no other receiver can be told what failed after the backup, the ping has to tell.
+        is_unreported = not without_pings(self._notifiers) and failed_guarantees(run.result)
+        has_failed = not run.result.succeeded or is_unreported
 
         def ping(alarms: tuple[Notice, ...] = ()) -> None:
             self._start_ping.join()
             if not self._ledger.store_error:  # a disk that hangs would delay the ping for each ledger
                 alarms += tuple(self._other_outage_notices(other_stores))
             self._send_ping(
-                MessageKind.FAILURE if run.result.exit_code or alarms else MessageKind.SUCCESS,
-                alarms + notices,
+                MessageKind.FAILURE if has_failed or alarms else MessageKind.SUCCESS, alarms + notices
             )
 
         if run.result.succeeded and (self._ledger.outages or self._ledger.store_error):
