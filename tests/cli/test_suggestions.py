@@ -8,7 +8,6 @@ from datetime import UTC, datetime
 import pytest
 from tests.cli.test_aliases import every_command
 
-from bao_backup.cli.commands.manager.status import _message_without_remedy
 from bao_backup.cli.printed_commands import options_by_name
 from bao_backup.cli.program import COMMANDS
 from bao_backup.cli.usage import COMMAND_HINTS, OPTION_HINTS
@@ -94,4 +93,4 @@ def test_status_omits_a_hint_from_the_message_only_if_the_remedy_repeats_it(reme
     """The hint would otherwise appear twice, since the remedy is shown below the message."""
     message = "1 backup failed; the token is unknown; replace the token; log in"
     finding = build_finding(Code.BACKUP_FAILING, datetime(2026, 1, 1, tzinfo=UTC), message, remedy=remedy)
-    assert _message_without_remedy(finding) == shown
+    assert finding.message_without_remedy == shown

@@ -214,6 +214,15 @@ class Finding(Value, frozen=True, kw_only=True):
         """Whether the finding's severity is critical."""
         return self.severity is Severity.CRITICAL
 
+    @property
+    def message_without_remedy(self) -> str:
+        """The message without its trailing hint, if the remedy repeats that hint."""
+        clauses = self.message.split("; ")
+        for count in range(1, len(clauses)):
+            if self.remedy.startswith("; ".join(clauses[count:])):
+                return "; ".join(clauses[:count])
+        return self.message
+
 
 def build_finding(
     code: Code,

@@ -342,15 +342,6 @@ def _cluster_json(cluster: ClusterView, findings: tuple[Finding, ...]) -> dict[s
     }
 
 
-def _message_without_remedy(finding: Finding) -> str:
-    """Return the finding's message without its trailing hint, if the remedy repeats that hint."""
-    clauses = finding.message.split("; ")
-    for count in range(1, len(clauses)):
-        if finding.remedy.startswith("; ".join(clauses[count:])):
-            return "; ".join(clauses[:count])
-    return finding.message
-
-
 def _cluster_row(cluster: ClusterView, findings: tuple[Finding, ...], fleet: Fleet) -> tuple[str, ...]:
     status = cluster.status
     state = summarize_state(status, findings, fleet.findings)
@@ -366,7 +357,7 @@ def _cluster_row(cluster: ClusterView, findings: tuple[Finding, ...], fleet: Fle
         "Unknown": "the manager has no Role in its namespace" if unmanaged else "",
         "Waiting": "for the first scheduled backup; `list` also shows manual backups",
     }.get(state, "")
-    why = [f"{finding.code}: {_message_without_remedy(finding)}" for finding in findings]
+    why = [f"{finding.code}: {finding.message_without_remedy}" for finding in findings]
     if activity and not any(activity in f"{finding.code}: {finding.message}" for finding in findings):
         why.insert(0, activity)
     if pending := find_pending_pods_condition(status):
