@@ -16,16 +16,22 @@ from typing import Any
 from tests.harness.debian import require
 from tests.harness.errors import HarnessError
 
-DESKTOP, PHONE = 1200, 375
+DESKTOP, PHONE = 1200, 320
 #: Seconds to wait for a response, long enough for a busy machine.
 TIMEOUT = 120
 _FLAGS = (
     *("--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--hide-scrollbars"),
     *("--disable-background-networking", "--disable-component-update", "--disable-sync"),
     *("--no-proxy-server", "--disable-dev-shm-usage", "--remote-debugging-pipe"),
+    "--disable-features=BackForwardCacheMemoryControls",
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
 )
-_KEYS = {"Tab": {"windowsVirtualKeyCode": 9}, "Enter": {"windowsVirtualKeyCode": 13, "text": "\r"}}
+_KEYS = {
+    "Tab": {"key": "Tab", "windowsVirtualKeyCode": 9},
+    "Enter": {"key": "Enter", "windowsVirtualKeyCode": 13, "text": "\r"},
+    "Ctrl+C": {"key": "c", "windowsVirtualKeyCode": 67, "modifiers": 2},
+    "Ctrl+V": {"key": "v", "windowsVirtualKeyCode": 86, "modifiers": 2},
+}
 
 
 class Tab:
@@ -68,6 +74,16 @@ class Tab:
             if error := self.call("Page.navigate", url=url).get("errorText"):
                 raise HarnessError(f"Chromium could not open {url}: {error}")
 
+    def go_back(self) -> None:
+        """Press the Back button, and wait for the previous page."""
+        history = self.call("Page.getNavigationHistory")
+        self.events.clear()
+        self.call(
+            "Page.navigateToHistoryEntry", entryId=history["entries"][history["currentIndex"] - 1]["id"]
+        )
+        while not self.reported("Page.frameNavigated"):
+            self._read()
+
     @contextmanager
     def loading(self) -> Iterator[None]:
         """On leaving the block, wait until the page that was requested in it has loaded."""
@@ -93,9 +109,18 @@ class Tab:
         return [" ".join(text.split()) for text in found]
 
     def press(self, key: str) -> None:
-        """Press Tab or Enter."""
+        """Press Tab, Enter, Ctrl+C or Ctrl+V."""
         for kind in ("keyDown", "keyUp"):
-            self.call("Input.dispatchKeyEvent", type=kind, key=key, **_KEYS[key])
+            self.call("Input.dispatchKeyEvent", type=kind, **_KEYS[key])
+
+    def tab_to(self, selector: str) -> None:
+        """Press Tab until an element that matches the selector has a visible focus."""
+        for _ in range(15):
+            self.press("Tab")
+            if self.value(f"document.activeElement.matches({json.dumps(selector)})"):
+                assert self.value("getComputedStyle(document.activeElement).outlineStyle") == "solid"
+                return
+        raise HarnessError(f"the keyboard does not reach {selector}")
 
     def photograph(self, picture: Path, most: int = 10_000) -> None:
         """Save a screenshot of the page, cropped to a height of `most` pixels."""

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
-from demo.fleet import cluster, clusters, showing
-from tests.harness.chromium import DESKTOP, PHONE, Tab, chromium
+from demo.fleet import cluster, clusters, deliveries, showing
+from tests.harness.chromium import DESKTOP, PHONE, Tab
 
 from bao_backup.core.attestations.predicates import DrilledBackup
 from bao_backup.core.attestations.statement import AttestationKind
@@ -44,13 +43,6 @@ FAINT = """
 """
 
 
-@pytest.fixture(scope="module")
-def tab() -> Iterator[Tab]:
-    """One browser for all tests."""
-    with chromium() as browser:
-        yield browser
-
-
 def check(tab: Tab, url: str, hostile: int) -> None:
     """Check that the page shows the hostile text `hostile` times, as plain text, and loads nothing else.
 
@@ -58,7 +50,8 @@ def check(tab: Tab, url: str, hostile: int) -> None:
     """
     for width, dark, background in ((DESKTOP, False, "rgb(245, 246, 248)"), (PHONE, True, "rgb(17, 21, 28)")):
         tab.open(url, width=width, dark=dark)
-        assert tab.texts("script, img, iframe, link, [onerror], [style]") == []
+        assert tab.texts("body script, img, iframe, link, [onerror], [style]") == []
+        assert len(tab.texts("script")) == (0 if url.startswith("file:") else 1)
         (text,) = tab.texts("body")
         assert (text.count(TEXT), text.count("\u202e")) == (hostile, 0)
         assert tab.value("getComputedStyle(document.body).backgroundColor") == background
@@ -92,9 +85,9 @@ def test_the_status_page_shows_hostile_markup_as_plain_text(tab: Tab) -> None:
         health.report(
             "test", [build_finding(Code.RECEIVER_FAILING, NOW, HOSTILE, remedy=HOSTILE, subject=HOSTILE)]
         )
-        check(tab, url, 8)
+        check(tab, url, 10)
         link = tab.value("document.querySelector('tbody a').href")
-        check(tab, f"{url}?q={link.rpartition('=')[2]}", 8)
+        check(tab, f"{url}?q={link.rpartition('=')[2]}", 10)
         assert tab.value("document.querySelector('input').value").strip() == TEXT
         check(tab, link, 14)  # the three in the command are escaped for the shell
         assert tab.value("document.title").count(TEXT) == 2
@@ -133,25 +126,16 @@ def test_the_report_page_shows_hostile_markup_from_the_store_as_plain_text(tab: 
 
 
 def test_the_keyboard_alone_leads_from_the_fleet_page_to_a_clusters_charts(tab: Tab) -> None:
-    """The user filters the fleet and opens a cluster. The focus is visible, and the pages have no scripts."""
-
-    def tab_to(selector: str) -> None:
-        for _ in range(15):
-            tab.press("Tab")
-            if tab.value(f"document.activeElement.matches('{selector}')"):
-                assert tab.value("getComputedStyle(document.activeElement).outlineStyle") == "solid"
-                return
-        pytest.fail(f"the keyboard does not reach {selector}")
-
+    """The user filters the fleet and opens a cluster. The focus is visible."""
     with showing(clusters()) as (url, _):
         check(tab, url, 0)
         assert tab.texts("tbody .badge") == ["Critical", "Warning", "Healthy", "Healthy", "Healthy"]
-        tab_to("input")
+        tab.tab_to("input")
         tab.call("Input.insertText", text="Vault")
         with tab.loading():
             tab.press("Enter")
         assert tab.texts("tbody a") == ["staging/vault", "payments/vault"]
-        tab_to("tbody a")
+        tab.tab_to("tbody a")
         with tab.loading():
             tab.press("Enter")
         assert tab.texts("h1") == ["staging/vault Critical"]
@@ -183,3 +167,20 @@ def test_an_events_long_reason_stays_on_one_line_on_desktop_and_phone(tab: Tab) 
         for width in (DESKTOP, PHONE):
             tab.open(link, width=width)
             assert tab.value(count_lines) == 1
+
+
+def test_the_pages_fit_a_phone_and_label_the_slots_values(tab: Tab) -> None:
+    """The filter has all its tabs, and no element reaches beyond the screen or is cut off."""
+    overflowing = """[...document.querySelectorAll('body :not(.slots *)')].filter(e =>
+      e.getBoundingClientRect().right > innerWidth || e.clientWidth && e.scrollWidth > e.clientWidth + 1
+    ).map(e => e.outerHTML.slice(0, 80))"""
+    labels = """[...document.querySelector('details tbody tr').cells].map(e =>
+      getComputedStyle(e, '::before').content)"""
+    waiting = cluster("a/new", last_backup_time=None, first_seen=NOW)
+    with showing([*clusters(), waiting]) as (url, health):
+        health.deliveries = deliveries(health)
+        for path in ("", "cluster?namespace=staging&name=vault", "cluster?namespace=payments&name=vault"):
+            tab.open(url + path, width=PHONE)
+            tab.value("document.querySelector('summary')?.click()")
+            assert tab.value(overflowing) == []
+        assert tab.value(labels)[1:] == ['"Result"', '"Size"', '"Duration"']

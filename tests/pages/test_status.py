@@ -130,6 +130,15 @@ def test_a_cluster_without_a_backup_keeps_the_headline_from_being_green(conditio
     assert "bao-backup restore" not in own
 
 
+def test_the_fleet_page_shows_the_cause_of_each_finding() -> None:
+    with showing([cluster("a/b", failures=3)]) as (url, health):
+        (failing,) = health.fleet().clusters
+        text = html.unescape(re.sub("<[^>]*>", "", get(url).partition("</thead>")[2]))
+    assert len(failing.findings) == 2
+    assert all(f"{each.code}: {each.message}" in text for each in failing.findings)
+    assert "all 3 are sealed" in text
+
+
 def test_a_cluster_of_unknown_state_is_not_shown_as_healthy() -> None:
     """The cluster has no backup yet, and the manager cannot write statuses.
 

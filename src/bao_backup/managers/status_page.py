@@ -18,7 +18,7 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
 from bao_backup.managers.http import Request, Response, is_loopback
 from bao_backup.managers.logs import LineLog
-from bao_backup.pages.rendering import CONTENT_SECURITY_POLICY
+from bao_backup.pages.rendering import LIVE_POLICY
 from bao_backup.pages.status import STATES, Event, Filter, cluster_page, fleet_page, notice_page
 
 #: How many events a cluster's page shows.
@@ -27,7 +27,7 @@ MAX_SHOWN_EVENTS = 10
 MAX_RECORDED_CLUSTERS = 20_000
 _MAX_MESSAGE_LENGTH = 1000
 _HEADERS = (
-    f"Content-Security-Policy: {CONTENT_SECURITY_POLICY}; frame-ancestors 'none'",
+    f"Content-Security-Policy: {LIVE_POLICY}; frame-ancestors 'none'",
     "X-Content-Type-Options: nosniff",
     "Referrer-Policy: no-referrer",
     "Cache-Control: no-store",

@@ -1,4 +1,4 @@
-"""Renders the templates. Every value is escaped, and pages load no resources and run no scripts."""
+"""Renders the templates. Every value is escaped, and pages load no other resources."""
 
 from __future__ import annotations
 
@@ -17,12 +17,18 @@ from bao_backup.core.errors.base import printable
 from bao_backup.core.formatting import format_age, format_count, format_size, format_time, humanize_duration
 
 _STYLE = files(__package__).joinpath("templates/style.css").read_text(encoding="utf-8")
-_STYLE_DIGEST = b64encode(sha256(_STYLE.encode()).digest()).decode()
+_SCRIPT = files(__package__).joinpath("templates/refresh.js").read_text(encoding="utf-8")
 _TIMESTAMP_PATTERN = re.compile(r"((?<![\w/-])\d{4}-\d\d-\d\d(?: \d\d:\d\d:\d\dZ)?(?![\w-]))")
+
+
+def _hash_source(text: str) -> str:
+    return f"'sha256-{b64encode(sha256(text.encode()).digest()).decode()}'"
+
+
 #: Allows only the inline style sheet, and the filter's form.
-CONTENT_SECURITY_POLICY = (
-    f"default-src 'none'; style-src 'sha256-{_STYLE_DIGEST}'; base-uri 'none'; form-action 'self'"
-)
+_POLICY = f"default-src 'none'; style-src {_hash_source(_STYLE)}; base-uri 'none'; form-action 'self'"
+#: For the status page: also allows the inline script, and its requests for the page.
+LIVE_POLICY = f"{_POLICY}; script-src {_hash_source(_SCRIPT)}; connect-src 'self'"
 
 
 def render(template: str, **values: object) -> str:
@@ -50,8 +56,13 @@ def _environment() -> Environment:
         "size": format_size,
         "time": format_time,
     }
-    style = Markup(_STYLE)  # noqa: S704 - a file of this package
-    environment.globals.update(style=style, policy=CONTENT_SECURITY_POLICY, version=__version__)
+    environment.globals.update(
+        style=Markup(_STYLE),  # noqa: S704 - a file of this package
+        script=Markup(_SCRIPT),  # noqa: S704 - a file of this package
+        policy=_POLICY,
+        live_policy=LIVE_POLICY,
+        version=__version__,
+    )
     return environment
 
 
