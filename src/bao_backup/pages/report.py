@@ -19,7 +19,7 @@ from bao_backup.core.report.formatting import (
     format_check_result,
     summary_rows,
 )
-from bao_backup.core.report.report import REPORTED_KINDS, Report
+from bao_backup.core.report.report import REPORTED_KINDS, Report, ReportedBackup
 from bao_backup.pages.charts import percent_elapsed
 from bao_backup.pages.rendering import render
 
@@ -92,10 +92,8 @@ def _build_tables(report: Report) -> list[tuple[str, Sequence[str], int, Sequenc
     gets its own line below the row.
     """
     checks = report.checks
-    backup_rows = []
-    for backup in report.backups:
-        *leading_cells, why = backup_row(backup)
-        backup_rows.append((*leading_cells, backup.sha256, why))
+    short_columns = _BACKUP_COLUMNS.index("Key")
+    good_deleted = [backup for backup in report.deleted if backup.good]
     check_rows = [
         (
             format_time(check.time),
@@ -110,10 +108,19 @@ def _build_tables(report: Report) -> list[tuple[str, Sequence[str], int, Sequenc
         if not (backup.deleted and check.kind is AttestationKind.VERIFIED and check.passed)
     ]
     return [
-        ("Backups", _BACKUP_COLUMNS, _BACKUP_COLUMNS.index("Key"), backup_rows),
+        ("Backups", _BACKUP_COLUMNS, short_columns, _backup_rows(report.backups)),
         ("Checks", _CHECK_COLUMNS, _CHECK_COLUMNS.index("Backup"), check_rows),
+        ("Deleted backups that were good", _BACKUP_COLUMNS, short_columns, _backup_rows(good_deleted)),
         *((title, columns, len(columns), rows) for title, columns, rows in extra_tables(report)),
     ]
+
+
+def _backup_rows(backups: Iterable[ReportedBackup]) -> list[tuple[str, ...]]:
+    rows = []
+    for backup in backups:
+        *leading_cells, why = backup_row(backup)
+        rows.append((*leading_cells, backup.sha256, why))
+    return rows
 
 
 def _timeline_marks(report: Report, results: Iterable[tuple[datetime, bool]]) -> list[_TimelineMark]:

@@ -199,3 +199,26 @@ def test_each_report_format_shows_a_bad_backup_before_and_after_its_deletion(
     assert_shown("backups")
     assert command(*(["prune"] if removal == "prune" else ["discard", key, "--yes"])).code == 0
     assert_shown("deleted")
+
+
+@pytest.mark.parametrize(("fate", "met"), [("pruned", 3), ("damaged", 1), ("discarded", 1)])
+def test_the_checks_of_a_backup_meet_the_objectives_unless_it_later_proved_damaged(
+    command: Command, world: World, since: str, fate: str, met: int
+) -> None:
+    """The objective for the backup's age is met throughout. A table names each backup that is counted."""
+    objectives = {"maxAge": f"{ALL_DAYS}d", "maxVerifyAge": "1d", "maxDrillAge": "1d"}
+    world.configure(world.document(objectives=objectives, retention={"maxCount": 1}))
+    keys = [backup["key"] for backup in command("report", "--since", since, "-o", "json").json["backups"]]
+    drilled = keys[-1]
+    assert command("verify", drilled).code == 0
+    if fate == "pruned":
+        assert command("prune").code == 0
+    else:
+        flip(world.target / drilled, -20)
+        assert command("verify", drilled).code == 6
+    if fate == "discarded":
+        assert command("discard", drilled, "--yes").code == 0
+    assert (world.target / drilled).exists() == (fate == "damaged")
+    texts = Page(command("report", "--since", since, "--output", "html").out).texts
+    assert texts.count("Met") == met
+    assert all(key in "".join(texts) for key in keys)

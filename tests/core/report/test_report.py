@@ -93,3 +93,22 @@ def test_a_backup_from_before_the_period_counts_as_drilled_but_not_as_taken() ->
     )
     assert (counted.taken, counted.good) == (2, 1)
     assert (counted.verified, counted.opened, counted.drilled, counted.failed) == (1, 0, 1, 1)
+
+
+@pytest.mark.parametrize(
+    ("history", "valid"),
+    [
+        ("verified drilled", "verified drilled"),
+        ("verified -verified", ""),
+        ("verified -drilled", ""),
+        ("drilled -verified verified", "verified"),
+        ("-verified verified -verified", ""),
+    ],
+)
+def test_a_check_counts_unless_its_backup_failed_a_later_one(history: str, valid: str) -> None:
+    """A minus marks a failed check."""
+    checks = (
+        ReportedCheck(kind=AttestationKind(word.lstrip("-")), time=SINCE + day * DAY, passed=word[0] != "-")
+        for day, word in enumerate(history.split())
+    )
+    assert [check.kind for check in backup(10, *checks).valid_checks] == valid.split()

@@ -274,9 +274,8 @@ def _objective_rows(report: Report, document: OpenBaoCluster | None) -> Iterator
 
 
 def _last_passed_time(report: Report, kind: AttestationKind) -> datetime | None:
-    return max(
-        (check.time for _, check in report.checks if check.kind is kind and check.passed), default=None
-    )
+    checks = (check for backup in (*report.backups, *report.deleted) for check in backup.valid_checks)
+    return max((check.time for check in checks if check.kind is kind), default=None)
 
 
 def _gap_remarks(report: Report, objective: ObjectiveRow) -> Iterator[str]:

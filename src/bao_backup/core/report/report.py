@@ -69,6 +69,12 @@ class ReportedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
         """Whether the backup's state is unknown, because its receipt or signature is archived."""
         return self.why == RECEIPT_ARCHIVED
 
+    @property
+    def valid_checks(self) -> list[ReportedCheck]:
+        """The checks that the backup passed after its last failed check of any kind."""
+        failures = [check.time for check in self.findings if not check.passed]
+        return [check for check in self.findings if all(check.time > failure for failure in failures)]
+
 
 class RejectedAttestation(Value, frozen=True, kw_only=True):
     """An attestation that is invalid or untrusted, and does not count."""
@@ -166,7 +172,7 @@ class Report(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 def merge_checks(backup: ReportedBackup, other: ReportedBackup) -> ReportedBackup:
     """Return `backup` with the checks from another record of the same backup added."""
-    checks = {(check.time, check.kind): check for check in (*other.findings, *backup.findings)}
+    checks = {(check.time, check.kind, check.passed): check for check in (*other.findings, *backup.findings)}
     return replace(backup, findings=tuple(checks[key] for key in sorted(checks)))
 
 

@@ -53,8 +53,12 @@ def find_last_drill(
 def _newest_attestations(
     backups: Iterable[StoredBackup], kind: AttestationKind, now: datetime
 ) -> list[AttestationName]:
-    """Return the names of the few newest attestations of this kind, newest first, except future ones."""
-    keys = (key for backup in backups for key in backup.attestations if f".{kind}-" in key)
+    """Return the names of the few newest attestations of this kind, newest first.
+
+    Future ones do not count, nor do those of a backup that has since proved damaged.
+    """
+    intact = (backup for backup in backups if not backup.damaged)
+    keys = (key for backup in intact for key in backup.attestations if f".{kind}-" in key)
     names = [name for name in reversed(parse_attestation_keys(keys, {kind})) if name.moment <= now]
     return names[:_MAX_ATTESTATIONS_READ]
 

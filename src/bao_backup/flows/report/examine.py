@@ -140,10 +140,13 @@ class Examiner:
                 rejected.append(RejectedAttestation(key=attestation_key(*name), why=error.why))
         if backup.damaged and damage_checks and damage_checks[-1].kind is not AttestationKind.VERIFIED:
             why = "it is marked as damaged"
-        for damage in damage_checks:
-            already_listed = any(check.kind is damage.kind and not check.passed for check in checks)
-            if damage.time >= self._since and not already_listed:
-                checks.append(damage)
+        # A failed drill or `prove` has both an attestation and a mark.
+        attested_failures = {check.kind for check in checks if not check.passed}
+        checks += (
+            damage
+            for damage in damage_checks
+            if damage.time >= self._since and damage.kind not in attested_failures
+        )
         reported = ReportedBackup(
             key=backup.key,
             taken=_data_time(backup, receipt),
