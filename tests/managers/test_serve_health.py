@@ -32,7 +32,7 @@ def test_health_and_status_report_the_findings_of_clusters_and_a_killed_manager(
     shown = tmp_path / "watched"
     with serving(site) as manager, shown.open("w") as file:
         site.until("the cluster", lambda: site.status().next_scheduled_backup)
-        assert health(site) == (0, "OK: 1 cluster without findings; 1 that the manager has not backed up yet")
+        assert health(site) == (0, "OK: 1 cluster without findings; 1 waiting for a backup")
         assert health(site, "--cluster", "typo")[0] == 3
         words = command("status", "--watch", "--state", site.state)
         watch = subprocess.Popen(words, stdout=file, stderr=file, env=plain_environment())

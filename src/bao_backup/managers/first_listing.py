@@ -1,4 +1,4 @@
-"""Lists the targets of the clusters that `serve` has not backed up yet, beside its loop."""
+"""Lists the targets that `serve` has not backed up to yet, beside its loop: new clusters', and moved ones."""
 
 from __future__ import annotations
 
@@ -7,24 +7,32 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable
 from datetime import datetime
 from itertools import count
+from typing import TypeVar
 
 import msgspec
 
 from bao_backup.adapters.local.runtime import LocalRuntime
 from bao_backup.core.catalog.listing import build_catalog
+from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.secondary_targets import PRIMARY
+from bao_backup.core.documents.status import TARGET_MOVED, BackupStatus
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.storage import StorageUnreachableError
 from bao_backup.core.health.first_listing import begin_listing, needs_listing, record_listings
 from bao_backup.core.health.targets import ObservedTarget
 from bao_backup.core.notify.ledger import retry_delay
+from bao_backup.core.reconcile.backup.last_backup import with_listing, with_target_move
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_for_target
+from bao_backup.executor.tasks.listing import list_target
 from bao_backup.flows.catalog.observe import observe_target
 from bao_backup.host.blocking import BackgroundCall
 from bao_backup.ports import Clock
 from bao_backup.wiring import open_run_store, parse_trusted_keys
+
+T = TypeVar("T")
 
 #: How long one target may take, in seconds.
 LISTING_TIMEOUT = 15.0
@@ -89,10 +97,10 @@ class FirstListings:
             return True
         generation = row.generation
         if not needs_listing(row.status, generation):
-            return True
+            return await self._list_if_moved(uid, document, document.spec.backup, row.status)
         clusters.save(uid, row.version, begin_listing(row.status, generation, self._clock.now()), row.lock)
         names = document.spec.backup.target_names
-        results = await asyncio.gather(*(self._list_target(document, name) for name in names))
+        results = await asyncio.gather(*(self._list_target(document, name, _observe) for name in names))
         row = clusters.get(uid)
         if row is None or not needs_listing(row.status, generation):  # a backup has succeeded meanwhile
             return True
@@ -100,13 +108,35 @@ class FirstListings:
         status = record_listings(row.status, generation, document.spec.backup, listings, self._clock.now())
         return clusters.save(uid, row.version, status, row.lock) and not needs_listing(status, generation)
 
-    async def _list_target(self, document: OpenBaoCluster, name: str) -> ObservedTarget | BaoBackupError:
-        """List one target in a thread that is abandoned if it hangs."""
-        results: list[ObservedTarget] = []
+    async def _list_if_moved(
+        self, uid: str, document: OpenBaoCluster, spec: BackupSpec, status: BackupStatus
+    ) -> bool:
+        """List the primary target if it was moved, since the backups may have moved with it.
+
+        Returns whether nothing is left to do. Raises the listing's error: the cluster just keeps waiting.
+        """
+        if not with_target_move(status, spec, self._clock.now()).condition(TARGET_MOVED):
+            return True
+        listing = await self._list_target(document, PRIMARY, list_target)
+        if isinstance(listing, BaoBackupError):
+            raise listing
+        clusters = self._runtime.clusters
+        row = clusters.get(uid)
+        if row is None or row.status.successful_backups != status.successful_backups:
+            return False
+        return clusters.save(
+            uid, row.version, with_listing(row.status, listing, spec, self._clock.now()), row.lock
+        )
+
+    async def _list_target(
+        self, document: OpenBaoCluster, name: str, read: Callable[[RunSettings, datetime], T]
+    ) -> T | BaoBackupError:
+        """List one target with `read`, in a thread that is abandoned if it hangs."""
+        results: list[T] = []
         try:
             settings = settings_from_document(document_for_target(document, name), self._secrets)
             async with self._limits[msgspec.json.encode(settings.target)], asyncio.timeout(LISTING_TIMEOUT):
-                call = BackgroundCall(lambda: results.append(_observe(settings, self._clock.now())))
+                call = BackgroundCall(lambda: results.append(read(settings, self._clock.now())))
                 while not call.wait(0):  # noqa: ASYNC110 - waits for a thread
                     await asyncio.sleep(_POLL_INTERVAL)
             call.raise_if_failed()

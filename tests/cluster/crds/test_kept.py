@@ -16,6 +16,7 @@ from tests.harness.kubernetes.control_plane import ControlPlane
 from tests.harness.kubernetes.existing_documents import sample_documents
 
 from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.catalog.last_good import LastGoodBackup, TargetListing
 from bao_backup.core.documents.status import (
     ActiveMaintenance,
     Attempt,
@@ -152,6 +153,10 @@ OUR_STATUS = BackupStatus(
     last_backup_size=8 * 1024**3,
     last_backup_duration="1m12s",
     last_backup_name=KEY,
+    last_backup_place="0123abcd",
+    listing=TargetListing(
+        place="0123abcd", newest=LastGoodBackup(time=MOMENT, key=KEY, size=8 * 1024**3, cluster_id="c")
+    ),
     next_scheduled_backup=MOMENT,
     consecutive_failures=1,
     successful_backups=2,
@@ -168,7 +173,10 @@ OUR_STATUS = BackupStatus(
     accepted_trigger="b",
     attempt=ATTEMPT,
     deferred=ATTEMPT,
-    check=CheckAttempt(name="check-prod", digits="0123abcd", accepted=MOMENT, settled=True, target="offsite"),
+    check=CheckAttempt(
+        name="check-prod", digits="0123abcd", accepted=MOMENT, settled=True, target="offsite",
+        last_backup_count=2,
+    ),
     repeated_slots=RepeatedSlots(until=MOMENT, number=2),
     waiting=WaitingSlot(slot=MOMENT, trigger=Trigger.PRE_UPGRADE, reason="OperationLocked", message="by x"),
     schedule=ObservedSchedule(expression="@daily", time_zone="UTC", since=MOMENT),

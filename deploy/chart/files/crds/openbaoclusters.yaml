@@ -3016,7 +3016,7 @@ spec:
                     type: string
                     format: date-time
                     pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
-                    description: When the last successful backup finished.
+                    description: When the last good backup finished.
                   lastAttemptTime:
                     type: string
                     format: date-time
@@ -3030,13 +3030,39 @@ spec:
                   lastBackupSize:
                     type: integer
                     format: int64
-                    description: The size of the last successful backup, in bytes.
+                    description: The size of the last good backup, in bytes.
                   lastBackupDuration:
                     type: string
                     description: How long the last successful backup took, e.g. "1m12s".
                   lastBackupName:
                     type: string
-                    description: The object key of the last successful backup.
+                    description: The object key of the last good backup.
+                  lastBackupPlace:
+                    type: string
+                    description: A checksum of the store and prefix of the last good backup.
+                  listing:
+                    description: What a run last saw in the primary target, if the last good backup was not there.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                    properties:
+                      place:
+                        type: string
+                      newest:
+                        description: The backup that a restore of `latest` would choose.
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                        properties:
+                          time:
+                            type: string
+                            format: date-time
+                            pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                          key:
+                            type: string
+                          size:
+                            type: integer
+                            format: int64
+                          clusterId:
+                            type: string
                   nextScheduledBackup:
                     type: string
                     format: date-time
@@ -3290,6 +3316,9 @@ spec:
                         type: boolean
                       target:
                         type: string
+                      lastBackupCount:
+                        type: integer
+                        format: int64
                   scrub:
                     description: The scheduled verification of stored backups.
                     type: object

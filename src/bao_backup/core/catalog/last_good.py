@@ -12,3 +12,14 @@ class LastGoodBackup(Value, frozen=True, kw_only=True):
     time: Moment
     key: str
     size: int
+    #: Empty if it is unknown.
+    cluster_id: str = ""
+
+
+class TargetListing(Value, frozen=True, kw_only=True):
+    """What a listing of one target showed."""
+
+    #: The target's `canonical_place`.
+    place: str
+    #: None: the target has no good backup.
+    newest: LastGoodBackup | None = None

@@ -304,9 +304,15 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
         return tuple(secondary.name for secondary in self.secondary_targets if secondary.fallback)
 
     @property
-    def secondary_places(self) -> set[str]:
-        """The `place` of each secondary target."""
-        return {self.for_target(secondary.name).target.place for secondary in self.secondaries}
+    def trusted_targets(self) -> list[Target]:
+        """The targets that decide what `latest` is: the primary one, then the fallbacks."""
+        return [self.target, *(self.for_target(name).target for name in self.fallback_names)]
+
+    def has_secondary_at(self, place: str) -> bool:
+        """Whether a secondary target is at this saved place."""
+        return bool(place) and any(
+            self.for_target(secondary.name).target.is_at(place) for secondary in self.secondaries
+        )
 
     def for_target(self, name: str) -> Self:
         """Return a spec whose only target is the one called `name`, with its `retention` and `prune`.

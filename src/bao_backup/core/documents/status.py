@@ -11,7 +11,7 @@ from msgspec import Meta, field
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.catalog.last_good import LastGoodBackup
+from bao_backup.core.catalog.last_good import LastGoodBackup, TargetListing
 from bao_backup.core.schedule.credential_expiry import Expiry
 from bao_backup.core.targets.emptied import KnownHoldings
 from bao_backup.core.values import Moment, Value
@@ -20,6 +20,8 @@ LOCK_HOLDER = "openbaocluster/backup"
 #: The condition that says whether `serve` has looked for earlier backups. Its first backup removes it. Until
 #: then, `lastBackupTime` comes from that listing.
 TARGET_LISTED = "TargetListed"
+#: The condition that exists from a change of the target until a backup is known in the new one.
+TARGET_MOVED = "TargetMoved"
 
 
 class OperationLock(Value, frozen=True, kw_only=True):
@@ -163,6 +165,8 @@ class CheckAttempt(Value, frozen=True, kw_only=True):
     settled: bool = False
     #: The secondary target that it checks; empty for the primary one, which comes first.
     target: str = ""
+    #: `successfulBackups` when it was started.
+    last_backup_count: int = 0
 
 
 class ActiveMaintenance(Value, frozen=True, kw_only=True):
@@ -222,9 +226,7 @@ class RunWarnings(Value, frozen=True, kw_only=True):
 class BackupStatus(Value, frozen=True, kw_only=True):
     """`status.backup`. Times, sizes and names come from results, never from the time of observation."""
 
-    last_backup_time: Annotated[
-        Moment | None, Meta(description="When the last successful backup finished.")
-    ] = None
+    last_backup_time: Annotated[Moment | None, Meta(description="When the last good backup finished.")] = None
     last_attempt_time: Annotated[
         Moment | None, Meta(description="When the last attempt started, whatever its outcome.")
     ] = None
@@ -232,13 +234,18 @@ class BackupStatus(Value, frozen=True, kw_only=True):
         Moment | None,
         Meta(description="The last scheduled time that was attempted or missed. It is not due again."),
     ] = None
-    last_backup_size: Annotated[
-        int, Meta(description="The size of the last successful backup, in bytes.")
-    ] = 0
+    last_backup_size: Annotated[int, Meta(description="The size of the last good backup, in bytes.")] = 0
     last_backup_duration: Annotated[
         str, Meta(description='How long the last successful backup took, e.g. "1m12s".')
     ] = ""
-    last_backup_name: Annotated[str, Meta(description="The object key of the last successful backup.")] = ""
+    last_backup_name: Annotated[str, Meta(description="The object key of the last good backup.")] = ""
+    last_backup_place: Annotated[
+        str, Meta(description="A checksum of the store and prefix of the last good backup.")
+    ] = ""
+    listing: Annotated[
+        TargetListing | None,
+        Meta(description="What a run last saw in the primary target, if the last good backup was not there."),
+    ] = None
     next_scheduled_backup: Annotated[
         Moment | None, Meta(description="When the next backup is due. Absent while the schedule is inactive.")
     ] = None
@@ -335,14 +342,18 @@ class BackupStatus(Value, frozen=True, kw_only=True):
 
     @property
     def last_own_backup_time(self) -> Moment | None:
-        """`lastBackupTime`, unless it comes from a listing and not from a run."""
+        """When the manager's last backup finished. `lastBackupTime` may come from a listing instead."""
+        if self.last_successful_backup:
+            return self.last_successful_backup.time
         return None if self.condition(TARGET_LISTED) else self.last_backup_time
 
     @property
     def restorable(self) -> LastGoodBackup | None:
         """The backup that a restore would choose now. None if the manager knows of none."""
-        if self.last_backup_time is None:
+        if self.last_backup_time is None or self.condition(TARGET_MOVED):
             return None
+        if self.listing:
+            return self.listing.newest
         return LastGoodBackup(
             time=self.last_backup_time, key=self.last_backup_name, size=self.last_backup_size
         )
@@ -355,6 +366,12 @@ class BackupStatus(Value, frozen=True, kw_only=True):
 def with_condition(status: BackupStatus, new: Condition) -> BackupStatus:
     """Return the status with this condition added or replaced. See `merge_condition`."""
     return replace(status, conditions=merge_condition(status.conditions, new))
+
+
+def without_condition(status: BackupStatus, *types: str) -> BackupStatus:
+    """Return the status without the conditions of these types."""
+    kept = tuple(condition for condition in status.conditions if condition.type not in types)
+    return replace(status, conditions=kept)
 
 
 def merge_condition(conditions: tuple[Condition, ...], new: Condition) -> tuple[Condition, ...]:

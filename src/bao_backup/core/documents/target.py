@@ -6,8 +6,10 @@ provider `file` are additions. Keys and passwords are in the Secret that is name
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
+from posixpath import normpath
 from typing import Annotated, ClassVar, Self
 from urllib.parse import urlsplit
 from zlib import crc32
@@ -63,6 +65,10 @@ check_path_prefix = TextRule(
     pattern=r"/*(?:[^/]+(?:/[^/]+)*)?/*",
     excluded=r"(?:^|/)\.\.?(?:/|$)",
     check=validate_path_prefix,
+)
+#: The parts of an endpoint that may be left out: a cloud's own address, a default port, a final slash.
+_IMPLIED_IN_ENDPOINT = re.compile(
+    r"^https://(s3([.-][a-z0-9-]+)?\.amazonaws\.com|storage\.googleapis\.com)(:443)?/*$|:(80|443)(?=/|$)|/+$"
 )
 
 
@@ -273,7 +279,7 @@ class Target(DocumentPart, frozen=True, kw_only=True):
 
     @property
     def place(self) -> str:
-        """A checksum of where backups go. It changes when the target is moved."""
+        """A checksum of where backups go, as the document spells it. Stored IDs depend on it."""
         parts = (
             self.provider,
             self.endpoint,
@@ -283,6 +289,21 @@ class Target(DocumentPart, frozen=True, kw_only=True):
             self.path_prefix.strip("/"),
         )
         return f"{crc32(msgspec.json.encode(parts)):08x}"
+
+    @property
+    def canonical_place(self) -> str:
+        """A `place` that changes when the target is moved, but not when it is only respelled."""
+        endpoint = _IMPLIED_IN_ENDPOINT.sub("", self.endpoint.lower())
+        return replace(self, endpoint=endpoint, path=_normalize_folder(self.path)).place
+
+    def is_at(self, place: str) -> bool:
+        """Whether a saved place is this target's. Earlier releases saved none, or not the canonical one."""
+        return place in {"", self.canonical_place, self.place}
+
+    def is_in_folder(self, folder: str, place: str) -> bool:
+        """Whether a saved folder and place are this target's, however the folder is spelled now."""
+        is_same_folder = _normalize_folder(folder) == _normalize_folder(self.path)
+        return is_same_folder and replace(self, path=folder).is_at(place)
 
     @property
     def account(self) -> str:
@@ -366,3 +387,8 @@ class _PatientTarget(Target, frozen=True, kw_only=True):
     def min_retry_pause(self) -> float:
         """One second, or less for a short retry timeout: five retries take about ten such pauses."""
         return min(1.0, self.retry_timeout_seconds / 10)
+
+
+def _normalize_folder(path: str) -> str:
+    # `normpath` would keep two leading slashes, and turn an empty path into ".".
+    return path and normpath(path).replace("//", "/")

@@ -277,7 +277,7 @@ def backup_findings(
         elif condition.type in {PRIMARY_WORKS, TARGET_LISTED}:
             yield build_finding(Code.PRIMARY_TARGET_FAILING, since, message, reason=condition.reason)
         # A later successful backup ends the finding. The condition waits for the repeated check.
-        elif condition.type == "ConfigurationProven" and (status.last_backup_time or since) <= since:
+        elif condition.type == "ConfigurationProven" and (status.last_own_backup_time or since) <= since:
             yield build_finding(
                 Code.CHECK_FAILED, since, f"{condition.reason}: {message}", reason=condition.reason
             )

@@ -10,11 +10,14 @@ from datetime import datetime
 
 from msgspec.structs import replace
 
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.last_good import LastGoodBackup, TargetListing
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.status import TARGET_LISTED, BackupStatus, Condition, with_condition
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.targets import ObservedTarget, assess_targets
+from bao_backup.core.reconcile.backup.last_backup import with_last_backup, with_listing, with_target_move
 from bao_backup.core.run.observations import OBSERVED_CODES
 
 
@@ -51,12 +54,7 @@ def record_listings(
         return _record_failure(status, generation, error, now)
     last_stored = _last_stored_time(listings)
     if newest is not None:
-        status = replace(
-            status,
-            last_backup_time=min(newest.taken, now),
-            last_backup_name=newest.key,
-            last_backup_size=newest.size,
-        )
+        status = _record_newest(status, spec, listings, newest, now)
     elif last_stored is not None:
         # No backup counts, but this is no new installation: the next one has been expected since then.
         status = replace(status, first_seen=min(last_stored, now))
@@ -71,6 +69,26 @@ def record_listings(
             return _record_failure(status, generation, listing, now)
     message = "the manager has looked for earlier backups"
     return with_condition(status, _condition(TARGET_LISTED, "True", "Listed", message, now, generation))
+
+
+def _record_newest(
+    status: BackupStatus,
+    spec: BackupSpec,
+    listings: Mapping[str, ObservedTarget | BaoBackupError],
+    newest: StoredBackup,
+    now: datetime,
+) -> BackupStatus:
+    """Return the status with `newest`, which one of the `listings` has, as the last backup."""
+    name = next(
+        name
+        for name, listing in listings.items()
+        if isinstance(listing, ObservedTarget) and listing.newest is newest
+    )
+    place = spec.for_target(name).target.canonical_place
+    backup = LastGoodBackup(time=newest.taken, key=newest.key, size=newest.size)
+    if name == PRIMARY:
+        return with_listing(status, TargetListing(place=place, newest=backup), spec, now)
+    return with_target_move(with_last_backup(status, backup, place, now), spec, now)
 
 
 def _last_stored_time(listings: Mapping[str, ObservedTarget | BaoBackupError]) -> datetime | None:

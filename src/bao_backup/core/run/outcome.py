@@ -8,6 +8,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 from bao_backup.core.catalog.backups import KeysProof, Trigger, VerifyLevel
+from bao_backup.core.catalog.last_good import TargetListing
 from bao_backup.core.errors.drill import DAMAGE_REASONS
 from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.schedule.credential_expiry import Expiry
@@ -115,6 +116,8 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     left_out: int = 0
     #: For a backup and a copy: the cluster's backups in its target, before retention. None: unknown.
     holdings: Holdings | None = None
+    #: For a manager's check, scrub, drill, prune or copy: the target that it read, at its end. None: unknown.
+    listing: TargetListing | None = None
     #: For a backup from cron: the fallback target that has it, and the targets that failed.
     #: For a restore: the fallback target that has the safety backup.
     target: str = ""

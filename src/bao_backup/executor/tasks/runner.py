@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
 from typing import Generic, NamedTuple, Self, TypeVar
+
+import msgspec
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.errors.base import BaoBackupError
@@ -15,6 +18,7 @@ from bao_backup.core.run.result import build_failure_result
 from bao_backup.core.run.settings import DEFAULT_DEADLINE_SECONDS
 from bao_backup.executor.backup import hold_run_claim
 from bao_backup.executor.runner import run_with_result, save_result_on_error
+from bao_backup.executor.tasks.listing import list_for_manager
 from bao_backup.flows.cancellation import GRACE_SECONDS
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Reporter
@@ -92,11 +96,17 @@ def run_task(
 
     def run(timeouts: _Timeouts, context: RunContext) -> _FinishedTask[OutcomeT]:
         context.cancellation.set_stall_timeout(timeouts.stall_seconds)
-        request, plan = _load_and_plan(kind, load, context)
-        if on_plan is not None:
-            on_plan(plan)
-        outcome = context.cancellation.wait_for(lambda: kind.execute(request, plan, context), kind.grace)
-        return _FinishedTask(kind.build_result(outcome, started, clock.now()), outcome)
+        try:
+            request, plan = _load_and_plan(kind, load, context)
+            if on_plan is not None:
+                on_plan(plan)
+            outcome = context.cancellation.wait_for(lambda: kind.execute(request, plan, context), kind.grace)
+            task = _FinishedTask(kind.build_result(outcome, started, clock.now()), outcome)
+        except BaoBackupError as error:
+            task = fail(error, started, clock.now())
+        # At the end, so that the listing shows the damage that this run has found.
+        listing = list_for_manager(os.environ, context)
+        return task._replace(result=msgspec.structs.replace(task.result, listing=listing))
 
     def fail(error: BaoBackupError, began: datetime, finished: datetime) -> _FinishedTask[OutcomeT]:
         return _FinishedTask(build_failure_result(error, started=began, finished=finished), error)

@@ -259,7 +259,7 @@ def _query_health(
             _Cluster(
                 namespace=cluster.namespace,
                 name=cluster.name,
-                last_backup_time=cluster.status.last_backup_time,
+                last_backup_time=backup.time if (backup := cluster.status.restorable) else None,
                 findings=cluster.findings,
             )
             for cluster in fleet.clusters
@@ -423,7 +423,7 @@ def _describe_healthy(clusters: Sequence[_Cluster], now: datetime) -> str:
     if times:
         parts.append(f"{'oldest ' if len(times) > 1 else ''}last backup {format_age(min(times), now)}")
     if len(times) < len(clusters):
-        parts.append(f"{len(clusters) - len(times)} that the manager has not backed up yet")
+        parts.append(f"{len(clusters) - len(times)} waiting for a backup")
     return "; ".join(parts)
 
 

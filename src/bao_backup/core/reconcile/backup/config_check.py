@@ -20,6 +20,7 @@ from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import CheckAttempt
 from bao_backup.core.errors.base import InternalError, InterruptedRunError
 from bao_backup.core.reconcile.backup.context import ReconcileContext
+from bao_backup.core.reconcile.backup.last_backup import record_run_listing
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RunState, StartTask
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.schedule.credential_expiry import merge_expiries
@@ -91,7 +92,13 @@ def _start_check(context: ReconcileContext, digest: str, target: str) -> None:
     """
     previous = context.status.check.name if context.status.check else ""  # a repeat needs a new name
     name = _unique_run_name(context.observed, digest + target + previous)
-    check = CheckAttempt(name=name, digits=digest, accepted=context.now, target=target)
+    check = CheckAttempt(
+        name=name,
+        digits=digest,
+        accepted=context.now,
+        target=target,
+        last_backup_count=context.status.successful_backups,
+    )
     context.update_status(check=check)
     context.add_action(_build_start_action(context, check))
 
@@ -112,9 +119,12 @@ def _track_check(context: ReconcileContext, check: CheckAttempt, document: OpenB
     if run is None and context.now < check.accepted + LOST_AFTER:
         context.add_action(_build_start_action(context, check))
         return
-    if run is not None and run.result is not None and run.result.succeeded:
+    result = run.result if run else None
+    if result:
+        record_run_listing(context, result, check.last_backup_count)
+    if result and result.succeeded:
         if not check.target:
-            expiries = merge_expiries(context.status.expiries, run.result.expiries, run.result.finished)
+            expiries = merge_expiries(context.status.expiries, result.expiries, result.finished)
             context.update_status(expiries=expiries)
         backup = document.spec.backup
         targets = ["", *(secondary.name for secondary in (backup.secondary_targets if backup else ()))]

@@ -8,8 +8,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.status import Condition, WaitingSlot, with_condition
+from bao_backup.core.documents.status import Condition, WaitingSlot, with_condition, without_condition
 from bao_backup.core.reconcile.backup.observed import Action, Blocked, Observed, RecordEvent
 from bao_backup.core.reconcile.backup.preflight import ROUTINE_REASONS, find_blocking_condition
 
@@ -38,6 +39,11 @@ class ReconcileContext:
         return self.observed.document
 
     @property
+    def backup_spec(self) -> BackupSpec | None:
+        """`spec.backup` of the valid document in effect, or None."""
+        return self.document.spec.backup if self.document else None
+
+    @property
     def expected_backup_key(self) -> str:
         """The key of a backup that the next run should find in the primary target, or an empty string.
 
@@ -46,12 +52,10 @@ class ReconcileContext:
         expected of a bucket, because an emptied bucket simply needs new backups.
         """
         last_backup = self.status.last_primary_backup or self.status.last_successful_backup
-        document = self.document
-        if last_backup is None or not last_backup.folder or document is None or document.spec.backup is None:
+        backup = self.backup_spec
+        if last_backup is None or not last_backup.folder or backup is None:
             return ""
-        target = document.spec.backup.target
-        is_same_place = last_backup.folder == target.path and last_backup.place in {"", target.place}
-        return last_backup.key if is_same_place else ""
+        return last_backup.key if backup.target.is_in_folder(last_backup.folder, last_backup.place) else ""
 
     def update_status(self, **fields: Any) -> None:
         """Replace these fields of the status."""
@@ -94,6 +98,4 @@ class ReconcileContext:
 
     def remove_condition(self, *types: str) -> None:
         """Remove the conditions of these types, if there are any."""
-        self.update_status(
-            conditions=tuple(condition for condition in self.status.conditions if condition.type not in types)
-        )
+        self.status = without_condition(self.status, *types)

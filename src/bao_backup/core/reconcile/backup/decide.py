@@ -31,6 +31,7 @@ from bao_backup.core.reconcile.backup.due_run import (
     is_schedule_stopped,
     new_attempt,
 )
+from bao_backup.core.reconcile.backup.last_backup import report_target_move
 from bao_backup.core.reconcile.backup.maintenance import reconcile_maintenance
 from bao_backup.core.reconcile.backup.missed_slots import (
     mark_slot_handled,
@@ -76,6 +77,7 @@ def decide(observed: Observed, now: datetime) -> BackupDecision:
     reconcile_runs(context)
     report_pending_pods(context)
     correct_future_times(context)
+    report_target_move(context)
     _delete_orphaned_restore_runs(context)
     report_document_validity(context)
     report_insecure_connections(context)

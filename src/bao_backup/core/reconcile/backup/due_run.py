@@ -195,7 +195,7 @@ def new_attempt(
         accepted=context.now,
         target=target,
         folder=target_spec.path,
-        place=target_spec.place,
+        place=target_spec.canonical_place,
         # A manual request accepts the folder as it is, even without the earlier backup.
         earlier=context.expected_backup_key if trigger is Trigger.SCHEDULED and not target else "",
     )

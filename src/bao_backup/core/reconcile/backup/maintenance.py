@@ -14,17 +14,18 @@ from bao_backup.core.catalog.names import Task, task_run_name
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.secondary_targets import COPY
 from bao_backup.core.documents.status import (
+    TARGET_MOVED,
     ActiveMaintenance,
     FinishedMaintenance,
     MaintenanceStatus,
     ObservedSchedule,
 )
-from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.drill import DAMAGE_REASONS
 from bao_backup.core.reconcile.backup.conditions import record_copy_holds, remove_hold_conditions
 from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
+from bao_backup.core.reconcile.backup.last_backup import record_run_listing
 from bao_backup.core.reconcile.backup.maintenance_kinds import (
     MaintenanceKind,
     MaintenanceSpec,
@@ -76,7 +77,7 @@ def reconcile_maintenance(context: ReconcileContext) -> list[datetime]:
 
 
 def _list_kinds(context: ReconcileContext) -> tuple[MaintenanceKind, ...]:
-    return list_maintenance_kinds(context.document.spec.backup if context.document else None, context.status)
+    return list_maintenance_kinds(context.backup_spec, context.status)
 
 
 def _get_status(context: ReconcileContext, kind: MaintenanceKind) -> MaintenanceStatus:
@@ -175,7 +176,7 @@ def _start_if_due(
         return status, requeue_at
     if document.spec.paused or check_restore_hold(document) or observed.stopping or observed.terminating:
         return status, requeue_at
-    if _lacks_source(context, kind, document.spec.backup.target):
+    if _lacks_source(context, kind):
         return status, requeue_at  # it starts after the next backup
     if not observed.has_maintenance_capacity or any(
         _get_status(context, other).active for other in _list_kinds(context)
@@ -216,22 +217,16 @@ def _is_primary_failing(context: ReconcileContext) -> bool:
     return condition is not None and condition.status == "False"
 
 
-def _lacks_source(context: ReconcileContext, kind: MaintenanceKind, primary: Target) -> bool:
+def _lacks_source(context: ReconcileContext, kind: MaintenanceKind) -> bool:
     """Return whether a copy or a drill has nothing to read, because the primary target is new or fails."""
-    if _is_primary_new(context, primary):
+    if context.status.condition(TARGET_MOVED):
         return kind.task in {Task.COPY, Task.DRILL}
     is_secondary_copy = bool(kind.target) and kind.task is Task.COPY
     return is_secondary_copy and _is_primary_failing(context) and not _fallback_copy_source(context, kind)
 
 
-def _is_primary_new(context: ReconcileContext, primary: Target) -> bool:
-    """Return whether the primary target was moved after it took the last backup."""
-    last_backup = context.status.last_successful_backup
-    return last_backup is not None and not last_backup.target and last_backup.place not in {"", primary.place}
-
-
 def _fallback_names(context: ReconcileContext) -> tuple[str, ...]:
-    backup = context.document.spec.backup if context.document else None
+    backup = context.backup_spec
     return backup.fallback_names if backup else ()
 
 
@@ -335,6 +330,7 @@ def _record_result(
         status, active=None, last=last_run, repeat_due=status.repeat_due and not result.succeeded
     )
     record_warnings(context, kind.display_name, result)
+    record_run_listing(context, result, status.last_backup_count)
     if kind.task is Task.COPY:
         record_holdings(context, kind.target or COPY, result, after_failure=had_failed)
         record_copy_holds(context, kind.target or COPY, result)

@@ -67,6 +67,8 @@ def record_success(context: ReconcileContext, attempt: Attempt, result: Result) 
         last_backup_size=result.size,
         last_backup_duration=duration,
         last_backup_name=result.key,
+        last_backup_place="",  # `report_target_move` derives it from `lastSuccessfulBackup`
+        listing=None,
         last_attempt_time=result.started,
         consecutive_failures=0,
         history=with_slot(context.status.history, past_slot),
@@ -117,7 +119,7 @@ def record_holdings(context: ReconcileContext, target: str, result: Result, *, a
     this target; see `update_known_holdings`.
     """
     previous = context.status.holdings
-    backup = context.document.spec.backup if context.document else None
+    backup = context.backup_spec
     configured = [entry for entry in previous if backup is None or entry.target in {"", *backup.target_names}]
     holdings = update_known_holdings(
         configured, target, result.holdings, result.finished, after_failure=after_failure
@@ -163,8 +165,8 @@ def _record_location(
     old_location = context.status.last_backup_location
     old_count = context.status.stored_backups
     context.update_status(last_backup_location=result.location, stored_backups=result.stored)
-    backup = context.document.spec.backup if context.document else None
-    if previous_backup is None or backup is None or previous_backup.place in backup.secondary_places:
+    backup = context.backup_spec
+    if previous_backup is None or backup is None or backup.has_secondary_at(previous_backup.place):
         return
     old_folder = previous_backup.key.rpartition("/")[0]
     store_changed = bool(old_location and result.location) and old_location != result.location
