@@ -46,6 +46,8 @@ bao-backup --version
 kubectl-bao_backup --version
 /usr/lib/bao-backup/bin/python /trial/load_key_services.py
 systemd-analyze verify --man=no /usr/lib/systemd/system/bao-backup.service
+promtool check rules /usr/share/bao-backup/alerts.yaml
+jq -e .panels /usr/share/bao-backup/dashboard.json >/dev/null
 
 # The package's own unit, with a document that was written by hand.
 install -d -o bao-backup -g bao-backup -m 700 /var/backups/bao
@@ -75,8 +77,15 @@ eventually says 'Drill(Completed|Failed)' journalctl -u bao-backup
 says DrillCompleted journalctl -u bao-backup
 bao-backup health
 
-# Without what drills need, it says so, and backups go on.
+# The drop-in of the page on monitoring moves the listener.
 mkdir /etc/systemd/system/bao-backup.service.d
+printf '[Service]\\nEnvironment=BAO_BACKUP_LISTEN=127.0.0.2:9180\\n' \\
+  > /etc/systemd/system/bao-backup.service.d/override.conf
+systemctl daemon-reload
+systemctl restart bao-backup
+eventually says ^openbao_backup_health curl --silent --noproxy '*' http://127.0.0.2:9180/metrics
+
+# Without what drills need, it says so, and backups go on.
 printf '[Service]\\nRestrictNamespaces=true\\n' > /etc/systemd/system/bao-backup.service.d/strict.conf
 systemctl daemon-reload
 systemctl restart bao-backup
@@ -152,6 +161,8 @@ def test_the_installed_deb_package_runs_backups_and_drills_under_systemd(
     """
     debian.require("systemd", "systemd-analyze")
     debian.require("libcap2-bin", "setcap")
+    debian.require("prometheus", "promtool")
+    debian.require("jq", "jq")
     trial, machine = tmp_path / "trial", tmp_path / "machine"
     run(ROOT / "deploy" / "deb" / "build", trial, PYTHON=sys.executable)
     (package,) = trial.glob("*.deb")

@@ -51,6 +51,7 @@ waits for running backups. A second SIGTERM aborts them.
 @click.option(
     "--listen",
     metavar="HOST:PORT",
+    envvar="BAO_BACKUP_LISTEN",
     default="127.0.0.1:9180",
     show_default=True,
     help="Address for probes, /metrics and the status page. A port alone binds all interfaces.",
