@@ -31,7 +31,7 @@ def retry_maintenance_after_backup(context: ReconcileContext, attempt: Attempt, 
         if attempt.trigger is Trigger.MANUAL:
             # Only a copy can detect that a hold in its target was accepted.
             is_held = kind.task is Task.COPY and has_hold(context, kind.target or COPY)
-            is_due = is_held or bool(_failure_reason(context, kind))
+            is_due = is_held or bool(_failure_reason(context, kind)) or _lacks_success(context, kind)
         else:
             has_passed = not attempt.target and _has_passed_since_failure(context, kind, result)
             is_due = has_passed or _is_repaired(context, kind, attempt.target, result)
@@ -64,6 +64,15 @@ def _failure_reason(context: ReconcileContext, kind: MaintenanceKind) -> str:
     """Return the reason of the kind's condition if it is False, else an empty string."""
     condition = context.status.condition(kind.condition)
     return condition.reason if condition is not None and condition.status == "False" else ""
+
+
+def _lacks_success(context: ReconcileContext, kind: MaintenanceKind) -> bool:
+    """Return whether the kind's last run was no success.
+
+    A run that was interrupted, or had nothing to read, fails no condition, but its work becomes overdue.
+    """
+    status = kind.get_status(context.status) or MaintenanceStatus()
+    return status.last is not None and status.last.finished_at != status.last_success_time
 
 
 def _is_repaired(
