@@ -22,8 +22,8 @@ from bao_backup.managers.metrics import (
 FILES = ROOT / "deploy" / "chart" / "files"
 METRICS = {READY_METRIC, *GAUGES, *COUNTERS, *HEALTH_GAUGES, *TARGET_GAUGES, *FINDING_GAUGES}
 PANELS = json.loads((FILES / "dashboard.json").read_text())["panels"]
-ALERTS = {
-    rule["alert"]: rule["expr"]
+RULES = {
+    rule.get("alert") or rule["record"]: rule["expr"]
     for rule in yaml.safe_load((FILES / "alerts.yaml").read_text())["groups"][0]["rules"]
 }
 QUERIES = [
@@ -34,14 +34,14 @@ QUERIES = [
 
 
 @pytest.mark.parametrize(
-    "query", [*(pytest.param(query, id=name) for name, query in ALERTS.items()), *QUERIES]
+    "query", [*(pytest.param(query, id=name) for name, query in RULES.items()), *QUERIES]
 )
 def test_each_alert_and_dashboard_query_parses_and_uses_only_existing_metrics(query: str) -> None:
     """An alert on a misspelt metric would never fire."""
     promql_parser.parse(query)
-    named = set(re.findall(r"\bopenbao_\w+", query))
+    named = set(re.findall(r"\b(?:openbao_|bao_backup:)[\w:]+", query))
     assert named
-    assert named <= METRICS
+    assert named <= {*METRICS, *RULES}
 
 
 @pytest.mark.parametrize("query", QUERIES)
@@ -50,7 +50,7 @@ def test_each_dashboard_query_aggregates_by_cluster_namespace_and_name(query: st
 
     On Kubernetes the new manager is another pod, so its metrics have other labels.
     """
-    assert re.search(r"\b(max|sum) by \(namespace, name(, code, severity, subject)?\) \(", query)
+    assert re.search(r"\b(max|min|sum) by \(namespace, name(, code, severity, subject)?\) \(", query)
 
 
 def test_the_clusters_table_renames_each_query_and_overrides_only_existing_columns() -> None:

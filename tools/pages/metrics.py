@@ -12,8 +12,8 @@ from bao_backup.managers.metrics import (
     FINDING_GAUGES,
     GAUGES,
     HEALTH_GAUGES,
-    MANAGER_FINDING_METRIC,
     READY_METRIC,
+    REASON_METRIC,
     TARGET_GAUGES,
 )
 from tools import ROOT
@@ -27,7 +27,8 @@ Managers serve these metrics for Prometheus at `/metrics` on port 9180. This pag
 
 [alerts.yaml](../../deploy/chart/files/alerts.yaml) is a rules file for Prometheus, and
 [dashboard.json](../../deploy/chart/files/dashboard.json) a dashboard for Grafana. The chart installs them
-with `metrics.alerts` and `metrics.dashboard`.
+with `metrics.alerts` and `metrics.dashboard`. [Monitoring](../how-to/monitoring.md#prometheus) sets them up
+for `serve`.
 
 ![The dashboard: a table of three clusters, one of which was never backed up, and graphs of age, failures, \
 size and duration](../images/dashboard.png)
@@ -37,9 +38,10 @@ and a table of the findings.
 
 ## Series
 
-Each metric has the labels `namespace` and `name`: those of the cluster, also for restores. `{READY_METRIC}`
-and `{MANAGER_FINDING_METRIC}` do not; the first is 1 while `/readyz` answers 200. The series of a finding
-also has `code`, `severity` and `subject`.
+Each metric has the labels `namespace` and `name`: those of the cluster, also for restores. The metrics about
+the manager do not, such as `{READY_METRIC}`, which is 1 while `/readyz` answers 200. The series of a
+finding also has `code`, `severity` and `subject`. `{REASON_METRIC}` has the finding's `code` and
+`subject`, and one of the [reasons](errors.md).
 
 Counters begin at 0 when a manager on Kubernetes starts. `bao-backup serve` keeps its counters, and counts no
 restores.
@@ -51,6 +53,13 @@ ABOUT_ALERTS = """
 Alerts follow the manager's [findings](findings.md), and have their severity. They hold no limit of
 their own: the schedule or `spec.backup.objectives` decides when a backup is overdue. On Kubernetes, add
 `--kubernetes` to `status` and `trigger`.
+
+- **An alert's summary names the [reason](errors.md)** of the last failure. The reason is not a label.
+- **An alert lasts until the manager reports that its finding is gone.** It outlasts failed scrapes and
+  restarts. After two days without data, only `BaoBackupManagerDown` remains.
+- **When a warning becomes critical, both alerts fire**, and they end together.
+- **Alerts keep the labels of the scrape**, except `pod` and `instance` on Kubernetes, which change with
+  each new pod.
 """
 
 
@@ -58,7 +67,9 @@ def runbooks() -> str:
     """Return a section for each alert, with the alert's description."""
     (group,) = yaml.safe_load(ALERTS.read_text(encoding="utf-8"))["groups"]
     return "".join(
-        f"\n### {rule['alert']}\n\n{rule['annotations']['description']}\n" for rule in group["rules"]
+        f"\n### {rule['alert']}\n\n{rule['annotations']['description']}\n"
+        for rule in group["rules"]
+        if "alert" in rule
     )
 
 

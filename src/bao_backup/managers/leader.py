@@ -4,14 +4,19 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import partial
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS, RESTORE_KINDS, KubernetesApi
 from bao_backup.adapters.kubernetes.api.job_options import JobOptions
 from bao_backup.adapters.kubernetes.cache.cluster import is_newer_version
 from bao_backup.adapters.kubernetes.cache.restores import ClusterKey
-from bao_backup.adapters.kubernetes.runtime.counters import RestoreCounts, RunCounts, last_restore_durations
+from bao_backup.adapters.kubernetes.runtime.counters import (
+    RestoreCounts,
+    RunCounts,
+    last_action_needed_times,
+    last_restore_durations,
+)
 from bao_backup.adapters.kubernetes.runtime.events import EventBackfill
 from bao_backup.adapters.kubernetes.runtime.restore_runtime import KubernetesRestoreRuntime
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
@@ -149,6 +154,7 @@ class OperatorLeader:
         """Return the metrics of each cluster."""
         zero_counts = RunCounts()
         durations = last_restore_durations(self._runtime.cache.all_restores())
+        action_times = last_action_needed_times(self._runtime.cache.all_restores())
         metrics = []
         for cached in list(self._runtime.cache.clusters.values()):
             counts = self._runtime.counts.get(cached.uid, zero_counts)
@@ -160,13 +166,16 @@ class OperatorLeader:
                     succeeded=counts.succeeded,
                     failed=counts.failed,
                     dropped=counts.dropped,
-                    restores=self._restore_metrics((cached.namespace, cached.name), durations),
+                    restores=self._restore_metrics((cached.namespace, cached.name), durations, action_times),
                 )
             )
         return metrics
 
     def _restore_metrics(
-        self, cluster_key: ClusterKey, durations: Mapping[ClusterKey, timedelta]
+        self,
+        cluster_key: ClusterKey,
+        durations: Mapping[ClusterKey, timedelta],
+        action_times: Mapping[ClusterKey, datetime],
     ) -> RestoreMetrics | None:
         """Return the metrics of a cluster's restores, or None if their CRD is not installed."""
         if not self._runtime.cache.has_restore_crd:
@@ -178,6 +187,7 @@ class OperatorLeader:
             unknown=counts.unknown,
             sealed=counts.sealed,
             last_duration=durations.get(cluster_key),
+            action_needed_at=action_times.get(cluster_key),
         )
 
     # --- the loops ------------------------------------------------------------------------------

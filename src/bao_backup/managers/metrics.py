@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from prometheus_client import CollectorRegistry
@@ -13,6 +13,7 @@ from prometheus_client.registry import Collector
 
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.health.failure_reasons import failure_reasons
 from bao_backup.core.health.finding import Finding, Severity, worst_severity
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
 from bao_backup.core.health.state import LastBackup, last_backup_state
@@ -27,6 +28,8 @@ from bao_backup.core.schedule.duration import parse_duration
 
 LABELS = ("namespace", "name")
 READY_METRIC = "openbao_backup_manager_ready"
+LEADING_METRIC = "openbao_backup_manager_leading"
+REASON_METRIC = "openbao_backup_failure_reason"
 FINDING_METRIC = "openbao_backup_finding"
 MANAGER_FINDING_METRIC = "openbao_backup_manager_finding"
 FINDING_LABELS = ("code", "severity", "subject")
@@ -43,6 +46,8 @@ class RestoreMetrics(NamedTuple):
     sealed: int
     #: The duration of the last successful restore.
     last_duration: timedelta | None = None
+    #: When the last restore ended that left the server sealed, or has an unknown outcome.
+    action_needed_at: datetime | None = None
 
 
 class ClusterMetrics(NamedTuple):
@@ -122,6 +127,14 @@ GAUGES: dict[str, tuple[str, Callable[[ClusterMetrics], float | None]]] = {
             else None
         ),
     ),
+    "openbao_restore_action_needed_timestamp_seconds": (
+        "Unix time of the last restore that left the server sealed, or has an unknown outcome.",
+        lambda cluster: (
+            cluster.restores.action_needed_at.timestamp()
+            if cluster.restores and cluster.restores.action_needed_at
+            else None
+        ),
+    ),
 }
 
 
@@ -177,7 +190,9 @@ TARGET_LABELS = ("target", "task")
 #: name -> help
 FINDING_GAUGES = {
     FINDING_METRIC: "1 for each open finding of a cluster.",
+    REASON_METRIC: "1 for the `reason` of the last failure behind a cluster's finding.",
     MANAGER_FINDING_METRIC: "1 for each open finding about the manager or its files.",
+    LEADING_METRIC: "1 while the manager reports all findings, 0 while it starts or another replica leads.",
 }
 
 #: name -> help, value of a cluster (None: not counted by this manager)
@@ -301,6 +316,17 @@ def _health_metrics(fleet: Fleet) -> Iterator[Metric]:
     manager_findings = (((), finding) for finding in fleet.findings)
     yield _finding_metric(FINDING_METRIC, LABELS, cluster_findings)
     yield _finding_metric(MANAGER_FINDING_METRIC, (), manager_findings)
+    yield _reason_metric(fleet.clusters)
+    yield GaugeMetricFamily(LEADING_METRIC, FINDING_GAUGES[LEADING_METRIC], value=fleet.is_leader)
+
+
+def _reason_metric(clusters: Iterable[ClusterHealth]) -> Metric:
+    labels = (*LABELS, "code", "subject", "reason")
+    gauge = GaugeMetricFamily(REASON_METRIC, FINDING_GAUGES[REASON_METRIC], labels=labels)
+    for cluster in clusters:
+        for (code, subject), reason in failure_reasons(cluster.findings, cluster.status).items():
+            gauge.add_metric((cluster.namespace, cluster.name, str(code), subject, reason), 1)
+    return gauge
 
 
 def _finding_metric(

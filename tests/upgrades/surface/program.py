@@ -159,7 +159,7 @@ def monitoring():
     yield from (f"{name}: gauge by {', '.join(LABELS + TARGET_LABELS)}" for name in TARGET_GAUGES)
     yield from (f"{name}: gauge" for name in (READY_METRIC, *FINDING_GAUGES))
     for group in load("deploy/chart/files/alerts.yaml")["groups"]:
-        yield from (f"{rule['alert']}: alert" for rule in group["rules"])
+        yield from (f"{rule['alert']}: alert" for rule in group["rules"] if "alert" in rule)
     with serve_http("127.0.0.1:0", alive=lambda: True, ready=lambda: True, read_metrics=list) as address:
         for route in ("/healthz", "/readyz", "/metrics"):
             if client.request("GET", f"http://{address}{route}").status == HTTPStatus.OK:

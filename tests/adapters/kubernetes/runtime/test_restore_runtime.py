@@ -15,7 +15,11 @@ from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, JOBS, RESTORE_KINDS, RESTORES
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
-from bao_backup.adapters.kubernetes.runtime.counters import RestoreCounts, last_restore_durations
+from bao_backup.adapters.kubernetes.runtime.counters import (
+    RestoreCounts,
+    last_action_needed_times,
+    last_restore_durations,
+)
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import Condition, OperationLock
 from bao_backup.core.errors.base import InternalError
@@ -167,6 +171,8 @@ def test_a_restores_outcome_is_counted_once_when_its_final_status_is_first_saved
     assert dict(stage.runtime.counts) == {}
     lasted = {(stage.namespace, CLUSTER): timedelta(seconds=90)} if counts.succeeded else {}
     assert last_restore_durations(stage.clusters.cache.all_restores()) == lasted
+    needs_action = {(stage.namespace, CLUSTER): ENDED} if counts.unknown or counts.sealed else {}
+    assert last_action_needed_times(stage.clusters.cache.all_restores()) == needs_action
 
 
 def test_a_restores_outcome_is_not_counted_if_saving_it_conflicts(stage: OnApiInMemory) -> None:

@@ -1,4 +1,4 @@
-"""Counters of finished backups and restores, and the durations of restores, for metrics."""
+"""Counters of finished backups and restores, and the times of restores, for metrics."""
 
 from __future__ import annotations
 
@@ -11,6 +11,8 @@ from bao_backup.core.documents.restore import FINAL_PHASES, RestorePhase, Restor
 from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError
 from bao_backup.core.reconcile.restore.next_steps import ACTION_REQUIRED, UNSEAL_REASON
 from bao_backup.core.run.outcome import Result
+
+_ACTION_REASONS = frozenset({RestoreUnknownError.reason, RestoreSealedError.reason, UNSEAL_REASON})
 
 
 @dataclass(slots=True)
@@ -73,3 +75,15 @@ def last_restore_durations(restores: Iterable[CachedRestore]) -> dict[ClusterKey
         if cluster not in latest or latest[cluster][0] < completed_at:
             latest[cluster] = completed_at, completed_at - status.start_time
     return {cluster: duration for cluster, (_, duration) in latest.items()}
+
+
+def last_action_needed_times(restores: Iterable[CachedRestore]) -> dict[ClusterKey, datetime]:
+    """Return the end of each cluster's last restore that left the server sealed, or its outcome unknown."""
+    latest: dict[ClusterKey, datetime] = {}
+    for restore in restores:
+        status = restore.read_status()
+        ended = status.completion_time
+        if ended and any(condition.reason in _ACTION_REASONS for condition in status.conditions):
+            cluster = (restore.namespace, restore.cluster)
+            latest[cluster] = max(ended, latest.get(cluster, ended))
+    return latest
