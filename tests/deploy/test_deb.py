@@ -16,9 +16,11 @@ from tests.deploy.rendering import ROOT
 from tests.harness import debian
 from tests.harness.environment import for_downloads
 from tests.harness.modules import LOAD_KEY_SERVICES
+from tests.harness.page import blocks_of
 
 pytestmark = pytest.mark.servers
 
+MONITORING = ROOT / "docs/how-to/monitoring.md"
 SERVER = {
     "storage": {"raft": {"path": "/tmp/raft", "node_id": "one", "performance_multiplier": 1}},
     "listener": {"tcp": {"address": "127.0.0.1:8200", "tls_disable": True}},
@@ -77,12 +79,8 @@ eventually says 'Drill(Completed|Failed)' journalctl -u bao-backup
 says DrillCompleted journalctl -u bao-backup
 bao-backup health
 
-# The drop-in of the page on monitoring moves the listener.
-mkdir /etc/systemd/system/bao-backup.service.d
-printf '[Service]\\nEnvironment=BAO_BACKUP_LISTEN=127.0.0.2:9180\\n' \\
-  > /etc/systemd/system/bao-backup.service.d/override.conf
-systemctl daemon-reload
-systemctl restart bao-backup
+# The page on monitoring moves the listener.
+. /trial/listen.sh
 eventually says ^openbao_backup_health curl --silent --noproxy '*' http://127.0.0.2:9180/metrics
 
 # Without what drills need, it says so, and backups go on.
@@ -106,11 +104,16 @@ bao-backup health
 
 # A second set-up is not told to replace that unit.
 BAO_TOKEN="$TOKEN" bao-backup init --production --non-interactive --target '/srv/my backups' \\
-  --cluster second --file /etc/second/clusters.yaml --safe /root/second 2>&1 | tee /tmp/said
+  --cluster staging --file /etc/bao-backup-staging/clusters.yaml --safe /root/second 2>&1 | tee /tmp/said
 test "$(grep -c -e systemctl -e chgrp /tmp/said)" = 0
-sh /etc/second/store-permissions.sh
-bao-backup backup --config /etc/second/clusters.yaml
+sh /etc/bao-backup-staging/store-permissions.sh
+bao-backup backup --config /etc/bao-backup-staging/clusters.yaml
 bao-backup trigger vault --wait
+
+# The page on monitoring runs it as a second service.
+. /trial/second.sh
+says '^openbao_backup_health.name="staging".* 0' curl --silent --noproxy '*' http://127.0.0.1:9181/metrics
+systemctl disable --now bao-backup-staging
 
 # One that keeps the default name is told so.
 BAO_TOKEN="$TOKEN" bao-backup init --production --non-interactive --target '/srv/my backups' \\
@@ -174,6 +177,9 @@ def test_the_installed_deb_package_runs_backups_and_drills_under_systemd(
     (trial / "server.json").write_text(json.dumps(SERVER))
     (trial / "load_key_services.py").write_text(LOAD_KEY_SERVICES)
     (trial / "run").write_text(TRIAL)
+    blocks = {block.heading: block.text for block in blocks_of(MONITORING.read_text())}
+    (trial / "listen.sh").write_text(blocks["Scrape from another machine"].replace("10.0.0.5", "127.0.0.2"))
+    (trial / "second.sh").write_text(blocks["Serve a second cluster"])
     machine.mkdir()
     own = ("unshare", "--mount", "--cgroup", "--propagation", "private")
     done = subprocess.run(

@@ -3,17 +3,22 @@
 import json
 import re
 import shlex
-from contextlib import closing
+from contextlib import ExitStack, closing
 from datetime import UTC, datetime, timedelta
+from urllib.parse import urlencode, urlsplit
 
 import pytest
 import yaml
 from msgspec.structs import replace
 from tests.cli.world import plain_environment
 from tests.deploy.promtool import ALERTS, expect, series_of
-from tests.harness import build, forks
+from tests.harness import build, client, debian, forks
+from tests.harness.ports import free_ports
+from tests.harness.process import ServerProcess
+from tests.harness.receivers import Hook
 from tests.managers.serving import TIMEOUT, command, run_command, serving
 from tests.managers.site import SELDOM, UID
+from tests.servers.manual.pages import YAML, steps_of
 
 from bao_backup.adapters.local.clusters import ClusterTable
 from bao_backup.adapters.local.database import DATABASE_FILE, Database
@@ -145,3 +150,59 @@ def test_each_dashboard_query_has_data_for_a_site_with_every_feature(site):
         *(("10m", f"group by (namespace, name) ({query})", {cluster: 1}) for query in queries.values()),
         ("10m", queries["Clusters", "copied"], {cluster: 0}),
     )
+
+
+def test_prometheus_set_up_by_the_manual_sends_one_alert_with_its_reason_across_a_restart(site, tmp_path):
+    """A hook stands in for Alertmanager. A failed copy alerts at once, so the test need not wait."""
+    page = "docs/how-to/monitoring.md"
+    (block,) = (step.text for step in steps_of(page) if step.language == YAML)
+    manager_at, prometheus_at = (f"127.0.0.1:{port}" for port in free_ports(2))
+    site.configure(site.document(secondaryTargets=[secondary(site, "offsite")]))
+    (folder := site.store.with_name("offsite")).rmdir()
+
+    def sent():
+        alerts = [alert for request in hook.accepted for alert in json.loads(request.body)]
+        return [alert for alert in alerts if alert["labels"]["alertname"] == "BaoBackupNotCopied"]
+
+    def has_ended():
+        return any(datetime.fromisoformat(alert["endsAt"]) < datetime.now(UTC) for alert in sent())
+
+    def has_data(query):
+        answer = client.request("GET", f"http://{prometheus_at}/api/v1/query?{urlencode({'query': query})}")
+        return json.loads(answer.body)["data"]["result"]
+
+    with Hook() as hook, ExitStack() as stack:
+        block = block.replace("127.0.0.1:9180", manager_at).replace(
+            "127.0.0.1:9093", urlsplit(hook.address).netloc
+        )
+        block = block.replace("/usr/share/bao-backup", str(ALERTS.parent))
+        (config := tmp_path / "prometheus.yml").write_text(
+            f"global: {{scrape_interval: 1s, evaluation_interval: 1s}}\n{block}"
+        )
+        options = {
+            "config.file": config,
+            "storage.tsdb.path": tmp_path / "tsdb",
+            "web.listen-address": prometheus_at,
+        }
+        line = [
+            debian.require("prometheus", "prometheus"),
+            *(f"--{name}={value}" for name, value in options.items()),
+        ]
+        prometheus = ServerProcess("prometheus", line, log=tmp_path / "prometheus.log")
+        prometheus.start()
+        stack.callback(prometheus.stop)
+        with serving(site, "--listen", manager_at):
+            run(site, "trigger", UID, "--wait")
+            site.until("the alert", sent)
+        site.until("five failed scrapes", lambda: has_data("max_over_time(up[5s]) == 0"))
+        with serving(site, "--listen", manager_at):
+            site.until("five good scrapes", lambda: has_data("min_over_time(up[5s]) == 1"))
+            assert has_data('openbao_backup_failure_reason{reason="BucketNotFound"}')
+            assert has_data('count(count_over_time(ALERTS{alertname="BaoBackupNotCopied"}[1h])) == 1')
+            assert not has_ended()
+            folder.mkdir()
+            run(site, "trigger", UID, "--wait")
+            site.until("the alert's end", has_ended)
+        assert len({alert["startsAt"] for alert in sent()}) == 1
+        assert "reason" not in sent()[0]["labels"]
+        assert "BucketNotFound" in sent()[0]["annotations"]["summary"]

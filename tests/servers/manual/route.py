@@ -55,6 +55,7 @@ ORDER = [
 
 KUBERNETES = "needs Kubernetes"
 CLOUD = "needs a cloud"
+SYSTEMD = "needs systemd: deploy/test_deb pastes it"
 DISASTER = "needs a lost cluster: servers/restore/test_disaster_page and test_standbys paste it"
 REDO = "needs revocations, rotations and an audit log: servers/restore/test_redo_page pastes it"
 
@@ -81,6 +82,9 @@ LEFT_OUT = {
     (PRODUCTION, "Install"): "changes the machine: deploy/test_deb installs the package",
     (PRODUCTION, SECOND_CLUSTER): "needs that cluster: test_second_cluster pastes it",
     (PRODUCTION, "The document"): "shows what init writes: test_production compares them",
+    (how_to("monitoring"), "Prometheus"): "configures Prometheus: managers/test_serve_alerts runs it",
+    (how_to("monitoring"), "Scrape from another machine"): SYSTEMD,
+    (how_to("monitoring"), "Serve a second cluster"): SYSTEMD,
     (how_to("drills"), "On Ubuntu"): "needs AppArmor, and changes the settings of the kernel",
     "MINIO_IDENTITY_OPENID": "configures MinIO for the tokens of Kubernetes: servers/policies/test_store",
     "From Vault Enterprise": "needs Vault Enterprise",
