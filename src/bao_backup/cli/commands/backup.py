@@ -34,6 +34,7 @@ from bao_backup.cli.selection.manager import state_option
 from bao_backup.cli.selection.server_options import ServerOptions, reject_server_options, server_options
 from bao_backup.cli.selection.timeouts import retry_policy_from_wait, retry_policy_of_job, wait_option
 from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.documents.encryption_requests import find_variable_request, require_requested_encryption
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -126,7 +127,9 @@ def backup_command(  # noqa: PLR0913 - one for each option
         reject_server_options(server)
         reject_encrypt_to(source)
         if source.config is None:  # a manager's run: the manager checks for restores
-            return apply_options(load_settings(None, source.cluster, source.secrets))
+            settings = load_settings(None, source.cluster, source.secrets)
+            require_requested_encryption(settings.target, find_variable_request(os.environ))
+            return apply_options(settings)
         from bao_backup.core.resolve.local import plan_slot_runs
         from bao_backup.core.run.tasks import document_for_target
 
@@ -142,6 +145,8 @@ def backup_command(  # noqa: PLR0913 - one for each option
                 ),
             )
             schedule = document.schedule
+            require_requested_encryption(runs.backups[PRIMARY].target, document.warnings)
+        require_requested_encryption(runs.backups[PRIMARY].target, find_variable_request(os.environ))
         _refuse_during_restore(runs.backups[PRIMARY], state, is_default_state=is_default_state)
         return runs._replace(copies={}) if source.target_name else runs
 

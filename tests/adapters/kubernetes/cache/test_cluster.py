@@ -250,7 +250,7 @@ def test_a_misplaced_encryption_that_the_api_server_pruned_is_found_in_the_last_
 
 
 @pytest.mark.parametrize(
-    "text", ["recipients", '["recipients"]', '{"recipients":' * 900 + "1" + "}" * 900], ids=len
+    "text", ["recipients", '["recipients"]', '{"a":' * 900 + '"recipients"' + "}" * 900], ids=len
 )
 def test_a_last_apply_that_is_no_document_is_ignored(text) -> None:
     assert CachedCluster.from_json(body(annotations={LAST_APPLIED: text})).stray_encryption == ()

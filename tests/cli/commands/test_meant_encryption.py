@@ -1,0 +1,122 @@
+"""`backup` and `check` refuse a plain backup if encryption was meant. Nothing else is refused."""
+
+import pytest
+from tests.harness.age import key_pair
+
+from bao_backup.adapters.storage.file.store import FolderStore
+from bao_backup.core.documents.cluster import parse_cluster
+from bao_backup.core.errors.storage import StorageDeniedError
+from bao_backup.core.resolve.local import settings_from_document
+from bao_backup.core.run.environment import to_environment
+
+pytestmark = pytest.mark.usefixtures("server")
+
+VARIABLE = "BAO_BACKUP_ENCRYPT_TO"
+
+
+@pytest.fixture
+def recipient(world):
+    return key_pair(world.folder / "identity").recipient
+
+
+@pytest.fixture
+def by_url(command, world, server):
+    """A function that runs a command with --target instead of a document."""
+    login = ("--address", server.address, "--token-file", str(world.folder / "secrets/token/token"))
+    return lambda *words: command(*words, "--target", world.target.as_uri(), *login, config=None)
+
+
+@pytest.fixture(params=["variable", "field"])
+def stray(request, world, recipient, monkeypatch):
+    """A function that asks for encryption in a way that has no effect, and returns the setting's name."""
+
+    def ask():
+        if request.param == "variable":
+            monkeypatch.setenv(VARIABLE, recipient)
+            return VARIABLE
+        world.spec["encryption"] = {"recipients": [recipient]}
+        world.configure()
+        return "spec.encryption"
+
+    return ask
+
+
+def assert_refused(run, world, reason):
+    before = world.files()
+    backup = run("backup", "-o", "json")
+    assert (backup.code, backup.json["reason"], run("check").code) == (1, reason, 1)
+    assert world.files() == before
+    return backup
+
+
+def test_a_stray_setting_stops_backup_and_check_but_no_other_command(command, world, stray):
+    assert command("backup").code == 0
+    name = stray()
+    assert name in assert_refused(command, world, "InvalidDocument").error_line
+    for words in (
+        ["list"],
+        ["verify", "latest"],
+        ["prune", "--max-count", "5"],
+        ["restore", "latest", "--yes"],
+    ):
+        answer = command(*words)
+        assert answer.code == 0, answer.err
+
+
+def test_a_stray_setting_is_not_met_by_an_encrypted_fallback(command, world, stray, recipient):
+    """A backup that names the encrypted target goes on."""
+    stray()
+    spare = world.folder / "spare"
+    spare.mkdir()
+    target = {"provider": "file", "path": str(spare), "encryption": {"recipients": [recipient]}}
+    world.configure(world.document(secondaryTargets=[{"name": "spare", "target": target, "fallback": True}]))
+    assert_refused(command, world, "InvalidDocument")
+    assert not list(spare.rglob("*.age"))
+    assert command("backup", "--target-name", "spare").code == 0
+    assert len(list(spare.rglob("*.age"))) == 1
+
+
+def test_a_stray_setting_beside_a_target_that_encrypts_stops_nothing(command, world, stray, recipient):
+    stray()
+    target = {"provider": "file", "path": str(world.target), "encryption": {"recipients": [recipient]}}
+    world.configure(world.document(target=target))
+    assert (command("backup").code, command("check").code) == (0, 0)
+
+
+def test_the_variable_in_the_environment_of_a_job_stops_its_plain_backup(
+    command, world, recipient, monkeypatch
+):
+    settings = settings_from_document(
+        parse_cluster(world.document(), strict=True), str(world.folder / "secrets")
+    )
+    for name, value in {**to_environment(settings), VARIABLE: recipient}.items():
+        monkeypatch.setenv(name, value)
+    assert_refused(lambda *words: command(*words, config=None), world, "InvalidDocument")
+
+
+@pytest.mark.parametrize("variable", [VARIABLE, "BAO_BACKUP_BACKUP_ENCRYPT_TO"])
+def test_an_empty_variable_stops_a_backup_by_url_until_the_target_has_plain_ones(
+    by_url, world, monkeypatch, variable
+):
+    with monkeypatch.context() as patch:
+        patch.setenv(variable, "")
+        assert_refused(by_url, world, "InvalidConfiguration")
+    assert by_url("backup").code == 0
+    monkeypatch.setenv(variable, "")
+    assert (by_url("backup").code, by_url("check").code) == (0, 0)
+
+
+def test_a_backup_by_url_without_recipients_is_refused_among_encrypted_ones(by_url, world, recipient):
+    assert by_url("backup", "--encrypt-to", recipient).code == 0
+    assert_refused(by_url, world, "InvalidConfiguration")
+    assert by_url("backup", "--encrypt-to", recipient).code == 0
+
+
+def test_a_listing_that_fails_does_not_stop_a_backup_by_url(by_url, world, recipient, monkeypatch):
+    def deny(*_arguments, **_options):
+        raise StorageDeniedError("list", "access denied")
+
+    assert by_url("backup", "--encrypt-to", recipient).code == 0
+    monkeypatch.setattr(FolderStore, "list", deny)
+    assert by_url("backup").code == 0
+    assert len(list(world.target.rglob("*.snap"))) == 1
