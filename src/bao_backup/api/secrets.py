@@ -16,6 +16,7 @@ from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.api.drills import Keys, build_key_source
 from bao_backup.api.operation import OnProgress, as_paths, operation
 from bao_backup.api.server_access import Server, build_server_access
+from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
@@ -36,6 +37,7 @@ from bao_backup.flows.secrets.get import locate_mount, read_secret, require_name
 from bao_backup.flows.secrets.listing import ListedSecret, list_secrets
 from bao_backup.flows.secrets.single_restore import SingleRestore
 from bao_backup.flows.secrets.spill import Repeatable
+from bao_backup.flows.secrets.trust import require_trusted
 from bao_backup.flows.targets.failover import FailoverCopies, read_with_failover
 from bao_backup.flows.verify.reader import verify_on_error, verify_whole_snapshot
 from bao_backup.flows.verify.source import SnapshotSource, open_source
@@ -44,6 +46,11 @@ from bao_backup.wiring import load_identities
 
 P = ParamSpec("P")
 T = TypeVar("T")
+
+_UNTRUSTED_HINT = (
+    "choose another backup, and find out who else writes to the store; if you are sure that this one is "
+    "yours, download it, and open the file with open_snapshot"
+)
 
 
 @dataclass(frozen=True)
@@ -113,11 +120,13 @@ class OpenBackup:
         keys: Keys,
         progress: OnProgress | None,
         identities: tuple[object, ...] = (),
+        trusted: Sequence[PublicKey] = (),
     ) -> None:
         self.warnings: list[str] = []
         self._progress = progress
         self._keys = keys
         self._identities = identities
+        self._trusted = trusted
         with operation(progress) as context:
             self._backup = find(context, self._warn)
             self._copies = [self._backup] if isinstance(self._backup, FailoverCopies) else []
@@ -249,6 +258,7 @@ class OpenBackup:
             self._read_operation() as source,
             closing(SecretsRestore(request, build_server_access(server))) as session,
         ):
+            require_trusted(source, self._trusted, _UNTRUSTED_HINT)
             yield session.plan(source, self._unsealed, binary, self._warn)
 
     @contextmanager

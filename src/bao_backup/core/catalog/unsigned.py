@@ -6,12 +6,17 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, parse_attestation_keys
+from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, PRE_RESTORE_KIND, parse_attestation_keys
 
 
 def is_signed(backup: StoredBackup) -> bool:
     """Whether the backup has a signature. Only reading it shows whether that is valid."""
     return bool(parse_attestation_keys(backup.attestations, {"taken"}))
+
+
+def is_unsigned_safety_backup(key: str, backups: Sequence[StoredBackup]) -> bool:
+    """Whether `key` is a good safety backup without any signature, as a restore without the key leaves it."""
+    return key in unsigned_keys([backup for backup in backups if backup.kind == PRE_RESTORE_KIND])
 
 
 def unsigned_keys(backups: Sequence[StoredBackup]) -> frozenset[str]:

@@ -323,7 +323,7 @@ _UNTRUSTED_BACKUPS = """
 
 A newer backup that was skipped is either a forgery, or signed with a key that is newer than this safe.
 **Unless you know that the key was changed, treat the backup as a forgery**: do not use it, and find out who
-can write to the store. `download` and `secrets` do not refuse such a backup if you name it by its ID.
+can write to the store. Only restores refuse such a backup if you name it by its ID.
 
 If the key was changed, get the new public key from a source that you trust, and never from the store. Save it
 as `signing.pub`, and add `--trusted-key signing.pub` to each command that reads or pins a backup. That option
@@ -336,8 +336,8 @@ taken with this safe. If you are sure that such a backup is yours, set `BACKUP` 
 bao-backup download "$BACKUP" unsigned.snap --identity "$IDENTITY"
 ```
 
-Then replace `"$BACKUP"` with `--from unsigned.snap` in the `bao-backup restore` command, and delete
-`unsigned.snap` afterwards.
+Then replace `"$BACKUP"` with `--from unsigned.snap` in the `bao-backup restore` command, or with
+`unsigned.snap` in `bao-backup secrets restore`. Delete `unsigned.snap` afterwards.
 """
 _KEY_SERVICE_LOGIN = """
 The seal's key is in a cloud, so the next commands need **your own cloud login**, with permission to decrypt

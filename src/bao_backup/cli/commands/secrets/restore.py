@@ -20,9 +20,13 @@ from bao_backup.cli.selection.drill import resolve_server_binary, server_binary_
 from bao_backup.cli.selection.secrets import namespace_option, warning_printer
 from bao_backup.cli.selection.secrets_server import select_secret_server
 from bao_backup.cli.selection.server_options import ServerOptions, server_options
-from bao_backup.cli.selection.snapshot import SnapshotOpener, opening_options
+from bao_backup.cli.selection.snapshot import OpenSnapshot, SnapshotOpener, opening_options
+from bao_backup.core.catalog.unsigned import is_unsigned_safety_backup
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.flows.secrets.single_restore import SingleRestore
+from bao_backup.flows.secrets.trust import require_trusted
+from bao_backup.flows.verify.source import SnapshotSource
+from bao_backup.terminal.confirm import is_terminal
 from bao_backup.terminal.output import output_option
 from bao_backup.terminal.reporter import BriefReporter
 
@@ -156,6 +160,7 @@ def restore_command(  # noqa: PLR0913 - its options
         verbose = invocation.verbose
         reporter = opened.reporter if verbose else BriefReporter(opened.reporter)
         source = replace(opened.source, context=opened.source.context._replace(reporter=reporter))
+        unsigned = _check_signature(opened, source, will_ask=is_terminal() and not flags["yes"])
         binary = resolve_server_binary(opened.snapshot, server_binary)
         warnings: list[str] = []
         try:
@@ -165,9 +170,32 @@ def restore_command(  # noqa: PLR0913 - its options
                 print_warnings(warnings, verbose=verbose)  # they may explain the error
             raise
         options = RestoreOptions(
-            server=restorer.address.endpoint.address, verbose=verbose, held_warnings=warnings, **flags
+            server=restorer.address.endpoint.address,
+            verbose=verbose,
+            held_warnings=warnings,
+            unsigned=unsigned,
+            **flags,
         )
         if isinstance(restore, SingleRestore):
             run_single_restore(opened, restore, options)
         else:
             run_bulk_restore(opened, restore, options)
+
+
+def _check_signature(opened: OpenSnapshot, source: SnapshotSource, *, will_ask: bool) -> bool:
+    """Refuse a stored backup that no trusted key signed. Return whether it passes although it is unsigned.
+
+    A restore with the safe leaves an unsigned safety backup. That one passes if the user will be asked.
+    """
+    selected = opened.snapshot.selected
+    if selected is None or not selected.trusted:
+        return False
+    if will_ask and is_unsigned_safety_backup(source.stored.key, selected.backups()):
+        return True
+    hint = (
+        "choose another backup, and find out who else writes to the store; if you are sure that this one is "
+        f"yours, get it with bao-backup download {source.stored.key} unsigned.snap, and restore from "
+        "that file"
+    )
+    require_trusted(source, selected.trusted, hint)
+    return False

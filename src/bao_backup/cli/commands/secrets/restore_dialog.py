@@ -45,6 +45,8 @@ class RestoreOptions:
     verbose: bool
     #: The warnings from reading the backup. They follow the plan, where the user decides.
     held_warnings: Sequence[str]
+    #: Whether the backup is a safety backup that no trusted key signed.
+    unsigned: bool
 
 
 def print_warnings(warnings: Iterable[str], *, verbose: bool) -> None:
@@ -73,6 +75,8 @@ def _confirm(opened: OpenSnapshot, path: str, question: str, options: RestoreOpt
         return
     if not is_terminal():
         raise ConfigurationError(doing, "there is no terminal to ask for confirmation", hint="use --yes")
+    if options.unsigned:
+        question = f"This safety backup is unsigned: any writer to the store could have made it. {question}"
     with opened.reporter.hide_progress():
         if not prompt_confirmation(f"{question} (yes/no)", {"yes", "y"}, opened.source.context.cancellation):
             raise ConfigurationError(doing, "the restore was not confirmed", hint="nothing was written")
