@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 
 import pytest
+import yaml
 from tests.deploy.installs import DIGEST, INSTALLS, LEASE, RIGHTS
 from tests.deploy.rendering import (
     CHART,
@@ -214,6 +215,12 @@ def test_custom_values_appear_in_the_managers_args_env_pod_and_related_objects()
     assert the_only(objects, "ServiceAccount")["metadata"]["annotations"] == {"example.com/owner": "platform"}
     assert the_only(objects, "ServiceMonitor")["metadata"]["labels"]["release"] == "prometheus"
     assert the_only(objects, "Service")["spec"]["ports"][0]["port"] == 9999
+
+
+def test_the_charts_rules_equal_the_rules_file() -> None:
+    """The tests of the alerts read the file. Helm must keep its empty labels and its templates."""
+    rules = the_only(render({"metrics": {"alerts": True}}), "PrometheusRule")["spec"]
+    assert rules == yaml.safe_load((CHART / "files" / "alerts.yaml").read_text())
 
 
 @installs

@@ -189,6 +189,7 @@ def test_a_job_refused_by_a_quota_fails_the_run_names_the_quota_and_frees_the_lo
         assert site.jobs() == []
         site.until_at_rest()
         assert site.backup()["consecutiveFailures"] == 1
+        assert f'namespace="{site.namespace}",reason="KubernetesDenied"' in operator.metrics()
         allow_jobs(site.plane, site.namespace)
         site.trigger_backup("again")
         site.until("the success", lambda: site.backup().get("successfulBackups") == 1)
