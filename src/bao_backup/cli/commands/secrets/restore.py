@@ -21,6 +21,7 @@ from bao_backup.cli.selection.secrets import namespace_option, warning_printer
 from bao_backup.cli.selection.secrets_server import select_secret_server
 from bao_backup.cli.selection.server_options import ServerOptions, server_options
 from bao_backup.cli.selection.snapshot import OpenSnapshot, SnapshotOpener, opening_options
+from bao_backup.core import shell
 from bao_backup.core.catalog.unsigned import is_unsigned_safety_backup
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.flows.secrets.single_restore import SingleRestore
@@ -194,8 +195,8 @@ def _check_signature(opened: OpenSnapshot, source: SnapshotSource, *, will_ask: 
         return True
     hint = (
         "choose another backup, and find out who else writes to the store; if you are sure that this one is "
-        f"yours, get it with bao-backup download {source.stored.key} unsigned.snap, and restore from "
-        "that file"
+        f"yours, get it with bao-backup download {shell.quote(source.stored.key)} unsigned.snap, and "
+        "restore from that file"
     )
     require_trusted(source, selected.trusted, hint)
     return False
