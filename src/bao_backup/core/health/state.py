@@ -89,6 +89,8 @@ def target_states(status: BackupStatus, findings: Sequence[Finding]) -> list[Tar
     """Return the state of each target, primary first, or [] if the status names no `secondaryTargets`."""
     last_backups = filter(None, (status.last_primary_backup, status.last_successful_backup))
     backup_times = {backup.target or PRIMARY: backup.time for backup in last_backups}
+    if backup_times.keys() == {PRIMARY}:  # a move or a discard may have outdated the run's result
+        backup_times = {PRIMARY: status.restorable.time} if status.restorable else {}
     statuses = {PRIMARY: TargetStatus(name=PRIMARY, scrub=status.scrub, prune=status.prune)}
     statuses |= {name: TargetStatus(name=name) for name in backup_times if name != PRIMARY}
     statuses |= {secondary.name: secondary for secondary in status.secondary_targets}

@@ -8,7 +8,13 @@ from tests.core.reconcile.backup.world import DAY, HOUR, World, at
 from bao_backup.core.catalog.last_good import LastGoodBackup, TargetListing
 from bao_backup.core.documents.status import LatestSnapshot
 from bao_backup.core.health.cluster import assess
-from bao_backup.core.health.state import LastBackup, last_backup_state, ready_condition, summarize_state
+from bao_backup.core.health.state import (
+    LastBackup,
+    last_backup_state,
+    ready_condition,
+    summarize_state,
+    target_states,
+)
 
 OLD = {"bucket": "old"}
 NEW = {"bucket": "new"}
@@ -121,6 +127,15 @@ def test_a_move_that_is_taken_back_keeps_the_backup_and_the_guard_of_its_folder(
     assert (state(world), world.status.restorable) == ("Ready", backup)
     world.until(at("02:00", 23))
     assert world.started[-1].earlier == backup.key
+
+
+def test_the_row_of_the_primary_target_follows_a_listing_and_a_move():
+    world = backed_up(scrub=SCRUB)
+    edit(world, secondaryTargets=[VAULTED | {"schedule": "0 9 * * *"}])
+    scrub(world, other_backup(at("01:00")))
+    assert target_states(world.status, ())[0].backed_up == at("01:00")
+    edit(world, target=NEW)
+    assert target_states(world.status, ())[0].backed_up is None
 
 
 def test_a_move_does_not_end_an_overdue_backup():

@@ -355,7 +355,7 @@ def _cluster_row(cluster: ClusterView, findings: tuple[Finding, ...], fleet: Fle
         "Blocked": f"{status.waiting.reason}: {status.waiting.message}" if status.waiting else "",
         "Removed": "the document was removed",
         "Unknown": "the manager has no Role in its namespace" if unmanaged else "",
-        "Waiting": "for the first scheduled backup; `list` also shows manual backups",
+        "Waiting": "no backup is known in the target; `list` also shows manual backups",
     }.get(state, "")
     why = [f"{finding.code}: {finding.message_without_remedy}" for finding in findings]
     if activity and not any(activity in f"{finding.code}: {finding.message}" for finding in findings):
@@ -369,11 +369,13 @@ def _cluster_row(cluster: ClusterView, findings: tuple[Finding, ...], fleet: Fle
         for condition in verification_conditions
         if condition.status == "False"
     ]
+    backup = status.restorable
+    no_backup = "-" if status.last_backup_time else "never"
     return (
         f"{cluster.namespace}/{cluster.name}",
         state,
-        format_age(status.last_backup_time, fleet.at) if status.last_backup_time else "never",
-        format_size(status.last_backup_size) if status.last_backup_time else "-",
+        format_age(backup.time, fleet.at) if backup else no_backup,
+        format_size(backup.size) if backup else "-",
         str(status.consecutive_failures),
         format_age(status.next_scheduled_backup, fleet.at),
         "; ".join(why),

@@ -126,7 +126,7 @@ async def fit_to_crd(api: KubernetesApi, cluster: CachedCluster, document: Json)
             )
         elif "key" not in source:
             hint += ", and name the backup with --key"
-            if last_backup := cluster.read_status().last_successful_backup:
+            if last_backup := cluster.read_status().restorable:
                 hint += f"; the last one is {last_backup.key}"
         raise ConfigurationError(f"restore {cluster.namespace}/{cluster.name}", why, hint=hint) from error
     return document

@@ -257,7 +257,7 @@ def _format_proposal(cluster: _ClusterToRestore, document: Json, now: datetime) 
 
 
 def _warn_of_missing_identity(cluster: _ClusterToRestore, document: Json) -> None:
-    last = cluster.cached.read_status().last_successful_backup
+    last = cluster.cached.read_status().restorable
     spec = parse_restore(document, strict=True).spec
     if lacks_identity(spec, cluster.document.spec.backup, last.key if last else None):
         print_message(f"warning: {MISSING_IDENTITY_WARNING}")
@@ -285,7 +285,7 @@ def _describe_backup(cluster: _ClusterToRestore, source: Mapping[str, Any], now:
         return f"the one whose ID starts with {name}" if is_id(name) else str(source["key"])
     if "before" in source:
         return f"the newest good backup until {source['before']}"
-    last = cluster.cached.read_status().last_successful_backup
+    last = cluster.cached.read_status().restorable
     if last is None:
         return "the newest good backup; the manager knows of none"
     details = f"{last.key}, {format_size(last.size)}, {format_age(last.time, now)}"

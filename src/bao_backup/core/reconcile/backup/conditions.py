@@ -183,7 +183,7 @@ def remove_hold_conditions(context: ReconcileContext, target: str) -> None:
 
 def _format_target_prefix(context: ReconcileContext) -> str:
     """Return a message prefix that names the last backup's target; empty if there is only one target."""
-    backup = context.document.spec.backup if context.document else None
+    backup = context.backup_spec
     last_backup = context.status.last_successful_backup
     if backup and backup.secondaries and last_backup:
         return f"in the target {last_backup.target or PRIMARY}, "

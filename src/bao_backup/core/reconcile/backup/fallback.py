@@ -17,7 +17,7 @@ _MAX_MESSAGE_LENGTH = 512
 
 def try_next_fallback(context: ReconcileContext, attempt: Attempt, result: Result | None) -> bool:
     """Immediately start an attempt on the next fallback target. Return False if there is none to try."""
-    backup = context.document.spec.backup if context.document else None
+    backup = context.backup_spec
     if (
         backup is None
         or context.observed.stopping

@@ -49,7 +49,7 @@ def with_listing(
     The last backup stays if the listing has none to replace it, or only an older one in a moved target.
     Listings of other targets are ignored, as are all listings while a fallback target has the last backup.
     """
-    primary, *fallbacks = (target.canonical_place for target in backup.trusted_targets)
+    primary, *fallbacks = _trusted_places(backup)
     if listing.place != primary or status.last_backup_place in fallbacks:
         return status
     newest = listing.newest
@@ -79,11 +79,11 @@ def with_target_move(status: BackupStatus, backup: BackupSpec, now: datetime) ->
     if status.last_backup_time is None:
         return status
     status = replace(status, last_backup_place=status.last_backup_place or _find_place(status, backup))
-    listing = status.listing
-    is_listed = listing is not None and listing.place == backup.target.canonical_place
-    if any(target.canonical_place == status.last_backup_place for target in backup.trusted_targets):
-        status = replace(status, listing=listing if is_listed else None)
-    elif not (is_listed and listing and listing.newest):
+    places = _trusted_places(backup)
+    listing = status.listing if status.listing and status.listing.place == places[0] else None
+    if status.last_backup_place in places:
+        status = replace(status, listing=listing)
+    elif listing is None or listing.newest is None:
         moved = Condition(
             type=TARGET_MOVED,
             status="True",
@@ -94,6 +94,11 @@ def with_target_move(status: BackupStatus, backup: BackupSpec, now: datetime) ->
         )
         return with_condition(status, moved)
     return without_condition(status, TARGET_MOVED)
+
+
+def _trusted_places(backup: BackupSpec) -> list[str]:
+    """Return the canonical place of the primary target, then those of the fallbacks."""
+    return [target.canonical_place for target in backup.trusted_targets]
 
 
 def _find_place(status: BackupStatus, backup: BackupSpec) -> str:

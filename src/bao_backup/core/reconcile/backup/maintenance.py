@@ -99,8 +99,8 @@ def _start_task(context: ReconcileContext, kind: MaintenanceKind, name: str) -> 
 
 
 def _get_spec(context: ReconcileContext, kind: MaintenanceKind) -> MaintenanceSpec | None:
-    document = context.document
-    return kind.spec(document.spec.backup) if document and document.spec.backup else None
+    backup = context.backup_spec
+    return kind.spec(backup) if backup else None
 
 
 def _last_finish_timestamp(status: MaintenanceStatus) -> float:
