@@ -107,7 +107,7 @@ def test_restore_kubernetes_auth_gets_its_own_mount_and_role_for_any_backup_logi
 def test_the_server_policy_script_advises_a_separate_secret_for_restore_credentials(login) -> None:
     """Such credentials can overwrite the cluster, so they must stay out of the Secret that backups use."""
     bundle = openbao.server_bundle(policy_request(cluster(MINIO | KEYS, **login), Purpose.RESTORE))
-    advice = " ".join(step.why for step in bundle.steps)
+    advice = " ".join(to_script([bundle]).replace("#", "").split())
     assert re.search("a separate Secret", advice)
     assert "the run's Secret" not in advice
     assert "secrets/login" not in advice
@@ -118,7 +118,7 @@ def test_with_aws_auth_the_backups_iam_role_is_not_bound_to_the_restore_role() -
     """Restores are meant to use a different IAM role, which the user has to bind."""
     request = replace(CASES["aws-role"], auth=Auth(method=AuthMethod.AWS))
     for purpose, bound in ((Purpose.BACKUP, True), (Purpose.RESTORE, False)):
-        (command,) = openbao.server_bundle(replace(request, purpose=purpose)).steps[-1].commands
+        command = openbao.server_bundle(replace(request, purpose=purpose)).steps[-1].commands[-1]
         assert (request.target.role_arn in command) == bound
 
 
@@ -704,7 +704,7 @@ def test_policy_scripts_have_valid_json_and_shell_quoting_for_any_prefix(
 
 def words_of(line: str) -> list[str]:
     """Return the words that a shell reads from a command, joining lines that end in a backslash."""
-    return shlex.split(line.replace(" \\\n", " "))
+    return shlex.split(re.sub(r"(?m)^ *#.*", "", line).replace(" \\\n", " "))
 
 
 @given(st.lists(st.text(st.characters(exclude_characters="\0\\", codec="utf-8")), min_size=1))

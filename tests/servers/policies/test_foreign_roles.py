@@ -1,4 +1,4 @@
-"""The script of `policy server` keeps another tool's role, and updates its own."""
+"""The script of `policy server` keeps another tool's policy and role, and updates its own."""
 
 import itertools
 

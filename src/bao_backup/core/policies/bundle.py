@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 import textwrap
+from collections.abc import Sequence
 from typing import Any
 
 import msgspec
@@ -105,6 +106,11 @@ def shell_command(*arguments: str) -> str:
 def shell_if(condition: str, *commands: str) -> str:
     """Wrap commands in a shell `if`, which succeeds without running them if the condition is false."""
     return "\n".join((f"if {condition}; then", *(textwrap.indent(line, "  ") for line in commands), "fi"))
+
+
+def commented_commands(steps: Sequence[PolicyStep]) -> list[str]:
+    """Return the commands of steps without files, each step's after a comment that explains it."""
+    return [line for step in steps for line in ("", _format_comment(step.why), *step.commands)]
 
 
 def to_script(bundles: tuple[PolicyBundle, ...]) -> str:

@@ -9,8 +9,16 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command
-from bao_backup.core.policies.openbao_roles import login_steps
+from bao_backup.core.policies.bundle import (
+    File,
+    PolicyBundle,
+    PolicyStep,
+    commented_commands,
+    shell_command,
+    shell_if,
+)
+from bao_backup.core.policies.openbao_roles import check_existing, login_checks, login_steps, read_field
+from bao_backup.core.policies.repeatable import define_function, if_contains, stop, subshell
 from bao_backup.core.policies.request import PolicyRequest, Purpose
 from bao_backup.core.server.auth_methods import AuthMethod
 
@@ -24,6 +32,14 @@ RAFT_CONFIGURATION_PATH = "sys/storage/raft/configuration"
 CAPABILITIES_PATH = "sys/capabilities-self"
 
 _VAULT_AS_BAO = 'command -v bao > /dev/null || bao() { vault "$@"; }'
+
+#: Prints the policy in `$1` with one rule on each line, and without comments and spaces.
+_PRINT_RULES = r"""printf '%s\n' "$1" | sed 's/#.*//' | tr -d '[:space:]' | tr '}' '\n'"""
+#: The rules that depend on the login method or on `force`: path -> capability.
+_OPTIONAL_RULES = {
+    Purpose.BACKUP: {REVOKE_PATH: "update", LOOKUP_PATH: "read", RENEW_PATH: "update"},
+    Purpose.RESTORE: {REVOKE_PATH: "update", SNAPSHOT_FORCE_PATH: "update"},
+}
 
 _PATH_COMMENTS = {
     SNAPSHOT_PATH: "Snapshots of the whole cluster: read is for backups, update is for restores.",
@@ -45,10 +61,49 @@ def server_bundle(request: PolicyRequest) -> PolicyBundle:
     policy = policy_name(request)
     file = File(name=f"{policy}.hcl", content=to_hcl(acl_rules(request)))
     write = shell_command("bao", "policy", "write", policy, file.name)
-    policy_step = PolicyStep(why="Write the policy.", files=(file,), commands=(_VAULT_AS_BAO, write))
-    login = login_steps(request, policy)
-    return PolicyBundle(
-        subject="server", about=request.title, steps=(policy_step, *login), notes=_notes(request)
+    changes = (
+        _policy_check(request, file),
+        *login_checks(request, policy),
+        PolicyStep(why="Write the policy.", commands=(write,)),
+        *login_steps(request, policy),
+    )
+    steps = (
+        PolicyStep(why="Save the policy.", files=(file,)),
+        PolicyStep(
+            why="Set up the server. The parentheses make the first failure skip the rest.",
+            commands=(_VAULT_AS_BAO, subshell(*commented_commands(changes))),
+        ),
+    )
+    return PolicyBundle(subject="server", about=request.title, steps=steps, notes=_notes(request))
+
+
+def _policy_check(request: PolicyRequest, file: File) -> PolicyStep:
+    """Build the step that stops a script before it removes a rule from a policy that is not ours.
+
+    Every policy that a script of ours has written has a rule for CAPABILITIES_PATH, and differs from today's
+    only in `_OPTIONAL_RULES` and in rules that were added since. The manual's only have fewer rules.
+    """
+    policy = policy_name(request)
+    path = f"sys/policies/acl/{policy}"
+    optional = [
+        f'path"{rule}"{{capabilities=["{capability}"]}}'
+        for rule, capability in _OPTIONAL_RULES[request.purpose].items()
+    ]
+    add_optional = f'ours="$ours $({shell_command("printf", "%s", *optional)})"'
+    foreign = stop(
+        f"the policy {policy} has rules that this script would remove, so another tool may use it. Nothing "
+        "was changed. Copy the policy to a new name, give that to its users, and run: bao policy delete "
+        f"{policy}; then run this script again"
+    )
+    compare = (
+        f"found=$({read_field(path, 'policy')})",
+        f"ours=$(cat {shell_command(file.name)})",
+        if_contains('"$found"', CAPABILITIES_PATH, (add_optional,), (":",)),
+        shell_if('rules "$found" | grep -vxF "$(rules "$ours")" > /dev/null', foreign),
+    )
+    return PolicyStep(
+        why="Stop if another tool has a policy of this name.",
+        commands=(define_function("rules", _PRINT_RULES), check_existing(path, *compare)),
     )
 
 

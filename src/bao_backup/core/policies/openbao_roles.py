@@ -18,6 +18,7 @@ from bao_backup.core.policies.repeatable import (
     if_else,
     if_one_of,
     save_output,
+    stop,
     subshell,
     warn,
     warn_if_differs,
@@ -35,6 +36,8 @@ _DENIED = "Code: 403"
 _PLAIN_TEXT = "-format=table"
 #: What the method ldap reports as its URL while it has no configuration.
 _DEFAULT_LDAP_URL = "ldap://127.0.0.1"
+#: Where the methods with a password or a secret ID keep their logins.
+_LOGIN_FOLDERS = {AuthMethod.APPROLE: "role", AuthMethod.USERPASS: "users", AuthMethod.LDAP: "users"}
 #: How a command writes a token setting of each type.
 _FORMATS: dict[type, Callable[[Any], str]] = {
     list: ",".join,
@@ -61,6 +64,40 @@ def login_steps(request: PolicyRequest, policy: str) -> tuple[PolicyStep, ...]:
         AuthMethod.TOKEN: _token_steps,
     }
     return builders[auth.method](request, replace(auth, role=auth.role or policy), policy)
+
+
+def login_checks(request: PolicyRequest, policy: str) -> tuple[PolicyStep, ...]:
+    """Build the step that stops a script before it overwrites an AppRole or a user that is not ours.
+
+    Ours have only `policy`, and tokens without the default policy, which LDAP cannot set for one user.
+    """
+    auth = request.auth
+    if auth is None or auth.method not in _LOGIN_FOLDERS:
+        return ()
+    path = f"auth/{auth.mount}/{_LOGIN_FOLDERS[auth.method]}/{auth.role or policy}"
+    fields: tuple[str, ...] = ("policies",)
+    ours = _own_policies(policy)
+    if auth.method is not AuthMethod.LDAP:
+        fields, ours = ("token_policies", "token_no_default_policy"), tuple(f"{own} true" for own in ours)
+    foreign = stop(
+        f"{path} grants other policies than this script does, so another tool may use it. Nothing was "
+        "changed. Give the document's login a new mountPath, then print and run this script again"
+    )
+    reads = (f"{field}=$({read_field(path, field)})" for field in fields)
+    found = '"' + " ".join(f"${field}" for field in fields) + '"'
+    check = check_existing(path, *reads, if_one_of(found, ours, (":",), (foreign,)))
+    return (PolicyStep(why="Stop if another tool has a login of this name.", commands=(check,)),)
+
+
+def check_existing(path: str, *commands: str) -> str:
+    """Run the commands if `path` exists. Only warn if the token may not read it. For use in a `subshell`."""
+    unchecked = warn(f"{path} is written, but was not checked first: this token may not read it")
+    return attempt(shell_command("bao", "read", path), {_NO_VALUE: (":",), _DENIED: (unchecked,)}, commands)
+
+
+def _own_policies(policy: str) -> tuple[str, ...]:
+    """Return how `bao read` prints the policies of a login that grants only `policy`, and `default`."""
+    return f"[{policy}]", f"[{policy} default]", f"[default {policy}]"
 
 
 def _jwt_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
@@ -118,7 +155,7 @@ def _approle_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Pol
     new_secret_id = shell_command("bao", "write", "-f", _PLAIN_TEXT, "-field=secret_id", f"{role}/secret-id")
     credentials = (
         "umask 077",
-        save_output(_read_field(f"{role}/role-id", "role_id"), "role_id"),
+        save_output(read_field(f"{role}/role-id", "role_id"), "role_id"),
         save_output(new_secret_id, "secret_id"),
     )
     steps = (
@@ -297,10 +334,9 @@ def _write_role(request: PolicyRequest, policy: str, path: str, *settings: str) 
         "this script again"
     )
     unchecked = warn(f"the role {path} was written, but not checked first: this token may not read it")
-    ours = (f"[{policy}]", f"[{policy} default]", f"[default {policy}]")
     update = (
-        f"policies=$({_read_field(path, 'token_policies')})",
-        if_one_of("$policies", ours, ("write_role",), (kept,)),
+        f"policies=$({read_field(path, 'token_policies')})",
+        if_one_of("$policies", _own_policies(policy), ("write_role",), (kept,)),
     )
     errors = {_NO_VALUE: ("write_role",), _DENIED: ("write_role", unchecked)}
     inspect = attempt(shell_command("bao", "read", path), errors, then=update)
@@ -327,7 +363,7 @@ def _enable_method_step(
     enable = shell_command("bao", "auth", "enable", f"-path={auth.mount}", auth.method)
     # Some administrators may read only this mount, and others only the list of all mounts.
     read_mount = shell_command("bao", "read", f"sys/auth/{auth.mount}")
-    find_in_list = _read_field("sys/auth", f"{auth.mount}/")
+    find_in_list = read_field("sys/auth", f"{auth.mount}/")
     read = f"{{ {read_mount} || {find_in_list}; }}"
     why = "Enable the auth method, unless it is already enabled."
     if not settings:
@@ -340,7 +376,7 @@ def _enable_method_step(
     configure = define_function("configure", write)
     comparisons = [_compare_setting(path, setting) for setting in settings]
     if auth.method is AuthMethod.LDAP:
-        reads = [f"{field}=$({_read_field(path, field)})" for field in ("url", "userdn", "upndomain")]
+        reads = [f"{field}=$({read_field(path, field)})" for field in ("url", "userdn", "upndomain")]
         has_defaults = f'[ "$url$userdn$upndomain" = {_DEFAULT_LDAP_URL} ]'
         comparisons = [*reads, if_else(has_defaults, ("configure",), comparisons)]
     denied = warn(f"this token may not read {path}, so it was not checked. Logins fail if it is empty")
@@ -354,10 +390,11 @@ def _enable_method_step(
 def _compare_setting(path: str, setting: str) -> str:
     field, _, value = setting.partition("=")
     message = f"{path} does not have {setting}, and was left as it is. If the runs cannot log in, correct it"
-    return warn_if_differs(_read_field(path, field), value, message)
+    return warn_if_differs(read_field(path, field), value, message)
 
 
-def _read_field(path: str, field: str) -> str:
+def read_field(path: str, field: str) -> str:
+    """Return the command that prints one field of `path`, whatever BAO_FORMAT says."""
     return shell_command("bao", "read", _PLAIN_TEXT, f"-field={field}", path)
 
 

@@ -77,6 +77,11 @@ def warn(message: str, *words: str) -> str:
     return shell_command("printf", template, message, *words) + " >&2"
 
 
+def stop(message: str) -> str:
+    """Print an error, and end the `subshell`."""
+    return shell_command("printf", "error: %s\\n", message) + " >&2\nexit 1"
+
+
 def warn_if_differs(command: str, expected: str, message: str) -> str:
     """Warn unless `command` prints `expected`, which may be @FILE. For use in a `subshell`."""
     value = shell_command(expected)

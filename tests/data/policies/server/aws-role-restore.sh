@@ -15,7 +15,7 @@
 # - A restore with force: true also needs sys/storage/raft/snapshot-force (use --force to include
 #   it).
 
-# 1. Write the policy.
+# 1. Save the policy.
 cat > bao-restore.hcl <<'END'
 # Snapshots of the whole cluster: read is for backups, update is for restores.
 path "sys/storage/raft/snapshot" {
@@ -47,44 +47,81 @@ path "sys/capabilities-self" {
   capabilities = ["update"]
 }
 END
-command -v bao > /dev/null || bao() { vault "$@"; }
-bao policy write bao-restore bao-restore.hcl
 
-# 2. Enable the auth method, unless it is already enabled. Configure it, unless it has a
-#    configuration, which other logins may use.
+# 2. Set up the server. The parentheses make the first failure skip the rest.
+command -v bao > /dev/null || bao() { vault "$@"; }
 (
   set -e
-  configure() {
-    bao write auth/jwt-operator/config \
-      oidc_discovery_url=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC \
-      bound_issuer=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC
+
+  # Stop if another tool has a policy of this name.
+  rules() {
+    printf '%s\n' "$1" | sed 's/#.*//' | tr -d '[:space:]' | tr '}' '\n'
   }
-  if output=$({ bao read sys/auth/jwt-operator || bao read -format=table -field=jwt-operator/ sys/auth; } 2>&1); then
-    if output=$(bao read auth/jwt-operator/config 2>&1); then
-      found=$(bao read -format=table -field=oidc_discovery_url auth/jwt-operator/config)
-      [ "$found" = https://oidc.eks.eu-central-1.amazonaws.com/id/ABC ] || printf 'warning: %s\n' \
-        'auth/jwt-operator/config does not have oidc_discovery_url=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC, and was left as it is. If the runs cannot log in, correct it' >&2
-      found=$(bao read -format=table -field=bound_issuer auth/jwt-operator/config)
-      [ "$found" = https://oidc.eks.eu-central-1.amazonaws.com/id/ABC ] || printf 'warning: %s\n' \
-        'auth/jwt-operator/config does not have bound_issuer=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC, and was left as it is. If the runs cannot log in, correct it' >&2
-    else
-      case $output in
-        *'No value found'*)
-          configure ;;
-        *'Code: 403'*)
-          printf 'warning: %s\n' \
-            'this token may not read auth/jwt-operator/config, so it was not checked. Logins fail if it is empty' >&2 ;;
-        *) printf '%s\n' "$output" >&2; exit 1 ;;
-      esac
+  if output=$(bao read sys/policies/acl/bao-restore 2>&1); then
+    found=$(bao read -format=table -field=policy sys/policies/acl/bao-restore)
+    ours=$(cat bao-restore.hcl)
+    case "$found" in
+      *sys/capabilities-self*)
+        ours="$ours $(printf %s 'path"auth/token/revoke-self"{capabilities=["update"]}' \
+          'path"sys/storage/raft/snapshot-force"{capabilities=["update"]}')" ;;
+      *)
+        : ;;
+    esac
+    if rules "$found" | grep -vxF "$(rules "$ours")" > /dev/null; then
+      printf 'error: %s\n' \
+        'the policy bao-restore has rules that this script would remove, so another tool may use it. Nothing was changed. Copy the policy to a new name, give that to its users, and run: bao policy delete bao-restore; then run this script again' >&2
+      exit 1
     fi
   else
-    bao auth enable -path=jwt-operator jwt || { printf '%s\n' "$output" >&2; exit 1; }
-    configure
+    case $output in
+      *'No value found'*)
+        : ;;
+      *'Code: 403'*)
+        printf 'warning: %s\n' \
+          'sys/policies/acl/bao-restore is written, but was not checked first: this token may not read it' >&2 ;;
+      *) printf '%s\n' "$output" >&2; exit 1 ;;
+    esac
   fi
-)
 
-# 3. Create the role, restricted to tokens with this subject and audience.
-bao write auth/jwt-operator/role/bao-restore role_type=jwt user_claim=sub \
-  bound_audiences=openbao-internal \
-  bound_subject=system:serviceaccount:openbao:prod-restore-serviceaccount \
-  token_policies=bao-restore token_no_default_policy=true token_ttl=240m token_max_ttl=240m
+  # Write the policy.
+  bao policy write bao-restore bao-restore.hcl
+
+  # Enable the auth method, unless it is already enabled. Configure it, unless it has a configuration,
+  # which other logins may use.
+  (
+    set -e
+    configure() {
+      bao write auth/jwt-operator/config \
+        oidc_discovery_url=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC \
+        bound_issuer=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC
+    }
+    if output=$({ bao read sys/auth/jwt-operator || bao read -format=table -field=jwt-operator/ sys/auth; } 2>&1); then
+      if output=$(bao read auth/jwt-operator/config 2>&1); then
+        found=$(bao read -format=table -field=oidc_discovery_url auth/jwt-operator/config)
+        [ "$found" = https://oidc.eks.eu-central-1.amazonaws.com/id/ABC ] || printf 'warning: %s\n' \
+          'auth/jwt-operator/config does not have oidc_discovery_url=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC, and was left as it is. If the runs cannot log in, correct it' >&2
+        found=$(bao read -format=table -field=bound_issuer auth/jwt-operator/config)
+        [ "$found" = https://oidc.eks.eu-central-1.amazonaws.com/id/ABC ] || printf 'warning: %s\n' \
+          'auth/jwt-operator/config does not have bound_issuer=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC, and was left as it is. If the runs cannot log in, correct it' >&2
+      else
+        case $output in
+          *'No value found'*)
+            configure ;;
+          *'Code: 403'*)
+            printf 'warning: %s\n' \
+              'this token may not read auth/jwt-operator/config, so it was not checked. Logins fail if it is empty' >&2 ;;
+          *) printf '%s\n' "$output" >&2; exit 1 ;;
+        esac
+      fi
+    else
+      bao auth enable -path=jwt-operator jwt || { printf '%s\n' "$output" >&2; exit 1; }
+      configure
+    fi
+  )
+
+  # Create the role, restricted to tokens with this subject and audience.
+  bao write auth/jwt-operator/role/bao-restore role_type=jwt user_claim=sub \
+    bound_audiences=openbao-internal \
+    bound_subject=system:serviceaccount:openbao:prod-restore-serviceaccount \
+    token_policies=bao-restore token_no_default_policy=true token_ttl=240m token_max_ttl=240m
+)
