@@ -314,7 +314,8 @@ class Catalogue:
             progress: receives the progress.
 
         Raises BaoBackupError. With exit code 9, it is not known whether the server took the snapshot: do not
-        send it again, but use `bao-backup restore --find-out`.
+        send it again, but use `bao-backup restore --find-out`. With exit code 10, the backup is restored,
+        but no server may restart yet: the error's `restored` has the result.
         """
         target, settings, ports = self._prepare_restore(key, server, force=force, safety_backup=safety_backup)
         return restore_cluster(target, settings, self._environment, confirm, progress, ports)

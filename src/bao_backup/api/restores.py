@@ -14,6 +14,7 @@ from bao_backup.api.drills import Keys, build_key_source
 from bao_backup.api.operation import OnProgress, operation
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.restore import SealKeyRetiredError
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.executor.keys.validation import check_unseal_keys, require_key_files
@@ -90,4 +91,8 @@ def restore_cluster(
         if outcome.restored is None:
             assert outcome.error is not None  # noqa: S101 - it has one of the two
             raise outcome.error
-        return replace(outcome.restored, warnings=(*outcome.restored.warnings, *record_warnings))
+        restored = replace(outcome.restored, warnings=(*outcome.restored.warnings, *record_warnings))
+        if isinstance(outcome.error, SealKeyRetiredError):
+            outcome.error.restored = restored
+            raise outcome.error
+        return restored

@@ -22,7 +22,12 @@ from bao_backup.core.restore.dry_run import check_server_would_accept
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.result import build_dry_run_result, build_failure_result, build_restore_result
+from bao_backup.core.run.result import (
+    build_dry_run_result,
+    build_failure_result,
+    build_restore_result,
+    with_failure,
+)
 from bao_backup.executor.initialize import execute_init, former_server_access
 from bao_backup.executor.next_backup import NextBackup, after_restore
 from bao_backup.executor.restore_pins import RestorePins
@@ -76,7 +81,7 @@ class RestoreOutcome(NamedTuple):
     result: Result
     #: The error of a failed restore. `result` has its reason and message.
     error: BaoBackupError | None = None
-    #: Details of a successful restore.
+    #: Details of a completed restore. It has an error, too, if the server would not survive a restart.
     restored: CompletedRestore | None = None
     #: What a successful dry run would do.
     plan: Proposal | None = None
@@ -320,9 +325,10 @@ def _locate_and_restore(
         )
         outcome = RestoreOutcome(located.add_target_names(result), failure)
     else:
-        outcome = RestoreOutcome(
-            located.add_target_names(build_restore_result(completed)), restored=completed
-        )
+        result = build_restore_result(completed)
+        if flow.retired_key:
+            result = with_failure(result, flow.retired_key)
+        outcome = RestoreOutcome(located.add_target_names(result), flow.retired_key, completed)
     return outcome._replace(login_lost=flow.login.lost, no_login_works=flow.login.exhausted)
 
 

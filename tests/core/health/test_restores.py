@@ -23,6 +23,7 @@ def finding_of(world):
     [
         ("StorageDenied", "warning"),
         ("RestoreSealed", "critical"),
+        ("SealKeyRetired", "critical"),
         ("RestoreUnknown", "critical"),
         ("NoResult", "critical"),
     ],

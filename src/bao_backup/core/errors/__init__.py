@@ -97,7 +97,8 @@
     ├── RestoreUnknownError 9       RestoreUnknown
     │   └── SecretWriteUnknownError   SecretWriteUnknown: the server may have stored the secret
     └── PartialSuccessError 10      PartialSuccess: the main work is done, but a guarantee failed
-        └── PinNotExemptError         PinNotExempt: a lifecycle rule deletes the pinned backup
+        ├── PinNotExemptError         PinNotExempt: a lifecycle rule deletes the pinned backup
+        └── SealKeyRetiredError       SealKeyRetired: restored, but a restart would leave the server sealed
 
 New code decides by type, not by text. `doing` names the action and its object, `why` the cause, and the
 hint the next step. None of them may hold a token, a key or a secret.

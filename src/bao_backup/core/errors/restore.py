@@ -1,12 +1,12 @@
 """Errors that only a restore raises.
 
-After each of them but RestoreSealedError, NodesNotJoinedError and RestoreUnknownError, the server does not
-have the backup's data.
+After each of them but RestoreSealedError, NodesNotJoinedError, SealKeyRetiredError and RestoreUnknownError,
+the server does not have the backup's data.
 """
 
 from __future__ import annotations
 
-from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.base import BaoBackupError, PartialSuccessError
 from bao_backup.core.errors.server import SHARED_CERTIFICATE_HINT, SnapshotError
 from bao_backup.core.errors.verification import VerificationError
 
@@ -166,6 +166,15 @@ class NodesNotJoinedError(RestoreError):
 
     reason = "NodesNotJoined"
     default_hint = "do not restore again; let the other nodes join, and unseal them"
+
+
+class SealKeyRetiredError(PartialSuccessError):
+    """The server serves the backup, but its seal cannot open the restored root key at the next start."""
+
+    reason = "SealKeyRetired"
+    default_hint = "before any restart, enable the backup's version of the seal's key, or undo the restore"
+    #: The `CompletedRestore`, for a caller of the Python API.
+    restored: object = None
 
 
 class BackupUnexpectedError(VerificationError):

@@ -110,6 +110,17 @@ def build_restore_result(restore: CompletedRestore) -> Result:
     )
 
 
+def with_failure(result: Result, error: BaoBackupError) -> Result:
+    """Return a completed restore's result as a failure. The error precedes any advice to restart nodes."""
+    return replace(
+        result,
+        outcome=Outcome.FAILED,
+        reason=error.reason,
+        message=f"{error.message}; {result.message}",
+        exit_code=error.exit_code,
+    )
+
+
 def build_init_result(restore: CompletedInit, *, in_job: bool) -> Result:
     """Build the result of a successful restore into new servers.
 

@@ -123,3 +123,5 @@ class Contents(Value, frozen=True, kw_only=True):
     #: member name -> SHA-256 of its bytes, as computed from the stream
     members: dict[str, str]
     inventory: Inventory
+    #: The names of the keys that sealed the checksums: the seal's newest when the snapshot was taken.
+    checksum_keys: tuple[str, ...] = ()

@@ -26,7 +26,7 @@ from bao_backup.core.snapshot.record_format import (
     is_encrypted,
     read_varint,
 )
-from bao_backup.core.snapshot.seal_blob import read_seal_blobs
+from bao_backup.core.snapshot.seal_blob import read_key_ids
 
 OnKey = Callable[[bytes, int], None]
 
@@ -263,7 +263,7 @@ class InventoryReader:
             if len(value) < size:
                 raise IndexError
             self._key_generation = hashlib.sha256(value).hexdigest()
-            self._seal_keys = tuple(blob.key_id for blob in read_seal_blobs(value) if blob.key_id)
+            self._seal_keys = read_key_ids(value)
         elif NAMESPACE_SEAL_BLOB.fullmatch(key):
             self._sealed_namespaces += 1
         elif key.startswith(VERSION_PREFIX):

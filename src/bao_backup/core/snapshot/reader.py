@@ -23,6 +23,7 @@ from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedEr
 from bao_backup.core.snapshot.contents import Contents, SnapshotMeta
 from bao_backup.core.snapshot.inventory import InventoryReader, OnKey
 from bao_backup.core.snapshot.members import OnState, SnapshotMembers
+from bao_backup.core.snapshot.seal_blob import read_key_ids
 from bao_backup.core.snapshot.tar import READING_ARCHIVE, TarReader
 
 GZIP_MAGIC = b"\x1f\x8b"
@@ -146,6 +147,7 @@ class ArchiveReader:
             meta=self._members.meta,
             members=self._members.digests,
             inventory=self._members.inventory.finish(),
+            checksum_keys=read_key_ids(self.sealed_sums),
         )
 
     @property

@@ -42,6 +42,11 @@ def read_seal_blobs(value: bytes) -> tuple[SealBlob, ...]:
         return ()
 
 
+def read_key_ids(value: bytes) -> tuple[str, ...]:
+    """Return the names of the keys that open a sealed value. Empty for a Shamir seal."""
+    return tuple(blob.key_id for blob in read_seal_blobs(value) if blob.key_id)
+
+
 def _read_blob(data: bytes) -> SealBlob | None:
     """Parse one BlobInfo {1: ciphertext, 2: nonce, 5: key information {3: key id, 5: wrapped key}}."""
     fields = read_message(data)

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterator, Sequence
-from contextlib import closing
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from contextlib import closing, contextmanager
 from typing import NamedTuple
 
 from bao_backup.core.errors.server import SnapshotDeniedError
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.restore.standby_check import RestoreChanges, find_restore_changes
 from bao_backup.core.server.nodes import Leader
+from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import SMALL_STEP_BYTES, ArchiveReader
 from bao_backup.core.snapshot.record_comparison import RecordComparison, compare_records
 from bao_backup.core.snapshot.records import read_records
@@ -64,10 +65,8 @@ def compare_with_server(
     """
     cancellation = context.cancellation
     cancellation.raise_if_cancelled()
-    with cancellation.close_on_cancel(bao.interrupt):
-        stream = bao.snapshot(leader)
 
-    def server_chunks() -> Generator[bytes, None, None]:
+    def server_chunks(stream: Iterable[bytes]) -> Generator[bytes, None, None]:
         size = 0
         for chunk in stream:
             cancellation.raise_if_cancelled()
@@ -76,13 +75,12 @@ def compare_with_server(
             yield chunk
 
     with (
-        closing(stream),
-        cancellation.close_on_cancel(stream.close),
+        _open_snapshot(bao, leader, cancellation) as stream,
         closing(_prefetch(backup.chunks, cancellation)) as backup_chunks,
         closing(_prefetch(before.chunks if before else _no_chunks, cancellation)) as before_chunks,
     ):
         return compare_records(
-            read_records(server_chunks()),
+            read_records(server_chunks(stream)),
             read_records(backup_chunks),
             read_records(before_chunks) if before else None,
         )
@@ -118,10 +116,8 @@ def read_server_keys(bao: Bao, leader: Leader, cancellation: Cancellation) -> Se
     Reads only as much as is needed. The result is empty if the token may not read snapshots.
     """
     try:
-        with cancellation.close_on_cancel(bao.interrupt):
-            stream = bao.snapshot(leader)
         reader = ArchiveReader()
-        with closing(stream), cancellation.close_on_cancel(stream.close):
+        with _open_snapshot(bao, leader, cancellation) as stream:
             for chunk in stream:
                 cancellation.raise_if_cancelled()
                 for start in range(0, min(len(chunk), MAX_KEY_SEARCH_BYTES - reader.size), SMALL_STEP_BYTES):
@@ -135,6 +131,25 @@ def read_server_keys(bao: Bao, leader: Leader, cancellation: Cancellation) -> Se
     except (SnapshotDeniedError, ArchiveError):
         return ServerKeys()
     return ServerKeys()
+
+
+def read_server_contents(bao: Bao, leader: Leader, cancellation: Cancellation) -> Contents:
+    """Read a whole snapshot of the leader. Raises SnapshotError, ArchiveError, InterruptedRunError."""
+    reader = ArchiveReader()
+    with _open_snapshot(bao, leader, cancellation) as stream:
+        for chunk in stream:
+            cancellation.raise_if_cancelled()
+            reader.feed(chunk)
+    return reader.finish()
+
+
+@contextmanager
+def _open_snapshot(bao: Bao, leader: Leader, cancellation: Cancellation) -> Iterator[Iterable[bytes]]:
+    """Request the leader's snapshot. A cancellation ends the request, and any read that blocks."""
+    with cancellation.close_on_cancel(bao.interrupt):
+        stream = bao.snapshot(leader)
+    with closing(stream), cancellation.close_on_cancel(stream.close):
+        yield stream
 
 
 def _prefetch(

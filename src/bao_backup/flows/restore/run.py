@@ -17,7 +17,12 @@ from bao_backup.core.attestations.statement import PublicKey, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.restore import RestoreRefusedError, RestoreSealedError, RestoreUnknownError
+from bao_backup.core.errors.restore import (
+    RestoreRefusedError,
+    RestoreSealedError,
+    RestoreUnknownError,
+    SealKeyRetiredError,
+)
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.restore.compatibility import slow_read_warnings
 from bao_backup.core.restore.outcome import (
@@ -34,6 +39,7 @@ from bao_backup.core.restore.proposal import (
     ends_sealed,
     seal_after_restore,
 )
+from bao_backup.core.restore.resealing import find_retired_key, has_untested_seal_key
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.restore.standby_check import lagging_nodes
 from bao_backup.core.restore.standbys import (
@@ -49,7 +55,7 @@ from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX
 from bao_backup.core.server.nodes import Leader, Node, StaleStandbys, Standby, describe_address
 from bao_backup.core.snapshot.blocks import BLOCK_SIZE
 from bao_backup.flows.catalog.hints import LookupHints
-from bao_backup.flows.restore.compare import StoredSnapshot
+from bao_backup.flows.restore.compare import StoredSnapshot, read_server_contents
 from bao_backup.flows.restore.data_origin import EvidenceGatherer
 from bao_backup.flows.restore.neighbours import Neighbours
 from bao_backup.flows.restore.printed_tls import tls_for_commands
@@ -135,6 +141,8 @@ class RestoreFlow:
         self._membership: Membership | None = None
         #: The key or the file of the backup, when it is known.
         self.key = settings.choice.key or settings.choice.file
+        #: Set by a restore that completed, but whose server would not survive a restart.
+        self.retired_key: SealKeyRetiredError | None = None
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -310,6 +318,8 @@ class RestoreFlow:
         leader = outcome.sample.leader or outcome.sample.forwarding_standby
         assert leader is not None  # noqa: S101 - the cluster has settled
         self._warn(unavailable_node_warnings(outcome.sample.nodes))
+        if has_untested_seal_key(proposal):
+            self._check_resealed(proposal, leader)
         self.release()
         contents = proposal.contents
         seal = seal_after_restore(proposal)
@@ -343,6 +353,21 @@ class RestoreFlow:
             stale_standbys=stale,
             warnings=self.warnings,
         )
+
+    def _check_resealed(self, proposal: Proposal, leader: Leader) -> None:
+        """Set `retired_key` if the leader could not reseal the root key. An error only adds a warning."""
+        seal = proposal.contents.inventory.seal_in_words
+        not_checked = f"{NOT_CHECKED_PREFIX}whether the backup's seal ({seal}) still works for a restart"
+        if self.login.exhausted:  # more attempts could lock the account out
+            self._warn((f"{not_checked}: no login may read a snapshot",))
+            return
+        try:
+            self.login.ensure(leader)
+            restored = read_server_contents(self._server.bao, leader, self._context.cancellation)
+        except BaoBackupError as error:
+            self._warn((f"{not_checked}: {error.summary}",))
+        else:
+            self.retired_key = find_retired_key(proposal, restored, self.safety_key)
 
     def _check_replication(self, leader: Leader, nodes: Sequence[Node]) -> list[Standby]:
         """Return the standbys that are behind the leader.

@@ -190,7 +190,13 @@ def test_a_restore_keeps_one_pods_safety_backup_key_if_another_pod_has_no_result
 
 @pytest.mark.parametrize(
     ("reason", "exit_code"),
-    [("RestoreUnknown", 9), ("RestoreSealed", 4), ("InitIncomplete", 4), ("NodesNotJoined", 4)],
+    [
+        ("RestoreUnknown", 9),
+        ("RestoreSealed", 4),
+        ("InitIncomplete", 4),
+        ("NodesNotJoined", 4),
+        ("SealKeyRetired", 10),
+    ],
 )
 def test_a_pods_report_that_the_server_may_be_restored_wins_over_failures_of_later_pods(
     reason: str, exit_code: int

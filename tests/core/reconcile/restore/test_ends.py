@@ -64,6 +64,7 @@ ENDS = [
     ("RestoreRefused", 4, "False", "RestoreFailed", "it failed: RestoreRefused"),
     ("InvalidDocument", 1, "False", "RestoreFailed", "it failed"),
     ("RestoreSealed", 4, "False", "RestoreSealed", "it failed"),
+    ("SealKeyRetired", 10, "False", "SealKeyRetired", "Redo revocations"),
     ("RestoreUnknown", 9, "Unknown", "RestoreUnknown", "it failed"),
     ("NoResult", 8, "Unknown", "RestoreUnknown", "it is unknown"),
     ("PodDeleted", 9, "Unknown", "RestoreUnknown", RestoreUnknownError.default_hint),

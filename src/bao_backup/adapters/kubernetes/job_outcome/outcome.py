@@ -47,6 +47,7 @@ from bao_backup.core.errors.restore import (
     RestoreNotAppliedError,
     RestoreSealedError,
     RestoreUnknownError,
+    SealKeyRetiredError,
 )
 from bao_backup.core.reconcile.backup.observed import Blocked, Run, RunState
 from bao_backup.core.run.job_reasons import JOB_FAILURE_REASONS
@@ -260,6 +261,7 @@ def _is_final(result: Result) -> bool:
         RestoreNotAppliedError,
         InitIncompleteError,
         NodesNotJoinedError,
+        SealKeyRetiredError,
     )
     return result.succeeded or is_unknown or result.reason in {error.reason for error in errors_after_change}
 

@@ -287,10 +287,12 @@ def _run(
         if warning not in request.shown_warnings:
             print_message(warning if warning.startswith(NOT_CHECKED_PREFIX) else f"warning: {warning}")
     lines = [one_line(outcome.result.message)] if outcome.plan else request.summary_lines(outcome)
-    if outcome.error is not None:
-        hint_in_lines = f"next: {outcome.error.hint}" in lines
-        print_error(outcome.error, verbose=verbose, with_hint=not hint_in_lines)
+    error = outcome.error
+    if error is not None and outcome.restored is None:
+        print_error(error, verbose=verbose, with_hint=f"next: {error.hint}" not in lines)
     _print_outcome(outcome, lines, output, dry_run=request.dry_run)
+    if error is not None and outcome.restored is not None:  # the last line must not read as a success
+        print_error(error, verbose=verbose)
     return outcome.result.exit_code
 
 
@@ -300,7 +302,7 @@ def _print_outcome(outcome: RestoreOutcome, lines: Sequence[str], output: str, *
         print_json({"dryRun": True, **msgspec.to_builtins(outcome.result), "plan": plan})
     elif output == "json":
         print_json(outcome.result)
-    elif outcome.error is None and lines:
+    elif (outcome.error is None or outcome.restored) and lines:
         write_out("\n".join(lines))
         return
     for line in lines:

@@ -170,9 +170,11 @@ class InteractiveRestoreRequest(RestoreRequest):
         if (completed := outcome.restored) is not None:
             warned = not set(completed.warnings) <= set(self.shown_warnings)
             needs_check = completed.stale_standbys or outcome.no_login_works or warned
-            return format_success(
+            lines = format_success(
                 completed, undo_lines, check_lines if needs_check else (), verbose=self.verbose, warned=warned
             )
+            # The error's step comes first, because the others may restart nodes.
+            return [f"next: {error.hint}", *lines] if error else lines
         if error is not None and outcome.may_be_applied:
             old_cluster_name = self.proposal.leader.cluster_name if self.proposal is not None else ""
             return format_possibly_applied(error, old_cluster_name, safety_key, undo_lines, check_lines)

@@ -9,7 +9,12 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import Condition, merge_condition
-from bao_backup.core.errors.restore import NodesNotJoinedError, RestoreSealedError, RestoreUnknownError
+from bao_backup.core.errors.restore import (
+    NodesNotJoinedError,
+    RestoreSealedError,
+    RestoreUnknownError,
+    SealKeyRetiredError,
+)
 from bao_backup.core.formatting import format_size
 from bao_backup.core.reconcile.backup.observed import RecordEvent, Run
 from bao_backup.core.reconcile.restore.next_steps import (
@@ -42,7 +47,12 @@ STALE_STANDBYS = "StaleStandbys"
 SEE_WARNINGS = f"; read the warnings in the condition {RUN_WARNING}"
 _MAX_EVENT_LENGTH = 1000
 #: The failures after which the server may have the backup's data.
-_MAY_BE_APPLIED_REASONS = (RestoreSealedError.reason, NodesNotJoinedError.reason, RestoreUnknownError.reason)
+_MAY_BE_APPLIED_REASONS = (
+    RestoreSealedError.reason,
+    NodesNotJoinedError.reason,
+    RestoreUnknownError.reason,
+    SealKeyRetiredError.reason,
+)
 _UNKNOWN_OUTCOME_MESSAGE = (
     f"it is unknown whether the server applied the snapshot: {RestoreUnknownError.default_hint}"
 )
@@ -150,8 +160,8 @@ def failed_status(
     """Return the final status and event of a restore that failed for `reason`."""
     if _is_outcome_unknown(reason, result):
         complete = ("Unknown", RestoreUnknownError.reason)
-    elif reason == RestoreSealedError.reason:
-        complete = ("False", RestoreSealedError.reason)
+    elif reason in {RestoreSealedError.reason, SealKeyRetiredError.reason}:
+        complete = ("False", reason)
     else:
         complete = ("False", "RestoreFailed")
     status = _final_status(observed, RestorePhase.FAILED, reason, message, finished, complete)
