@@ -10,7 +10,13 @@ from tests.core.reconcile.backup.results import retention
 from tests.core.reconcile.backup.test_maintenance import end
 from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, MINUTE, SECOND, World, at
 
-from bao_backup.core.documents.status import FinishedMaintenance, MaintenanceStatus, TargetStatus
+from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.documents.status import (
+    FinishedMaintenance,
+    MaintenanceStatus,
+    SuccessfulBackup,
+    TargetStatus,
+)
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.reconcile.backup.observed import Health
 from bao_backup.core.schedule.credential_expiry import Expiry
@@ -247,14 +253,22 @@ def test_a_copy_after_every_backup_is_overdue_only_when_a_backup_is_uncopied():
         last_backup_count=1,
     )
     targets = (TargetStatus(name="second", copy=copied),)
+    own = SuccessfulBackup(
+        time=MIDNIGHT, key="key", size=1, sha256="", duration="1s", raft_index=1, trigger=Trigger.MANUAL
+    )
 
-    def found(count, days):
+    def found(count, days, last=own):
         status = replace(
-            world.status, last_backup_time=MIDNIGHT, successful_backups=count, secondary_targets=targets
+            world.status,
+            last_backup_time=MIDNIGHT,
+            last_successful_backup=last,
+            successful_backups=count,
+            secondary_targets=targets,
         )
         return [finding.code for finding in assess(world.document, status, MIDNIGHT + days * DAY).findings]
 
     assert (found(1, 400), found(2, 1), found(2, 2)) == (["BackupOverdue"], [], ["CopyOverdue"])
+    assert found(2, 2, last=None) == [], "a backup that was only listed starts no copy"
 
 
 def test_a_scrub_that_finds_damage_is_critical_until_a_later_scrub_passes():

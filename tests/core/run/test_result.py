@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from tests.core.catalog.test_receipt import KEY, genuine
 
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
+from bao_backup.core.catalog.last_good import LastGoodBackup, TargetListing
 from bao_backup.core.errors.base import BaoBackupError, DeadlineError, one_line, printable
 from bao_backup.core.errors.restore import RestoreUnknownError
 from bao_backup.core.errors.server import LoginError, SnapshotCutOffError
@@ -60,6 +61,12 @@ results = st.builds(
     | st.builds(RetentionOutcome, kept=st.integers(0, 10**6), dropped=lines, failed=lines),
     warnings=lines,
     safety_key=long_texts,
+    listing=st.none()
+    | st.builds(
+        TargetListing,
+        place=st.just("0123abcd"),
+        newest=st.builds(LastGoodBackup, time=st.just(NOON), key=long_texts, size=st.just(1)),
+    ),
 )
 
 

@@ -343,9 +343,7 @@ class BackupStatus(Value, frozen=True, kw_only=True):
     @property
     def last_own_backup_time(self) -> Moment | None:
         """When the manager's last backup finished. `lastBackupTime` may come from a listing instead."""
-        if self.last_successful_backup:
-            return self.last_successful_backup.time
-        return None if self.condition(TARGET_LISTED) else self.last_backup_time
+        return self.last_successful_backup.time if self.last_successful_backup else None
 
     @property
     def restorable(self) -> LastGoodBackup | None:

@@ -288,6 +288,7 @@ def _truncate_result(result: Result, limits: _Limits, more_warnings: int = 0) ->
         cluster_id=result.cluster_id if len(result.cluster_id.encode()) <= _MAX_NAME_BYTES else "",
         by=_truncate_text(result.by, _MAX_NAME_BYTES),
         retention=retention,
+        listing=result.listing if limits.list_items else None,
         stale_standbys=_truncate_standbys(result.stale_standbys, limits),
         keys=_truncate_proof(result.keys, limits),
         expiries=result.expiries if limits.list_items else result.expiries[:1],
