@@ -206,3 +206,12 @@ def test_a_read_only_verification_is_not_recorded_but_an_ordinary_one_is(catalog
     assert catalogue.backups() == before
     catalogue.verify()
     assert catalogue.backups() != before
+
+
+def test_back_up_and_check_refuse_a_plain_backup_among_encrypted_ones(target, server, owner) -> None:
+    open_catalogue(target, "default/vault", encrypt_to=[owner.recipient]).back_up(server)
+    forgetful = open_catalogue(target, "default/vault")
+    with pytest.raises(BaoBackupError) as refusal:
+        forgetful.back_up(server)
+    assert (refusal.value.reason, len(forgetful.backups())) == ("InvalidConfiguration", 1)
+    assert [line.name for line in forgetful.check(server).failed] == ["recipients"]

@@ -25,6 +25,7 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.name_matching import qualify_key
 from bao_backup.core.catalog.names import cluster_prefix
+from bao_backup.core.catalog.plaintext import PlaintextRule
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import ORDINARY_CLASS, Selection
 from bao_backup.core.check.report import CheckReport
@@ -169,7 +170,11 @@ class Catalogue:
         `progress` also receives the progress of all later operations on the open backup.
         """
         return OpenBackup(
-            lambda context, warn: self._find(key, context, warn=warn), keys, progress, self._identities
+            lambda context, warn: self._find(key, context, warn=warn),
+            keys,
+            progress,
+            self._identities,
+            self._trusted,
         )
 
     def history(
@@ -272,6 +277,7 @@ class Catalogue:
             bao=build_server_access(server),
             target=self._location.target,
             credentials=self._location.credentials,
+            plaintext=PlaintextRule.UNLESS_ENCRYPTED,
             trusted_keys=self._trusted_keys,
         )
         with operation(progress, settings.deadline_seconds) as context:
@@ -287,7 +293,9 @@ class Catalogue:
         Failures are lines of the report, not exceptions. Without a server, only the target is tested.
         """
         bao = None if server is None else build_server_access(server)
-        prepared = prepare_check(self._namespace, self._name, self._location, bao)
+        prepared = prepare_check(
+            self._namespace, self._name, self._location, bao, plaintext=PlaintextRule.UNLESS_ENCRYPTED
+        )
         prepared = prepared._replace(identities=self._identities, trusted=self._trusted)
         with operation(progress) as context:
             return prepared.build_flow(context, self._environment).run()
