@@ -32,7 +32,7 @@ class Targets:
         """Advance the clock to a new second, make a backup, and return its name."""
         self._time.shift(timedelta(seconds=1.1))
         self.answer = self.command("backup", "-o", "json", *options)
-        assert self.answer.code == 0, self.answer.err
+        assert self.answer.code == (10 if self.answer.json["failedTargets"] else 0), self.answer.err
         return self.answer.json["key"].rpartition("/")[2].removesuffix(".age")
 
     @contextmanager

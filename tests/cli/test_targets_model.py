@@ -240,8 +240,9 @@ class History:
         self.cluster.write("counter", {"value": len(self.backups)})
         self.expect_pins_in(self.up())
         answer = self.run("backup", "-o", "json")
-        assert (answer.code == 0) is not self.down.issuperset({"primary", "spare"}), self.story()
-        if answer.code == 0:
+        is_stored = answer.code in {0, 10}
+        assert is_stored is not self.down.issuperset({"primary", "spare"}), self.story()
+        if is_stored:
             backup = self.remember(answer.json, signed=self.signs)
             assert all(backup in self.intact(target) for target in self.up()), self.story()
 

@@ -53,7 +53,7 @@ def off_site(world, *people, **backup):
 def take(command):
     """Make a backup, and return its key."""
     answer = command("backup", "-o", "json")
-    assert answer.code == 0, answer.err
+    assert answer.code == (10 if answer.json["failedTargets"] else 0), answer.err
     return answer.json["key"]
 
 

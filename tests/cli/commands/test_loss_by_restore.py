@@ -35,7 +35,7 @@ class Story:
         """Take a backup."""
         self.cluster.index += 1
         answer = self.command("backup", "--output", "json")
-        assert answer.code == 0, answer.err
+        assert answer.code == (10 if answer.json["failedTargets"] else 0), answer.err
         return answer
 
     def restore(self, *options):

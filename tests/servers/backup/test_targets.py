@@ -47,8 +47,8 @@ class Cron:
     def slot(self):
         """Run a backup. Return its key, the fallback target that took it, and the targets that failed."""
         ended = self.site.run("backup", NAME, "--output", "json", seconds=180)
-        assert ended.code == 0, ended.err
         result = ended.json
+        assert ended.code == (10 if result["failedTargets"] else 0), ended.err
         return result["key"], result["target"], {each["name"] for each in result["failedTargets"]}
 
 

@@ -69,7 +69,7 @@ def test_an_rclone_gateway_target_gets_copies_is_pruned_and_serves_as_fallback(
                 in_folder.path.rename(tmp_path / "away")
             time.sleep(1)  # SFTP times are whole seconds, so a tie could not be ordered
             ended = site.backup("bao")
-            assert ended.code == 0, ended.err
+            assert ended.code == (10 if taken_by else 0), ended.err
             key, failed = ended.json["key"], [each["name"] for each in ended.json["failedTargets"]]
             assert (ended.json["target"], failed) == (taken_by, ["primary"] if taken_by else []), ended.err
             assert list(disk.rglob("*.snap")) == [disk / "bao/backups" / key], ended.err
