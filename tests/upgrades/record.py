@@ -97,7 +97,8 @@ class Recording:
         done = subprocess.run(
             command, env=self.environment, cwd=self.tree, capture_output=True, text=True, check=False
         )
-        assert done.returncode == code, done.stderr
+        # Only some commits exit with 10 if a fallback target took the backup.
+        assert done.returncode == code or (code, done.returncode) == (0, 10), done.stderr
         return done.stdout
 
     def run(self, *arguments, code=0):
