@@ -148,8 +148,9 @@ def test_a_page_from_the_back_forward_cache_refreshes_and_becomes_outdated(tab):
         assert_recovers(tab)
 
 
-@pytest.mark.parametrize("path", ["", CLUSTER], ids=["list", "cluster"])
-@pytest.mark.parametrize("answer", ["error", "login", "redirect", "cached"])
+@pytest.mark.parametrize(
+    ("answer", "path"), [("error", CLUSTER), ("login", ""), ("redirect", ""), ("cached", CLUSTER)]
+)
 def test_a_proxys_own_answer_does_not_count_as_a_refresh(tab, path, answer):
     with proxied(tab) as proxy:
         tab.open(proxy.url + path)

@@ -15,11 +15,13 @@ from tests.harness import client
 from tests.managers.conftest import server, site  # noqa: F401 - fixtures
 from tests.managers.serving import command, run_command, serving
 
+from bao_backup.core.documents.maintenance import DrillServer, RestoreTestSpec
 from bao_backup.core.documents.status import TARGET_LISTED, Condition, WaitingSlot
+from bao_backup.core.documents.target import SecretName
 from bao_backup.core.health.finding import Code, build_finding
 from bao_backup.core.health.fleet import Delivery
-from bao_backup.managers.http import is_loopback
-from bao_backup.managers.status_page import MAX_SHOWN_EVENTS, EventRecordingLog
+from bao_backup.managers.http import Request, is_loopback
+from bao_backup.managers.status_page import MAX_SHOWN_EVENTS, EventRecordingLog, StatusPage
 from bao_backup.pages.status import ROWS_PER_PAGE
 
 NOW = datetime.now(UTC)
@@ -128,6 +130,36 @@ def test_a_cluster_without_a_backup_keeps_the_headline_from_being_green(conditio
     assert "1 of 2 clusters" in fleet
     assert f'class="verdict {state}"' in own
     assert "bao-backup restore" not in own
+
+
+@pytest.mark.parametrize(
+    ("secrets", "suffix", "drills_secret", "ending", "named"),
+    [
+        ("/my secrets", ".snap", "drill", ["--latest"], ""),
+        ("/my secrets", ".snap.age", "drill", ["--identity", "/my secrets/drill"], "/my secrets/drill"),
+        ("/my secrets", ".snap.age", None, ["--identity", "FILE"], "FILE"),
+        (None, ".snap.age", "drill", ["--identity-secret", "drill"], "drill"),
+        (None, ".snap.age", None, ["--identity-secret", "NAME"], "NAME"),
+    ],
+)
+def test_the_restore_command_of_an_encrypted_backup_names_an_identity(
+    secrets, suffix, drills_secret, ending, named
+) -> None:
+    known = cluster("a/b", last_backup_name=f"a/b/2026-11-22T02-00-00Z-5c7ad90e{suffix}")
+    with showing([known]) as (_, health):
+        fleet = health.fleet()
+    (shown,) = fleet.clusters
+    document = shown.read_document()
+    drills = drills_secret and RestoreTestSpec(
+        server=DrillServer(), identity_secret_ref=SecretName(name=drills_secret)
+    )
+    spec = replace(document.spec, backup=replace(document.spec.backup, restore_test=drills))
+    fleet = fleet._replace(clusters=(shown._replace(read_document=lambda: replace(document, spec=spec)),))
+    handler = StatusPage(lambda: fleet, lambda _: (), (), secrets=secrets, any_host=True)
+    page = handler(Request("GET", "/cluster", "namespace=a&name=b")).body.decode()
+    command_text, explanation = re.search(r"<pre[^>]*>(.*)</pre>(.*)", page, re.DOTALL).groups()
+    assert shlex.split(html.unescape(command_text))[-len(ending) :] == ending
+    assert (f"<code>{named}</code>" in explanation) is bool(named)
 
 
 def test_the_fleet_page_shows_the_cause_of_each_finding() -> None:

@@ -14,12 +14,21 @@ from urllib.parse import parse_qsl
 from bao_backup.adapters.local.database import Access, Database
 from bao_backup.adapters.local.events import EventTable
 from bao_backup.core import shell
+from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
 from bao_backup.managers.http import Request, Response, is_loopback
 from bao_backup.managers.logs import LineLog
 from bao_backup.pages.rendering import LIVE_POLICY
-from bao_backup.pages.status import STATES, Event, Filter, cluster_page, fleet_page, notice_page
+from bao_backup.pages.status import (
+    STATES,
+    Event,
+    Filter,
+    RestoreCommand,
+    cluster_page,
+    fleet_page,
+    notice_page,
+)
 
 #: How many events a cluster's page shows.
 MAX_SHOWN_EVENTS = 10
@@ -45,6 +54,7 @@ class StatusPage:
         fleet: returns the manager's current health.
         events: returns a cluster's recent events, oldest first.
         restore_options: the options with which `bao-backup restore` finds this manager's clusters.
+        secrets: the folder of the Secrets. None on Kubernetes.
         any_host: accept any Host header. Otherwise only loopback names are accepted, so that another site
             cannot read the page through a visitor's browser by DNS rebinding.
     """
@@ -55,11 +65,13 @@ class StatusPage:
         events: Callable[[ClusterHealth], Sequence[Event]],
         restore_options: Sequence[str],
         *,
+        secrets: str | None = None,
         any_host: bool,
     ) -> None:
         self._fleet = fleet
         self._events = events
         self._restore_options = restore_options
+        self._secrets = secrets
         self._any_host = any_host
 
     def __call__(self, request: Request) -> Response:
@@ -98,13 +110,31 @@ class StatusPage:
             return HTTPStatus.NOT_FOUND, notice_page(
                 "No such cluster", "This manager has no cluster with that name."
             )
+        restore = self._restore_command(cluster)
+        return HTTPStatus.OK, cluster_page(fleet, cluster, self._events(cluster), restore)
+
+    def _restore_command(self, cluster: ClusterHealth) -> RestoreCommand:
+        """Build the command that restores the cluster's newest good backup."""
         backup = cluster.status.restorable
         key = backup.key if backup else ""
+        on_kubernetes = self._secrets is None
         # The OpenBao operator's CRD of restores takes only a key.
-        backup_options = ("--key", key) if key and "--kubernetes" in self._restore_options else ("--latest",)
-        options = (*self._restore_options, "--cluster", f"{namespace}/{name}", *backup_options)
-        command = shell.join(("bao-backup", "restore", *options))
-        return HTTPStatus.OK, cluster_page(fleet, cluster, self._events(cluster), command)
+        backup_options = ("--key", key) if key and on_kubernetes else ("--latest",)
+        words = ("bao-backup", "restore", *self._restore_options, "--cluster", cluster.full_name)
+        command = shell.join((*words, *backup_options))
+        if not is_encrypted(key):
+            return RestoreCommand(command, on_kubernetes)
+        document = cluster.read_document()
+        spec = document.spec.backup if document else None
+        secret = spec.drills.identity_secret if spec and spec.drills else ""
+        if on_kubernetes:
+            option, identity, placeholder = "--identity-secret", secret, "NAME"
+        else:
+            option, identity, placeholder = "--identity", f"{self._secrets}/{secret}", "FILE"
+        if not secret:
+            return RestoreCommand(f"{command} {option} {placeholder}", on_kubernetes, encrypted=True)
+        command += f" {option} {shell.quote(identity)}"
+        return RestoreCommand(command, on_kubernetes, encrypted=True, identity=identity)
 
 
 def read_stored_events(database_file: Path, cluster: ClusterHealth) -> list[Event]:

@@ -51,6 +51,16 @@ class Event(NamedTuple):
     warning: bool
 
 
+class RestoreCommand(NamedTuple):
+    """The command that restores a cluster's newest good backup."""
+
+    text: str
+    on_kubernetes: bool
+    encrypted: bool = False
+    #: The Secret or folder with the drills' identity, if the command uses it instead of a placeholder.
+    identity: str | None = None
+
+
 class Filter(NamedTuple):
     """Which rows of the fleet to show."""
 
@@ -106,8 +116,10 @@ def fleet_page(fleet: Fleet, row_filter: Filter) -> str:
     )
 
 
-def cluster_page(fleet: Fleet, cluster: ClusterHealth, events: Sequence[Event], command: str) -> str:
-    """Render one cluster. `events` are oldest first, and `command` restores its newest good backup."""
+def cluster_page(
+    fleet: Fleet, cluster: ClusterHealth, events: Sequence[Event], command: RestoreCommand
+) -> str:
+    """Render one cluster. `events` are oldest first."""
     slots = parse_slot_history(cluster.status.history)
     return render(
         "cluster.html",

@@ -85,6 +85,10 @@ class Reader(Running):
         self.run(f"{command.partition(' #')[0].strip()} > {log} 2>&1 & {name}=$!")
         wait_until(name, lambda: ready in log.read_text(), seconds=30, log=log)
 
+    def output_of(self, name):
+        """Return what the command that was launched under this name has printed so far."""
+        return self._logs[name].read_text()
+
     def interrupt(self, name):
         """Stop the command that was launched under this name, if there is one, and return its output."""
         if name not in self._logs:

@@ -1,9 +1,10 @@
 """A production site on three nodes: set-up in six commands, loss of the cluster and host, and recovery."""
 
+import html
 import re
 
 import pytest
-from tests.harness import forks
+from tests.harness import client, forks
 from tests.harness.openbao.node import SEALED
 from tests.harness.process import wait_until
 from tests.servers.manual import disaster
@@ -85,6 +86,20 @@ def test_the_safes_instructions_recover_a_lost_three_node_cluster_and_its_host(r
     reader.read_notifications()
     assert not reader.faults, "\n".join(reader.faults)
     assert [ping.target for ping in site.pings.accepted if ping.target.endswith("/fail")] == []
+
+
+@pytest.mark.servers
+def test_the_status_pages_restore_command_works_as_pasted_after_the_set_up(reader):
+    site = reader.site
+    walk(reader, production_steps()[:4])
+    site.set_password("db", MISTAKE)
+    url = re.search(r"http://127\.0\.0\.1:\d+", reader.output_of("serve"))[0]
+    page = client.request("GET", f"{url}/cluster?namespace=default&name=vault").body.decode()
+    reader.export(BAO_TOKEN=site.cluster.root_token)
+    reader.answers["Type default/vault to continue"] = "default/vault"
+    reader.run(html.unescape(re.search(r"<pre[^>]*>(.*)</pre>", page)[1]))
+    assert site.password("db") == PASSWORD
+    assert not reader.faults, "\n".join(reader.faults)
 
 
 def section(page, heading):

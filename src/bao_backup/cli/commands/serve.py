@@ -22,6 +22,7 @@ from bao_backup.cli.selection.cluster import (
 from bao_backup.cli.selection.manager import page_option, state_option
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.cli.selection.timeouts import Seconds
+from bao_backup.host.file_names import redact_path
 from bao_backup.managers.embedded import LocalManager, read_cluster_metrics
 from bao_backup.managers.folders import check_folders
 from bao_backup.managers.http import is_loopback, serve_http
@@ -121,7 +122,9 @@ def serve_command(  # noqa: PLR0913 - one for each option
 
         options = [word for option in paths.items() for word in option]
         events = partial(read_stored_events, state / DATABASE_FILE)
-        status_page = StatusPage(manager.health.fleet, events, options, any_host=bool(page))
+        status_page = StatusPage(
+            manager.health.fleet, events, options, secrets=redact_path(secrets_folder), any_host=bool(page)
+        )
     notifications = Notifications(
         receivers, f"serve on {socket.gethostname()}", manager.health, manager.alive, log
     )
