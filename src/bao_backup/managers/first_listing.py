@@ -12,6 +12,7 @@ from typing import TypeVar
 import msgspec
 
 from bao_backup.adapters.local.runtime import LocalRuntime
+from bao_backup.core.catalog.last_good import TargetListing
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
@@ -26,8 +27,7 @@ from bao_backup.core.reconcile.backup.last_backup import with_listing, with_targ
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_for_target
-from bao_backup.executor.tasks.listing import list_target
-from bao_backup.flows.catalog.observe import observe_target
+from bao_backup.flows.catalog.observe import list_newest, observe_target
 from bao_backup.host.blocking import BackgroundCall
 from bao_backup.ports import Clock
 from bao_backup.wiring import open_run_store, parse_trusted_keys
@@ -117,7 +117,7 @@ class FirstListings:
         """
         if not with_target_move(status, spec, self._clock.now()).condition(TARGET_MOVED):
             return True
-        listing = await self._list_target(document, PRIMARY, list_target)
+        listing = await self._list_target(document, PRIMARY, _list_newest)
         if isinstance(listing, BaoBackupError):
             raise listing
         clusters = self._runtime.clusters
@@ -152,6 +152,10 @@ def _observe(settings: RunSettings, now: datetime) -> ObservedTarget:
     store = open_run_store(settings)
     backups = build_catalog(store.list_tiers(settings.prefix), settings.prefix)
     return observe_target(store, backups, parse_trusted_keys(settings.trusted_keys), now)
+
+
+def _list_newest(settings: RunSettings, now: datetime) -> TargetListing:
+    return list_newest(open_run_store(settings), settings, parse_trusted_keys(settings.trusted_keys), now)
 
 
 def _as_known_error(error: Exception) -> BaoBackupError:

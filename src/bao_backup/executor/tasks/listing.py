@@ -5,14 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from datetime import datetime
 
-from bao_backup.core.catalog.last_good import LastGoodBackup, TargetListing
-from bao_backup.core.catalog.listing import build_catalog
+from bao_backup.core.catalog.last_good import TargetListing
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.run.environment import SETTINGS_VARIABLE, from_environment
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.flows.catalog.find import find_newest
+from bao_backup.flows.catalog.observe import list_newest
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.storage.read import read_receipt
 from bao_backup.flows.transfer.fail_fast import with_own_timeout
 from bao_backup.wiring import open_run_store, parse_trusted_keys
 
@@ -26,25 +24,13 @@ def list_for_manager(environment: Mapping[str, str], context: RunContext) -> Tar
         return None
     try:
         return context.cancellation.wait_for(
-            lambda: list_target(from_environment(environment), context.clock.now()), 0
+            lambda: _list(from_environment(environment), context.clock.now()), 0
         )
     except BaoBackupError as error:
         context.reporter.report(f"cannot find the newest good backup for the manager: {error.message}")
         return None
 
 
-def list_target(settings: RunSettings, now: datetime) -> TargetListing:
-    """Find the newest good backup in the target of these settings. Raises like `find_newest`."""
+def _list(settings: RunSettings, now: datetime) -> TargetListing:
     store = with_own_timeout(open_run_store(settings), STORE_TIMEOUT)
-    backups = build_catalog(store.list(settings.prefix), settings.prefix)
-    backup, _ = find_newest(store, backups, parse_trusted_keys(settings.trusted_keys), now)
-    if backup is None:
-        return TargetListing(place=settings.target.canonical_place)
-    receipt = read_receipt(store, backup.key)
-    newest = LastGoodBackup(
-        time=receipt.finished or backup.taken,
-        key=backup.key,
-        size=receipt.plain.size,
-        cluster_id=receipt.cluster.id,
-    )
-    return TargetListing(place=settings.target.canonical_place, newest=newest)
+    return list_newest(store, settings, parse_trusted_keys(settings.trusted_keys), now)
