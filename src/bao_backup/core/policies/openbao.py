@@ -90,10 +90,11 @@ def _policy_check(request: PolicyRequest, file: File) -> PolicyStep:
         for rule, capability in _OPTIONAL_RULES[request.purpose].items()
     ]
     add_optional = f'ours="$ours $({shell_command("printf", "%s", *optional)})"'
+    delete = shell_command("bao", "policy", "delete", policy)
     foreign = stop(
         f"the policy {policy} has rules that this script would remove, so another tool may use it. Nothing "
-        "was changed. Copy the policy to a new name, give that to its users, and run: bao policy delete "
-        f"{policy}; then run this script again"
+        "was changed. Copy the policy to a new name, and give that to its users. Then, before you run this "
+        f"script again, run: {delete}"
     )
     compare = (
         f"found=$({read_field(path, 'policy')})",

@@ -44,7 +44,7 @@ command -v bao > /dev/null || bao() { vault "$@"; }
     esac
     if rules "$found" | grep -vxF "$(rules "$ours")" > /dev/null; then
       printf 'error: %s\n' \
-        'the policy bao-backup has rules that this script would remove, so another tool may use it. Nothing was changed. Copy the policy to a new name, give that to its users, and run: bao policy delete bao-backup; then run this script again' >&2
+        'the policy bao-backup has rules that this script would remove, so another tool may use it. Nothing was changed. Copy the policy to a new name, and give that to its users. Then, before you run this script again, run: bao policy delete bao-backup' >&2
       exit 1
     fi
   else
