@@ -17,10 +17,11 @@ from pathlib import Path
 import yaml
 from tests.harness.chromium import chromium
 
-from demo.fleet import clusters, deliveries, showing
+from demo.fleet import clusters, showing
 from demo.picture import IMAGES
 from demo.stage import Stage, stage
 
+STATUS_HEIGHT = 700
 REPORT_HEIGHT = 1105
 #: The age in days of the first backup, and of the backup that is opened with the unseal keys.
 DAYS, OPENED = 7, 1
@@ -86,10 +87,9 @@ class Week:
 def main() -> None:
     """Take both screenshots."""
     with chromium() as tab, tempfile.TemporaryDirectory() as folder:
-        with showing(clusters()) as (url, health):
-            health.deliveries = deliveries(health)
+        with showing(clusters()) as (url, _):
             tab.open(url)
-            tab.photograph(IMAGES / "status.png")
+            tab.photograph(IMAGES / "status.png", most=STATUS_HEIGHT)
         page = Path(folder) / "report.html"
         with stage(Path(folder)) as place:
             page.write_text(place.public(Week(place).report()), encoding="utf-8")
