@@ -10,7 +10,8 @@ import subprocess
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
-from tests.deploy.test_alerts import DOWN, series_of
+from tests.deploy.promtool import expect, series_of
+from tests.deploy.test_alerts import DOWN
 from tests.harness import client
 from tests.harness.errors import RequestError
 from tests.harness.http_server import HttpResponse, HttpServer
@@ -91,10 +92,9 @@ class User:
     Findings are (cluster name, code) pairs. The name is empty for the manager's own findings.
     """
 
-    def __init__(self, expect, *health_options):
+    def __init__(self, *health_options):
         self.receiver = HttpServer(lambda _: HttpResponse())
         self.options = ("--notify", f"{self.receiver.url}/hook", "--ping", f"{self.receiver.url}/ping")
-        self._expect = expect
         self._health = command("health", *PATIENT, "--output", "json", *health_options)
         self._scrape = ""
 
@@ -108,7 +108,7 @@ class User:
             f'{{name="{name}", code="{code}"}}' if name else f'{{code="{code}"}}' for name, code in expected
         )
         firing = 'group by (name, code) (ALERTS{alertstate="firing", code!=""})'
-        self._expect(series_of([self._scrape] * 14), ("65m", firing, dict.fromkeys(labels, 1)))
+        expect(series_of([self._scrape] * 14), ("65m", firing, dict.fromkeys(labels, 1)))
         fleet = _get(f"{url}/")
         for name, code in expected:
             assert name in fleet
@@ -117,7 +117,7 @@ class User:
     def learns_of_its_death(self):
         """Assert that pings had arrived, the manager-down alert fires, and `health` is critical."""
         assert self._was_pinged()
-        self._expect(series_of([self._scrape] * 2 + [""] * 4), ("25m", f"count({DOWN})", {"{}": 1}))
+        expect(series_of([self._scrape] * 2 + [""] * 4), ("25m", f"count({DOWN})", {"{}": 1}))
         assert ("", "ManagerDown") in self._health_findings()
 
     def _was_pinged(self):

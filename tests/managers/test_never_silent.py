@@ -5,7 +5,6 @@ from __future__ import annotations
 from contextlib import closing
 
 import pytest
-from tests.deploy.test_alerts import expect, promtool  # noqa: F401 - fixtures
 from tests.managers.never_silent import User, document_of, situations
 from tests.managers.serving import serving
 
@@ -15,7 +14,7 @@ from bao_backup.adapters.local.database import DATABASE_FILE, Database
 pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
 
 
-def test_findings_of_serve_reach_the_webhook_the_alerts_health_and_the_status_page(site, expect):  # noqa: F811
+def test_findings_of_serve_reach_the_webhook_the_alerts_health_and_the_status_page(site):
     """Seven clusters have different problems, such as a revoked token, and one document has a misspelt kind.
 
     A healthy weekly cluster has no finding. The manager's death shows in an alert and in `health`.
@@ -32,7 +31,7 @@ def test_findings_of_serve_reach_the_webhook_the_alerts_health_and_the_status_pa
             ClusterTable(database).put_document(f"default/{name}", "default", name, "{}")
             assert ClusterTable(database).save(f"default/{name}", 1, situation.status, None)
     expected = {(name, code) for name, each in clusters.items() for code in each.codes}
-    user = User(expect, "--state", site.state)
+    user = User("--state", site.state)
     with user.receiver:
         with serving(site, *user.options) as manager:
             site.trigger_backup("failing")

@@ -6,7 +6,6 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 from tests.cluster.operator.site import LEASE_NAME
-from tests.deploy.test_alerts import expect, promtool  # noqa: F401 - fixtures
 from tests.harness.kubernetes.api_request import Match
 from tests.harness.kubernetes.pod_fates import Fails
 from tests.managers.never_silent import User, document_of, situations
@@ -16,7 +15,7 @@ from bao_backup.adapters.kubernetes.api.status_patch import status_as_json
 pytestmark = pytest.mark.servers
 
 
-def test_backup_problems_show_in_the_webhook_an_alert_health_and_the_status_page(site, expect):  # noqa: F811
+def test_backup_problems_show_in_the_webhook_an_alert_health_and_the_status_page(site):
     """The problems include failing, overdue and misconfigured backups, and refused writes of the manager.
 
     A healthy weekly cluster has no finding. A dead manager shows in an alert and in `health`. There is no
@@ -30,7 +29,7 @@ def test_backup_problems_show_in_the_webhook_an_alert_health_and_the_status_page
     site.trigger_backup(name="failing")
     site.trigger_backup(name="weekly")
     expected = {(name, code) for name, each in clusters.items() for code in each.codes}
-    user = User(expect, "--kubeconfig", site.plane.kubeconfig, "--namespace", site.namespace)
+    user = User("--kubeconfig", site.plane.kubeconfig, "--namespace", site.namespace)
     with user.receiver, site.managed(lease=True, options=user.options) as operator:
         assert site.until_settled("weekly")["successfulBackups"]
         site.until_settled("failing")
