@@ -136,6 +136,17 @@ def test_restoring_one_secret_without_metadata_write_access_writes_its_value_and
     assert secrets_site.secret("db") == ({"v": 1}, NO_SETTINGS, 1)
 
 
+def test_the_dry_run_of_one_secret_fails_only_if_the_token_is_known_to_lack_a_capability(secrets_site):
+    secrets_site.put("db", {"v": 1})
+    secrets_site.back_up()
+    secrets_site.lose("db")
+    read_only = {"two/data/*": ["read"]}
+    for changed, code in (({}, 0), (read_only, 1), (read_only | {"sys/capabilities-self": []}, 0)):
+        grant(secrets_site, RIGHTS | changed)
+        answer = secrets_site.restore("two/db", "--dry-run")
+        assert (answer.code, "create on two/data/db" in answer.err) == (code, bool(code)), answer.err
+
+
 def test_the_plan_uses_the_backups_max_versions_if_the_engine_config_is_unreadable(
     secrets_site: SecretsSite,
 ) -> None:

@@ -73,6 +73,15 @@ class SingleRestore:
     def check_capabilities(self) -> None:
         """Do nothing: for a single item, the server checks the capabilities when it is written."""
 
+    def check_dry_run(self) -> None:
+        """Raise SecretNotWrittenError if the token is known to lack a capability for the write."""
+        try:
+            why = self._denial_reason(self._comparison)
+        except SecretNotWrittenError:  # the write works without the permission to ask
+            return
+        if why:
+            raise SecretNotWrittenError(f"write {self.path}", why, hint=SecretNotWrittenError.denied_hint)
+
     def write(self) -> None:
         """Write the item.
 
@@ -86,11 +95,13 @@ class SingleRestore:
     def _metadata_denial_reason(self, comparison: Comparison) -> str:
         """Return why the token cannot write the item with its metadata, or "" if it can."""
         try:
-            missing = self._destination.missing_capabilities(
-                [*self._destination.required_capabilities(self._item, comparison)]
-            )
+            return self._denial_reason(comparison)
         except SecretNotWrittenError as error:
             return error.why
+
+    def _denial_reason(self, comparison: Comparison) -> str:
+        required = [*self._destination.required_capabilities(self._item, comparison)]
+        missing = self._destination.missing_capabilities(required)
         return f"the token lacks {', '.join(map(str, missing))}" if missing else ""
 
 

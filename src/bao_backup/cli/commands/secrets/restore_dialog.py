@@ -194,6 +194,7 @@ def run_single_restore(opened: OpenSnapshot, restore: SingleRestore, options: Re
     if restore.warnings:
         fields["note"] = restore.steps[0].note
     if options.dry_run:
+        restore.check_dry_run()
         text = "dry run: nothing was written"
         fields = fields | {"dryRun": True}
     else:
