@@ -93,7 +93,7 @@ def _describe_ignored(
     for variable, value in sorted(environment.items()):
         if variable in supported or variable in SHARED_VARIABLES:
             if encrypts and variable.endswith("_ENCRYPT_TO") and not value:
-                yield f"{variable} is empty, so nothing is encrypted; set it to a public key, or unset it"
+                yield f"{variable} is empty, so it encrypts nothing; set it to a public key, or unset it"
             continue
         if variable.startswith(other_prefixes) and not variable.startswith(_command_prefix(name)):
             continue

@@ -35,4 +35,4 @@ def unmet_requests(target: Target, problems: Iterable[Problem]) -> tuple[Problem
 def require_requested_encryption(target: Target, problems: Iterable[Problem]) -> None:
     """Raise DocumentError if one of `problems` requests encryption, but a backup would be plain."""
     if unmet := unmet_requests(target, problems):
-        raise DocumentError("encrypt the backup as requested", unmet)
+        raise DocumentError("encrypt the backup as requested", unmet, hint="move or remove that setting")
