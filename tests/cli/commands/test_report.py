@@ -201,7 +201,7 @@ def test_each_report_format_shows_a_bad_backup_before_and_after_its_deletion(
     assert_shown("deleted")
 
 
-@pytest.mark.parametrize(("fate", "met"), [("pruned", 3), ("damaged", 1), ("discarded", 1)])
+@pytest.mark.parametrize(("fate", "met"), [("pruned", 3), ("damaged", 1), ("discarded", 1), ("lost", 1)])
 def test_the_checks_of_a_backup_meet_the_objectives_unless_it_later_proved_damaged(
     command: Command, world: World, since: str, fate: str, met: int
 ) -> None:
@@ -213,10 +213,12 @@ def test_the_checks_of_a_backup_meet_the_objectives_unless_it_later_proved_damag
     assert command("verify", drilled).code == 0
     if fate == "pruned":
         assert command("prune").code == 0
+    elif fate == "lost":
+        (world.target / drilled).unlink()
     else:
         flip(world.target / drilled, -20)
         assert command("verify", drilled).code == 6
-    if fate == "discarded":
+    if fate in {"discarded", "lost"}:
         assert command("discard", drilled, "--yes").code == 0
     assert (world.target / drilled).exists() == (fate == "damaged")
     texts = Page(command("report", "--since", since, "--output", "html").out).texts

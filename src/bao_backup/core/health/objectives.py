@@ -274,7 +274,10 @@ def _objective_rows(report: Report, document: OpenBaoCluster | None) -> Iterator
 
 
 def _last_passed_time(report: Report, kind: AttestationKind) -> datetime | None:
-    checks = (check for backup in (*report.backups, *report.deleted) for check in backup.valid_checks)
+    # A lost backup has no failed check, but `discard` has found it unusable.
+    discarded = {release.backup for release in report.releases if release.kind is AttestationKind.DISCARDED}
+    deleted = (backup for backup in report.deleted if backup.good or backup.key not in discarded)
+    checks = (check for backup in (*report.backups, *deleted) for check in backup.valid_checks)
     return max((check.time for check in checks if check.kind is kind), default=None)
 
 
