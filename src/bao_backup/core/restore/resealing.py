@@ -41,8 +41,8 @@ def find_retired_key(proposal: Proposal, restored: Contents, safety_key: str) ->
         f" {old} of the seal's key, which seems to be retired, since the leader has not resealed it with"
         f" {newest}"
     )
-    backup = f"the safety backup {safety_key}" if safety_key else "a newer backup"
-    hint = f"before any restart, enable {old} again in the key service, or undo the restore with {backup}"
+    backup = f"the safety backup {safety_key}" if safety_key else "a later backup from before it"
+    hint = f"before any restart, enable {old} again, or undo the restore with {backup}"
     return SealKeyRetiredError(f"finish the restore of {proposal.namespace}/{proposal.name}", why, hint=hint)
 
 

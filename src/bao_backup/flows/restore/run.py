@@ -358,14 +358,15 @@ class RestoreFlow:
         """Set `retired_key` if the leader could not reseal the root key. An error only adds a warning."""
         seal = proposal.contents.inventory.seal_in_words
         not_checked = f"{NOT_CHECKED_PREFIX}whether the backup's seal ({seal}) still works for a restart"
+        advice = "before any restart, make sure that this version of the key is enabled"
         if self.login.exhausted:  # more attempts could lock the account out
-            self._warn((f"{not_checked}: no login may read a snapshot",))
+            self._warn((f"{not_checked}: no login may read a snapshot; {advice}",))
             return
         try:
             self.login.ensure(leader)
             restored = read_server_contents(self._server.bao, leader, self._context.cancellation)
         except BaoBackupError as error:
-            self._warn((f"{not_checked}: {error.summary}",))
+            self._warn((f"{not_checked}: {error.summary}; {advice}",))
         else:
             self.retired_key = find_retired_key(proposal, restored, self.safety_key)
 
