@@ -3233,6 +3233,8 @@ spec:
                               format: int64
                             clusterId:
                               type: string
+                        isEmpty:
+                          type: boolean
                     nextScheduledBackup:
                       type: string
                       format: date-time

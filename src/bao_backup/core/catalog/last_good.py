@@ -23,3 +23,5 @@ class TargetListing(Value, frozen=True, kw_only=True):
     place: str
     #: None: the target has no good backup.
     newest: LastGoodBackup | None = None
+    #: Whether it has no backup at all, good or not.
+    is_empty: bool = False

@@ -58,6 +58,14 @@ def is_primary_emptied(holdings: Sequence[KnownHoldings]) -> bool:
     return any(entry.lost_at and not entry.target for entry in holdings)
 
 
+def with_primary_emptied(holdings: Sequence[KnownHoldings], now: datetime) -> tuple[KnownHoldings, ...]:
+    """Return the holdings after a listing between two backups has found the primary target empty."""
+    return tuple(
+        entry if entry.target or entry.lost_at else replace(entry, lost_at=now.replace(microsecond=0))
+        for entry in holdings
+    )
+
+
 def summarize_holdings(
     location: str,
     endpoint: str,

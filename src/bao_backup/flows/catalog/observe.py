@@ -34,7 +34,8 @@ def list_newest(
     backups = build_catalog(store.list(settings.prefix), settings.prefix)
     backup, _ = find_newest(store, backups, trusted, now)
     if backup is None:
-        return TargetListing(place=settings.target.canonical_place)
+        is_empty = all(stored.lost for stored in backups)
+        return TargetListing(place=settings.target.canonical_place, is_empty=is_empty)
     receipt = read_receipt(store, backup.key)
     newest = LastGoodBackup(
         time=receipt.finished or backup.taken,

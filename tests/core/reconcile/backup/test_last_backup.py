@@ -15,6 +15,7 @@ from bao_backup.core.health.state import (
     summarize_state,
     target_states,
 )
+from bao_backup.core.targets.emptied import KnownHoldings
 
 OLD = {"bucket": "old"}
 NEW = {"bucket": "new"}
@@ -136,6 +137,19 @@ def test_the_row_of_the_primary_target_follows_a_listing_and_a_move():
     assert target_states(world.status, ())[0].backed_up == at("01:00")
     edit(world, target=NEW)
     assert target_states(world.status, ())[0].backed_up is None
+
+
+@pytest.mark.parametrize(
+    ("target", "is_empty", "is_missing"), [(OLD, True, True), (OLD, False, False), (NEW, True, False)]
+)
+def test_a_listing_reports_missing_backups_only_if_the_unmoved_target_is_empty(target, is_empty, is_missing):
+    world = backed_up(scrub=SCRUB)
+    world.status = replace(world.status, holdings=(KnownHoldings(folder="a", newest=at("02:00")),))
+    edit(world, target=target)
+    world.until(at("03:00"))
+    end_task(world, listing=replace(listing(world, None), is_empty=is_empty))
+    assert world.status.restorable is None
+    assert (("BackupsMissing", "", "warning") in findings(world)) == is_missing
 
 
 def test_a_move_does_not_end_an_overdue_backup():

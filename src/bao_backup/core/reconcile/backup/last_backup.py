@@ -21,6 +21,7 @@ from bao_backup.core.documents.status import (
 )
 from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.run.outcome import Result
+from bao_backup.core.targets.emptied import with_primary_emptied
 
 _MOVED_MESSAGE = "the target was changed, and no backup is known in the new one"
 
@@ -52,6 +53,8 @@ def with_listing(
     primary, *fallbacks = _trusted_places(backup)
     if listing.place != primary or status.last_backup_place in fallbacks:
         return status
+    if listing.is_empty and status.last_backup_place == primary:
+        status = replace(status, holdings=with_primary_emptied(status.holdings, now))
     newest = listing.newest
     if newest is None or _is_other_clusters(newest, status):
         status = replace(status, listing=TargetListing(place=primary))
