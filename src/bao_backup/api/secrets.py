@@ -37,10 +37,10 @@ from bao_backup.flows.secrets.get import locate_mount, read_secret, require_name
 from bao_backup.flows.secrets.listing import ListedSecret, list_secrets
 from bao_backup.flows.secrets.single_restore import SingleRestore
 from bao_backup.flows.secrets.spill import Repeatable
-from bao_backup.flows.secrets.trust import require_trusted
 from bao_backup.flows.targets.failover import FailoverCopies, read_with_failover
 from bao_backup.flows.verify.reader import verify_on_error, verify_whole_snapshot
 from bao_backup.flows.verify.source import SnapshotSource, open_source
+from bao_backup.flows.verify.trust import require_trusted
 from bao_backup.terminal.progress import LogReporter
 from bao_backup.wiring import load_identities
 

@@ -25,8 +25,8 @@ from bao_backup.core import shell
 from bao_backup.core.catalog.unsigned import is_unsigned_safety_backup
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.flows.secrets.single_restore import SingleRestore
-from bao_backup.flows.secrets.trust import require_trusted
 from bao_backup.flows.verify.source import SnapshotSource
+from bao_backup.flows.verify.trust import require_trusted
 from bao_backup.terminal.confirm import is_terminal
 from bao_backup.terminal.output import output_option
 from bao_backup.terminal.reporter import BriefReporter
