@@ -303,16 +303,21 @@ def _backup_failing_findings(status: BackupStatus, first_seen: datetime) -> Iter
     waiting = status.waiting
     failures = status.consecutive_failures
     since = ready.last_transition_time if ready is not None and ready.status == "False" else None
+    obstacle = find_blocking_condition(status)
     if failures:
-        why = f"{status.last_failure_reason}: {status.last_failure_message}"
+        failed = f"{format_count(failures, 'backup')} failed"
+        reason, message = status.last_failure_reason, status.last_failure_message
+        if obstacle:  # the present cause
+            failed += ", and the next could not start"
+            reason, message = obstacle.reason, obstacle.message
         yield build_finding(
             Code.BACKUP_FAILING,
             since or status.last_failure_time or first_seen,
-            f"{format_count(failures, 'backup')} failed; {why}",
+            f"{failed}; {reason}: {message}",
             critical=failures >= CRITICAL_FAILURES,
-            reason=status.last_failure_reason,
+            reason=reason,
         )
-    elif obstacle := find_blocking_condition(status):
+    elif obstacle:
         is_still_blocked = waiting is not None and waiting.reason == obstacle.reason
         situation = (
             "is due and cannot start" if is_still_blocked else "could not start, and none has succeeded since"

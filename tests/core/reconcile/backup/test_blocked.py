@@ -8,6 +8,7 @@ import pytest
 from tests.core.reconcile.backup.world import DAY, HOUR, MINUTE, World, at
 
 from bao_backup.core.documents.status import OperationLock
+from bao_backup.core.health.cluster import backup_findings
 from bao_backup.core.reconcile.backup.observed import Health, RunState
 
 Change = Callable[[World], None]
@@ -108,6 +109,17 @@ def test_a_slot_blocked_until_its_deadline_counts_as_one_failure(
     world.finish()
     world.settle()
     assert world.status.consecutive_failures == 0
+
+
+def test_the_finding_names_what_blocks_backups_now_and_not_an_earlier_failure() -> None:
+    world = World()
+    world.until(at("01:00"))
+    world.finish(reason="LoginFailed")
+    world.settle()
+    BLOCKED["Sealed"][0](world)
+    world.until(at("02:01"))
+    (finding,) = backup_findings(world.document.spec.backup, world.status, world.now)
+    assert (finding.code, finding.reason, world.status.consecutive_failures) == ("BackupFailing", "Sealed", 1)
 
 
 def test_three_missed_slots_count_as_three_failures() -> None:

@@ -60,7 +60,9 @@ def find_blocking_condition(status: BackupStatus) -> Condition | None:
     False because of a failed slot, a routine wait or a problem in the document.
     """
     ready = status.condition("BackupReady")
-    if ready is None or ready.status != "False" or status.consecutive_failures:
+    if ready is None or ready.status != "False":
+        return None
+    if status.consecutive_failures and ready.reason == status.last_failure_reason:
         return None
     return None if ready.reason in ROUTINE_REASONS or ready.reason in _DOCUMENT_REASONS else ready
 
