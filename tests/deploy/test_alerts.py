@@ -15,6 +15,7 @@ from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.health.finding import CODES, Code, Severity, build_finding
+from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.managers.metrics import READY_METRIC, RestoreMetrics
 
 pytestmark = pytest.mark.servers
@@ -467,3 +468,10 @@ def test_each_manager_alerts_with_its_own_reason_and_a_new_pod_overrules_the_old
         for labels, reason in reasons
     ]
     expect(series, alerts=[alert_at(19, "BaoBackupFailing", *alerts)], step="1m")
+
+
+def test_no_alert_waits_less_than_prometheus_restores_after_its_restart():
+    """Its default `--rules.alert.for-grace-period` is ten minutes. Below that, a firing alert would end."""
+    (group,) = yaml.safe_load(ALERTS.read_text())["groups"]
+    waits = [parse_duration(rule["for"]) for rule in group["rules"] if "for" in rule]
+    assert min(waits) >= timedelta(minutes=10)

@@ -5,6 +5,7 @@
 #
 # An alert ends when its series has a gap or one of its labels changes. The recording rules prevent both.
 # Each uses the results of those above it, and some use their own last result, so keep them in one group.
+# No `for` is below ten minutes: after its own restart, Prometheus would wait for a shorter one again.
 groups:
   - name: bao-backup
     rules:
@@ -105,10 +106,11 @@ groups:
             Backups of {{ $labels.namespace }}/{{ $labels.name }} are failing or cannot
             start{{ with $labels.reason }}: {{ . }}
             {{- if eq . "NoLeader" }} (the server is sealed, is down or has no leader){{ end }}
+            {{- if eq . "LoginFailed" }} (the login is revoked, expired or wrong){{ end }}
             {{- if eq . "TokenUnknown" }} (the token is revoked, expired or wrong){{ end }}{{ end }}.
           description: >-
             `bao-backup status --events 20` shows the details and the remedy. Follow it, then run
-            `bao-backup trigger NAMESPACE/NAME --wait`. A critical alert follows after three failed slots in a row.
+            `bao-backup trigger NAMESPACE/NAME --wait`. A critical alert follows after three failed backups in a row.
       - alert: BaoBackupCredentialExpiring
         expr: bao_backup:finding:open{code="CredentialExpiring"}
         annotations:
@@ -119,7 +121,7 @@ groups:
       - alert: BaoBackupMisconfigured
         expr: >-
           bao_backup:finding:explained{code=~"InvalidDocument|NotConfigured|LoginMissing|ProbableMistake|CheckFailed"}
-        for: 5m
+        for: 10m
         labels: {reason: ""}
         annotations:
           summary: >-
@@ -152,7 +154,7 @@ groups:
           bao_backup:manager_finding:open
           or (last_over_time(bao_backup:manager_finding:open[10m])
           and ignoring (alertname, alertstate) ALERTS{alertname="BaoBackupManagerFailing", alertstate="firing"})
-        for: 5m
+        for: 10m
         annotations:
           summary: "A backup manager is running, but reports {{ $labels.code }}."
           description: >-
