@@ -176,8 +176,6 @@ def test_only_the_listed_modules_write_directly_to_stdout_or_stderr():
         "terminal/output.py",
         "managers/logs.py",
         "cli/commands/init/prompts.py",
-        "cli/help/screens.py",
         "cli/main.py",
-        "cli/program.py",
         "adapters/drill/supervisor.py",
     }

@@ -36,6 +36,7 @@ SHARED_VARIABLES = frozenset(
         "NOTIFY",
         "NOTIFY_FILE",
         "PAGE_URL",
+        "LISTEN",
         "CLOUD_LOGIN",
         "AUDIT_FILE",
         "NAMESPACE",

@@ -155,7 +155,9 @@ OUR_STATUS = BackupStatus(
     last_backup_name=KEY,
     last_backup_place="0123abcd",
     listing=TargetListing(
-        place="0123abcd", newest=LastGoodBackup(time=MOMENT, key=KEY, size=8 * 1024**3, cluster_id="c"), is_empty=True
+        place="0123abcd",
+        newest=LastGoodBackup(time=MOMENT, key=KEY, size=8 * 1024**3, cluster_id="c"),
+        is_empty=True,
     ),
     next_scheduled_backup=MOMENT,
     consecutive_failures=1,
