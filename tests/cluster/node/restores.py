@@ -51,19 +51,14 @@ class RestoreSite:
         return service_account_name(cluster, RESTORE_COMPONENT)
 
     def allow_as_printed(self, cluster: str, folder: Path) -> None:
-        """Apply the policy that `bao-backup policy` prints for restores, apart from its mounts."""
+        """Run the script that `bao-backup policy` prints for restores. Its auth method exists already."""
         site = self.on
         document = site.document(cluster, auth=site.trust(cluster), spec=self.role_of(cluster))
         (site.program.documents / f"{cluster}.yaml").write_text(yaml.safe_dump(document), encoding="utf-8")
         name = f"{self.namespace}/{cluster}"
         ended = site.program.run("policy", name, "server", "--for", "restore", "--issuer", self.plane.issuer)
         assert ended.code == 0, ended.err
-        policy, mounts, role = (
-            ended.out.partition("# 2. ")[0],
-            *ended.out.partition("# 2. ")[2].split("# 3. "),
-        )
-        assert "auth enable -path=jwt-operator jwt" in mounts
-        paste(self.openbao, f"{policy}# {role}", folder)
+        paste(self.openbao, ended.out, folder)
 
     def allow(self, cluster: str) -> None:
         """Allow restores of another cluster with the same policy, without running `bao-backup policy`."""

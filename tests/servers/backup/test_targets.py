@@ -48,7 +48,9 @@ class Cron:
         """Run a backup. Return its key, the fallback target that took it, and the targets that failed."""
         ended = self.site.run("backup", NAME, "--output", "json", seconds=180)
         result = ended.json
-        assert ended.code == (10 if result["failedTargets"] else 0), ended.err
+        assert ended.code == (10 if result["failedTargets"] or result["retention"].get("failed") else 0), (
+            ended.err
+        )
         return result["key"], result["target"], {each["name"] for each in result["failedTargets"]}
 
 
