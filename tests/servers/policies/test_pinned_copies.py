@@ -40,8 +40,8 @@ class TaggedBucket(Bucket):
         assert ended.code == code, ended.out + ended.err
         return ended
 
-    def back_up(self):
-        return self.run("backup", "--output", "json").json["key"]
+    def back_up(self, code=0):
+        return self.run("backup", "--output", "json", code=code).json["key"]
 
     def tags(self, key):
         """Return the values of the tag on the backup's snapshot, receipt and pins."""
@@ -111,7 +111,7 @@ def test_a_refill_or_repair_of_the_primary_target_exempts_its_pinned_backup(tagg
 def test_a_pinned_backup_that_a_fallback_hands_over_is_exempted(tagged, command):
     tagged.as_primary(fallback=True)
     tagged.grant(lacking="s3:PutObject")
-    key = tagged.back_up()
+    key = tagged.back_up(code=10)
     tagged.grant()
     tagged.run("pin", key)
     assert tagged.tags(key) == []
