@@ -46,6 +46,8 @@ class Contender:
 
     commands: tuple[tuple[str | Path, ...], ...]
     variables: Mapping[str, str]
+    #: What each program must end with.
+    exit_code: int = 0
 
 
 def ours(

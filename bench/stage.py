@@ -77,7 +77,8 @@ class Stage:
 
     def run(self, contender: Contender, errors: Path | None = None) -> Usage:
         """Run and measure a contender, without checking its result. Its stderr goes to `errors`, if given."""
-        return measure(contender.commands, {**self.variables, **contender.variables}, self.log, errors)
+        variables = {**self.variables, **contender.variables}
+        return measure(contender.commands, variables, self.log, errors, exit_code=contender.exit_code)
 
     def back_up(self, source: Source, size: int, place: Place) -> Usage:
         """Measure one backup by bao-backup, and delete it.

@@ -13,6 +13,7 @@ from tests.harness.ports import free_ports
 from tests.harness.proxies.calls import Call, CallFault, CallFaultKind
 from tests.harness.proxies.http_proxy import FaultyProxy
 
+from bao_backup.core.errors.base import PartialSuccessError
 from bench.archives import Shape
 from bench.contenders import CLUSTER, Contender, Source
 from bench.plan import MIB, Plan
@@ -62,7 +63,7 @@ def _fall_back(stage: Stage, source: Source, fault: str, primary: dict[str, Any]
     spare = {"name": "spare", "fallback": True, "target": {"provider": "file", "path": str(folder)}}
     document = write_document(folder.with_suffix(".yaml"), source, primary, spare)
     words = (sys.executable, "-m", "bao_backup", "backup", "--config", document)
-    took = stage.run(Contender((words,), stage.target.credentials)).wall
+    took = stage.run(Contender((words,), stage.target.credentials, PartialSuccessError.exit_code)).wall
     if not any(folder.rglob("*.snap.json")):
         raise ContenderError(f"the fallback has no backup while the primary {fault}")
     return took

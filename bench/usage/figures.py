@@ -41,6 +41,8 @@ def measure(
     variables: Mapping[str, str],
     log: Path,
     errors: Path | None = None,
+    *,
+    exit_code: int = 0,
 ) -> Usage:
     """Run a pipeline, and return its usage. Raises ContenderError, with the log's tail, if a program fails.
 
@@ -66,7 +68,7 @@ def measure(
     failed = [
         f"{command[0]} ended with {program['status']}"
         for command, program in zip(words, programs, strict=True)
-        if program["status"] != 0
+        if program["status"] != exit_code
     ]
     if failed:
         end = log.read_text(encoding="utf-8", errors="replace").splitlines()[-10:]
