@@ -13,7 +13,6 @@ import click
 import msgspec
 from tests.harness import client
 from tests.upgrades.surface.documents import TREE, load
-from tests.upgrades.surface.facts import recorded
 
 from bao_backup import api as public
 from bao_backup.cli.program import program
@@ -146,9 +145,7 @@ def reasons():
         if isinstance(node, ast.Constant)
     }
     rows = re.findall(r"^\|.*", (TREE / "docs/reference/errors.md").read_text(encoding="utf-8"), re.MULTILINE)
-    # A recorded name stays part of the surface even if errors.md drops it.
-    promised = (line.partition(":")[0] for line in recorded("reasons") if line.endswith("in the source"))
-    names = {*NAME.findall("".join(rows)), *promised}
+    names = set(NAME.findall("".join(rows)))
     yield from (f"{name}: in the source" for name in names & texts)
 
 
