@@ -60,8 +60,8 @@ class Cloud:
         #: The number of calls that the last script made.
         self.calls = 0
 
-    def run(self, script, *, failing_call=0, failing=(), options=""):
-        """Run a script, and return its exit code and stderr. Calls with a word in `failing` fail."""
+    def run(self, script, *, failing_call=0, options=""):
+        """Run a script, and return its exit code and stderr."""
         self.calls = 0
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
         command = [*self._shell.split(), *options.split(), "-c", _TOOLS + script]
@@ -71,8 +71,7 @@ class Cloud:
                 self.calls += 1
                 self._current_folder, *words, _ = line.split("\0")
                 try:
-                    is_available = self.calls != failing_call and set(failing).isdisjoint(words)
-                    _require(is_available, "503 Service Unavailable")
+                    _require(self.calls != failing_call, "503 Service Unavailable")
                     reply = f"0 1 {self._call(words)}"
                 except RefusedError as error:
                     reply = f"1 2 {error}"
@@ -130,24 +129,11 @@ class Cloud:
                     self.roles[role] = set(options["permissions"].split(","))
                 if "add-permissions" in options:
                     self.roles[role] |= set(options["add-permissions"].split(","))
-            case [
-                "storage",
-                "buckets",
-                "add-iam-policy-binding" | "remove-iam-policy-binding" as verb,
-                bucket,
-            ]:
-                role, condition = (
-                    options["role"].split("/")[-1],
-                    self._read(options.get("condition-from-file")),
-                )
+            case ["storage", "buckets", "add-iam-policy-binding", bucket]:
+                role = options["role"].split("/")[-1]
+                _require(role in self.roles, f"Role {role} does not exist in the resource's hierarchy.")
                 key = (options["member"].removeprefix("serviceAccount:"), role, bucket)
-                if verb.startswith("add"):
-                    _require(role in self.roles, f"Role {role} does not exist in the resource's hierarchy.")
-                    self.bindings[key].add(condition)
-                else:
-                    missing = "Policy binding with the specified principal, role, and condition not found!"
-                    _require(condition in self.bindings.get(key, ()), missing)
-                    self.bindings[key].remove(condition)
+                self.bindings[key].add(self._read(options.get("condition-from-file")))
             case ["iam", "service-accounts", "add-iam-policy-binding", account]:
                 self.documents[account, options["member"]] = options["role"]
             case ["storage", "buckets", "update", bucket]:
@@ -171,19 +157,6 @@ class Cloud:
                 key = (options["assignee-object-id"], options["role"], options["scope"])
                 (condition,) = self.bindings.setdefault(key, {self._read(options.get("condition"))})
                 return {"condition": condition}
-            case ["role", "assignment", "list"]:
-                return [
-                    {
-                        "id": "|".join(key),
-                        "principalId": key[0],
-                        "roleDefinitionName": key[1],
-                        "condition": text,
-                    }
-                    for key, (text,) in self.bindings.items()
-                    if key[2] == options["scope"]
-                ]
-            case ["role", "assignment", "delete"]:
-                del self.bindings[tuple(options["ids"].split("|"))]
             case ["identity", "federated-credential", "list"]:
                 return [{"name": name, **each} for name, each in self.identities.items()]
             case ["identity", "federated-credential", "create"]:
@@ -211,9 +184,9 @@ class Cloud:
             self.roles[role] = json.loads(self._read(options["assume-role-policy-document"]))
             return None
         _require(role is None or role in self.roles, "An error occurred (NoSuchEntity)")
-        if "policy-name" in options:
-            return self._inline_policy(*words[1].split("-")[:2], options)
         match words[1]:
+            case "put-user-policy" | "put-role-policy":
+                self._put_inline_policy(words[1].split("-")[1], options)
             case "get-access-key-last-used":
                 return {"UserName": f"owner-of-{options['access-key-id']}"}
             case "get-role":
@@ -250,18 +223,12 @@ class Cloud:
                 raise NotImplementedError(words)
         return None
 
-    def _inline_policy(self, verb, kind, options):
+    def _put_inline_policy(self, kind, options):
         policies, name = self.inline[options[f"{kind}-name"]], options["policy-name"]
-        if verb == "put":
-            policy = json.loads(self._read(options["policy-document"]))
-            size = sum(
-                len("".join(json.dumps(each).split())) for each in (policies | {name: policy}).values()
-            )
-            _require(size <= _INLINE_QUOTAS[kind], "An error occurred (LimitExceeded)")
-            policies[name] = policy
-            return None
-        _require(name in policies, "An error occurred (NoSuchEntity)")
-        return {"PolicyDocument": {"get": policies.get, "delete": policies.pop}[verb](name)}
+        policy = json.loads(self._read(options["policy-document"]))
+        size = sum(len("".join(json.dumps(each).split())) for each in (policies | {name: policy}).values())
+        _require(size <= _INLINE_QUOTAS[kind], "An error occurred (LimitExceeded)")
+        policies[name] = policy
 
     def _mc(self, words, options):
         match words:
@@ -272,15 +239,11 @@ class Cloud:
                 _require(name in self.roles, "The canned policy does not exist.")
                 _require(key not in self.bindings, "The specified policy change is already in effect.")
                 self.bindings[key].add(None)
-            case ["admin", "policy", "detach", alias, name]:
-                _require(self.bindings.pop((options["user"], name, alias), None), "already in effect")
             case ["admin", "policy", "info", _, name, "--json"]:
                 _require(name in self.roles, "The canned policy does not exist.")
                 (policy,) = map(json.loads, self.roles[name])
                 policy["Statement"][0]["Resource"] = [policy["Statement"][0]["Resource"]]
                 return {"policyInfo": {"Policy": policy}}
-            case ["admin", "user", "info", _, user, "--json"]:
-                return {"policyName": ",".join(key[1] for key in self.bindings if key[0] == user)}
             case ["ilm", "rule", "export", bucket]:
                 return self._rules(bucket, "The lifecycle configuration does not exist.")
             case ["ilm", "rule", "import", bucket]:

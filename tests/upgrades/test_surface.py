@@ -1,4 +1,4 @@
-"""The lists in tests/data/surface match the product, so every change of the public surface shows in a diff."""
+"""The lists in tests/data/surface match the product, so each change of the surface shows in a diff."""
 
 import json
 import subprocess

@@ -1,4 +1,4 @@
-"""The stores' permission scripts, when run twice, after a failure, or after an earlier release's script."""
+"""The stores' permission scripts, when run twice, or after a failure."""
 
 import json
 from copy import deepcopy
@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 from msgspec.structs import replace
-from tests.core.policies.cases import CASES, FOLDER
+from tests.core.policies.cases import CASES
 from tests.fakes.cloud_tools import SHELLS, Cloud
 
 from bao_backup.core.policies.bundle import to_script
@@ -14,7 +14,6 @@ from bao_backup.core.policies.registry import SUBJECTS
 from bao_backup.core.policies.request import Purpose
 from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
 
-OLD = {file.stem: file.read_text() for file in sorted(FOLDER.parent.glob("policies-0.*/*.sh"))}
 QUIET = (0, "")
 
 
@@ -53,41 +52,32 @@ def test_running_the_scripts_of_all_purposes_a_second_time_changes_nothing(cloud
     assert states[0] == states[1]
 
 
-@pytest.mark.parametrize(
-    ("case", "upgraded"),
-    [
-        *((case, False) for case in ("gcs", "azure", "aws-pod-identity", "minio-keys")),
-        *((case, True) for case in OLD if case != "aws-keys"),  # aws-keys keeps its old policy name
-    ],
-)
-def test_a_script_that_fails_at_any_call_revokes_nothing_and_a_rerun_completes_it(tmp_path, case, upgraded):
-    """Each cloud call of the store permission script fails in turn, in a first setup or in an upgrade.
+@pytest.mark.parametrize("case", ["gcs", "azure", "aws-pod-identity", "aws-keys", "minio-keys", "minio-role"])
+@pytest.mark.parametrize("options", ["", "+e"])
+def test_a_script_that_fails_at_any_call_is_completed_by_a_rerun(tmp_path, case, options):
+    """Each cloud call of the store permission script fails in turn, with and without `set -e`.
 
-    An upgrade runs without `set -e`. The rerun reaches the same state as an undisturbed first run.
+    The rerun reaches the same state as an undisturbed first run.
     """
     cloud, printed = Cloud(tmp_path / "cloud"), script(case)
     assert cloud.run(printed) == QUIET
     for call in range(1, cloud.calls + 2):
         other = Cloud(tmp_path / str(call))
-        assert other.run(OLD[case] if upgraded else "") == QUIET
-        before = other.grants()
-        other.run(printed, failing_call=call, options="+e" if upgraded else "")
-        assert before <= other.grants()
+        other.run(printed, failing_call=call, options=options)
         assert other.run(printed) == QUIET
         assert state(other) == state(cloud)
         assert {key for key, bound in other.bindings.items() if bound} == cloud.bindings.keys()
 
 
 @pytest.mark.parametrize("case", ["gcs", "azure"])
-@pytest.mark.parametrize("upgraded", [False, True])
-def test_adding_a_prune_secret_revokes_the_backups_permission_to_delete(tmp_path, case, upgraded):
+def test_adding_a_prune_secret_revokes_the_backups_permission_to_delete(tmp_path, case):
     """The permission script for Google Cloud or Azure is run again, now with a Secret for pruning.
 
     If one of its first nine calls fails, it either exits with an error or still revokes the permission.
     """
     for call in range(10):
         cloud = Cloud(tmp_path / str(call))
-        cloud.run(OLD[case] if upgraded else script(case))
+        cloud.run(script(case))
         assert deleting(cloud)
         needed = cloud.grants() - deleting(cloud)
         code, _ = cloud.run(script(case, has_prune_secret=True), failing_call=call)
@@ -124,18 +114,6 @@ def test_a_cluster_of_the_same_name_in_another_bucket_or_prefix_revokes_no_grant
         assert before <= cloud.grants()
 
 
-@pytest.mark.parametrize(
-    ("case", "account"), [("gcs-prune", "<SERVICE-ACCOUNT>"), ("azure-prune", "<PRINCIPAL>")]
-)
-def test_a_script_for_another_account_or_prefix_keeps_an_earlier_releases_grants(cloud, case, account):
-    """An earlier release's permission script for Google Cloud or Azure has run before the current one."""
-    cloud.run(OLD[case])
-    before = cloud.grants()
-    assert cloud.run(script(case).replace(account, "another")) == QUIET
-    assert cloud.run(script(case, ["store"], prefix='it\'s `a` "$b"/openbao/prod')) == QUIET
-    assert before < cloud.grants()
-
-
 def reach(cloud):
     """Return the locations in the inline policies of the only user or role."""
     (policies,) = cloud.inline.values()
@@ -144,41 +122,17 @@ def reach(cloud):
 
 @pytest.mark.parametrize("case", ["aws-role", "aws-copy"])
 def test_the_aws_script_for_a_second_prefix_keeps_the_first_prefixs_policy(cloud, case):
-    """Both prefixes use the same AWS identity, and the first one's policy was written by version 0.6.0.
-
-    The script prints that policy's name. With a role, running both current scripts leaves one policy per
-    prefix.
-    """
-    cloud.run(OLD[case])
+    assert cloud.run(script(case)) == QUIET
     (first,) = reach(cloud)
-    second = script(case, ["store"], prefix="second/openbao/prod")
-    both = sorted((first, f"{CASES[case].target.bucket}/second/openbao/prod/*"))
-    code, err = cloud.run(second)
-    assert (code, f"--policy-name {CASES[case].label}\n" in err, reach(cloud)) == (0, True, both)
-    if case == "aws-role":  # a user's size limit does not allow three policies
-        assert (cloud.run(script(case)), cloud.run(second), reach(cloud)) == (QUIET, QUIET, both)
+    assert cloud.run(script(case, ["store"], prefix="second/openbao/prod")) == QUIET
+    assert reach(cloud) == sorted((first, f"{CASES[case].target.bucket}/second/openbao/prod/*"))
 
 
-def test_after_a_change_of_prefix_the_printed_command_deletes_the_old_aws_policy(cloud):
-    """The permission script for a new prefix prints the command. Afterwards only the new policy is left."""
-    cloud.run(OLD["aws-copy"])
-    _, err = cloud.run(script("aws-copy", prefix="moved"))
-    assert cloud.run(err.partition("run: ")[2].replace("<USER>", "'<USER>'")) == QUIET
-    assert reach(cloud) == ["elsewhere/moved/*"]
-
-
-def test_an_aws_user_at_the_policy_size_limit_gets_its_policy_updated_under_the_old_name(cloud):
-    """The permission to delete is still revoked.
-
-    The script warns not to delete the policy, because another site's script may advise that.
-    """
-    prefix = "x" * 100
-    cloud.run(OLD["aws-keys"].replace(CASES["aws-keys"].prefix, prefix))
-    for _ in range(2):
-        code, err = cloud.run(script("aws-keys", prefix=prefix, has_prune_secret=True))
-        assert (code, "Do not delete" in err, CASES["aws-keys"].label in err) == (0, True, True)
-    assert list(cloud.inline["<USER>"]) == [CASES["aws-keys"].label]
-    assert "DeleteObject" not in str(cloud.inline)
+def test_the_script_fails_if_an_aws_user_has_no_room_for_its_policy(cloud):
+    assert cloud.run(script("aws-keys", prefix="x" * 100)) == QUIET
+    before = state(cloud)
+    code, err = cloud.run(script("aws-keys", prefix="y" * 100))
+    assert (code, "LimitExceeded" in err, state(cloud)) == (1, True, before)
 
 
 @pytest.mark.parametrize("case", ["aws-role", "minio-role", "gcs", "azure"])
@@ -243,13 +197,6 @@ def test_each_failed_call_of_a_rerun_shows_its_error_and_changes_nothing(cloud, 
     for call in range(1, cloud.calls + 1):
         _, err = cloud.run(printed, failing_call=call)
         assert ("503" in err, state(cloud)) == (True, before)
-
-
-def test_the_script_exits_1_if_an_old_google_role_can_be_neither_unbound_nor_read(cloud):
-    """The permission script must not assume that the role is gone, since its binding may allow deleting."""
-    cloud.run(OLD["gcs"])
-    (legacy,) = cloud.roles.keys() - {"baoBackupList"}
-    assert cloud.run(script("gcs"), failing=("remove-iam-policy-binding", legacy))[0] == 1
 
 
 def test_the_script_warns_of_an_azure_assignment_with_a_different_condition(cloud):

@@ -1,11 +1,11 @@
-"""Two clusters with the same name on one MinIO, set up with the real `mc`, starting from 0.6.0's policies."""
+"""Two clusters with the same name on one MinIO, set up with the real `mc`."""
 
 import os
 import subprocess
 
 import pytest
 from msgspec.structs import replace
-from tests.core.policies.cases import CASES, FOLDER
+from tests.core.policies.cases import CASES
 from tests.harness import build
 from tests.harness.storage.minio import ADMIN, Minio
 
@@ -44,13 +44,8 @@ class Store:
         return done.stderr
 
     def grant(self, user, case="minio-keys", **changes):
-        """Run the current script for a site, and return its warnings."""
+        """Run the script for a site, and return its warnings."""
         return self.run(to_script((store_bundle(replace(CASES[case], prefix=SITES[user], **changes)),)), user)
-
-    def grant_as_before(self, user, case="minio-keys"):
-        """Run the script that 0.6.0 printed for a site."""
-        script = (FOLDER.with_name("policies-0.6.0") / f"{case}.sh").read_text()
-        self.run(script.replace(SITES["production"], SITES[user]), user)
 
     def may(self, method):
         """Return, for each user, the sites in whose folders a request with this method succeeds."""
@@ -71,13 +66,9 @@ def store(tmp_path):
         yield Store(minio, tmp_path)
 
 
-def test_setting_up_a_second_site_of_the_same_name_keeps_the_first_sites_old_policy(store):
-    """Two clusters with the same name share one MinIO, and each is set up by the printed store script.
-
-    Running the current script for the first site then replaces the policy that release 0.6.0 gave it. With a
-    separate Secret for prunes, that removes the first site's permission to delete.
-    """
-    store.grant_as_before("production")
+def test_setting_up_a_second_site_of_the_same_name_keeps_the_first_sites_policy(store):
+    """With a prune Secret, the first site's script then removes only its own right to delete."""
+    assert store.grant("production") == ""
     assert (store.grant("staging"), store.may("DELETE")) == ("", APART)
     for _ in range(2):
         assert store.grant("production", has_prune_secret=True) == ""
@@ -85,31 +76,13 @@ def test_setting_up_a_second_site_of_the_same_name_keeps_the_first_sites_old_pol
     assert store.may("DELETE") == APART | {"production": set()}
 
 
-@pytest.mark.parametrize("order", [("production", "staging"), ("staging", "production")])
-def test_sites_that_shared_a_policy_are_separated_by_new_scripts_and_a_printed_fix(store, order):
-    """Release 0.6.0 gave two clusters with the same name one MinIO policy, so the second overwrote it.
-
-    When the current scripts run, only the site whose policy was overwritten gets a warning. That site keeps
-    its access to the other's folder until the command in the warning is run.
-    """
-    for user in SITES:
-        store.grant_as_before(user)
-    assert store.may("PUT") == {user: {"staging"} for user in SITES}
-    warnings = {user: store.grant(user) for user in order}
-    assert warnings["staging"] == ""
-    assert store.may("PUT") == APART | {"production": {*SITES}}
-    store.run(warnings["production"].partition("run: ")[2])
-    assert store.may("PUT") == store.may("DELETE") == APART
-    assert store.grant("production") == ""
-
-
-def test_an_openid_role_keeps_its_old_policy_name_and_a_second_site_gets_another(store):
-    """MinIO's configuration refers to a role's policy by name, so the name from release 0.6.0 must stay.
+def test_an_openid_role_keeps_its_policy_name_and_a_second_site_gets_another(store):
+    """MinIO's configuration refers to a role's policy by name, so the name must stay.
 
     The script for a second cluster with the same name prints the name of its separate policy.
     """
     name = CASES["minio-role"].label
-    store.grant_as_before("production", "minio-role")
+    assert store.grant("production", "minio-role") == ""
     assert store.grant("production", "minio-role", has_prune_secret=True) == ""
     first = store.policy(name)
     assert (SITES["production"] in first, "DeleteObject" in first) == (True, False)

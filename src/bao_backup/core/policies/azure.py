@@ -84,7 +84,8 @@ def assignment_condition(request: PolicyRequest) -> str:
     For example, `verify` may write only receipts and check results. The blob name patterns come from
     `request.operations`. Returns "" if there are no such limits.
     """
-    prefix = _condition_prefix(request)
+    # These characters are special in patterns or string literals. ? matches any one character.
+    prefix = re.sub(r"[*?\\']", "?", request.prefix)
 
     def restrict(patterns: tuple[str, ...], *actions: str) -> str:
         """Return a clause that allows `actions` only on blobs matching `patterns`, or "" without any."""
@@ -104,17 +105,12 @@ def assignment_condition(request: PolicyRequest) -> str:
     return " AND ".join(filter(None, limits))
 
 
-def _condition_prefix(request: PolicyRequest) -> str:
-    # These characters are special in patterns or string literals. ? matches any one character.
-    return re.sub(r"[*?\\']", "?", request.prefix)
-
-
 def _storage_account(request: PolicyRequest) -> str:
     return request.target.account or "<STORAGE-ACCOUNT>"
 
 
 def _role_name(request: PolicyRequest) -> str:
-    """Return the role's name, which must be unique in the tenant. Until 0.5, it was the request's label."""
+    """Return the role's name, which must be unique in the tenant."""
     return f"bao-{request.purpose}-{request.name}-{_storage_account(request)}-{request.location_digest}"
 
 
@@ -172,28 +168,9 @@ def _assignment_step(request: PolicyRequest) -> PolicyStep:
     differs = (
         "the role is already assigned with another condition. Delete that assignment, and run this again"
     )
-    commands = (
-        warn_if_differs(assign, expected_condition, differs),
-        *_remove_legacy_assignment(request, scope),
-    )
-    why = (
-        "Assign the role to the runs' identity, scoped to this container. Then remove its assignment from "
-        "bao-backup 0.5 and earlier."
-    )
-    return PolicyStep(why=why, files=files, commands=(subshell(*commands),))
-
-
-def _remove_legacy_assignment(request: PolicyRequest, scope: str) -> tuple[str, ...]:
-    """Build the commands that take the legacy role from this identity, unless it is for another prefix."""
-    prefix = query_literal(f"'{_condition_prefix(request)}/")
-    query = (
-        f"[?principalId=={query_literal('<PRINCIPAL>')} && roleDefinitionName=={query_literal(request.label)}"
-        f" && (!condition || contains(condition, {prefix}))].id"
-    )
-    return (
-        _find(query, "role", "assignment", "list", "--scope", scope),
-        shell_if('[ -n "$found" ]', 'az role assignment delete --ids "$found"'),
-    )
+    command = subshell(warn_if_differs(assign, expected_condition, differs))
+    why = "Assign the role to the runs' identity, scoped to this container."
+    return PolicyStep(why=why, files=files, commands=(command,))
 
 
 def _workload_identity_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:

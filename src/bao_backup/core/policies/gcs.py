@@ -14,7 +14,7 @@ import msgspec
 
 from bao_backup.core import shell
 from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command
-from bao_backup.core.policies.repeatable import attempt, create_if_missing, subshell, tolerate
+from bao_backup.core.policies.repeatable import create_if_missing, subshell
 from bao_backup.core.policies.request import (
     Operation,
     Permissions,
@@ -132,12 +132,12 @@ def _roles_step(request: PolicyRequest) -> PolicyStep:
 
 
 def _bindings_step(request: PolicyRequest) -> PolicyStep:
-    def binding(verb: str, role: str, condition_option: str) -> str:
+    def binding(role: str, condition_option: str) -> str:
         return shell_command(
             "gcloud",
             "storage",
             "buckets",
-            f"{verb}-iam-policy-binding",
+            "add-iam-policy-binding",
             f"gs://{request.target.bucket}",
             "--member",
             f"serviceAccount:{_service_account_email(request)}",
@@ -147,29 +147,21 @@ def _bindings_step(request: PolicyRequest) -> PolicyStep:
         )
 
     files = []
-    removals = []
     commands = []
     for suffix, _, expression in build_grants(request):
         file_name = f"store-{suffix}-condition.json" if suffix else CONDITION_FILE
         title = f"{request.label}-{suffix}" if suffix else request.label
         files.append(File(name=file_name, content={"title": title, "expression": expression}))
         condition = f"--condition-from-file={file_name}"
-        commands.append(binding("add", _role_id(request, suffix), condition))
-        # Other targets may still use the legacy role, so only this binding goes.
-        legacy_role = _legacy_role_id(request, suffix)
-        unbind = binding("remove", legacy_role, condition)
-        describe = _role_command(request, "describe", legacy_role)
-        fail_unless_missing = attempt(describe, {"NOT_FOUND": ()}, then=("exit 1",))
-        removals.append(tolerate(unbind, "not found", fail_unless_missing))
-    commands.append(binding("add", LIST_ROLE, "--condition=None"))
+        commands.append(binding(_role_id(request, suffix), condition))
+    commands.append(binding(LIST_ROLE, "--condition=None"))
     why = "Bind the roles: the first for objects under the prefix, the second for listing the bucket."
     if len(files) > 1:
         why = (
             "Bind the roles: the first for objects under the prefix, the last for listing the bucket, and "
             "the others for specific object names."
         )
-    why += " Then unbind the roles of bao-backup 0.5 and earlier, for this account and prefix."
-    return PolicyStep(why=why, files=tuple(files), commands=(subshell(*commands, *removals),))
+    return PolicyStep(why=why, files=tuple(files), commands=(subshell(*commands),))
 
 
 def _resource_prefix(request: PolicyRequest) -> str:
@@ -245,14 +237,9 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
 
 def _role_id(request: PolicyRequest, suffix: str) -> str:
     """Return the ID of a grant's custom role: 3 to 64 letters, digits, dots and underscores."""
-    return f"{_legacy_role_id(request, suffix)[:53]}_{request.location_digest}"
-
-
-def _legacy_role_id(request: PolicyRequest, suffix: str) -> str:
-    """Return the role's ID until 0.5, which was the same for all targets and clusters of one name."""
     purpose = f"{request.purpose}_{suffix}" if suffix else request.purpose
     name = f"bao_{purpose}_{request.namespace}_{request.name}"
-    return re.sub(r"[^A-Za-z0-9_.]", "_", name)[:64]
+    return re.sub(r"[^A-Za-z0-9_.]", "_", name)[:53] + f"_{request.location_digest}"
 
 
 def _project_id(request: PolicyRequest) -> str:

@@ -65,9 +65,9 @@ def create_if_missing(read: str, create: str, *then: str, existing: str = ":") -
     return if_else(f"output=$({read} 2>&1)", (existing,), (f"{create} || {{ {FAIL}; }}", *then))
 
 
-def tolerate(command: str, error: str, otherwise: str = "exit 1") -> str:
+def tolerate(command: str, error: str) -> str:
     """Run `command`, and accept a failure with `error` in its message. For use in a `subshell`."""
-    cases = _indent(f"*{shell_command(error)}*) ;;", f"*)\n{_indent(_PRINT_ERROR, otherwise)} ;;")
+    cases = _indent(f"*{shell_command(error)}*) ;;", f"*)\n{_indent(_PRINT_ERROR, 'exit 1')} ;;")
     return f"output=$({command} 2>&1) || case $output in\n{cases}\nesac"
 
 

@@ -55,8 +55,7 @@ from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
 AUDIENCE = "sts.amazonaws.com"
 TRUST_POLICY_FILE = "store-trust.json"
 _TRUST_STATEMENTS = "Role.AssumeRolePolicyDocument.Statement[]"
-_RETIRE = "Then take away the policy of bao-backup 0.6 and earlier, if it is for this location."
-_ATTACH_TO_USER = f"Attach the policy to the user who owns the access keys. {_RETIRE}"
+_ATTACH_TO_USER = "Attach the policy to the user who owns the access keys."
 
 LIFECYCLE_XML_FILE = "lifecycle.xml"
 _SECONDS_PER_DAY = 24 * 3600
@@ -202,11 +201,11 @@ def _aws_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
     """Build the steps that attach the access policy to an IAM user, or to a role that runs assume."""
     policy = File(name=POLICY_FILE, content=aws_policy(request))
     if request.has_static_keys or request.purpose is Purpose.VERIFY:
-        attach = aws_grant(request, policy.content, "user", "<USER>")
+        attach = aws_grant(request, "user", "<USER>")
         return (PolicyStep(why=_ATTACH_TO_USER, files=(policy,), commands=(attach,)),)
     role = role_arn(request).rpartition("/")[2] or "<ROLE>"
-    attach = aws_grant(request, policy.content, "role", role)
-    why = f"Attach the policy to the role. {_RETIRE}"
+    attach = aws_grant(request, "role", role)
+    why = "Attach the policy to the role."
     return _role_step(request, role), PolicyStep(why=why, files=(policy,), commands=(attach,))
 
 
@@ -298,7 +297,7 @@ def _minio_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
             f"MINIO_IDENTITY_OPENID_CLIENT_ID={AUDIENCE}."
         )
         return (PolicyStep(why=why, files=(policy,), commands=(minio_role_grant(request, policy.content),)),)
-    attach = minio_user_grant(request, policy.content)
+    attach = minio_user_grant(request)
     return (PolicyStep(why=_ATTACH_TO_USER, files=(policy,), commands=(attach,)),)
 
 

@@ -2,8 +2,7 @@
 # - The KMS key policy must allow access through IAM policies, or name the role.
 # fill in <USER>: the user whose access keys the runs use
 
-# 1. Attach the policy to the user who owns the access keys. Then take away the policy of bao-backup
-#    0.6 and earlier, if it is for this location.
+# 1. Attach the policy to the user who owns the access keys.
 cat > store-policy.json <<'END'
 {
   "Version": "2012-10-17",
@@ -75,49 +74,5 @@ cat > store-policy.json <<'END'
   ]
 }
 END
-(
-  set -e
-  former=none
-  if output=$(aws iam get-user-policy --user-name '<USER>' --policy-name bao-backup-openbao-prod --query \
-    'PolicyDocument.Statement[0].Resource == `"arn:aws:s3:::backups/it'"'"'s all/openbao/prod/*"`' \
-    --output json 2>&1); then
-    case "$output" in
-      *true*)
-        former=ours ;;
-      *)
-        former=foreign ;;
-    esac
-  else
-    case $output in
-      *NoSuchEntity*) ;;
-      *AccessDenied*)
-        printf 'warning: %s\n' \
-          'you may not read policies. If bao-backup-openbao-prod is attached, too, it still grants access' >&2 ;;
-      *) printf '%s\n' "$output" >&2; exit 1 ;;
-    esac
-  fi
-  if output=$(aws iam put-user-policy --user-name '<USER>' --policy-name bao-backup-openbao-prod-b81a20c82e \
-    --policy-document file://store-policy.json 2>&1); then
-    if [ "$former" = ours ]; then
-      aws iam delete-user-policy --user-name '<USER>' --policy-name bao-backup-openbao-prod
-    fi
-    if [ "$former" = foreign ]; then
-      printf 'warning: %s %s %s %s %s %s %s %s\n' \
-        'bao-backup-openbao-prod is still attached, and grants access to another location. When every site has its new policy, run:' \
-        aws iam delete-user-policy --user-name '<USER>' --policy-name bao-backup-openbao-prod >&2
-    fi
-  else
-    case $output in
-      *LimitExceeded*)
-        if [ "$former" = ours ]; then
-          aws iam put-user-policy --user-name '<USER>' --policy-name bao-backup-openbao-prod \
-            --policy-document file://store-policy.json
-          printf 'warning: %s\n' \
-            'the user has no room for another inline policy, so this site keeps using bao-backup-openbao-prod, which was updated. Do not delete that policy, even if another site'"'"'s script prints a command to delete it' >&2
-          exit 0
-        fi
-        printf '%s\n' "$output" >&2; exit 1 ;;
-      *) printf '%s\n' "$output" >&2; exit 1 ;;
-    esac
-  fi
-)
+aws iam put-user-policy --user-name '<USER>' --policy-name bao-backup-openbao-prod-b81a20c82e \
+  --policy-document file://store-policy.json

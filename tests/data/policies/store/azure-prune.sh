@@ -44,8 +44,7 @@ END
   fi
 )
 
-# 2. Assign the role to the runs' identity, scoped to this container. Then remove its assignment
-#    from bao-backup 0.5 and earlier.
+# 2. Assign the role to the runs' identity, scoped to this container.
 cat > store-condition.txt <<'END'
 ((!(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/write'}) AND !(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/add/action'})) OR (@Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.age.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/.bao-backup-check-*'))
 END
@@ -57,12 +56,4 @@ END
     @store-condition.txt --condition-version 2.0 --query condition --output tsv)
   [ "$found" = "$(cat < store-condition.txt)" ] || printf 'warning: %s\n' \
     'the role is already assigned with another condition. Delete that assignment, and run this again' >&2
-  found=$(az role assignment list --scope \
-    '/subscriptions/<SUBSCRIPTION>/resourceGroups/<RESOURCE-GROUP>/providers/Microsoft.Storage/storageAccounts/acme/blobServices/default/containers/backups' \
-    --query \
-    '[?principalId==`"<PRINCIPAL>"` && roleDefinitionName==`"bao-prune-openbao-prod"` && (!condition || contains(condition, `"'"'"'openbao/prod/"`))].id' \
-    --output tsv)
-  if [ -n "$found" ]; then
-    az role assignment delete --ids "$found"
-  fi
 )

@@ -47,8 +47,7 @@ END
   fi
 )
 
-# 2. Assign the role to the runs' identity, scoped to this container. Then remove its assignment
-#    from bao-backup 0.5 and earlier.
+# 2. Assign the role to the runs' identity, scoped to this container.
 cat > store-condition.txt <<'END'
 ((!(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/write'}) AND !(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/add/action'})) OR (@Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.age.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.verified-*.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.damaged-*.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.opened-*.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.drilled-*.json')) AND ((!(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/delete'})) OR (@Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.damaged-*.json'))
 END
@@ -60,14 +59,6 @@ END
     @store-condition.txt --condition-version 2.0 --query condition --output tsv)
   [ "$found" = "$(cat < store-condition.txt)" ] || printf 'warning: %s\n' \
     'the role is already assigned with another condition. Delete that assignment, and run this again' >&2
-  found=$(az role assignment list --scope \
-    '/subscriptions/<SUBSCRIPTION>/resourceGroups/<RESOURCE-GROUP>/providers/Microsoft.Storage/storageAccounts/acme/blobServices/default/containers/backups' \
-    --query \
-    '[?principalId==`"<PRINCIPAL>"` && roleDefinitionName==`"bao-verify-openbao-prod"` && (!condition || contains(condition, `"'"'"'openbao/prod/"`))].id' \
-    --output tsv)
-  if [ -n "$found" ]; then
-    az role assignment delete --ids "$found"
-  fi
 )
 
 # 3. With Azure Workload Identity: allow this ServiceAccount to use the managed identity.

@@ -45,8 +45,7 @@ END
   fi
 )
 
-# 2. Assign the role to the runs' identity, scoped to this container. Then remove its assignment
-#    from bao-backup 0.5 and earlier.
+# 2. Assign the role to the runs' identity, scoped to this container.
 (
   set -e
   found=$(az role assignment create --role bao-backup-prod-acme-3aa03cf776 --scope \
@@ -55,14 +54,6 @@ END
     --output tsv)
   [ "$found" = '' ] || printf 'warning: %s\n' \
     'the role is already assigned with another condition. Delete that assignment, and run this again' >&2
-  found=$(az role assignment list --scope \
-    '/subscriptions/<SUBSCRIPTION>/resourceGroups/<RESOURCE-GROUP>/providers/Microsoft.Storage/storageAccounts/acme/blobServices/default/containers/backups' \
-    --query \
-    '[?principalId==`"<PRINCIPAL>"` && roleDefinitionName==`"bao-backup-openbao-prod"` && (!condition || contains(condition, `"'"'"'openbao/prod/"`))].id' \
-    --output tsv)
-  if [ -n "$found" ]; then
-    az role assignment delete --ids "$found"
-  fi
 )
 
 # 3. With Azure Workload Identity: allow this ServiceAccount to use the managed identity.

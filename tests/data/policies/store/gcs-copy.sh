@@ -33,8 +33,7 @@
   fi
 )
 
-# 2. Bind the roles: the first for objects under the prefix, the second for listing the bucket. Then
-#    unbind the roles of bao-backup 0.5 and earlier, for this account and prefix.
+# 2. Bind the roles: the first for objects under the prefix, the second for listing the bucket.
 cat > store-condition.json <<'END'
 {
   "title": "bao-copy-openbao-prod",
@@ -50,21 +49,6 @@ END
   gcloud storage buckets add-iam-policy-binding gs://elsewhere --member \
     'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/baoBackupList' \
     --condition=None
-  output=$(gcloud storage buckets remove-iam-policy-binding gs://elsewhere --member \
-    'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/bao_copy_openbao_prod' \
-    --condition-from-file=store-condition.json 2>&1) || case $output in
-    *'not found'*) ;;
-    *)
-      printf '%s\n' "$output" >&2
-      if output=$(gcloud iam roles describe bao_copy_openbao_prod --project '<PROJECT>' 2>&1); then
-        exit 1
-      else
-        case $output in
-          *NOT_FOUND*) ;;
-          *) printf '%s\n' "$output" >&2; exit 1 ;;
-        esac
-      fi ;;
-  esac
 )
 
 # 3. On GKE, allow pods of this ServiceAccount to use the Google service account. Set it as

@@ -52,8 +52,7 @@
 )
 
 # 2. Bind the roles: the first for objects under the prefix, the last for listing the bucket, and
-#    the others for specific object names. Then unbind the roles of bao-backup 0.5 and earlier, for
-#    this account and prefix.
+#    the others for specific object names.
 cat > store-condition.json <<'END'
 {
   "title": "bao-verify-openbao-prod",
@@ -89,53 +88,6 @@ END
   gcloud storage buckets add-iam-policy-binding gs://backups --member \
     'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/baoBackupList' \
     --condition=None
-  output=$(gcloud storage buckets remove-iam-policy-binding gs://backups --member \
-    'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/bao_verify_openbao_prod' \
-    --condition-from-file=store-condition.json 2>&1) || case $output in
-    *'not found'*) ;;
-    *)
-      printf '%s\n' "$output" >&2
-      if output=$(gcloud iam roles describe bao_verify_openbao_prod --project '<PROJECT>' 2>&1); then
-        exit 1
-      else
-        case $output in
-          *NOT_FOUND*) ;;
-          *) printf '%s\n' "$output" >&2; exit 1 ;;
-        esac
-      fi ;;
-  esac
-  output=$(gcloud storage buckets remove-iam-policy-binding gs://backups --member \
-    'serviceAccount:<SERVICE-ACCOUNT>' --role \
-    'projects/<PROJECT>/roles/bao_verify_write_openbao_prod' \
-    --condition-from-file=store-write-condition.json 2>&1) || case $output in
-    *'not found'*) ;;
-    *)
-      printf '%s\n' "$output" >&2
-      if output=$(gcloud iam roles describe bao_verify_write_openbao_prod --project '<PROJECT>' 2>&1); then
-        exit 1
-      else
-        case $output in
-          *NOT_FOUND*) ;;
-          *) printf '%s\n' "$output" >&2; exit 1 ;;
-        esac
-      fi ;;
-  esac
-  output=$(gcloud storage buckets remove-iam-policy-binding gs://backups --member \
-    'serviceAccount:<SERVICE-ACCOUNT>' --role \
-    'projects/<PROJECT>/roles/bao_verify_delete_openbao_prod' \
-    --condition-from-file=store-delete-condition.json 2>&1) || case $output in
-    *'not found'*) ;;
-    *)
-      printf '%s\n' "$output" >&2
-      if output=$(gcloud iam roles describe bao_verify_delete_openbao_prod --project '<PROJECT>' 2>&1); then
-        exit 1
-      else
-        case $output in
-          *NOT_FOUND*) ;;
-          *) printf '%s\n' "$output" >&2; exit 1 ;;
-        esac
-      fi ;;
-  esac
 )
 
 # 3. On GKE, allow pods of this ServiceAccount to use the Google service account. Set it as

@@ -4,8 +4,7 @@
 # fill in <USER>: the user whose access keys the runs use
 # fill in <ALIAS>: the alias of the server in mc (mc alias list)
 
-# 1. Attach the policy to the user who owns the access keys. Then take away the policy of bao-backup
-#    0.6 and earlier, if it is for this location.
+# 1. Attach the policy to the user who owns the access keys.
 cat > store-policy.json <<'END'
 {
   "Version": "2012-10-17",
@@ -70,41 +69,4 @@ END
       printf '%s\n' "$output" >&2
       exit 1 ;;
   esac
-  if output=$(mc admin user info '<ALIAS>' '<USER>' --json 2>&1); then
-    policies=${output#*'"policyName":"'}
-    case ,${policies%%'"'*}, in
-      *,bao-backup-openbao-prod,*)
-        if output=$(mc admin policy info '<ALIAS>' bao-backup-openbao-prod --json 2>&1); then
-          case "$output" in
-            *'["arn:aws:s3:::backups/bao/openbao/prod/*"]'*)
-              output=$(mc admin policy detach '<ALIAS>' bao-backup-openbao-prod --user '<USER>' 2>&1) || case $output in
-                *'already in effect'*) ;;
-                *)
-                  printf '%s\n' "$output" >&2
-                  exit 1 ;;
-              esac ;;
-            *)
-              printf 'warning: %s %s %s %s %s %s %s %s %s\n' \
-                'bao-backup-openbao-prod is still attached, and grants access to another location. When every site has its new policy, run:' \
-                mc admin policy detach '<ALIAS>' bao-backup-openbao-prod --user '<USER>' >&2 ;;
-          esac
-        else
-          case $output in
-            *'does not exist'*) ;;
-            *'Access Denied'*)
-              printf 'warning: %s\n' \
-                'you may not read policies. If bao-backup-openbao-prod is attached, too, it still grants access' >&2 ;;
-            *) printf '%s\n' "$output" >&2; exit 1 ;;
-          esac
-        fi ;;
-      *) ;;
-    esac
-  else
-    case $output in
-      *'Access Denied'*)
-        printf 'warning: %s\n' \
-          'you may not read policies. If bao-backup-openbao-prod is attached, too, it still grants access' >&2 ;;
-      *) printf '%s\n' "$output" >&2; exit 1 ;;
-    esac
-  fi
 )
