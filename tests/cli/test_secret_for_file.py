@@ -23,17 +23,13 @@ import bao_backup
 from bao_backup import api
 from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
 from bao_backup.adapters.kubernetes.crds.crds import cluster_crd
-from bao_backup.adapters.openbao.connection import tls_context
-from bao_backup.adapters.openbao.login import read_token
 from bao_backup.cli.program import COMMANDS, option_variable_name, program
 from bao_backup.cli.unquoted_secrets import is_input_file_option
-from bao_backup.core.run.environment import from_environment
 from bao_backup.core.snapshot.seal_blob import SealBlob
 from bao_backup.executor.keys.source import KeySource
 from bao_backup.host.file_names import REDACTED_NAME
 from bao_backup.host.pipes import as_pipe
 from bao_backup.user_input import read_bytes
-from bao_backup.wiring import open_run_store
 
 #: Every part of every secret contains this marker. It is short and lower-case, like a plausible file name.
 MARK = "zq7xw"
@@ -312,11 +308,6 @@ def use_of(variable, world, service):
         others |= {"AWS_CONTAINER_CREDENTIALS_FULL_URI": service}
     elif variable.startswith(("AWS_", "SSL_")):
         others |= {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "key"} if "CA" in variable else {}
-    else:
-        others |= {"CLUSTER_NAMESPACE": "default", "CLUSTER_NAME": "prod", "CLUSTER_REPLICAS": "1"}
-        others |= {"BACKUP_BUCKET": "bucket", "BACKUP_ENDPOINT": service, "BACKUP_ALLOW_INSECURE": "true"}
-        others |= {"BACKUP_JWT_AUTH_ROLE": "backup"} if "JWT" in variable else {"BACKUP_AUTH_METHOD": "token"}
-        return None, others
     return ["check", "--target", target], others
 
 
@@ -326,30 +317,8 @@ def test_a_secret_in_another_programs_path_variable_is_not_leaked(leaks, world, 
     with HttpServer(lambda _: HttpResponse(403, "")) as service:
         words, others = use_of(variable, world, service.url)
         for secret in SECRETS.values():
-            if words is None:
-                assert job_leaks(others | {variable: secret}, leaks) == []
-            else:
-                assert leaks(*words, **others | {variable: secret}) == []
+            assert leaks(*words, **others | {variable: secret}) == []
     assert leaks.withheld or OPTIONAL.fullmatch(variable)
-
-
-def job_leaks(variables, leaks):
-    """Read a Job's files one by one, and return the error texts that contain the marker.
-
-    The Job is not run, because its servers have Kubernetes DNS names, which no test may resolve.
-    """
-    settings, texts = from_environment(variables), []
-    for read in (
-        lambda: tls_context(settings.bao),
-        lambda: read_token(settings.bao),
-        lambda: open_run_store(settings, {}),
-    ):
-        try:
-            read()
-        except api.BaoBackupError as error:
-            texts += [error.message, *traceback.format_exception(error)]
-    leaks.withheld |= any(WITHHELD in text for text in texts)
-    return [text for text in texts if MARK in text]
 
 
 @pytest.mark.parametrize("field", ["tokenFile", "client-key"])

@@ -47,7 +47,6 @@ UNUSED = {
     "bao_backup.core.schedule.cron",
     "bao_backup.core.documents.cluster",
     "bao_backup.core.documents.schema.parsing",
-    "bao_backup.core.run.operator_job",
     "cronsim",
     "difflib",
     "prometheus_client",

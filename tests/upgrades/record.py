@@ -68,11 +68,6 @@ from bao_backup.core.spec import parse_cluster
 settings = settings_from_document(parse_cluster(yaml.safe_load(open(sys.argv[1])), strict=True), sys.argv[2])
 print(json.dumps({"backup": to_environment(settings)}, indent=2))
 """
-PRINT_SETTINGS = """
-import json
-from tests.core.run.test_releases import written_now
-print(json.dumps(written_now(), indent=2))
-"""
 
 
 class Recording:
@@ -128,7 +123,6 @@ class Recording:
         world.configure(world.document(**signs))
         if self.commit in INCOMPLETE:
             settings = self.python("-c", PRINT_FIRST_SETTINGS, world.config, world.folder / "secrets")
-            (self.out / "settings.json").write_text(settings)
             self.config, self.environment = (), self.environment | json.loads(settings)["backup"]
         key = self.back_up()
         if self.commit == "3c741f80":
@@ -154,8 +148,6 @@ class Recording:
             self.use_several_targets(server)
         if self.has("init") and "--production" in self.run("init", "--help"):
             self.set_up_production(server)
-        if (self.tree / "tests/core/run/test_releases.py").exists():
-            (self.out / "settings.json").write_text(self.python("-c", PRINT_SETTINGS))
 
     def serve(self):
         """Let the manager make a backup, and keep its state."""

@@ -18,24 +18,21 @@ S = TypeVar("S")
 
 #: The version of the format. Increase it if a field changes its meaning or its default. A new field needs no
 #: new version: it is only sent if it is set, and older readers refuse it.
-FORMAT = 3
-#: Format 1 had no number. Its readers parse this text as an auth method, and quote it in their error.
-_FORMAT_1_REJECTION = "settings of a newer release: give manager and executor the same release"
+FORMAT = 4
 _SAME_RELEASE_HINT = (
-    "use the same release for manager and executor; `image` in the document selects the executor's"
+    "use the same release for manager and executor: restart serve after an upgrade; on Kubernetes, change or "
+    "remove a pinned image in the document and in the chart's run.image"
 )
 
 
 class _Envelope(Value, frozen=True, kw_only=True):
-    format: int = 1
+    format: int
     settings: msgspec.Raw = msgspec.Raw(b"{}")
 
 
 def encode_settings(settings: Value) -> str:
     """Encode the settings as JSON, together with the format number."""
-    # `bao` comes first: readers of format 1 stop at the first error.
-    invalid_in_format_1 = {"addresses": [], "auth": {"method": _FORMAT_1_REJECTION}}
-    return msgspec.json.encode({"bao": invalid_in_format_1, "format": FORMAT, "settings": settings}).decode()
+    return msgspec.json.encode({"format": FORMAT, "settings": settings}).decode()
 
 
 def decode_settings(variable: str, text: str, kind: type[S]) -> S:

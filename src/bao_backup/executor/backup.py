@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import secrets
 from collections.abc import Callable, Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -40,6 +40,8 @@ from bao_backup.wiring import (
 
 #: Seconds that retention has after a signal or the deadline, to finish its batch of deletions.
 RETENTION_GRACE = 30.0
+#: How long a backup that will be retried waits for uninitialised servers.
+UNINITIALIZED_WAIT_SECONDS = 10.0
 
 
 class RunOutcome(NamedTuple):
@@ -55,6 +57,18 @@ class Ports(NamedTuple):
 
     store: Callable[[RunSettings, Mapping[str, str]], Store] = open_run_store
     bao: Callable[[RunSettings], Bao] = connect_for_run
+
+
+def default_retry_policy(settings: RunSettings, now: datetime) -> RetryPolicy:
+    """Build the retry policy of a backup whose caller chose none.
+
+    If a manager will retry the backup, it soon gives up on uninitialised servers: it holds the lock that a
+    restore into them needs.
+    """
+    # The wait may overrun, and the manager needs time to read the result.
+    if settings.retried_until is not None and now + timedelta(minutes=1) < settings.retried_until:
+        return RetryPolicy(uninitialized_wait=UNINITIALIZED_WAIT_SECONDS)
+    return RetryPolicy()
 
 
 def execute_backup(
@@ -90,7 +104,7 @@ def execute_backup(
             bao=bao,
             store=store,
             context=context,
-            retry=retry,
+            retry=retry or default_retry_policy(settings, started),
             signing_key=signing_key,
             watch=watch,
         )

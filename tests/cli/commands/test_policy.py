@@ -58,28 +58,6 @@ def test_policy_accepts_a_document_without_addresses_and_notes_a_missing_login(
     assert "The document configures no login" in answer.out
 
 
-def test_policy_reads_a_jobs_environment_variables_when_there_is_no_document(
-    command: Command, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    variables = {
-        "CLUSTER_NAMESPACE": "openbao",
-        "CLUSTER_NAME": "prod",
-        "BACKUP_BUCKET": "backups",
-        "BACKUP_JWT_AUTH_ROLE": "runs",
-    }
-    for name, value in variables.items():
-        monkeypatch.setenv(name, value)
-    answer = command("policy", "--output", "json", config=None)
-    assert answer.code == 0
-    (listing,) = (
-        each
-        for each in answer.json["store"]["files"]["store-policy.json"]["Statement"]
-        if each["Sid"] == "List"
-    )
-    assert listing["Condition"] == {"StringLike": {"s3:prefix": ["openbao/prod/*"]}}
-    assert "auth/jwt-operator/role/runs" in " ".join(answer.json["server"]["commands"])
-
-
 def test_the_restore_policy_has_its_own_role_and_allows_snapshot_force_only_with_force(
     command: Command, world: World
 ) -> None:

@@ -81,17 +81,14 @@ def test_list_without_any_configuration_exits_1_and_suggests_config_or_target(co
     answer = command("list", config=None)
     assert (answer.code, answer.out) == (1, "")
     assert "give --config ./clusters.yaml, or --target with a folder or a URL" in answer.error_line
-    assert "BACKUP_JWT_AUTH_ROLE" not in answer.error_line
 
 
-def test_a_backup_with_only_one_job_variable_set_names_the_missing_ones(
-    command: Command, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("CLUSTER_NAME", "prod")
+def test_a_backup_with_only_the_openbao_operators_variables_exits_1_and_asks_for_config(command, monkeypatch):
+    for name in ("CLUSTER_NAMESPACE", "CLUSTER_NAME", "BACKUP_BUCKET", "BACKUP_JWT_AUTH_ROLE"):
+        monkeypatch.setenv(name, "prod")
     answer = command("backup", config=None)
     assert answer.code == 1
-    assert "CLUSTER_NAMESPACE is not set" in answer.error_line
-    assert "BACKUP_BUCKET is not set" in answer.error_line
+    assert "--config is missing" in answer.error_line
 
 
 def test_the_config_file_can_be_given_in_bao_backup_config(

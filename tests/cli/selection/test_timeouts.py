@@ -4,16 +4,16 @@ from datetime import UTC, datetime, timedelta
 from math import inf
 
 import pytest
+from msgspec.structs import replace
 from tests.adapters.kubernetes.manifests.expected import OPTIONS, SLOT, document_of, run_of
 from tests.cli.world import plain_environment, start
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 from bao_backup.adapters.kubernetes.manifests import run_objects
 from bao_backup.cli.selection.cluster import load_settings
-from bao_backup.cli.selection.timeouts import retry_policy_of_job
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.run.environment import RETRIED_UNTIL_VARIABLE, to_environment
-from bao_backup.flows.backup.run import RetryPolicy
+from bao_backup.core.run.environment import from_environment, to_environment
+from bao_backup.executor.backup import default_retry_policy
 
 
 @pytest.mark.parametrize(
@@ -39,7 +39,7 @@ def test_a_job_gives_up_early_on_uninitialised_servers_only_if_it_will_be_retrie
     (container,) = job["spec"]["template"]["spec"]["containers"]
     environment = {variable["name"]: variable.get("value") for variable in container["env"]}
     now = SLOT + timedelta(minutes=minutes_after_slot)
-    assert retry_policy_of_job(RetryPolicy, environment, now).uninitialized_wait == seconds
+    assert default_retry_policy(from_environment(environment), now).uninitialized_wait == seconds
 
 
 @pytest.fixture
@@ -63,8 +63,8 @@ def announced_wait(*arguments, **variables):
 @pytest.mark.usefixtures("empty_server")
 def test_a_backup_that_will_be_retried_announces_a_10_second_wait_for_initialisation(world):
     """The server is not initialised. The wait is short, since giving up frees the lock for a restore."""
-    tomorrow = (datetime.now(UTC) + timedelta(days=1)).isoformat()
-    variables = to_environment(load_settings(world.config, None, None)) | {RETRIED_UNTIL_VARIABLE: tomorrow}
+    tomorrow = datetime.now(UTC) + timedelta(days=1)
+    variables = to_environment(replace(load_settings(world.config, None, None), retried_until=tomorrow))
     assert "(up to 10 s)" in announced_wait("backup", **variables)
 
 

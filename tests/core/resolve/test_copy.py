@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-import msgspec
 import pytest
 from tests.adapters.kubernetes.manifests.expected import OPTIONS, run_of
 from tests.core.documents.samples import document
@@ -13,13 +12,10 @@ from tests.core.resolve.test_prune import secrets_of, settings_of
 from bao_backup.adapters.kubernetes.manifests import run_objects, task_objects
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
-from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
+from bao_backup.core.errors.configuration import DocumentError
 from bao_backup.core.resolve.job import job_problems
 from bao_backup.core.resolve.local import settings_from_document
-from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import build_task_command
-from bao_backup.core.values import Value
-from bao_backup.core.wire_format import decode_settings, encode_settings
 
 T, C = "spec.backup.target", "spec.backup.copy"
 SECOND = {"bucket": "elsewhere", "credentialsSecretRef": {"name": "other-keys"}}
@@ -93,28 +89,6 @@ def test_only_the_copy_job_mounts_the_second_targets_secret() -> None:
     mounts = {each["mountPath"] for each in container["volumeMounts"]}
     assert {copies.credentials.folder, settings_of(copy).credentials.folder} < mounts
     assert container["args"][:3] == ["copy", "--timeout", "14400s"]
-
-
-def defaults_of(field: msgspec.structs.FieldInfo) -> dict[str, Any]:
-    """Return a field's default or default factory, as keyword arguments for `msgspec.field`."""
-    both = {"default": field.default, "default_factory": field.default_factory}
-    return {name: value for name, value in both.items() if value is not msgspec.NODEFAULT}
-
-
-def test_an_older_executor_rejects_copy_settings_but_accepts_backup_settings() -> None:
-    """`image` may name an older release, simulated here by a settings type without the field `copies`."""
-    named = cluster()
-    known = [
-        (field.name, field.type, msgspec.field(**defaults_of(field)))
-        for field in msgspec.structs.fields(RunSettings)
-        if field.name != "copies"
-    ]
-    older = msgspec.defstruct("Older", known, bases=(Value,), kw_only=True, forbid_unknown_fields=True)
-    copy = settings_of(task_objects(named, JOB, OPTIONS).job)
-    backup = settings_of(run_objects(named, run_of(named), OPTIONS).job)
-    assert decode_settings("BACKUP_CONFIG", encode_settings(backup), older)
-    with pytest.raises(ConfigurationError, match="unknown field `copies`"):
-        decode_settings("BACKUP_CONFIG", encode_settings(copy), older)
 
 
 def test_a_copy_targets_role_gets_a_mounted_token_and_no_account_annotation() -> None:

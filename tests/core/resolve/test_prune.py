@@ -79,11 +79,7 @@ def test_a_document_with_prune_but_no_retention_is_invalid() -> None:
 
 
 def test_a_scrub_job_is_given_the_retention_policy_for_information_only() -> None:
-    """An older executor rejects unknown settings, so the policy is passed outside BACKUP_CONFIG."""
     named = cluster(**{"spec.backup.scrub": {"schedule": "@daily"}})
     job = task_objects(named, "scrub-bao-20260101-000000", OPTIONS).job
     settings = settings_of(job)
     assert (settings.retention, settings.expected_retention.policy.max_count) == (None, 3)
-    (container,) = job["spec"]["template"]["spec"]["containers"]
-    (config,) = (each["value"] for each in container["env"] if each["name"] == "BACKUP_CONFIG")
-    assert "maxCount" not in config

@@ -170,9 +170,7 @@ spec:
         - name: BACKUP_KEY
           value: vault/machines/2026-11-22T02-00-00Z-61122bda.snap
         - name: BACKUP_CONFIG
-          value: '{"bao":{"addresses":[],"auth":{"method":"settings of a newer release: give manager and executor the same release"}},"format":3,"settings":{"namespace":"vault","name":"machines","uid":"6f1c2d3e-0000-4000-8000-000000000003","key":"vault/machines/2026-11-22T02-00-00Z-61122bda.snap","nonce":"eee2eb58389c9dd391cef879d7e51689","slot":"2026-11-22T02:00:00Z","bao":{"connection":{"addresses":["https://10.1.0.1:8200","https://10.1.0.2:8200","https://[fd00::3]:8200"],"serverName":"bao.example.com","caFile":"/etc/bao/tls/ca.crt"},"auth":{"method":"kubernetes","mountPath":"k8s/production","role":"backup","audience":"vault","file":"/var/run/secrets/tokens/openbao-token"}},"target":{"bucket":"backups"},"credentials":{},"deadlineSeconds":14340}}'
-        - name: BACKUP_RETRIED_UNTIL
-          value: '2026-11-22T02:29:00Z'
+          value: '{"format":4,"settings":{"namespace":"vault","name":"machines","uid":"6f1c2d3e-0000-4000-8000-000000000003","key":"vault/machines/2026-11-22T02-00-00Z-61122bda.snap","nonce":"eee2eb58389c9dd391cef879d7e51689","slot":"2026-11-22T02:00:00Z","retriedUntil":"2026-11-22T02:29:00Z","bao":{"connection":{"addresses":["https://10.1.0.1:8200","https://10.1.0.2:8200","https://[fd00::3]:8200"],"serverName":"bao.example.com","caFile":"/etc/bao/tls/ca.crt"},"auth":{"method":"kubernetes","mountPath":"k8s/production","role":"backup","audience":"vault","file":"/var/run/secrets/tokens/openbao-token"}},"target":{"bucket":"backups"},"credentials":{},"deadlineSeconds":14340}}'
         resources:
           requests:
             cpu: 100m

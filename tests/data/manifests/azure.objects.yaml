@@ -131,9 +131,7 @@ spec:
         - name: BACKUP_KEY
           value: vault/azure/2026-11-22T02-00-00Z-5b2ac9a5.snap
         - name: BACKUP_CONFIG
-          value: '{"bao":{"addresses":[],"auth":{"method":"settings of a newer release: give manager and executor the same release"}},"format":3,"settings":{"namespace":"vault","name":"azure","uid":"6f1c2d3e-0000-4000-8000-000000000005","key":"vault/azure/2026-11-22T02-00-00Z-5b2ac9a5.snap","nonce":"c8236211b9b2a2ca80e7756aacdd6329","slot":"2026-11-22T02:00:00Z","bao":{"connection":{"addresses":["https://bao.example.com"]},"auth":{"method":"token","file":"/etc/bao/backup/token/token"}},"target":{"provider":"azure","bucket":"backups","azure":{"storageAccount":"example"},"workloadIdentity":{"serviceAccountAnnotations":{"azure.workload.identity/client-id":"00000000-0000-4000-8000-00000000000a"},"podLabels":{"azure.workload.identity/use":"true"}}},"credentials":{},"deadlineSeconds":14340}}'
-        - name: BACKUP_RETRIED_UNTIL
-          value: '2026-11-23T00:59:00Z'
+          value: '{"format":4,"settings":{"namespace":"vault","name":"azure","uid":"6f1c2d3e-0000-4000-8000-000000000005","key":"vault/azure/2026-11-22T02-00-00Z-5b2ac9a5.snap","nonce":"c8236211b9b2a2ca80e7756aacdd6329","slot":"2026-11-22T02:00:00Z","retriedUntil":"2026-11-23T00:59:00Z","bao":{"connection":{"addresses":["https://bao.example.com"]},"auth":{"method":"token","file":"/etc/bao/backup/token/token"}},"target":{"provider":"azure","bucket":"backups","azure":{"storageAccount":"example"},"workloadIdentity":{"serviceAccountAnnotations":{"azure.workload.identity/client-id":"00000000-0000-4000-8000-00000000000a"},"podLabels":{"azure.workload.identity/use":"true"}}},"credentials":{},"deadlineSeconds":14340}}'
         resources:
           requests:
             cpu: 100m

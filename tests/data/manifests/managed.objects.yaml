@@ -125,9 +125,7 @@ spec:
         - name: BACKUP_KEY
           value: vault/prod/2026-11-22T02-00-00Z-951cc25e.snap
         - name: BACKUP_CONFIG
-          value: '{"bao":{"addresses":[],"auth":{"method":"settings of a newer release: give manager and executor the same release"}},"format":3,"settings":{"namespace":"vault","name":"prod","uid":"6f1c2d3e-0000-4000-8000-000000000001","key":"vault/prod/2026-11-22T02-00-00Z-951cc25e.snap","nonce":"59cadfa0cefbd1027817c4e8661a1b72","slot":"2026-11-22T02:00:00Z","bao":{"connection":{"addresses":["https://prod-0.prod.vault.svc:8200","https://prod-1.prod.vault.svc:8200","https://prod-2.prod.vault.svc:8200"],"caFile":"/etc/bao/tls/ca.crt"},"auth":{"method":"jwt","role":"backup","audience":"openbao-internal","file":"/var/run/secrets/tokens/openbao-token"}},"target":{"endpoint":"https://s3.example.com","bucket":"backups","credentialsSecretRef":{"name":"s3-credentials"}},"credentials":{"folder":"/etc/bao/backup/credentials"},"retention":{"maxCount":7},"deadlineSeconds":14340}}'
-        - name: BACKUP_RETRIED_UNTIL
-          value: '2026-11-23T01:59:00Z'
+          value: '{"format":4,"settings":{"namespace":"vault","name":"prod","uid":"6f1c2d3e-0000-4000-8000-000000000001","key":"vault/prod/2026-11-22T02-00-00Z-951cc25e.snap","nonce":"59cadfa0cefbd1027817c4e8661a1b72","slot":"2026-11-22T02:00:00Z","retriedUntil":"2026-11-23T01:59:00Z","bao":{"connection":{"addresses":["https://prod-0.prod.vault.svc:8200","https://prod-1.prod.vault.svc:8200","https://prod-2.prod.vault.svc:8200"],"caFile":"/etc/bao/tls/ca.crt"},"auth":{"method":"jwt","role":"backup","audience":"openbao-internal","file":"/var/run/secrets/tokens/openbao-token"}},"target":{"endpoint":"https://s3.example.com","bucket":"backups","credentialsSecretRef":{"name":"s3-credentials"}},"credentials":{"folder":"/etc/bao/backup/credentials"},"retention":{"maxCount":7},"deadlineSeconds":14340}}'
         resources:
           requests:
             cpu: 100m

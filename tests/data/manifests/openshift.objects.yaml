@@ -129,9 +129,7 @@ spec:
         - name: BACKUP_KEY
           value: vault/prod/2026-11-22T02-00-00Z-23bc6aee.snap
         - name: BACKUP_CONFIG
-          value: '{"bao":{"addresses":[],"auth":{"method":"settings of a newer release: give manager and executor the same release"}},"format":3,"settings":{"namespace":"vault","name":"prod","uid":"6f1c2d3e-0000-4000-8000-000000000007","key":"vault/prod/2026-11-22T02-00-00Z-23bc6aee.snap","nonce":"ecd668881c6bd700708049c30fe4b143","slot":"2026-11-22T02:00:00Z","bao":{"connection":{"addresses":["https://prod-0.prod.vault.svc:8200"],"caFile":"/etc/bao/tls/ca.crt"},"auth":{"method":"jwt","role":"backup","audience":"openshift","file":"/var/run/secrets/tokens/openbao-token"}},"target":{"endpoint":"http://minio.storage.svc.cluster.local:80","bucket":"backups","credentialsSecretRef":{"name":"s3-credentials"},"partSize":67108864,"concurrency":8,"usePathStyle":true,"allowInsecure":true},"credentials":{"folder":"/etc/bao/backup/credentials"},"deadlineSeconds":14340}}'
-        - name: BACKUP_RETRIED_UNTIL
-          value: '2026-11-23T01:59:00Z'
+          value: '{"format":4,"settings":{"namespace":"vault","name":"prod","uid":"6f1c2d3e-0000-4000-8000-000000000007","key":"vault/prod/2026-11-22T02-00-00Z-23bc6aee.snap","nonce":"ecd668881c6bd700708049c30fe4b143","slot":"2026-11-22T02:00:00Z","retriedUntil":"2026-11-23T01:59:00Z","bao":{"connection":{"addresses":["https://prod-0.prod.vault.svc:8200"],"caFile":"/etc/bao/tls/ca.crt"},"auth":{"method":"jwt","role":"backup","audience":"openshift","file":"/var/run/secrets/tokens/openbao-token"}},"target":{"endpoint":"http://minio.storage.svc.cluster.local:80","bucket":"backups","credentialsSecretRef":{"name":"s3-credentials"},"partSize":67108864,"concurrency":8,"usePathStyle":true,"allowInsecure":true},"credentials":{"folder":"/etc/bao/backup/credentials"},"deadlineSeconds":14340}}'
         resources:
           requests:
             cpu: 100m

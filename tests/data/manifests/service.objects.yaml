@@ -140,9 +140,7 @@ spec:
         - name: BACKUP_KEY
           value: apps/chart/2026-11-22T02-00-00Z-146696bd.snap
         - name: BACKUP_CONFIG
-          value: '{"bao":{"addresses":[],"auth":{"method":"settings of a newer release: give manager and executor the same release"}},"format":3,"settings":{"namespace":"apps","name":"chart","uid":"6f1c2d3e-0000-4000-8000-000000000004","key":"apps/chart/2026-11-22T02-00-00Z-146696bd.snap","nonce":"95438fb50ecae7edefb6b2a2050db0d3","slot":"2026-11-22T02:00:00Z","bao":{"connection":{"addresses":["https://bao-active.bao.svc:443"],"caFile":"/etc/bao/tls/ca.crt"},"auth":{"method":"approle","file":"/etc/bao/backup/login"}},"target":{"provider":"gcs","bucket":"backups","gcs":{"project":"example"},"workloadIdentity":{"serviceAccountAnnotations":{"iam.gke.io/gcp-service-account":"backup@example.iam.gserviceaccount.com"},"podLabels":{"example.com/identity":"gke","app.kubernetes.io/managed-by":"somebody"}}},"credentials":{},"deadlineSeconds":14340}}'
-        - name: BACKUP_RETRIED_UNTIL
-          value: '2026-11-22T05:59:00Z'
+          value: '{"format":4,"settings":{"namespace":"apps","name":"chart","uid":"6f1c2d3e-0000-4000-8000-000000000004","key":"apps/chart/2026-11-22T02-00-00Z-146696bd.snap","nonce":"95438fb50ecae7edefb6b2a2050db0d3","slot":"2026-11-22T02:00:00Z","retriedUntil":"2026-11-22T05:59:00Z","bao":{"connection":{"addresses":["https://bao-active.bao.svc:443"],"caFile":"/etc/bao/tls/ca.crt"},"auth":{"method":"approle","file":"/etc/bao/backup/login"}},"target":{"provider":"gcs","bucket":"backups","gcs":{"project":"example"},"workloadIdentity":{"serviceAccountAnnotations":{"iam.gke.io/gcp-service-account":"backup@example.iam.gserviceaccount.com"},"podLabels":{"example.com/identity":"gke","app.kubernetes.io/managed-by":"somebody"}}},"credentials":{},"deadlineSeconds":14340}}'
         resources:
           requests:
             cpu: 100m

@@ -134,7 +134,7 @@ spec:
         - name: RESTORE_KEY
           value: ''
         - name: RESTORE_CONFIG
-          value: '{"bao":{"addresses":[],"auth":{"method":"settings of a newer release: give manager and executor the same release"}},"format":3,"settings":{"namespace":"vault","name":"fresh","uid":"6f1c2d3e-0000-4000-8000-000000000003","restore":"into-fresh","accepted":"2026-11-22T03:00:17Z","bao":{"connection":{"addresses":["https://10.0.0.7:8200"]},"auth":{"method":"userpass","file":"/etc/bao/backup/login"}},"wanted":{"before":"2026-11-22T02:00:00Z"},"source":{"target":{"provider":"azure","bucket":"backups","azure":{"storageAccount":"acmebackups"},"workloadIdentity":{"serviceAccountAnnotations":{"azure.workload.identity/client-id":"00000000-1111-2222-3333-444444444444"},"podLabels":{"azure.workload.identity/use":"true"}}},"credentials":{},"prefix":"vault/fresh"},"deadlineSeconds":14340}}'
+          value: '{"format":4,"settings":{"namespace":"vault","name":"fresh","uid":"6f1c2d3e-0000-4000-8000-000000000003","restore":"into-fresh","accepted":"2026-11-22T03:00:17Z","bao":{"connection":{"addresses":["https://10.0.0.7:8200"]},"auth":{"method":"userpass","file":"/etc/bao/backup/login"}},"choice":{"before":"2026-11-22T02:00:00Z"},"source":{"target":{"provider":"azure","bucket":"backups","azure":{"storageAccount":"acmebackups"},"workloadIdentity":{"serviceAccountAnnotations":{"azure.workload.identity/client-id":"00000000-1111-2222-3333-444444444444"},"podLabels":{"azure.workload.identity/use":"true"}}},"credentials":{},"prefix":"vault/fresh"},"deadlineSeconds":14340}}'
         resources:
           requests:
             cpu: 100m

@@ -122,7 +122,7 @@ spec:
         - name: RESTORE_KEY
           value: ''
         - name: RESTORE_CONFIG
-          value: '{"bao":{"addresses":[],"auth":{"method":"settings of a newer release: give manager and executor the same release"}},"format":3,"settings":{"namespace":"vault","name":"prod","uid":"6f1c2d3e-0000-4000-8000-000000000001","restore":"disaster","accepted":"2026-11-22T03:02:17Z","bao":{"connection":{"addresses":["https://openbao-internal.vault.svc:8200"],"caFile":"/etc/bao/tls/ca.crt"},"auth":{"method":"token"}},"wanted":{"latest":true},"source":{"target":{"endpoint":"https://offsite.example.com","bucket":"copies","credentialsSecretRef":{"name":"offsite-keys"}},"credentials":{"folder":"/etc/bao/backup/credentials"},"prefix":"vault/prod"},"initialize":true,"identities":["/etc/bao/backup/identity"],"deadlineSeconds":14340}}'
+          value: '{"format":4,"settings":{"namespace":"vault","name":"prod","uid":"6f1c2d3e-0000-4000-8000-000000000001","restore":"disaster","accepted":"2026-11-22T03:02:17Z","bao":{"connection":{"addresses":["https://openbao-internal.vault.svc:8200"],"caFile":"/etc/bao/tls/ca.crt"},"auth":{"method":"token"}},"choice":{"latest":true},"source":{"target":{"endpoint":"https://offsite.example.com","bucket":"copies","credentialsSecretRef":{"name":"offsite-keys"}},"credentials":{"folder":"/etc/bao/backup/credentials"},"prefix":"vault/prod"},"initialize":true,"identities":["/etc/bao/backup/identity"],"deadlineSeconds":14340}}'
         resources:
           requests:
             cpu: 100m

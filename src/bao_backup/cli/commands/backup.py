@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -32,7 +31,7 @@ from bao_backup.cli.selection.cluster import (
 from bao_backup.cli.selection.encryption import encrypt_option, reject_encrypt_to, with_environment_recipients
 from bao_backup.cli.selection.manager import state_option
 from bao_backup.cli.selection.server_options import ServerOptions, reject_server_options, server_options
-from bao_backup.cli.selection.timeouts import retry_policy_from_wait, retry_policy_of_job, wait_option
+from bao_backup.cli.selection.timeouts import retry_policy_from_wait, wait_option
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.encryption_requests import find_variable_request, require_requested_encryption
 from bao_backup.core.documents.secondary_targets import PRIMARY
@@ -151,10 +150,7 @@ def backup_command(  # noqa: PLR0913 - one for each option
         return runs._replace(copies={}) if source.target_name else runs
 
     is_standalone = source.config is not None or source.target is not None
-    if wait is not None or is_standalone:
-        retry = retry_policy_from_wait(RetryPolicy, wait)
-    else:
-        retry = retry_policy_of_job(RetryPolicy, os.environ, datetime.now(UTC))
+    retry = retry_policy_from_wait(RetryPolicy, wait) if wait is not None or is_standalone else None
     targets = TargetLog(failed_copies_reader())
     if not source.target_name:
         record_run_targets(targets.names, targets.results)

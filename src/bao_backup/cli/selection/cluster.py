@@ -20,7 +20,7 @@ from bao_backup.core import shell
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
-from bao_backup.core.run.environment import from_environment
+from bao_backup.core.run.environment import SETTINGS_VARIABLE, from_environment
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
@@ -34,8 +34,6 @@ if TYPE_CHECKING:  # runs that the environment configures do not read documents
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-#: In a Job, one of these variables is set.
-_JOB_VARIABLES = ("CLUSTER_NAMESPACE", "CLUSTER_NAME", "BACKUP_BUCKET", "BACKUP_CONFIG")
 #: The parameters that name a backup.
 _BACKUP_PARAMETERS = ("key", "what", "old", "new", "first", "second")
 #: The file that `init` writes. It is never read implicitly: a document can send files to any host.
@@ -240,7 +238,7 @@ def load_settings(config: Path | None, cluster: str | None, secrets: Path | None
         raise ConfigurationError(
             f"find the cluster {cluster}", "--cluster needs --config", hint=_selection_hint()
         )
-    if not any(os.environ.get(name) for name in _JOB_VARIABLES):
+    if not os.environ.get(SETTINGS_VARIABLE):
         raise missing_configuration_error()
     return from_environment(os.environ)
 

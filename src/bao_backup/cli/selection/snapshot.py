@@ -21,6 +21,7 @@ from bao_backup.core.attestations.statement import AttestationKind, Predicate
 from bao_backup.core.catalog.name_matching import is_id
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
+from bao_backup.core.run.environment import SETTINGS_VARIABLE
 from bao_backup.core.storage.objects import Stored
 from bao_backup.executor.attestations import record_attestation
 from bao_backup.flows.barrier.unseal import Unsealed
@@ -211,7 +212,7 @@ def _find_file(
 
 def has_store(source: ClusterSelection) -> bool:
     """Whether the options or a Job's environment specify a store."""
-    return source.config is not None or source.target is not None or "CLUSTER_NAME" in os.environ
+    return source.config is not None or source.target is not None or SETTINGS_VARIABLE in os.environ
 
 
 def require_store(name: str, source: ClusterSelection) -> None:

@@ -2,27 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from contextlib import suppress
-from datetime import datetime, timedelta
+from datetime import timedelta
 from math import inf
 from typing import Any, TypeVar
 
 import click
 
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document
-from bao_backup.core.catalog.selection import parse_instant
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.run.environment import RETRIED_UNTIL_VARIABLE
 from bao_backup.core.run.settings import DEFAULT_DEADLINE_SECONDS
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.flows.leader import LeaderRetryPolicy
 from bao_backup.terminal.confirm import is_terminal
 
 P = TypeVar("P", bound=LeaderRetryPolicy)
-#: How long a backup that will be retried waits for uninitialised servers.
-UNINITIALIZED_WAIT_SECONDS = 10.0
 #: How long an interactive run waits for a server that refuses connections. It may be starting, but more often
 #: the port is wrong.
 REFUSED_WAIT_SECONDS = 20.0
@@ -63,18 +58,6 @@ def retry_policy_from_wait(policy_type: type[P], wait: str | None) -> P:
         )
     seconds = duration.total_seconds()
     return policy_type(leader_wait=seconds, wrong_address_wait=seconds)
-
-
-def retry_policy_of_job(policy_type: type[P], environment: Mapping[str, str], now: datetime) -> P:
-    """Build the retry policy of a backup that a manager started.
-
-    If the manager will retry it, it soon gives up on uninitialised servers: it holds the lock that a restore
-    into them needs.
-    """
-    retried_until = parse_instant(environment.get(RETRIED_UNTIL_VARIABLE, ""))
-    # The wait may overrun, and the manager needs time to read the result.
-    will_be_retried = retried_until is not None and now + timedelta(minutes=1) < retried_until
-    return policy_type(uninitialized_wait=UNINITIALIZED_WAIT_SECONDS if will_be_retried else inf)
 
 
 def parse_timeout(timeout: str | None) -> float | None:

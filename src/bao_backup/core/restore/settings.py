@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-import msgspec
-
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.documents.signing import TrustedKey
 from bao_backup.core.documents.target import Target
@@ -103,8 +101,7 @@ class RestoreSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     other_logins: tuple[ServerAccess, ...] = ()
     #: The one of them that restores if the login of `bao` may not. Only for a person who confirms.
     shell_login: ServerAccess | None = None
-    #: In JSON it is "wanted", which executors of other releases read.
-    choice: BackupChoice = msgspec.field(name="wanted")
+    choice: BackupChoice
     #: The location of the backup. None: a file on this machine.
     source: BackupLocation | None = None
     other_sources: tuple[OtherSource, ...] = ()

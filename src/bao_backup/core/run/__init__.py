@@ -1,5 +1,5 @@
 """One run of an executor: its request, its settings, and its result.
 
-Settings and results are wire formats between managers and executors of different releases: both must be able
-to read every change. Nothing in this package executes a run. Start with `settings` and `outcome`.
+An executor refuses settings of another format. Results are stored, so every later release must read them.
+Nothing in this package executes a run. Start with `settings` and `outcome`.
 """

@@ -69,6 +69,8 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     slot: datetime | None = None
     trigger: Trigger = Trigger.SCHEDULED
     number: int = 1
+    #: For a Job's scheduled backup: the manager retries a run that fails before this time.
+    retried_until: datetime | None = None
     #: A backup that the target has: see `core.documents.status.StartRun`.
     earlier: str = ""
     #: For prunes and copies: the cluster's ID, if the manager knows it from its last backup.

@@ -76,7 +76,6 @@ def test_our_check_job_is_watched_as_a_task_and_does_not_count_as_a_backup() -> 
 
 
 def test_a_check_job_is_given_the_prune_secrets_folder_but_does_not_mount_the_secret() -> None:
-    """The folder is passed outside BACKUP_CONFIG, because an older executor would refuse it there."""
     document = document_of("managed")
     prune = PruneSpec(schedule="@daily", credentials_secret_ref=SecretName(name="pruner"))
     document = replace(
@@ -85,4 +84,4 @@ def test_a_check_job_is_given_the_prune_secrets_folder_but_does_not_mount_the_se
     job = task_objects(document, NAME, CASES["managed"]).job
     variables = {each["name"]: each.get("value", "") for each in container(job)["env"]}
     assert from_environment(variables).prune_folder.endswith("/pruner")
-    assert "pruner" not in variables["BACKUP_CONFIG"] + str(job["spec"]["template"]["spec"]["volumes"])
+    assert "pruner" not in str(job["spec"]["template"]["spec"]["volumes"])

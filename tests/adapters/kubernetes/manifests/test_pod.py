@@ -98,7 +98,8 @@ def test_the_executors_settings_survive_kubernetes_variable_expansion(document: 
     variables = run_objects(document, run, OPTIONS).job["spec"]["template"]["spec"]["containers"][0]["env"]
     assert all(each.keys() == {"name", "value"} for each in variables)
     environment = {each["name"]: expanded(each["value"]) for each in variables}
-    assert from_environment(environment) == job_settings(document, run, audience=OPTIONS.audience)
+    settings = replace(from_environment(environment), retried_until=None)
+    assert settings == job_settings(document, run, audience=OPTIONS.audience)
 
 
 @given(run_documents())

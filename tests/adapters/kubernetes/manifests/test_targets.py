@@ -128,11 +128,9 @@ def test_a_copy_from_a_fallback_reads_the_fallback_and_does_not_mount_the_primar
     )
 
 
-def test_a_fallbacks_name_is_passed_to_the_job_outside_the_backup_config_variable():
-    """`spec.backup.image` may name an older executor, which would refuse the unknown setting."""
+def test_a_fallbacks_name_is_passed_to_its_job():
     variables = variables_of(backup(cluster(), "near"))
     assert run_environment.from_environment(variables).fallback == "near"
-    assert '"fallback"' not in variables["BACKUP_CONFIG"]
 
 
 def test_a_restore_of_the_latest_backup_gets_the_secondary_targets_as_other_sources():

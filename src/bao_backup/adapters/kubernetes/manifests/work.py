@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
+from msgspec.structs import replace
+
 from bao_backup.adapters.kubernetes.api import objects
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import Task, task_of_run
@@ -115,10 +117,10 @@ def build_backup_work(document: OpenBaoCluster, run: StartRun, settings: RunSett
     backup = document.spec.backup
     if backup is None:
         raise InternalError("create the objects for a run", "the document has no spec.backup")
-    environment = of_backup.to_environment(settings)
     if run.trigger is Trigger.SCHEDULED:
         retried_until = get_slot_deadline(document, run.slot) - retry_delay(run.number)
-        environment[of_backup.RETRIED_UNTIL_VARIABLE] = _format_time(retried_until)
+        settings = replace(settings, retried_until=retried_until)
+    environment = of_backup.to_environment(settings)
     if settings.target.role_arn:
         environment["AWS_ROLE_ARN"] = settings.target.role_arn
         environment["AWS_WEB_IDENTITY_TOKEN_FILE"] = settings.credentials.role_token

@@ -1,22 +1,15 @@
-"""A manager and an executor of different releases work together, or one refuses with a clear error.
-
-The settings that earlier releases wrote, and their readers, are recorded in `tests/data/releases`, because
-building those releases would need the project's history and the network.
-"""
+"""An executor reads all the settings of its manager, or refuses them with a clear error."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator
 from datetime import UTC, datetime
-from pathlib import Path
 
 import msgspec
 import pytest
 from msgspec import inspect
 from tests.core.documents.samples import document, restore_document
-from tests.data.releases import format_1, format_2
-from tests.upgrades.releases import RELEASES, having, lost
 
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.cluster import parse_cluster
@@ -32,11 +25,6 @@ from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.values import Value
 from bao_backup.core.wire_format import FORMAT, decode_settings, encode_settings
 
-#: The settings that managers wrote in earlier formats: format -> command -> variables.
-RECORDED = {
-    number: json.loads(Path(f"tests/data/releases/format-{number}.json").read_text(encoding="utf-8"))
-    for number in (1, 2)
-}
 VARIABLES = {"backup": "BACKUP_CONFIG", "restore": "RESTORE_CONFIG"}
 T = "spec.backup.target"
 #: Settings that an executor must never silently ignore.
@@ -77,57 +65,16 @@ def test_lock_tags_proxy_and_kms_key_reach_the_backup_and_restore_executors() ->
         assert (target.proxy, target.kms_key) == ("http://proxy.example.com:3128", "alias/backups")
 
 
-@pytest.mark.parametrize(
-    ("command", "variable", "reader"),
-    [
-        ("backup", "BACKUP_CONFIG", format_1.BackupConfig),
-        ("restore", "RESTORE_CONFIG", format_1.RestoreConfig),
-    ],
-)
-def test_a_format_1_executor_refuses_the_settings_of_this_manager(
-    command: str, variable: str, reader: type[msgspec.Struct]
-) -> None:
-    """The old executor's error repeats the invalid value, so that value is worded as the remedy."""
-    assert msgspec.json.decode(RECORDED[1][command][variable], type=reader)
-    with pytest.raises(msgspec.ValidationError, match="give manager and executor the same release"):
-        msgspec.json.decode(written_now()[command][variable], type=reader)
-
-
-@pytest.mark.parametrize(("command", "variable"), VARIABLES.items())
-def test_a_format_2_executor_refuses_this_managers_settings_by_their_format_number(
-    command: str, variable: str
-) -> None:
-    assert format_2.read(RECORDED[2][command][variable])
-    with pytest.raises(ValueError, match=f"settings of format {FORMAT}"):
-        format_2.read(written_now()[command][variable])
-
-
-@pytest.mark.parametrize("number", RECORDED)
+@pytest.mark.parametrize("number", [FORMAT - 1, FORMAT + 1])
 @pytest.mark.parametrize(
     ("command", "read"), [("backup", of_backup.from_environment), ("restore", of_restore.from_environment)]
 )
-def test_this_executor_refuses_an_older_managers_settings_naming_both_formats(
-    command: str, read: Callable[[Mapping[str, str]], object], number: int
-) -> None:
-    with pytest.raises(ConfigurationError) as raised:
-        read(RECORDED[number][command])
-    assert (
-        f"_CONFIG has settings of format {number}, but this release reads format {FORMAT}" in raised.value.why
-    )
-    assert "same release" in raised.value.hint
-
-
-@pytest.mark.parametrize("commit", having("settings.json"))
-def test_settings_of_an_earlier_commit_are_read_without_loss_or_refused_by_format(commit):
-    """An executor must never guess the meaning of settings in another format."""
-    for command, variables in json.loads((RELEASES / commit / "settings.json").read_text()).items():
-        read = (of_backup if command == "backup" else of_restore).from_environment
-        written = json.loads(variables[VARIABLES[command]])
-        if written.get("format", 1) == FORMAT:
-            assert lost(written, json.loads(encode_settings(read(variables)))) == []
-        else:
-            with pytest.raises(ConfigurationError, match=f"this release reads format {FORMAT}"):
-                read(variables)
+def test_settings_of_another_format_are_refused_naming_both_formats(command, read, number):
+    """They would decode, but an executor must never guess their meaning."""
+    variable = VARIABLES[command]
+    envelope = json.loads(written_now()[command][variable]) | {"format": number}
+    with pytest.raises(ConfigurationError, match=f"{variable} .* format {number}, .* format {FORMAT}"):
+        read({variable: json.dumps(envelope)})
 
 
 class Newer(RunSettings, frozen=True, kw_only=True):
@@ -144,7 +91,17 @@ def test_settings_of_a_later_release_are_refused_only_if_a_new_field_is_set() ->
         decode_settings("X", encode_settings(msgspec.structs.replace(later, seal_it=True)), RunSettings)
 
 
-@pytest.mark.parametrize("text", ["{", "[]", '{"format": 3}', '{"format": 3, "settings": {"slot": "now"}}'])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "",
+        "{",
+        "[]",
+        "{}",
+        json.dumps({"format": FORMAT}),
+        json.dumps({"format": FORMAT, "settings": {"slot": "now"}}),
+    ],
+)
 def test_malformed_settings_are_refused_with_an_error_that_names_the_variable(text: str) -> None:
     """The executor of a backup reads its settings from BACKUP_CONFIG, which holds invalid content here."""
     with pytest.raises(ConfigurationError, match="BACKUP_CONFIG: "):
