@@ -71,10 +71,9 @@ def tolerate(command: str, error: str) -> str:
     return f"output=$({command} 2>&1) || case $output in\n{cases}\nesac"
 
 
-def warn(message: str, *words: str) -> str:
-    """Print a warning. Each of the `words` after it is an argument, so it may be a placeholder."""
-    template = "warning: %s" + " %s" * len(words) + "\\n"
-    return shell_command("printf", template, message, *words) + " >&2"
+def warn(message: str) -> str:
+    """Print a warning."""
+    return shell_command("printf", "warning: %s\\n", message) + " >&2"
 
 
 def stop(message: str) -> str:
