@@ -22,13 +22,13 @@ def build_wheel(folder, *_, **__):
 """
 PROJECT = '[build-system]\nrequires = []\nbuild-backend = "backend"\nbackend-path = ["."]\n'
 
-MISSING = ExtraMissingError("open", "no library", hint="pip install '/path/to/bao-backup[keys]'")
+MISSING = ExtraMissingError("open", "no library", hint="pip install '/path/to/bao-backup[gcp]'")
 
 
 def test_the_pip_hint_after_an_install_from_a_folder_names_the_project_folder(capsys):
     print_error(MISSING)
     [advice] = shlex.split(capsys.readouterr().err.partition("pip install ")[2])
-    assert (Path(advice.removesuffix("[keys]")) / "pyproject.toml").is_file()
+    assert (Path(advice.removesuffix("[gcp]")) / "pyproject.toml").is_file()
 
 
 def test_the_install_hint_runs_the_pip_of_the_programs_own_environment(capsys):
@@ -56,5 +56,5 @@ def test_the_pip_hint_after_a_git_install_names_the_repository_commit_and_folder
     print_error(MISSING)
 
     [advice] = shlex.split(capsys.readouterr().err.partition("pip install ")[2])
-    assert advice == f"bao-backup[keys] @ {origin}@{commit}#subdirectory=python"
+    assert advice == f"bao-backup[gcp] @ {origin}@{commit}#subdirectory=python"
     subprocess.run([*pip, "--target", tmp_path / "b", advice], check=True)
