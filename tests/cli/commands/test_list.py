@@ -77,7 +77,6 @@ def test_list_warns_of_two_managers_if_two_slots_each_have_duplicate_backups(
 @pytest.mark.parametrize(
     ("options", "days"),
     [
-        (["--state", "proven"], [2, 0]),
         (["--state", "stored"], [2, 0]),
         (["--state", "unproven"], [1]),
         (["--class", ""], [2, 1, 0]),

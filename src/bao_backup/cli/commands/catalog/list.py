@@ -108,8 +108,7 @@ class ListedBackup(NamedTuple):
 @click.option(
     "--state",
     "backup_state",  # in other commands, and in their hints, `state` is a folder
-    type=click.Choice([Level.STORED.value, "unproven", "proven"]),
-    metavar="[stored|unproven]",
+    type=click.Choice([Level.STORED.value, "unproven"]),
     help="Only backups with a valid receipt (stored), or only the others (unproven).",
 )
 @click.option("--limit", type=click.IntRange(min=1), metavar="N", help="Only the newest N of each cluster.")
