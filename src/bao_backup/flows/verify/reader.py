@@ -11,6 +11,7 @@ import hashlib
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
+from itertools import chain
 
 from bao_backup.core.catalog.receipt import Fingerprint
 from bao_backup.core.errors.base import BaoBackupError
@@ -200,7 +201,8 @@ def _diagnose_encrypted_failure(
         context.reporter.report(f"{error.why}: reading it again to confirm")
         if context.identities:
             with suppress(ArchiveError, IdentityError):
-                deque(plaintext.count(decrypt(chunks, context.identities, source.name)), maxlen=0)
+                # A failed decryption closes its input, but the rest must be read. `chain` cannot be closed.
+                deque(plaintext.count(decrypt(chain(chunks), context.identities, source.name)), maxlen=0)
         deque(chunks, maxlen=0)
         if receipt is not None and read_receipt(source.store, source.stored.key) != receipt:
             return ObjectChangedError(doing, "the receipt was replaced during the read")
