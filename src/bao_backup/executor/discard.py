@@ -179,7 +179,7 @@ def plan_discard(request: DiscardRequest, context: RunContext) -> tuple[list[Del
                 if plain_key(backup.key) not in kept_in_primary:
                     checked[backup.key] = _check_backup(request, target, backup, marked, verdicts, context)
             except _REFUSALS as error:
-                errors.append(error)
+                errors.append(error.detached())
         if last_good := _find_last_good(target, backups, list(checked.values()), context):
             errors.append(last_good_error(target.store, last_good))
             del checked[last_good]
@@ -345,7 +345,7 @@ def _delete_batch(
                 warn=lambda text: context.reporter.report(f"warning: {text}"),
             )
         except _REFUSALS as error:
-            outcome.errors.append(error)
+            outcome.errors.append(error.detached())
         else:
             outcome.deleted.append(deletion)
             context.reporter.report(f"deleted {target.store.location}/{deletion.backup.key}")
@@ -381,7 +381,7 @@ def _confirm_damage(
             (unsealed,) = request.keys.unseal_all([source], context.cancellation, request.terminal)
             raise_if_unreadable(source, prove(source, unsealed).records)
     except _DAMAGE_ERRORS as error:
-        return error
+        return error.detached()
     if mark is not None and (remaining_mark := find_content_damage(source)):
         why = f"no check here confirms the damage ({remaining_mark.reason})"
         raise ConfigurationError(doing, why, hint="give all its keys, and the server that failed with it")

@@ -197,7 +197,7 @@ def test_after_an_error_the_archive_reader_raises_the_same_error_on_feed_and_fin
         reader.feed(SNAPSHOT)
     with pytest.raises(ArchiveError) as third:
         reader.finish()
-    assert first.value is second.value is third.value
+    assert first.value.message == second.value.message == third.value.message
     assert first.value.why == "the data is not gzip"
 
 

@@ -35,6 +35,15 @@ class BaoBackupError(Exception):
         self.details = details
         super().__init__(self.summary)
 
+    def detached(self) -> Self:
+        """Return a copy without traceback and cause, for an error that is kept or raised more than once.
+
+        A traceback keeps its frames alive, with their buffers and keys, and grows with every `raise`.
+        """
+        copy = type(self).__new__(type(self), *self.args)
+        vars(copy).update(vars(self))
+        return copy
+
     @property
     def headline(self) -> str:
         """What failed: "cannot upload s3://bucket/key"."""

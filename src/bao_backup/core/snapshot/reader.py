@@ -126,17 +126,17 @@ class ArchiveReader:
     def feed_in_steps(self, chunk: bytes, step: int) -> Iterator[None]:
         """Like `feed`, but yield after at most `2 * step` decompressed bytes. The caller must exhaust it."""
         if self._failure:
-            raise self._failure
+            raise self._failure.detached()
         try:
             yield from self._feed(chunk, step)
         except ArchiveError as error:
-            self._failure = error
+            self._failure = error.detached()
             raise
 
     def finish(self) -> Contents:
         """End the stream, and return the contents. Raises ArchiveError for an incomplete archive."""
         if self._failure:
-            raise self._failure
+            raise self._failure.detached()
         if not self._gzip.eof or not self._members.meta:
             raise ArchiveTruncatedError(
                 READING_ARCHIVE, f"the archive ends after {self.size:,} bytes, {self._location}"

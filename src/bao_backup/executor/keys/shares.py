@@ -91,7 +91,9 @@ class ShareProvider:
         def opens(key: bytes) -> bool:
             return LocalSealKey([key], self._aes).decrypt(blobs) is not None
 
-        malformed = next((share for share in provided if isinstance(share, KeysUnusableError)), None)
+        malformed = next(
+            (share.detached() for share in provided if isinstance(share, KeysUnusableError)), None
+        )
         shares = [share if isinstance(share, bytes) else b"" for share in provided]
         try:
             result = find_seal_key(shares, seal, opens, self._namespace)

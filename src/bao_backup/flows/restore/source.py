@@ -446,7 +446,7 @@ class BackupSource:
             except (ObjectNotFoundError, VerificationError) as error:
                 tip = "" if self._trusted else f"; --key {shell.quote(backup.key)} restores it"
                 self._warnings.append(f"{backup.key} is newer, but was skipped: {error.why}{tip}")
-                receipt_errors.append(error)
+                receipt_errors.append(error.detached())
                 continue
             if not taken_too_late(choice, receipt):
                 self._warnings += describe_skipped_newer(backup, backups, choice.before)

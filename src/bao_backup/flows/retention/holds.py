@@ -161,7 +161,7 @@ def read_releases(
         try:
             released, signed_by = _read_completed_release(store, name, trusted)
         except (VerificationError, ObjectNotFoundError, ObjectArchivedError) as error:
-            rejected[name] = error
+            rejected[name] = error.detached()
             continue
         marks = {(mark.key, mark.sha256): mark.said for mark in releasable_marks(name, released)}
         if ended := tuple(said for mark, said in marks.items() if mark not in cleared_later):

@@ -296,7 +296,7 @@ def _read_receipt_body(store: Store, key: str) -> bytes | BaoBackupError | None:
     except ObjectNotFoundError:
         return None
     except StorageError as error:
-        return error
+        return error.detached()
     if len(body) > MAX_RECEIPT_BYTES:
         why = f"not a receipt: larger than {MAX_RECEIPT_BYTES} bytes"
         hint = "check the object; bao-backup did not write it, and does not delete it"

@@ -135,11 +135,11 @@ class FailoverCopies:
         # A missing private key is not the copy's fault, and its error must not wait for other targets.
         if isinstance(error, IdentityError) and self.current is self.original:
             raise error
-        abandoned = [*self._abandoned, (self.current.target.name, error)]
+        name = self.current.target.name
         if self.try_failover(CopyFault(error.why, isinstance(error, _REPAIRABLE_ERRORS))):
-            self._abandoned = abandoned
+            self._abandoned.append((name, error.detached()))
             return
-        (_, first), *later = abandoned
+        (_, first), *later = *self._abandoned, (name, error)
         if not later:
             raise first
         notes = (f"the copy in the target {name} also failed: {failure.message}" for name, failure in later)

@@ -6,6 +6,7 @@ count as good until a later verification succeeds. In what may be another tool's
 
 from __future__ import annotations
 
+import traceback
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from enum import StrEnum
@@ -100,6 +101,8 @@ def iter_verdicts(
         except InterruptedRunError:
             raise
         except BaoBackupError as error:
+            # A transfer's threads store the error, so that its frames and their chunks form a cycle.
+            traceback.clear_frames(error.__traceback__)
             yield failed_verdict(backup.key, error)
 
 

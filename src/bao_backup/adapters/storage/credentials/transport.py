@@ -99,7 +99,7 @@ class Transport:
         except Exception as error:  # noqa: BLE001 - SDKs raise KeyError and more for a malformed response
             error_name = type(error).__name__
         if isinstance(self._last_outcome, BaoBackupError):
-            raise self._last_outcome
+            raise self._last_outcome.detached()
         if self._last_outcome is None:
             why = f"the cloud SDK rejected this identity's settings ({error_name})"
             raise StorageLoginError(

@@ -156,7 +156,7 @@ class ErrorTranslator:
         returned instead, because obstore keeps only its message.
         """
         if self.login_error is not None:
-            return self.login_error
+            return self.login_error.detached()
         doing = self.format_action(verb, key)
         text = str(error)
         details = self.redact(text)[:MAX_DETAILS_LENGTH]
