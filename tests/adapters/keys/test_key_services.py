@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import json
+import logging
+from base64 import b64encode
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from cryptography.hazmat.primitives import serialization
@@ -17,6 +20,8 @@ from tests.cli.world import Answer, World, finish, plain_environment, start
 from tests.harness.certificates import Authority
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO_BEFORE, VAULT, program
+
+from bao_backup.adapters.keys.key_services import open_aws
 
 pytestmark = pytest.mark.servers
 
@@ -180,6 +185,17 @@ def test_a_bare_aws_key_id_uses_aws_region_rather_than_aws_default_region(tmp_pa
         snapshot.write_bytes(sealed_by("awskms", AWS_KEY, service.wrapped))
         answer = prove(snapshot, AWS_KEY.rpartition("/")[2], service, login | regions)
     assert (answer.code, "/eu-central-1/kms/" in service.authorization) == (0, True), answer.err
+
+
+def test_a_programs_debug_log_gets_neither_the_session_token_nor_the_data_key(login, monkeypatch, caplog):
+    for name, value in (login | {"AWS_SESSION_TOKEN": "hush"}).items():
+        monkeypatch.setenv(name, value)
+    caplog.set_level(logging.DEBUG)
+    with KeyService(DATA_KEY) as service:
+        assert open_aws(AWS_KEY, service.url)(SimpleNamespace(wrapped_key=service.wrapped)) == DATA_KEY
+    assert caplog.records
+    assert "hush" not in caplog.text
+    assert b64encode(DATA_KEY).decode() not in caplog.text
 
 
 def test_opening_two_backups_with_one_aws_key_logs_in_once(tmp_path):

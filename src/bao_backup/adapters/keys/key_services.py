@@ -32,6 +32,7 @@ from bao_backup.core.errors.keys import (
     missing_extra_hint,
 )
 from bao_backup.core.snapshot.seal_blob import SealBlob
+from bao_backup.net.botocore_logs import hide_botocore_logs
 from bao_backup.net.proxy import proxy_for
 
 _DENIED_HINT = (
@@ -93,6 +94,7 @@ def open_aws(key_id: str, endpoint: str) -> Unwrap:
         proxies = dict.fromkeys(("http", "https"), proxy.url) if proxy else {}
         return create_client(config=Config(proxies=proxies))
 
+    @hide_botocore_logs()
     def unwrap(blob: SealBlob) -> bytes | None:
         doing = f"decrypt with the AWS KMS key {key_id}"
         try:

@@ -60,6 +60,7 @@ from bao_backup.core.errors.storage import (
     StorageUnavailableError,
     StorageUnreachableError,
 )
+from bao_backup.net.botocore_logs import hide_botocore_logs
 
 #: Seconds before the metadata service is retried. Kept short: anyone who forgot to set keys waits for it.
 METADATA_RETRY_DELAYS = (0.5,)
@@ -102,6 +103,7 @@ class _BotocoreTransport:
         return AWSResponse(request.url, response.status, response.headers, body)
 
 
+@hide_botocore_logs()
 def fetch_keys(
     identity: WebIdentity | Profile | ContainerIdentity | InstanceIdentity, context: RequestContext
 ) -> IssuedKeys:
