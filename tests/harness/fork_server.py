@@ -31,7 +31,6 @@ from bao_backup.core.documents.schema.scalars import struct_info
 #: Modules that the program imports lazily but needs often.
 LAZY = (
     "botocore.auth",
-    "botocore.config",
     "cryptography.hazmat.primitives.ciphers.aead",
     "zoneinfo",
     "_strptime",

@@ -7,16 +7,17 @@ documentation, "Access tokens" of the metadata server; AIP-4117, "External accou
 from __future__ import annotations
 
 import base64
-import hashlib
-import hmac
 import json
 import re
 import ssl
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 from typing import Any, ClassVar, NamedTuple
 from urllib.parse import parse_qs, unquote, urlsplit
 
+from botocore.auth import SigV4Auth
+from botocore.awsrequest import AWSRequest
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from tests.harness.http_server import HttpRequest, HttpResponse, json_response
@@ -195,16 +196,11 @@ def signed_caller(token: str, secrets: Mapping[str, str]) -> Caller | None:
     right = right and abs(age) < timedelta(minutes=15) and {"host", "x-amz-date"} <= set(names.split(";"))
     if not right:
         return None
-    lines = "".join(f"{name}:{headers[name]}\n" for name in names.split(";"))
-    nothing = hashlib.sha256(b"").hexdigest()
-    canonical_request = f"POST\n{url.path or '/'}\n{url.query}\n{lines}\n{names}\n{nothing}"
-    scope = f"{day}/{region}/sts/aws4_request"
-    digest = hashlib.sha256(canonical_request.encode()).hexdigest()
-    secret = f"AWS4{secrets[key]}".encode()
-    for part in (day, region, "sts", "aws4_request"):
-        secret = hmac.new(secret, part.encode(), "sha256").digest()
-    text = f"AWS4-HMAC-SHA256\n{headers['x-amz-date']}\n{scope}\n{digest}"
-    if hmac.new(secret, text.encode(), "sha256").hexdigest() != signature:
+    signed = AWSRequest("POST", request["url"], {name: headers[name] for name in names.split(";")})
+    signed.context["timestamp"] = headers["x-amz-date"]
+    signer = SigV4Auth(SimpleNamespace(secret_key=secrets[key]), "sts", region)
+    expected = signer.signature(signer.string_to_sign(signed, signer.canonical_request(signed)), signed)
+    if (day, signature) != (headers["x-amz-date"][:8], expected):
         return None
     return Caller(key, headers.get("x-amz-security-token", ""), region)
 

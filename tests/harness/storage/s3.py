@@ -1,20 +1,19 @@
 """A small S3 client with which tests access a store independently of the adapter under test.
 
-Requests are signed with AWS Signature Version 4, using the hash of the complete body.
-https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_sigv-create-signed-request.html
+botocore signs the requests, with the hash of the complete body.
 """
 
 from __future__ import annotations
 
-import hashlib
-import hmac
 import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from types import SimpleNamespace
 from urllib.parse import quote, urlsplit
 from xml.etree import ElementTree as ET
 
+from botocore.auth import S3SigV4Auth
+from botocore.awsrequest import AWSRequest
 from tests.harness import client
 from tests.harness.errors import RequestError
 
@@ -184,27 +183,15 @@ def signature(
     *,
     region: str = REGION,
 ) -> dict[str, str]:
-    """Return the headers of a signed request. `path` and `query` must be escaped, and `query` sorted."""
-    moment = datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
-    headers = {
-        "host": host,
-        "x-amz-content-sha256": hashlib.sha256(body).hexdigest(),
-        "x-amz-date": moment,
-        **(more or {}),
-    }
-    if keys.session_token:
-        headers["x-amz-security-token"] = keys.session_token
-    headers = {name: headers[name] for name in sorted(headers)}
-    names = ";".join(headers)
-    lines = "".join(f"{name}:{value}\n" for name, value in headers.items())
-    canonical = "\n".join((method, path, query, lines, names, headers["x-amz-content-sha256"]))
-    scope = f"{moment[:8]}/{region}/s3/aws4_request"
-    digest = hashlib.sha256(canonical.encode()).hexdigest()
-    key = f"AWS4{keys.secret_key}".encode()
-    for part in (*scope.split("/"), f"AWS4-HMAC-SHA256\n{moment}\n{scope}\n{digest}"):
-        key = hmac.digest(key, part.encode(), "sha256")
-    signed = f"Credential={keys.access_key}/{scope}, SignedHeaders={names}, Signature={key.hex()}"
-    return headers | {"authorization": f"AWS4-HMAC-SHA256 {signed}"}
+    """Return the headers of a signed request. `path` and `query` must be escaped."""
+    request = AWSRequest(method, f"http://{host}{path}?{query}", {"host": host, **(more or {})}, body)
+    sign_payload = request.headers["x-amz-content-sha256"] != "UNSIGNED-PAYLOAD"
+    request.context["client_config"] = SimpleNamespace(s3={"payload_signing_enabled": sign_payload})
+    credentials = SimpleNamespace(
+        access_key=keys.access_key, secret_key=keys.secret_key, token=keys.session_token
+    )
+    S3SigV4Auth(credentials, "s3", region).add_auth(request)
+    return {name.lower(): value for name, value in request.headers.items()}
 
 
 def _escape(text: str) -> str:

@@ -1,8 +1,6 @@
-"""Endpoints and static-key signatures that are computed without botocore match botocore's own."""
+"""Endpoints that are built from botocore's data match botocore's own."""
 
 from __future__ import annotations
-
-from datetime import datetime
 
 import pytest
 from botocore.loaders import Loader
@@ -10,12 +8,6 @@ from tests.harness.proxies.forward_proxy import ForwardProxy
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.storage.s3.endpoints import amazon_url, choose_token_service, resolve_with_botocore
-from bao_backup.adapters.storage.s3.identity import Keys
-from bao_backup.adapters.storage.s3.signature import (
-    SignableRequest,
-    sign_with_botocore,
-    sign_without_botocore,
-)
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import StorageError
@@ -74,19 +66,3 @@ def test_fips_in_a_partition_without_it_is_refused_instead_of_falling_back():
     with pytest.raises(ConfigurationError, match="does not support FIPS") as raised:
         amazon_url("s3", "cn-north-1", FIPS)
     assert "AWS_USE_FIPS_ENDPOINT" in raised.value.hint
-
-
-@pytest.mark.parametrize(
-    ("method", "url", "body", "headers"),
-    [
-        ("GET", "https://b.s3.example/?max-uploads=9&prefix=a%2Fb%20c&uploads=", b"", {}),
-        ("DELETE", "http://s3.example:9000/b/%C3%A4%2B/..//x.snap?", b"", {"if-match": '"a  b"'}),
-        ("POST", "https://s3.example:443/b/?delete=", b"<Delete/>", {"content-md5": "AA=="}),
-    ],
-)
-def test_our_signature_with_static_keys_is_identical_to_botocores(method, url, body, headers):
-    keys = Keys("id", "secret/+", None)
-    request = SignableRequest(method, url, body, {"host": url.split("/")[2], **headers})
-    expected = sign_with_botocore(keys, request, "eu-central-1", "s3")
-    moment = datetime.fromisoformat(expected["x-amz-date"])
-    assert sign_without_botocore(keys, request, "eu-central-1", moment) == expected

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import time
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
@@ -182,6 +183,19 @@ def test_a_web_identity_token_is_exchanged_on_first_use_and_its_keys_are_reused(
     assert store.sweep("") == 0
     assert bucket.signers == [("ASIA1", "hush-session-1")] * 4
     assert len(bucket.requests) == 5
+
+
+def test_a_programs_debug_log_gets_no_token_or_key_but_keeps_its_own_botocore_records(
+    bucket, variables, token_file, caplog
+):
+    caplog.set_level(logging.DEBUG)
+    caplog.set_level(logging.DEBUG, "botocore")
+    variables({"AWS_WEB_IDENTITY_TOKEN_FILE": str(token_file)})
+    assert opened(bucket, role=ROLE).sweep("") == 0
+    assert bucket.signers == [("ASIA1", "hush-session-1")]
+    assert "hush" not in caplog.text
+    logging.getLogger("botocore.auth").debug("a request of the program itself")
+    assert caplog.messages[-1] == "a request of the program itself"
 
 
 def test_aws_endpoint_url_sts_takes_precedence_over_the_documents_sts_endpoint(

@@ -227,7 +227,7 @@ def _dns_suffix(region: str) -> str:
 def _load_partitions() -> tuple[_Partition, ...]:
     """Read the AWS partitions (groups of regions, such as China) from botocore's data file.
 
-    botocore itself is not imported, because that would slow the start of every run.
+    botocore's loader and endpoint rules are not imported, because they would slow the start of every run.
     """
     package = find_spec("botocore")
     if package is None or package.origin is None:
