@@ -30,6 +30,7 @@ PACKAGES = {
     "iproute2": "ip",
     "jq": "jq",
     "libcap2-bin": "setcap",
+    "locales": "locale-gen",
     "lz4": "lz4",
     "nodejs": "node",
     "npm": "npm",

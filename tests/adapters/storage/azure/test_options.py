@@ -5,20 +5,25 @@ Locks are checked against a stand-in, because Azurite does not support them.
 
 from __future__ import annotations
 
+import locale
+import subprocess
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
+from email.utils import parsedate_to_datetime
 from typing import Any
 from xml.etree import ElementTree as ET
 
 import pytest
 from tests.contracts.storage.operations import KEY as NAME
 from tests.contracts.storage.operations import MIB, blocks, read
+from tests.harness import debian
 from tests.harness.proxies.calls import Call
 from tests.harness.proxies.http_proxy import FaultyProxy
 from tests.harness.storage.azure_locks import Immutable, Policy
 from tests.harness.storage.azurite import ACCOUNT, KEY, Azurite
 
 from bao_backup.adapters.storage import open_store
+from bao_backup.adapters.storage.azure.credentials import Bearer, BlobRequest, authorize_request
 from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.documents.provider_options import AzureOptions
 from bao_backup.core.documents.target import ObjectLock, Target
@@ -103,6 +108,35 @@ def test_snapshot_and_receipt_are_locked_in_the_configured_mode_for_the_configur
             assert before <= sent.locked_until - timedelta(days=3) <= datetime.now(UTC)
             until = f"{sent.locked_until:%a, %d %b %Y %H:%M:%S} GMT"
             assert policy == Policy(sent.key, word, until)
+
+
+@pytest.fixture
+def french_dates(tmp_path, monkeypatch):
+    """Format dates in French, as in a program that calls `setlocale` and then uses the API."""
+    debian.require("locales", "locale-gen")
+    subprocess.run(["localedef", "-i", "fr_FR", "-f", "ISO-8859-1", tmp_path / "fr_FR"], check=True)
+    monkeypatch.setenv("LOCPATH", str(tmp_path))
+    before = locale.setlocale(locale.LC_TIME)
+    locale.setlocale(locale.LC_TIME, "fr_FR")
+    yield
+    locale.setlocale(locale.LC_TIME, before)
+
+
+@pytest.mark.servers
+@pytest.mark.system
+@pytest.mark.usefixtures("french_dates")
+def test_the_dates_of_requests_and_locks_are_english_in_any_locale(azurite, container):
+    assert f"{datetime(2027, 1, 5, tzinfo=UTC):%a}" == "mar."
+    with Immutable(azurite) as site:
+        store = opened(site.url, container, object_lock=ObjectLock(mode=LockMode.GOVERNANCE, days=3))
+        stored = store.create(RECEIPT, b"{}")
+        assert [each.key for each in store.list("")] == [RECEIPT]
+    assert parsedate_to_datetime(site.policies[0].until) == stored.locked_until
+    request = BlobRequest("GET", azurite.url)
+    _, headers = authorize_request(
+        Bearer("token"), ACCOUNT, request, datetime(2027, 2, 5, 1, 2, 3, tzinfo=UTC)
+    )
+    assert headers["x-ms-date"] == "Fri, 05 Feb 2027 01:02:03 GMT"
 
 
 @pytest.mark.servers

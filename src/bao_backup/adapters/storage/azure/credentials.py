@@ -9,6 +9,7 @@ import base64
 import hmac
 from collections.abc import Mapping
 from datetime import datetime
+from email.utils import format_datetime
 from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import quote, urlencode, urlsplit
@@ -85,7 +86,7 @@ def authorize_request(
         content_type = "application/xml"
     else:
         content_type = "application/octet-stream"
-    common_headers = {"x-ms-date": f"{now:%a, %d %b %Y %H:%M:%S} GMT", "x-ms-version": API_VERSION}
+    common_headers = {"x-ms-date": format_datetime(now, usegmt=True), "x-ms-version": API_VERSION}
     ms_headers = dict(sorted({**common_headers, **request.headers}.items()))
     query = urlencode(request.query, quote_via=quote)
     headers = dict(ms_headers)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
+from email.utils import format_datetime
 from functools import partial
 from typing import NamedTuple
 from urllib.parse import quote
@@ -246,7 +247,7 @@ def _lock_blob(requests: AzureRequests, stored: Stored, until: datetime) -> date
         query,
         {
             "x-ms-immutability-policy-mode": LOCK_MODES[lock.mode],
-            "x-ms-immutability-policy-until-date": f"{until:%a, %d %b %Y %H:%M:%S} GMT",
+            "x-ms-immutability-policy-until-date": format_datetime(until.astimezone(UTC), usegmt=True),
         },
     )
 
