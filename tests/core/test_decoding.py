@@ -29,6 +29,12 @@ def test_a_terminal_recording_decodes_to_its_plain_text(tmp_path):
     assert decode_text((tmp_path / "saved").read_bytes()).split() == ["first", "second"]
 
 
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"])
+@pytest.mark.parametrize("text", ["", "a", "ab", "abc", "a\n"])
+def test_a_very_short_file_decodes_alike_in_each_encoding(text, encoding):
+    assert decode_text(text.encode(encoding)) == text
+
+
 def test_decoding_concatenated_files_removes_the_byte_order_mark_of_each():
     assert decode_text(TEXT.encode("utf-8-sig") * 2) == TEXT * 2
 

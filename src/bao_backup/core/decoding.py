@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import codecs
+import json
 import re
 import unicodedata
 from enum import StrEnum
@@ -15,13 +15,6 @@ MAX_DEPTH = 100
 MAX_WIDTH = 100_000
 MAX_VALUES = 5_000_000
 
-#: UTF-32 comes first: its little-endian byte order mark begins with that of UTF-16.
-_BOM_ENCODINGS = (
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
 #: Colours and cursor moves, window titles, and the choice of a character set (ECMA-48).
 _ESCAPE_SEQUENCE = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(?:\x07|\x1b\\)|\([A-Z0-9])")
 #: `kubectl exec -t` in a terminal doubles the carriage return.
@@ -71,7 +64,7 @@ def decode_text(raw: bytes, errors: str = "strict") -> str:
 
     Raises UnicodeDecodeError, which holds the bytes: do not chain it for a file with secrets.
     """
-    text = _LINE_END.sub("\n", raw.decode(_detect_encoding(raw), errors))
+    text = _LINE_END.sub("\n", raw.decode(json.detect_encoding(raw), errors))
     return _SCRIPT_BANNER.sub("", _LEADING_BOM.sub("", _ESCAPE_SEQUENCE.sub("", text)))
 
 
@@ -85,13 +78,3 @@ def describe_look_alike(text: str) -> str:
         return ""
     name = unicodedata.name(match[0]).lower()
     return f"{'an' if name[0] in 'ei' else 'a'} {name} (U+{ord(match[0]):04X})"
-
-
-def _detect_encoding(raw: bytes) -> str:
-    for bom, encoding in _BOM_ENCODINGS:
-        if raw.startswith(bom):
-            return encoding
-    # UTF-16 without a byte order mark, if the text begins with ASCII.
-    if re.match(rb"(?:[^\0]\0){2}", raw):
-        return "utf-16-le"
-    return "utf-16-be" if re.match(rb"(?:\0[^\0]){2}", raw) else "utf-8"
