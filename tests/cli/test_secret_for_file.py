@@ -209,12 +209,13 @@ def test_a_secret_given_for_a_file_option_or_its_variable_is_not_leaked(leaks, w
 
 
 @pytest.mark.parametrize("secret", SECRETS.values(), ids=SECRETS)
-def test_a_secret_given_for_an_auto_seal_key_file_is_not_in_the_traceback(secret):
+def test_a_secret_given_for_an_auto_seal_key_file_is_not_in_the_traceback(secret, tmp_path):
+    (token := tmp_path / "token").write_text("s.token")
     file, url = Path(secret), f"https://{DEAD}/transit/key"
     for seal, keys in (
         ("static", KeySource(static_key=(file,))),
         ("transit", KeySource(transit=(url,), transit_token=file)),
-        ("transit", KeySource(transit=(url,), transit_token=Path(__file__), transit_ca=file)),
+        ("transit", KeySource(transit=(url,), transit_token=token, transit_ca=file)),
     ):
         with pytest.raises(api.BaoBackupError, match=WITHHELD) as raised:
             keys._load_auto_seal_keys(load_aes_gcm(), seal)[0].decrypt(

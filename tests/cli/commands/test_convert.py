@@ -133,3 +133,15 @@ def test_convert_annotates_unresolved_and_dropped_settings_in_the_new_document(
     )
     assert "# CHECK: snapshots.a b: not carried over" in text
     assert [each["metadata"]["name"] for each in yaml.safe_load_all(text)] == ["vault"]
+
+
+def test_a_secret_in_latin1_is_reported_instead_of_being_copied_wrongly(command, world):
+    (world.folder / "old-token").write_text("hushü", "latin-1")
+    old = {
+        "vault": {"url": "https://127.0.0.1:9", "auth": {"token": "file://old-token"}},
+        "snapshots": {"storages": {"local": {"path": str(world.target)}}},
+    }
+    (world.folder / "old.yaml").write_text(yaml.safe_dump(old))
+    answer = command("convert", "old.yaml", "--file", NEW, config=None)
+    assert "not UTF-8" in answer.err
+    assert not [file for file in world.folder.glob("secrets/*/token") if "hush" in file.read_text()]

@@ -75,6 +75,8 @@ def open_notifier(
         why = "expected one URL without spaces, such as https://HOST/PATH"
         hint = "give URL or NAME=URL, with the URL's scheme; to read receivers from a file, use --notify-file"
         raise ConfigurationError(doing, why, hint=hint)
+    if "\ufffd" in receiver.url:  # the decoder's replacement for invalid bytes
+        raise ConfigurationError(doing, "the URL is not UTF-8 text", hint="save the file as UTF-8")
     url, separator, summary = receiver.url.partition("#summary=")
     if separator and summary not in PERIODS:
         raise ConfigurationError(

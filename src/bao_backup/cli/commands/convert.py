@@ -171,7 +171,7 @@ def _resolve_secret(value: SecretValue, source_folder: Path) -> tuple[str, str]:
     if value.file:
         path = source_folder / value.file
         try:
-            return read_text(path, f"read the secret in {path}"), f"{path} is empty"
+            return read_text(path, f"read the secret in {path}", strict=True), f"{path} is empty"
         except BaoBackupError as error:
             return "", f"write the content of {path} into it ({error.why})"
     return value.text, f"write {value.source or 'the secret'} into it"

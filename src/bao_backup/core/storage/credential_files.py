@@ -94,6 +94,9 @@ def _collect_credentials(lines: Iterable[_Line], doing: str) -> dict[str, str]:
         name = _NAMES_BY_UPPERCASE.get(variable.upper())
         if name is None:
             continue
+        if "\ufffd" in value:  # the decoder's replacement for invalid bytes, which are harmless in a comment
+            why = f"the file is not UTF-8 text (line {number})"
+            raise ConfigurationError(doing, why, hint="save the file as UTF-8")
         if name == ENDPOINT_ENTRY:
             values[name] = values.get(name) or value
             continue

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache, partial
@@ -199,7 +200,11 @@ class KeySource:
         if self.transit_token is None:
             hint = "pass --transit-token FILE"
             raise ConfigurationError("open the backup's seal", "--transit needs a token", hint=hint)
-        token = read_text(self.transit_token, f"read the transit token in {self.transit_token}").strip()
+        doing = f"read the transit token in {self.transit_token}"
+        token = read_text(self.transit_token, doing, strict=True).strip()
+        if not re.fullmatch(r"[!-~]+", token):  # the HTTP client's error would quote it
+            why = "expected one line of printable ASCII, without spaces"
+            raise ConfigurationError(doing, why, hint="save only the token in the file")
         return TransitSealKey(parse_transit_url(url), token, str(self.transit_ca or ""))
 
     def _load_kms_key(self, seal_type: str, key: str, aes: AesGcm) -> SealKey:
@@ -223,7 +228,7 @@ def key_source_from_secret(folder: str) -> KeySource | None:
 
     def read_value(name: str) -> str | None:
         path = find_file(name)
-        return read_text(path, f"read the {name} in {path}").strip() if path else None
+        return read_text(path, f"read the {name} in {path}", strict=True).strip() if path else None
 
     if static_key := find_file(STATIC_KEY):
         return KeySource(static_key=(static_key,))

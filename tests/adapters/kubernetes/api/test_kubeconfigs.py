@@ -10,9 +10,10 @@ import yaml
 from aiohttp import web
 from aiohttp.test_utils import TestServer as Server
 from tests.harness import build
+from tests.harness.certificates import Authority
 from tests.harness.http_server import HttpServer, json_response
 
-from bao_backup.adapters.kubernetes.api.connection import IN_POD_VARIABLE, connect
+from bao_backup.adapters.kubernetes.api.connection import IN_POD_VARIABLE, connect, open_client
 from bao_backup.core.errors.configuration import ConfigurationError
 
 SERVER = "https://127.0.0.1:1"
@@ -179,3 +180,20 @@ def test_the_error_for_a_rejected_refresh_token_says_to_log_in_again_and_hides_t
     with pytest.raises(ConfigurationError, match="log in again") as raised:
         refresh_as_public_client(tmp_path / "config", rejection)
     assert "s3cr3t" not in raised.value.message
+
+
+def test_a_ca_file_in_utf16_is_a_configuration_error(tmp_path):
+    (tmp_path / "ca").write_text(Authority(tmp_path / "authority").ca_file.read_text(), "utf-16")
+    content = {
+        "current-context": "a",
+        "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}],
+        "clusters": [{"name": "a", "cluster": {"server": SERVER, "certificate-authority": "ca"}}],
+        "users": [{"name": "a", "user": {"token": "none"}}],
+    }
+    (tmp_path / "config").write_text(json.dumps(content))
+
+    async def open_configured_client():
+        open_client(await connect(str(tmp_path / "config")))
+
+    with pytest.raises(ConfigurationError, match="ASCII"):
+        asyncio.run(open_configured_client())

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import ssl
 from base64 import urlsafe_b64decode
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -58,8 +59,13 @@ async def connect(kubeconfig: str = "", context: str = "") -> Configuration:
 
 
 def open_client(configuration: Configuration) -> ApiClient:
-    """Create a client for use in `async with`. Requires a running event loop."""
-    client = ApiClient(configuration)
+    """Create a client for use in `async with`. Requires a running event loop. Raises ConfigurationError."""
+    try:
+        client = ApiClient(configuration)
+    except ssl.SSLError as error:
+        why = "expected PEM certificates and a matching key, as ASCII text"
+        hint = "check certificate-authority, client-certificate and client-key in the kubeconfig"
+        raise ConfigurationError("read the certificates for Kubernetes", why, hint=hint) from error
     replace_session(client.rest_client, configuration)
     if isinstance(configuration, KubeconfigLogin):
         client.rest_client = RenewingTransport(configuration, client.rest_client)  # type: ignore[assignment]

@@ -149,6 +149,8 @@ def validate_ca_certificates(ca_certificates: str, doing: str) -> str:
     Raises ConfigurationError if they are not PEM certificates.
     """
     if ca_certificates:
+        # The ssl module accepts only ASCII, but the comments of a bundle name CAs in any language.
+        ca_certificates = ca_certificates.encode("ascii", "ignore").decode()
         try:
             ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=ca_certificates)
         except (ssl.SSLError, ValueError) as error:
