@@ -187,12 +187,13 @@ def test_prove_imports_the_record_decryption_modules_but_backup_does_not(world, 
 
 
 @pytest.mark.servers
-def test_an_s3_backup_with_static_keys_imports_no_cloud_sdk(backup, minio, bucket):
-    """This includes the requests that the storage library cannot send itself."""
+def test_an_s3_backup_with_static_keys_imports_only_botocores_signer(backup, minio, bucket):
+    """It signs the requests that the storage library cannot send itself."""
     settings = replace(backup, target=Target(bucket=bucket, endpoint=minio.url))
     keys = s3_credentials(minio)
     variables = {"AWS_ACCESS_KEY_ID": keys["accessKeyId"], "AWS_SECRET_ACCESS_KEY": keys["secretAccessKey"]}
-    assert loaded_by("backup", to_environment(settings) | variables) & LIBRARIES == set()
+    loaded = loaded_by("backup", to_environment(settings) | variables)
+    assert loaded & {*LIBRARIES, "botocore.config", "botocore.credentials"} == {"botocore"}
 
 
 def test_opening_an_aws_or_azure_store_with_static_keys_imports_no_cloud_sdk():
