@@ -227,13 +227,13 @@ def _help_paragraphs(command: click.Command) -> list[str]:
 
 
 def _option_entries(context: click.Context) -> list[OptionHelp]:
-    """Return the help entries of all visible options and their aliases.
+    """Return the help entries of all options and their aliases.
 
     An alias for an option (--json) is listed after that option. An alias for an argument (--latest) is listed
     first.
     """
     options = (option for option in context.command.get_params(context) if isinstance(option, click.Option))
-    entries = [describe_option(option, context) for option in options if not option.hidden]
+    entries = [describe_option(option, context) for option in options]
     for alias, (option, text) in describe_aliases(context.command).items():
         names = [entry.name for entry in entries]
         entries.insert(names.index(option) + 1 if option else 0, OptionHelp(alias, alias, text))
