@@ -36,9 +36,6 @@ spec:
         - name: Next
           type: string
           jsonPath: .status.backup.nextScheduledBackup
-        - name: Age
-          type: date
-          jsonPath: .metadata.creationTimestamp
         - name: Ready
           type: string
           jsonPath: .status.conditions[?(@.type=="Ready")].status
@@ -53,6 +50,9 @@ spec:
           type: string
           jsonPath: .status.backup.lastBackupName
           priority: 1
+        - name: Age
+          type: date
+          jsonPath: .metadata.creationTimestamp
       schema:
         openAPIV3Schema:
           description: The document of a cluster.

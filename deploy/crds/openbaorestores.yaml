@@ -26,13 +26,13 @@ spec:
         - name: Phase
           type: string
           jsonPath: .status.phase
-        - name: Age
-          type: date
-          jsonPath: .metadata.creationTimestamp
         - name: Message
           type: string
           jsonPath: .status.message
           priority: 1
+        - name: Age
+          type: date
+          jsonPath: .metadata.creationTimestamp
       schema:
         openAPIV3Schema:
           description: The document of a restore.

@@ -292,7 +292,7 @@ def test_kubectl_get_shows_phase_schedule_last_backup_failures_and_next_slot(ser
     finally:
         server.plane.request("DELETE", f"{collection(what)}/shown")
     assert narrow.splitlines()[0].split() == [
-        "NAME", "PHASE", "SCHEDULE", "LAST", "BACKUP", "FAILURES", "NEXT", "AGE", "READY", "REASON",
+        "NAME", "PHASE", "SCHEDULE", "LAST", "BACKUP", "FAILURES", "NEXT", "READY", "REASON", "AGE",
     ]  # fmt: skip
     assert all(word in narrow for word in ("Running", "0 2 * * *", " 3 ", "2999-11-23T02:00:00Z"))
     assert KEY not in narrow

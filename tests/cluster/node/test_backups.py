@@ -149,8 +149,8 @@ def test_kubectl_get_wide_shows_last_backup_failures_next_slot_reason_and_key(
     head, *lines = shown.splitlines()
     columns = re.split(r"\s{2,}", head.strip())
     assert columns == [
-        *("NAME", "PHASE", "SCHEDULE", "LAST BACKUP", "FAILURES", "NEXT", "AGE"),
-        *("READY", "REASON", "BACKUP READY", "LAST KEY"),
+        *("NAME", "PHASE", "SCHEDULE", "LAST BACKUP", "FAILURES", "NEXT"),
+        *("READY", "REASON", "BACKUP READY", "LAST KEY", "AGE"),
     ]
     line = next(line for line in lines if line.startswith("on-request "))
     values = {name: line[head.index(name) :].split()[0] for name in columns if name != "PHASE"}

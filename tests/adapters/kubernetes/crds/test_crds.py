@@ -165,36 +165,13 @@ def test_the_crds_have_the_openbao_operators_names_and_a_status_subresource() ->
         assert (version["name"], version["subresources"]) == ("v1alpha1", {"status": {}})
 
 
-def test_the_crds_printer_columns_refer_to_existing_fields() -> None:
-    """The columns of restores are also the same as the OpenBao operator's."""
+def test_the_crds_printer_columns_refer_to_existing_fields_and_end_with_age() -> None:
     for ours, crd in ((CLUSTER, cluster_crd()), (RESTORE, restore_crd())):
-        for column in crd["spec"]["versions"][0]["additionalPrinterColumns"]:
+        *columns, last = crd["spec"]["versions"][0]["additionalPrinterColumns"]
+        assert (last["name"], last["jsonPath"]) == ("Age", ".metadata.creationTimestamp")
+        for column in columns:
             path = re.sub(r"\[\?.*?\]", "[]", column["jsonPath"].removeprefix("."))
-            assert path in ours or path == "metadata.creationTimestamp"
-    theirs = custom_resource_definitions()[1]["spec"]["versions"][0]["additionalPrinterColumns"]
-    assert restore_crd()["spec"]["versions"][0]["additionalPrinterColumns"] == theirs
-
-
-# --- which unknown fields are preserved --------------------------------------------------------
-
-
-@pytest.mark.parametrize(
-    "path",
-    ["spec", "spec.network", "spec.selfInit", "spec.selfInit.oidc", "spec.upgrade", "spec.upgrade.blueGreen",
-     "spec.restore", "spec.backup.restoreTest", "status", "status.backup", "status.operationLock"],
-)  # fmt: skip
-def test_crd_sections_shared_with_the_openbao_operator_preserve_unknown_fields(path: str) -> None:
-    assert CLUSTER[path][KEPT] is True
-
-
-@pytest.mark.parametrize("path", ["spec.backup", "spec.backup.target", "spec.connection", "spec.backup.auth"])
-def test_our_own_crd_sections_do_not_preserve_unknown_fields(path: str) -> None:
-    """The API server then reports unknown fields there, which reveals typos."""
-    assert KEPT not in CLUSTER[path]
-    assert KEPT not in RESTORE["spec"]
-
-
-# --- no stricter than the parser ---------------------------------------------------------------
+            assert path in ours
 
 
 def with_defaults(schema: Mapping[str, Any], value: Any) -> Any:

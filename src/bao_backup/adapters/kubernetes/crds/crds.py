@@ -42,12 +42,11 @@ def cluster_crd() -> dict[str, Any]:
         _printer_column("Failures", "integer", ".status.backup.consecutiveFailures"),
         # Not of type "date": kubectl cannot show a date in the future.
         _printer_column("Next", "string", ".status.backup.nextScheduledBackup"),
-        _printer_column("Age", "date", ".metadata.creationTimestamp"),
-        # These follow Age, because scripts may read the columns above by position.
         _printer_column("Ready", "string", f"{_READY_PATH}.status"),
         _printer_column("Reason", "string", f"{_READY_PATH}.reason"),
         _printer_column("Backup Ready", "string", _BACKUP_READY_REASON_PATH, wide=True),
         _printer_column("Last Key", "string", ".status.backup.lastBackupName", wide=True),
+        _printer_column("Age", "date", ".metadata.creationTimestamp"),
     ]
     spec = build_schema(ClusterSpec)
     return _build_crd(CLUSTER_KIND, ["bao", "baoc"], _root_schema(OpenBaoCluster, spec, status), columns)
@@ -58,8 +57,8 @@ def restore_crd() -> dict[str, Any]:
     columns = [
         _printer_column("Cluster", "string", ".spec.cluster"),
         _printer_column("Phase", "string", ".status.phase"),
-        _printer_column("Age", "date", ".metadata.creationTimestamp"),
         _printer_column("Message", "string", ".status.message", wide=True),
+        _printer_column("Age", "date", ".metadata.creationTimestamp"),
     ]
     schema = _root_schema(
         OpenBaoRestore, build_schema(RestoreSpec), build_schema(RestoreStatus, is_status=True)
