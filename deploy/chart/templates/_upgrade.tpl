@@ -67,10 +67,8 @@ unfinished, those before it still count. Empty without an API server.
 {{- $updated := int (dig "status" "updatedReplicas" 0 .) -}}
 {{- $current := eq (int (dig "status" "observedGeneration" 0 .)) (int .metadata.generation) -}}
 {{- $rolledOut := and $current (gt $updated 0) (eq $updated (int (dig "status" "replicas" 0 .))) -}}
-{{- range $container.env -}}
-{{- if and (eq .name "BAO_BACKUP_EARLIER_IMAGE") (or (eq $installed $image) (not $rolledOut)) -}}
-{{- $found = concat $found (splitList " " .value) -}}
-{{- end -}}
+{{- if or (eq $installed $image) (not $rolledOut) -}}
+{{- $found = concat $found (dig "metadata" "annotations" "openbao.org/earlier-images" "" . | splitList " ") -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -264,7 +264,7 @@ spec:
     message: expected a priority class that the installation allows (allowed.priorityClasses)
   - expression: >-
       !variables.isJob || variables.container.?env.orValue([]).all(each,
-      each.name.matches('^(CLUSTER_|BACKUP_|RESTORE_|BAO_BACKUP_|JWT_TOKEN_PATH$|TLS_CA_PATH$|AWS_ROLE_ARN$|AWS_WEB_IDENTITY_TOKEN_FILE$)') ||
+      each.name.matches('^(CLUSTER_|BACKUP_|RESTORE_|BAO_BACKUP_|AWS_ROLE_ARN$|AWS_WEB_IDENTITY_TOKEN_FILE$)') ||
       variables.variables.exists(allowed, each.name.matches(allowed)))
     message: expected only variables that the installation allows (allowed.variables)
   - expression: >-

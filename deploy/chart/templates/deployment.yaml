@@ -9,6 +9,11 @@ metadata:
   name: {{ include "bao-backup.name" . }}
   namespace: {{ .Release.Namespace }}
   labels: {{- include "bao-backup.labels" . | nindent 4 }}
+  {{- with include "bao-backup.earlierImages" . | fromJsonArray }}
+  # The next upgrade reads this, in case it comes before the rollout has finished.
+  annotations:
+    openbao.org/earlier-images: {{ join " " . | quote }}
+  {{- end }}
 spec:
   replicas: {{ .Values.replicas }}
   revisionHistoryLimit: 3
@@ -96,11 +101,6 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: POD_NAMESPACE
           valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-        {{- with include "bao-backup.earlierImages" . | fromJsonArray }}
-        # A variable: the image of an earlier release does not know the option.
-        - name: BAO_BACKUP_EARLIER_IMAGE
-          value: {{ join " " . | quote }}
-        {{- end }}
         {{- if .Values.notify.secret }}
         # A variable, so that `bao-backup notify test` in the pod finds the receivers, too.
         - name: BAO_BACKUP_NOTIFY_FILE

@@ -40,7 +40,6 @@ SHARED_VARIABLES = frozenset(
         "CLOUD_LOGIN",
         "AUDIT_FILE",
         "NAMESPACE",
-        "EARLIER_IMAGE",
         "IMAGE_PULL_SECRET",
         "BROWSING",
         "RUN_CLAIM",

@@ -9,7 +9,6 @@ from tests.cluster.operator.site import ACCOUNT, JOBS
 from tests.cluster.restores.site import is_under_way, request_restore, until_phase
 from tests.deploy.rendering import CHART, call_helm
 from tests.harness.kubernetes.pod_fates import Hangs, Succeeds
-from tests.upgrades.releases import RELEASES
 
 from bao_backup.adapters.kubernetes.api.objects import RECORDED_ANNOTATION
 
@@ -20,7 +19,6 @@ FOREIGN = (
     "new.example:5000/other:2",
     "new.example:5000/bao-backup-2:2",
     "new.example:5000/bao-backup/other:2",
-    "old.example/bao-backup:2",
 )
 SERVER = "openbao.example/openbao:2"
 
@@ -51,12 +49,7 @@ class Rollout:
         }
         self.helm("upgrade", "--install", "bao-backup", chart, values=values)
         self.site.until("the policy", lambda: self.admits(image) and not any(map(self.admits, FOREIGN)))
-        deployment = self.site.plane.get("deployment", "bao-backup", self.site.namespace)
-        variables = {
-            e["name"]: e.get("value") for e in deployment["spec"]["template"]["spec"]["containers"][0]["env"]
-        }
-        earlier = variables.get("BAO_BACKUP_EARLIER_IMAGE", "").split()
-        return [f"--image={image}", *(f"--earlier-image={each}" for each in earlier)]
+        return [f"--image={image}"]
 
     def admits(self, image):
         """Return whether the managers' account may create a Job with this image."""
@@ -107,14 +100,15 @@ def rollout(site):
 
 
 def test_across_helm_upgrades_and_rollbacks_each_manager_starts_and_finishes_runs(site, rollout):
-    """Two upgrades stall, the first of them to another image repository. Then each is rolled back.
+    """Two upgrades stall, the first of them to another image repository. The second is rolled back.
 
     Each of the three managers starts Jobs with an admitted image. The second and the third also finish runs
     that their predecessor started.
     """
-    with site.managed(options=rollout.upgrade(RELEASES / "3053ac73/chart.tgz", V1)):
+    with site.managed(options=rollout.upgrade(CHART, V1)):
         assert rollout.begin("before") == {V1}
         second, third = rollout.upgrade(CHART, V2), rollout.upgrade(CHART, V3)
+        assert not rollout.admits("old.example/bao-backup:2")
         assert rollout.begin("stalled") == {V1}
         rollout.finish("before")
     with site.managed(options=third):
@@ -124,11 +118,6 @@ def test_across_helm_upgrades_and_rollbacks_each_manager_starts_and_finishes_run
     with site.managed(options=second):
         rollout.finish("back")
         assert rollout.begin("later") == {V2}
-        rollout.helm("rollback", "bao-backup", "1")
-        site.until("the first policy", lambda: not rollout.admits(V2))
-        assert rollout.begin("first") == {V1}
-        rollout.finish("later")
-        assert V1 in site.until_event("EarlierImageUsed", "first-backup")[0]
 
 
 def test_exact_images_makes_the_policy_refuse_other_tags_and_digests_of_the_repository(site, rollout):

@@ -43,14 +43,6 @@ SIGTERM stops the operator within seconds. Jobs that are running continue.
 )
 @click.option("--image", required=True, metavar="IMAGE", help="The bao-backup image that Jobs use.")
 @click.option(
-    "--earlier-image",
-    "earlier_images",
-    multiple=True,
-    envvar="BAO_BACKUP_EARLIER_IMAGE",
-    metavar="IMAGE",
-    help="Fallback image, for when Kubernetes rejects --image, as in a rollback. Repeatable.",
-)
-@click.option(
     "--image-pull-policy",
     type=click.Choice(["Always", "IfNotPresent", "Never"]),
     default="IfNotPresent",
@@ -200,7 +192,6 @@ def _job_options(options: Mapping[str, Any]) -> JobOptions:
     audience = os.environ.get("OPENBAO_JWT_AUDIENCE") or DEFAULT_AUDIENCE
     return JobOptions(
         image=options["image"],
-        earlier_images=options["earlier_images"],
         image_pull_policy=options["image_pull_policy"],
         image_pull_secrets=options["image_pull_secrets"],
         audience=audience,

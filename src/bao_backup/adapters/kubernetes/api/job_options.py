@@ -16,9 +16,6 @@ class JobOptions(Value, frozen=True, kw_only=True):
 
     #: The manager's own image, for documents without `spec.backup.image`.
     image: str
-    #: The images of earlier revisions. A rollback may restore an admission policy that allows only one of
-    #: them.
-    earlier_images: tuple[str, ...] = ()
     image_pull_policy: Literal["Always", "IfNotPresent", "Never"] = "IfNotPresent"
     #: Names of Secrets in each cluster's own namespace.
     image_pull_secrets: tuple[str, ...] = ()

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
-from copy import deepcopy
 
 from msgspec.structs import replace
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, JOBS, PODS, Json, KubernetesApi
-from bao_backup.adapters.kubernetes.api.job_options import JobOptions
 from bao_backup.adapters.kubernetes.api.objects import RECORDED_ANNOTATION, RELEASED_ANNOTATION
 from bao_backup.adapters.kubernetes.cache.jobs import cluster_uid, is_recorded
 from bao_backup.adapters.kubernetes.cache.object_cache import ObjectCache
@@ -28,7 +26,7 @@ from bao_backup.core.errors.kubernetes import (
     KubernetesMissingError,
     KubernetesRefusedError,
 )
-from bao_backup.core.reconcile.backup.observed import Blocked, RecordEvent, Run, RunState
+from bao_backup.core.reconcile.backup.observed import Blocked, Run, RunState
 from bao_backup.ports import Clock
 
 #: How long a Job is kept for inspection once its result is in the status.
@@ -42,23 +40,12 @@ class JobRuns:
         api: the Kubernetes API client.
         cache: the object cache.
         clock: the source of time.
-        options: the options shared by all Jobs.
-        record_event: called with the uid of a cluster and an event about it.
     """
 
-    def __init__(
-        self,
-        api: KubernetesApi,
-        cache: ObjectCache,
-        clock: Clock,
-        options: JobOptions,
-        record_event: Callable[[str, RecordEvent], Awaitable[None]],
-    ) -> None:
+    def __init__(self, api: KubernetesApi, cache: ObjectCache, clock: Clock) -> None:
         self._api = api
         self._cache = cache
         self._clock = clock
-        self._options = options
-        self._record_event = record_event
         self._prerequisites = JobPrerequisites(api, clock)
         #: uid of a finished Job -> its run
         self._finished_runs: dict[str, Run] = {}
@@ -73,35 +60,9 @@ class JobRuns:
         await self._prerequisites.ensure(uid, namespace, objects)
         job = objects.job
         try:
-            self._cache.store_job(await self._create_job(uid, namespace, job), own_write=True)
+            self._cache.store_job(await self._api.create(JOBS, namespace, job), own_write=True)
         except KubernetesConflictError:
             self._cache.store_job(await self._api.get(JOBS, namespace, job["metadata"]["name"]))
-
-    async def _create_job(self, uid: str, namespace: str, job: Json) -> Json:
-        """Create the Job, falling back to earlier images if the manager's own is rejected.
-
-        Raises the first rejection if none is accepted.
-        """
-        try:
-            return await self._api.create(JOBS, namespace, job)
-        except KubernetesRefusedError as rejection:
-            job = deepcopy(job)
-            container = job["spec"]["template"]["spec"]["containers"][0]
-            if container["image"] != self._options.image:
-                raise
-            for image in self._options.earlier_images:
-                container["image"] = image
-                with suppress(KubernetesRefusedError):
-                    created = await self._api.create(JOBS, namespace, job)
-                    message = (
-                        f"{job['metadata']['name']} uses the earlier image {image}, because the current one "
-                        f"was rejected: {rejection.why}"
-                    )
-                    await self._record_event(
-                        uid, RecordEvent(reason="EarlierImageUsed", message=message, warning=True)
-                    )
-                    return created
-            raise
 
     async def observe(self, job: Json, uid: str) -> Run:
         """Convert the Job to a `Run` of the cluster `uid`, fetching its Pods and Events if necessary.
@@ -161,13 +122,7 @@ class JobRuns:
         Does nothing if the Job was deleted or replaced.
         """
         annotations = {RECORDED_ANNOTATION: "true"}
-        try:
-            await self._patch_job(job, annotations, {"ttlSecondsAfterFinished": seconds})
-        except KubernetesRefusedError:
-            if not self._options.earlier_images:
-                raise
-            # After a rollback, an earlier chart's admission policy allows no change to our Jobs.
-            await self.delete(job)
+        await self._patch_job(job, annotations, {"ttlSecondsAfterFinished": seconds})
         self._finished_runs.pop(job["metadata"]["uid"], None)
 
     async def release(self, job: Json) -> None:

@@ -105,7 +105,7 @@ class KubernetesRuntime:
         self.cache = ObjectCache(on_change, self._handle_cluster_deleted, options.allowlist.plain_http)
         self._limit = RunLimit(max_runs, self.cache.clusters, clock)
         self.gates = GateTracker(clock)
-        self.runs = JobRuns(api, self.cache, clock, options, self.record_event)
+        self.runs = JobRuns(api, self.cache, clock)
         self.writer = ClusterWriter(api, self.cache, clock)
         self.write_failures = WriteFailures(clock)
         #: cluster's uid -> its runs that the API server refused to create
