@@ -153,7 +153,6 @@ def test_a_pre_upgrade_request_is_cancelled_when_its_command_times_out_or_is_kil
         killed.kill()
         late = trigger(site, *gate, "--timeout", "2", name="late")
         assert (late.code, "the request was cancelled" in late.error_line) == (7, True)
-        # If the gate's withdrawal conflicts with a write of the status, the manager removes the request.
         site.until(
             "the request to be removed",
             lambda: TRIGGER_ANNOTATION not in site.cluster("late")["metadata"]["annotations"],
@@ -168,16 +167,12 @@ def test_a_pre_upgrade_request_is_cancelled_when_its_command_times_out_or_is_kil
     assert "waiting" not in site.backup("killed")
 
 
-def test_a_pre_upgrade_trigger_that_times_out_removes_its_own_annotation(site: Site) -> None:
-    """No manager runs here.
-
-    Managers of earlier releases do not know that such a request ends with its command, and would run it
-    later.
-    """
+def test_a_pre_upgrade_trigger_that_timed_out_gets_no_backup_from_a_manager_that_starts_later(site):
     site.add()
-    answer = trigger(site, "--wait", "--class", "pre-upgrade", "--timeout", "2")
-    assert answer.code == 7
-    assert TRIGGER_ANNOTATION not in site.cluster()["metadata"]["annotations"]
+    assert trigger(site, "--wait", "--class", "pre-upgrade", "--timeout", "2").code == 7
+    with site.managed():
+        site.until("the removal", lambda: TRIGGER_ANNOTATION not in site.cluster()["metadata"]["annotations"])
+    assert site.jobs() == []
 
 
 def test_trigger_with_wait_and_no_manager_exits_7_and_says_that_none_started_it(site: Site) -> None:

@@ -78,10 +78,14 @@ def test_a_sync_does_not_erase_the_waiting_request_of_the_command(site, replaced
     assert site.backup()["lastHandledManualTrigger"] == request
 
 
-def test_a_gate_that_times_out_withdraws_only_its_own_request(site):
+def test_after_a_gate_timed_out_only_the_deployed_request_gets_a_backup(site):
     sync(site, "first")
     assert trigger(site, "--wait", "--class", "pre-upgrade", "--timeout", "2").code == 7
-    assert (annotations(site)[TRIGGER_ANNOTATION], REQUEST_ANNOTATION in annotations(site)) == (
+    with site.managed():
+        site.until("the backup", lambda: site.backup().get("lastBackupName"))
+        site.until("the removal", lambda: REQUEST_ANNOTATION not in annotations(site))
+    assert (annotations(site)[TRIGGER_ANNOTATION], site.backup()["lastHandledManualTrigger"]) == (
         "first",
-        False,
+        "first",
     )
+    assert len(site.jobs()) == 1

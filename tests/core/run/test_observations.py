@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 import pytest
 
 from bao_backup.core.run.observations import OBSERVED_CODES, observe
-from bao_backup.core.run.outcome import Outcome, Result, RetentionOutcome
+from bao_backup.core.run.outcome import Outcome, Result
 
 NOW = datetime(2026, 11, 22, tzinfo=UTC)
 LOSS, FORK, PLAIN = OBSERVED_CODES
@@ -23,21 +23,14 @@ FAILED = {"outcome": Outcome.FAILED, "reason": "StorageDenied", "exit_code": 5}
         pytest.param(LISTED | {"forked": "a", "encryption_stopped": True}, [FORK, PLAIN], [LOSS], id="two"),
         pytest.param(WARNED | {"location": "s3://backups"}, [], [], id="the listing failed"),
         pytest.param(WARNED, [], [], id="interrupted before the listing"),
-        pytest.param({}, [], [LOSS, FORK, PLAIN], id="0.2.0"),
-        pytest.param(
-            WARNED | {"retention": RetentionOutcome(kept=2)}, [], [LOSS, FORK, PLAIN], id="0.2.0 pruned"
-        ),
-        pytest.param(WARNED | {"retention": RetentionOutcome(kept=0)}, [], [], id="0.2.0 did not list"),
+        pytest.param({}, [], [], id="no count"),
         pytest.param(COPY | WARNED, [], [LOSS, FORK], id="a copy"),
         pytest.param(FAILED, [], [], id="a failure"),
         pytest.param(FAILED | {"forked": "a"}, [FORK], [], id="a failed copy saw a fork"),
     ],
 )
 def test_a_result_clears_loss_fork_and_encryption_findings_only_after_a_listing(fields, found, clear):
-    """A run that failed, or did not list the stored backups, clears none of these findings.
-
-    For a result from release 0.2.0, the listing is inferred.
-    """
+    """A run that failed, or did not list the stored backups, clears none of these findings."""
     success = {"outcome": Outcome.SUCCEEDED, "reason": "BackupSucceeded", "exit_code": 0}
     observed = observe(Result(**success | fields, message="", started=NOW, finished=NOW))
     assert (set(observed.found), observed.clear) == (set(found), set(clear))

@@ -171,6 +171,7 @@ def _success(pod: Mapping[str, Any], fate: Succeeds, started: datetime, finished
         cluster_id=CLUSTER_ID,
         verification=VerifyLevel.HEAD,
         retention=fate.retention,
+        stored=0 if restored else 1,
     )
 
 

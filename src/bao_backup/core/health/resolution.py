@@ -27,9 +27,9 @@ class Absence(Enum):
     UNKNOWN = auto()
 
 
-_RETENTION_CODES = frozenset({Code.RETENTION_FAILED, Code.BACKUPS_MISSING})
 #: Findings that each successful backup re-evaluates.
-_BACKUP_RESULT_CODES = _RETENTION_CODES | {
+_BACKUP_RESULT_CODES = {
+    Code.RETENTION_FAILED,
     Code.CLUSTER_FORKED,
     Code.INVENTORY_DROPPED,
     Code.ENCRYPTION_STOPPED,
@@ -92,8 +92,7 @@ def _classify_target_absence(
         return Absence.UNWATCHED
     if any(entry.target == target for entry in status.holdings):
         return Absence.REPAIRED
-    # An older executor reports no holdings, and has this finding only with retention.
-    return Absence.UNKNOWN if target or status.last_own_backup_time is None else None
+    return Absence.UNKNOWN
 
 
 def _classify_maintenance_absence(
@@ -108,7 +107,7 @@ def _is_watched(code: str, backup: BackupSpec) -> bool:
     """Whether the document still configures the work that can raise this finding."""
     if kind := _MAINTENANCE_BY_CODE.get(code):
         return kind.spec(backup) is not None
-    if code in _RETENTION_CODES:
+    if code == Code.RETENTION_FAILED:
         return backup.run_policy is not None
     return code != Code.CHECK_FAILED or backup.check_on_create
 

@@ -44,13 +44,7 @@ def observe(result: Result) -> Observations:
 
 def has_listed_target(result: Result) -> bool:
     """Whether a backup or copy succeeded, and listed the backups in its target."""
-    if not _is_backup(result):
-        return result.succeeded
-    if result.stored or result.location:
-        return result.stored > 0
-    # Releases before 0.3.0 report neither field. Like an interrupted run, they warn if they could not list.
-    has_applied_retention = result.retention is not None and result.retention.kept > 0
-    return has_applied_retention or not result.warnings
+    return result.stored > 0 if _is_backup(result) else result.succeeded
 
 
 def _is_backup(result: Result) -> bool:

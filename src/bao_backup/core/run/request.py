@@ -56,16 +56,6 @@ def is_gate_request(request: str) -> bool:
     return request.startswith(PRE_UPGRADE_KIND) and request.endswith(GATE_SUFFIX)
 
 
-def check_requested_class(request: str, trigger: Trigger) -> None:
-    """Raise ConfigurationError if the run's trigger does not match the requested class."""
-    if trigger is not trigger_for_request(request):
-        raise ConfigurationError(
-            f"wait for {request}",
-            "the manager is too old for --class, and took an ordinary backup instead",
-            hint="upgrade the manager, or omit --class",
-        )
-
-
 class RequestState(Enum):
     """The state of a request, according to the cluster's status."""
 

@@ -108,7 +108,7 @@ def build_result(outcome: ScrubOutcome, started: datetime, finished: datetime) -
         finished=finished,
         warnings=warnings,
     )
-    # `damaged=0` lets a manager distinguish an empty target from an older executor that reports no counts.
+    # `damaged=0` marks an empty target, whose scrub ends no earlier failure.
     damaged = outcome.recorded_damage if outcome.stored or result.exit_code else 0
     return replace(result, last_verified=outcome.last_verified, stored=outcome.stored, damaged=damaged)
 

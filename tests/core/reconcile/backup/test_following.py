@@ -8,7 +8,7 @@ from tests.core.reconcile.backup.world import MINUTE, SECOND, World, at
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import parse_key
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.run.request import RequestState, check_requested_class, track_request, trigger_for_class
+from bao_backup.core.run.request import RequestState, track_request, trigger_for_class
 
 BEFORE_UPGRADE = "pre-upgrade-1"
 
@@ -108,13 +108,6 @@ def test_a_requests_outcome_stays_readable_until_the_next_run_succeeds(reason, s
     assert author.look() is state
     end(world)
     assert author.look() is RequestState.LOST
-
-
-def test_an_ordinary_run_for_a_pre_upgrade_request_raises_manager_too_old() -> None:
-    """An old manager knows no classes, and retention would delete its backup like any other."""
-    check_requested_class(BEFORE_UPGRADE, Trigger.PRE_UPGRADE)
-    with pytest.raises(ConfigurationError, match="the manager is too old"):
-        check_requested_class(BEFORE_UPGRADE, Trigger.MANUAL)
 
 
 @pytest.mark.parametrize("name", ["", "pre-restore", "break-glass", "pre-upgrade-2"])

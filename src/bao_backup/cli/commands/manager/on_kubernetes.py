@@ -56,7 +56,6 @@ from bao_backup.core.run.request import (
     GATE_SUFFIX,
     RequestState,
     build_request,
-    check_requested_class,
     track_request,
 )
 from bao_backup.terminal.output import print_message
@@ -240,7 +239,6 @@ class _BackupRequest:
         waiting = status.waiting
         self._wait_reason = f"{waiting.reason}: {waiting.message}" if waiting else ""
         if run is not None and state is RequestState.SUCCEEDED:
-            check_requested_class(request, run.trigger)
             return printer.print_success(request, run.key)
         if state is RequestState.FAILED:
             reason = status.last_failure_reason
@@ -292,20 +290,11 @@ class _BackupRequest:
                 await self._annotate(
                     {GATE_ANNOTATION: None if run_finished else f"{self._request_id} {GATE_ENDED}"}
                 )
-                # Also withdraw the request, because managers of earlier releases do not support gates.
-                cluster = await find_cluster(self._api, self._cluster.namespace, self._cluster.name)
-                if cluster.trigger == self._request_id:
-                    await self._annotate(
-                        {cluster.trigger_key: None}, resourceVersion=cluster.resource_version
-                    )
 
-    async def _annotate(self, annotations: Json, **conditions: str) -> None:
-        """Patch the cluster's annotations. A value of None removes the annotation.
-
-        `conditions` are metadata fields that must still match, such as `resourceVersion`.
-        """
+    async def _annotate(self, annotations: Json) -> None:
+        """Patch the cluster's annotations. A value of None removes the annotation."""
         cluster = self._cluster
-        patch = {"metadata": {"annotations": annotations, **conditions}}
+        patch = {"metadata": {"annotations": annotations}}
         await self._api.patch(cluster.kind, cluster.namespace, cluster.name, patch)
 
 

@@ -30,7 +30,6 @@ from bao_backup.cli.selection.timeouts import Seconds
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.request import check_requested_class
 from bao_backup.terminal.output import output_option
 
 POLL_INTERVAL = 0.2
@@ -101,7 +100,6 @@ def trigger_command(
             return 0
         result = _wait_for_result(database, row.uid, request, timeout, printer)
     if result.succeeded:
-        check_requested_class(request, result.trigger)
         return printer.print_success(request, result.key)
     return printer.print_failure(request, result.reason, result.message, result.exit_code)
 
