@@ -5,15 +5,14 @@ from __future__ import annotations
 import functools
 import heapq
 import random
-import tarfile
 from collections.abc import Iterator
 from typing import IO, NamedTuple
 from urllib.parse import urlsplit
 
 from bao_backup.adapters.devserver.records import HEADER_SIZE, MOUNT, Barrier, BarrierError, open_records
 from bao_backup.adapters.devserver.state import VERSION, DevelopmentCluster
-from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.contents import Server
+from bao_backup.core.snapshot.entries import EntryReader
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.snapshot.writer import Record, build_archive
 
@@ -56,24 +55,24 @@ def parse_snapshot(cluster: DevelopmentCluster, file: IO[bytes], *, force: bool)
     Raises ArchiveError for an incomplete or invalid snapshot. Without `force`, raises ForeignSnapshotError
     for a snapshot that other keys sealed.
     """
-    reader = ArchiveReader()
+    records: dict[bytes, bytes] = {}
+    entries = EntryReader()
+
+    def keep_records(piece: bytes) -> None:
+        records.update((key, value) for key, value in entries.feed(piece) if _is_data_key(key))
+
+    reader = ArchiveReader(on_state=keep_records)
     while chunk := file.read(_READ_SIZE):
         reader.feed(chunk)
     contents = reader.finish()
-    file.seek(0)
-    with tarfile.open(fileobj=file, mode="r:gz") as archive:
-        try:
-            cluster.barrier.open(_open_member(archive, "SHA256SUMS.sealed").read())
-            is_foreign = False
-        except BarrierError as error:
-            if not force:
-                raise ForeignSnapshotError from error
-            is_foreign = True
-        records = {
-            key: value
-            for key, value in _read_records(_open_member(archive, "state.bin"))
-            if _is_data_key(key)
-        }
+    entries.finish()
+    try:
+        cluster.barrier.open(reader.sealed_sums)
+        is_foreign = False
+    except BarrierError as error:
+        if not force:
+            raise ForeignSnapshotError from error
+        is_foreign = True
     return ParsedSnapshot(records, contents.meta.index, is_foreign)
 
 
@@ -113,31 +112,3 @@ def _padding_records(barrier: Barrier, padding: int) -> Iterator[Record]:
         size = min(PAD_SIZE, padding - number * PAD_SIZE)
         start = number * 4099 % PAD_SIZE
         yield f"{MOUNT}/padding/{number:08}".encode(), header + block[start : start + size]
-
-
-def _open_member(archive: tarfile.TarFile, name: str) -> IO[bytes]:
-    member = archive.extractfile(name)
-    if member is None:
-        raise ArchiveError("restore a snapshot", f"{name} is not a regular file")
-    return member
-
-
-def _read_records(state: IO[bytes]) -> Iterator[Record]:
-    """Yield the key and value of each record. A record is a length, then fields of tag, length and bytes."""
-    while (size := _read_varint(state)) is not None:
-        end = state.tell() + size
-        fields = {b"\x0a": b"", b"\x12": b""}
-        while state.tell() < end:
-            tag = state.read(1)
-            fields[tag] = state.read(_read_varint(state) or 0)
-        yield fields[b"\x0a"], fields[b"\x12"]
-
-
-def _read_varint(file: IO[bytes]) -> int | None:
-    number = shift = 0
-    while byte := file.read(1):
-        number |= (byte[0] & 127) << shift
-        shift += 7
-        if byte[0] < 128:
-            return number
-    return None
