@@ -102,6 +102,18 @@ def tar_of(members: Iterable[tuple[str, bytes]]) -> bytes:
     return b"".join(b"".join(tar_member(name, body)) for name, body in members)
 
 
+def pax_record(keyword: str, value: str) -> bytes:
+    """Encode a line of a PAX header, which begins with its own length."""
+    rest = f" {keyword}={value}\n"
+    return f"{len(rest) + len(str(len(rest) + len(str(len(rest)))))}{rest}".encode()
+
+
+def with_checksum(block: bytes) -> bytes:
+    """Fill in a header block's checksum: the sum of its bytes, with the checksum field counted as spaces."""
+    total = sum(block[:148]) + sum(b" " * 8) + sum(block[156:])
+    return block[:148] + b"%06o\0 " % total + block[156:]
+
+
 def archive_of(members: Iterable[tuple[str, bytes]], end: bytes = END) -> bytes:
     """Return a gzipped tar of these members."""
     return gzip.compress(tar_of(members) + end, mtime=0)

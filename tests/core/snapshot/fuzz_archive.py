@@ -29,9 +29,9 @@ with atheris.instrument_imports(include=["bao_backup.core"]):
     from bao_backup.core.snapshot.reader import ArchiveReader
     from bao_backup.core.snapshot.tar import TarReader
 
-from tests.core.snapshot.archives import END, GENUINE, MOUNT, archive_of, parts, state_of, tar_of
+from tests.core.snapshot.archives import END, GENUINE, MOUNT, archive_of, parts, pax_record, state_of, tar_of
 
-from bao_backup.core.snapshot.writer import build_archive, pax_record
+from bao_backup.core.snapshot.writer import build_archive
 
 MAX_INPUT = 64 << 10
 HANG_SECONDS = 60

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import gzip
 import re
+import tarfile
 
 import pytest
-from tests.core.snapshot.archives import END, parts, prove, refusal, tar_of
+from tests.core.snapshot.archives import END, parts, pax_record, prove, refusal, tar_of, with_checksum
 
 from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedError
 from bao_backup.core.snapshot.inventory import InventoryReader
@@ -15,11 +16,8 @@ from bao_backup.core.snapshot.tar import TarReader
 from bao_backup.core.snapshot.writer import (
     BLOCK_SIZE,
     build_meta,
-    pax_record,
     tar_header,
     tar_member,
-    ustar_block,
-    with_checksum,
 )
 
 RIGHT = parts()
@@ -44,10 +42,11 @@ def patched(offset: int, new: bytes, *, checksum: bool = True) -> bytes:
 def pax(*records: bytes, size: int = 0) -> bytes:
     """Return a PAX header with these records, followed by meta.json with `size` in its own header."""
     body = b"".join(records)
-    header = ustar_block("PaxHeaders.0/meta.json", len(body), 0, mode=0, kind=b"x")
+    header = tarfile.TarInfo("PaxHeaders.0/meta.json")
+    header.size, header.type = len(body), tarfile.XHDTYPE
     meta = RIGHT["meta.json"]
-    member = ustar_block("meta.json", size, 0, mode=0, kind=b"0") + meta + bytes(-len(meta) % BLOCK_SIZE)
-    return header + body + bytes(-len(body) % BLOCK_SIZE) + member
+    member = tar_header("meta.json", size) + meta + bytes(-len(meta) % BLOCK_SIZE)
+    return header.tobuf() + body + bytes(-len(body) % BLOCK_SIZE) + member
 
 
 def rest_after(member: str) -> bytes:
@@ -56,6 +55,7 @@ def rest_after(member: str) -> bytes:
     return tar_of((name, RIGHT[name]) for name in names[names.index(member) + 1 :]) + END
 
 
+INVALID_NUMBER = "the tar header before the first member has .*an invalid number"
 WRONG: dict[str, tuple[bytes, str]] = {
     "a wrong checksum": (
         patched(100, b"0000777", checksum=False),
@@ -63,20 +63,24 @@ WRONG: dict[str, tuple[bytes, str]] = {
     ),
     "a checksum that is no number": (
         patched(148, b"what? \0 ", checksum=False),
-        "the tar header .* a wrong checksum",
+        "the tar header .* a wrong checksum or an invalid number",
     ),
     "no magic": (patched(257, bytes(8)), "the tar header before the first member is not in ustar format"),
-    "a size that is no number": (
-        patched(124, b"99999999999"),
-        "a tar header has an invalid size",
-    ),
-    "a negative binary size": (
-        patched(124, b"\xff" * 12),
-        "a tar header has an invalid size",
-    ),
-    "an endless binary size": (
-        patched(124, b"\x80\0\0\0" + b"\xff" * 8),
-        "a tar header has an invalid size",
+    "a size that is no number": (patched(124, b"99999999999"), INVALID_NUMBER),
+    "a negative binary size": (patched(124, b"\xff" * 12), INVALID_NUMBER),
+    "an endless binary size": (patched(124, b"\x80\0\0\0" + b"\xff" * 8), INVALID_NUMBER),
+    "a size with a sign": (patched(124, b"+"), INVALID_NUMBER),
+    "a size with an underscore": (patched(125, b"_"), INVALID_NUMBER),
+    "a size with Python's prefix": (patched(124, b"0o"), INVALID_NUMBER),
+    "a size after a zero byte": (patched(124, b"\0"), INVALID_NUMBER),
+    "a mode with a tab": (patched(100, b"\t"), INVALID_NUMBER),
+    "an owner that is no number": (patched(108, b"x"), INVALID_NUMBER),
+    "a negative group": (patched(116, b"-"), INVALID_NUMBER),
+    "an endless binary time": (patched(136, b"\x80\x01"), INVALID_NUMBER),
+    "a device with a sign": (patched(329, b"+1"), INVALID_NUMBER),
+    "a binary checksum": (
+        patched(148, b"\x80" + int(TAR[148:154], 8).to_bytes(7), checksum=False),
+        INVALID_NUMBER,
     ),
     "a name with a prefix": (patched(345, b"folder"), "a tar header has bytes where zeros belong"),
     "something behind a name": (patched(20, b"x"), "a tar header has bytes where zeros belong"),
@@ -177,8 +181,15 @@ def test_a_malformed_or_unsupported_tar_is_refused_with_the_reason(name: str) ->
         with_tar(pax(pax_record("mtime", "1795374105.5"), size=META_SIZE) + rest_after("meta.json")),
         patched(124, b"\x80" + META_SIZE.to_bytes(11, "big")),
         patched(257, b"ustar  \0"),
+        patched(108, b"\x80" + (1 << 31).to_bytes(7)),
     ],
-    ids=["a size in a PAX header", "a time in a PAX header", "a binary size", "GNU's magic"],
+    ids=[
+        "a size in a PAX header",
+        "a time in a PAX header",
+        "a binary size",
+        "GNU's magic",
+        "a binary owner",
+    ],
 )
 def test_a_tar_with_pax_headers_binary_sizes_or_gnu_magic_reads_like_a_plain_one(data: bytes) -> None:
     """The digests of the members are compared."""
@@ -204,22 +215,43 @@ class RecordingMembers:
 
 @pytest.mark.parametrize("size", [8**11 - 1, 8**11, 9 << 30, 1 << 43])
 def test_the_size_of_a_member_of_about_8_gib_or_more_is_read_from_its_header(size: int) -> None:
-    """The header is written as Go writes it, with a PAX size from 8 GiB upwards."""
+    """The header has a PAX size from 8 GiB upwards."""
     members = RecordingMembers()
     TarReader(members).feed(tar_header("state.bin", size))
     assert members.begun == [("state.bin", size)]
 
 
-def test_the_header_written_for_a_9_gib_member_matches_gos_archive_tar() -> None:
+@pytest.mark.parametrize("size", [8**11, 9 << 30, (1 << 63) - 1])
+def test_a_binary_size_of_8_gib_or_more_is_read(size: int) -> None:
+    header = tarfile.TarInfo("state.bin")
+    header.size = size
+    members = RecordingMembers()
+    TarReader(members).feed(header.tobuf(tarfile.GNU_FORMAT))
+    assert members.begun == [("state.bin", size)]
+
+
+def test_the_header_that_go_writes_for_a_9_gib_member_is_read() -> None:
     """Go 1.26 writes a PAX header with one record, followed by a header with size 0."""
-    header = tar_header("state.bin", 9 << 30, 1795374105)
-    assert len(header) == 3 * BLOCK_SIZE
-    assert header[:22] == b"PaxHeaders.0/state.bin"
-    assert header[
-        100:163
-    ] == b"0000000\x000000000\x000000000\x0000000000023\x0000000000000\x00012026\x00 x" + bytes(6)
-    assert header[BLOCK_SIZE : BLOCK_SIZE + 19] == b"19 size=9663676416\n"
-    assert header[1024 + 124 : 1024 + 156] == b"00000000000\x0015300636031\x00011031\x00 "
+
+    def block(name: bytes, numbers: bytes, device: bytes) -> bytes:
+        fields = name.ljust(100, b"\0") + numbers.ljust(157, b"\0") + b"ustar\x0000".ljust(72, b"\0") + device
+        return fields.ljust(BLOCK_SIZE, b"\0")
+
+    zero = b"0000000\0"
+    members = RecordingMembers()
+    reader = TarReader(members)
+    reader.feed(block(b"PaxHeaders.0/state.bin", zero * 3 + b"00000000023\x0000000000000\x00012026\0 x", b""))
+    reader.feed(b"19 size=9663676416\n".ljust(BLOCK_SIZE, b"\0"))
+    numbers = b"0000600\0" + zero * 2 + b"00000000000\x0015300636031\x00011031\0 0"
+    reader.feed(block(b"state.bin", numbers, zero * 2))
+    assert (members.begun, reader.mtime) == ([("state.bin", 9 << 30)], 1795374105)
+
+
+@pytest.mark.parametrize("mtime", [bytes(12), b"\xff" * 12, b"\x80" + (1 << 62).to_bytes(11)])
+def test_a_missing_negative_or_endless_time_counts_as_none(mtime: bytes) -> None:
+    reader = TarReader(RecordingMembers())
+    reader.feed(with_checksum(TAR[:136] + mtime + TAR[148:BLOCK_SIZE]))
+    assert reader.mtime is None
 
 
 def test_a_tar_header_size_that_contradicts_meta_json_is_refused_before_the_body() -> None:

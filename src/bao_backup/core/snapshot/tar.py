@@ -7,6 +7,8 @@ sparse files are refused, since a snapshot has none.
 
 from __future__ import annotations
 
+import re
+import tarfile
 from collections.abc import Callable
 from typing import Protocol
 
@@ -22,6 +24,25 @@ MAX_TRAILER_BYTES = 1 << 20
 SIZE_LIMIT = 1 << 63
 #: PAX keywords that change neither a member's name nor its content.
 IGNORED_PAX_KEYWORDS = frozenset({"mtime", "atime", "ctime", "uid", "gid", "uname", "gname"})
+#: The numbers that Go and `tarfile` read alike. `tarfile` also takes "-1", "1_0", "0o7" and a binary
+#: checksum, which a server refuses, and it reads digits after a leading zero byte as 0.
+_OCTAL = re.compile(rb" *([0-7]+(\0.*)?)?[ \0]*", re.DOTALL)
+#: A binary number has 8 or 12 bytes, and must fit into 64 bits.
+_OCTAL_OR_BINARY = re.compile(
+    _OCTAL.pattern + rb"|(\x80\0{3}[\0-\x7f]|\xff{4}[\x80-\xff]).{7}|[\x80\xff].{7}", re.DOTALL
+)
+_NUMBER_FIELDS = (
+    (_OCTAL_OR_BINARY, 100, 108),  # mode
+    (_OCTAL_OR_BINARY, 108, 116),  # uid
+    (_OCTAL_OR_BINARY, 116, 124),  # gid
+    (_OCTAL_OR_BINARY, 124, 136),  # size
+    (_OCTAL_OR_BINARY, 136, 148),  # mtime
+    (_OCTAL, 148, 156),  # checksum
+    (_OCTAL_OR_BINARY, 329, 337),  # devmajor
+    (_OCTAL_OR_BINARY, 337, 345),  # devminor
+)
+#: The times that a header can hold in octal. A binary one may be beyond any calendar.
+_VALID_MTIMES = range(1, 8**12)
 
 
 class MemberHandler(Protocol):
@@ -104,21 +125,21 @@ class TarReader:
         self._state = self._read_trailer
 
     def _begin_member(self, block: bytes) -> None:
-        check_header(block, self.location)
-        kind = block[156:157]
-        size = read_size(block[124:136])
-        name = read_name(block)
-        if kind == b"x":
+        header = read_header(block, self.location)
+        name, size = header.name, header.size
+        if any(block[:100].partition(b"\0")[2] + block[345:]):  # no member needs the prefix field
+            raise ArchiveError(READING_ARCHIVE, "a tar header has bytes where zeros belong")
+        if header.type == tarfile.XHDTYPE:
             self._begin_pax(size)
             return
-        if kind not in {b"0", b"\0"}:
-            raise ArchiveError(READING_ARCHIVE, f"{name!r} is not a regular file (type {kind!r})")
+        if header.type not in {tarfile.REGTYPE, tarfile.AREGTYPE}:
+            raise ArchiveError(READING_ARCHIVE, f"{name!r} is not a regular file (type {header.type!r})")
         if self._pax_size is not None:
             size = self._pax_size
         self._pax_size = None
         self._after_pax = False
         self._name = name
-        self.mtime = read_octal(block[136:148]) or None
+        self.mtime = int(header.mtime) if header.mtime in _VALID_MTIMES else None
         self._members.begin(name, size)
         self.location = f"inside {name}"
         self._remaining = size
@@ -190,35 +211,24 @@ class TarReader:
         return position + len(piece)
 
 
-def check_header(block: bytes, location: str) -> None:
-    """Raise ArchiveError for a header with a wrong checksum or format."""
-    checksum = read_octal(block[148:156])
-    if checksum != sum(block) - sum(block[148:156]) + 8 * ord(" "):
-        raise ArchiveError(READING_ARCHIVE, f"the tar header {location} has a wrong checksum")
+def read_header(block: bytes, location: str) -> tarfile.TarInfo:
+    """Parse a header block. Raises ArchiveError if it is invalid, or if a server would refuse it."""
+    try:
+        header = tarfile.TarInfo.frombuf(block, "ascii", "backslashreplace")
+    except tarfile.HeaderError as error:
+        why = f"the tar header {location} has a wrong checksum or an invalid number"
+        raise ArchiveError(READING_ARCHIVE, why, details=str(error)) from error
     if block[257:265] not in {b"ustar\x0000", b"ustar  \x00"}:
         raise ArchiveError(READING_ARCHIVE, f"the tar header {location} is not in ustar format")
-
-
-def read_name(block: bytes) -> str:
-    """Return the member's name. The header's prefix field must be empty, as no member needs it."""
-    name, _, rest = block[:100].partition(b"\0")
-    if any(rest) or any(block[345:]):
-        raise ArchiveError(READING_ARCHIVE, "a tar header has bytes where zeros belong")
-    return name.decode("ascii", "backslashreplace")
+    if header.size < 0 or not all(form.fullmatch(block, start, end) for form, start, end in _NUMBER_FIELDS):
+        raise ArchiveError(READING_ARCHIVE, f"the tar header {location} has an invalid number")
+    return header
 
 
 def read_octal(field: bytes) -> int | None:
     """Parse an octal number that ends with spaces or zero bytes. None if it is invalid."""
     digits = field.strip(b" \0")
     return int(digits, 8) if digits and not digits.strip(b"01234567") else None
-
-
-def read_size(field: bytes) -> int:
-    """Parse a member's size: octal, or GNU's big-endian binary with the highest bit set."""
-    size = int.from_bytes(field, "big") - (0x80 << 88) if field[0] & 0x80 else read_octal(field)
-    if size is None or size >= SIZE_LIMIT:
-        raise ArchiveError(READING_ARCHIVE, "a tar header has an invalid size")
-    return size
 
 
 def read_pax_size(body: bytes) -> int | None:

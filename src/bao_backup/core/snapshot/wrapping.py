@@ -13,7 +13,7 @@ from bao_backup.core import shell
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.members import MEMBERS, STATE
 from bao_backup.core.snapshot.reader import GZIP_MAGIC, GZIP_WBITS
-from bao_backup.core.snapshot.tar import BLOCK_SIZE, ZERO_BLOCK, check_header, read_size
+from bao_backup.core.snapshot.tar import BLOCK_SIZE, ZERO_BLOCK, read_header
 
 #: How many bytes of a file, and of each layer inside it, are inspected.
 HEAD_SIZE = 1 << 20
@@ -177,10 +177,9 @@ def _tar_members(data: bytes) -> Iterator[Member]:
     long_name = b""
     with suppress(ArchiveError):
         while len(header := data[start : start + BLOCK_SIZE]) == BLOCK_SIZE:
-            check_header(header, "")
+            member = read_header(header, "")
+            size, kind = member.size, member.type
             start += BLOCK_SIZE
-            size = read_size(header[124:136])
-            kind = header[156:157]
             body = data[start : start + size]
             start += size + -size % BLOCK_SIZE
             if kind == b"L":  # GNU: the name of the next member

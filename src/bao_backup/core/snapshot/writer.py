@@ -8,6 +8,7 @@ message {1: key, 2: value}.
 from __future__ import annotations
 
 import hashlib
+import tarfile
 import zlib
 from collections.abc import Callable, Iterable, Iterator
 
@@ -20,7 +21,6 @@ Record = tuple[bytes, bytes]
 Records = Iterable[Record] | Callable[[], Iterator[Record]]
 
 BLOCK_SIZE = 512
-OCTAL_LIMIT = 8**11
 SUFFRAGES = ("Voter", "Nonvoter", "Staging")
 WRITE_SIZE = 1 << 20
 
@@ -141,46 +141,12 @@ def tar_member(name: str, body: bytes, mtime: int = 0) -> Iterator[bytes]:
 
 
 def tar_header(name: str, size: int, mtime: int = 0) -> bytes:
-    """Build a header as Go's archive/tar does: one USTAR block, preceded by a PAX header from 8 GiB on."""
-    if size < OCTAL_LIMIT:
-        return ustar_block(name, size, mtime, mode=0o600, kind=b"0")
-    body = pax_record("size", str(size))
-    pax = ustar_block(f"PaxHeaders.0/{name}", len(body), 0, mode=0, kind=b"x")
-    padding = bytes(-len(body) % BLOCK_SIZE)
-    return pax + body + padding + ustar_block(name, 0, mtime, mode=0o600, kind=b"0")
-
-
-def pax_record(keyword: str, value: str) -> bytes:
-    """Encode a line of a PAX header, which begins with its own length."""
-    rest = f" {keyword}={value}\n"
-    length = len(rest) + 1
-    while length != len(f"{length}{rest}"):
-        length = len(f"{length}{rest}")
-    return f"{length}{rest}".encode()
-
-
-def ustar_block(name: str, size: int, mtime: int, *, mode: int, kind: bytes) -> bytes:
-    """Build one POSIX 1003.1-1988 header block, with its checksum."""
-    block = b"".join(
-        (
-            name.encode().ljust(100, b"\0"),
-            b"%07o\0" % mode,
-            b"%07o\0" % 0 * 2,
-            b"%011o\0" % size,
-            b"%011o\0" % mtime,
-            b" " * 8,
-            kind.ljust(101, b"\0"),
-            b"ustar\x0000".ljust(72, b"\0"),
-            bytes(16) if kind == b"x" else b"%07o\0" % 0 * 2,  # Go leaves out a PAX header's device
-        )
-    ).ljust(BLOCK_SIZE, b"\0")
-    return with_checksum(block)
-
-
-def with_checksum(block: bytes) -> bytes:
-    """Fill in a header block's checksum: the sum of its bytes, with the checksum field counted as spaces."""
-    total = sum(block[:148]) + sum(b" " * 8) + sum(block[156:])
-    return block[:148] + b"%06o\0 " % total + block[156:]
+    """Build a header in the form that servers use: a USTAR block, after a PAX header from 8 GiB on."""
+    member = tarfile.TarInfo(name)
+    member.size = size
+    member.mtime = mtime
+    member.mode = 0o600
+    return member.tobuf(tarfile.PAX_FORMAT)
 
 
 def coalesce(pieces: Iterable[bytes]) -> Iterator[bytes]:
