@@ -6,6 +6,7 @@ Also parses and validates the addresses of key services, such as the URL of a tr
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import cache
 from urllib.parse import urlsplit
 
 from bao_backup.core.barrier.aes_gcm import AesGcm
@@ -64,6 +65,18 @@ class AnySealKey:
         """Return the plaintext from the first key that decrypts one of the blobs, or None."""
         results = (decrypt(blobs) for decrypt in self._keys)
         return next((plaintext for plaintext in results if plaintext is not None), None)
+
+
+class CachedSealKey:
+    """A `SealKey` that asks another only once for the same blobs: backups share them until a rekey."""
+
+    def __init__(self, decrypt: Callable[[Sequence[SealBlob]], bytes | None]) -> None:
+        """Wrap a key, given as its `decrypt` method. A failure is not remembered."""
+        self._decrypt = cache(decrypt)
+
+    def decrypt(self, blobs: Sequence[SealBlob]) -> bytes | None:
+        """Return what the wrapped key returned for these blobs."""
+        return self._decrypt(tuple(blobs))
 
 
 class TransitKey(Value, frozen=True, kw_only=True):

@@ -15,6 +15,7 @@ from bao_backup.core.barrier.aes_gcm import AesGcm
 from bao_backup.core.barrier.key_encoding import parse_static_key
 from bao_backup.core.barrier.seal_key import (
     AnySealKey,
+    CachedSealKey,
     EnvelopeSealKey,
     LocalSealKey,
     parse_transit_url,
@@ -183,7 +184,7 @@ class KeySource:
     def _load_auto_seal_keys(self, aes: AesGcm, seal_type: str) -> list[SealKey]:
         """Load the KMS, static or transit keys. Raises KeysUnusableError if the seal is of another type."""
         if self.kms:
-            return [self._load_kms_key(seal_type, key, aes) for key in self.kms]
+            return [CachedSealKey(self._load_kms_key(seal_type, key, aes).decrypt) for key in self.kms]
         if self.static_key:
             _require_seal_type(seal_type, "static", "--static-key")
             static_keys = (
@@ -192,7 +193,7 @@ class KeySource:
             )
             return [LocalSealKey([key], aes) for key in static_keys]
         _require_seal_type(seal_type, "transit", "--transit")
-        return [self._load_transit_key(url) for url in self.transit]
+        return [CachedSealKey(self._load_transit_key(url).decrypt) for url in self.transit]
 
     def _load_transit_key(self, url: str) -> SealKey:
         from bao_backup.adapters.openbao.transit import TransitSealKey
