@@ -36,15 +36,19 @@ class RecordStream:
     def __init__(self, source: SnapshotSource, *, with_inventory: bool = False) -> None:
         """Prepare the pass. `with_inventory` fills `contents.inventory`, which takes a fifth of the time."""
         self._source = source
-        self._reader = EntryReader()
-        self._batch: list[Entry] = []
-        self._archive = ArchiveReader(on_state=self._on_state, with_inventory=with_inventory)
+        self._reader = reader = EntryReader()
+        self._batch = batch = list[Entry]()
+        # The callback does not refer to `self`, so that the buffers are freed with the stream.
+        self._archive = ArchiveReader(
+            on_state=lambda piece: batch.extend(reader.feed(piece)), with_inventory=with_inventory
+        )
 
     def __iter__(self) -> Iterator[list[Entry]]:
         """Yield the batches, in the order of storage paths."""
         # In small pieces: data may expand by a factor of a thousand.
         for _ in read_chunks(self._source, self._archive, max_chunk_bytes=SMALL_STEP_BYTES):
-            batch, self._batch = self._batch, []
+            batch = self._batch.copy()
+            self._batch.clear()
             yield batch
         try:
             self._reader.finish()
@@ -65,9 +69,6 @@ class RecordStream:
     def sealed_sums(self) -> bytes:
         """`SHA256SUMS.sealed`, which the seal's key decrypts. Only available after the last batch."""
         return self._archive.sealed_sums
-
-    def _on_state(self, piece: bytes) -> None:
-        self._batch += self._reader.feed(piece)
 
 
 def read_until(source: SnapshotSource, end: bytes) -> Iterator[Entry]:

@@ -220,7 +220,7 @@ class _Pipe:
         try:
             work(self)
         except BaseException as error:  # noqa: BLE001 - raised in the consuming thread
-            self.outputs.put(error)
+            self.outputs.put(error.with_traceback(None))  # which would keep this pipe and its chunk alive
         else:
             self._emit_output(needs_input=False)
 
