@@ -2,45 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from dataclasses import dataclass, field, replace
-from typing import NamedTuple, TypeVar
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 
 from bao_backup.core.attestations.opened import KeyCheck, describe_keys
-from bao_backup.core.attestations.statement import PublicKey
+from bao_backup.core.barrier.aes_gcm import AesGcm
 from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.mounts import POLICIES, MountCollector
-from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import BREAK_GLASS_KIND, display_id
 from bao_backup.core.catalog.unsigned import unsigned_keys
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.keys import (
-    ExtraMissingError,
-    KeysRefusedError,
-    KeysUnusableError,
-    SecretNotInBackupError,
-)
-from bao_backup.core.errors.storage import StorageError
-from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.errors.keys import KeysRefusedError, KeysUnusableError, SecretNotInBackupError
 from bao_backup.core.formatting import format_count
 from bao_backup.core.secrets.api_paths import has_named_items
-from bao_backup.core.secrets.changes import BackupTimes, SecretChange, UnopenedBackup
+from bao_backup.core.secrets.changes import SecretChange, UnopenedBackup
 from bao_backup.core.secrets.gaps import namespace_keys_hint
-from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.attestations.signatures import verify_receipt_signature
-from bao_backup.flows.barrier.unseal import Unsealed
-from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.secrets.get import find_mount, is_below
-from bao_backup.flows.secrets.path_tracker import PathTracker
+from bao_backup.flows.secrets.path_tracker import PathContents, PathTracker
+from bao_backup.flows.secrets.series import SeriesBackup, SeriesReader
 from bao_backup.flows.secrets.timeline import Timeline
-from bao_backup.flows.storage.read import Readable, read_receipt
-from bao_backup.flows.targets.failover import FailoverCopies, read_with_failover
-from bao_backup.flows.verify.source import DamageRecorder, SnapshotSource, open_source
+from bao_backup.flows.verify.source import SnapshotSource
 
-T = TypeVar("T")
-
+#: How many of the newest backups are tried one by one, to get the keys before the long part begins.
+_FIRST_TRIES = 8
 _OLD_KEYS_HINT = "to pass both the old and the current keys of one kind of seal, repeat the key option"
 
 
@@ -62,218 +48,143 @@ class History:
     engines: tuple[str, ...] = ()
 
 
-class _Opened(NamedTuple):
-    source: SnapshotSource
-    keyrings: Keyrings
-
-
-@dataclass
-class _Backup:
-    """One backup of the history. It is either open, or has an error."""
-
-    stored: StoredBackup
-    times: BackupTimes
-    #: Its Raft index, if its receipt is known. It orders backups of the same second.
-    raft_index: int = 0
-    #: Whether it needs a signature, and is not expected to have one.
-    unsigned: bool = False
-    opened: _Opened | None = None
-    error: BaoBackupError | None = None
-
-
-@dataclass(frozen=True)
 class HistoryFlow:
-    """Builds the history of a path from the backups in a cluster's stores."""
+    """Builds the history of a path from a cluster's backups.
 
-    store: Readable
-    recorder: DamageRecorder
-    #: If not empty, only backups signed by one of these keys are opened.
-    trusted: Sequence[PublicKey]
-    unseal: Callable[[SnapshotSource], Unsealed]
-    context: RunContext
-    #: Called for each backup that unexpectedly is not opened, even if the search ends with an error.
-    warn: Callable[[str], None]
-    #: With several targets: backup key -> its copies, which are read instead of `store`.
-    copies: Mapping[str, FailoverCopies] = field(default_factory=dict)
+    Args:
+        reader: opens the backups.
+        backups: at least one, newest first.
+        warn: called for each backup that unexpectedly is not opened, even if the search ends with an error.
+    """
 
-    def find(self, backups: Sequence[StoredBackup], path: str, *, values: bool = False) -> History:
+    def __init__(
+        self, reader: SeriesReader, backups: Sequence[SeriesBackup], warn: Callable[[str], None]
+    ) -> None:
+        self._reader = reader
+        self._context = reader.context
+        self._newest_first = backups
+        self._warn = warn
+        #: The keys of the backups that need a signature, and are not expected to have one.
+        self._unsigned = unsigned_keys([each.stored for each in backups]) if reader.trusted else frozenset()
+
+    def find(self, path: str, *, values: bool = False) -> History:
         """Return the history of `path`, which includes its namespace.
 
-        `backups` must not be empty, and is ordered newest first. Raises SecretNotInBackupError if no opened
-        backup has the path, and the newest backup's error if none can be opened.
+        Raises SecretNotInBackupError if no opened backup has the path, and the newest backup's error if none
+        can be opened.
         """
-        oldest_first = self._open_all(backups)
+        self._check_all()
+        oldest_first = list(reversed(self._newest_first))
+        oldest_first.sort(key=lambda backup: (backup.times.latest, backup.raft_index))
         tracker = PathTracker(path)
-        newest = next((backup for backup in reversed(oldest_first) if backup.opened), None)
-        if newest is not None:
-            # Start from the newest mounts, so that a moved engine needs no second round.
-            with _record_error(newest):
-                self._read(newest, tracker.track_root_mounts)
-            self._warn_if_failed(newest)
+        # Start from the newest mounts, so that a moved engine needs no second round.
+        is_any_open = self._open_first(reversed(oldest_first), tracker.track_root_mounts)
+        errors = [backup.error for backup in self._newest_first if backup.error is not None]
+        if not is_any_open and len({error.why for error in errors}) == 1:
+            raise errors[0]  # such as wrong keys: report that only once
+        for backup in oldest_first:
+            self._explain_failure(backup, is_any_open=is_any_open)
         while True:
             tracker.restart()
             history = self._build_history(oldest_first, tracker, path, values=values)
             if history is not None:
                 return history
-            self.context.reporter.report("an engine was moved to this path: starting over to follow it")
+            self._context.reporter.report("an engine was moved to this path: starting over to follow it")
 
-    def _open_all(self, backups: Sequence[StoredBackup]) -> list[_Backup]:
-        """Try to open all backups, and return them oldest first.
+    def _check_all(self) -> None:
+        """Date and check all backups.
 
         The newest is opened first, so that the user is prompted immediately, and for the current keys.
         """
-        unsigned = unsigned_keys(backups) if self.trusted else frozenset()
-        entries = [
-            _Backup(stored, BackupTimes.from_backup(stored, None), unsigned=stored.key in unsigned)
-            for stored in backups
-        ]
-        checks: set[KeyCheck] = set()
-        self.context.reporter.report(f"opening {format_count(len(entries), 'backup')}")
-        for backup in sorted(entries, key=lambda backup: backup.stored.kind == BREAK_GLASS_KIND):
-            self.context.cancellation.raise_if_cancelled()
-            with _record_error(backup):
-                checks.update(self._open(backup))
-        errors = [backup.error for backup in entries if backup.error is not None]
-        if len(errors) == len(entries) and len({error.why for error in errors}) == 1:
-            raise errors[0]  # such as wrong keys: report that only once
-        entries.reverse()
-        entries.sort(key=lambda backup: (backup.times.latest, backup.raft_index))
-        for backup in entries:
-            error = backup.error
-            if len(errors) < len(entries) and isinstance(error, KeysRefusedError | KeysUnusableError):
-                why = f"the backup needs different keys ({error.why})"
-                backup.error = type(error)(error.doing, why, hint=f"{error.hint}; {_OLD_KEYS_HINT}")
-            self._warn_if_failed(backup)
-        for warning in _wrong_key_warnings(checks):
-            self.warn(warning)
-        return entries
+        self._context.reporter.report(f"opening {format_count(len(self._newest_first), 'backup')}")
+        unchecked = deque(sorted(self._newest_first, key=lambda each: each.stored.kind == BREAK_GLASS_KIND))
+        for _ in range(min(_FIRST_TRIES, len(unchecked))):
+            newest = [unchecked.popleft()]
+            self._reader.check(newest)
+            if self._open_first(newest, lambda _source, _keyrings: None):
+                break
+        self._reader.check(unchecked)
 
-    def _open(self, backup: _Backup) -> tuple[KeyCheck, ...]:
-        """Open one backup, trying each of its copies. Return the results of checking the keys."""
-        copies = self.copies.get(backup.stored.key)
-        return read_with_failover([copies] if copies else [], lambda: self._unseal(backup))
-
-    def _read(self, backup: _Backup, read: Callable[[SnapshotSource, Keyrings], T]) -> T:
-        """Call `read` on an open backup, and return its result.
-
-        If reading fails and another target has a copy of the backup, unseal that copy and try again.
-        """
-        copies = self.copies.get(backup.stored.key)
-        opened_copy = copies.current if copies else None
-
-        def attempt() -> T:
-            if copies and copies.current is not opened_copy:
-                self._unseal(backup)
-            assert backup.opened is not None  # noqa: S101 - callers pass only open backups
-            return read(*backup.opened)
-
-        return read_with_failover([copies] if copies else [], attempt)
-
-    def _unseal(self, backup: _Backup) -> tuple[KeyCheck, ...]:
-        """Unseal the current copy of a backup, and set `backup.opened`. Return the key checks."""
-        if copies := self.copies.get(backup.stored.key):
-            source = copies.open(
-                lambda copy: self._open_source(backup, copy.backup, copy.target.store, copy.target.recorder)
-            )
-        else:
-            source = self._open_source(backup, backup.stored, self.store, self.recorder)
-        unsealed = self.unseal(source)
-        backup.opened = _Opened(source, unsealed.keyrings)
-        return unsealed.key_checks
-
-    def _open_source(
-        self, backup: _Backup, copy: StoredBackup, store: Readable, recorder: DamageRecorder
-    ) -> SnapshotSource:
-        """Open one copy of a backup, and set the backup's times and Raft index from its receipt.
-
-        Raises an error if the copy is marked as damaged, or is missing a required signature.
-        """
-        key = copy.key
-        # Read the receipt first: it dates the backup even if the snapshot is lost.
-        listed = Stored(key=key, size=copy.size, modified=copy.modified)
-        source = open_source(store, listed, self.context, recorder)
-        backup.times = BackupTimes.from_backup(backup.stored, source.receipt)
-        backup.raft_index = source.receipt.snapshot.index if source.receipt else 0
-        source = replace(source, stored=store.head(key))
-        if copy.damaged:
-            hint = "verify it again with bao-backup verify; secrets get may still read individual secrets"
-            raise VerificationError(f"read {source.name}", "the backup is recorded as damaged", hint=hint)
-        if self.trusted:
-            verify_receipt_signature(store, source.receipt or read_receipt(store, key), self.trusted)
-        return source
+    def _open_first(
+        self, backups: Iterable[SeriesBackup], work: Callable[[SnapshotSource, Keyrings], None]
+    ) -> bool:
+        """Call `work` on the first backup that opens, and return whether there is one."""
+        tried = self._reader.read(_usable(backups), lambda _backup, source, keyrings: work(source, keyrings))
+        return any(backup.error is None for backup, _ in tried)
 
     def _build_history(
-        self, backups: list[_Backup], tracker: PathTracker, path: str, *, values: bool
+        self, backups: list[SeriesBackup], tracker: PathTracker, path: str, *, values: bool
     ) -> History | None:
-        """Read the open backups, oldest first, and return the history.
+        """Read the backups, oldest first, and return the history.
 
         Return None if the tracker discovers an engine that it skipped earlier. The caller must start over.
         """
         timeline: Timeline | None = None
         newest_mounts = MountCollector()
-        skipped = 0  # backups since the last readable one
+        numbers = {backup.stored.key: number for number, backup in enumerate(backups, 1)}
+        last_read = 0
         warnings: set[str] = set()
         engines: set[str] = set()
 
-        for number, backup in enumerate(backups, 1):
-            contents = None
-            if backup.opened is not None:
-                name = display_id(backup.stored.key)
-                self.context.reporter.report(f"reading backup {number} of {len(backups)}: {name}")
-                if timeline is None:
-                    timeline = Timeline(backup.opened.keyrings.aes, self.context.cancellation, values=values)
-                with _record_error(backup):
-                    contents = self._read(backup, tracker.read)
-                self._warn_if_failed(backup)
+        def read(
+            backup: SeriesBackup, source: SnapshotSource, keyrings: Keyrings
+        ) -> tuple[AesGcm, PathContents]:
+            key = backup.stored.key
+            self._context.reporter.report(
+                f"reading backup {numbers[key]} of {len(backups)}: {display_id(key)}"
+            )
+            return keyrings.aes, tracker.read(source, keyrings)
+
+        for backup, result in self._reader.read(_usable(backups), read):
+            self._explain_failure(backup, is_any_open=True)
             if tracker.needs_restart:
                 return None
-            if contents is None or timeline is None:
-                skipped += 1
+            if result is None:
                 continue
-            timeline.add(backup.stored.key, backup.times, contents, skipped)
-            skipped = 0
+            aes, contents = result
+            key = backup.stored.key
+            timeline = timeline or Timeline(aes, self._context.cancellation, values=values)
+            timeline.add(key, backup.times, contents, not_opened=numbers[key] - last_read - 1)
+            last_read = numbers[key]
             newest_mounts = contents.mounts
             engines.update(mount.full_path for mount in contents.engines.values())
             warnings.update(_skipped_warnings(newest_mounts, contents.closed, path))
 
+        for warning in _wrong_key_warnings(self._reader.key_checks):
+            self._warn(warning)
         errors = [backup.error for backup in backups if backup.error is not None]
-        opened_keys = tuple(backup.stored.key for backup in backups if backup.error is None)
-        if timeline is None or not opened_keys:
+        if timeline is None:
             raise errors[-1]
 
+        opened_keys = tuple(backup.stored.key for backup in _usable(backups))
         changes = timeline.finish()
         if not changes:
             for warning in sorted(warnings):
-                self.warn(warning)
+                self._warn(warning)
             raise _not_found_error(path, newest_mounts, len(opened_keys), len(errors))
 
         not_opened = tuple(
             _as_unopened(backup, backup.error) for backup in backups if backup.error is not None
         )
-        unsigned = frozenset(backup.stored.key for backup in backups if backup.unsigned)
         return History(
-            opened_keys, not_opened, changes, tuple(sorted(warnings)), unsigned, tuple(sorted(engines))
+            opened_keys, not_opened, changes, tuple(sorted(warnings)), self._unsigned, tuple(sorted(engines))
         )
 
-    def _warn_if_failed(self, backup: _Backup) -> None:
-        if backup.error is not None and not backup.unsigned:
-            self.warn(f"{backup.stored.key} was not opened: {backup.error.reason}: {backup.error.why}")
+    def _explain_failure(self, backup: SeriesBackup, *, is_any_open: bool) -> None:
+        """Warn if the backup has failed. If its keys were refused but open another backup, say so."""
+        error = backup.error
+        if is_any_open and not backup.unsealed and isinstance(error, KeysRefusedError | KeysUnusableError):
+            why = f"the backup needs different keys ({error.why})"
+            error = backup.error = type(error)(error.doing, why, hint=f"{error.hint}; {_OLD_KEYS_HINT}")
+        if error is not None and backup.stored.key not in self._unsigned:
+            self._warn(f"{backup.stored.key} was not opened: {error.reason}: {error.why}")
 
 
-@contextmanager
-def _record_error(backup: _Backup) -> Iterator[None]:
-    """Store an error on `backup` instead of raising it, which makes the backup a gap in the history."""
-    try:
-        yield
-    except ExtraMissingError:
-        raise
-    except (StorageError, VerificationError, ConfigurationError) as error:
-        # Store a copy, because the traceback would keep the frames alive, with their buffers.
-        backup.error = type(error)(error.doing, error.why, hint=error.hint, details=error.details)
-        backup.opened = None
+def _usable(backups: Iterable[SeriesBackup]) -> list[SeriesBackup]:
+    return [backup for backup in backups if backup.error is None]
 
 
-def _as_unopened(backup: _Backup, error: BaoBackupError) -> UnopenedBackup:
+def _as_unopened(backup: SeriesBackup, error: BaoBackupError) -> UnopenedBackup:
     key = backup.stored.key
     time = backup.times.latest
     return UnopenedBackup(key=key, time=time, reason=error.reason, why=error.why, hint=error.hint)

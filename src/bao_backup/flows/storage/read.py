@@ -79,10 +79,12 @@ def head_if_exists(store: Readable, key: str) -> Stored | None:
         return None
 
 
-def stored_chunks(store: Readable, stored: Stored, context: RunContext) -> Iterator[bytes]:
-    """Yield the object's bytes, and report the progress."""
+def stored_chunks(
+    store: Readable, stored: Stored, context: RunContext, prefetched: Sequence[bytes] = ()
+) -> Iterator[bytes]:
+    """Yield the object's bytes, from the store unless they are `prefetched`, and report the progress."""
     size = 0
-    for chunk in store.get(stored.key, etag=stored.etag):
+    for chunk in prefetched or store.get(stored.key, etag=stored.etag):
         context.cancellation.raise_if_cancelled()
         yield chunk
         size += len(chunk)

@@ -28,16 +28,17 @@ def read_backup_time(store: Readable, key: str, default: datetime) -> datetime:
 
 
 def with_real_times(
-    store: Readable, backups: Sequence[StoredBackup], selection: Selection
+    store: Readable, backups: Sequence[StoredBackup], selection: Selection, *, only_to_select: bool = False
 ) -> tuple[StoredBackup, ...]:
     """Return all `backups`, which are newest first, with `taken_late` set on those that were late.
 
     Only a backup that was stored well after its slot can be late. In a moved bucket that is every backup. So
     receipts are read only for the newest ones, and for those that a time limit of `selection` may affect.
+    With `only_to_select`, the newest ones are skipped.
     """
     stored_late = [backup for backup in backups if backup.modified - backup.taken > PUNCTUAL]
     slots: dict[str, datetime] = {}
-    for limit in filter(None, (FOREVER, selection.since, selection.until)):
+    for limit in filter(None, (None if only_to_select else FOREVER, selection.since, selection.until)):
         before_limit = [backup for backup in stored_late if backup.taken <= limit]
         slots |= {backup.key: backup.taken for backup in before_limit[:MAX_RECEIPTS]}
     times = map_concurrently(lambda key: read_backup_time(store, key, slots[key]), list(slots))

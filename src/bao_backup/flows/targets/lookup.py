@@ -178,17 +178,21 @@ class Lookup:
                     return None
         return None
 
-    def find_all(self, selection: Selection) -> list[FailoverCopies]:
+    def find_all(self, selection: Selection, *, only_to_select: bool = False) -> list[FailoverCopies]:
         """Return every backup of all targets once, newest first.
 
         `selection` does not filter the result: it only decides which backups can fail over to another copy.
-        Raises the primary target's error if no target responds.
+        For `only_to_select`, see `with_real_times`. Raises the primary target's error if no target responds.
         """
         available = self.targets.wait_for(self.targets.names)
         if not available:
             raise self.targets.errors[self.targets.names[0]]
         available = [
-            target._replace(backups=with_real_times(target.store, target.backups, selection))
+            target._replace(
+                backups=with_real_times(
+                    target.store, target.backups, selection, only_to_select=only_to_select
+                )
+            )
             for target in available
         ]
         all_backups = _unique_backups(available)

@@ -80,9 +80,8 @@ def read_chunks(
 
 def _read_plain(source: SnapshotSource, reader: ArchiveReader, max_chunk_bytes: int) -> Iterator[bytes]:
     try:
-        yield from feed_chunks(
-            stored_chunks(source.store, source.stored, source.context), reader, max_chunk_bytes
-        )
+        chunks = stored_chunks(source.store, source.stored, source.context, source.prefetched)
+        yield from feed_chunks(chunks, reader, max_chunk_bytes)
         contents = reader.finish()
         if source.receipt is not None:
             check_against_receipt(source.receipt, contents)
@@ -162,7 +161,7 @@ def _read_decrypted(source: SnapshotSource, reader: ArchiveReader, max_chunk_byt
         raise _identity_error(source, "the backup is encrypted, and no identity was given")
     meter = StreamMeter()
     receipt = source.receipt
-    ciphertext = meter.count(stored_chunks(source.store, source.stored, source.context))
+    ciphertext = meter.count(stored_chunks(source.store, source.stored, source.context, source.prefetched))
     try:
         with closing(decrypt(ciphertext, source.context.identities, source.name)) as chunks:
             yield from feed_chunks(chunks, reader, max_chunk_bytes)
@@ -171,6 +170,8 @@ def _read_decrypted(source: SnapshotSource, reader: ArchiveReader, max_chunk_byt
             check_against_receipt(receipt, meter.fingerprint)
             check_against_receipt(receipt.before_encryption(), contents)
     except (ArchiveError, StoredDiffersError, IdentityError) as error:
+        if isinstance(error, IdentityError) and receipt and source.prefetched:  # known to be intact
+            raise _classify_encrypted_failure(source, error, receipt.stored, None) from error
         raise _diagnose_encrypted_failure(source, meter, error) from error
 
 

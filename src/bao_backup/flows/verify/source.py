@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from bao_backup.core import shell
@@ -54,6 +54,9 @@ class SnapshotSource:
     recorder: DamageRecorder | None = None
     #: `read_chunks` appends its errors, so that `flows.targets.failover` knows which copy failed.
     failures: list[BaoBackupError] | None = field(default=None, compare=False)
+    #: All of the object's chunks, if they were fetched already. They match the receipt, if there is one.
+    #: A read that confirms damage still goes to the store.
+    prefetched: Sequence[bytes] = field(default=(), compare=False, repr=False)
 
     @property
     def name(self) -> str:
