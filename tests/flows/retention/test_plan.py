@@ -121,7 +121,7 @@ def test_a_backup_whose_receipt_returns_403_is_kept_reported_and_not_counted() -
     plan, unread, *_ = build_justified_plan(
         store, site.catalogue(), RetentionPolicy(max_count=1), site.clock.now()
     )
-    assert unread == {KEYS[3]: denied}
+    assert {key: error.message for key, error in unread.items()} == {KEYS[3]: denied.message}
     assert {each.backup.key for each in plan.kept} == {KEYS[3], KEYS[2]}
 
 

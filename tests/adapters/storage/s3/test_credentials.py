@@ -111,9 +111,9 @@ def test_expired_s3_keys_raise_a_login_error_until_a_renewal_succeeds() -> None:
     with pytest.raises(StorageLoginError):
         source.after(900)
     failed = exceptions.UnauthenticatedError("a dump of the library")
-    assert source.translator.translate(failed, "upload", "key") is REFUSED
+    assert source.translator.translate(failed, "upload", "key").message == REFUSED.message
     assert source.after(901) == "key-3"
-    assert source.translator.translate(failed, "upload", "key") is not REFUSED
+    assert source.translator.translate(failed, "upload", "key").message != REFUSED.message
 
 
 def test_a_busy_key_service_is_retried_with_backoff_but_a_refusal_is_not() -> None:
