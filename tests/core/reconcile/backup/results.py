@@ -31,6 +31,7 @@ def result_of(run: StartRun, began: datetime, took: timedelta, reason: str = "",
         slot=run.slot,
         trigger=run.trigger,
         raft_index=0 if reason else 77,
+        stored=0 if reason else 1,
     )
     return replace(result, **more)
 

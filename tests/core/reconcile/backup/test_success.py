@@ -265,7 +265,7 @@ def test_a_shrunk_backup_emits_one_event_and_keeps_a_condition_while_reported() 
     world = World()
     for hour, shrunk in ((1, ""), (2, "x.snap"), (3, "x.snap"), (4, "")):
         world.until(at(f"0{hour}:00"))
-        world.finish(stored=hour, shrunk=shrunk)
+        world.finish(shrunk=shrunk)
         world.settle()
         condition = world.status.condition("InventoryDropped")
         assert (condition is not None) == bool(shrunk)
@@ -300,7 +300,7 @@ def test_encryption_stopped_becomes_a_finding_when_a_run_reports_it_and_later_cl
     world = World()
     for hour, stopped in ((1, False), (2, True), (3, False)):
         world.until(at(f"0{hour}:00"))
-        world.finish(stored=hour, encryption_stopped=stopped)
+        world.finish(encryption_stopped=stopped)
         world.settle()
         codes = [each.code for each in backup_findings(None, world.status, at("00:00"))]
         assert codes == ["EncryptionStopped"] * stopped
