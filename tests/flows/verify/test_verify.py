@@ -106,7 +106,7 @@ def test_verify_all_continues_after_failures_and_gives_each_backup_its_own_verdi
     site.run()
     put(site, f"{PREFIX}/2020-11-22T03-00-00Z-00000003.snap", b"junk")
     put(site, f"{PREFIX}/2020-11-22T04-00-00Z-00000004.snap", snapshot(7))
-    store = FaultyStore(site.store, [Fault("get", StorageUnavailableError("read", "503"), key=KEY)])
+    store = FaultyStore(site.store, [Fault("get", StorageUnavailableError("read", "503"), key=KEY, times=2)])
     verified = list(verifier(site, store).verify_all(build_catalog(site.store.list(PREFIX), PREFIX)))
     assert [v.verdict for v in verified] == [
         VerifyVerdict.ADOPTED,

@@ -7,7 +7,8 @@ count as good until a later verification succeeds. In what may be another tool's
 from __future__ import annotations
 
 import traceback
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from enum import StrEnum
 
@@ -27,14 +28,20 @@ from bao_backup.core.catalog.receipt import (
 )
 from bao_backup.core.catalog.unmanaged import is_backup_key
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
-from bao_backup.core.errors.storage import ObjectExistsError, StorageError
-from bao_backup.core.errors.verification import DecryptedDiffersError
+from bao_backup.core.errors.storage import (
+    ObjectExistsError,
+    ObjectNotFoundError,
+    ReadingsDifferError,
+    StorageError,
+)
+from bao_backup.core.errors.verification import DecryptedDiffersError, VerificationError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
 from bao_backup.core.verify.levels import Level
 from bao_backup.flows.attestations.statements import record_verification
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.prefetch import MAX_PREFETCHED_BYTES, is_transient, prefetch
 from bao_backup.flows.storage.read import (
     check_against_receipt,
     needs_identity,
@@ -117,8 +124,24 @@ def failed_verdict(key: str, error: BaoBackupError) -> VerifiedBackup:
     )
 
 
+class _HeldReports:
+    """The reporter of a verification in the background. It keeps the messages for that backup's turn."""
+
+    def __init__(self) -> None:
+        self.messages: list[str] = []
+
+    def report(self, message: str) -> None:
+        self.messages.append(message)
+
+    def progress(self, size: int, total: int | None = None) -> None:
+        """Do nothing: only small backups are verified in the background."""
+
+    def waiting(self, peer: str) -> None:
+        """Do nothing: the user sees which backup's turn it is."""
+
+
 class VerifyFlow:
-    """Reads whole objects, one after the other, and compares each with its checksums and its receipt."""
+    """Reads whole objects, and compares each with its checksums and its receipt."""
 
     def __init__(
         self,
@@ -147,11 +170,25 @@ class VerifyFlow:
             recorder or DamageRecorder(), signing_key=lambda: signing_key, read_only=read_only
         )
 
-    def verify_all(self, backups: Iterable[StoredBackup]) -> Iterator[VerifiedBackup]:
-        """Verify the backups, and yield a verdict for each. A failure does not stop the others."""
-        return iter_verdicts(
-            backups, lambda backup: self.verify(backup.key, damaged=_has_damage_mark(backup))
-        )
+    def verify_all(self, backups: Sequence[StoredBackup]) -> Iterator[VerifiedBackup]:
+        """Verify the backups, and yield a verdict for each, in order. A failure does not stop the others.
+
+        Small backups that count as good are verified concurrently, after the first. Any other backup has the
+        store to itself, so adoptions and marks happen in order, and are not throttled.
+        """
+        ahead = prefetch(self._verify_ahead, backups[1:], self._context.cancellation, _size_ahead)
+
+        def check(backup: StoredBackup) -> VerifiedBackup:
+            self._report_reading(backup.key)
+            with suppress(StorageError, VerificationError):  # the second attempt gives the verdict
+                if backup is not backups[0] and (done := next(ahead)[1].result()):
+                    verdict, messages = done
+                    for message in messages:
+                        self._context.reporter.report(message)
+                    return verdict
+            return self._verify(backup.key, damaged=_has_damage_mark(backup))
+
+        return iter_verdicts(backups, check)
 
     def verify(self, key: str, *, damaged: bool = False) -> VerifiedBackup:
         """Verify the stored bytes of the backup `key` against its receipt, or write a receipt if it has none.
@@ -160,11 +197,47 @@ class VerifyFlow:
         are intact now. A mark for damage that this check cannot detect, such as a failed drill, stays and
         raises VerificationError. Otherwise raises like `read_chunks`.
         """
-        store = self._store
-        self._context.reporter.report(f"reading {store.location}/{key}")
-        head = find_object(store, key, self._recorder)
-        receipt = find_receipt(store, key)
-        source = SnapshotSource(store, head, self._context, receipt, self._recorder)
+        self._report_reading(key)
+        return self._verify(key, damaged=damaged)
+
+    def _report_reading(self, key: str) -> None:
+        self._context.reporter.report(f"reading {self._store.location}/{key}")
+
+    def _verify_ahead(self, backup: StoredBackup) -> tuple[VerifiedBackup, list[str]] | None:
+        """Verify a backup in the background, and return its verdict and messages. None if it must wait.
+
+        Raises an error that needs a second attempt, with no other request in flight: a failure that the
+        concurrency may have caused, and damage or loss, for which this writes no mark and looks for no copy.
+        """
+        if _size_ahead(backup) > MAX_PREFETCHED_BYTES:
+            return None
+        held = _HeldReports()
+        context = self._context._replace(reporter=held)
+        recorder = replace(self._recorder, describe_repair=lambda _key: "", read_only=True)
+        try:
+            return self._check(self._open(backup.key, context, recorder), is_ahead=True), held.messages
+        except BaoBackupError as caught:
+            error = caught.detached()
+        # A good second attempt would hide that a disk or network corrupts data.
+        may_be_throttled = is_transient(error) and not isinstance(error, ReadingsDifferError)
+        is_damage_or_loss = isinstance(error, VerificationError | ObjectNotFoundError)
+        if may_be_throttled or is_damage_or_loss or isinstance(error, InterruptedRunError):
+            raise error
+        return failed_verdict(backup.key, error), held.messages
+
+    def _verify(self, key: str, *, damaged: bool) -> VerifiedBackup:
+        return self._check(self._open(key, self._context, self._recorder), damaged=damaged)
+
+    def _open(self, key: str, context: RunContext, recorder: DamageRecorder) -> SnapshotSource:
+        head = find_object(self._store, key, recorder)
+        return SnapshotSource(self._store, head, context, find_receipt(self._store, key), recorder)
+
+    def _check(
+        self, source: SnapshotSource, *, damaged: bool = False, is_ahead: bool = False
+    ) -> VerifiedBackup:
+        """Read the backup, and record the result. With `is_ahead`, raises if that fails transiently."""
+        head, receipt = source.stored, source.receipt
+        key = head.key
         contents = check_backup(source)
         if contents is not None and not is_backup_key(key):
             note = "intact; another tool stored it, so it gets no receipt and does not count as a backup"
@@ -185,7 +258,9 @@ class VerifyFlow:
         if read_only:
             message = "intact, but it stays marked as damaged, since nothing is recorded" if damaged else note
         else:
-            message = self._record_verification(head, source.receipt.sha256, decrypted=decrypted)
+            message = self._record_verification(
+                head, source.receipt.sha256, decrypted=decrypted, is_ahead=is_ahead
+            )
         return VerifiedBackup(
             key=key,
             verdict=VerifyVerdict.PROVEN if receipt is not None else VerifyVerdict.ADOPTED,
@@ -212,12 +287,14 @@ class VerifyFlow:
         if remaining:
             raise content_damage_error(source, remaining)
 
-    def _record_verification(self, stored: Stored, sha256: str, *, decrypted: bool) -> str:
+    def _record_verification(self, stored: Stored, sha256: str, *, decrypted: bool, is_ahead: bool) -> str:
         """Write the `verified` attestation. Returns a message if that fails, and "" otherwise."""
         try:
             now = self._context.clock.now()
             record_verification(self._store, stored, sha256, now, self._signing_key, decrypted=decrypted)
         except StorageError as error:
+            if is_ahead and error.transient:
+                raise
             return f"intact, but the verification could not be recorded: {error.why}"
         return ""
 
@@ -235,6 +312,11 @@ class VerifyFlow:
         except ObjectExistsError:
             check_against_receipt(read_receipt(self._store, key), receipt.stored)
         return receipt
+
+
+def _size_ahead(backup: StoredBackup) -> int:
+    """The size for `prefetch`. A backup that may get a receipt or lose a mark is too large, and so waits."""
+    return backup.size if backup.proven else MAX_PREFETCHED_BYTES + 1
 
 
 def _has_damage_mark(backup: StoredBackup) -> bool:
