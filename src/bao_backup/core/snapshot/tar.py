@@ -225,12 +225,6 @@ def read_header(block: bytes, location: str) -> tarfile.TarInfo:
     return header
 
 
-def read_octal(field: bytes) -> int | None:
-    """Parse an octal number that ends with spaces or zero bytes. None if it is invalid."""
-    digits = field.strip(b" \0")
-    return int(digits, 8) if digits and not digits.strip(b"01234567") else None
-
-
 def read_pax_size(body: bytes) -> int | None:
     """Return the `size` in a PAX header, if any. Its records are "LENGTH KEYWORD=VALUE" and a newline."""
     size = None

@@ -5,7 +5,6 @@ Also warns about the other contents of a namespace, which `secrets restore` does
 
 from __future__ import annotations
 
-import zlib
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import closing
@@ -25,8 +24,7 @@ from bao_backup.core.secrets.stored_items import (
     secret_item,
     version_item,
 )
-from bao_backup.core.snapshot.reader import GZIP_WBITS, SMALL_STEP_BYTES
-from bao_backup.core.snapshot.tar import read_octal
+from bao_backup.core.snapshot.reader import SMALL_STEP_BYTES, ArchiveReader
 from bao_backup.flows.barrier.entries import END_OF_PATHS, raise_if_damaged, read_until
 from bao_backup.flows.secrets.areas import AreaReader
 from bao_backup.flows.secrets.diff import engine_folder_of
@@ -34,9 +32,6 @@ from bao_backup.flows.secrets.get import raise_for_gaps, read_records, read_secr
 from bao_backup.flows.secrets.listing import list_secrets
 from bao_backup.flows.verify.reader import read_chunks, verify_whole_snapshot
 from bao_backup.flows.verify.source import SnapshotSource
-
-#: The position of the modification time in a tar header.
-_TAR_MTIME = slice(136, 148)
 
 #: The areas that are fully or partly restored -> the part that is not.
 _UNRESTORED_PARTS = {"sys/policies/password/": "", "sys/quotas/": "the quotas of the whole server"}
@@ -124,19 +119,16 @@ def _warn_about_engine_settings(
 def read_snapshot_time(source: SnapshotSource) -> datetime:
     """Return when the snapshot was taken, or a moment later.
 
-    The time in its first tar header is preferred, because it comes from the clock that dated the secrets.
+    The time in its tar headers is preferred, because it comes from the clock that dated the secrets.
     """
-    header = b""
-    decompressor = zlib.decompressobj(GZIP_WBITS)
-    with closing(read_chunks(source, max_chunk_bytes=SMALL_STEP_BYTES)) as chunks:
-        for chunk in chunks:
-            header += decompressor.decompress(chunk, _TAR_MTIME.stop)
-            if len(header) >= _TAR_MTIME.stop:
+    reader = ArchiveReader(with_inventory=False)
+    with closing(read_chunks(source, reader, max_chunk_bytes=SMALL_STEP_BYTES)) as chunks:
+        for _ in chunks:
+            if reader.meta:
                 break
     now = source.context.clock.now()
-    seconds = read_octal(header[_TAR_MTIME])
-    if seconds:  # tar rounds to whole seconds
-        return datetime.fromtimestamp(seconds + 1, UTC)
+    if reader.mtime:  # tar rounds to whole seconds
+        return datetime.fromtimestamp(reader.mtime + 1, UTC)
     if source.receipt and source.receipt.finished:
         return source.receipt.finished
     return min(source.stored.modified, now)
