@@ -16,7 +16,7 @@ from bao_backup.executor.secrets.restore import SecretsRestoreRequest
 #: The modules that choose, plan and write items: all of `secrets`, except those that only read a backup.
 WORK = re.compile(
     r"bao_backup\.(adapters\.openbao\.secrets"
-    r"|flows\.secrets(?!\.(areas|diff|diff_structure|get|history|listing|logins|spill)$)"
+    r"|flows\.secrets(?!\.(areas|diff|diff_structure|get|history|listing|logins|series|spill)$)"
     r"|core\.secrets\.(?!(api_paths|changes|gaps|kv|plan|revoked|undo)$))"
 )
 

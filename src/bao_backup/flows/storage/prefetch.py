@@ -20,7 +20,7 @@ R = TypeVar("R")
 
 #: The limits on what is fetched ahead. There are more items than requests in flight, so that one slow
 #: response does not hold up the others.
-MAX_PREFETCHED_BYTES = 24 * MIB
+MAX_PREFETCHED_BYTES = 16 * MIB
 MAX_PREFETCHED_ITEMS = 4 * CONCURRENCY
 
 
@@ -39,30 +39,38 @@ def prefetch(
     """
     upcoming = deque(items)
     pending: deque[tuple[T, Future[R]]] = deque()
-    concurrency = CONCURRENCY
+    running: set[Future[R]] = set()
+    failed: set[Future[R]] = set()
+    pending_bytes = 0
     max_pending = 1
+    concurrency = CONCURRENCY
 
     def has_room() -> bool:
-        held = sum(size(item) for item, _ in pending)
-        return len(pending) < max_pending and held + size(upcoming[0]) <= MAX_PREFETCHED_BYTES
+        fits = pending_bytes + size(upcoming[0]) <= MAX_PREFETCHED_BYTES
+        return fits and len(pending) < max_pending and len(running) < concurrency
 
     while upcoming or pending:
         cancellation.raise_if_cancelled()
-        running = {call for _, call in pending if not call.done()}
-        failed = {call for _, call in pending if call not in running and call.exception()}
-        if not pending or (upcoming and not failed and len(running) < concurrency and has_room()):
+        finished = set(filter(Future.done, running))
+        running -= finished
+        failed.update(filter(Future.exception, finished))
+        while not pending or (upcoming and not failed and has_room()):
             item = upcoming.popleft()
-            pending.append((item, _start(partial(fetch, item))))
-            continue
+            call = _start(partial(fetch, item))
+            pending.append((item, call))
+            running.add(call)
+            pending_bytes += size(item)
         item, call = pending[0]
         if call in running or (call in failed and running):
             wait(running, MAX_SLEEP_SECONDS, FIRST_COMPLETED)
             continue
         if is_transient(call.exception()):
             concurrency = max(concurrency // 2, 1)
-        yield item, call
         pending.popleft()
+        failed.discard(call)
+        pending_bytes -= size(item)  # before the caller can change the item
         max_pending = min(max_pending + 1, MAX_PREFETCHED_ITEMS)
+        yield item, call
 
 
 def is_transient(error: BaseException | None) -> bool:
