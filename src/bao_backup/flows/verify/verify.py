@@ -66,6 +66,8 @@ from bao_backup.flows.verify.source import (
 from bao_backup.ports import Store
 
 _TOOL = f"bao-backup {__version__}"
+#: A small backup is in memory up to three times: as stored, decrypted and unpacked.
+_MEMORY_PER_BYTE = 3
 
 
 class VerifyVerdict(StrEnum):
@@ -216,12 +218,13 @@ class VerifyFlow:
         recorder = replace(self._recorder, describe_repair=lambda _key: "", read_only=True)
         try:
             return self._check(self._open(backup.key, context, recorder), is_ahead=True), held.messages
+        except InterruptedRunError:
+            raise
         except BaoBackupError as caught:
             error = caught.detached()
         # A good second attempt would hide that a disk or network corrupts data.
         may_be_throttled = is_transient(error) and not isinstance(error, ReadingsDifferError)
-        is_damage_or_loss = isinstance(error, VerificationError | ObjectNotFoundError)
-        if may_be_throttled or is_damage_or_loss or isinstance(error, InterruptedRunError):
+        if may_be_throttled or isinstance(error, VerificationError | ObjectNotFoundError):
             raise error
         return failed_verdict(backup.key, error), held.messages
 
@@ -316,7 +319,7 @@ class VerifyFlow:
 
 def _size_ahead(backup: StoredBackup) -> int:
     """The size for `prefetch`. A backup that may get a receipt or lose a mark is too large, and so waits."""
-    return backup.size if backup.proven else MAX_PREFETCHED_BYTES + 1
+    return backup.size * _MEMORY_PER_BYTE if backup.proven else MAX_PREFETCHED_BYTES + 1
 
 
 def _has_damage_mark(backup: StoredBackup) -> bool:
