@@ -9,6 +9,7 @@ from bench.backup.speed import backup, other_servers
 from bench.catalogue import catalogue
 from bench.copies import copies
 from bench.fleet import fleet
+from bench.history import history
 from bench.lost_ca import lost_ca
 from bench.lost_cluster import lost_cluster
 from bench.opening import opening
@@ -41,6 +42,7 @@ CASES: dict[str, Callable[[Stage, Plan], Section]] = {
     "operator": lambda stage, plan: operator(stage.folder, plan.operator, stage.say),
     "verify": verify,
     "opening": opening,
+    "history": history,
     "fleet": fleet,
     "recover": lambda stage, plan: recovering(stage.folder, plan, stage.say),
     "pki": lambda stage, plan: lost_ca(stage.folder, plan, stage.say),

@@ -18,7 +18,7 @@ from bao_backup.cli.selection.cluster import load_document
 from bao_backup.core.attestations.predicates import SignedReceipt
 from bao_backup.core.attestations.statement import AttestationKind, SigningKey, encode_attestation
 from bao_backup.core.catalog.names import attestation_key, receipt_key
-from bao_backup.core.catalog.receipt import Encryption, encode_receipt
+from bao_backup.core.catalog.receipt import Encryption, Receipt, encode_receipt
 from bao_backup.core.resolve.local import settings_for_copy
 from bao_backup.core.retention.plan import READS_PER_DELETION, RECEIPT_READ_ALLOWANCE
 from bao_backup.core.run.environment import to_environment
@@ -83,7 +83,7 @@ def _average_requests(stage: Stage, source: Source, name: str, setup: Setup, cou
     fullest = {bucket: kept[bucket] + batches[bucket] - 1 for bucket in kept}
     folder = stage.folder / name
     folder.mkdir()
-    signing, signing_key = _signing(folder) if setup.protected else ({}, None)
+    signing, signing_key = create_signing_key(folder) if setup.protected else ({}, None)
     recipients = (key_pair(folder / "identity").recipient,) if setup.protected else ()
     with FaultyProxy(stage.target.url, stage.authority) as proxy:
         encryption = {"encryption": {"recipients": recipients}} if recipients else {}
@@ -119,7 +119,7 @@ def _batch_size(count: int) -> int:
     return count // READS_PER_DELETION if count > RECEIPT_READ_ALLOWANCE else 1
 
 
-def _signing(folder: Path) -> tuple[dict[str, object], SigningKey]:
+def create_signing_key(folder: Path) -> tuple[dict[str, object], SigningKey]:
     """Create a signing key in `folder`, and return the document fields that use it, and the key."""
     pair, file = generate_key(), folder / "secrets/signing/signing.key"
     file.parent.mkdir(parents=True)
@@ -127,6 +127,13 @@ def _signing(folder: Path) -> tuple[dict[str, object], SigningKey]:
     file.write_bytes(pair.private)
     trusted = [{"publicKey": pair.public.decode().splitlines()[1]}]  # the body of the PEM file
     return {"signing": {"secretRef": {"name": "signing"}}, "trustedKeys": trusted}, read_signing_key(file)
+
+
+def signature_of(receipt: Receipt, signing_key: SigningKey) -> tuple[str, bytes]:
+    """Return the key and content of the object that signs a receipt."""
+    kind, signed = AttestationKind.TAKEN, SignedReceipt(receipt=receipt, previous=None)
+    body = encode_attestation(kind, receipt.key, receipt.sha256, signed, signing_key)
+    return attestation_key(receipt.key, kind, signed.time), body
 
 
 def _fill(
@@ -143,9 +150,7 @@ def _fill(
         yield receipt.key, bytes(BODY)
         yield receipt_key(receipt.key), encode_receipt(receipt)
         if signing_key:
-            kind, signed = AttestationKind.TAKEN, SignedReceipt(receipt=receipt, previous=None)
-            body = encode_attestation(kind, receipt.key, receipt.sha256, signed, signing_key)
-            yield attestation_key(receipt.key, kind, signed.time), body
+            yield signature_of(receipt, signing_key)
 
     stage.target.minio.root.make_bucket(bucket)
     there = dataclasses.replace(stage)

@@ -76,6 +76,8 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     starts: int
     #: The size of the snapshots that are verified and opened.
     verify: int
+    #: The number of backups that `secrets history` searches.
+    searched: int
     operator: Scale
     #: The size of the fleet whose health is checked.
     clusters: int
@@ -108,6 +110,7 @@ FULL = Plan(
     memory=(256 * MIB, 4 * GIB),
     starts=15,
     verify=512 * MIB,
+    searched=720,
     operator=Scale(clusters=10_000, due=1_000, rest=30, run=30, restarts=3),
     clusters=10_000,
     recovered=10_000,
@@ -126,6 +129,7 @@ QUICK = Plan(
     memory=(16 * MIB, 256 * MIB),
     starts=1,
     verify=4 * MIB,
+    searched=24,
     operator=Scale(clusters=60, due=20, rest=2, run=1),
     clusters=120,
     recovered=100,

@@ -30,6 +30,7 @@ GROUPS = {
     "replayed": ("catalogue", "memory", "identities", "start", "verify"),
     "files": ("fleet", "recover", "pki", "revoked"),
     "disaster": ("disaster",),
+    "history": ("history",),
     "operator": ("operator",),
     "targets": ("targets", "copies"),
     "beside a failure": ("opening",),
@@ -85,6 +86,13 @@ def test_benchmarks_on_real_servers_run_and_report_their_performance_targets(tmp
 def test_the_disaster_benchmark_runs_and_reports_its_performance_targets(tmp_path: Path) -> None:
     """The case itself reads an old secret from each node after each contender has recovered the cluster."""
     assert targets(measured(tmp_path, "disaster")["disaster"]) == [None, 60]
+
+
+def test_the_history_benchmark_runs_and_counts_about_three_requests_for_each_backup(tmp_path: Path) -> None:
+    """The case itself checks that the history has opened every backup, and found the loss."""
+    section = measured(tmp_path, "history")["history"]
+    assert targets(section) == [1.0, 3.1, 90]
+    assert 3 <= section["rows"]["requests for each backup"]["value"] < 3.5
 
 
 def test_benchmarks_with_a_replayed_snapshot_run_with_bounded_peak_memory(tmp_path: Path) -> None:
