@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import threading
+import traceback
+import tracemalloc
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
@@ -19,6 +21,7 @@ from bao_backup.core.errors.storage import (
     ObjectNotFoundError,
     StorageError,
 )
+from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.ports import Store
 
 # --- put ---------------------------------------------------------------------------------------
@@ -89,6 +92,29 @@ def is_clean_after_sweep(place: Place) -> bool:
     """Sweep uploads of any age, and return whether no leftovers remain."""
     place.store.sweep(KEY.rpartition("/")[0], 0)
     return not list(place.hidden())
+
+
+@pytest.mark.parametrize("kind", [ArchiveError, ObjectChangedError])
+def test_the_error_of_an_upload_source_keeps_none_of_its_chunks(store: Store, kind: type[Exception]) -> None:
+    """`copy` goes on after each failure, whose frames it clears. A cycle would outlast many backups."""
+
+    def source() -> Iterator[bytes]:
+        yield from (bytes(MIB) for _ in range(4))
+        raise kind("read it", "it is damaged")
+
+    tracemalloc.start()
+    try:
+        with pytest.raises(kind) as raised:
+            store.put(KEY, source())
+        traceback.clear_frames(raised.tb)
+        held = (
+            tracemalloc.take_snapshot()
+            .filter_traces([tracemalloc.Filter(inclusive=True, filename_pattern=__file__)])
+            .traces
+        )
+    finally:
+        tracemalloc.stop()
+    assert sum(trace.size for trace in held) < 2 * MIB
 
 
 def test_an_aborted_overwrite_keeps_the_previous_object(store: Store) -> None:

@@ -84,6 +84,7 @@ class ChunkSource:
             raise
         except BaseException as error:
             self.error = error
+            self._rewind_buffer.clear()  # the error's traceback keeps this object alive
             raise
         return chunk
 
