@@ -19,7 +19,6 @@ from tests.harness.proxies.http_proxy import FaultyProxy
 from bao_backup.core.attestations.statement import SigningKey
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.catalog.receipt import Encryption, encode_receipt
-from bao_backup.flows.storage.read import CONCURRENCY
 from bao_backup.flows.transfer.age import encrypt
 from bench.archives import MOUNT
 from bench.catalogue import Catalogue, hourly_receipt
@@ -38,7 +37,7 @@ LATENCY = 0.05
 SECRETS = 30
 MEANING = """\
 `secrets history` searches {count:,} signed and encrypted backups of {size} KiB in S3, where each request
-takes {latency:.0f} ms. The peer, `rclone copy --transfers {transfers}`, only downloads the folder.
+takes {latency:.0f} ms. The peer, `rclone copy --transfers 8`, only downloads the folder.
 Rounds: {runs}."""
 
 
@@ -55,7 +54,7 @@ def history(stage: Stage, plan: Plan) -> Section:
 
         def copy_folder() -> Usage:
             folder = stage.folder / "copied"
-            command = (stage.rclone, "copy", "--transfers", str(CONCURRENCY), bucket.path(CLUSTER), folder)
+            command = (stage.rclone, "copy", "--transfers", "8", bucket.path(CLUSTER), folder)
             usage = stage.run(Contender((command,), bucket.variables))
             shutil.rmtree(folder)
             return usage
@@ -67,9 +66,7 @@ def history(stage: Stage, plan: Plan) -> Section:
         counted("requests for each backup", requests / plan.searched, 3.1),
         most_memory("peak memory", (pair.ours for pair in pairs)),
     ]
-    meaning = MEANING.format(
-        count=plan.searched, size=SECRETS, latency=LATENCY * 1000, transfers=CONCURRENCY, runs=len(pairs)
-    )
+    meaning = MEANING.format(count=plan.searched, size=SECRETS, latency=LATENCY * 1000, runs=len(pairs))
     return Section("The history of a secret", meaning, rows)
 
 

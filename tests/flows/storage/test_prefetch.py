@@ -9,8 +9,7 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageThrottledError
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.storage.prefetch import MAX_PREFETCHED_BYTES, MAX_PREFETCHED_ITEMS, prefetch
-from bao_backup.flows.storage.read import CONCURRENCY
+from bao_backup.flows.storage.prefetch import MAX_CALLS, MAX_PREFETCHED_BYTES, MAX_PREFETCHED_ITEMS, prefetch
 
 
 class Fetcher:
@@ -44,17 +43,17 @@ def test_prefetch_yields_in_order_and_keeps_to_its_limits_for_a_slow_consumer():
         time.sleep(0.002)
         assert len(fetcher.started) <= number + MAX_PREFETCHED_ITEMS
     assert results == list(range(120))
-    assert max(fetcher.started.values()) <= CONCURRENCY
+    assert max(fetcher.started.values()) <= MAX_CALLS
 
 
 def test_prefetch_reaches_its_concurrency():
-    together = threading.Barrier(CONCURRENCY, timeout=30)
+    together = threading.Barrier(MAX_CALLS, timeout=30)
 
     def fetch(number):
-        return together.wait() if number >= 2 * CONCURRENCY else None
+        return together.wait() if number >= 2 * MAX_CALLS else None
 
-    calls = prefetch(fetch, range(3 * CONCURRENCY), Cancellation(SystemClock()))
-    assert [call.exception() for _, call in calls] == [None] * 3 * CONCURRENCY
+    calls = prefetch(fetch, range(3 * MAX_CALLS), Cancellation(SystemClock()))
+    assert [call.exception() for _, call in calls] == [None] * 3 * MAX_CALLS
 
 
 @pytest.mark.parametrize(("share", "held"), [(0.3, 3), (0.5, 2), (1, 1), (40, 1)])

@@ -12,13 +12,13 @@ from tests.flows.site import PREFIX, Site, snapshot
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.storage import ObjectArchivedError, StorageDeniedError, StorageThrottledError
-from bao_backup.flows.storage.read import CONCURRENCY
+from bao_backup.flows.storage.prefetch import MAX_CALLS
 from bao_backup.flows.verify import verify
 from bao_backup.flows.verify.verify import VerifyFlow, VerifyVerdict, iter_verdicts
 
 #: Newest first. `prefetch` reaches its full concurrency at LATE.
-KEYS = [f"{PREFIX}/2020-11-22T03-{minute:02}-00Z-{minute:08}.snap" for minute in range(3 * CONCURRENCY)][::-1]
-LATE = KEYS[-CONCURRENCY:]
+KEYS = [f"{PREFIX}/2020-11-22T03-{minute:02}-00Z-{minute:08}.snap" for minute in range(3 * MAX_CALLS)][::-1]
+LATE = KEYS[-MAX_CALLS:]
 
 
 def filled_site():
@@ -36,7 +36,7 @@ def flow_for(site, store, **options):
 class CrowdedStore(FaultyStore):
     """Records how many requests were in flight at the start of each, and throttles those beyond `limit`."""
 
-    def __init__(self, store, limit=CONCURRENCY, throttled=("head", "get", "create")):
+    def __init__(self, store, limit=MAX_CALLS, throttled=("head", "get", "create")):
         super().__init__(store)
         self.limit, self.throttled = limit, throttled
         self.in_flight = 0
@@ -75,7 +75,7 @@ class CrowdedStore(FaultyStore):
 @pytest.mark.parametrize(("read_only", "writes"), [(False, len(KEYS)), (True, 0)])
 def test_small_backups_are_verified_concurrently_with_no_extra_request(read_only, writes):
     site = filled_site()
-    together = threading.Barrier(CONCURRENCY, timeout=30)
+    together = threading.Barrier(MAX_CALLS, timeout=30)
 
     class Store(FaultyStore):
         def head(self, key):
@@ -111,7 +111,7 @@ def site_with_faulty_backups():
 @pytest.mark.parametrize("read_only", [False, True])
 @pytest.mark.parametrize(
     ("limit", "throttled"),
-    [(CONCURRENCY, ()), (1, ("head", "get", "create")), (2, ("get",)), (1, ("create",))],
+    [(MAX_CALLS, ()), (1, ("head", "get", "create")), (2, ("get",)), (1, ("create",))],
 )
 def test_verdicts_messages_and_marks_equal_those_of_single_verifications(limit, throttled, read_only):
     alone, site = site_with_faulty_backups(), site_with_faulty_backups()

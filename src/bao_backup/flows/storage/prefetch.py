@@ -18,10 +18,13 @@ from bao_backup.host.blocking import BackgroundCall
 T = TypeVar("T")
 R = TypeVar("R")
 
+#: The number of calls at a time. Each also spends time on checking its response, so it takes a few more of
+#: them to keep `CONCURRENCY` requests in flight.
+MAX_CALLS = CONCURRENCY + 2
 #: The limits on what is fetched ahead. There are more items than requests in flight, so that one slow
 #: response does not hold up the others.
 MAX_PREFETCHED_BYTES = 16 * MIB
-MAX_PREFETCHED_ITEMS = 4 * CONCURRENCY
+MAX_PREFETCHED_ITEMS = 3 * MAX_CALLS
 
 
 def prefetch(
@@ -43,7 +46,7 @@ def prefetch(
     failed: set[Future[R]] = set()
     pending_bytes = 0
     max_pending = 1
-    concurrency = CONCURRENCY
+    concurrency = MAX_CALLS
 
     def has_room() -> bool:
         fits = pending_bytes + size(upcoming[0]) <= MAX_PREFETCHED_BYTES
