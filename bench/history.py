@@ -6,14 +6,15 @@ import json
 import os
 import shutil
 import subprocess
-from collections.abc import Iterator
+import time
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 
 import msgspec
 from tests.harness.age import key_pair
-from tests.harness.proxies.calls import CallFault, CallFaultKind
+from tests.harness.proxies.calls import Call
 from tests.harness.proxies.http_proxy import FaultyProxy
 
 from bao_backup.core.attestations.statement import SigningKey
@@ -41,11 +42,18 @@ takes {latency:.0f} ms. The peer, `rclone copy --transfers 8`, only downloads th
 Rounds: {runs}."""
 
 
+class DistantProxy(FaultyProxy):
+    """Delays each request by `LATENCY`."""
+
+    def refuse(self, _call: Call, _path: str, _headers: Mapping[str, str]) -> None:
+        time.sleep(LATENCY)
+
+
 def history(stage: Stage, plan: Plan) -> Section:
     """Measure the search for a lost secret, which is missing from the newer half of the backups."""
     stage.say(f"writing {plan.searched:,} backups into MinIO")
     options = _fill(stage, plan.searched)
-    with FaultyProxy(stage.target.url, stage.authority) as proxy:
+    with DistantProxy(stage.target.url, stage.authority) as proxy:
         bucket = replace(stage.target, url=proxy.url)
         (words,) = ours_on(bucket, "history", "secret/", *options).commands
         mine = Contender(((words[0], "secrets", *words[1:]),), bucket.credentials)
@@ -59,7 +67,6 @@ def history(stage: Stage, plan: Plan) -> Section:
             shutil.rmtree(folder)
             return usage
 
-        proxy.set(CallFault(CallFaultKind.DELAY, times=None, seconds=LATENCY))
         pairs = plan.pairs(lambda: stage.run(mine), copy_folder)
     rows = [
         timed(f"{plan.searched:,} backups", pairs, 1.0),
