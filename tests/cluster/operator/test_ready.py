@@ -35,7 +35,7 @@ def test_kubectl_shows_ready_true_when_healthy_and_false_once_a_backup_is_overdu
         site.plane.kubectl("-n", site.namespace, "wait", "--for=condition=Ready", "baoc/bao", "--timeout=6m")
         site.until("both", lambda: (reason(site), reason(site, "late")) == ("Healthy", "BackupOverdue"))
         head, *rows = site.plane.kubectl("-n", site.namespace, "get", "baoc").splitlines()
-        assert [line.split()[-2:] for line in (head, *rows)] == [
+        assert [line.split()[-3:-1] for line in (head, *rows)] == [
             ["READY", "REASON"],
             ["True", "Healthy"],
             ["False", "BackupOverdue"],
