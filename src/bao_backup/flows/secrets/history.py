@@ -65,7 +65,9 @@ class HistoryFlow:
         self._newest_first = backups
         self._warn = warn
         #: The keys of the backups that need a signature, and are not expected to have one.
-        self._unsigned = unsigned_keys([each.stored for each in backups]) if reader.trusted else frozenset()
+        self._unsigned = (
+            unsigned_keys([backup.stored for backup in backups]) if reader.trusted else frozenset()
+        )
 
     def find(self, path: str, *, values: bool = False) -> History:
         """Return the history of `path`, which includes its namespace.
@@ -97,7 +99,9 @@ class HistoryFlow:
         The newest is opened first, so that the user is prompted immediately, and for the current keys.
         """
         self._context.reporter.report(f"opening {format_count(len(self._newest_first), 'backup')}")
-        unchecked = deque(sorted(self._newest_first, key=lambda each: each.stored.kind == BREAK_GLASS_KIND))
+        unchecked = deque(
+            sorted(self._newest_first, key=lambda backup: backup.stored.kind == BREAK_GLASS_KIND)
+        )
         for _ in range(min(_FIRST_TRIES, len(unchecked))):
             newest = [unchecked.popleft()]
             self._reader.check(newest)
