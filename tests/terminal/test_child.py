@@ -75,6 +75,25 @@ def test_a_signal_to_the_parent_terminates_the_child_even_if_it_ignores_sigterm(
 
 
 @pytest.mark.system
+def test_a_sigint_that_does_not_interrupt_the_wait_still_reaches_the_child():
+    """Here another thread receives it. One that arrives just before the wait begins has the same effect."""
+    receiver = """
+import signal, sys, threading
+def receive():
+    sys.stdin.readline()
+    signal.pthread_kill(threading.get_ident(), signal.SIGINT)
+threading.Thread(target=receive, daemon=True).start()
+"""
+    command = [sys.executable, "-c", receiver + PARENT, "command", "sh", "-c", "echo $$; exec sleep 3600"]
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen(command, **pipes, start_new_session=True) as process:
+        child = int(process.stdout.readline())
+        wait_until("sleep", lambda: Path(f"/proc/{child}/comm").read_text(), equals="sleep\n", seconds=30)
+        process.communicate(b"\n", 300)
+    assert process.returncode == 130
+
+
+@pytest.mark.system
 def test_ctrl_c_goes_to_the_child_which_may_survive_it_and_set_the_exit_code():
     """The child is started with `run_child`, on a terminal. A pager is an example of such a child."""
     script = "import os, signal as s; s.signal(2, lambda *_: os.write(1, b'caught')); os.write(1, b'ready')"

@@ -7,6 +7,7 @@ import os
 import signal
 import subprocess
 import termios
+import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from types import FrameType
@@ -18,6 +19,8 @@ from bao_backup.host.signals import acknowledge_interrupt
 _PR_SET_PDEATHSIG = 1
 #: The terminal sends these to every process of its foreground group.
 _KEYBOARD_SIGNALS = (signal.SIGINT, signal.SIGQUIT)
+#: Seconds between two looks at the child.
+_POLL_INTERVAL = 0.02
 
 
 @contextmanager
@@ -68,7 +71,9 @@ def run_child(
             child = _spawn(command, environment, stdin, signal.SIGHUP if is_shell else signal.SIGKILL)
             for number in pending_signals:
                 forward_signal(number)
-            code = child.wait()
+            # A blocking wait would delay the handler of a signal that arrives just before it.
+            while (code := child.poll()) is None:
+                time.sleep(_POLL_INTERVAL)
         if code < 0 and terminal is not None and modes is not None:
             _restore_terminal(terminal, modes)
     return code if code >= 0 else 128 - code
