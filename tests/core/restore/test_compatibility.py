@@ -434,36 +434,21 @@ def test_unknown_capabilities_allow_the_restore_with_a_warning() -> None:
     assert SNAPSHOT_PATH in warning
 
 
-ALIVE = (node(NodeState.ACTIVE), node(NodeState.STANDBY, "https://b:8200"))
 READ: Capabilities = {SNAPSHOT_PATH: frozenset({"read", "update"})}
-SAFETY: dict[str, tuple[bool, Capabilities, tuple[Node, ...], Safety | None, str]] = {
-    "healthy, wanted, permitted": (True, READ, ALIVE, Safety.TAKE, ""),
-    "root": (True, {SNAPSHOT_PATH: frozenset({"root"})}, ALIVE, Safety.TAKE, ""),
-    "nobody knows whether it is permitted": (True, None, ALIVE, Safety.TAKE, ""),
-    "not permitted": (True, {SNAPSHOT_PATH: frozenset({"update"})}, ALIVE, None, ""),
-    "not permitted, nor wanted": (
-        False,
-        {SNAPSHOT_PATH: frozenset({"update"})},
-        ALIVE,
-        Safety.NONE,
-        "cannot be undone",
-    ),
-    "not wanted": (False, READ, ALIVE, Safety.NONE, "cannot be undone"),
-    "sealed": (True, READ, (node(NodeState.SEALED),), Safety.NONE, "https://a:8200 is sealed"),
-    "not initialised": (
-        True,
-        {},
-        (node(NodeState.NOT_INITIALISED),),
-        Safety.NONE,
-        "https://a:8200 is not initialised",
-    ),
-    "no node": (True, READ, (), Safety.NONE, "no node responds"),
+NO_READ: Capabilities = {SNAPSHOT_PATH: frozenset({"update"})}
+SAFETY: dict[str, tuple[bool, Capabilities, Safety | None, str]] = {
+    "wanted, permitted": (True, READ, Safety.TAKE, ""),
+    "root": (True, {SNAPSHOT_PATH: frozenset({"root"})}, Safety.TAKE, ""),
+    "nobody knows whether it is permitted": (True, None, Safety.TAKE, ""),
+    "not permitted": (True, NO_READ, None, ""),
+    "not permitted, nor wanted": (False, NO_READ, Safety.NONE, "cannot be undone"),
+    "not wanted": (False, READ, Safety.NONE, "cannot be undone"),
 }
 
 
-@pytest.mark.parametrize(("wanted", "capabilities", "nodes", "safety", "words"), SAFETY.values(), ids=SAFETY)
-def test_a_safety_backup_is_taken_if_wanted_and_the_server_is_healthy(
-    wanted: bool, capabilities: Capabilities, nodes: tuple[Node, ...], safety: Safety | None, words: str
+@pytest.mark.parametrize(("wanted", "capabilities", "safety", "words"), SAFETY.values(), ids=SAFETY)
+def test_a_safety_backup_is_taken_if_wanted(
+    wanted: bool, capabilities: Capabilities, safety: Safety | None, words: str
 ) -> None:
     """Otherwise there is a warning.
 
@@ -471,10 +456,10 @@ def test_a_safety_backup_is_taken_if_wanted_and_the_server_is_healthy(
     """
     if safety is None:
         with pytest.raises(SafetyBackupError) as caught:
-            decide_safety_backup(capabilities, nodes, LEADER, wanted=wanted)
+            decide_safety_backup(capabilities, LEADER, wanted=wanted)
         assert '"read"' in caught.value.hint
         return
-    decision = decide_safety_backup(capabilities, nodes, LEADER, wanted=wanted)
+    decision = decide_safety_backup(capabilities, LEADER, wanted=wanted)
     assert decision.safety is safety
     assert (words in decision.warnings[0]) if words else (decision.warnings == ())
 

@@ -74,18 +74,13 @@ class SafetyDecision(NamedTuple):
     warnings: tuple[str, ...] = ()
 
 
-def decide_safety_backup(
-    capabilities: Capabilities, nodes: Sequence[Node], leader: Leader, *, wanted: bool
-) -> SafetyDecision:
+def decide_safety_backup(capabilities: Capabilities, leader: Leader, *, wanted: bool) -> SafetyDecision:
     """Decide whether to take a safety backup.
 
     Raises SafetyBackupError if one is needed, but the token may not read snapshots.
     """
     if not wanted:
         return SafetyDecision(Safety.NONE, (NO_SAFETY_BACKUP_WARNING,))
-    if not any(node.state is NodeState.ACTIVE for node in nodes):
-        states = ", ".join(f"{node.address} is {node.state.value}" for node in nodes) or "no node responds"
-        return SafetyDecision(Safety.NONE, (f"the old data cannot be backed up first: {states}",))
     if has_capability(capabilities, SNAPSHOT_PATH, "read") is False:
         raise SafetyBackupError(
             f"take a safety backup of {leader.address}",

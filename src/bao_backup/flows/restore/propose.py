@@ -91,7 +91,7 @@ def propose_restore(
     if not sample.is_led_by(leader):
         raise LeaderLostError(f"check {leader.address}", "it is no longer the leader")
     nodes = sample.nodes
-    safety_decision = decide_safety_backup(capabilities, nodes, leader, wanted=bool(safety_location))
+    safety_decision = decide_safety_backup(capabilities, leader, wanted=bool(safety_location))
     warnings += safety_decision.warnings
     may_read = has_capability(capabilities, SNAPSHOT_PATH, "read")
     keys = ServerKeys() if may_read is False else _read_keys(bao, leader, cancellation, force=force)
