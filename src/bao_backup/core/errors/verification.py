@@ -49,7 +49,10 @@ class UntrustedBackupError(VerificationError):
     """No trusted key signed the backup's receipt, so the backup does not count as a good one."""
 
     reason = "BackupNotTrusted"
-    default_hint = "choose another backup; find out who else writes to the store"
+    default_hint = (
+        "check that the trusted keys include your signing key from the time of the backup, and never take a "
+        "key from the store; if they do, choose another backup, and find out who else writes to the store"
+    )
 
 
 class ReceiptVersionError(VerificationError):
