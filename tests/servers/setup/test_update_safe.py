@@ -1,6 +1,7 @@
 """`init --production --update-safe`. `servers/manual/test_a_year_later` continues with a recovery."""
 
 import itertools
+import json
 import shutil
 import sys
 
@@ -265,3 +266,50 @@ def test_update_safe_warns_of_secrets_and_files_that_a_new_host_would_lack(site)
     edit(site, lambda spec: spec["connection"].update(files))
     (warning,) = (line for line in update(site).stderr.splitlines() if line.startswith("warning"))
     assert [name in warning for name in ("far-keys", str(issued.key), "login")] == [True, True, False]
+
+
+def add_fallback(site, target, **fields):
+    """Give the host a fallback target and a copy-only one, and update the safe."""
+    copies = {"name": "copies", "target": {"provider": "file", "path": str(site.target.with_name("copies"))}}
+    fallback = {"name": "spare", "fallback": True, "target": target, **fields}
+    edit(site, lambda spec: spec["backup"].update(secondaryTargets=[fallback, copies]))
+    update(site)
+
+
+def restore_from_the_safe(site, *arguments):
+    options = ("--yes", "--identity", site.safe / "identity.txt")
+    return site.run("restore", *arguments, *options, config=site.safe / "restore.yaml")
+
+
+@pytest.fixture
+def spare(site, tmp_path):
+    """Return a fallback's folder that alone has the newest backup."""
+    folder = tmp_path / "spare"
+    folder.mkdir()
+    target = {"provider": "file", "path": str(folder), "encryption": {"recipients": site.recipients}}
+    add_fallback(site, target, retention={"maxCount": 1})
+    site.run("backup", "--target-name", "spare")
+    return folder
+
+
+def test_the_safe_restores_a_later_backup_that_only_a_fallback_has(site, spare):
+    (later,) = spare.rglob("*.snap.age")
+    done = restore_from_the_safe(site, "latest", "--json")
+    assert json.loads(done.stdout)["key"] == str(later.relative_to(spare))
+    assert "retention" not in (site.safe / "restore.yaml").read_text()
+
+
+def test_a_roll_back_from_the_safe_pins_the_last_backup_in_a_fallback(site, spare):
+    (earlier,) = site.target.rglob("*.snap.age")
+    (later,) = spare.rglob("*.snap.age")
+    restore_from_the_safe(site, str(earlier.relative_to(site.target)))
+    assert list(later.parent.glob(f"{later.name}.pinned-*"))
+
+
+def test_the_safe_works_without_the_keys_of_a_fallback(site):
+    far = {"bucket": "b", "endpoint": "https://127.0.0.1:9", "credentialsSecretRef": {"name": "far-keys"}}
+    add_fallback(site, far)
+    (backup,) = site.target.rglob("*.snap.age")
+    assert "far-keys" in try_the_safe(site).stderr
+    site.run("list", config=site.safe / "restore.yaml")
+    restore_from_the_safe(site, str(backup.relative_to(site.target)))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
@@ -48,7 +48,7 @@ def production_document(
 
 
 def restore_document(production: Fields, recipient: str) -> Fields:
-    """Return the document that the safe's page uses. It needs no Secret but those in the safe.
+    """Return the document that the safe's page uses. Only a fallback may need a Secret that the safe lacks.
 
     It has no retention, so it deletes nothing. Safety backups are encrypted only to the safe's `recipient`,
     since the drill identity may have been lost with its host.
@@ -60,10 +60,25 @@ def restore_document(production: Fields, recipient: str) -> Fields:
         "auth": _approle(layout.RESTORE_LOGIN),
         "target": target | {"encryption": {"recipients": [recipient]}},
     }
+    if fallbacks := list(_fallbacks(spec["backup"])):
+        backup["secondaryTargets"] = fallbacks
     if trusted_keys := spec["backup"].get("trustedKeys"):
         # `trustedKeys` is invalid without `signing`. A restore works without the private key that it names.
         backup |= {"signing": spec["backup"]["signing"], "trustedKeys": trusted_keys}
     return new_document(production["metadata"], {"connection": spec["connection"], "backup": backup})
+
+
+def _fallbacks(backup: Fields) -> Iterator[Fields]:
+    """Yield the fallback targets for the safe, since one of them may have the only copy of the last backup.
+
+    One that shares the primary target's Secret gets the same credentials from the shell.
+    """
+    for secondary in backup.get("secondaryTargets") or ():
+        if secondary.get("fallback"):
+            target = _without(secondary["target"], "encryption")
+            if target.get("credentialsSecretRef") == backup["target"].get("credentialsSecretRef"):
+                target = _without(target, "credentialsSecretRef")
+            yield {"name": secondary["name"], "fallback": True, "target": target}
 
 
 def retention_of(backup: Fields) -> Fields:

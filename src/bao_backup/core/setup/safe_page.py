@@ -58,7 +58,7 @@ moved, correct their addresses in the first block. Use each server's own address
 ```sh
 @variables
 ```
-@store_login
+@store_login@fallback_note
 Choose a backup from before the damage. If that is not the newest backup, set `BACKUP` to its ID:
 
 ```sh
@@ -290,7 +290,8 @@ in as an administrator. Then, in this folder, run
 ## A lost store or a changed CA
 
 If the store is lost, look for `secondaryTargets` in `clusters.yaml`. Copy the location of one secondary
-target into `target` in `restore.yaml`, and use that target's access keys in "Start here".
+target into `target` in `restore.yaml`, and use that target's access keys in "Start here". If `restore.yaml`
+also has that target under `secondaryTargets`, remove it there.
 
 If a CA has changed, put its new certificate into this folder. If the first block of "Start here" does not
 name that file, run its command, too:
@@ -314,6 +315,12 @@ The safe does not contain the private signing key. If you sign your backups, a n
    suspect. Remove the key once you have enough newer backups.
 4. Follow "Update the safe", so that the commands on this page accept the new host's backups.
 @untrusted_backups""")
+_FALLBACK_NOTE = """
+A fallback target may have the last backup, so the commands also read the `secondaryTargets` in
+`restore.yaml`. If one of them has a `credentialsSecretRef`, put its access keys into the folder
+`secrets/NAME`, as on the backup host, and remove them afterwards. Without the keys, the commands warn that
+the target is unavailable.
+"""
 _TRUST_NOTE = """
 `latest` is the newest backup that one of the `trustedKeys` in `restore.yaml` signed. If a command skips a
 newer backup, or fails with `BackupNotTrusted`, first read "A backup is not trusted" at the end of this page.
@@ -451,6 +458,7 @@ class Site(NamedTuple):
     #: The line that sets SEAL, if the user has filled it in.
     seal: str | None = None
     has_trusted_keys: bool = False
+    has_fallbacks: bool = False
 
 
 def safe_page(site: Site) -> str:
@@ -472,6 +480,7 @@ def safe_page(site: Site) -> str:
         variables="\n".join(lines),
         export_store_ca=_export_store_ca(site.target),
         store_login=_store_login(site.target, site.credential_names),
+        fallback_note=_FALLBACK_NOTE if site.has_fallbacks else "",
         trust_note=_TRUST_NOTE if site.has_trusted_keys else "",
         untrusted_backups=_UNTRUSTED_BACKUPS if site.has_trusted_keys else "",
         document=shell.quote(site.document),

@@ -126,6 +126,7 @@ def plan_update(safe: Path, host: HostFiles, cluster: Cluster, role_prefix: str 
         role_prefix=role_prefix,
         seal=filled_in_seal(page),
         has_trusted_keys="trustedKeys" in for_restores["spec"]["backup"],
+        has_fallbacks="secondaryTargets" in for_restores["spec"]["backup"],
     )
     files |= safe_content(site, host.receivers, host.credentials.get("caCert"), for_restores, host.text)
     role = define_role(parse_cluster(for_restores, strict=True), Purpose.RESTORE, role_prefix)
