@@ -251,6 +251,29 @@ def test_runs_default_to_the_managers_image_pull_policy_and_pull_secrets() -> No
     assert wanted <= set(container["args"])
 
 
+@pytest.mark.parametrize(
+    ("manager", "runs", "refused"),
+    [
+        ({}, "registry.example/bao-backup:0.9.5", True),
+        ({"tag": "0.10.0"}, "registry.example:5000/bao-backup:0.9.6-slim", True),
+        ({"tag": "v0.10.0"}, f"bao-backup:v0.9.6@{DIGEST}", True),
+        ({"tag": "0.10.0"}, "registry.example/bao-backup:0.10.0-slim", False),
+        ({"tag": "0.10.0"}, "registry.example/bao-backup:0.11.0", False),
+        ({"tag": "0.9.5"}, "registry.example/bao-backup:0.9.5-slim", False),
+        ({"digest": DIGEST}, "registry.example/bao-backup:0.9.5-slim", False),
+        ({"tag": "stable"}, "registry.example/bao-backup:0.9.5-slim", False),
+        ({"tag": "2026.01.05"}, "registry.example/bao-backup:2026.01.05-slim", False),
+        ({}, f"registry.example/bao-backup@{DIGEST}", False),
+        ({}, "0.0.0.1:5000/bao-backup:slim", False),
+    ],
+)
+def test_a_run_image_is_refused_if_its_tag_is_older_than_the_managers(manager, runs, refused):
+    """An old safe pins both images, and must still install with a newer chart."""
+    values = {"image": IMAGE["image"] | manager, "run": {"image": runs}}
+    done = call_helm("template", CHART, "--values", "-", values=values)
+    assert (done.returncode, "run.image" in done.stderr) == (refused, refused), done.stderr
+
+
 def test_the_charts_default_allowlist_equals_the_programs_default() -> None:
     """A manager that is started by hand allows the same as one that the chart installs."""
     (option,) = [word for word in container_of(render({}))["args"] if word.startswith("--allowed=")]

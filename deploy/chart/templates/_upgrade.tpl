@@ -76,3 +76,36 @@ unfinished, those before it still count. Empty without an API server.
 {{- end -}}
 {{- toJson $found -}}
 {{- end -}}
+
+{{/* The version with which an image's tag begins, such as 1.2.3 for "repository:v1.2.3-slim"; empty if it has none. */}}
+{{- define "bao-backup.versionInTag" -}}
+{{- . | splitList "/" | last | regexFind ":v?[0-9]+[.][0-9]+[.][0-9]+" | trimAll ":v" -}}
+{{- end -}}
+
+{{/*
+Fails if `run.image` is of an earlier release than the manager, because it would refuse the settings of every run. A
+digest has no version, so it counts as left behind if an upgrade changes the chart's version and the manager's image,
+but not `run.image`.
+*/}}
+{{- define "bao-backup.checkRunImage" -}}
+{{- $image := include "bao-backup.image" . -}}
+{{- $runImage := .Values.run.image -}}
+{{- $version := include "bao-backup.versionInTag" $image -}}
+{{- $runVersion := include "bao-backup.versionInTag" $runImage -}}
+{{- $older := and $runVersion (semverCompare (print "<" (default .Chart.AppVersion $version)) $runVersion) -}}
+{{- $leftBehind := and $version $older -}}
+{{- if or $older (and (not $runVersion) (contains "@" $runImage)) -}}
+{{- $selector := include "bao-backup.selector" . | fromYaml -}}
+{{- range (lookup "apps/v1" "Deployment" .Release.Namespace "").items -}}
+{{- if deepEqual .spec.selector.matchLabels $selector -}}
+{{- $container := first .spec.template.spec.containers -}}
+{{- $newChart := ne (dig "metadata" "labels" "app.kubernetes.io/version" "" .) $.Chart.AppVersion -}}
+{{- $sameRuns := has (print "--image=" $runImage) $container.args -}}
+{{- $leftBehind = or $leftBehind (and $newChart (ne $container.image $image) $sameRuns) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- if $leftBehind -}}
+{{- fail (printf "run.image: %s was not upgraded with the manager, so backups and restores would fail; name the image of the manager's release, or use the manager's own image with --set run.image=" $runImage) -}}
+{{- end -}}
+{{- end -}}

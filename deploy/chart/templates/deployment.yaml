@@ -2,6 +2,7 @@
 {{- if and (not .Values.lease.enabled) (gt (int .Values.replicas) 1) }}
 {{- fail "replicas: expected 1 or 0 without the Lease; or set lease.enabled to true" }}
 {{- end }}
+{{- include "bao-backup.checkRunImage" . }}
 {{- $image := include "bao-backup.image" . }}
 apiVersion: apps/v1
 kind: Deployment

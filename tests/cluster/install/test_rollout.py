@@ -1,5 +1,6 @@
 """During stalled Helm upgrades and rollbacks, the admission policy lets the leading manager do its work."""
 
+import shutil
 from copy import deepcopy
 
 import pytest
@@ -135,3 +136,28 @@ def test_exact_images_makes_the_policy_refuse_other_tags_and_digests_of_the_repo
     site.until("the exact policy", lambda: not any(map(rollout.admits, others)))
     assert rollout.admits(f"{repository}@{digest}")
     assert rollout.admits(V2)
+
+
+@pytest.mark.usefixtures("rollout")
+@pytest.mark.parametrize("runs", [f"old.example/slim@sha256:{'a' * 64}", "old.example/slim:0.0.1"])
+def test_an_upgrade_that_leaves_a_pinned_run_image_behind_changes_nothing(site, tmp_path, runs):
+    """The manager's tag has no version, so only the installed Deployment shows that it is being upgraded."""
+    newer = shutil.copytree(CHART, tmp_path / "chart")
+    (newer / "Chart.yaml").write_text(
+        "{apiVersion: v2, name: bao-backup, version: 99.0.0, appVersion: 99.0.0}"
+    )
+    values = {"replicas": 0, "crds": {"install": False}, "run": {"image": runs}}
+    where = ("--namespace", site.namespace, "--kubeconfig", site.plane.kubeconfig)
+    deployment = f"/apis/apps/v1/namespaces/{site.namespace}/deployments/bao-backup"
+
+    def upgrade(chart, tag, *options):
+        image = {"image": {"repository": "old.example/bao-backup", "tag": tag}}
+        command = ("upgrade", "--install", "bao-backup", chart, *where, "--values", "-", *options)
+        code = call_helm(*command, values=values | image).returncode
+        (container,) = site.plane.request("GET", deployment).json()["spec"]["template"]["spec"]["containers"]
+        return code, container["image"].rpartition(":")[2]
+
+    assert upgrade(CHART, "old") == (0, "old")
+    assert upgrade(CHART, "rebuilt") == (0, "rebuilt")
+    assert upgrade(newer, "new") == (1, "rebuilt")
+    assert upgrade(newer, "new", "--set", "run.image=") == (0, "new")
