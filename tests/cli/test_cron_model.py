@@ -364,9 +364,10 @@ def test_a_copy_jobs_alert_is_resolved_when_a_backup_copies_to_the_same_target(c
 def test_the_ping_fails_once_an_alert_has_been_undeliverable_for_too_long(crontab, time_machine):
     """The ping of the backup job tolerates a short outage of the alert's receiver.
 
-    After a long one, it reports a failure although the backup succeeds.
+    After a long one, it reports a failure although the backup and its copies succeed.
     """
     crontab.unmount(OFFSITE)
+    crontab.create(OFFSITE)
     crontab.hook.status = 500
     fails = []
     for later in (timedelta(), timedelta(), UNDELIVERABLE_AFTER):

@@ -62,6 +62,16 @@ def test_another_receiver_hears_of_the_failure_instead_of_the_ping(command, fail
 
 
 @pytest.mark.usefixtures("failing")
+@pytest.mark.parametrize(("second_status", "fails"), [(500, True), (200, False)])
+def test_the_ping_fails_in_the_same_run_if_no_receiver_accepts_the_failure(command, second_status, fails):
+    """The job's next run may be a day away."""
+    with Hook() as ping, Hook() as first, Hook() as second:
+        first.status, second.status = 500, second_status
+        receivers = ("--notify", f"a={first.address}", "--notify", f"b={second.address}")
+        assert (command("backup", "--ping", ping.address, *receivers).code, has_failed(ping)) == (10, fails)
+
+
+@pytest.mark.usefixtures("failing")
 def test_a_stored_pre_upgrade_backup_lets_the_upgrade_start(command):
     answer = command("backup", "--class", "pre-upgrade", "-o", "json")
     assert (answer.code, answer.json["reason"]) == (0, "BackupSucceeded")

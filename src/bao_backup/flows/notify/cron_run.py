@@ -140,7 +140,8 @@ class RunNotifications:
             self._update_ledger(run, cluster, current)
         notices = tuple(build_notice(key.cluster, finding) for key, (finding, _) in current.items())
         # If no other receiver can be told what failed after the backup, the ping has to tell.
-        is_unreported = not without_pings(self._notifiers) and failed_guarantees(run.result)
+        is_partial = bool(failed_guarantees(run.result))
+        is_unreported = not without_pings(self._notifiers) and is_partial
         has_failed = not run.result.succeeded or is_unreported
 
         def ping(alarms: tuple[Notice, ...] = ()) -> None:
@@ -151,8 +152,8 @@ class RunNotifications:
                 MessageKind.FAILURE if has_failed or alarms else MessageKind.SUCCESS, alarms + notices
             )
 
-        if run.result.succeeded and (self._ledger.outages or self._ledger.store_error):
-            outage_notices = self._send_pending(current)
+        if run.result.succeeded and (is_partial or self._ledger.outages or self._ledger.store_error):
+            outage_notices = self._send_pending(current, urgent=is_partial)
             ping(outage_notices)
         else:  # delivery cannot affect this ping, so it need not wait
             _run_concurrently((ping, partial(self._send_pending, current)))
@@ -249,11 +250,13 @@ class RunNotifications:
             classify_absence_after_run(run, key.code, self._target_name(key), self._ledger.job or JobNotes())
         ]
 
-    def _send_pending(self, current: Mapping[FindingKey, OpenFinding]) -> tuple[Notice, ...]:
+    def _send_pending(
+        self, current: Mapping[FindingKey, OpenFinding], *, urgent: bool = False
+    ) -> tuple[Notice, ...]:
         """Send each receiver its pending notices, and record which receivers are failing.
 
         If some findings have been undeliverable for too long, returns one notice about that outage, which the
-        caller sends with a failure ping. Otherwise returns ().
+        caller sends with a failure ping. Otherwise returns (). If `urgent`, any outage is too long.
         """
         ledger = self._ledger
         now = self._clock.now()
@@ -274,7 +277,7 @@ class RunNotifications:
         )
         ledger.sync()
         # Without a ledger, no later run would know how long the outage has lasted.
-        timeout = timedelta() if ledger.store_error else UNDELIVERABLE_AFTER
+        timeout = timedelta() if urgent or ledger.store_error else UNDELIVERABLE_AFTER
         undelivered = undeliverable_notices(ledger.entries, pending, ledger.outages, now, timeout)
         return (build_notice("", outage_finding(undelivered, ledger.outages)),) if undelivered else ()
 
