@@ -8,7 +8,8 @@ import pytest
 from tests.core.reconcile.backup.world import MINUTE, SECOND, World, at
 
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.reconcile.backup.observed import ClearTrigger
+from bao_backup.core.health.cluster import assess
+from bao_backup.core.reconcile.backup.observed import ClearTrigger, Health
 
 
 def world_with_request(value: str = "please", **changes: Any) -> World:
@@ -81,6 +82,29 @@ def test_an_applied_value_waits_while_the_cluster_is_paused_and_keeps_its_class(
     world.edit(spec__paused=False)
     world.until(at("00:31"))
     assert [run.trigger for run in world.started] == [Trigger.PRE_UPGRADE]
+
+
+@pytest.mark.parametrize("value", ["", "please"], ids=["slot", "request"])
+def test_a_pause_does_not_end_the_finding_about_a_backup_that_could_not_start(value):
+    def findings():
+        return {
+            found.code: found.reason for found in assess(world.document, world.status, world.now).findings
+        }
+
+    world = world_with_request(value)
+    world.health = Health(ready=False, reason="NoLeader", message="it is sealed")
+    world.until(at("00:20" if value else "01:05"))
+    assert findings() == {"BackupFailing": "NoLeader"}
+    world.edit(spec__paused=True)
+    world.until(world.now + 5 * MINUTE)
+    assert findings() == {"BackupFailing": "NoLeader", "Suspended": ""}
+    world.health = None
+    world.edit(spec__paused=False)
+    world.trigger = "please"
+    world.until(world.now + 2 * MINUTE)
+    world.finish()
+    world.settle()
+    assert not findings()
 
 
 def test_a_backup_request_that_cannot_be_cleared_runs_once() -> None:

@@ -90,8 +90,9 @@ class ReconcileContext:
             waiting=WaitingSlot(slot=slot, trigger=trigger, reason=blocked.reason, message=blocked.message)
         )
         is_routine = blocked.reason in ROUTINE_REASONS
-        # A routine wait must not hide an earlier blocker, which may still exist.
-        if blocked.reason != "BackupRunning" and not (is_routine and find_blocking_condition(self.status)):
+        # A routine wait or a pause must not hide an earlier blocker, which may still exist.
+        hides_blocker = (is_routine or blocked.reason == "Paused") and find_blocking_condition(self.status)
+        if blocked.reason != "BackupRunning" and not hides_blocker:
             self.set_condition("BackupReady", "False", blocked.reason, blocked.message)
         if previous is None or (previous.slot, previous.reason) != (slot, blocked.reason):
             self.add_event("BackupBlocked", f"{blocked.reason}: {blocked.message}", warning=not is_routine)
