@@ -194,6 +194,7 @@ def test_a_bare_cluster_name_resolves_to_the_contexts_namespace_unless_default_h
     """This holds for `trigger` and `health`.
 
     If the namespace `default` has a cluster of that name, that one wins, because scripts rely on it.
+    A restore refuses to choose.
     """
     name, document = site.namespace, site.document(site.namespace)
     site.create(document)
@@ -220,6 +221,8 @@ def test_a_bare_cluster_name_resolves_to_the_contexts_namespace_unless_default_h
             in site.plane.get("openbaoclusters.openbao.org", name)["metadata"]["annotations"]
         )
         assert site.cluster(name)["metadata"]["annotations"][TRIGGER_ANNOTATION] == trigger_value
+        answer = command("restore", "--kubernetes", "--latest", "--yes", "--cluster", name, kubeconfig=config)
+        assert (answer.code, f"--cluster {name}/{name}" in answer.err) == (1, True)
     finally:
         site.plane.delete("openbaoclusters.openbao.org", name)
 

@@ -59,11 +59,13 @@ async def find_cluster(api: KubernetesApi, namespace: str, name: str) -> CachedC
     return _effective_cluster(documents)
 
 
-async def resolve_cluster(api: KubernetesApi, cluster: str, warn: Callable[[str], None]) -> CachedCluster:
+async def resolve_cluster(
+    api: KubernetesApi, cluster: str, if_ambiguous: Callable[[str], None]
+) -> CachedCluster:
     """Fetch the cluster [NAMESPACE/]NAME.
 
-    A bare name is looked up in `default`, then in the context's namespace; `warn` is called if it exists in
-    both. Raises the same errors as `find_cluster`.
+    A bare name is looked up in `default`, then in the context's namespace; `if_ambiguous` is called with a
+    warning if it exists in both. Raises the same errors as `find_cluster`.
     """
     namespace, _, name = cluster.rpartition("/")
     if namespace or api.namespace in ("", "default"):
@@ -74,7 +76,7 @@ async def resolve_cluster(api: KubernetesApi, cluster: str, warn: Callable[[str]
         return await find_cluster(api, api.namespace, name)
     with suppress(KubernetesMissingError, KubernetesDeniedError):
         await find_cluster(api, api.namespace, name)
-        warn(f"{name} means default/{name}; use {api.namespace}/{name} for the context's namespace")
+        if_ambiguous(f"{name} means default/{name}; use {api.namespace}/{name} for the context's namespace")
     return in_default
 
 

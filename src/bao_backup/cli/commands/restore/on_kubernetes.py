@@ -123,8 +123,15 @@ def restore(
 
 def _fetch_cluster(manager: ManagerSelection, cluster: str) -> _ClusterToRestore:
     async def get(api: KubernetesApi) -> CachedCluster:
+        def refuse(_warning: str) -> None:
+            raise ConfigurationError(
+                f"restore {cluster}",
+                f"the namespaces default and {api.namespace} both have a cluster of this name",
+                hint=f"give --cluster {api.namespace}/{cluster}, or --cluster default/{cluster}",
+            )
+
         try:
-            return await resolve_cluster(api, cluster, print_message)
+            return await resolve_cluster(api, cluster, refuse)
         except KubernetesMissingError as error:
             hint = "list the clusters with kubectl get baoc -A"
             raise ConfigurationError(f"restore {cluster}", "there is no such cluster", hint=hint) from error
