@@ -30,7 +30,11 @@ def test_the_commands_of_the_kubernetes_tutorial_succeed_and_lead_to_a_backup(
         Terminal(work, _environment(site, cluster, tmp_path)) as terminal,
         site.managed(),
     ):
+        _paste(
+            terminal, """echo 'path "theirs" { capabilities = ["read"] }' | bao policy write bao-backup -"""
+        )
         _paste(terminal, TOKEN.text)
+        _paste(terminal, "bao policy read bao-backup | grep theirs")
         backups = tmp_path / "backups"
         backups.mkdir()
         _paste(terminal, f"bao-backup backup --target file://{backups} --token-file token")
