@@ -77,6 +77,13 @@ class ClusterDocuments:
             )
             if entry.problems and locate:
                 entry = entry._replace(problems=tuple(locate(content, entry.problems)))
+            other = entries.get(uid, entry)
+            if (other.namespace, other.name) != (entry.namespace, entry.name):
+                message = (
+                    f"{other.namespace}/{other.name}: this document is ignored, because"
+                    f" {entry.namespace}/{entry.name} has the same metadata.uid; remove it from the copy"
+                )
+                self.file_problems += (message,)
             entries[uid] = entry
         if self.file_problems:
             problems = tuple(Problem("file", message) for message in self.file_problems)
