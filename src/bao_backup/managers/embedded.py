@@ -32,6 +32,7 @@ from bao_backup.core.run.environment import to_environment
 from bao_backup.flows.manager.loop import Manager
 from bao_backup.flows.manager.reconcile import reconcile
 from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, TimeoutCaller
+from bao_backup.managers.document_check import check_runnable
 from bao_backup.managers.embedded_health import IsolationWatch, LocalClusters, StateWatch
 from bao_backup.managers.first_listing import FirstListings
 from bao_backup.managers.health_board import HealthBoard
@@ -127,10 +128,8 @@ class LocalManager:
     # --- what the runtime calls ----------------------------------------------------------------
 
     def _validate_document(self, document: OpenBaoCluster) -> None:
-        if document.spec.backup is None:
-            return
-        # Raises an error for invalid addresses.
-        connect_for_run(settings_from_document(document, self._secrets))
+        if document.spec.backup is not None:
+            check_runnable(document, self._secrets)
 
     def _build_run_environment(
         self, document: OpenBaoCluster, run: StartRun, cluster_id: str

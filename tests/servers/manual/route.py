@@ -82,6 +82,7 @@ LEFT_OUT = {
     (PRODUCTION, "Install"): "changes the machine: deploy/test_deb installs the package",
     (PRODUCTION, SECOND_CLUSTER): "needs that cluster: test_second_cluster pastes it",
     (PRODUCTION, "The document"): "shows what init writes: test_production compares them",
+    (how_to("document"), "Validate it offline"): "is for Ansible: cli/commands/test_serve_dry_run runs it",
     (how_to("monitoring"), "Prometheus"): "configures Prometheus: managers/test_serve_alerts runs it",
     (how_to("monitoring"), "Scrape from another machine"): SYSTEMD,
     (how_to("monitoring"), "Serve a second cluster"): SYSTEMD,

@@ -23,15 +23,18 @@ from bao_backup.cli.selection.manager import page_option, state_option
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.cli.selection.timeouts import Seconds
 from bao_backup.host.file_names import redact_path
+from bao_backup.managers.document_check import validate_files
 from bao_backup.managers.embedded import LocalManager, read_cluster_metrics
 from bao_backup.managers.folders import check_folders
 from bao_backup.managers.http import is_loopback, serve_http
 from bao_backup.managers.logs import LineLog
 from bao_backup.managers.notifications import Notifications
+from bao_backup.terminal.output import print_message
 
 EPILOG = """\b
 Examples:
   bao-backup serve --config clusters.yaml
+  bao-backup serve --dry-run --config clusters.yaml
   bao-backup serve --config /etc/bao-backup --log-format json \\
     --listen 0.0.0.0:9090
 Changes to the configuration are picked up automatically. After SIGTERM, serve
@@ -46,6 +49,11 @@ waits for running backups. A second SIGTERM aborts them.
     type=click.Path(path_type=Path),
     envvar="BAO_BACKUP_CONFIG",
     help="Configuration file or folder. It holds OpenBaoCluster documents. Required.",
+)
+@click.option(
+    "--dry-run",
+    is_flag=True,
+    help="Only validate the configuration, and exit. Sends no request, needs no Secret, and writes nothing.",
 )
 @secrets_option
 @state_option()
@@ -85,6 +93,7 @@ waits for running backups. A second SIGTERM aborts them.
 def serve_command(  # noqa: PLR0913 - one for each option
     *,
     config: Path | None,
+    dry_run: bool,
     secrets: Path | None,
     state: Path,
     listen: str,
@@ -100,6 +109,10 @@ def serve_command(  # noqa: PLR0913 - one for each option
         raise missing_configuration_error()
     log = LineLog(log_format, verbose=verbose)
     secrets_folder = resolve_secrets_folder(config, secrets)
+    if dry_run:
+        names = validate_files(config, secrets_folder, partial(log.write, warning=True))
+        print_message(f"valid: {', '.join(names)}")
+        return
     if warning := check_folders(config=config, secrets=Path(secrets_folder), state=state):
         log.write(warning, warning=True)
     receivers = notify.for_manager(secrets_folder)

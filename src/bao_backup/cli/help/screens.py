@@ -51,7 +51,7 @@ COMMON_OPTIONS = {
     "status": "--state --kubernetes --namespace --events --watch --output",
     "health": "--state --kubernetes --config --target --max-age --output",
     "trigger": "--state --kubernetes --wait --timeout --class",
-    "serve": "--config --state --listen --max-runs --log-format --notify-file",
+    "serve": "--config --dry-run --state --listen --max-runs --log-format --notify-file",
     "operator": "--image --namespace --listen --max-runs --log-format --notify-file",
     "verify": "--config --cluster --target --all --since --read-only --identity --output",
     "scrub": "--config --cluster --target --every-days --max-bytes --dry-run",
