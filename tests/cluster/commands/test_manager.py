@@ -222,7 +222,7 @@ def test_a_bare_cluster_name_resolves_to_the_contexts_namespace_unless_default_h
         )
         assert site.cluster(name)["metadata"]["annotations"][TRIGGER_ANNOTATION] == trigger_value
         answer = command("restore", "--kubernetes", "--latest", "--yes", "--cluster", name, kubeconfig=config)
-        assert (answer.code, f"--cluster {name}/{name}" in answer.err) == (1, True)
+        assert (answer.code, f"{name}/{name} or default/{name}" in answer.err) == (1, True)
     finally:
         site.plane.delete("openbaoclusters.openbao.org", name)
 

@@ -127,7 +127,7 @@ def _fetch_cluster(manager: ManagerSelection, cluster: str) -> _ClusterToRestore
             raise ConfigurationError(
                 f"restore {cluster}",
                 f"the namespaces default and {api.namespace} both have a cluster of this name",
-                hint=f"give --cluster {api.namespace}/{cluster}, or --cluster default/{cluster}",
+                hint=f"write the name in full: {api.namespace}/{cluster} or default/{cluster}",
             )
 
         try:
