@@ -86,6 +86,16 @@ def test_without_an_id_prune_goes_by_the_newest_backup_unless_clusters_took_turn
     assert Counter(left().replace(".", "")) == Counter(history.replace("s", "") + "s")
 
 
+@pytest.mark.parametrize(("history", "code"), [("ppp", 1), ("pxpx", 1), ("sppp", 0)])
+@pytest.mark.parametrize("options", [(), ("--dry-run",)])
+def test_prune_fails_if_only_other_clusters_than_the_given_one_have_backups(
+    command, world, history, code, options
+):
+    left = fill(world, history)
+    world.configure(world.document(retention=ONE))
+    assert (command("prune", "--cluster-id", "s", *options).code, left()) == (code, history)
+
+
 def test_prune_by_url_asks_no_server_that_the_shell_names(command, world, staging, monkeypatch):
     left = fill(world, "sspp")
     monkeypatch.setenv("BAO_ADDR", staging.address)

@@ -21,7 +21,7 @@ from bao_backup.executor.own_cluster import find_own_cluster_id
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.flows.retention.plan import JustifiedPlan, build_justified_plan, check_store_clock
 from bao_backup.flows.retention.prune import execute_plan
-from bao_backup.flows.retention.turns import check_no_turns
+from bao_backup.flows.retention.turns import check_cluster_has_backups, check_no_turns
 from bao_backup.flows.run_context import RunContext
 
 
@@ -65,15 +65,21 @@ class PruneOutcome:
 def plan(request: PruneRequest, context: RunContext) -> JustifiedPlan:
     """Decide which of the cluster's backups to keep, and read the receipts that justify the deletions.
 
-    If nobody tells the cluster's ID, it is that of the newest backup. Raises if clusters then took turns.
+    If nobody tells the cluster's ID, it is that of the newest backup. Raises if clusters then took turns,
+    or if only other clusters than the requested one have backups.
     """
     selected = request.selected
     policy = request.policy
     backups = selected.backups(context.reporter)
     cluster_id = request.cluster_id or identify_cluster(selected.settings, backups, policy, context)
     justified = justify(selected, backups, policy, cluster_id, context)
-    if justified.receipt_ids and not cluster_id:
-        check_no_turns(selected.store, backups, justified.receipt_ids, context.cancellation)
+    known_ids = justified.receipt_ids
+    if not known_ids:
+        return justified
+    if request.cluster_id:
+        check_cluster_has_backups(selected.store, backups, known_ids, context.cancellation, cluster_id)
+    elif not cluster_id:
+        check_no_turns(selected.store, backups, known_ids, context.cancellation)
     return justified
 
 

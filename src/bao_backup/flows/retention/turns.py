@@ -1,4 +1,4 @@
-"""Stops retention from taking the newest backup's cluster for its own where clusters take turns."""
+"""Stops retention from taking the wrong cluster for its own: one of several that take turns, or a typo."""
 
 from __future__ import annotations
 
@@ -35,7 +35,44 @@ def check_no_turns(
     read already, by key. With `allow_recovery`, a single cluster may return. Raises StorageError if a receipt
     cannot be read, since that may hide a turn.
     """
-    doing = f"tell which backups in {store.location} are this cluster's"
+    cluster_ids = _read_cluster_ids(store, backups, known_ids, stop)
+    if count_returning_clusters(cluster_ids) > int(allow_recovery):
+        why = f"the clusters {_format_ids(cluster_ids)} took turns in the folder, so nothing was deleted"
+        raise ConfigurationError(_describe_task(store), why, hint=_HINT)
+
+
+def check_cluster_has_backups(
+    store: Readable,
+    backups: Sequence[StoredBackup],
+    known_ids: Mapping[str, str],
+    stop: Cancellation,
+    cluster_id: str,
+) -> None:
+    """Raise ConfigurationError if only other clusters have good backups here, as after a typo in the ID.
+
+    Takes `known_ids` and raises StorageError like `check_no_turns`.
+    """
+    if cluster_id in known_ids.values():
+        return
+    cluster_ids = _read_cluster_ids(store, backups, known_ids, stop)
+    if any(cluster_ids) and cluster_id not in cluster_ids:
+        why = f"no backup there is of the given cluster ID, only of {_format_ids(cluster_ids)}"
+        hint = "give the whole ID of your cluster; bao-backup show prints it for one of its backups"
+        raise ConfigurationError(_describe_task(store), why, hint=hint)
+
+
+def _describe_task(store: Readable) -> str:
+    return f"tell which backups in {store.location} are this cluster's"
+
+
+def _format_ids(cluster_ids: Sequence[str]) -> str:
+    return format_names(sorted(set(cluster_ids) - {""}), _MAX_NAMED_CLUSTERS)
+
+
+def _read_cluster_ids(
+    store: Readable, backups: Sequence[StoredBackup], known_ids: Mapping[str, str], stop: Cancellation
+) -> list[str]:
+    """Return the cluster ID of each good backup, in order. It is empty if it is unknown."""
 
     def read_id(key: str) -> str:
         stop.raise_if_cancelled()
@@ -45,13 +82,10 @@ def check_no_turns(
             return ""  # waiting would not make these readable, and retention does not count them
         except StorageError as error:
             why = f"the receipt of {key} cannot be read, so nothing was deleted: {error.why}"
-            raise type(error)(doing, why, hint=f"{error.hint}; or {_HINT}", details=error.details) from error
+            hint = f"{error.hint}; or {_HINT}"
+            raise type(error)(_describe_task(store), why, hint=hint, details=error.details) from error
         return "" if receipt.moved else receipt.cluster.id
 
     keys = [backup.key for backup in good_backups(backups)]
     by_key = {**known_ids, **map_concurrently(read_id, [key for key in keys if key not in known_ids])}
-    cluster_ids = [by_key[key] for key in keys]
-    if count_returning_clusters(cluster_ids) > int(allow_recovery):
-        names = format_names(sorted(set(cluster_ids) - {""}), _MAX_NAMED_CLUSTERS)
-        why = f"the clusters {names} took turns in the folder, so nothing was deleted"
-        raise ConfigurationError(doing, why, hint=_HINT)
+    return [by_key[key] for key in keys]
