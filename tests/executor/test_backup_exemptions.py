@@ -1,4 +1,4 @@
-"""A backup retries the failed exemptions in its target, and never fails because of that."""
+"""A backup retries the failed exemptions in its target, and is stored even if that fails."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -9,12 +9,15 @@ from tests.fakes.store import Fault, FaultyStore
 from tests.flows.site import KEY, SLOT
 
 from bao_backup.core.catalog.backups import FOREVER
-from bao_backup.core.catalog.names import backup_key, folder_of, pin_key, receipt_key
+from bao_backup.core.catalog.names import attestation_key, backup_key, folder_of, pin_key, receipt_key
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.storage import StorageDeniedError, StorageUnavailableError
 from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.core.run.partial_success import judge_stored_backup
 from bao_backup.core.run.warnings import warnings_to_notify
+from bao_backup.core.storage.facts import ExpiryRule, SparedPins, StoreFacts
+from bao_backup.core.storage.providers import Provider
 
 TAGS = {"bao-backup-expires": "true"}
 DENIED = StorageDeniedError("tag", "403")
@@ -106,3 +109,27 @@ def test_only_an_unavailable_store_keeps_a_backup_from_trying_the_other_pins(run
     expected, _ = run.pin(older), run.pin(newer)
     assert len(run.back_up(Fault("read_tags", error)).warnings) == 1
     assert run.bucket.exempted == (expected if goes_on else set())
+
+
+@pytest.mark.parametrize("has_rule", [False, True])
+def test_a_failed_exemption_is_a_partial_success_only_if_a_rule_deletes_the_backup(run, has_rule):
+    rule = ExpiryRule(days=30, tags=frozenset(TAGS.items()), spares=SparedPins.ALL)
+    run.bucket.facts = StoreFacts(lifecycle=(rule,) * has_rule)
+    run.pin(run.back_up().key)
+    result, _ = judge_stored_backup(run.back_up(Fault("exempt", DENIED)))
+    assert (result.succeeded, result.exit_code) == (True, 10 if has_rule else 0)
+
+
+def test_on_google_a_backup_holds_a_pinned_one_once_a_rule_exists_and_releases_it_after_an_unpin(run):
+    run.settings = replace(run.settings, target=Target(provider=Provider.GCS, bucket="bucket"))
+    run.bucket.tags = {}
+    key = run.back_up().key
+    expected = run.pin(key)
+    run.back_up()
+    assert run.tag_requests == []
+    run.bucket.facts = StoreFacts(lifecycle=(ExpiryRule(days=30, spares=SparedPins.ENDLESS),))
+    assert (run.back_up().warnings, run.bucket.exempted) == ((), expected)
+    run.bucket.delete(pin_key(key, FOREVER))
+    run.bucket.create(attestation_key(key, "unpinned", datetime.now(UTC)), b"{}")
+    run.back_up()
+    assert run.bucket.exempted.isdisjoint({key, receipt_key(key)})

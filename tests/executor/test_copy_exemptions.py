@@ -5,6 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from tests.cli.world import World
 from tests.fakes.store import Fault, FaultyStore, MemoryStore
+from tests.flows.retention.held_target import ObjectHoldStore
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.system import SystemClock
@@ -14,7 +15,8 @@ from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import InterruptedRunError
-from bao_backup.core.errors.storage import StorageDeniedError
+from bao_backup.core.errors.storage import PinNotExemptError, StorageDeniedError
+from bao_backup.core.storage.facts import ExpiryRule, SparedPins, StoreFacts, UnknownFact
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.executor.targets.copy_plan import CopyRequest
@@ -25,6 +27,9 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.progress import LogReporter
 
 TAGGED = Target(bucket="far", tags={"bao-backup-expires": "true"})
+GOOGLE = Target(bucket="far", provider=Provider.GCS)
+BY_TAG = ExpiryRule(days=30, tags=frozenset(TAGGED.tags.items()), spares=SparedPins.ALL)
+BY_AGE = ExpiryRule(days=30, spares=SparedPins.ENDLESS)
 DENIED = StorageDeniedError("tag", "403")
 
 
@@ -40,7 +45,7 @@ class Site:
         (self.world.target / pin_key(key, until)).write_text("{}")
         return {key, f"{key}.json", pin_key(key, until)}
 
-    def copy(self, *faults, target=TAGGED, since=None):
+    def copy(self, *faults, target=TAGGED, since=None, routine=False):
         """Copy, and return the outcome. `calls` then has the requests to the bucket."""
         folder, credentials = parse_target_url(self.world.target.as_uri()), CredentialFiles()
         source = OpenTarget(open_store(folder, {}), folder, credentials)
@@ -50,6 +55,7 @@ class Site:
             SelectedBackups(source, "default", "prod"),
             OpenTarget(store, target, credentials),
             Selection(since=since),
+            routine=routine,
         )
         return COPY.run(request, RunContext(SystemClock(), Cancellation(SystemClock()), LogReporter()))
 
@@ -70,13 +76,11 @@ def test_a_copy_exempts_only_the_backups_whose_pin_is_in_force(site, is_copied_b
     assert site.bucket.exempted == expected
 
 
-@pytest.mark.parametrize("case", ["no tag", "another tag", "google", "no pin", "expired", "not copied"])
+@pytest.mark.parametrize("case", ["no tag", "another tag", "no pin", "expired", "not copied"])
 def test_a_target_without_the_tag_or_without_pins_gets_no_further_request(site, case):
-    """On Google Cloud, an exemption would be a hold."""
     target = {
         "no tag": Target(bucket="far"),
         "another tag": Target(bucket="far", tags={"team": "blue"}),
-        "google": Target(bucket="far", provider=Provider.GCS),
     }.get(case, TAGGED)
     if case != "no pin":
         site.pin(site.keys[0], datetime.now(UTC) - timedelta(days=1) if case == "expired" else FOREVER)
@@ -136,3 +140,49 @@ def test_a_copy_that_outlived_its_original_is_exempted_and_a_lost_one_is_skipped
         for file in site.world.target.glob(f"{key}*"):
             file.unlink()
     assert (site.copy().warnings, site.bucket.exempted) == ((), expected)
+
+
+@pytest.mark.parametrize(
+    ("target", "rules", "is_in_danger"),
+    [
+        (TAGGED, (BY_TAG,), True),
+        (TAGGED, UnknownFact.NOT_OFFERED, True),
+        (TAGGED, (), False),
+        (GOOGLE, (BY_AGE,), True),
+        (GOOGLE, UnknownFact.NOT_PERMITTED, False),
+        (GOOGLE, (), False),
+    ],
+)
+@pytest.mark.parametrize("routine", [False, True])
+def test_a_failed_exemption_is_an_error_only_if_a_rule_must_be_expected(
+    site, target, rules, is_in_danger, routine
+):
+    """A routine copy leaves the exit code to its backup run or manager."""
+    site.bucket.facts = StoreFacts(lifecycle=rules)
+    site.pin(site.keys[0])
+    outcome = site.copy(Fault("exempt", DENIED), target=target, routine=routine)
+    result = COPY.build_result(outcome, datetime.now(UTC), datetime.now(UTC))
+    assert isinstance(outcome.error, PinNotExemptError) is (is_in_danger and not routine)
+    assert (result.pin_not_exempt, len(outcome.verdicts)) == (is_in_danger, 3)
+
+
+@pytest.mark.parametrize(
+    ("rules", "is_held"), [((BY_AGE,), True), (UnknownFact.NOT_PERMITTED, True), ((), False)]
+)
+@pytest.mark.parametrize("is_copied_before", [False, True])
+def test_on_google_a_copy_holds_an_endless_pin_unless_no_rule_exists(site, rules, is_held, is_copied_before):
+    site.bucket = ObjectHoldStore("far")
+    expected = site.pin(site.keys[0])
+    site.pin(site.keys[1], datetime.now(UTC) + timedelta(days=90))
+    if is_copied_before:
+        site.copy(target=GOOGLE)
+    site.bucket.facts = StoreFacts(lifecycle=rules)
+    assert site.copy(target=GOOGLE).warnings == ()
+    assert site.bucket.exempted == (expected if is_held else set())
+
+
+def test_on_google_a_copy_without_an_endless_pin_sends_no_further_request(site):
+    site.pin(site.keys[0], datetime.now(UTC) + timedelta(days=90))
+    site.copy(target=GOOGLE)
+    site.copy(target=GOOGLE)
+    assert [method for method, _ in site.calls] == ["list"]

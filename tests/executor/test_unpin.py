@@ -82,7 +82,32 @@ def test_an_expired_pins_tags_are_reset_even_if_it_cannot_be_deleted(provider):
     assert held.store.exempted == set()
 
 
-def test_on_google_the_hold_is_lifted_first_because_it_blocks_the_pins_deletion():
+def test_on_google_unpin_lifts_all_holds():
     held = pinned(FOREVER, store_type=ObjectHoldStore)
     assert run_unpin(held, Provider.GCS) == []
     assert (held.holds(), held.store.exempted) == (set(), set())
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        Fault("get", StorageUnavailableError("read", "503")),
+        Fault("create", StorageUnavailableError("write", "503")),
+        Fault("delete", DENIED),
+        Fault("exempt", DENIED),
+        Fault("delete", DENIED, call=3),
+    ],
+    ids=["read", "record", "pin", "the pin's hold", "pin without its hold"],
+)
+def test_on_google_a_backup_that_is_still_pinned_after_a_failure_keeps_all_holds(fault):
+    held = pinned(FOREVER, store_type=ObjectHoldStore)
+    with pytest.raises(StorageError):
+        run_unpin(held, Provider.GCS, fault)
+    assert held.backup(1).is_pinned(NOW)
+    assert held.store.exempted == {held.key(1), receipt_key(held.key(1)), *held.holds()}
+
+
+def test_on_google_unpin_warns_if_it_deleted_the_pin_but_the_backup_keeps_its_hold():
+    held = pinned(FOREVER, store_type=ObjectHoldStore)
+    assert len(run_unpin(held, Provider.GCS, Fault("exempt", DENIED, key=held.key(1)))) == 1
+    assert (held.holds(), held.key(1) in held.store.exempted) == (set(), True)

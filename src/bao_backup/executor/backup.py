@@ -134,7 +134,12 @@ def execute_backup(
                 *store_credential_expiries(settings.target, settings.credentials, environment),
                 *signing_key_expiries(settings, signing_key),
             )
-            return replace(result, warnings=(*result.warnings, *unexempted), expiries=sort_expiries(expiries))
+            return replace(
+                result,
+                warnings=(*result.warnings, *unexempted.warnings),
+                pin_not_exempt=unexempted.error is not None,
+                expiries=sort_expiries(expiries),
+            )
 
         return completed, finish
 

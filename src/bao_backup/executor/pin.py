@@ -140,11 +140,11 @@ def unpin(
         )
 
     for form in pinned:
-        if form.is_pinned(now) and not target.provider.facts.traits.exempts_by_hold:
+        if form.is_pinned(now):
             # If the deletion fails, the backup is still pinned, and must stay exempt from lifecycle rules.
             yield delete_pins(form)
-            yield remove_exemption(store, target, form, pins_are_deleted=True)
+            yield remove_exemption(store, target, form, except_pins=True)
         else:
-            # An object hold blocks the pin's deletion. An expired pin protects nothing, even if it remains.
+            # An expired pin protects nothing, even if it remains.
             yield remove_exemption(store, target, form)
             yield delete_pins(form)

@@ -12,7 +12,10 @@ from tests.harness.storage.azurite import ACCOUNT, KEY
 from tests.harness.storage.gcs_identities import AccountKey
 from tests.harness.storage.gcs_locks import RetainingBucket
 
+from bao_backup.adapters.storage import open_store
+from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.catalog.names import attestation_key
+from bao_backup.core.documents.target_url import parse_target_url
 
 pytestmark = pytest.mark.servers
 
@@ -24,6 +27,7 @@ class LockedTarget:
 
     def __init__(self, world, command, store, fields, credentials, list_keys):
         self.world, self.store, self.list_keys, self._command = world, store, list_keys, command
+        self.credentials = credentials
         for name in ("locked", "pruner"):
             (world.folder / "secrets" / name).mkdir()
             for file, content in credentials.items():
@@ -153,3 +157,63 @@ def test_a_pin_or_mark_that_is_locked_anyway_is_reported_as_locked(far, release,
     del far.store.locks[hold]
     far.run(release, key, *FAR)
     assert far.objects(kind) == []
+
+
+@pytest.fixture
+def expiring(google):
+    """A bucket without locks, whose lifecycle rule deletes objects after 30 days."""
+    del google.target["objectLock"]
+    google.configure()
+    google.store.expiry_days = 30
+    return google
+
+
+def held_keys(far):
+    return {key for key in far.list_keys() if far.store.is_held(key)}
+
+
+def test_on_google_a_copy_holds_a_pinned_backup_until_it_passes_on_the_unpin(expiring):
+    key = expiring.keys[0]
+    expiring.run("pin", key)
+    assert "warning" not in expiring.run("copy").err
+    assert held_keys(expiring) == {key, f"{key}.json", *expiring.objects("pinned")}
+    expiring.run("unpin", key)
+    assert "warning" not in expiring.run("copy").err
+    assert (held_keys(expiring), expiring.objects("pinned")) == (set(), [])
+    expiring.configure(retention={"maxCount": 1})
+    expiring.run("prune", *FAR)
+    assert expiring.snapshots() == expiring.keys[2:]
+
+
+def test_on_google_a_copy_repairs_a_held_backup_and_holds_it_again(expiring):
+    key = expiring.keys[0]
+    expiring.run("pin", key)
+    good = (expiring.world.target / key).read_bytes()
+    expiring.run("copy")
+    store = open_store(
+        parse_target_url(f"gs://{expiring.target['bucket']}?endpoint={expiring.store.url}"),
+        expiring.credentials,
+    )
+    store.exempt(key, None)
+    store.put(key, iter([bytes(len(good))]))
+    store.exempt(key, FOREVER)
+    expiring.run("verify", key, *FAR, code=6)
+    expiring.run("copy")
+    expiring.run("verify", key, *FAR)
+    assert held_keys(expiring) == {key, f"{key}.json", *expiring.objects("pinned")}
+
+
+def test_on_google_a_denied_hold_makes_copy_exit_10_and_check_fail(expiring, command):
+    def pins_line():
+        lines = command("check", *FAR, "--json").json["lines"]
+        return next(line["state"] for line in lines if line["name"] == "pins")
+
+    assert (pins_line(), expiring.list_keys()) == ("Passed", [])
+    expiring.store.allows_holds = False
+    assert pins_line() == "Warning"
+    expiring.run("pin", expiring.keys[0])
+    assert "storage.objects.update" in expiring.run("copy", code=10).err
+    assert (expiring.snapshots(), pins_line()) == (expiring.keys, "Failed")
+    expiring.store.expiry_days = 0
+    expiring.run("copy")
+    assert pins_line() == "Skipped"

@@ -15,7 +15,6 @@ from bao_backup.core.catalog.names import parse_attestation_key, parse_attestati
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
-    ObjectLockedError,
     ObjectNotFoundError,
     StorageDeniedError,
     StorageFullError,
@@ -146,15 +145,14 @@ def test_accept_fails_and_keeps_the_mark_if_the_store_is_down_when_it_writes_the
     assert target.holds() == {mark}
 
 
-def test_accept_lifts_the_object_hold_on_a_mark_but_unpin_keeps_a_pin_that_still_has_one():
-    """Without its pin, nothing would show why the store refuses to delete the backup."""
+def test_accept_and_unpin_lift_the_object_hold_on_what_they_delete():
     target = HeldTarget(ObjectHoldStore)
     mark, pin = target.shrink(1, since=0), target.pin(1)
     target.store.exempted.update({mark, pin})
     target.release(1, ACCEPTED)
-    with pytest.raises(ObjectLockedError):
-        target.release(1, UNPINNED)
     assert target.holds() == target.store.exempted == {pin}
+    target.release(1, UNPINNED)
+    assert target.holds() == target.store.exempted == set()
 
 
 @pytest.mark.parametrize(

@@ -26,6 +26,10 @@ class RetainingBucket(LockingProxy):
         self._patches: dict[str, dict[str, Any]] = {}
         #: The retention that the latest upload of each key asked for.
         self._requested: dict[str, dict[str, str] | None] = {}
+        #: The age at which a lifecycle rule deletes objects. 0: there is no rule.
+        self.expiry_days = 0
+        #: Whether the credentials have the permission storage.objects.update.
+        self.allows_holds = True
         super().__init__(gcs.url)
 
     def is_held(self, key: str) -> bool:
@@ -36,6 +40,9 @@ class RetainingBucket(LockingProxy):
         """Handle locks and holds, and forward everything else."""
         if request.path.startswith("/upload/"):
             return self._upload(request)
+        if self.expiry_days and request.path == f"/storage/v1/b/{self._bucket}":
+            rule = {"action": {"type": "Delete"}, "condition": {"age": self.expiry_days}}
+            return json_response(200, {"lifecycle": {"rule": [rule]}, "objectRetention": {"mode": "Enabled"}})
         resource_prefix = f"/storage/v1/b/{self._bucket}/o/"
         key = request.path.removeprefix(resource_prefix).removeprefix(f"/{self._bucket}/")
         if request.method == "DELETE":
@@ -43,12 +50,17 @@ class RetainingBucket(LockingProxy):
                 return refusal
             self.locks.pop(key, None)
         elif request.method == "PATCH":
-            self._patches[key] = json.loads(request.body)
-            return json_response(200, self._patches[key])
+            return self._patch(key, request)
         response = self.forward(request, host=self._host)
         if request.method == "GET" and request.path.startswith(resource_prefix) and response.status == 200:
             return json_response(200, json.loads(response.body) | self._patches.get(key, {}))
         return response
+
+    def _patch(self, key: str, request: HttpRequest) -> HttpResponse:
+        if not self.allows_holds:
+            return json_response(403, {"error": {"errors": [{"reason": "forbidden"}]}})
+        self._patches[key] = json.loads(request.body)
+        return json_response(200, self._patches[key])
 
     def _upload(self, request: HttpRequest) -> HttpResponse:
         if request.method == "POST":

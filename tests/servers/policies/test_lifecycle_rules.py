@@ -117,3 +117,15 @@ def test_serve_notifies_of_a_lifecycle_conflict_when_prunes_have_their_own_sched
         wait_until("the warning", lambda: any(b"30 days" in each.body for each in hook.accepted), seconds=60)
         assert ("firing", "RunWarning", f"default/{NAME}") in hook.notifications()
     assert before <= set(aging.place.visible())
+
+
+def test_a_scrub_warns_of_a_rule_that_was_added_after_a_pin_and_deletes_the_pinned_backup(aging):
+    aging.describe()
+    aging.grant()
+    key = aging.site.backup(NAME).json["key"]
+    assert aging.site.run("pin", NAME, key, "--until", "60d").code == 0
+    aging.add_rule("--expire-days", "90")
+    assert aging.scrub_warnings() == []
+    aging.add_rule("--expire-days", "30")
+    (warning,) = aging.scrub_warnings()
+    assert key in warning

@@ -120,7 +120,7 @@ def test_a_pinned_backup_that_a_fallback_hands_over_is_exempted(tagged, command)
 
 
 @pytest.mark.parametrize("command", ["backup", "copy"])
-def test_a_denied_exemption_exits_0_names_the_bucket_and_is_repeated(tagged, command):
+def test_without_a_rule_a_denied_exemption_exits_0_names_the_bucket_and_is_repeated(tagged, command):
     tagged.as_secondary()
     key = tagged.back_up()
     tagged.run("pin", key)
@@ -132,6 +132,32 @@ def test_a_denied_exemption_exits_0_names_the_bucket_and_is_repeated(tagged, com
     assert tagged.tags(key) == PINNED
 
 
+@pytest.mark.parametrize("command", ["backup", "copy"])
+def test_under_a_rule_a_denied_exemption_of_a_copy_exits_10(tagged, command):
+    tagged.as_secondary()
+    tagged.add_rule("--expire-days", "30", "--tags", "bao-backup-expires=true")
+    key = tagged.back_up()
+    tagged.run("pin", key)
+    tagged.grant(*FAR, lacking="s3:GetObjectTagging")
+    assert "s3:GetObjectTagging" in tagged.run(command, code=10).err
+    tagged.grant(*FAR)
+    tagged.run(command)
+    assert tagged.tags(key) == PINNED
+
+
+def test_check_tests_the_permission_to_exempt_and_fails_without_it_once_a_rule_exists(tagged):
+    def pins_line(code):
+        lines = tagged.run("check", "--output", "json", code=code).json["lines"]
+        return next(line["state"] for line in lines if line["name"] == "pins")
+
+    tagged.as_primary()
+    assert pins_line(0) == "Passed"
+    tagged.grant(lacking="s3:GetObjectTagging")
+    assert pins_line(0) == "Warning"
+    tagged.add_rule("--expire-days", "30", "--tags", "bao-backup-expires=true")
+    assert (pins_line(5), list(tagged.place.visible())) == ("Failed", [])
+
+
 @pytest.mark.parametrize("manager", ["cron", "serve"])
 def test_the_next_backup_exempts_a_backup_in_the_primary_target_that_pin_could_not(tagged, site, manager):
     """The printed policy allows it, also beside a `prune` Secret."""
@@ -141,7 +167,7 @@ def test_the_next_backup_exempts_a_backup_in_the_primary_target_that_pin_could_n
     key, other = tagged.back_up(), tagged.back_up()
     tagged.grant(lacking="s3:GetObjectTagging")
     assert "s3:GetObjectTagging" in tagged.run("pin", key, code=10).err
-    assert "s3:GetObjectTagging" in tagged.run("backup").err
+    assert "s3:GetObjectTagging" in tagged.run("backup", code=10).err
     assert tagged.tags(key) == [*EXPIRING, "pinned"]
     tagged.grant()
     if manager == "cron":

@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 
-from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.backups import FOREVER, StoredBackup
 from bao_backup.core.catalog.names import PRE_UPGRADE_KIND
 from bao_backup.core.check.report import (
     CheckLine,
@@ -50,6 +50,9 @@ class StoreExpectations(Value, frozen=True, kw_only=True):
     locked_by_default: bool = False
     #: The requested encryption of uploads. Empty: the store's default.
     encryption: str = ""
+    #: Whether the target's objects get `EXPIRY_TAG`, and whether its store exempts them by a hold instead.
+    has_expiry_tag: bool = False
+    exempts_by_hold: bool = False
     #: A backup that was stored in the folder. Empty: none is known.
     known_backup: str = ""
     #: The time limit of a run, in seconds.
@@ -186,22 +189,34 @@ def _lifecycle_risks(rules: Sequence[ExpiryRule], expected: StoreExpectations) -
         elif rule.archive and rule.days < _RECENT_DAYS:
             problem = "restoring a recent backup would have to wait for hours"
             yield problem, f"set the rule to archive after {_RECENT_DAYS} days or more"
-        for backup in expected.pinned:
-            until = backup.pinned_until
-            if (
-                until is not None
-                and rule_deletes_before(rule, backup, until)
-                and not can_exempt_pin(rule, until)
-            ):
-                yield f"this also affects the pinned backup {backup.key}", PIN_EXEMPTION_HINT
+        for backup in _unprotected_pins(rule, expected):
+            yield f"this also affects the pinned backup {backup.key}", PIN_EXEMPTION_HINT
         for conflict in _retention_conflicts(rule, expected):
             yield conflict, _CONFLICT_REMEDY
+
+
+def _unprotected_pins(rule: ExpiryRule, expected: StoreExpectations) -> Iterator[StoredBackup]:
+    """Yield the pinned backups that the rule deletes before their pin ends, and that cannot be exempted."""
+    for backup in expected.pinned:
+        until = backup.pinned_until
+        if until is not None and rule_deletes_before(rule, backup, until) and not can_exempt_pin(rule, until):
+            yield backup
+
+
+def may_need_exemptions(facts: StoreFacts, expected: StoreExpectations) -> bool:
+    """Whether a rule exists that pins can be exempted from. If that is unknown, the target's tag decides."""
+    if isinstance(facts.lifecycle, UnknownFact):
+        return expected.has_expiry_tag
+    return any(
+        rule.applies_to(f"{expected.prefix}/") and not rule.archive and can_exempt_pin(rule, FOREVER)
+        for rule in facts.lifecycle
+    )
 
 
 def describe_lifecycle_conflicts(
     facts: StoreFacts, expected: StoreExpectations, tags: Mapping[str, str]
 ) -> Iterator[str]:
-    """Yield a warning wherever a lifecycle rule deletes what retention keeps. Unknown rules yield none.
+    """Yield a warning wherever a lifecycle rule deletes what retention or a pin keeps, if it is known.
 
     `tags` are those of the backups. A rule for other tags is somebody else's.
     """
@@ -212,6 +227,8 @@ def describe_lifecycle_conflicts(
             continue
         for conflict in _retention_conflicts(rule, expected):
             yield f"in the store's lifecycle rules, {rule.description}, but {conflict}: {_CONFLICT_REMEDY}"
+        if backup := next(_unprotected_pins(rule, expected), None):
+            yield f"{rule.description}, despite the pin of {backup.key}: {PIN_EXEMPTION_HINT}"
 
 
 def _retention_conflicts(rule: ExpiryRule, expected: StoreExpectations) -> Iterator[str]:

@@ -99,6 +99,8 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     forked: str = ""
     #: Whether the backup is unencrypted although recent ones in its target are encrypted.
     encryption_stopped: bool = False
+    #: For a backup and a routine copy: whether it failed to exempt a pinned backup that a rule will delete.
+    pin_not_exempt: bool = False
     warnings: tuple[str, ...] = ()
     #: When the credentials of a backup or a check expire, the earliest first.
     expiries: tuple[Expiry, ...] = ()

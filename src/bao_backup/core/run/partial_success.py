@@ -14,6 +14,8 @@ def failed_guarantees(result: Result) -> list[str]:
     failed = [f"the target {failure.name} failed ({failure.reason})" for failure in result.failed_targets]
     if result.retention is not None and result.retention.failed:
         failed.append("retention failed")
+    if result.pin_not_exempt:
+        failed.append("a pinned backup is not exempt from a lifecycle rule")
     return failed
 
 

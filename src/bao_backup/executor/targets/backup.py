@@ -141,6 +141,7 @@ def _back_up_and_copy(
             shrunk=result.shrunk or copied.shrunk,
             loss=result.loss or copied.loss,
             forked=result.forked or copied.forked,
+            pin_not_exempt=result.pin_not_exempt or copied.pin_not_exempt,
         )
     result = replace(result, failed_targets=tuple(failures), warnings=(*warnings, *result.warnings))
     return RunOutcome(*judge_stored_backup(result))

@@ -14,14 +14,19 @@ from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.selection import newest_good
 from bao_backup.core.documents.target_url import target_options
 from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InterruptedRunError
-from bao_backup.core.errors.storage import CopiesMissingError, ObjectArchivedError
+from bao_backup.core.errors.storage import CopiesMissingError, ObjectArchivedError, PinNotExemptError
 from bao_backup.core.formatting import format_count
 from bao_backup.core.storage.facts import EXPIRY_TAG
 from bao_backup.core.targets.copies import keys_to_decrypt, missing_copies
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks.verdicts import collect_verdicts
 from bao_backup.flows.retention.copy_continuity import CopyContinuity
-from bao_backup.flows.retention.pins import exempt_pinned_copies
+from bao_backup.flows.retention.pins import (
+    Unexempted,
+    exempt_pinned_copies,
+    may_need_object_hold_update,
+    remove_exemption,
+)
 from bao_backup.flows.retention.release import propagate_acceptances, propagate_releases
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.printed_target import target_for_commands
@@ -88,6 +93,8 @@ class RouteOutcome:
     broken: int
     #: How many backups have no copy because they have no signature.
     unsigned: int
+    #: Set if a lifecycle rule must be expected to delete a pinned copy.
+    exemption_error: PinNotExemptError | None
 
 
 def execute_route(route: Route, percent: int, context: RunContext, *, routine: bool) -> RouteOutcome:
@@ -143,13 +150,16 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
     missing = route.missing
     if missing:
         flow.sweep(source.prefix)
+        warnings += filter(None, _release_broken_copies(route))
+    unexempted = Unexempted()
     verdicts, interrupted = collect_verdicts(_run_copy_steps(flow, route))
     if interrupted is None:
         if route.role is SourceRole.PRIMARY:
             warnings += _propagate_releases(route, percent, context)
         # After the releases, so that a copy that was just unpinned is not exempted.
         if _needs_exemptions(route, flow, context):
-            warnings += exempt_pinned_copies(destination.store, source.prefix, context)
+            unexempted = exempt_pinned_copies(destination.store, target, source.prefix, context)
+            warnings += unexempted.warnings
     copied = [verified.key for verified in verdicts if verified.verdict is VerifyVerdict.COPIED]
     earlier_copies = () if routine and target.recipients else route.copies
     warnings += recipient_warnings(
@@ -172,7 +182,9 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
             f"skipped: {count}, such as {max(archived)}; bao-backup verify KEY prints how to thaw one"
         )
     verdicts = [verified for verified in verdicts if verified.key not in archived]
-    return RouteOutcome(verdicts, error, tuple(warnings), len(skipped), len(archived), broken, unsigned)
+    return RouteOutcome(
+        verdicts, error, tuple(warnings), len(skipped), len(archived), broken, unsigned, unexempted.error
+    )
 
 
 def list_backups(target: OpenTarget, prefix: str) -> tuple[StoredBackup, ...]:
@@ -205,6 +217,20 @@ def _describe_broken_plain_copies(route: Route, copied: Sequence[str]) -> Iterat
                 "has the damaged unencrypted one; remove it from that target with "
                 f"bao-backup discard {shell.join([*place, name])}"
             )
+
+
+def _release_broken_copies(route: Route) -> Iterator[str]:
+    """Lift the object holds that would block a repair. Yields warnings, which may be empty.
+
+    The holds are set again after the copy, whether or not the repair succeeds.
+    """
+    destination = route.destination
+    if not destination.target.provider.facts.traits.exempts_by_hold:
+        return
+    to_replace = {plain_key(backup.key) for backup in route.missing}
+    for copy in route.copies:
+        if plain_key(copy.key) in to_replace:
+            yield remove_exemption(destination.store, destination.target, copy, except_pins=True)
 
 
 def _run_copy_steps(flow: CopyFlow, route: Route) -> Iterator[VerifiedBackup]:
@@ -246,7 +272,9 @@ def _propagate_releases(route: Route, percent: int, context: RunContext) -> list
 
 
 def _needs_exemptions(route: Route, flow: CopyFlow, context: RunContext) -> bool:
-    """Whether the destination tags its objects for a lifecycle rule, and may have a pinned copy now."""
+    """Whether the destination can exempt objects from a lifecycle rule, and may have a copy that needs it."""
+    if route.destination.target.provider.facts.traits.exempts_by_hold:
+        return flow.may_have_copied_pin or any(map(may_need_object_hold_update, route.copies))
     had_pin = any(copy.is_pinned(context.clock.now()) for copy in route.copies)
     return EXPIRY_TAG in route.destination.target.tags and (had_pin or flow.may_have_copied_pin)
 

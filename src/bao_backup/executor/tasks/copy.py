@@ -128,6 +128,10 @@ def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> Cop
     error = next((outcome.error for outcome in outcomes if outcome.error), planned.error)
     if error is None and handed_over and rules and rules.prunes:
         error = _prune_destination(request, rules, copies, planned.sources, context)
+    damaged = None if error else count_damaged(copies)
+    # A routine copy has not failed: its result tells the manager or the backup run.
+    if error is None and not request.routine:
+        error = _find_exemption_error(outcomes)
     warnings = [*planned.warnings, *(warning for outcome in outcomes for warning in outcome.warnings)]
     warnings += _describe_gap(destination, too_old, planned.copies)
     return CopyOutcome(
@@ -142,7 +146,7 @@ def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> Cop
         sources=tuple(source.selected.target.location for source in planned.sources),
         holds=_find_holds(destination, copies),
         has_handover=planned.handover is not None,
-        damaged=None if error else count_damaged(copies),
+        damaged=damaged,
         holdings=summarize_holdings(
             destination.store.location,
             destination.target.endpoint,
@@ -151,6 +155,13 @@ def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> Cop
             was_empty=not planned.copies,
         ),
     )
+
+
+def _find_exemption_error(outcomes: Sequence[RouteOutcome]) -> BaoBackupError | None:
+    """Return the first failure to exempt a pinned copy, unless a failed copy matters more."""
+    if any(verdict.exit_code for outcome in outcomes for verdict in outcome.verdicts):
+        return None
+    return next(filter(None, (outcome.exemption_error for outcome in outcomes)), None)
 
 
 def outcome_when_not_due(request: CopyRequest, planned: CopyPlan) -> CopyOutcome:
@@ -194,6 +205,7 @@ def build_result(outcome: CopyOutcome, started: datetime, finished: datetime) ->
         damaged=outcome.damaged,
         left_out=sum(route.broken for route in outcome.routes),
         holdings=outcome.holdings,
+        pin_not_exempt=any(route.exemption_error for route in outcome.routes),
     )
 
 

@@ -12,6 +12,7 @@ from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.formatting import format_count, format_size, format_time
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.schedule.cron import Schedule
+from bao_backup.core.storage.facts import UnknownFact
 from bao_backup.core.verify.scrub import NOTHING_READ, ScrubPlan, ScrubPolicy, VerifyObjective, plan_scrub
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.executor.tasks.verdicts import count_recorded_damage, result_from_verdicts
@@ -75,21 +76,24 @@ def execute(request: ScrubRequest, planned: ScrubPlan, context: RunContext) -> S
 
 
 def _warn_of_lifecycle_conflicts(selected: SelectedBackups, context: RunContext) -> None:
-    """Warn of lifecycle rules that delete what retention keeps: one may be added long after `check` ran."""
+    """Warn of lifecycle rules that delete what retention or a pin keeps: one may be added after `check`."""
     settings = selected.settings
-    if settings is None or settings.expected_retention is None:
+    if settings is None:
         return
-    retention = settings.expected_retention
     try:
         facts = selected.store.describe()
     except StorageError as error:
         context.reporter.report(f"cannot read the store's lifecycle rules: {error.why}")
         return
-    interval = Schedule.parse(retention.schedule, retention.time_zone).average_interval(context.clock.now())
-    backups = selected.backups() if retention.policy.keep_before else ()
-    expected = StoreExpectations(
-        prefix=selected.prefix, retention=retention.policy, backup_interval=interval, backups=backups
-    )
+    if isinstance(facts.lifecycle, UnknownFact) or not facts.lifecycle:
+        return
+    now = context.clock.now()
+    backups = selected.backups()
+    pinned = tuple(backup for backup in backups if backup.is_pinned(now))
+    expected = StoreExpectations(prefix=selected.prefix, pinned=pinned, backups=backups)
+    if retention := settings.expected_retention:
+        interval = Schedule.parse(retention.schedule, retention.time_zone).average_interval(now)
+        expected = replace(expected, retention=retention.policy, backup_interval=interval)
     for warning in describe_lifecycle_conflicts(facts, expected, settings.target.tags):
         context.reporter.report(WARNING_PREFIX + warning)
 

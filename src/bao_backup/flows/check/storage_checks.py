@@ -8,7 +8,7 @@ from datetime import datetime
 
 from msgspec.structs import replace
 
-from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.backups import FOREVER, StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.check.report import (
     CheckLine,
@@ -17,12 +17,14 @@ from bao_backup.core.check.report import (
     failed_line,
     not_permitted_line,
     passed_line,
+    skipped_line,
     warning_line,
 )
 from bao_backup.core.check.storage_checks import (
     FACT_LINE_NAMES,
     StoreExpectations,
     evaluate_store_facts,
+    may_need_exemptions,
 )
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -131,6 +133,8 @@ class StoreCheck:
         # Read before the probe is deleted, and reported afterwards.
         modified = self._read_probe_time(store) if wrote else None
         if wrote:
+            if self._expected.has_expiry_tag or self._expected.exempts_by_hold:
+                self._lines.attempt("pins", lambda: self._check_exemption(store))
             self._lines.attempt("delete", lambda: self._check_delete(store))
         else:
             self._lines.skip(("delete",), "requires the test object, which could not be written")
@@ -220,6 +224,28 @@ class StoreCheck:
                     f"read {store.location}/{key}", "the content differs from the upload"
                 )
         return passed_line("read", "the content matches the upload")
+
+    def _check_exemption(self, store: Store) -> CheckLine:
+        """Exempt the probe from lifecycle rules as `pin` does, and undo that.
+
+        The printed roles allow no object holds, so a denied hold fails only if a backup needs one already.
+        """
+        expected = self._expected
+        has_rule = may_need_exemptions(store.describe(), expected)
+        if expected.exempts_by_hold and not has_rule:
+            return skipped_line("pins", "no known lifecycle rule deletes backups, so no hold was tried")
+        try:
+            try:
+                store.exempt(self._probe_key, FOREVER)
+            finally:  # a hold would keep the probe forever, even if its response was lost
+                store.exempt(self._probe_key, None)
+        except StorageError as error:
+            needs_hold = any(backup.pinned_until == FOREVER for backup in expected.pinned)
+            if has_rule and (expected.has_expiry_tag or needs_hold):
+                raise
+            message = f"pinned backups cannot be exempted from a lifecycle rule: {error.summary}"
+            return warning_line("pins", message, error.hint)
+        return passed_line("pins", "pinned backups can be exempted from a lifecycle rule")
 
     def _check_list(self, store: Store, *, wrote: bool) -> CheckLine:
         """List the backups, and raise an error if any are lost.

@@ -9,13 +9,14 @@ tag alone shows whether an exemption is complete.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
+from typing import NamedTuple
 
 from bao_backup.core import shell
 from bao_backup.core.attestations.statement import AttestationKind
-from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.backups import FOREVER, StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import attestation_key, parse_attestation_keys, pin_key, receipt_key
 from bao_backup.core.documents.target import Target
@@ -25,6 +26,7 @@ from bao_backup.core.errors.storage import (
     ObjectExistsError,
     ObjectLockedError,
     ObjectNotFoundError,
+    PinNotExemptError,
     StorageError,
 )
 from bao_backup.core.retention.exemption import Exemption, ExemptionAttempt, Lifecycle, judge_exemption
@@ -47,6 +49,20 @@ _ESSENTIAL_KINDS = {
     PINNED,
     *MARK_KINDS,
 }
+
+
+class Unexempted(NamedTuple):
+    """What failed when a backup run or a copy exempted a target's pinned backups."""
+
+    warnings: tuple[str, ...] = ()
+    #: Set if a rule must be expected to delete one of them before its pin ends.
+    error: PinNotExemptError | None = None
+
+
+class _Failure(NamedTuple):
+    backup: StoredBackup
+    until: datetime
+    error: StorageError
 
 
 def pin_backup(store: Store, backup: StoredBackup, until: datetime, body: bytes) -> None:
@@ -142,38 +158,62 @@ def _describe_failure(error: BaoBackupError) -> str:
     return "; ".join(filter(None, (error.why, error.hint)))
 
 
-def exempt_pinned_copies(store: Store, prefix: str, context: RunContext) -> list[str]:
-    """Exempt each backup below `prefix` whose pin is in force. Returns a warning if any of that fails.
+def exempt_pinned_copies(store: Store, target: Target, prefix: str, context: RunContext) -> Unexempted:
+    """Exempt each backup below `prefix` whose pin is in force.
 
     Earlier pins are included: that retries a failure, and a repaired object has the target's tags again.
     """
     try:
         copies = build_catalog(store.list(prefix), prefix)
     except StorageError as error:
-        return [_describe_unexempted(store, error, "copy")]
-    errors = _exempt_all_pinned(store, copies, context, lambda _copy: True)
-    return [_describe_unexempted(store, error, "copy") for error in errors[:1]]
+        return Unexempted((_describe_unexempted(store, error, "copy"),))
+    if target.provider.facts.traits.exempts_by_hold:
+        return _update_object_holds(store, target, copies, context)
+    failures = _exempt_all_pinned(store, copies, context, lambda _copy: True)
+    return _judge_failures(store, target, failures, "copy")
 
 
 def retry_exemptions(
     store: Store, target: Target, backups: Iterable[StoredBackup], context: RunContext
-) -> list[str]:
-    """After a backup, exempt the pinned `backups` that are not exempt. Returns a warning if that fails.
+) -> Unexempted:
+    """After a backup, exempt the pinned `backups` that are not exempt.
 
-    A backup that is exempt costs one request. Without the tag on the target, none is sent.
+    A backup that is exempt by its tag costs one request. Without the tag on the target, none is sent.
     """
-    if EXPIRY_TAG not in target.tags:
-        return []
 
     def expires(backup: StoredBackup) -> bool:
-        return store.read_tags(backup.key).get(EXPIRY_TAG) == EXPIRY_TAG_EXPIRES
+        return EXPIRY_TAG in target.tags and store.read_tags(backup.key).get(EXPIRY_TAG) == EXPIRY_TAG_EXPIRES
 
-    errors: list[BaoBackupError]
     try:
-        errors = [*_exempt_all_pinned(store, backups, context, expires)]
+        if target.provider.facts.traits.exempts_by_hold:
+            return _update_object_holds(store, target, backups, context)
+        return _judge_failures(store, target, _exempt_all_pinned(store, backups, context, expires), "backup")
     except Exception as error:  # noqa: BLE001 - neither a signal nor a defect undoes the backup
-        errors = [wrap_if_unexpected("exempt pinned backups", error)]
-    return [_describe_unexempted(store, error, "backup") for error in errors[:1]]
+        cause = wrap_if_unexpected("exempt pinned backups", error)
+        return Unexempted((_describe_unexempted(store, cause, "backup"),))
+
+
+def may_need_object_hold_update(backup: StoredBackup) -> bool:
+    """Whether the backup may lack an object hold that it needs, or may have one that it no longer needs."""
+    was_unpinned = parse_attestation_keys(backup.attestations, {AttestationKind.UNPINNED})
+    return backup.pinned_until == FOREVER or bool(was_unpinned)
+
+
+def _update_object_holds(
+    store: Store, target: Target, backups: Iterable[StoredBackup], context: RunContext
+) -> Unexempted:
+    """Put an object hold on the backups that are pinned forever, as `pin` does. Release unpinned ones."""
+    warnings: list[str | None] = []
+    error = None
+    for backup in filter(may_need_object_hold_update, backups):
+        context.cancellation.raise_if_cancelled()
+        if backup.pinned_until != FOREVER:
+            warnings.append(remove_exemption(store, target, backup))
+        elif not backup.lost:
+            exemption = exempt_pinned(store, target, backup, FOREVER, tags_are_known=True)
+            warnings.append(exemption.warning)
+            error = error or exemption.error
+    return Unexempted(tuple(filter(None, warnings)), error)
 
 
 def _exempt_all_pinned(
@@ -181,21 +221,34 @@ def _exempt_all_pinned(
     backups: Iterable[StoredBackup],
     context: RunContext,
     needs_exemption: Callable[[StoredBackup], bool],
-) -> list[StorageError]:
-    """Exempt the backups whose pin is in force, and return the errors."""
-    errors = []
+) -> list[_Failure]:
+    """Exempt the backups whose pin is in force, and return the failures."""
+    failures = []
     for backup in backups:
-        if backup.is_pinned(context.clock.now()) and not backup.lost:
+        until = backup.pinned_until
+        if until and backup.is_pinned(context.clock.now()) and not backup.lost:
             context.cancellation.raise_if_cancelled()
             try:
                 with suppress(ObjectNotFoundError):  # deleted since the listing
                     if needs_exemption(backup):
-                        _exempt(store, backup, backup.pinned_until)
+                        _exempt(store, backup, until)
             except StorageError as error:
-                errors.append(error)
+                failures.append(_Failure(backup, until, error))
                 if error.transient:
                     break  # each further backup would wait for the same retries
-    return errors
+    return failures
+
+
+def _judge_failures(store: Store, target: Target, failures: Sequence[_Failure], command: str) -> Unexempted:
+    """Warn of the first failure, and judge the failures as `pin` does."""
+    warnings = tuple(_describe_unexempted(store, failure.error, command) for failure in failures[:1])
+    for backup, until, cause in failures:
+        location = f"{store.location}/{backup.key}"
+        attempt = ExemptionAttempt(location, until, False, _describe_failure(cause), target.tags)
+        lifecycle = _read_lifecycle(store, backup, until, is_routinely_unknown=False)
+        if error := judge_exemption(attempt, lifecycle).error:
+            return Unexempted(warnings, error)
+    return Unexempted(warnings)
 
 
 def _describe_unexempted(store: Store, error: BaoBackupError, command: str) -> str:
@@ -205,18 +258,18 @@ def _describe_unexempted(store: Store, error: BaoBackupError, command: str) -> s
     )
 
 
-def remove_exemption(
-    store: Store, target: Target, backup: StoredBackup, *, pins_are_deleted: bool = False
-) -> str:
-    """Let lifecycle rules expire the backup again. Returns a warning if its tags cannot be reset.
-
-    An object hold that cannot be removed needs no warning: the store then refuses to delete the pin.
-    """
-    # Amazon S3 is reported to answer 405, not 404, for the tags of a delete marker.
-    kinds = _ESSENTIAL_KINDS - {PINNED} if pins_are_deleted else _ESSENTIAL_KINDS
+def remove_exemption(store: Store, target: Target, backup: StoredBackup, *, except_pins: bool = False) -> str:
+    """Let lifecycle rules expire the backup again. Returns a warning if its tags or object holds remain."""
+    # Amazon S3 is reported to answer 405, not 404, for the tags of a deleted pin's delete marker.
+    kinds = _ESSENTIAL_KINDS - {PINNED} if except_pins else _ESSENTIAL_KINDS
     try:
         _set_exemption(store, [backup.key, *_companion_keys(backup, kinds)], None)
     except StorageError as error:
+        if target.provider.facts.traits.exempts_by_hold:
+            return (
+                f"{store.location}/{backup.key} may still have an object hold, which blocks its deletion "
+                f"({_describe_failure(error)}); the next backup or copy into that target tries again"
+            )
         if EXPIRY_TAG in target.tags:
             return f"the backup is still exempt from lifecycle rules: {error.why}"
     return ""
@@ -235,7 +288,7 @@ def exempt_if_pinned(store: Store, key: str, mark_key: str) -> str:
 
 
 def delete_mark(store: Store, mark_key: str) -> None:
-    """Delete a mark, removing the object hold that a pin may have put on it. Raises StorageError."""
+    """Delete a mark or a pin, removing the object hold that it may have. Raises StorageError."""
     try:
         store.delete(mark_key)
     except ObjectLockedError:
@@ -243,6 +296,19 @@ def delete_mark(store: Store, mark_key: str) -> None:
         with suppress(StorageError):
             store.exempt(mark_key, None)
         store.delete(mark_key)
+
+
+def delete_pin(store: Store, key: str, until: datetime) -> None:
+    """Delete a pin that ends at `until`, like `delete_mark`. If the pin remains, so does its object hold."""
+    try:
+        store.delete(key)
+    except ObjectLockedError:
+        try:
+            delete_mark(store, key)
+        except StorageError:
+            with suppress(StorageError):  # the next backup or copy tries again
+                store.exempt(key, until)
+            raise
 
 
 def _companion_keys(backup: StoredBackup, kinds: set[str] = _ESSENTIAL_KINDS) -> list[str]:

@@ -42,7 +42,7 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
 from bao_backup.core.retention.continuity import break_from_mark, is_explained, is_same_event
-from bao_backup.core.retention.holds import MARK_KINDS, MARKS_BY_RELEASE, ClearedMark, ReleasedBackup
+from bao_backup.core.retention.holds import MARK_KINDS, MARKS_BY_RELEASE, PINNED, ClearedMark, ReleasedBackup
 from bao_backup.flows.attestations.statements import attest, read_attestation
 from bao_backup.flows.retention.automatic_pins import TargetBackups
 from bao_backup.flows.retention.holds import (
@@ -55,7 +55,7 @@ from bao_backup.flows.retention.holds import (
     releasable_marks,
 )
 from bao_backup.flows.retention.missing_pins import pin_before_forks, read_forks
-from bao_backup.flows.retention.pins import delete_mark
+from bao_backup.flows.retention.pins import delete_mark, delete_pin
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import Readable, read_receipt, read_small
 from bao_backup.ports import Store
@@ -102,16 +102,16 @@ def release_hold(
     except (StorageDeniedError, StorageFullError) as error:
         warning = f"this change was not recorded, so reports and copies will not reflect it: {error.why}"
     for mark in marks:
-        _delete_hold(store, kind, mark.key)
+        _delete_hold(store, mark.key)
     return warning
 
 
-def _delete_hold(store: Store, kind: AttestationKind, key: str) -> None:
-    """Delete the mark (for `ACCEPTED`) or the pin (for `UNPINNED`) at `key`."""
-    if kind is AttestationKind.ACCEPTED:
-        delete_mark(store, key)
+def _delete_hold(store: Store, key: str) -> None:
+    """Delete the mark or the pin at `key`."""
+    if pins := parse_attestation_keys([key], {PINNED}):
+        delete_pin(store, key, pins[0].moment)
     else:
-        store.delete(key)  # leaves the store's object hold alone: the pin must stay as long as that does
+        delete_mark(store, key)
 
 
 def _attest_release(
@@ -230,7 +230,7 @@ def _propagate_release(
         )
     copy_unless_present(source, destination, attestation_key(*name), copy_key)
     for mark in to_delete:
-        destination.delete(mark.key)
+        _delete_hold(destination, mark.key)
         for key in forms:
             with suppress(ObjectNotFoundError):  # it exists if a user pinned it again with the same expiry
                 copy_unless_present(source, destination, companion_key_for(key, mark.key), copy_key)
