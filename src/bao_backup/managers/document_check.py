@@ -19,8 +19,8 @@ def check_runnable(document: OpenBaoCluster, secrets: str) -> None:
     connect_for_run(settings_from_document(document, secrets))
 
 
-def validate_files(config: Path, secrets: str, warn: Callable[[str], None]) -> list[str]:
-    """Load the documents as the manager does, and return each cluster's NAMESPACE/NAME.
+def validate_files(config: Path, secrets: str, warn: Callable[[str], None]) -> int:
+    """Load the documents as the manager does, and return the number of clusters.
 
     Raises ConfigurationError if there is no cluster, or the manager would report a finding about a document's
     fields. `warn` gets what the manager would only log.
@@ -39,7 +39,7 @@ def validate_files(config: Path, secrets: str, warn: Callable[[str], None]) -> l
     if not clusters.entries:
         hint = f"add a document of kind {CLUSTER_KIND}"
         raise ConfigurationError(f"use {config}", "it has no cluster", hint=hint)
-    return [f"{entry.namespace}/{entry.name}" for entry in clusters.entries.values()]
+    return len(clusters.entries)
 
 
 def _check_without_mistakes(document: OpenBaoCluster, secrets: str) -> None:

@@ -63,9 +63,9 @@ def test_each_example_of_the_manual_is_valid(validate, text):
     assert answer.code == 0, answer.err
 
 
-def test_every_cluster_of_a_valid_file_is_named(validate):
+def test_every_cluster_of_a_valid_file_is_counted(validate):
     answer = validate(f"{DOCUMENT}---\n{OTHER}")
-    assert (answer.code, re.findall(r"default/\w+", answer.err)) == (0, ["default/vault", "default/other"])
+    assert (answer.code, re.findall(r"\d+", answer.err)) == (0, ["2"])
 
 
 @pytest.mark.parametrize(

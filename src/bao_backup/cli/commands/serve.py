@@ -22,6 +22,7 @@ from bao_backup.cli.selection.cluster import (
 from bao_backup.cli.selection.manager import page_option, state_option
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.cli.selection.timeouts import Seconds
+from bao_backup.core.formatting import format_count
 from bao_backup.host.file_names import redact_path
 from bao_backup.managers.document_check import validate_files
 from bao_backup.managers.embedded import LocalManager, read_cluster_metrics
@@ -110,8 +111,8 @@ def serve_command(  # noqa: PLR0913 - one for each option
     log = LineLog(log_format, verbose=verbose)
     secrets_folder = resolve_secrets_folder(config, secrets)
     if dry_run:
-        names = validate_files(config, secrets_folder, partial(log.write, warning=True))
-        print_message(f"valid: {', '.join(names)}")
+        count = validate_files(config, secrets_folder, partial(log.write, warning=True))
+        print_message(f"the configuration of {format_count(count, 'cluster')} is valid")
         return
     if warning := check_folders(config=config, secrets=Path(secrets_folder), state=state):
         log.write(warning, warning=True)
