@@ -63,6 +63,24 @@ def test_each_form_of_no_proxy_bypasses_the_proxy_only_for_matching_hosts(
     assert (proxy and proxy.url) == (None if direct else PROXY)
 
 
+@pytest.mark.parametrize(
+    ("url", "proxy", "direct"),
+    [
+        ("http://127.0.0.1:9000", PROXY, True),
+        ("http://localhost:9000/hook", PROXY, True),
+        ("http://[::1]:9000", "https://proxy.example", True),
+        ("http://127.0.0.1:9000", "socks5://proxy.example", True),
+        ("http://127.0.0.1:9000", "http://localhost:3128", False),
+        ("https://127.0.0.1:9000", PROXY, False),
+        ("http://127.0.0.1.example", PROXY, False),
+    ],
+)
+@pytest.mark.parametrize("of_the_target", [False, True])
+def test_plain_http_to_loopback_bypasses_a_remote_proxy(monkeypatch, url, proxy, direct, of_the_target):
+    monkeypatch.setenv("ALL_PROXY", "" if of_the_target else proxy)
+    assert (proxy_for(url, proxy if of_the_target else "") is None) == direct
+
+
 def test_a_url_uses_its_schemes_proxy_variable_and_falls_back_to_all_proxy(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

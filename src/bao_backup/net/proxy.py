@@ -11,6 +11,7 @@ from types import SimpleNamespace
 from urllib.parse import unquote, urlsplit
 
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.plain_http import is_remote_plain_http
 
 DEFAULT_PORTS = {"http": 80, "https": 443} | dict.fromkeys(("socks5", "socks5h", "socks4", "socks4a"), 1080)
 #: Proxy variables for the server only, in the precedence order of OpenBao's client. NO_PROXY does not apply.
@@ -47,6 +48,11 @@ class Proxy:
     def is_socks(self) -> bool:
         """Whether this is a SOCKS proxy rather than an HTTP proxy."""
         return self.scheme.startswith("socks")
+
+    @property
+    def is_remote(self) -> bool:
+        """Whether it is on another machine."""
+        return is_remote_plain_http(f"http://{self}")
 
     @property
     def headers(self) -> dict[str, str]:
@@ -91,6 +97,8 @@ class Proxy:
 def proxy_for(url: str, configured: str = "", *, all_proxy: bool = True) -> Proxy | None:
     """Return the proxy for a URL, or None to connect directly. Raises ConfigurationError if it is invalid.
 
+    Plain HTTP to loopback may carry secrets because it stays on this machine, so it bypasses a remote proxy.
+
     Args:
         url: the URL of the request.
         configured: the proxy in a document. Empty: HTTPS_PROXY or HTTP_PROXY. NO_PROXY applies to both.
@@ -109,7 +117,16 @@ def proxy_for(url: str, configured: str = "", *, all_proxy: bool = True) -> Prox
     excluded = no_proxy.lower().replace(",", " ").split()
     if chosen is None or any(_matches_no_proxy(entry, host, port) for entry in excluded):
         return None
-    return parse_proxy(*chosen)
+    proxy = parse_proxy(*chosen)
+    is_local_plain_http = parts.scheme == "http" and not is_remote_plain_http(url)
+    return None if is_local_plain_http and proxy.is_remote else proxy
+
+
+def is_plain_on_network(url: str, proxy_url: str | None) -> bool:
+    """Whether plain HTTP to this URL leaves the machine, directly or through the proxy of a kubeconfig."""
+    if proxy_url and parse_proxy("the kubeconfig", proxy_url).is_remote:
+        return urlsplit(url.strip()).scheme == "http"
+    return is_remote_plain_http(url)
 
 
 def find_server_proxy() -> Proxy | None:

@@ -35,7 +35,7 @@ def proxy_for(endpoint: Endpoint, settings: ServerAccess) -> Proxy | None:
         return None
     if proxy := rules.find_server_proxy():
         doing = f"use the proxy from {proxy.source}"
-        exposed = not endpoint.tls and proxy.scheme != "https" and is_remote_plain_http(f"http://{proxy}")
+        exposed = not endpoint.tls and proxy.scheme != "https" and proxy.is_remote
         if exposed and not settings.connection.allow_insecure:
             why = "plain HTTP would expose the token to anyone on the network path to the proxy"
             raise ConfigurationError(doing, why, hint="use https for the server, or unset the variable")

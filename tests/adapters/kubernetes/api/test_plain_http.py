@@ -82,6 +82,26 @@ def test_only_a_loopback_host_gets_the_token(ask, url, is_sent):
     assert ("authorization" in headers) == is_sent
 
 
+@pytest.mark.parametrize(
+    ("url", "proxy", "has_token"),
+    [
+        ("http://127.0.0.1:1", "http://proxy.invalid:3128", False),
+        ("http://127.0.0.1:1", "http://127.0.0.1:2", True),
+        ("https://127.0.0.1:1", "http://proxy.invalid:3128", True),
+    ],
+)
+def test_plain_http_to_loopback_through_a_remote_proxy_has_no_token(tmp_path, url, proxy, has_token):
+    parts = {
+        "cluster": {"server": url, "proxy-url": proxy},
+        "user": USERS["token"],
+        "context": {"cluster": "a", "user": "a"},
+    }
+    entries = {f"{kind}s": [{"name": "a", kind: entry}] for kind, entry in parts.items()}
+    (tmp_path / "config").write_text(json.dumps({"current-context": "a"} | entries))
+    configuration = asyncio.run(connect(str(tmp_path / "config")))
+    assert (configuration.proxy, bool(configuration.api_key)) == (proxy, has_token)
+
+
 def test_impersonation_still_applies_without_credentials(ask):
     """Behind `kubectl proxy`, a request without it would have the proxy's own permissions."""
     _, (headers,) = ask(REMOTE, {"token": "secret", "as": "viewer", "as-groups": ["readers"]})

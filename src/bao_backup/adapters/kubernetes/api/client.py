@@ -32,7 +32,7 @@ from bao_backup.core.errors.kubernetes import (
     KubernetesTerminatingError,
     KubernetesUnreachableError,
 )
-from bao_backup.core.plain_http import is_remote_plain_http
+from bao_backup.net.proxy import is_plain_on_network
 
 Json = dict[str, Any]
 
@@ -284,7 +284,8 @@ class KubernetesApi:
         except ApiException as error:
             failure = error_from_response(doing, error.status or 0, error.body)
             server = str(self._client.configuration.host)
-            if isinstance(failure, KubernetesDeniedError) and is_remote_plain_http(server):
+            proxy = self._client.configuration.proxy
+            if isinstance(failure, KubernetesDeniedError) and is_plain_on_network(server, proxy):
                 failure.hint = PLAIN_HTTP_HINT
             raise failure from None
         except aiohttp.ClientResponseError as error:

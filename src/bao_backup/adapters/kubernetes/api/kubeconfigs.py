@@ -28,8 +28,8 @@ from kubernetes_asyncio.config.kube_config import ConfigNode
 from bao_backup.adapters.kubernetes.api.openid import OpenIdVerifyingLoader
 from bao_backup.core.decoding import LimitError
 from bao_backup.core.errors.base import one_line
-from bao_backup.core.plain_http import is_remote_plain_http
 from bao_backup.host.file_names import may_be_secret, redact_path
+from bao_backup.net.proxy import is_plain_on_network
 from bao_backup.user_input import MAX_DOCUMENT_BYTES, load_yaml, read_text
 
 #: The errors that loading a kubeconfig or running its exec plugin can raise. Format them with
@@ -100,7 +100,7 @@ class Kubeconfig:
         context, _ = _find_entry(contents, "context", self._context)
         cluster, cluster_file = _find_entry(contents, "cluster", context.get("cluster"))
         user, user_file = _find_entry(contents, "user", context.get("user"), required=False)
-        if is_remote_plain_http(str(cluster.get("server"))):
+        if is_plain_on_network(str(cluster.get("server")), cluster.get("proxy-url")):
             user = {name: value for name, value in user.items() if name in _IMPERSONATION_FIELDS}
         user = self._resolve_credentials(user, user_file)
         original = deepcopy(contents)
