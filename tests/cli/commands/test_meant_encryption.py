@@ -26,13 +26,13 @@ def by_url(command, world, server):
     return lambda *words: command(*words, "--target", world.target.as_uri(), *login, config=None)
 
 
-@pytest.fixture(params=["variable", "field"])
+@pytest.fixture(params=["variable", "path", "field"])
 def stray(request, world, recipient, monkeypatch):
     """A function that asks for encryption in a way that has no effect, and returns the setting's name."""
 
     def ask():
-        if request.param == "variable":
-            monkeypatch.setenv(VARIABLE, recipient)
+        if request.param != "field":
+            monkeypatch.setenv(VARIABLE, "recipients.txt" if request.param == "path" else recipient)
             return VARIABLE
         world.spec["encryption"] = {"recipients": [recipient]}
         world.configure()
@@ -110,6 +110,30 @@ def test_a_backup_by_url_without_recipients_is_refused_among_encrypted_ones(by_u
     assert by_url("backup", "--encrypt-to", recipient).code == 0
     assert_refused(by_url, world, "InvalidConfiguration")
     assert by_url("backup", "--encrypt-to", recipient).code == 0
+
+
+def test_a_forgotten_cluster_option_starts_no_plain_folder_beside_an_encrypted_one(by_url, world, recipient):
+    assert by_url("backup", "--cluster", "default/vault", "--encrypt-to", recipient).code == 0
+    assert "default/vault" in assert_refused(by_url, world, "InvalidConfiguration").error_line
+    assert by_url("backup", "--cluster", "default/openbao").code == 0
+    assert (by_url("backup").code, by_url("check").code) == (0, 0)
+
+
+@pytest.mark.parametrize(("theirs", "ours"), [(False, False), (True, True)])
+def test_the_default_cluster_may_start_beside_a_plain_folder_or_with_recipients(
+    by_url, recipient, theirs, ours
+):
+    encrypt = ("--encrypt-to", recipient)
+    assert by_url("backup", "--cluster", "default/vault", *(encrypt if theirs else ())).code == 0
+    assert by_url("backup", *(encrypt if ours else ())).code == 0
+
+
+def test_encrypted_backups_below_another_prefix_do_not_stop_the_default_cluster(
+    command, by_url, world, recipient
+):
+    target = {"provider": "file", "path": str(world.target), "encryption": {"recipients": [recipient]}}
+    world.configure(world.document(target=target | {"pathPrefix": "other/team"}))
+    assert (command("backup").code, by_url("backup").code) == (0, 0)
 
 
 def test_a_listing_that_fails_does_not_stop_a_backup_by_url(by_url, world, recipient, monkeypatch):

@@ -56,7 +56,15 @@ def test_an_empty_field_or_one_of_another_tool_requests_nothing(path, value):
 
 @pytest.mark.parametrize(
     ("value", "requests"),
-    [(RECIPIENT, 1), (f"# anna\n{RECIPIENT}\n", 1), (RECIPIENT[:-3], 1), ("", 0), ("none", 0)],
+    [
+        (RECIPIENT, 1),
+        (f"# anna\n{RECIPIENT}\n", 1),
+        (RECIPIENT[:-3], 1),
+        ("recipients.txt", 1),
+        ("/etc/age/recipients", 1),
+        ("", 0),
+        ("none", 0),
+    ],
 )
-def test_the_variable_requests_encryption_if_it_has_a_key_even_a_truncated_one(value, requests):
+def test_the_variable_requests_encryption_if_it_has_a_path_or_even_a_truncated_key(value, requests):
     assert len(find_variable_request({"BAO_BACKUP_ENCRYPT_TO": value})) == requests

@@ -37,9 +37,12 @@ from bao_backup.cli.selection.manager import ManagerSelection, import_with_opera
 from bao_backup.cli.selection.notify import NotifyOptions, cron_advice, notify_options
 from bao_backup.cli.selection.server_options import ServerOptions, reject_server_options, server_options
 from bao_backup.cli.selection.target import open_target
-from bao_backup.cli.selection.target_root import resolve_target_root
 from bao_backup.cli.selection.timeouts import Seconds
-from bao_backup.cli.selection.without_document import cluster_name_for_target, find_server
+from bao_backup.cli.selection.without_document import (
+    cluster_name_for_target,
+    find_server,
+    resolve_backup_target,
+)
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.check.report import CheckReport, LineState
 from bao_backup.core.documents.cluster import OpenBaoCluster
@@ -353,7 +356,7 @@ def _other_recipients(source: ClusterSelection) -> dict[str, tuple[str, ...]]:
 def _plan_target_check(source: ClusterSelection, options: ServerOptions, leader_wait: float) -> PreparedCheck:
     """Prepare a check of --target, and of the server if the options or the environment name one."""
     server = find_server(options)
-    source = resolve_target_root(source, writes=True)
+    source = resolve_backup_target(source)
     target = open_target(source)
     namespace, name = cluster_name_for_target(source)
     if server is not None:

@@ -5,7 +5,7 @@ A document says whether its target encrypts. A URL does not, so a forgotten opti
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from itertools import islice
 
@@ -49,4 +49,21 @@ def plaintext_refusal(rule: PlaintextRule, backups: Iterable[StoredBackup]) -> C
     if rule is PlaintextRule.ONLY_IF_PLAIN:
         why = "the variable for --encrypt-to is set but empty, and the target has no plain backups yet"
         return ConfigurationError(doing, why, hint="set the variable to a public key, or unset it")
+    return None
+
+
+def default_cluster_refusal(
+    default: str, clusters: Mapping[str, Iterable[StoredBackup]]
+) -> ConfigurationError | None:
+    """Return the error that refuses the first, plain backup of the `default` cluster, or None.
+
+    `clusters` has the target's backups by NAMESPACE/NAME. The user may have meant one that encrypts.
+    """
+    if default in clusters:
+        return None
+    for name, backups in clusters.items():
+        if plaintext_refusal(PlaintextRule.UNLESS_ENCRYPTED, backups):
+            why = f"no cluster and no recipient is given, and this target has encrypted backups of {name}"
+            hint = "name the cluster with --cluster, and the recipients with --encrypt-to"
+            return ConfigurationError("store a backup in plaintext", why, hint=hint)
     return None

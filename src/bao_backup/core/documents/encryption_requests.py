@@ -20,10 +20,11 @@ class EncryptionRequest(Problem, frozen=True):
 
 
 def find_variable_request(environment: Mapping[str, str]) -> tuple[Problem, ...]:
-    """Return a request if the variable has a recipient. It has no effect on the targets of a document."""
+    """Return a request if the variable has a recipient or a path. It has no effect on a document."""
     expected = 'this variable does not apply to documents; unset it, or set "spec.backup.target.encryption"'
-    has_recipient = mentions_key(environment.get(ENCRYPT_TO_VARIABLE, ""))
-    return (EncryptionRequest(ENCRYPT_TO_VARIABLE, expected),) if has_recipient else ()
+    value = environment.get(ENCRYPT_TO_VARIABLE, "")
+    is_path = "/" in value or "." in value
+    return (EncryptionRequest(ENCRYPT_TO_VARIABLE, expected),) if mentions_key(value) or is_path else ()
 
 
 def unmet_requests(target: Target, problems: Iterable[Problem]) -> tuple[Problem, ...]:
