@@ -117,7 +117,7 @@ def test_the_documented_capabilities_suffice_and_a_missing_one_fails_before_any_
         assert (answer.code, answer.out.endswith(" restored\n")) == (0, True), answer.err
 
 
-def test_restoring_one_secret_without_metadata_write_access_writes_its_value_and_warns(
+def test_restoring_one_secret_without_metadata_write_access_writes_its_value_and_fails(
     secrets_site: SecretsSite,
 ) -> None:
     secrets_site.put("db", {"v": 1}, SETTINGS)
@@ -128,12 +128,15 @@ def test_restoring_one_secret_without_metadata_write_access_writes_its_value_and
         'path "two/data/*" { capabilities = ["create"] }\npath "two/metadata/*" { capabilities = ["read"] }',
     )
     secrets_site.token.write_text(create_token(secrets_site.cluster, ["restorer"]))
-    answer = secrets_site.restore("two/db")
-    assert (answer.code, "is not restored: the token lacks create on two/metadata/db" in answer.err) == (
-        0,
-        True,
-    )
+    for options in (["--dry-run"], []):
+        answer = secrets_site.restore("two/db", *options)
+        assert (answer.code, "lacks create on two/metadata/db" in answer.err.splitlines()[-1]) == (1, True)
     assert secrets_site.secret("db") == ({"v": 1}, NO_SETTINGS, 1)
+
+    secrets_site.cluster.policy("restorer", 'path "two/*" { capabilities = ["create", "read", "update"] }')
+    assert "--overwrite" in answer.err.splitlines()[-1]
+    assert secrets_site.restore("two/db", "--overwrite").code == 0
+    assert secrets_site.secret("db")[:2] == ({"v": 1}, SETTINGS)
 
 
 def test_the_dry_run_of_one_secret_fails_only_if_the_token_is_known_to_lack_a_capability(secrets_site):

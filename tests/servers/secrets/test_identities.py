@@ -278,8 +278,12 @@ def test_without_identity_permissions_a_role_is_held_back_if_restrictions_would_
     sso_site.lose()
     sso_site.site.use_token(METHOD_RIGHTS)
     done = sso_site.restore(*WHOLE)
-    assert (done.code, sso_site.login("alice")) == (0, "reads"), done.err
-    assert "sso-all) is not restored: permission denied" in done.err
+    assert (done.code, sso_site.login("alice")) == (1, "reads"), done.err
+    assert [path for path, action in done.plan.items() if action == "left out"] == [
+        "sys/quotas/rate-limit/sso-all"
+    ]
+    again = sso_site.restore(*WHOLE)  # the token cannot see whether somebody has created the quota since
+    assert (again.code, "sso-all) is not restored: permission denied" in again.err) == (0, True)
 
     sso_site.call_api("DELETE", "sys/auth/sso")
     sso_site.enable()

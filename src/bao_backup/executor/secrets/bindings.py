@@ -123,6 +123,9 @@ class BindingPlanner:
             if self._options.enable and not why:
                 self.folders[QUOTAS] = folder
                 self._items.append(replace(item, needs=needs))
+            elif self._session.is_absent(scope):  # the server deleted the quota with its mount or namespace
+                self.folders[QUOTAS] = folder
+                self._items.append(Item(item.name, absent_reason=f"{item.note}: {why}", left_out=True))
             elif why or (self._session.read(item.name) or {}).get("path") != item.data["path"]:
                 why = why or "--enable restores it"
                 self._warn(f"{item.note} ({item.name}) is not restored: {why}")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from msgspec.structs import replace
 
 from bao_backup.core.errors.keys import SecretNotInBackupError, SecretNotWrittenError
@@ -40,11 +42,11 @@ class SingleRestore:
                 f"restore {self.path}", item.absent_reason, hint="secrets get can still read it"
             )
         comparison = destination.compare(item)
-        metadata_warning = ""
-        # A token that may write only the value still restores it.
+        self._metadata_failure = ""
+        # A token that may write only the value still restores that, and then the restore fails.
         changes = comparison.state.get("changes")
         if changes and (why := self._metadata_denial_reason(comparison)):
-            metadata_warning = f"the metadata {', '.join(changes)} is not restored: {why}"
+            self._metadata_failure = f"the metadata {', '.join(changes)} is not restored: {why}"
             self._item = replace(item, settings=comparison.state["settings"])
             comparison = destination.compare(self._item)
         self._comparison = comparison
@@ -61,7 +63,7 @@ class SingleRestore:
             versions_note,
             item.unknown,
             comparison.warning,
-            metadata_warning,
+            self._metadata_failure,
         )
         self.warnings = [note for note in (*notes, item.plan_warning, comparison.plan_warning) if note]
         self.details = {item.detail, UNVERSIONED_LOSS}
@@ -75,10 +77,9 @@ class SingleRestore:
 
     def check_dry_run(self) -> None:
         """Raise SecretNotWrittenError if the token is known to lack a capability for the write."""
-        try:
-            why = self._denial_reason(self._comparison)
-        except SecretNotWrittenError:  # the write works without the permission to ask
-            return
+        why = self._metadata_failure
+        with suppress(SecretNotWrittenError):  # the write works without the permission to ask
+            why = self._denial_reason(self._comparison) or why
         if why:
             raise SecretNotWrittenError(f"write {self.path}", why, hint=SecretNotWrittenError.denied_hint)
 
@@ -91,6 +92,9 @@ class SingleRestore:
         if failure:
             hint = "check the current secret, and restore again if you still want to"
             raise SecretNotWrittenError(f"write {self.path}", failure, hint=hint)
+        if self._metadata_failure:
+            hint = f"only the value is restored; add --overwrite, and {SecretNotWrittenError.denied_hint}"
+            raise SecretNotWrittenError(f"restore all of {self.path}", self._metadata_failure, hint=hint)
 
     def _metadata_denial_reason(self, comparison: Comparison) -> str:
         """Return why the token cannot write the item with its metadata, or "" if it can."""
