@@ -111,13 +111,18 @@ def test_only_an_unavailable_store_keeps_a_backup_from_trying_the_other_pins(run
     assert run.bucket.exempted == (expected if goes_on else set())
 
 
-@pytest.mark.parametrize("has_rule", [False, True])
-def test_a_failed_exemption_is_a_partial_success_only_if_a_rule_deletes_the_backup(run, has_rule):
-    rule = ExpiryRule(days=30, tags=frozenset(TAGS.items()), spares=SparedPins.ALL)
+@pytest.mark.parametrize(
+    ("is_google", "has_rule", "code"), [(True, True, 10), (True, False, 0), (False, True, 0)]
+)
+def test_only_a_denied_hold_under_a_rule_is_a_partial_success(run, is_google, has_rule, code):
+    """A tag that cannot be read may be right, and `pin` has exited with 10 if it is not."""
+    if is_google:
+        run.settings = replace(run.settings, target=Target(provider=Provider.GCS, bucket="bucket"))
+    rule = ExpiryRule(days=30, spares=SparedPins.ENDLESS if is_google else SparedPins.ALL)
     run.bucket.facts = StoreFacts(lifecycle=(rule,) * has_rule)
     run.pin(run.back_up().key)
     result, _ = judge_stored_backup(run.back_up(Fault("exempt", DENIED)))
-    assert (result.succeeded, result.exit_code) == (True, 10 if has_rule else 0)
+    assert (result.succeeded, result.exit_code) == (True, code)
 
 
 def test_on_google_a_backup_holds_a_pinned_one_once_a_rule_exists_and_releases_it_after_an_unpin(run):

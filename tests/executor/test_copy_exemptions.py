@@ -186,3 +186,11 @@ def test_on_google_a_copy_without_an_endless_pin_sends_no_further_request(site):
     site.copy(target=GOOGLE)
     site.copy(target=GOOGLE)
     assert [method for method, _ in site.calls] == ["list"]
+
+
+def test_a_copy_that_brings_no_pin_only_warns_if_it_cannot_read_the_tags(site):
+    site.bucket.facts = StoreFacts(lifecycle=(BY_TAG,))
+    site.pin(site.keys[0])
+    site.copy()
+    outcome = site.copy(Fault("exempt", DENIED))
+    assert (outcome.error, len(outcome.warnings)) == (None, 1)

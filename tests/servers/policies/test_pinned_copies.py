@@ -167,7 +167,7 @@ def test_the_next_backup_exempts_a_backup_in_the_primary_target_that_pin_could_n
     key, other = tagged.back_up(), tagged.back_up()
     tagged.grant(lacking="s3:GetObjectTagging")
     assert "s3:GetObjectTagging" in tagged.run("pin", key, code=10).err
-    assert "s3:GetObjectTagging" in tagged.run("backup", code=10).err
+    assert "s3:GetObjectTagging" in tagged.run("backup").err
     assert tagged.tags(key) == [*EXPIRING, "pinned"]
     tagged.grant()
     if manager == "cron":

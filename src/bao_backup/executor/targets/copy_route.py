@@ -158,7 +158,9 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
             warnings += _propagate_releases(route, percent, context)
         # After the releases, so that a copy that was just unpinned is not exempted.
         if _needs_exemptions(route, flow, context):
-            unexempted = exempt_pinned_copies(destination.store, target, source.prefix, context)
+            unexempted = exempt_pinned_copies(
+                destination.store, target, source.prefix, context, has_new_pin=flow.may_have_copied_pin
+            )
             warnings += unexempted.warnings
     copied = [verified.key for verified in verdicts if verified.verdict is VerifyVerdict.COPIED]
     earlier_copies = () if routine and target.recipients else route.copies

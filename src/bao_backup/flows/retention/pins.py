@@ -158,19 +158,23 @@ def _describe_failure(error: BaoBackupError) -> str:
     return "; ".join(filter(None, (error.why, error.hint)))
 
 
-def exempt_pinned_copies(store: Store, target: Target, prefix: str, context: RunContext) -> Unexempted:
+def exempt_pinned_copies(
+    store: Store, target: Target, prefix: str, context: RunContext, *, has_new_pin: bool
+) -> Unexempted:
     """Exempt each backup below `prefix` whose pin is in force.
 
     Earlier pins are included: that retries a failure, and a repaired object has the target's tags again.
+    Without a new pin, a failure to tag only warns: the backups may all be exempt already.
     """
     try:
         copies = build_catalog(store.list(prefix), prefix)
-    except StorageError as error:
-        return Unexempted((_describe_unexempted(store, error, "copy"),))
+    except StorageError as cause:
+        return Unexempted((_describe_unexempted(store, cause, "copy"),))
     if target.provider.facts.traits.exempts_by_hold:
         return _update_object_holds(store, target, copies, context)
     failures = _exempt_all_pinned(store, copies, context, lambda _copy: True)
-    return _judge_failures(store, target, failures, "copy")
+    error = _find_endangered(store, target, failures) if has_new_pin else None
+    return Unexempted(_describe_first(store, failures, "copy"), error)
 
 
 def retry_exemptions(
@@ -178,7 +182,8 @@ def retry_exemptions(
 ) -> Unexempted:
     """After a backup, exempt the pinned `backups` that are not exempt.
 
-    A backup that is exempt by its tag costs one request. Without the tag on the target, none is sent.
+    A backup that is exempt by its tag costs one request. Without the tag on the target, none is sent. A
+    failure to tag only warns: the backup may be exempt already, and otherwise `pin` has reported the error.
     """
 
     def expires(backup: StoredBackup) -> bool:
@@ -187,7 +192,8 @@ def retry_exemptions(
     try:
         if target.provider.facts.traits.exempts_by_hold:
             return _update_object_holds(store, target, backups, context)
-        return _judge_failures(store, target, _exempt_all_pinned(store, backups, context, expires), "backup")
+        failures = _exempt_all_pinned(store, backups, context, expires)
+        return Unexempted(_describe_first(store, failures, "backup"))
     except Exception as error:  # noqa: BLE001 - neither a signal nor a defect undoes the backup
         cause = wrap_if_unexpected("exempt pinned backups", error)
         return Unexempted((_describe_unexempted(store, cause, "backup"),))
@@ -239,16 +245,19 @@ def _exempt_all_pinned(
     return failures
 
 
-def _judge_failures(store: Store, target: Target, failures: Sequence[_Failure], command: str) -> Unexempted:
-    """Warn of the first failure, and judge the failures as `pin` does."""
-    warnings = tuple(_describe_unexempted(store, failure.error, command) for failure in failures[:1])
+def _find_endangered(store: Store, target: Target, failures: Sequence[_Failure]) -> PinNotExemptError | None:
+    """Return the first error that `pin` would raise for these failures."""
     for backup, until, cause in failures:
         location = f"{store.location}/{backup.key}"
         attempt = ExemptionAttempt(location, until, False, _describe_failure(cause), target.tags)
         lifecycle = _read_lifecycle(store, backup, until, is_routinely_unknown=False)
         if error := judge_exemption(attempt, lifecycle).error:
-            return Unexempted(warnings, error)
-    return Unexempted(warnings)
+            return error
+    return None
+
+
+def _describe_first(store: Store, failures: Sequence[_Failure], command: str) -> tuple[str, ...]:
+    return tuple(_describe_unexempted(store, failure.error, command) for failure in failures[:1])
 
 
 def _describe_unexempted(store: Store, error: BaoBackupError, command: str) -> str:
