@@ -114,6 +114,17 @@ def test_a_misspelled_variable_causes_a_warning_that_suggests_the_right_name(
     ]
 
 
+@pytest.mark.parametrize("name", ["backup", "check"])
+def test_a_recipient_in_a_misspelled_variable_stops_a_plain_backup(
+    command, by_url, world, recipient, monkeypatch, name
+):
+    monkeypatch.setenv("BAO_BACKUP_RECIPIENT", recipient)
+    for answer in (command(name), by_url(name)):
+        assert answer.code == 1
+        assert "BAO_BACKUP_RECIPIENT: there is no such variable" in answer.err
+    assert world.files() == set()
+
+
 def test_variables_of_other_commands_kubernetes_or_scripts_cause_no_warning(by_url, recipient, monkeypatch):
     """`backup` does not take them for misspellings of its own variables.
 
@@ -139,12 +150,10 @@ def test_the_list_of_shared_variables_matches_those_used_in_the_source():
     assert used == SHARED_VARIABLES
 
 
-def test_the_json_result_of_a_backup_has_the_warnings_about_ignored_settings(
-    command, world, recipient, monkeypatch
-):
+def test_the_json_result_of_a_backup_has_the_warnings_about_ignored_settings(command, world, monkeypatch):
     """This matters because pings and receivers get the result, whereas only cron's log gets stderr."""
     world.spec["encryption"] = {"enabled": True}
     world.configure()
-    monkeypatch.setenv("BAO_BACKUP_RECIPIENT", recipient)
+    monkeypatch.setenv("BAO_BACKUP_RECIPIENT", "anna")
     warnings = " ".join(command("backup", "-o", "json").json["warnings"])
     assert ("BAO_BACKUP_RECIPIENT is ignored" in warnings, "spec.encryption" in warnings) == (True, True)

@@ -68,3 +68,20 @@ def test_an_empty_field_or_one_of_another_tool_requests_nothing(path, value):
 )
 def test_the_variable_requests_encryption_if_it_has_a_path_or_even_a_truncated_key(value, requests):
     assert len(find_variable_request({"BAO_BACKUP_ENCRYPT_TO": value})) == requests
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "requests"),
+    [
+        ("BAO_BACKUP_RECIPIENTS", RECIPIENT, 1),
+        ("BAO_BACKUP_ENCYRPT_TO", RECIPIENT, 1),
+        ("bao_backup_encrypt_to", RECIPIENT, 1),
+        ("OPENBAO_BACKUP_AGE_KEY", RECIPIENT, 1),
+        ("BAO_ENCRYPT_TO", RECIPIENT, 1),
+        ("BAO_BACKUP_RECIPIENTS", "ops@example.org", 0),
+        ("BAO_BACKUP_COPY_ENCRYPT_TO", RECIPIENT, 0),
+        ("SOPS_AGE_RECIPIENTS", RECIPIENT, 0),
+    ],
+)
+def test_a_key_under_a_misspelling_of_the_variable_requests_encryption(name, value, requests):
+    assert len(find_variable_request({name: value})) == requests

@@ -12,6 +12,10 @@ from bao_backup.cli.selection.target_root import open_target_url, resolve_target
 from bao_backup.core.catalog.backups import StoredBackup, Trigger
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.catalog.plaintext import default_cluster_refusal
+from bao_backup.core.documents.encryption_requests import (
+    find_misspelt_variables,
+    require_requested_encryption,
+)
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -35,9 +39,12 @@ def cluster_name_for_target(source: ClusterSelection) -> tuple[str, str]:
 def resolve_backup_target(source: ClusterSelection) -> ClusterSelection:
     """Resolve the `--target` of a backup.
 
-    Raises ConfigurationError if a missing --cluster would start a plain folder beside an encrypted one.
+    Raises ConfigurationError if the backup would be plain because of a misspelt variable, or because a
+    missing --cluster would start a new folder beside an encrypted one.
     """
     source = resolve_target_root(source, writes=True)
+    target = parse_target_url(source.target or "").encrypting_to(source.recipients)
+    require_requested_encryption(target, find_misspelt_variables(os.environ))
     if source.cluster or source.recipients:
         return source
     try:

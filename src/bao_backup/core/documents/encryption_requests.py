@@ -5,6 +5,7 @@ Only backups and `check` are refused. The document stays valid, so that everythi
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 
 from bao_backup.core.documents.encryption import mentions_key
@@ -13,6 +14,9 @@ from bao_backup.core.errors.configuration import DocumentError, Problem
 
 #: The recipients of every target that a URL names.
 ENCRYPT_TO_VARIABLE = "BAO_BACKUP_ENCRYPT_TO"
+#: That variable, and its forms for a single command.
+_RIGHT_NAME_PATTERN = re.compile(r"BAO_BACKUP_(?:[A-Z]+_)?ENCRYPT_TO")
+_SIMILAR_NAME_PATTERN = re.compile(r"(?:OPEN)?BAO.*(?:ENC|RECIP|AGE).*", re.IGNORECASE)
 
 
 class EncryptionRequest(Problem, frozen=True):
@@ -20,11 +24,24 @@ class EncryptionRequest(Problem, frozen=True):
 
 
 def find_variable_request(environment: Mapping[str, str]) -> tuple[Problem, ...]:
-    """Return a request if the variable has a recipient or a path. It has no effect on a document."""
+    """Return the variables that ask for encryption, but have no effect on a document."""
     expected = 'this variable does not apply to documents; unset it, or set "spec.backup.target.encryption"'
     value = environment.get(ENCRYPT_TO_VARIABLE, "")
     is_path = "/" in value or "." in value
-    return (EncryptionRequest(ENCRYPT_TO_VARIABLE, expected),) if mentions_key(value) or is_path else ()
+    ignored = (EncryptionRequest(ENCRYPT_TO_VARIABLE, expected),) if mentions_key(value) or is_path else ()
+    return (*ignored, *find_misspelt_variables(environment))
+
+
+def find_misspelt_variables(environment: Mapping[str, str]) -> tuple[Problem, ...]:
+    """Return the variables that have a recipient under a name that only resembles the right one."""
+    expected = 'there is no such variable; unset it, or use --encrypt-to or "spec.backup.target.encryption"'
+    return tuple(
+        EncryptionRequest(name, expected)
+        for name, value in environment.items()
+        if _SIMILAR_NAME_PATTERN.fullmatch(name)
+        and not _RIGHT_NAME_PATTERN.fullmatch(name)
+        and mentions_key(value)
+    )
 
 
 def unmet_requests(target: Target, problems: Iterable[Problem]) -> tuple[Problem, ...]:
