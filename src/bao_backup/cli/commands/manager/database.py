@@ -20,7 +20,8 @@ def open_state(state: Path, access: Access = Access.READ) -> Database:
     if not exists:
         hint = (
             "pass the manager's state directory with --state, or start bao-backup serve to create it; "
-            "without a manager, check the backups with bao-backup health --config FILE"
+            "for the operator, add --kubernetes; without a manager, check the backups with "
+            "bao-backup health --config FILE"
         )
         raise ConfigurationError(f"open the manager's state {file}", "the file does not exist", hint=hint)
     return Database(file, access)
