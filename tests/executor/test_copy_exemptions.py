@@ -167,13 +167,36 @@ def test_a_failed_exemption_is_an_error_only_if_a_rule_must_be_expected(
 
 
 @pytest.mark.parametrize(
+    ("target", "rules", "days", "is_in_danger"),
+    [
+        (Target(bucket="far"), (ExpiryRule(days=30),), 90, True),
+        (Target(bucket="far"), (ExpiryRule(days=30),), 10, False),
+        (Target(bucket="far"), (BY_TAG,), 90, False),
+        (Target(bucket="far"), UnknownFact.NOT_OFFERED, 90, False),
+        (TAGGED, (BY_TAG, ExpiryRule(days=30)), 90, True),
+        (TAGGED, (BY_TAG,), 90, False),
+        (GOOGLE, (BY_AGE,), 90, True),
+    ],
+)
+def test_a_rule_that_cannot_spare_a_pin_fails_the_copy_that_brings_it(
+    site, target, rules, days, is_in_danger
+):
+    site.bucket.facts = StoreFacts(lifecycle=rules)
+    site.pin(site.keys[0], datetime.now(UTC) + timedelta(days=days))
+    outcome = site.copy(target=target)
+    assert isinstance(outcome.error, PinNotExemptError) is is_in_danger
+    assert any("despite the pin" in warning for warning in outcome.warnings) is is_in_danger
+    assert site.copy(target=target).error is None
+
+
+@pytest.mark.parametrize(
     ("rules", "is_held"), [((BY_AGE,), True), (UnknownFact.NOT_PERMITTED, True), ((), False)]
 )
 @pytest.mark.parametrize("is_copied_before", [False, True])
 def test_on_google_a_copy_holds_an_endless_pin_unless_no_rule_exists(site, rules, is_held, is_copied_before):
     site.bucket = ObjectHoldStore("far")
     expected = site.pin(site.keys[0])
-    site.pin(site.keys[1], datetime.now(UTC) + timedelta(days=90))
+    site.pin(site.keys[1], datetime.now(UTC) + timedelta(days=10))
     if is_copied_before:
         site.copy(target=GOOGLE)
     site.bucket.facts = StoreFacts(lifecycle=rules)

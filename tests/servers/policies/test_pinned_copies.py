@@ -145,6 +145,15 @@ def test_under_a_rule_a_denied_exemption_of_a_copy_exits_10(tagged, command):
     assert tagged.tags(key) == PINNED
 
 
+@pytest.mark.parametrize("command", ["backup", "copy"])
+def test_a_pin_that_reaches_an_untagged_target_with_a_rule_exits_10_once(tagged, command):
+    tagged.as_secondary({})
+    tagged.add_rule("--expire-days", "30")
+    tagged.run("pin", tagged.back_up())
+    assert "despite the pin" in tagged.run(command, code=10).err
+    tagged.run(command)
+
+
 def test_check_tests_the_permission_to_exempt_and_fails_without_it_once_a_rule_exists(tagged):
     def pins_line(code):
         lines = tagged.run("check", "--output", "json", code=code).json["lines"]

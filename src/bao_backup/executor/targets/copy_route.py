@@ -157,7 +157,7 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
         if route.role is SourceRole.PRIMARY:
             warnings += _propagate_releases(route, percent, context)
         # After the releases, so that a copy that was just unpinned is not exempted.
-        if _needs_exemptions(route, flow, context):
+        if flow.may_have_copied_pin or _needs_exemptions(route, context):
             unexempted = exempt_pinned_copies(
                 destination.store, target, source.prefix, context, has_new_pin=flow.may_have_copied_pin
             )
@@ -273,12 +273,12 @@ def _propagate_releases(route: Route, percent: int, context: RunContext) -> list
     return list(dict.fromkeys(warnings))
 
 
-def _needs_exemptions(route: Route, flow: CopyFlow, context: RunContext) -> bool:
-    """Whether the destination can exempt objects from a lifecycle rule, and may have a copy that needs it."""
+def _needs_exemptions(route: Route, context: RunContext) -> bool:
+    """Whether the destination can exempt objects from a lifecycle rule, and an earlier copy may need it."""
     if route.destination.target.provider.facts.traits.exempts_by_hold:
-        return flow.may_have_copied_pin or any(map(may_need_object_hold_update, route.copies))
+        return any(map(may_need_object_hold_update, route.copies))
     had_pin = any(copy.is_pinned(context.clock.now()) for copy in route.copies)
-    return EXPIRY_TAG in route.destination.target.tags and (had_pin or flow.may_have_copied_pin)
+    return EXPIRY_TAG in route.destination.target.tags and had_pin
 
 
 def _interruption_error(

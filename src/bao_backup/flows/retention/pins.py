@@ -9,7 +9,7 @@ tag alone shows whether an exemption is complete.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from typing import NamedTuple
@@ -57,12 +57,6 @@ class Unexempted(NamedTuple):
     warnings: tuple[str, ...] = ()
     #: Set if a rule must be expected to delete one of them before its pin ends.
     error: PinNotExemptError | None = None
-
-
-class _Failure(NamedTuple):
-    backup: StoredBackup
-    until: datetime
-    error: StorageError
 
 
 def pin_backup(store: Store, backup: StoredBackup, until: datetime, body: bytes) -> None:
@@ -164,17 +158,24 @@ def exempt_pinned_copies(
     """Exempt each backup below `prefix` whose pin is in force.
 
     Earlier pins are included: that retries a failure, and a repaired object has the target's tags again.
-    Without a new pin, a failure to tag only warns: the backups may all be exempt already.
+    With a new pin, the rules are judged as by `pin`, also if the target cannot exempt anything. Without one,
+    a failure to tag only warns: the backups may all be exempt already.
     """
     try:
         copies = build_catalog(store.list(prefix), prefix)
     except StorageError as cause:
         return Unexempted((_describe_unexempted(store, cause, "copy"),))
+    failures: list[StorageError] = []
     if target.provider.facts.traits.exempts_by_hold:
-        return _update_object_holds(store, target, copies, context)
-    failures = _exempt_all_pinned(store, copies, context, lambda _copy: True)
-    error = _find_endangered(store, target, failures) if has_new_pin else None
-    return Unexempted(_describe_first(store, failures, "copy"), error)
+        warnings, error = _update_object_holds(store, target, copies, context)
+    else:
+        failures = _exempt_all_pinned(store, copies, context, lambda _copy: EXPIRY_TAG in target.tags)
+        warnings, error = _describe_first(store, failures, "copy"), None
+    if has_new_pin and not error:
+        error = _find_endangered(store, target, _pins_in_force(copies, context), failures)
+    if error and not warnings:
+        warnings = (error.message,)
+    return Unexempted(warnings, error)
 
 
 def retry_exemptions(
@@ -222,42 +223,54 @@ def _update_object_holds(
     return Unexempted(tuple(filter(None, warnings)), error)
 
 
+def _pins_in_force(
+    backups: Iterable[StoredBackup], context: RunContext
+) -> Iterator[tuple[StoredBackup, datetime]]:
+    """Yield each pinned backup that is not lost, with the end of its pin."""
+    for backup in backups:
+        if backup.pinned_until and backup.is_pinned(context.clock.now()) and not backup.lost:
+            context.cancellation.raise_if_cancelled()
+            yield backup, backup.pinned_until
+
+
 def _exempt_all_pinned(
     store: Store,
     backups: Iterable[StoredBackup],
     context: RunContext,
     needs_exemption: Callable[[StoredBackup], bool],
-) -> list[_Failure]:
+) -> list[StorageError]:
     """Exempt the backups whose pin is in force, and return the failures."""
     failures = []
-    for backup in backups:
-        until = backup.pinned_until
-        if until and backup.is_pinned(context.clock.now()) and not backup.lost:
-            context.cancellation.raise_if_cancelled()
-            try:
-                with suppress(ObjectNotFoundError):  # deleted since the listing
-                    if needs_exemption(backup):
-                        _exempt(store, backup, until)
-            except StorageError as error:
-                failures.append(_Failure(backup, until, error))
-                if error.transient:
-                    break  # each further backup would wait for the same retries
+    for backup, until in _pins_in_force(backups, context):
+        try:
+            with suppress(ObjectNotFoundError):  # deleted since the listing
+                if needs_exemption(backup):
+                    _exempt(store, backup, until)
+        except StorageError as error:
+            failures.append(error)
+            if error.transient:
+                break  # each further backup would wait for the same retries
     return failures
 
 
-def _find_endangered(store: Store, target: Target, failures: Sequence[_Failure]) -> PinNotExemptError | None:
-    """Return the first error that `pin` would raise for these failures."""
-    for backup, until, cause in failures:
-        location = f"{store.location}/{backup.key}"
-        attempt = ExemptionAttempt(location, until, False, _describe_failure(cause), target.tags)
+def _find_endangered(
+    store: Store,
+    target: Target,
+    pins: Iterable[tuple[StoredBackup, datetime]],
+    failures: Sequence[StorageError],
+) -> PinNotExemptError | None:
+    """Return the first error that `pin` would raise. After any failure, no backup counts as exempt."""
+    failure = _describe_failure(failures[0]) if failures else None
+    for backup, until in pins:
+        attempt = ExemptionAttempt(f"{store.location}/{backup.key}", until, False, failure, target.tags)
         lifecycle = _read_lifecycle(store, backup, until, is_routinely_unknown=False)
         if error := judge_exemption(attempt, lifecycle).error:
             return error
     return None
 
 
-def _describe_first(store: Store, failures: Sequence[_Failure], command: str) -> tuple[str, ...]:
-    return tuple(_describe_unexempted(store, failure.error, command) for failure in failures[:1])
+def _describe_first(store: Store, failures: Sequence[StorageError], command: str) -> tuple[str, ...]:
+    return tuple(_describe_unexempted(store, failure, command) for failure in failures[:1])
 
 
 def _describe_unexempted(store: Store, error: BaoBackupError, command: str) -> str:
