@@ -22,6 +22,7 @@ from tests.deploy.rendering import (
     the_only,
 )
 
+from bao_backup import __version__
 from bao_backup.cli.commands.operator import operator_command
 from bao_backup.core.admission.allowlist import CLUSTER_KEY_SECRETS, Allowlist, parse_allowlist
 from bao_backup.core.catalog.names import Task
@@ -255,8 +256,9 @@ def test_runs_default_to_the_managers_image_pull_policy_and_pull_secrets() -> No
     ("manager", "runs", "refused"),
     [
         ({}, "registry.example/bao-backup:0.9.5", True),
-        ({"tag": "0.10.0"}, "registry.example:5000/bao-backup:0.9.6-slim", True),
-        ({"tag": "v0.10.0"}, f"bao-backup:v0.9.6@{DIGEST}", True),
+        ({"tag": "0.10.0"}, "registry.example:5000/bao-backup:0.9.5-slim", True),
+        ({"tag": "v0.10.0"}, f"bao-backup:v0.9.5@{DIGEST}", True),
+        ({"tag": "2027.01.05"}, f"registry.example/bao-backup:{__version__}", False),
         ({"tag": "0.10.0"}, "registry.example/bao-backup:0.10.0-slim", False),
         ({"tag": "0.10.0"}, "registry.example/bao-backup:0.11.0", False),
         ({"tag": "0.9.5"}, "registry.example/bao-backup:0.9.5-slim", False),

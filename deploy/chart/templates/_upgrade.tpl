@@ -92,7 +92,7 @@ but not `run.image`.
 {{- $runImage := .Values.run.image -}}
 {{- $version := include "bao-backup.versionInTag" $image -}}
 {{- $runVersion := include "bao-backup.versionInTag" $runImage -}}
-{{- $older := and $runVersion (semverCompare (print "<" (default .Chart.AppVersion $version)) $runVersion) -}}
+{{- $older := and $runVersion (semverCompare (printf "<%s, <%s" .Chart.AppVersion (default .Chart.AppVersion $version)) $runVersion) -}}
 {{- $leftBehind := and $version $older -}}
 {{- if or $older (and (not $runVersion) (contains "@" $runImage)) -}}
 {{- $selector := include "bao-backup.selector" . | fromYaml -}}
@@ -106,6 +106,6 @@ but not `run.image`.
 {{- end -}}
 {{- end -}}
 {{- if $leftBehind -}}
-{{- fail (printf "run.image: %s was not upgraded with the manager, so backups and restores would fail; name the image of the manager's release, or use the manager's own image with --set run.image=" $runImage) -}}
+{{- fail (printf "run.image: %s was not upgraded with the manager, so backups and restores would fail; name the image of the manager's release, with its version as the tag before any digest, or use the manager's own image with --set run.image=" $runImage) -}}
 {{- end -}}
 {{- end -}}
