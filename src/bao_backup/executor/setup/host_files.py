@@ -50,7 +50,8 @@ def read_host_files(file: Path) -> HostFiles:
     clusters = [entry for entry in documents if entry.content.get("kind") == CLUSTER_KIND]
     if len(clusters) != 1:
         why = f"{file} must describe exactly one cluster"
-        raise ConfigurationError(layout.UPDATE_ACTION, why, hint="give each cluster a file of its own")
+        hint = "give each cluster a file of its own; serve then needs their folder as --config"
+        raise ConfigurationError(layout.UPDATE_ACTION, why, hint=hint)
     (cluster,) = clusters
     document = parse_cluster(cluster.content, strict=True)
     settings = settings_from_document(document, str(file.parent / layout.SECRETS))
