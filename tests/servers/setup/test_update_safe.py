@@ -4,6 +4,7 @@ import itertools
 import json
 import shutil
 import sys
+import time
 
 import pytest
 import yaml
@@ -288,6 +289,7 @@ def spare(site, tmp_path):
     folder.mkdir()
     target = {"provider": "file", "path": str(folder), "encryption": {"recipients": site.recipients}}
     add_fallback(site, target, retention={"maxCount": 1})
+    time.sleep(1)  # keys do not order backups of the same second
     site.run("backup", "--target-name", "spare")
     return folder
 
