@@ -15,7 +15,8 @@ from itertools import islice
 from tests.harness.errors import HarnessError
 
 #: The first port of each block. Kubernetes' node ports start at 30000, and Linux's ephemeral ports at 32768.
-BLOCKS = range(12_000, 30_000, 100)
+#: MinIO refuses to listen on 13333, which it keeps for its console even if that is off.
+BLOCKS = range(13_400, 30_000, 100)
 
 
 def free_ports(count: int) -> list[int]:
