@@ -232,7 +232,7 @@ notes: $(INSTALLED)
 	$(BIN)/python -m tools.release.notes --source "$(SOURCE)" build/release-notes.md
 
 # Hashes pin every file; no registry is named, so each machine uses its own.
-COMPILE := $(BIN)/uv pip compile pyproject.toml --universal --python-version 3.11 --generate-hashes \
+COMPILE := $(BIN)/uv pip compile pyproject.toml --universal --python-version 3.14 --generate-hashes \
   --no-emit-index-url --no-annotate --no-header --upgrade --quiet
 SHIPPED_EXTRAS := --extra operator --extra notify --extra gcp --extra azure
 lock: $(INSTALLED)
@@ -240,7 +240,7 @@ lock: $(INSTALLED)
 	$(COMPILE) -c requirements/run.lock -o requirements/executor.lock
 	$(COMPILE) $(SHIPPED_EXTRAS) --group dev -o requirements/dev.lock
 	for group in installer build release go site moto openbao-2.6.2 openbao-2.7.2; do \
-	  $(BIN)/uv pip compile --group $$group --universal --python-version 3.11 --generate-hashes \
+	  $(BIN)/uv pip compile --group $$group --universal --python-version 3.14 --generate-hashes \
 	    --no-emit-index-url --no-annotate --no-header --upgrade --quiet -o requirements/$$group.lock || exit 1; \
 	done
 	$(BIN)/python -m tests.harness.conda

@@ -35,7 +35,7 @@ def hello(tmp_path: Path) -> build.Target:
     """The build target of a Go program that prints hello."""
     module = tmp_path / "module"
     module.mkdir()
-    (module / "go.mod").write_text("module hello\n\ngo 1.26.0\n")
+    (module / "go.mod").write_text("module hello\n\ngo 1.27.0\n")
     (module / "go.sum").write_text("")
     (module / "main.go").write_text('package main\n\nfunc main() { println("hello") }\n')
     return build.Target("hello", str(module), ".")
@@ -65,7 +65,7 @@ def test_a_failed_build_raises_with_the_compiler_error_and_builds_the_others(
     """The harness builds two Go programs, of which the first does not compile."""
     broken = Path(hello.module).with_name("broken")
     broken.mkdir()
-    (broken / "go.mod").write_text("module broken\n\ngo 1.26.0\n")
+    (broken / "go.mod").write_text("module broken\n\ngo 1.27.0\n")
     (broken / "go.sum").write_text("")
     (broken / "main.go").write_text("package main\n\nfunc main() { nowhere() }\n")
     with pytest.raises(HarnessError, match="undefined: nowhere"):
